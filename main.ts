@@ -3,9 +3,9 @@
  * Commands are imported on demand, so that `bootstate` in the boot path does not load the API.
  */
 import { basename } from "node:path";
-import { runProcess } from "./lib/host/process.ts";
+import { runCommandAndExit } from "./lib/host/process.ts";
 import type { Command, CommandIo } from "./lib/core/command.ts";
-import { PATIENT_JIT_POLICY } from "./lib/core/jit.ts";
+import { JIT_THRESHOLD_MULTIPLIER } from "./lib/core/jit.ts";
 import { version } from "./lib/core/version.ts";
 
 const commands: Readonly<Record<string, () => Promise<Command>>> = {
@@ -82,12 +82,12 @@ async function main(args: readonly string[], io: CommandIo): Promise<number> {
   }
   const load = Object.hasOwn(commands, command) ? commands[command] : undefined;
   if (load === undefined) {
-    const near = (await import("./config/names.ts")).nearest(command, Object.keys(publicCommands));
+    const near = (await import("./config/names.ts")).findClosestWord(command, Object.keys(publicCommands));
     io.err(`corium: no command '${command}'${near === undefined ? "" : `; did you mean ${near}?`}\n${usage()}`);
     return 2;
   }
-  if (delayedJitCommands.includes(command)) Bun.unsafe.setJITPolicy(PATIENT_JIT_POLICY);
+  if (delayedJitCommands.includes(command)) Bun.unsafe.setJITPolicy(JIT_THRESHOLD_MULTIPLIER);
   return (await load())(rest, io);
 }
 
-await runProcess("corium", main);
+await runCommandAndExit("corium", main);

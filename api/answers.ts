@@ -20,7 +20,7 @@ export type Standard = { readonly [key: string]: unknown };
 /** The status says all. */
 export type Done = { readonly [key: string]: unknown };
 
-export interface Answers {
+export interface ResponsesByOperation {
   enroll: { 200: wire.EnrollAnswer };
   getOpenApi: { 200: Standard };
 
@@ -112,4 +112,4 @@ export interface Answers {
   removeKeptBackup: { 200: Pick<KeptAnswer, "name"> };
 }
 
-export type OperationId = keyof Answers;
+export type OperationId = keyof ResponsesByOperation;

@@ -26,7 +26,7 @@ export type PostponedFor =
   | "late"
   | "start";
 
-export interface Postponement {
+export interface UpgradePostponement {
   readonly reason: PostponedFor;
   readonly message: string;
   readonly since: string;
@@ -44,5 +44,5 @@ export interface AutomaticAnswer {
   readonly available?: ReleaseAnswer & { readonly url: string };
   /** The newest release of the index, where the node would not take that by itself. */
   readonly withheld?: { readonly version: string; readonly reason: string };
-  readonly postponed?: Omit<Postponement, "since"> & { readonly since?: string };
+  readonly postponed?: Omit<UpgradePostponement, "since"> & { readonly since?: string };
 }

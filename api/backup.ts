@@ -1,7 +1,7 @@
 /** API types for backups. */
 
 /** The base path of the routes that other nodes use to store their backups on this node. */
-export const STORE_PATH = "/v1/backup-store";
+export const BACKUP_STORE_ROUTE = "/v1/backup-store";
 
 /** The request body of `POST /v1/backup`. */
 export interface BackupBody {

@@ -16,7 +16,7 @@ export interface RestoreBody {
   readonly document?: string;
 }
 
-export interface FormerController {
+export interface StaleController {
   readonly name: string;
   readonly address: string;
 }
@@ -32,7 +32,7 @@ export interface RestoreAnswer {
   readonly kept: readonly string[];
   readonly warnings: readonly string[];
   /** They have to be off, or reset, before it begins. A dry run lists those that answer, and anything else refuses. */
-  readonly former: readonly (FormerController & { readonly isAnswering: boolean })[];
+  readonly former: readonly (StaleController & { readonly isAnswering: boolean })[];
   /** Whether others can join the restored cluster as controllers. */
   readonly isJoinable: boolean;
   /** Whether a reset leaves etcd's data on the former controllers, unless it wipes their disks. */

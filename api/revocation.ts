@@ -1,8 +1,8 @@
 /** API types for revoking client certificates. */
 
-export const REVOKE_PATH = "/v1/ca/revoke";
+export const REVOKE_CERTIFICATES_ROUTE = "/v1/ca/revoke";
 
-export interface RevokeBody {
+export interface RevokeCertificatesBody {
   /**
    * The certificates to revoke. `serial` is hexadecimal. `issuer` is an RFC 4514 name and defaults to the node's
    * operator CA.

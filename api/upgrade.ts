@@ -62,7 +62,7 @@ export interface PartAnswer {
  * The request body of `POST /v1/upgrade/stage`. Without `url`, the most recently uploaded or downloaded bundle is
  * staged.
  */
-export interface StageBody {
+export interface StageUpgradeBody {
   readonly url?: string;
   /** Set to true to allow an upgrade to the next minor version of k0s. */
   readonly kubernetes?: boolean;
@@ -71,7 +71,7 @@ export interface StageBody {
 }
 
 /** The request body of `POST /v1/upgrade/apply` and `POST /v1/upgrade/rollback`. */
-export interface TrialBody {
+export interface TrialBootBody {
   /** The time after boot within which the release must pass both health gates. Defaults to 900. */
   readonly settleSeconds?: number;
   /**

@@ -190,7 +190,7 @@ export interface ConfigStatusAnswer {
   readonly etag?: string;
 }
 
-export interface AdoptBody {
+export interface AdoptBaselineBody {
   /** The document that was last applied to the node. */
   readonly document: string;
 }

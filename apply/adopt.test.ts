@@ -1,19 +1,19 @@
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { parseDocument } from "../config/load.ts";
-import { installArgv } from "../k0s/argv.ts";
+import { k0sInstallArgv } from "../k0s/argv.ts";
 import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import { renderNode } from "../provision/parts/render.ts";
 import type { Baseline } from "../state/model.ts";
-import type { State } from "../state/open.ts";
-import { gateService, removeServices } from "../test/support/gate-service.ts";
+import type { NodeStateStore } from "../state/open.ts";
+import { createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/gate-service.ts";
 import { RENDER_VERSION } from "./render-version.ts";
-import { serveApply } from "./service/serve.ts";
+import { handleApplyRequest } from "./service/serve.ts";
 import type { ApplyDependencies } from "./service/model.ts";
 import { adoptBaseline, type AdoptOutcome } from "./adopt.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
-afterEach(removeServices);
+afterEach(cleanUpApplyTestNodes);
 
 const requester = { kind: "local" } as const;
 const CONFIG = "/etc/k0s/k0s.yaml";
@@ -25,29 +25,29 @@ ha: { enabled: true, virtualIP: 192.0.2.9/24, interface: eno1, authPass: s3cret-
 `;
 
 interface NodeWithoutBaseline {
-  readonly fake: ReturnType<typeof gateService>["fake"];
+  readonly fake: ReturnType<typeof createApplyTestNode>["fake"];
   readonly dependencies: ApplyDependencies;
-  readonly state: State;
+  readonly state: NodeStateStore;
   readonly adopt: (document: string, isDryRun?: boolean) => Promise<AdoptOutcome>;
 }
 
 /** Creates a node that runs this document but has lost the baseline row in its database. */
 function createNodeWithoutBaseline(text: string, addresses: RecordedAddresses = {}): NodeWithoutBaseline {
-  const node = gateService(text);
+  const node = createApplyTestNode(text);
   const { fake } = node;
   const { document } = parseDocument(text, { nowMs: 0 });
   if (document === undefined) throw new Error("not valid");
   for (const { path, content, mode } of renderNode({ document, hostname: "n1", machineId: "m", addresses }).files) {
     fake.put(path, content.replace("<secret:ha.authPass>", "s3cret-1"), { mode });
   }
-  const argv = (installArgv(document, addresses) ?? []).slice(1).map((each) => each.replaceAll(" ", "\\x20"));
+  const argv = (k0sInstallArgv(document, addresses) ?? []).slice(1).map((each) => each.replaceAll(" ", "\\x20"));
   fake.put("/etc/systemd/system/k0scontroller.service", `[Service]\nExecStart=/usr/bin/k0s ${argv.join(" ")}\n`);
   fake.put("/proc/sys/kernel/hostname", "n1\n");
   fake.put("/etc/machine-id", "m\n");
   fake.drop("/etc/corium/config.yaml");
   let row: Baseline | undefined;
   const baseline = { get: () => row, set: (next: Baseline) => void (row = next) };
-  const state: State = { ...node.state(), baseline };
+  const state: NodeStateStore = { ...node.state(), baseline };
   const dependencies = { ...node.dependencies, state };
   return {
     fake,
@@ -73,7 +73,7 @@ test("records the running document as the baseline in one operation, writes only
   expect(Object.keys(baseline?.rendered ?? {})).toContain(CONFIG);
   // After the adoption the node behaves like any other.
   const apply = { text: PLAIN, ownPatch: false, isDryRun: false, requester };
-  expect(await serveApply(node.dependencies, apply)).toMatchObject({ answer: { status: "unchanged" } });
+  expect(await handleApplyRequest(node.dependencies, apply)).toMatchObject({ answer: { status: "unchanged" } });
 });
 
 test("refuses an operator's document that turns off the API they are using", async () => {

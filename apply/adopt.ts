@@ -5,34 +5,34 @@
 import type { AdoptAnswer, ConfigReason } from "../api/wire.ts";
 import { parse } from "yaml";
 import type { Document } from "../config/document.ts";
-import { ANY_TIME } from "../config/load.ts";
-import { inlineSecrets } from "../config/secrets.ts";
+import { ALREADY_APPLIED_TIME } from "../config/load.ts";
+import { collectInlineSecrets } from "../config/secrets.ts";
 import { addressesToRecord } from "../k0s/addresses.ts";
-import { unitOf } from "../k0s/argv.ts";
+import { k0sUnitNameOf } from "../k0s/argv.ts";
 import { valueAt } from "../k0s/merge.ts";
-import { parseUnit } from "../k0s/parse.ts";
-import { K0S_CONFIG, unitFile } from "../k0s/paths.ts";
-import { readVersion } from "../k0s/service/control.ts";
-import { isSameCommand } from "../k0s/unit.ts";
+import { parseK0sUnitCommand } from "../k0s/parse.ts";
+import { K0S_CONFIG, k0sUnitFilePath } from "../k0s/paths.ts";
+import { readK0sVersion } from "../k0s/service/control.ts";
+import { isSameUnitCommand } from "../k0s/unit.ts";
 import { type AppError, fail, formatError } from "../lib/core/app-error.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
 import type { Baseline, Requester } from "../state/model.ts";
-import { beginRun } from "../state/runner.ts";
-import { findHandEdits, keepHandEdits } from "./keep-hand-edits.ts";
-import { withStoredSecrets, writeSource } from "./apply-document.ts";
-import { type ExpectedNode, expectedNode } from "./expected.ts";
-import { nodeFingerprintKey } from "./fingerprint-key.ts";
-import { handEditDiff } from "./hand-edit.ts";
-import { secretFingerprints } from "./input-hash.ts";
-import { newBaseline } from "./new-baseline.ts";
-import type { NodeFacts } from "./plan.ts";
-import { type ApplyDependencies, busy, type Refused, refused } from "./service/model.ts";
-import { recordTogether } from "./transaction.ts";
+import { beginOperation } from "../state/runner.ts";
+import { findHandEdits, saveHandEdits } from "./keep-hand-edits.ts";
+import { withStoredVrrpPassword, writeConfigFile } from "./apply-document.ts";
+import { type ExpectedNode, renderExpectedNode } from "./expected.ts";
+import { ensureFingerprintKey } from "./fingerprint-key.ts";
+import { formatHandEditDiff } from "./hand-edit.ts";
+import { computeSecretFingerprints } from "./input-hash.ts";
+import { buildBaseline } from "./new-baseline.ts";
+import type { RecordedNodeFacts } from "./plan.ts";
+import { type ApplyDependencies, busyApplyRefusal, type ApplyRefusal, applyRefusal } from "./service/model.ts";
+import { runStateTransaction } from "./transaction.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
-import { secretFieldOf } from "../lib/core/rendered.ts";
-import { fillFiles } from "../provision/parts/change.ts";
+import { findSecretPlaceholderField } from "../lib/core/rendered.ts";
+import { fillSecretPlaceholders } from "../provision/parts/change.ts";
 import { withStoredPasswords } from "./passwords.ts";
 
 export interface AdoptRequest {
@@ -41,46 +41,47 @@ export interface AdoptRequest {
   readonly requester: Requester;
 }
 
-export type AdoptOutcome = { readonly kind: "answer"; readonly answer: AdoptAnswer } | Refused;
+export type AdoptOutcome = { readonly kind: "answer"; readonly answer: AdoptAnswer } | ApplyRefusal;
 
 export async function adoptBaseline(dependencies: ApplyDependencies, request: AdoptRequest): Promise<AdoptOutcome> {
   // Expiry dates are ignored: the document describes what already runs, even if something in it has expired since.
-  const { findings, document } = dependencies.parse(request.text, ANY_TIME);
+  const { findings, document } = dependencies.parse(request.text, ALREADY_APPLIED_TIME);
   if (document === undefined) {
-    return refused(400, "invalid-document", "the document is not valid, and nothing was recorded; see problems", {
+    return applyRefusal(400, "invalid-document", "the document is not valid, and nothing was recorded; see problems", {
       problems: findings,
     });
   }
   if (document.role === undefined)
-    return refused(
+    return applyRefusal(
       409,
       "differs",
       "role: the document gives the node none, so it is not what it runs; name the document that was applied last",
     );
   // api.enabled is not rendered into any file, so the comparison below would not notice it.
   if (request.requester.kind === "operator" && document.api?.enabled === false)
-    return refused(
+    return applyRefusal(
       409,
       "closes-api",
       "api.enabled: that document turns off the API that you ask through, and whoever lost the record would be locked out; name the document that was applied last, or adopt this one on the node's console",
     );
   const found = await compareNodeWithDocument(dependencies, document);
-  if (!found.ok) return refused(503, found.error.code, `the node could not be compared: ${formatError(found.error)}`);
+  if (!found.ok)
+    return applyRefusal(503, found.error.code, `the node could not be compared: ${formatError(found.error)}`);
   const { differences } = found.value;
   if (differences.length > 0) {
     const names = differences.map(({ path, message }) => path ?? message).join(", ");
     const error = `this node does not run that document; what it would render differs in ${names}; name the document that was applied last`;
-    return refused(409, "differs", error, { differences });
+    return applyRefusal(409, "differs", error, { differences });
   }
   if (request.isDryRun) return { kind: "answer", answer: { status: "planned", warnings: findings } };
-  const run = beginRun(dependencies, "baseline-adopt", request.requester);
-  if (!run.ok) return busy(run.error);
+  const run = beginOperation(dependencies, "baseline-adopt", request.requester);
+  if (!run.ok) return busyApplyRefusal(run.error);
   const operation = run.value.id;
   const recorded = await recordAdoptedBaseline(dependencies, request, { ...found.value, document });
   if (!recorded.ok) {
     const failureReason = formatError(recorded.error);
     run.value.fail(failureReason);
-    return refused(503, recorded.error.code, `nothing was recorded: ${failureReason}`, { operation });
+    return applyRefusal(503, recorded.error.code, `nothing was recorded: ${failureReason}`, { operation });
   }
   const message = "what this node runs is recorded again: the document that was named matches its files";
   run.value.succeed({ kind: "baseline-adopted", severity: "warning", message });
@@ -89,7 +90,7 @@ export async function adoptBaseline(dependencies: ApplyDependencies, request: Ad
 
 interface NodeComparison {
   readonly differences: readonly ConfigReason[];
-  readonly node: NodeFacts;
+  readonly node: RecordedNodeFacts;
   readonly k0sVersion: string;
   readonly rendered: Baseline["rendered"];
   readonly secrets: ReadonlyMap<string, Secret>;
@@ -104,13 +105,13 @@ async function compareNodeWithDocument(
   document: Document,
 ): Promise<Result<NodeComparison, AppError>> {
   const { host } = dependencies;
-  const version = await readVersion(host);
+  const version = await readK0sVersion(host);
   if (!version.ok) return version;
   const hostname = await host.files.readText("/proc/sys/kernel/hostname");
   const machineId = await host.files.readText("/etc/machine-id");
   if (!hostname.ok) return hostname;
   if (!machineId.ok) return machineId;
-  const stored = await withStoredSecrets(host, inlineSecrets(document));
+  const stored = await withStoredVrrpPassword(host, collectInlineSecrets(document));
   if (!stored.ok) return stored;
   const secrets = await withStoredPasswords(host, document, stored.value);
   let best: NodeComparison | undefined;
@@ -137,7 +138,7 @@ async function readAddressCandidates(
   document: Document,
 ): Promise<{ readonly candidates: readonly (string | undefined)[]; readonly second?: string }> {
   const config = await host.files.readText(K0S_CONFIG);
-  const unit = await host.files.readText(unitFile(unitOf(document)));
+  const unit = await host.files.readText(k0sUnitFilePath(k0sUnitNameOf(document)));
   const found: unknown[] = [];
   if (config.ok) {
     const read = readYaml(config.value);
@@ -145,7 +146,7 @@ async function readAddressCandidates(
     found.push(valueAt(read, ["spec", "api", "address"]), valueAt(read, ["spec", "storage", "etcd", "peerAddress"]));
     if (Array.isArray(instances)) found.push(valueAt(instances[0], ["unicastSourceIP"]));
   }
-  const command = unit.ok ? parseUnit(unit.value) : undefined;
+  const command = unit.ok ? parseK0sUnitCommand(unit.value) : undefined;
   const extra = command?.ok === true ? command.value.flags.get("kubelet-extra-args") : undefined;
   const [first, second] = /--node-ip=(\S+)/.exec(extra ?? "")?.[1]?.split(",") ?? [];
   found.push(first);
@@ -164,12 +165,12 @@ function readYaml(text: string): unknown {
 async function compareRenderedFiles(
   { host, state }: ApplyDependencies,
   document: Document,
-  node: NodeFacts,
+  node: RecordedNodeFacts,
   stored: ReadonlyMap<string, Secret>,
 ): Promise<Pick<NodeComparison, "differences" | "rendered" | "secrets">> {
-  const fingerprintKey = nodeFingerprintKey(state.meta, host.random);
+  const fingerprintKey = ensureFingerprintKey(state.meta, host.random);
   const handedOver = state.handover.done()?.stack;
-  const expected = expectedNode({ document, node, owned: state.owned.list(), handedOver });
+  const expected = renderExpectedNode({ document, node, owned: state.owned.list(), handedOver });
   const secrets = new Map(stored);
   const differences: ConfigReason[] = [];
   const rendered: Record<string, string> = {};
@@ -181,16 +182,21 @@ async function compareRenderedFiles(
       continue;
     }
     rendered[path] = sha256Of(found.value);
-    const field = secretFieldOf(file);
+    const field = findSecretPlaceholderField(file);
     // The whole file is a secret that may be known only to its source. It is compared only if the document holds the
     // secret's value.
     const known = field === undefined ? undefined : stored.get(field)?.reveal().trim();
     if (field !== undefined) secrets.set(field, new Secret(field, found.value.trim()));
     if (field !== undefined && (known === undefined || known === found.value.trim())) continue;
-    const filled = fillFiles([file], secrets);
+    const filled = fillSecretPlaceholders([file], secrets);
     if (filled.ok && filled.value[0]?.content === found.value) continue;
-    const fingerprints = secretFingerprints(secrets, fingerprintKey);
-    const diff = handEditDiff({ expected: file, found: found.value, secretFingerprints: fingerprints, fingerprintKey });
+    const fingerprints = computeSecretFingerprints(secrets, fingerprintKey);
+    const diff = formatHandEditDiff({
+      expected: file,
+      found: found.value,
+      secretFingerprints: fingerprints,
+      fingerprintKey,
+    });
     const message = `${path} differs from what that document renders`;
     differences.push({ code: "file-changed", message, path, ...(diff === undefined ? {} : { diff }) });
   }
@@ -202,10 +208,10 @@ async function findUnitDifference(
   document: Document,
   { k0s }: ExpectedNode,
 ): Promise<readonly ConfigReason[]> {
-  const path = unitFile(unitOf(document));
+  const path = k0sUnitFilePath(k0sUnitNameOf(document));
   const text = await host.files.readText(path);
-  const command = text.ok ? parseUnit(text.value) : undefined;
-  if (k0s !== undefined && command?.ok === true && isSameCommand(command.value, k0s)) return [];
+  const command = text.ok ? parseK0sUnitCommand(text.value) : undefined;
+  if (k0s !== undefined && command?.ok === true && isSameUnitCommand(command.value, k0s)) return [];
   const message = `${path} does not start k0s as that document has it (role, labels, taints, address, token)`;
   return [{ code: "unit-changed", message, path }];
 }
@@ -216,18 +222,18 @@ async function recordAdoptedBaseline(
   { document, node, k0sVersion, rendered, secrets }: NodeComparison & { readonly document: Document },
 ): Promise<Result<void, AppError>> {
   const source = [{ path: paths.config, recorded: undefined, content: request.text }];
-  const kept = await keepHandEdits(host, paths.stateDir, await findHandEdits(host, paths.stateDir, source));
+  const kept = await saveHandEdits(host, paths.stateDir, await findHandEdits(host, paths.stateDir, source));
   if (!kept.ok) return kept;
-  const written = await writeSource(host, paths.config, request.text);
+  const written = await writeConfigFile(host, paths.config, request.text);
   if (!written.ok) return written;
   const atMs = host.clock.nowMs();
-  const fingerprintKey = nodeFingerprintKey(state.meta, host.random);
+  const fingerprintKey = ensureFingerprintKey(state.meta, host.random);
   const isHandedOver = state.handover.done() !== undefined;
   const { requester, text } = request;
-  return recordTogether(state, () => {
+  return runStateTransaction(state, () => {
     const stored = state.documents.add({ text, atMs, requester, origin: "apply" });
     const baselineFields = { document, stored, secrets, k0sVersion, rendered, atMs, fingerprintKey, isHandedOver };
-    state.baseline.set(newBaseline({ ...node, ...baselineFields }));
+    state.baseline.set(buildBaseline({ ...node, ...baselineFields }));
     if (state.meta.get("in-service-at-ms") === undefined) state.meta.set("in-service-at-ms", String(atMs));
   });
 }

@@ -5,14 +5,14 @@ import type { Host } from "../lib/core/ports.ts";
 import { appError } from "../lib/core/app-error.ts";
 import { err, ok } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
-import { fillSecrets } from "../k0s/fill.ts";
+import { fillK0sSecrets } from "../k0s/fill.ts";
 import { renderNode } from "../provision/parts/render.ts";
-import { changeDocument, makeDocument } from "../test/support/document-fixture.ts";
+import { withDocumentOverrides, makeDocument } from "../test/support/document-fixture.ts";
 import { fakeHost, type FakeHost, MachineDied } from "../test/support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../test/support/fake-k0s.ts";
-import { applyDocument, type ApplyEnd, type ApplyPorts, finishRecorded } from "./apply-document.ts";
+import { applyDocument, type ApplyDocumentResult, type ApplyPorts, finishRecordedApply } from "./apply-document.ts";
 import { planApply } from "./plan.ts";
-import { recoverApply } from "./undo/undo.ts";
+import { recoverOpenUndoRecords } from "./undo/undo.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 
 /** These tests simulate one boot for each host call, on a machine that may be busy. */
@@ -61,7 +61,7 @@ class Node {
     this.k0s = k0s;
     this.fake = fakeHost({ programs: { k0s: k0s.program } });
     for (const rendered of renderNode({ document: before, ...node }).files) {
-      const file = fillSecrets(rendered, secrets);
+      const file = fillK0sSecrets(rendered, secrets);
       if (!file.ok) throw new Error(file.error.message);
       this.fake.put(file.value.path, file.value.content, { mode: file.value.mode });
       // The host's file port also keeps a persistent copy of each file under /etc, so the fixture does the same.
@@ -101,7 +101,7 @@ class Node {
   apply(
     to: Document = after,
     more: { host?: Host; ports?: Partial<ApplyPorts>; from?: Document } = {},
-  ): Promise<ApplyEnd> {
+  ): Promise<ApplyDocumentResult> {
     const plan = planApply({ running: more.from ?? before, proposal: to, node, fingerprintKey: "key" });
     const ports = { ...this.ports(more.host), ...more.ports };
     return applyDocument(
@@ -120,13 +120,13 @@ class Node {
   }
 
   async recover(host: Host = this.fake): Promise<readonly { readonly outcome: string }[]> {
-    const done = await recoverApply({
+    const done = await recoverOpenUndoRecords({
       mountPoints: [],
       host,
       stateDir: "/var/lib/corium",
       isAwaited: () => false,
       isRecorded: (hash) => this.recorded.sha256 === hash,
-      finish: (record) => finishRecorded(this.ports(host), this.recorded, record),
+      finish: (record) => finishRecordedApply(this.ports(host), this.recorded, record),
     });
     if (!done.ok) throw new Error(done.error.message);
     return done.value;
@@ -204,7 +204,7 @@ test("does not restart k0s when only manifests and timers change", async () => {
 
 test("makes no host calls for a refused change", async () => {
   const one = new Node();
-  expect((await one.apply(changeDocument(after, { node: { name: "other" } }))).status).toBe("failed");
+  expect((await one.apply(withDocumentOverrides(after, { node: { name: "other" } }))).status).toBe("failed");
   expect(one.fake.calls).toEqual([]);
 });
 
@@ -282,7 +282,7 @@ describe("when the disk is full during a rollback", () => {
     };
     return { host: { ...fake, files: { ...fake.files, write } }, fill };
   }
-  async function applyWithFullDisk(one: Node, freeSpaceAfterMs: number): Promise<ApplyEnd> {
+  async function applyWithFullDisk(one: Node, freeSpaceAfterMs: number): Promise<ApplyDocumentResult> {
     const { host, fill } = hostWithFullDisk(one, freeSpaceAfterMs);
     const record: ApplyPorts["record"] = () => {
       fill();

@@ -1,7 +1,7 @@
 /**
  * Applies a document to a running node atomically: either every safe change takes effect or none does.
  * The steps are: check → snapshot → write → restart → wait until k0s responds → confirm → record. Any failure before
- * the record step restores the files. `recoverApply` does the same after the process or the machine died partway.
+ * the record step restores the files. `recoverOpenUndoRecords` does the same after the process or the machine died partway.
  */
 import { type AppError, appError, fail } from "../lib/core/app-error.ts";
 import type { Paths } from "../lib/core/paths.ts";
@@ -10,23 +10,29 @@ import { err, ok, type Result } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
 import { parse } from "yaml";
 import { valueAt } from "../k0s/merge.ts";
-import { waitForStacks } from "../k0s/manifests/ask.ts";
+import { waitForManifestStacks } from "../k0s/manifests/ask.ts";
 import { K0S_CONFIG, type K0sUnit } from "../k0s/paths.ts";
-import { readAsked, readCharts, waitForCharts, waitForHelm } from "../k0s/charts/ask.ts";
+import { readConfiguredCharts, readChartStates, waitForCharts, waitForHelmIdle } from "../k0s/charts/ask.ts";
 import type { ChartState } from "../k0s/charts/parse.ts";
-import { statesBeforeChange } from "../k0s/charts/progress.ts";
-import { restartAndWait, service } from "../k0s/service/control.ts";
+import { chartStatesBeforeChange } from "../k0s/charts/progress.ts";
+import { restartK0sAndWait, k0sServiceName } from "../k0s/service/control.ts";
 import type { OperationStep, RenderedDigests } from "../state/model.ts";
 import type { PlannedApply } from "./service/model.ts";
-import { findHandEdits, keepHandEdits } from "./keep-hand-edits.ts";
+import { findHandEdits, saveHandEdits } from "./keep-hand-edits.ts";
 import type { ApplyPlan, FileChange } from "./plan.ts";
-import { closeRecord, holdAgain, markAwaited, restoreInTime, takeSnapshot } from "./undo/undo.ts";
-import type { Made, UndoRecord } from "./undo/model.ts";
+import {
+  closeUndoRecord,
+  restartK0sWithoutWaiting,
+  setUndoRecordConfirmation,
+  restoreUndoSnapshotWithRetry,
+  takeUndoSnapshot,
+} from "./undo/undo.ts";
+import type { UnrecordedChange, UndoRecord } from "./undo/model.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
-import { stacksOf, STEPS } from "./steps.ts";
-import { changeParts, prepareFiles } from "../provision/parts/change.ts";
+import { stackNamesOf, APPLY_STEPS } from "./steps.ts";
+import { applyPartFiles, prepareRenderedFiles } from "../provision/parts/change.ts";
 import { withOverlayKeys } from "./overlay.ts";
-import { withPasswords } from "./passwords.ts";
+import { withResolvedPasswords } from "./passwords.ts";
 
 export interface ApplyInput extends Pick<PlannedApply, "plan" | "proposal" | "text"> {
   readonly operation: string;
@@ -44,7 +50,7 @@ export interface ApplyInput extends Pick<PlannedApply, "plan" | "proposal" | "te
   /** Returns the summary of the render inputs that is stored in the baseline. */
   readonly inputsWith: (
     secrets: ReadonlyMap<string, Secret>,
-  ) => Pick<Made, "inputHash" | "secretFingerprints" | "moved">;
+  ) => Pick<UnrecordedChange, "inputHash" | "secretFingerprints" | "moved">;
   /** How long k0s may take to respond before the files are rolled back. */
   readonly timeoutMs?: number;
 }
@@ -55,7 +61,7 @@ export interface ApplyPorts {
   readonly report: (message: string) => void;
   readonly onStep: (step: Pick<OperationStep, "id" | "title">, state: OperationStep["state"]) => void;
   /** Stores the document and the new baseline. Both are durable when this returns. */
-  readonly record: (change: Made) => Result<void, AppError>;
+  readonly record: (change: UnrecordedChange) => Result<void, AppError>;
   /**
    * Runs between writing and restarting, to wait until the other controllers have written their files. An error rolls
    * the change back.
@@ -76,11 +82,11 @@ export interface ApplyPorts {
    */
   readonly isFollower?: true;
   /** Waits for an operator to confirm the change before it is recorded. An error rolls the change back. */
-  readonly confirm?: (change: Made, record: UndoRecord) => Promise<Result<void, AppError>>;
+  readonly confirm?: (change: UnrecordedChange, record: UndoRecord) => Promise<Result<void, AppError>>;
 }
 
 /** The state in which an apply left the node. */
-export type ApplyEnd =
+export type ApplyDocumentResult =
   | { readonly status: "unchanged" }
   | { readonly status: "reconciled"; readonly restarted: readonly string[]; readonly written: readonly string[] }
   /** The node runs the document, but Helm failed to install or upgrade a release. Nothing is rolled back. */
@@ -93,14 +99,14 @@ export type ApplyEnd =
   | { readonly status: "failed"; readonly error: AppError }
   /** The apply changed the node, failed, and restored the previous state. */
   | { readonly status: "rolled-back"; readonly error: AppError }
-  /** The rollback failed. `recoverApply` will retry it, and no other apply runs until it succeeds. */
+  /** The rollback failed. `recoverOpenUndoRecords` will retry it, and no other apply runs until it succeeds. */
   | { readonly status: "stuck"; readonly error: AppError };
 
 /**
  * Executes an apply plan and rolls back on failure. The plan must be based on the current baseline and must not be
- * refused. Callers run `recoverApply` first and run one apply at a time.
+ * refused. Callers run `recoverOpenUndoRecords` first and run one apply at a time.
  */
-export async function applyDocument(input: ApplyInput, ports: ApplyPorts): Promise<ApplyEnd> {
+export async function applyDocument(input: ApplyInput, ports: ApplyPorts): Promise<ApplyDocumentResult> {
   const { plan } = input;
   const { host, paths } = ports;
   if (plan.diff.result === "unchanged") return { status: "unchanged" };
@@ -108,18 +114,18 @@ export async function applyDocument(input: ApplyInput, ports: ApplyPorts): Promi
     return { status: "failed", error: appError("not-applicable", "this change is refused") };
   }
   const newSecrets = (plan.newSecrets ?? []).flatMap(({ field, secret }) => (secret ? [[field, secret] as const] : []));
-  const stored = await withStoredSecrets(host, new Map([...input.secrets, ...newSecrets]));
+  const stored = await withStoredVrrpPassword(host, new Map([...input.secrets, ...newSecrets]));
   const keys = stored.ok ? await withOverlayKeys(ports, input.proposal, plan.files, stored.value) : stored;
-  const secrets = keys.ok ? await withPasswords(ports, input.proposal, plan.diff.fields, keys.value) : keys;
+  const secrets = keys.ok ? await withResolvedPasswords(ports, input.proposal, plan.diff.fields, keys.value) : keys;
   if (!secrets.ok) return { status: "failed", error: secrets.error };
-  const changes = await runStep(ports, STEPS.check, () => prepareChanges(plan, secrets.value, host));
+  const changes = await runStep(ports, APPLY_STEPS.check, () => prepareChanges(plan, secrets.value, host));
   if (!changes.ok) return { status: "failed", error: changes.error };
-  const snapshot = await runStep(ports, STEPS.snapshot, async () => {
+  const snapshot = await runStep(ports, APPLY_STEPS.snapshot, async () => {
     const pathCheck = await checkConfigPath(host, paths.config);
     if (!pathCheck.ok) return pathCheck;
-    const kept = await keepHandEdits(host, paths.stateDir, plan.handEdits ?? []);
+    const kept = await saveHandEdits(host, paths.stateDir, plan.handEdits ?? []);
     if (!kept.ok) return kept;
-    return takeSnapshot(host, {
+    return takeUndoSnapshot(host, {
       stateDir: paths.stateDir,
       operation: input.operation,
       plan: { ...plan, files: changes.value },
@@ -130,7 +136,7 @@ export async function applyDocument(input: ApplyInput, ports: ApplyPorts): Promi
     });
   });
   if (!snapshot.ok) return { status: "failed", error: snapshot.error };
-  const chartsBefore = plan.charts.length === 0 ? undefined : await readCharts(host);
+  const chartsBefore = plan.charts.length === 0 ? undefined : await readChartStates(host);
   const runs =
     ports.hold === undefined ? new Map<K0sUnit, number>() : await readMainPids(host, snapshot.value.restarts);
   const before = { record: snapshot.value, runs };
@@ -139,7 +145,7 @@ export async function applyDocument(input: ApplyInput, ports: ApplyPorts): Promi
   const charts = await chartsToAwait(ports, plan.charts, chartsBefore?.ok === true ? chartsBefore.value : new Map());
   const done = await restartUnits(input, ports, snapshot.value);
   if (!done.ok) return rollBack(ports, input, before, done.error);
-  const change: Made = {
+  const change: UnrecordedChange = {
     text: input.text,
     rendered: digestsAfter(input.rendered, changes.value),
     ...input.inputsWith(secrets.value),
@@ -156,14 +162,14 @@ async function chartsToAwait(
   { host, isLast }: ApplyPorts,
   names: readonly string[],
   beforeWrite: ReadonlyMap<string, ChartState>,
-): Promise<Made["charts"]> {
+): Promise<UnrecordedChange["charts"]> {
   if (names.length === 0 || isLast?.() === false) return { names: [], before: [] };
   if (isLast === undefined) return { names, before: [...beforeWrite] };
   // The other controllers have restarted in the meantime, and one of them may already be the leader and run the new
   // add-ons.
-  const now = await readCharts(host);
+  const now = await readChartStates(host);
   const snapshots = now.ok ? [beforeWrite, now.value] : [beforeWrite];
-  return { names, before: [...statesBeforeChange(snapshots, await readAsked(host))] };
+  return { names, before: [...chartStatesBeforeChange(snapshots, await readConfiguredCharts(host))] };
 }
 
 /**
@@ -173,32 +179,36 @@ async function chartsToAwait(
 export async function concludeApply(
   input: Pick<ApplyInput, "timeoutMs">,
   ports: ApplyPorts,
-  before: Before,
-  change: Made,
-): Promise<ApplyEnd> {
+  before: PreApplyState,
+  change: UnrecordedChange,
+): Promise<ApplyDocumentResult> {
   const { record } = before;
   const { confirm } = ports;
   const confirmed =
-    confirm === undefined ? ok(undefined) : await runStep(ports, STEPS.confirm, () => confirm(change, record));
-  const recorded = confirmed.ok ? await runStep(ports, STEPS.record, async () => ports.record(change)) : confirmed;
+    confirm === undefined ? ok(undefined) : await runStep(ports, APPLY_STEPS.confirm, () => confirm(change, record));
+  const recorded = confirmed.ok
+    ? await runStep(ports, APPLY_STEPS.record, async () => ports.record(change))
+    : confirmed;
   if (!recorded.ok) return rollBack(ports, input, before, recorded.error);
   const finished = await finishApply(change.text, ports, record);
   // The change is recorded and can no longer be rolled back. The next start finishes any remaining cleanup.
   if (!finished.ok) ports.report(`recorded, but not yet tidied up: ${finished.error.message}`);
   if (change.moved?.hasPeerAddress === true && ports.tellEtcd !== undefined) {
-    const etcdResult = await runStep(ports, STEPS.etcd, ports.tellEtcd);
+    const etcdResult = await runStep(ports, APPLY_STEPS.etcd, ports.tellEtcd);
     const hint = "the node tries again by itself, and says so in an event; let no controller join before";
     if (!etcdResult.ok) return { status: "etcd-untold", error: { ...etcdResult.error, hint } };
   }
   const { names } = change.charts;
   if (names.length > 0) {
     const wanted = { names, before: new Map(change.charts.before) };
-    const released = await runStep(ports, STEPS.charts, () => waitForCharts(ports, wanted));
+    const released = await runStep(ports, APPLY_STEPS.charts, () => waitForCharts(ports, wanted));
     if (!released.ok) return { status: "chart-failed", error: released.error };
   }
-  const stacks = stacksOf(record.files.filter(({ after }) => after !== undefined));
+  const stacks = stackNamesOf(record.files.filter(({ after }) => after !== undefined));
   if (stacks.length > 0 && ports.isFollower !== true) {
-    const applied = await runStep(ports, STEPS.manifests, () => waitForStacks(ports, { stacks, sinceMs: record.atMs }));
+    const applied = await runStep(ports, APPLY_STEPS.manifests, () =>
+      waitForManifestStacks(ports, { stacks, sinceMs: record.atMs }),
+    );
     if (!applied.ok) return { status: "manifests-refused", error: applied.error };
   }
   return { status: "reconciled", restarted: record.restarts, written: record.files.map(({ path }) => path) };
@@ -225,7 +235,7 @@ async function prepareChanges(
   host: Host,
 ): Promise<Result<readonly FileChange[], AppError>> {
   const written = plan.files.flatMap(({ action, file }) => (action === "write" ? [file] : []));
-  const prepared = await prepareFiles({ host, secrets }, written);
+  const prepared = await prepareRenderedFiles({ host, secrets }, written);
   if (!prepared.ok) return prepared;
   const byPath = new Map(prepared.value.map((file) => [file.path, file]));
   return ok(plan.files.map((change) => ({ ...change, file: byPath.get(change.path) ?? change.file })));
@@ -235,7 +245,7 @@ async function prepareChanges(
  * Adds the VRRP password from the node's k0s.yaml to the secrets if they lack one, because the password's original
  * source may no longer exist.
  */
-export async function withStoredSecrets(
+export async function withStoredVrrpPassword(
   host: Host,
   secrets: ReadonlyMap<string, Secret>,
 ): Promise<Result<ReadonlyMap<string, Secret>, AppError>> {
@@ -259,10 +269,10 @@ export async function withStoredSecrets(
 async function writeChanges(ports: ApplyPorts, changes: readonly FileChange[]): Promise<Result<void, AppError>> {
   const { host, report: warn } = ports;
   const files = changes.map(({ action, path, file }) => (action === "remove" ? { path } : file));
-  const written = await runStep(ports, STEPS.write, () => changeParts({ host, reason: "apply", warn }, files));
+  const written = await runStep(ports, APPLY_STEPS.write, () => applyPartFiles({ host, reason: "apply", warn }, files));
   if (!written.ok) return written;
   const { hold } = ports;
-  return hold === undefined ? ok(undefined) : runStep(ports, STEPS.hold, hold);
+  return hold === undefined ? ok(undefined) : runStep(ports, APPLY_STEPS.hold, hold);
 }
 
 function digestsAfter(before: RenderedDigests, changes: readonly FileChange[]): RenderedDigests {
@@ -279,8 +289,8 @@ async function restartUnits(input: ApplyInput, ports: ApplyPorts, record: UndoRe
     const stepInfo = { id: `apply:restart:${unit}`, title: `restart ${unit}` };
     const done = await runStep(ports, stepInfo, async () => {
       const wait = { unit, ...(input.timeoutMs === undefined ? {} : { timeoutMs: input.timeoutMs }) };
-      if (input.plan.diff.charts.length > 0) await waitForHelm(ports);
-      const restarted = await restartAndWait(ports, wait);
+      if (input.plan.diff.charts.length > 0) await waitForHelmIdle(ports);
+      const restarted = await restartK0sAndWait(ports, wait);
       return restarted.ok && ports.settle !== undefined ? ports.settle() : restarted;
     });
     if (!done.ok) return done;
@@ -293,32 +303,32 @@ async function finishApply(
   { host, paths }: ApplyPorts,
   record: UndoRecord,
 ): Promise<Result<void, AppError>> {
-  const source = await replaceSource({ host, paths }, record, text);
-  return source.ok ? closeRecord(host, paths.stateDir, record, "applied") : source;
+  const source = await replaceConfigFile({ host, paths }, record, text);
+  return source.ok ? closeUndoRecord(host, paths.stateDir, record, "applied") : source;
 }
 
 /**
  * Writes the document to /etc/corium/config.yaml, first saving a copy of any manual edit made there since the apply
  * began.
  */
-export async function replaceSource(
+export async function replaceConfigFile(
   { host, paths }: Pick<ApplyPorts, "host" | "paths">,
   { sourceSha256 }: Pick<UndoRecord, "sourceSha256">,
   text: string,
 ): Promise<Result<void, AppError>> {
   if (sourceSha256 !== undefined) {
     const replaced = [{ path: paths.config, recorded: sourceSha256, content: text }];
-    const kept = await keepHandEdits(host, paths.stateDir, await findHandEdits(host, paths.stateDir, replaced));
+    const kept = await saveHandEdits(host, paths.stateDir, await findHandEdits(host, paths.stateDir, replaced));
     if (!kept.ok) return kept;
   }
-  return writeSource(host, paths.config, text);
+  return writeConfigFile(host, paths.config, text);
 }
 
 /**
  * Writes the document verbatim, including comments, to the node's config file. The mode is 0600 because the document
  * may hold secrets.
  */
-export const writeSource = (host: Host, path: string, text: string): Promise<Result<void, AppError>> =>
+export const writeConfigFile = (host: Host, path: string, text: string): Promise<Result<void, AppError>> =>
   host.files.write(path, text, { mode: 0o600 });
 
 /**
@@ -332,7 +342,7 @@ async function checkConfigPath(host: Host, path: string): Promise<Result<void, A
   return fail("source", `${path} is a folder, and the document is written there`, { hint: "move it away" });
 }
 
-export interface Before {
+export interface PreApplyState {
   readonly record: UndoRecord;
   /** The main PID of each k0s unit before any file was written. */
   readonly runs: ReadonlyMap<K0sUnit, number>;
@@ -345,7 +355,7 @@ export interface Before {
 async function readMainPids(host: Host, units: readonly K0sUnit[]): Promise<ReadonlyMap<K0sUnit, number>> {
   const runs = new Map<K0sUnit, number>();
   for (const unit of units) {
-    const status = await host.systemd.status(service(unit));
+    const status = await host.systemd.status(k0sServiceName(unit));
     if (status.ok && status.value.mainPid !== 0) runs.set(unit, status.value.mainPid);
   }
   return runs;
@@ -357,18 +367,18 @@ const ROLLBACK_RETRY_HINT =
 async function rollBack(
   ports: ApplyPorts,
   input: Pick<ApplyInput, "timeoutMs">,
-  before: Before,
+  before: PreApplyState,
   cause: AppError,
-): Promise<ApplyEnd> {
+): Promise<ApplyDocumentResult> {
   const { host, paths } = ports;
   const { record } = before;
   ports.report("putting the files back");
   // Mark the record first, so that a start in the middle of the rollback does not wait for confirmation of a
   // half-restored change. If the disk is too full for the mark, restoring the files matters more.
-  if (ports.confirm !== undefined) await markAwaited(host, paths.stateDir, record);
+  if (ports.confirm !== undefined) await setUndoRecordConfirmation(host, paths.stateDir, record);
   const undone = await restoreFilesAndRestart(ports, input, before);
   if (undone.ok) {
-    const closed = await closeRecord(host, paths.stateDir, record, "undone");
+    const closed = await closeUndoRecord(host, paths.stateDir, record, "undone");
     if (closed.ok) return { status: "rolled-back", error: cause };
     const message = `the change failed (${cause.message}) and was taken back, which could not be recorded`;
     return { status: "stuck", error: appError("undo", message, { cause: closed.error, hint: ROLLBACK_RETRY_HINT }) };
@@ -385,16 +395,16 @@ async function rollBack(
 async function restoreFilesAndRestart(
   ports: ApplyPorts,
   input: Pick<ApplyInput, "timeoutMs">,
-  { record, runs }: Before,
+  { record, runs }: PreApplyState,
 ): Promise<Result<void, AppError>> {
-  const restored = await restoreInTime(ports, ports.paths.stateDir, record);
+  const restored = await restoreUndoSnapshotWithRetry(ports, ports.paths.stateDir, record);
   if (!restored.ok) return restored;
   const running = runs.size === 0 ? runs : await readMainPids(ports.host, record.restarts);
   for (const unit of record.restarts) {
     // A process that has run since before the apply never read the new files, so it needs no restart.
     if (runs.has(unit) && runs.get(unit) === running.get(unit)) continue;
     const wait = { unit, ...(input.timeoutMs === undefined ? {} : { timeoutMs: input.timeoutMs }) };
-    const back = await (record.wasHeld ? holdAgain(ports.host, unit) : restartAndWait(ports, wait));
+    const back = await (record.wasHeld ? restartK0sWithoutWaiting(ports.host, unit) : restartK0sAndWait(ports, wait));
     // The files are restored and nothing more can be done here. k0s keeps retrying by itself.
     if (!back.ok) ports.report(`${unit} does not answer with the old files either: ${back.error.message}`);
   }
@@ -403,13 +413,13 @@ async function restoreFilesAndRestart(
 
 /**
  * Writes /etc/corium/config.yaml for an interrupted apply whose document is already the baseline. Used by
- * `recoverApply`.
+ * `recoverOpenUndoRecords`.
  */
-export async function finishRecorded(
+export async function finishRecordedApply(
   { host, paths }: Pick<ApplyPorts, "host" | "paths">,
   document: { readonly text: string; readonly sha256: string },
   record: UndoRecord,
 ): Promise<Result<void, AppError>> {
   if (document.sha256 !== record.documentSha256) return err(appError("undo", "the recorded document is another one"));
-  return replaceSource({ host, paths }, record, document.text);
+  return replaceConfigFile({ host, paths }, record, document.text);
 }

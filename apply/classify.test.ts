@@ -2,10 +2,10 @@ import { describe, expect, test } from "bun:test";
 import type * as z from "zod";
 import { parseDocument } from "../config/load.ts";
 import type { Document } from "../config/document.ts";
-import { metaOf } from "../config/schema/meta.ts";
+import { getFieldMeta } from "../config/schema/meta.ts";
 import { documentSchema } from "../config/schema/root.ts";
-import { shapeOf } from "../config/schema/walk.ts";
-import type { ChartStanding } from "../k0s/charts/parse.ts";
+import { getSchemaShape } from "../config/schema/walk.ts";
+import type { ChartPresence } from "../k0s/charts/parse.ts";
 import { makeDocument } from "../test/support/document-fixture.ts";
 import { diffDocuments } from "./classify.ts";
 import { diffFields } from "./fields.ts";
@@ -27,8 +27,8 @@ function mutations(
   path = "",
   build: (value: unknown) => object = (v) => v as object,
 ): readonly { path: string; class: string; patch: (value: unknown) => object }[] {
-  const shape = shapeOf(schema);
-  const { class: fieldClass } = metaOf(schema);
+  const shape = getSchemaShape(schema);
+  const { class: fieldClass } = getFieldMeta(schema);
   if (fieldClass !== undefined)
     return /\]\.name$|^registries\[x\]\.host$/.test(path) ? [] : [{ path, class: fieldClass, patch: build }];
   if (shape.kind === "list")
@@ -162,7 +162,7 @@ test("refuses dropping the addons list, naming each add-on and how to uninstall 
 describe("a chart dropped from the document", () => {
   const both = makeDocument({ role: "controller", addons: [addon("cert-manager"), addon("metallb")] });
   const one = makeDocument({ role: "controller", addons: [addon("cert-manager")] });
-  const diffWithPresence = (presence: ChartStanding | undefined, proposal = one) =>
+  const diffWithPresence = (presence: ChartPresence | undefined, proposal = one) =>
     diffDocuments(both, proposal, {
       ...options,
       ...(presence === undefined ? {} : { standings: new Map([["metallb", presence]]) }),

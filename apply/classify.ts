@@ -4,20 +4,20 @@
  */
 import type { FieldChange, FieldClass, Removal } from "../api/wire.ts";
 import type { Document } from "../config/document.ts";
-import { withStandIns } from "../config/replaced.ts";
+import { normalizeReplacedDisks } from "../config/replaced.ts";
 import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import type { ReplacedDisk } from "../lib/core/disk.ts";
-import type { ChartStanding } from "../k0s/charts/parse.ts";
-import { unitOf } from "../k0s/argv.ts";
-import { renderKubelet } from "../k0s/kubelet.ts";
-import { isSame } from "./canonical.ts";
-import { clusterConfig } from "../k0s/cluster-config.ts";
-import { type Change, diffFields, type FieldDiff, type Gone } from "./fields.ts";
-import { withFingerprints } from "./fingerprint.ts";
-import { goneObjects } from "./objects.ts";
-import { changedOverrides, chartNames, isSameConfig } from "./overrides.ts";
-import { namesOtherK0s, wordedAs } from "./same-meaning.ts";
-import { renderOutbound } from "../provision/outbound/render.ts";
+import type { ChartPresence } from "../k0s/charts/parse.ts";
+import { k0sUnitNameOf } from "../k0s/argv.ts";
+import { renderKubeletDropIn } from "../k0s/kubelet.ts";
+import { isSameJson } from "./canonical.ts";
+import { buildClusterConfig } from "../k0s/cluster-config.ts";
+import { type RawFieldChange, diffFields, type FieldDiff, type RemovedListEntry } from "./fields.ts";
+import { maskSecretsForDisplay } from "./fingerprint.ts";
+import { findRemovedManifestObjects } from "./objects.ts";
+import { findChangedPatchOverrides, listChartNames, isEquivalentK0sConfig } from "./overrides.ts";
+import { requestsOtherK0sVersion, alignEquivalentFields } from "./same-meaning.ts";
+import { renderProxyAndTrustFiles } from "../provision/outbound/render.ts";
 
 export interface DocumentDiff {
   readonly result: "unchanged" | "reconcilable" | "guarded" | "refused";
@@ -63,7 +63,7 @@ export interface DiffOptions {
    * The state in the live cluster of each chart that the proposal drops. A chart may be dropped only if it is already
    * uninstalled.
    */
-  readonly standings?: ReadonlyMap<string, ChartStanding>;
+  readonly standings?: ReadonlyMap<string, ChartPresence>;
   /** The manifest stack that GitOps now owns. The document may drop it but not otherwise change it. */
   readonly handedOver?: string;
   /** The secrets whose values have changed although both documents name the same source. */
@@ -75,7 +75,7 @@ export interface DiffOptions {
 const OBJECT_REMOVAL_HINT =
   "k0s would delete it, with what depends on it: keep it in the document; a workload that is not wanted can be scaled to 0";
 
-function chartHint(name: string, presence: ChartStanding | undefined, then = "the document may drop it"): string {
+function chartHint(name: string, presence: ChartPresence | undefined, then = "the document may drop it"): string {
   const uninstall = `kubectl delete chart -n kube-system k0s-addon-chart-${name}`;
   switch (presence?.is) {
     case "leaving":
@@ -92,7 +92,7 @@ function chartHint(name: string, presence: ChartStanding | undefined, then = "th
 }
 
 /** Describes a removed add-on, stack or manifest file. The files of a removed stack are not listed separately. */
-function describeRemoval(gone: Gone, { standings }: DiffOptions): Removal {
+function describeRemoval(gone: RemovedListEntry, { standings }: DiffOptions): Removal {
   const { path, name } = gone;
   if (gone.list === "addons") return { path, name, hint: chartHint(name, standings?.get(name)) };
   if (gone.list === "manifests") return { path, name, hint: OBJECT_REMOVAL_HINT };
@@ -112,9 +112,9 @@ const isChartUninstalled = (name: string | undefined, { standings }: DiffOptions
 /** Reclassifies removals that delete nothing from the cluster as ordinary safe changes. */
 function allowHarmlessRemovals({ changes, gone }: FieldDiff, options: DiffOptions): FieldDiff {
   const { handedOver } = options;
-  const isHarmless = ({ list, name }: Gone): boolean =>
+  const isHarmless = ({ list, name }: RemovedListEntry): boolean =>
     list === "addons" ? isChartUninstalled(name, options) : list === "manifests" && name === handedOver;
-  const harmlessRemovals = gone.filter(isHarmless).map(({ path, list, entry }): Change => ({
+  const harmlessRemovals = gone.filter(isHarmless).map(({ path, list, entry }): RawFieldChange => ({
     path,
     class: "safe",
     name: list,
@@ -139,8 +139,8 @@ function allowHarmlessRemovals({ changes, gone }: FieldDiff, options: DiffOption
  * triggers no action.
  */
 function allowUpgradedVersion(found: FieldDiff, proposal: Document, { k0sVersion }: DiffOptions): FieldDiff {
-  if (k0sVersion === undefined || namesOtherK0s(proposal, k0sVersion)) return found;
-  const relaxed = (change: Change): Change =>
+  if (k0sVersion === undefined || requestsOtherK0sVersion(proposal, k0sVersion)) return found;
+  const relaxed = (change: RawFieldChange): RawFieldChange =>
     change.path === "kubernetes.version" ? { ...change, class: "spent" } : change;
   return { ...found, changes: found.changes.map(relaxed) };
 }
@@ -160,12 +160,12 @@ const isHandedOverStackEdited = (stack: string | undefined, { changes, gone }: F
 
 function findRemoved(
   { running, proposal }: { readonly running: Document; readonly proposal: Document },
-  gone: readonly Gone[],
+  gone: readonly RemovedListEntry[],
   vanished: readonly string[],
   options: DiffOptions,
 ): Removal[] {
   const removed = gone.map((entry) => describeRemoval(entry, options));
-  for (const { stack, file, object } of goneObjects(running.manifests, proposal.manifests)) {
+  for (const { stack, file, object } of findRemovedManifestObjects(running.manifests, proposal.manifests)) {
     removed.push({
       path: `manifests[${stack}].files[${file}].content`,
       name: `${stack}/${file}/${object}`,
@@ -180,7 +180,7 @@ function findRemoved(
 }
 
 function findDroppedCharts(
-  gone: readonly Gone[],
+  gone: readonly RemovedListEntry[],
   { before, after }: { readonly before: readonly string[]; readonly after: readonly string[] },
   { standings }: DiffOptions,
 ): readonly string[] {
@@ -191,19 +191,19 @@ function findDroppedCharts(
 
 /** Returns the document's k0s.yaml content, or undefined for a worker or a node without a role, which have none. */
 const k0sConfigOf = (document: Document, addresses: RecordedAddresses): unknown =>
-  document.role === undefined || document.role === "worker" ? undefined : clusterConfig(document, addresses);
+  document.role === undefined || document.role === "worker" ? undefined : buildClusterConfig(document, addresses);
 
 const withoutPatch = (document: Document): Document => ({ ...document, k0s: { patch: {} } });
 
 const toPublicChange = (
-  { name, path, class: fieldClass, ...sides }: Change,
+  { name, path, class: fieldClass, ...sides }: RawFieldChange,
   key: string,
   options: DiffOptions,
 ): FieldChange => ({
   path,
   class: fieldClass,
-  ...("old" in sides ? { old: withFingerprints(sides.old, name, key) } : {}),
-  ...("new" in sides ? { new: withFingerprints(sides.new, name, key) } : {}),
+  ...("old" in sides ? { old: maskSecretsForDisplay(sides.old, name, key) } : {}),
+  ...("new" in sides ? { new: maskSecretsForDisplay(sides.new, name, key) } : {}),
   ...hintOf(path, fieldClass, options),
 });
 
@@ -221,19 +221,19 @@ const isPassword = ({ path }: FieldChange): boolean =>
 
 export function diffDocuments(running: Document, proposal: Document, options: DiffOptions): DocumentDiff {
   const replaced = options.replaced ?? [];
-  const before = withStandIns(running, replaced);
-  const after = wordedAs(before, withStandIns(proposal, replaced), options.k0sVersion);
+  const before = normalizeReplacedDisks(running, replaced);
+  const after = alignEquivalentFields(before, normalizeReplacedDisks(proposal, replaced), options.k0sVersion);
   const found = allowHarmlessRemovals(allowUpgradedVersion(diffFields(before, after), after, options), options);
   const { changes, gone } = found;
   const addresses = options.addresses ?? {};
   const configs = { running: k0sConfigOf(running, addresses), proposal: k0sConfigOf(proposal, addresses) };
-  const charts = chartNames(configs.proposal);
-  const vanished = findDroppedCharts(gone, { before: chartNames(configs.running), after: charts }, options);
+  const charts = listChartNames(configs.proposal);
+  const vanished = findDroppedCharts(gone, { before: listChartNames(configs.running), after: charts }, options);
   const removed = findRemoved({ running, proposal }, gone, vanished, options);
   const isRefusedClass = changes.some((change) => change.class === "immutable" || change.class === "own-verb");
   const isPatched = changes.some((change) => change.path === "k0s.patch");
   const overrides = isPatched
-    ? changedOverrides(
+    ? findChangedPatchOverrides(
         { config: configs.running, plain: k0sConfigOf(withoutPatch(running), addresses) },
         { config: configs.proposal, plain: k0sConfigOf(withoutPatch(proposal), addresses) },
       )
@@ -248,9 +248,9 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
     .toSorted((a, b) => (a.path < b.path ? -1 : 1));
   const isSameForK0s = (): boolean =>
     options.addressChange === undefined &&
-    isSameConfig(configs.running, configs.proposal) &&
-    isSame(renderOutbound(running), renderOutbound(proposal)) &&
-    isSame(renderKubelet(running, addresses), renderKubelet(proposal, addresses));
+    isEquivalentK0sConfig(configs.running, configs.proposal) &&
+    isSameJson(renderProxyAndTrustFiles(running), renderProxyAndTrustFiles(proposal)) &&
+    isSameJson(renderKubeletDropIn(running, addresses), renderKubeletDropIn(proposal, addresses));
   const doesRestart = fields.length > 0 && !isRefused && (fields.some(isPassword) || !isSameForK0s());
   return {
     result: diffResultOf(fields, isRefused),
@@ -261,7 +261,7 @@ export function diffDocuments(running: Document, proposal: Document, options: Di
     charts,
     vanished,
     moved: [...new Set(fields.flatMap(({ path, hint }) => (hint === undefined ? [] : (movedAddonName(path) ?? []))))],
-    restarts: doesRestart ? [unitOf(proposal)] : [],
+    restarts: doesRestart ? [k0sUnitNameOf(proposal)] : [],
   };
 }
 

@@ -6,8 +6,8 @@ import type { FieldChange } from "../api/wire.ts";
 import type { Document } from "../config/document.ts";
 import type { Baseline } from "../state/model.ts";
 import { canonicalJson } from "./canonical.ts";
-import { diffFields, meaningAt } from "./fields.ts";
-import { withSortedFiles } from "./input-hash.ts";
+import { diffFields, normalizeFieldValue } from "./fields.ts";
+import { withSortedStackFiles } from "./input-hash.ts";
 
 const CLUSTER_CONTENT_PATHS = /^(?:addons\[|manifests\[|k0s\.patch$)/;
 /** Matches the other document fields that must be identical on all controllers. */
@@ -17,11 +17,11 @@ const CLUSTER_WIDE_PATHS = /^(?:cluster|network|storage)\./;
  * Returns true if any change affects add-ons, manifests or k0s.patch. The `handedOver` stack is ignored, because k0s no
  * longer reads it on any controller.
  */
-export const changesContent = (fields: readonly FieldChange[], handedOver?: string): boolean =>
+export const changesClusterContent = (fields: readonly FieldChange[], handedOver?: string): boolean =>
   fields.some(({ path }) => CLUSTER_CONTENT_PATHS.test(path) && path !== `manifests[${handedOver}]`);
 
 /** Returns true for a controller that uses etcd, the only storage type that supports a second controller. */
-export const mayBeSeveral = ({ role, storage }: Document): boolean =>
+export const canHaveMultipleControllers = ({ role, storage }: Document): boolean =>
   (role === "controller" || role === "controller+worker") && storage.type === "etcd";
 
 /**
@@ -35,13 +35,13 @@ export function clusterDigest(document: Document, key: string, handedOver?: stri
     handedOver !== undefined && (path === `manifests[${handedOver}]` || path.startsWith("network.handover."));
   const sharedFields = diffFields({}, document).changes.flatMap(({ path, name, new: value }) => {
     if (isHandedOverPath(path) || (!CLUSTER_CONTENT_PATHS.test(path) && !CLUSTER_WIDE_PATHS.test(path))) return [];
-    return [[path, name === "manifests" ? withSortedFiles(value) : meaningAt(path, value)]];
+    return [[path, name === "manifests" ? withSortedStackFiles(value) : normalizeFieldValue(path, value)]];
   });
   return createHmac("sha256", key).update(canonicalJson(sharedFields)).digest("hex");
 }
 
 /** Returns the hostname and etcd peer address by which k0s identifies this node. */
-export const ownOf = ({
+export const controllerIdentityOf = ({
   hostname,
   addresses: { peerAddress },
 }: Baseline): { readonly hostname: string; readonly peerAddress?: string } => ({

@@ -4,15 +4,15 @@
  */
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { realRandom } from "../lib/host/random.ts";
-import { mintAuthority } from "../lib/pki/issue.ts";
+import { createOperatorCa } from "../lib/pki/issue.ts";
 import { fingerprintOfPem } from "../lib/pki/fingerprint.ts";
 import { fakeK0s } from "../test/support/fake-k0s.ts";
-import { type GateService, gateService, removeServices } from "../test/support/gate-service.ts";
-import { recoverApplies } from "./recover.ts";
-import { serveApply } from "./service/serve.ts";
+import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/gate-service.ts";
+import { recoverInterruptedApplies } from "./recover.ts";
+import { handleApplyRequest } from "./service/serve.ts";
 import type { ApplyDependencies, ApplyOutcome, ApplyRequest } from "./service/model.ts";
-import { confirmByConnection, newCaOf, resumeApply } from "./waiting.ts";
-import { goOnWaiting } from "./operation.ts";
+import { confirmOnNewCaConnection, pendingOperatorCaOf, confirmOrCancelApply } from "./waiting.ts";
+import { resumeConfirmationWaits } from "./operation.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(60_000);
@@ -24,15 +24,15 @@ const API_DISABLED = `${BEFORE}api: {enabled: false}\n`;
 const CONFIG = "/etc/k0s/k0s.yaml";
 const requester = { kind: "local" } as const;
 const newConnection = { connection: 2, isOfNewCa: false } as const;
-afterEach(removeServices);
+afterEach(cleanUpApplyTestNodes);
 
 /** Drives a node through a confirmation window. The deadline expires only when `pass` is called. */
 class ConfirmationWindow {
-  readonly one: GateService;
+  readonly one: ApplyTestNode;
   #late = Promise.withResolvers<void>();
 
   constructor(before = BEFORE, k0s = fakeK0s({ slowness: 0 })) {
-    this.one = gateService(before, k0s);
+    this.one = createApplyTestNode(before, k0s);
     this.fit(this.one.dependencies);
   }
 
@@ -43,7 +43,7 @@ class ConfirmationWindow {
 
   post(document: string, more: Partial<ApplyRequest> = {}): Promise<ApplyOutcome> {
     const request = { text: document, requester, ownPatch: false, isDryRun: false, confirmWithinMs: 60_000, ...more };
-    return serveApply(this.one.dependencies, request);
+    return handleApplyRequest(this.one.dependencies, request);
   }
 
   /** Applies the document, expects it to await confirmation, and returns the operation ID. */
@@ -58,7 +58,7 @@ class ConfirmationWindow {
     word: "confirm" | "take-back" = "confirm",
     teller = newConnection as { connection: number; isOfNewCa: boolean },
   ) {
-    return resumeApply(this.one.dependencies, id, { word, teller });
+    return confirmOrCancelApply(this.one.dependencies, id, { word, teller });
   }
 
   async pass(): Promise<void> {
@@ -71,8 +71,8 @@ class ConfirmationWindow {
   async restart(bootId?: string): Promise<void> {
     const dependencies = this.fit(this.one.reopen(bootId));
     Object.assign(this.one.dependencies, dependencies);
-    expect((await recoverApplies(dependencies)).ok).toBe(true);
-    await goOnWaiting(dependencies);
+    expect((await recoverInterruptedApplies(dependencies)).ok).toBe(true);
+    await resumeConfirmationWaits(dependencies);
   }
 
   phase(id: string): unknown {
@@ -271,7 +271,7 @@ describe("the daemon dies while a change awaits confirmation", () => {
 
 describe("a change to the api block", () => {
   const ca = async (name: string): Promise<string> =>
-    (await mintAuthority({ commonName: name, nowMs: Date.UTC(2026, 0, 1), random: realRandom })).certificate;
+    (await createOperatorCa({ commonName: name, nowMs: Date.UTC(2026, 0, 1), random: realRandom })).certificate;
   const withCa = (pem: string): string =>
     `${BEFORE}api:\n  enabled: true\n  operatorCA: |\n    ${pem.trim().replaceAll("\n", "\n    ")}\n`;
   async function setUpCaRotation(): Promise<{ window: ConfirmationWindow; old: string; next: string }> {
@@ -289,7 +289,7 @@ describe("a change to the api block", () => {
     expect(refused.kind === "refused" ? refused.body.error : "").toContain("--confirm-within 2m");
     const { confirmWithinMs: _none, ...plain } = { confirmWithinMs: 0, isDryRun: true };
     expect(
-      await serveApply(window.one.dependencies, { text: API_DISABLED, requester, ownPatch: false, ...plain }),
+      await handleApplyRequest(window.one.dependencies, { text: API_DISABLED, requester, ownPatch: false, ...plain }),
     ).toMatchObject({
       answer: { status: "planned", consequences: [expect.stringContaining("--confirm-within"), expect.any(String)] },
     });
@@ -298,7 +298,7 @@ describe("a change to the api block", () => {
   test("a new CA must be confirmed by an operator of that CA, and then replaces the old one", async () => {
     const { window, old, next } = await setUpCaRotation();
     const id = await window.open(withCa(next));
-    expect(newCaOf(window.one.state())).toBe(next);
+    expect(pendingOperatorCaOf(window.one.state())).toBe(next);
     expect(window.one.state().claim.get()?.operatorCA).toBe(old);
     // An operator of the old CA gets the old-ca error on any connection, instead of being sent to a newer connection in
     // vain.
@@ -311,7 +311,7 @@ describe("a change to the api block", () => {
     await window.tell(id, "confirm", { connection: 2, isOfNewCa: true });
     expect(window.phase(id)).toBe("succeeded");
     expect(window.one.state().claim.get()).toMatchObject({ operatorCA: next, fingerprint: fingerprintOfPem(next) });
-    expect(newCaOf(window.one.state())).toBeUndefined();
+    expect(pendingOperatorCaOf(window.one.state())).toBeUndefined();
     expect(
       window.one
         .state()
@@ -325,14 +325,14 @@ describe("a change to the api block", () => {
     const before = window.shape();
     await window.open(withCa(next));
     await window.pass();
-    expect([newCaOf(window.one.state()), window.shape()]).toEqual([undefined, before]);
+    expect([pendingOperatorCaOf(window.one.state()), window.shape()]).toEqual([undefined, before]);
   });
 
   test("a new CA is still accepted after the daemon restarts", async () => {
     const { window, next } = await setUpCaRotation();
     const id = await window.open(withCa(next));
     await window.restart();
-    expect(newCaOf(window.one.state())).toBe(next);
+    expect(pendingOperatorCaOf(window.one.state())).toBe(next);
     await window.tell(id, "confirm", { connection: 2, isOfNewCa: true });
     expect(window.one.state().claim.get()?.operatorCA).toBe(next);
   });
@@ -348,10 +348,10 @@ describe("a change to the api block", () => {
     await window.pass();
     expect(window.shape()).toEqual(before);
     await rotate();
-    await confirmByConnection(window.one.dependencies, 1);
+    await confirmOnNewCaConnection(window.one.dependencies, 1);
     expect(window.one.state().claim.get()?.operatorCA).not.toBe(next);
     await window.restart();
-    await confirmByConnection(window.one.dependencies, 2);
+    await confirmOnNewCaConnection(window.one.dependencies, 2);
     expect(window.one.state().claim.get()?.operatorCA).toBe(next);
     expect(window.one.state().operations.running()).toBeUndefined();
   });

@@ -1,31 +1,35 @@
 /** Rules for changes that the node applies and then rolls back by itself unless an operator confirms them in time. */
 import { type AppError, appError } from "../lib/core/app-error.ts";
 import { parseDuration } from "../config/duration.ts";
-import { REACH_FILE } from "../provision/parts/host-files.ts";
-import type { Teller } from "./hold.ts";
-import type { Awaited, UndoRecord } from "./undo/model.ts";
+import { API_ACCESS_FILE } from "../provision/parts/host-files.ts";
+import type { ApplyDecisionSender } from "./hold.ts";
+import type { UnconfirmedChange, UndoRecord } from "./undo/model.ts";
 
 /**
  * The allowed range of --confirm-within. With less time, a slow link alone would cause a rollback. With more, operators
  * forget that a change is pending.
  */
-export const CONFIRM_WITHIN = { minMs: 5_000, maxMs: 3_600_000, words: "from 5s to 1h, e.g. 30s, 2m, 1m30s" } as const;
+export const CONFIRM_WITHIN_RANGE = {
+  minMs: 5_000,
+  maxMs: 3_600_000,
+  words: "from 5s to 1h, e.g. 30s, 2m, 1m30s",
+} as const;
 
 /** Parses a `confirmWithin` duration into milliseconds. Returns undefined if it is invalid or out of range. */
 export function parseConfirmWithin(text: string): number | undefined {
   const ms = parseDuration(text);
-  return ms === undefined || ms < CONFIRM_WITHIN.minMs || ms > CONFIRM_WITHIN.maxMs ? undefined : ms;
+  return ms === undefined || ms < CONFIRM_WITHIN_RANGE.minMs || ms > CONFIRM_WITHIN_RANGE.maxMs ? undefined : ms;
 }
 
 /** The error code for a change that was not confirmed before its deadline. */
-export const NOT_CONFIRMED = "not-confirmed";
+export const NOT_CONFIRMED_CODE = "not-confirmed";
 
-export const notConfirmed = (): AppError =>
-  appError(NOT_CONFIRMED, "it was not confirmed in time", {
+export const notConfirmedError = (): AppError =>
+  appError(NOT_CONFIRMED_CODE, "it was not confirmed in time", {
     hint: "apply it again, and confirm it over a new connection: cctl confirm ADDR ID",
   });
 
-export interface Now {
+export interface BootClockReading {
   readonly bootId: string;
   readonly monotonicMs: number;
 }
@@ -34,13 +38,13 @@ export interface Now {
  * Returns true if the change was made during this boot and its confirmation deadline has not passed. A restarted daemon
  * keeps waiting for such a change.
  */
-export const isAwaited = ({ state, awaited }: UndoRecord, now: Now): boolean =>
+export const isAwaitingConfirmation = ({ state, awaited }: UndoRecord, now: BootClockReading): boolean =>
   state === "open" && awaited !== undefined && awaited.bootId === now.bootId && awaited.untilMs > now.monotonicMs;
 
 /** Formats the message of an operation that awaits confirmation. `untilMs` is a wall-clock time. */
-export function waitingMessage(
+export function formatAwaitingConfirmation(
   operation: string,
-  { newCa, isByConnection }: Pick<Awaited, "newCa" | "isByConnection">,
+  { newCa, isByConnection }: Pick<UnconfirmedChange, "newCa" | "isByConnection">,
   untilMs: number,
 ): string {
   const until = new Date(untilMs).toISOString().replace(/\.\d+Z$/, "Z");
@@ -54,7 +58,9 @@ export function waitingMessage(
  * Parses a message from `formatAwaitingConfirmation`, for nodes whose responses have no `confirmation` field. Returns
  * undefined for any other message.
  */
-export function readWaiting(message: string): { readonly untilMs: number; readonly needsNewCa: boolean } | undefined {
+export function parseAwaitingConfirmation(
+  message: string,
+): { readonly untilMs: number; readonly needsNewCa: boolean } | undefined {
   const untilMs = Date.parse(/^made; it is taken back at (\S+) /.exec(message)?.[1] ?? "");
   return Number.isNaN(untilMs) ? undefined : { untilMs, needsNewCa: message.includes("of the new CA") };
 }
@@ -63,8 +69,11 @@ export function readWaiting(message: string): { readonly untilMs: number; readon
  * Returns an error if the change sets new API access limits and the confirmation did not pass through them. The local
  * socket and other exempt clients do not prove that the new limits work.
  */
-export function objectionToReach({ isInReach }: Teller, { files }: Pick<UndoRecord, "files">): AppError | undefined {
-  if (isInReach === true || !files.some(({ path, after }) => path === REACH_FILE && after !== undefined))
+export function checkConfirmerNetworkAccess(
+  { isInReach }: ApplyDecisionSender,
+  { files }: Pick<UndoRecord, "files">,
+): AppError | undefined {
+  if (isInReach === true || !files.some(({ path, after }) => path === API_ACCESS_FILE && after !== undefined))
     return undefined;
   return appError(
     "not-in-reach",
@@ -77,9 +86,9 @@ export function objectionToReach({ isInReach }: Teller, { files }: Pick<UndoReco
  * Returns an error if a confirmation comes from the wrong CA or over a connection that predates the change. An old
  * connection that still works proves nothing, because the next one may be refused.
  */
-export function objectionTo(
-  { connection, isOfNewCa }: Teller,
-  { newCa }: Pick<Awaited, "newCa">,
+export function checkConfirmerConnection(
+  { connection, isOfNewCa }: ApplyDecisionSender,
+  { newCa }: Pick<UnconfirmedChange, "newCa">,
   lastConnectionBeforeChange: number,
 ): AppError | undefined {
   // The CA is checked first: no confirmation from the old CA counts, so suggesting a newer connection would be useless.

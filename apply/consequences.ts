@@ -2,13 +2,13 @@
  * Describes an apply plan in sentences: the effects that an operator would notice, and what a rollback would revert.
  */
 import type { Addon, Document } from "../config/document.ts";
-import { upgradeDutyOf } from "../config/upgrade-duty.ts";
-import { usableRecipients } from "../config/age-key.ts";
+import { getAutoUpgradeAction } from "../config/upgrade-duty.ts";
+import { usableAgeRecipients } from "../config/age-key.ts";
 import type { DocumentDiff } from "./classify.ts";
-import { isSame } from "./canonical.ts";
-import { bundlesOf, isSameBundle } from "../provision/images/model.ts";
-import type { Part } from "../provision/parts/table.ts";
-import { withKey } from "../wireguard/peer-changes.ts";
+import { isSameJson } from "./canonical.ts";
+import { listBundlesToImport, isSameBundle } from "../provision/images/model.ts";
+import type { NodeConfigPart } from "../provision/parts/table.ts";
+import { findPeerByKey } from "../wireguard/peer-changes.ts";
 
 const findByName = <T extends { readonly name: string }>(list: readonly T[], name: string): T | undefined =>
   list.find((one) => one.name === name);
@@ -25,21 +25,21 @@ function describeAddon(addon: Addon, before: Addon | undefined): string | undefi
   if (addon.version !== before.version) {
     return `helm moves ${name} from ${before.version ?? "the newest version"} to ${addon.version ?? "the newest version"}`;
   }
-  return isSame(addon, before) ? undefined : `helm upgrades ${name} with its changed settings`;
+  return isSameJson(addon, before) ? undefined : `helm upgrades ${name} with its changed settings`;
 }
 
 function describePeers(running: Document, proposal: Document): readonly string[] {
   return proposal.wireguard.flatMap(({ name, peers }) => {
     const before = findByName(running.wireguard, name)?.peers ?? [];
     return [...new Set([...before, ...peers].map(({ publicKey }) => publicKey))].flatMap((key) => {
-      const [old, next] = [withKey(before, key), withKey(peers, key)];
+      const [old, next] = [findPeerByKey(before, key), findPeerByKey(peers, key)];
       const what = old === undefined ? "added" : next === undefined ? "removed" : "changed";
-      return isSame(old, next) ? [] : [`overlay ${name}: peer ${key} is ${what}`];
+      return isSameJson(old, next) ? [] : [`overlay ${name}: peer ${key} is ${what}`];
     });
   });
 }
 
-export const describeCutOff = (parts: readonly Part[]): readonly string[] =>
+export const describeLockoutRisks = (parts: readonly NodeConfigPart[]): readonly string[] =>
   parts
     .filter(({ mayCutOff }) => mayCutOff)
     .map(
@@ -49,9 +49,10 @@ export const describeCutOff = (parts: readonly Part[]): readonly string[] =>
 
 function describeUpgrades(running: Document, proposal: Document): readonly string[] {
   const { schedule, source } = proposal.upgrades;
-  if (isSame(running.upgrades, proposal.upgrades)) return [];
-  const duty = upgradeDutyOf(proposal.upgrades);
-  if (duty === undefined) return upgradeDutyOf(running.upgrades) === undefined ? [] : ["the upgrade timer goes away"];
+  if (isSameJson(running.upgrades, proposal.upgrades)) return [];
+  const duty = getAutoUpgradeAction(proposal.upgrades);
+  if (duty === undefined)
+    return getAutoUpgradeAction(running.upgrades) === undefined ? [] : ["the upgrade timer goes away"];
   const action = {
     look: "says which release it would take",
     download: "stages the newest release that it may take",
@@ -63,9 +64,9 @@ function describeUpgrades(running: Document, proposal: Document): readonly strin
 }
 
 function describeBackups(running: Document, { backup }: Document): readonly string[] {
-  if (isSame(running.backup, backup)) return [];
+  if (isSameJson(running.backup, backup)) return [];
   if (backup === undefined) return ["no more backups are made; those that are there stay"];
-  const { length } = usableRecipients(backup.recipients);
+  const { length } = usableAgeRecipients(backup.recipients);
   if (length === 0) return ["no backup is made: backup.recipients has no operator's key"];
   const { path, s3, receiver } = backup;
   const destinations = [path, s3 && `the bucket ${s3.bucket}`, receiver && `the node ${receiver.address}`]
@@ -79,7 +80,7 @@ function describeBackups(running: Document, { backup }: Document): readonly stri
 
 function describeImages(running: Document, proposal: Document): readonly string[] {
   const onlyIn = (one: Document, other: Document) =>
-    bundlesOf(one).filter((bundle) => !bundlesOf(other).some((each) => isSameBundle(each, bundle)));
+    listBundlesToImport(one).filter((bundle) => !listBundlesToImport(other).some((each) => isSameBundle(each, bundle)));
   return [
     ...onlyIn(proposal, running).map(
       ({ name }) => `image bundle ${name} is fetched unless it is there, and k0s imports it`,
@@ -89,7 +90,7 @@ function describeImages(running: Document, proposal: Document): readonly string[
 }
 
 function describeBackupStore(running: Document, { backupStore }: Document): readonly string[] {
-  if (isSame(running.backupStore, backupStore)) return [];
+  if (isSameJson(running.backupStore, backupStore)) return [];
   const senders = backupStore?.senders.map(({ name }) => name).join(", ") ?? "";
   if (senders === "") return ["no other node may keep backups here; those that are there stay"];
   return [`backups of ${senders} are taken and kept in ${backupStore?.path}`];
@@ -110,7 +111,7 @@ function describeRegistries(running: Document, proposal: Document, { fields }: D
 function describeHost(running: Document, { node, access, logs }: Document): readonly string[] {
   const gone = (running.node.modules ?? []).filter((name) => node.modules?.includes(name) !== true);
   const lines = gone.map((name) => `the module ${name} stays loaded until the next boot`);
-  if (!isSame(running.access?.ssh, access?.ssh)) {
+  if (!isSameJson(running.access?.ssh, access?.ssh)) {
     lines.push(
       access?.ssh === undefined
         ? "the SSH daemon stops, and its sessions end"
@@ -123,7 +124,7 @@ function describeHost(running: Document, { node, access, logs }: Document): read
 }
 
 /** Lists, in sentences, the effects that an operator would notice from an accepted change. */
-export function describeConsequences(running: Document, proposal: Document, diff: DocumentDiff): readonly string[] {
+export function describeApplyEffects(running: Document, proposal: Document, diff: DocumentDiff): readonly string[] {
   const lines: string[] = [];
   if (diff.restarts.length > 0) {
     lines.push(
@@ -142,7 +143,7 @@ export function describeConsequences(running: Document, proposal: Document, diff
     }
   }
   for (const stack of proposal.manifests) {
-    if (!isSame(stack, findByName(running.manifests, stack.name)))
+    if (!isSameJson(stack, findByName(running.manifests, stack.name)))
       lines.push(`k0s applies the manifests of ${stack.name}`);
   }
   lines.push(...describePeers(running, proposal), ...describeUpgrades(running, proposal));
@@ -163,7 +164,7 @@ export function describeConsequences(running: Document, proposal: Document, diff
   return lines;
 }
 
-export function describeUndo(
+export function describeRollback(
   diff: DocumentDiff,
   { fileCount, isConfirmed }: { readonly fileCount: number; readonly isConfirmed: boolean },
 ): readonly string[] {

@@ -1,15 +1,15 @@
 /** Reports drift: the ways in which a node differs from its recorded state. Drift is only reported, never corrected. */
 import type { ConfigReason } from "../api/wire.ts";
 import type { UnitStatus } from "../lib/core/ports.ts";
-import { countMembers } from "../raid/report.ts";
+import { formatMemberCount } from "../raid/report.ts";
 
-export interface FoundFile {
+export interface ObservedFile {
   readonly path: string;
   readonly is: "as-recorded" | "changed" | "missing" | "unreadable";
   readonly diff?: string;
 }
 
-export interface FoundUnit {
+export interface ObservedUnit {
   readonly name: string;
   readonly status: Pick<UnitStatus, "loadState" | "activeState" | "unitFileState">;
   /** True if the k0s unit runs a different command than it was installed with. */
@@ -19,10 +19,10 @@ export interface FoundUnit {
 }
 
 /** The observed state of a node. An undefined field was not inspected or could not be determined. */
-export interface FoundNode {
+export interface ObservedNode {
   readonly hostname?: string;
-  readonly files: readonly FoundFile[];
-  readonly units: readonly FoundUnit[];
+  readonly files: readonly ObservedFile[];
+  readonly units: readonly ObservedUnit[];
   readonly arrays: readonly {
     readonly name: string;
     readonly state: string;
@@ -33,13 +33,16 @@ export interface FoundNode {
   readonly links: readonly { readonly name: string; readonly up: boolean }[];
 }
 
-export function driftReasons(recorded: { readonly hostname: string }, found: FoundNode): readonly ConfigReason[] {
+export function findDriftReasons(
+  recorded: { readonly hostname: string },
+  found: ObservedNode,
+): readonly ConfigReason[] {
   const reasons: ConfigReason[] = [];
   for (const file of found.files) reasons.push(...fileReason(file));
   for (const unit of found.units) reasons.push(...unitReason(unit));
   for (const { name, state, active, expected } of found.arrays) {
     if (active >= expected && state !== "missing" && state !== "inactive" && state !== "failed") continue;
-    const message = `array ${name} is ${state} with ${countMembers({ active, expected })}`;
+    const message = `array ${name} is ${state} with ${formatMemberCount({ active, expected })}`;
     reasons.push({ code: "array-changed", message, path: name });
   }
   for (const { path, mounted } of found.mounts) {
@@ -56,7 +59,7 @@ export function driftReasons(recorded: { readonly hostname: string }, found: Fou
   return reasons;
 }
 
-function fileReason({ path, is, diff }: FoundFile): readonly ConfigReason[] {
+function fileReason({ path, is, diff }: ObservedFile): readonly ConfigReason[] {
   switch (is) {
     case "as-recorded":
       return [];
@@ -81,12 +84,12 @@ function fileReason({ path, is, diff }: FoundFile): readonly ConfigReason[] {
 /** The systemd states of a unit that is running, starting or restarting, and so was not stopped by anyone. */
 const NOT_STOPPED_STATES = new Set(["active", "activating", "reloading", "deactivating"]);
 
-function unitReason(unit: FoundUnit): readonly ConfigReason[] {
+function unitReason(unit: ObservedUnit): readonly ConfigReason[] {
   const [{ name }, difference] = [unit, describeUnitDrift(unit)];
   return difference === undefined ? [] : [{ code: "unit-changed", message: `${name} ${difference}`, path: name }];
 }
 
-function describeUnitDrift({ status, isOther, mayBeStopped }: FoundUnit): string | undefined {
+function describeUnitDrift({ status, isOther, mayBeStopped }: ObservedUnit): string | undefined {
   const { loadState, activeState, unitFileState } = status;
   if (loadState === "not-found") return "is gone";
   if (loadState === "masked") return "is masked";

@@ -2,33 +2,33 @@
  * The files and units that a node should have, rendered again from its baseline for comparison with the actual node.
  */
 import type { Document } from "../config/document.ts";
-import { installArgv } from "../k0s/argv.ts";
-import { wantedCommand } from "../k0s/unit.ts";
-import type { UnitCommand } from "../k0s/model.ts";
+import { k0sInstallArgv } from "../k0s/argv.ts";
+import { unitCommandFromInstallArgv } from "../k0s/unit.ts";
+import type { K0sUnitCommand } from "../k0s/model.ts";
 import type { OwnedStorage } from "../lib/core/disk.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
 import { renderNode } from "../provision/parts/render.ts";
-import type { NodeFacts } from "./plan.ts";
-import type { NodeUuids } from "../provision/storage/render.ts";
+import type { RecordedNodeFacts } from "./plan.ts";
+import type { StorageUuidLookup } from "../provision/storage/render.ts";
 
 export interface ExpectedNode {
   readonly files: ReadonlyMap<string, RenderedFile>;
   /** The enabled units (k0s and timers), excluding mounts. */
   readonly units: readonly string[];
   /** The command that the k0s unit should run. */
-  readonly k0s?: UnitCommand;
+  readonly k0s?: K0sUnitCommand;
 }
 
-export interface ExpectedInput {
+export interface ExpectedNodeInput {
   readonly document: Document;
   /** The node's facts as recorded in the baseline. */
-  readonly node: NodeFacts;
+  readonly node: RecordedNodeFacts;
   readonly owned: readonly OwnedStorage[];
   /** The manifest stack that GitOps now owns. */
   readonly handedOver?: string | undefined;
 }
 
-export function expectedNode({ document, node, owned, handedOver }: ExpectedInput): ExpectedNode {
+export function renderExpectedNode({ document, node, owned, handedOver }: ExpectedNodeInput): ExpectedNode {
   const { hostname, machineId, addresses } = node;
   const rendered = renderNode({
     document,
@@ -38,15 +38,15 @@ export function expectedNode({ document, node, owned, handedOver }: ExpectedInpu
     uuids: uuidsOf(owned),
     ...(handedOver === undefined ? {} : { handedOver }),
   });
-  const argv = installArgv(document, addresses);
+  const argv = k0sInstallArgv(document, addresses);
   return {
     files: new Map(rendered.files.map((file) => [file.path, file])),
     units: rendered.units.filter((unit) => !unit.endsWith(".mount")),
-    ...(argv === null ? {} : { k0s: wantedCommand(argv) }),
+    ...(argv === null ? {} : { k0s: unitCommandFromInstallArgv(argv) }),
   };
 }
 
-function uuidsOf(owned: readonly OwnedStorage[]): NodeUuids {
+function uuidsOf(owned: readonly OwnedStorage[]): StorageUuidLookup {
   const find = (kind: OwnedStorage["kind"], name: string) =>
     owned.find((one) => one.kind === kind && one.name === name);
   return {

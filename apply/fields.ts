@@ -3,13 +3,13 @@
  * specific path.
  */
 import type * as z from "zod";
-import { type FieldClass, metaOf } from "../config/schema/meta.ts";
+import { type FieldClass, getFieldMeta } from "../config/schema/meta.ts";
 import { documentSchema } from "../config/schema/root.ts";
-import { patternsWhere } from "../config/schema/table.ts";
-import { shapeOf } from "../config/schema/walk.ts";
-import { canonicalJson, isSame } from "./canonical.ts";
+import { findFieldPatterns } from "../config/schema/table.ts";
+import { getSchemaShape } from "../config/schema/walk.ts";
+import { canonicalJson, isSameJson } from "./canonical.ts";
 
-export interface Change {
+export interface RawFieldChange {
   readonly path: string;
   readonly class: FieldClass;
   /** The last segment of the path. */
@@ -19,7 +19,7 @@ export interface Change {
 }
 
 /** An add-on, manifest stack or manifest file that the proposed document no longer has. */
-export interface Gone {
+export interface RemovedListEntry {
   readonly list: "addons" | "manifests" | "files";
   readonly path: string;
   readonly name: string;
@@ -27,19 +27,19 @@ export interface Gone {
 }
 
 export interface FieldDiff {
-  readonly changes: readonly Change[];
-  readonly gone: readonly Gone[];
+  readonly changes: readonly RawFieldChange[];
+  readonly gone: readonly RemovedListEntry[];
 }
 
 type PlainObject = Readonly<Record<string, unknown>>;
 
-const UNORDERED_LIST_PATHS = patternsWhere(({ isSet }) => isSet === true);
+const UNORDERED_LIST_PATHS = findFieldPatterns(({ isSet }) => isSet === true);
 
 /**
  * Normalizes a field's value for comparison: lists whose order has no meaning are sorted and deduplicated. Other
  * values, and lists that are already sorted, come out unchanged.
  */
-export function meaningAt(path: string, value: unknown): unknown {
+export function normalizeFieldValue(path: string, value: unknown): unknown {
   if (!Array.isArray(value) || !UNORDERED_LIST_PATHS.includes(path.replace(/\[[^\]]*\]/g, "[]"))) return value;
   const items = new Map(value.map((item: unknown) => [canonicalJson(item), item]));
   return [...items].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, item]) => item);
@@ -64,20 +64,20 @@ const entriesByName = (entries: unknown): Map<string, PlainObject> =>
   );
 
 export function diffFields(running: object, proposal: object): FieldDiff {
-  const changes: Change[] = [];
-  const gone: Gone[] = [];
+  const changes: RawFieldChange[] = [];
+  const gone: RemovedListEntry[] = [];
 
   /**
    * Collects the changes under a path. `blockClass` is the class of the enclosing block if that block was added or
    * removed.
    */
   function compare(path: string, schema: z.core.$ZodType, old: unknown, next: unknown, blockClass?: FieldClass): void {
-    const [meta, shape] = [metaOf(schema), shapeOf(schema)];
+    const [meta, shape] = [getFieldMeta(schema), getSchemaShape(schema)];
     const name = path.slice(path.lastIndexOf(".") + 1);
     if (meta.class !== undefined) {
       // For a boolean that defaults to true, false is not the same as absent.
-      const isEqual = meta.default === true ? isSame : isSameOrBothEmpty;
-      if (isEqual(meaningAt(path, old), meaningAt(path, next))) return;
+      const isEqual = meta.default === true ? isSameJson : isSameOrBothEmpty;
+      if (isEqual(normalizeFieldValue(path, old), normalizeFieldValue(path, next))) return;
       const sides = { ...(old === undefined ? {} : { old }), ...(next === undefined ? {} : { new: next }) };
       changes.push({ path, class: blockClass ?? meta.class, name, ...sides });
     } else if (shape.kind === "map") {
@@ -91,7 +91,8 @@ export function diffFields(running: object, proposal: object): FieldDiff {
       for (const [key, entry] of before) {
         const at = `${path}[${key}]`;
         if (after.has(key)) compare(at, shape.item, entry, after.get(key));
-        else if (meta.isRemovable === true) gone.push({ list: name as Gone["list"], path: at, name: key, entry });
+        else if (meta.isRemovable === true)
+          gone.push({ list: name as RemovedListEntry["list"], path: at, name: key, entry });
         else changes.push({ path: at, class: meta.entry, name, old: entry });
       }
       for (const [key, entry] of after) {
@@ -104,4 +105,4 @@ export function diffFields(running: object, proposal: object): FieldDiff {
   return { changes: changes.toSorted((a, b) => (a.path < b.path ? -1 : 1)), gone };
 }
 
-const isSameOrBothEmpty = (a: unknown, b: unknown): boolean => (isEmptyValue(a) && isEmptyValue(b)) || isSame(a, b);
+const isSameOrBothEmpty = (a: unknown, b: unknown): boolean => (isEmptyValue(a) && isEmptyValue(b)) || isSameJson(a, b);

@@ -1,15 +1,15 @@
 import { createHmac } from "node:crypto";
-import { SECRET_PATTERNS } from "../config/schema/table.ts";
-import { maskQueries, SECRET_LIKE } from "../lib/core/secret.ts";
+import { SECRET_FIELD_PATTERNS } from "../config/schema/table.ts";
+import { maskUrlQueries, SECRET_KEY_NAME_PATTERN } from "../lib/core/secret.ts";
 
 /** The names of document fields that hold a secret value, as opposed to a reference to one. */
-const SECRET_FIELDS = new Set(SECRET_PATTERNS.map((pattern) => pattern.split(".").at(-1)));
+const SECRET_FIELDS = new Set(SECRET_FIELD_PATTERNS.map((pattern) => pattern.split(".").at(-1)));
 
 /**
  * Returns a short HMAC of a secret. It is keyed because an eight-character VRRP password could be guessed from a plain
  * hash within minutes.
  */
-export function fingerprint(key: string, secret: string): string {
+export function fingerprintSecret(key: string, secret: string): string {
   return `hmac-sha256:${createHmac("sha256", key).update(secret).digest("hex").slice(0, 16)}`;
 }
 
@@ -20,29 +20,34 @@ function mapStrings(value: unknown, name: string, replace: (text: string, name: 
   return Object.fromEntries(Object.entries(value).map(([inner, item]) => [inner, mapStrings(item, inner, replace)]));
 }
 
-const maskUrlQueries = (text: string, key: string): string => maskQueries(text, (query) => fingerprint(key, query));
+const withoutQueries = (text: string, key: string): string =>
+  maskUrlQueries(text, (query) => fingerprintSecret(key, query));
 
 /** Replaces exactly the schema's secret fields with fingerprints. `name` is the field that holds the value. */
-export function withSecretFingerprints(value: unknown, name: string, key: string): unknown {
+export function maskSecretsForHashing(value: unknown, name: string, key: string): unknown {
   // A `password` in a chart's values is not a secret field of the schema, and the recorded hashes were computed with
   // its plain text.
   const hasPassword = name === "password" || name === "registries";
   const isSecret = (field: string): boolean => (field === "password" ? hasPassword : SECRET_FIELDS.has(field));
-  return mapStrings(value, name, (text, field) => (isSecret(field) ? fingerprint(key, text) : text));
+  return mapStrings(value, name, (text, field) => (isSecret(field) ? fingerprintSecret(key, text) : text));
 }
 
 /** Replaces the schema's secrets, and anything else that looks like a secret, with fingerprints. */
-export const withFingerprints = (value: unknown, name: string, key: string): unknown =>
+export const maskSecretsForDisplay = (value: unknown, name: string, key: string): unknown =>
   mapStrings(value, name, (text, field) =>
-    SECRET_FIELDS.has(field) || SECRET_LIKE.test(field) ? fingerprint(key, text) : maskUrlQueries(text, key),
+    SECRET_FIELDS.has(field) || SECRET_KEY_NAME_PATTERN.test(field)
+      ? fingerprintSecret(key, text)
+      : withoutQueries(text, key),
   );
 
 /** Matches a `key: value` line in rendered YAML, such as `password: …`. */
 const SECRET_LINE = /^([ \t]*(?:- )*"?([\w.-]+)"?: )(\S.*)$/gm;
 
 /** Replaces secrets in rendered text with fingerprints, so that the text can be shown in a diff. */
-export function maskText(text: string, key: string): string {
-  return maskUrlQueries(text, key).replace(SECRET_LINE, (line, head: string, name: string, value: string) =>
-    SECRET_LIKE.test(name) && !value.startsWith('"<secret:') ? `${head}${fingerprint(key, value)}` : line,
+export function maskSecretsInText(text: string, key: string): string {
+  return withoutQueries(text, key).replace(SECRET_LINE, (line, head: string, name: string, value: string) =>
+    SECRET_KEY_NAME_PATTERN.test(name) && !value.startsWith('"<secret:')
+      ? `${head}${fingerprintSecret(key, value)}`
+      : line,
   );
 }

@@ -5,14 +5,14 @@
 import type { Document } from "../config/document.ts";
 import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import { isSameAddress } from "../provision/machine/addresses.ts";
-import { isSame } from "./canonical.ts";
+import { isSameJson } from "./canonical.ts";
 
-export function objectionToPeers(
+export function checkUnicastPeersChange(
   running: Document,
   { ha: { unicastPeers } }: Document,
   { unicastSourceIp: ownAddress }: RecordedAddresses,
 ): string | undefined {
-  if (unicastPeers.length === 0 || isSame(running.ha.unicastPeers.toSorted(), unicastPeers.toSorted()))
+  if (unicastPeers.length === 0 || isSameJson(running.ha.unicastPeers.toSorted(), unicastPeers.toSorted()))
     return undefined;
   if (ownAddress === undefined) {
     return "ha.unicastPeers: this node entered service with multicast, and has recorded no address to send from; it stays with multicast, where a new controller needs no entry";

@@ -5,10 +5,10 @@
 import { parse, parseAllDocuments } from "yaml";
 import { K0S_CONFIG, K0S_MANIFESTS } from "../k0s/paths.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
-import { fingerprint } from "./fingerprint.ts";
-import { unifiedDiff } from "./show.ts";
+import { fingerprintSecret } from "./fingerprint.ts";
+import { formatMaskedDiff } from "./show.ts";
 
-export interface HandEdit {
+export interface HandEditDiffInput {
   /** The file as rendered, with each secret shown as `<secret:FIELD>`. */
   readonly expected: RenderedFile;
   readonly found: string;
@@ -30,7 +30,12 @@ const SECRET_LINE =
  * Returns a diff of a manual edit with secrets masked. Returns undefined if nothing is safe to show: the whole file is
  * a secret, or it is too malformed to find the secrets in it.
  */
-export function handEditDiff({ expected, found, secretFingerprints, fingerprintKey }: HandEdit): string | undefined {
+export function formatHandEditDiff({
+  expected,
+  found,
+  secretFingerprints,
+  fingerprintKey,
+}: HandEditDiffInput): string | undefined {
   const { path, content } = expected;
   // This includes a user's manifest that merely contains the placeholder text: whatever was typed in its place is
   // probably a secret.
@@ -41,21 +46,24 @@ export function handEditDiff({ expected, found, secretFingerprints, fingerprintK
     text.replace(SECRET_LINE, (_line, head: string, value: string) => {
       const scalar = scalarOf(value);
       if (SECRET_PLACEHOLDER.test(scalar)) return `${head}"${scalar}"`;
-      const digest = fingerprint(fingerprintKey, scalar);
+      const digest = fingerprintSecret(fingerprintKey, scalar);
       const field = fieldByFingerprint.get(digest);
       return `${head}"${field === undefined ? digest : `<secret:${field}>`}"`;
     });
-  return unifiedDiff(path, masked(content), masked(found), fingerprintKey);
+  return formatMaskedDiff(path, masked(content), masked(found), fingerprintKey);
 }
 
 /**
  * Replaces the known VRRP password in the text of k0s.yaml with its placeholder, so that the text can be compared with
  * a freshly rendered file.
  */
-export function withPlaceholders(found: string, edit: Pick<HandEdit, "secretFingerprints" | "fingerprintKey">): string {
+export function restoreSecretPlaceholders(
+  found: string,
+  edit: Pick<HandEditDiffInput, "secretFingerprints" | "fingerprintKey">,
+): string {
   const fieldByFingerprint = new Map(Object.entries(edit.secretFingerprints).map(([field, digest]) => [digest, field]));
   return found.replace(/^([ \t]*(?:- )?authPass: )(\S.*)$/gm, (line, head: string, value: string) => {
-    const field = fieldByFingerprint.get(fingerprint(edit.fingerprintKey, scalarOf(value)));
+    const field = fieldByFingerprint.get(fingerprintSecret(edit.fingerprintKey, scalarOf(value)));
     return field === undefined ? line : `${head}"<secret:${field}>"`;
   });
 }

@@ -5,15 +5,15 @@
  */
 import { type AppError, appError, fail } from "../lib/core/app-error.ts";
 import { err, ok, type Result } from "../lib/core/result.ts";
-import type { Run } from "../state/runner.ts";
+import type { OperationHandle } from "../state/runner.ts";
 
 /** The error code for an apply that an operator cancelled. */
-export const TAKEN_BACK = "taken-back";
+export const CANCELLED_BY_OPERATOR_CODE = "taken-back";
 
-export type Word = "confirm" | "take-back";
+export type ApplyDecision = "confirm" | "take-back";
 
 /** Describes the client that confirms or cancels a waiting apply. */
-export interface Teller {
+export interface ApplyDecisionSender {
   /** The connection's number. Connections are numbered in the order in which they are opened. */
   readonly connection: number;
   /** True if the client's certificate is from the new CA that this change introduces. */
@@ -24,7 +24,7 @@ export interface Teller {
   readonly isLast?: boolean;
 }
 
-export interface Wait {
+export interface ApplyWaitOptions {
   /** Resolves when the wait times out or the signal aborts. */
   readonly sleep: (signal: AbortSignal) => Promise<void>;
   /** The message that the operation shows while it waits. */
@@ -34,27 +34,27 @@ export interface Wait {
   /** The error to report when the wait times out. */
   readonly late: AppError;
   /** Returns an error if a confirmation from this sender must be rejected. */
-  readonly objection?: (sender: Teller) => AppError | undefined;
+  readonly objection?: (sender: ApplyDecisionSender) => AppError | undefined;
   /** The PEM certificate of the new CA, whose operators are admitted during the wait. */
   readonly newCa?: string;
   /** If set, the first connection from an operator of the new CA confirms the change. */
   readonly isByConnection?: true;
 }
 
-export interface Hold {
+export interface ApplyHold {
   /** Waits for a decision or the timeout. The apply calls this once. */
-  readonly wait: (run: Run, wait: Wait) => Promise<Result<void, AppError>>;
+  readonly wait: (run: OperationHandle, wait: ApplyWaitOptions) => Promise<Result<void, AppError>>;
   /** Returns the options of the wait in progress, or undefined if the apply is not waiting. */
-  readonly current: () => Wait | undefined;
-  readonly tell: (decision: Word, sender: Teller) => Result<void, AppError>;
+  readonly current: () => ApplyWaitOptions | undefined;
+  readonly tell: (decision: ApplyDecision, sender: ApplyDecisionSender) => Result<void, AppError>;
   /** Returns true if the confirmation marked this controller as the last one to restart. */
   readonly isLast: () => boolean;
 }
 
 /** Creates the handle on which an apply waits for an operator's decision. `onWait` is called when the wait begins. */
-export function newHold(onWait: (run: Run) => void): Hold {
-  const decided = Promise.withResolvers<Word>();
-  let current: Wait | undefined;
+export function createApplyHold(onWait: (run: OperationHandle) => void): ApplyHold {
+  const decided = Promise.withResolvers<ApplyDecision>();
+  let current: ApplyWaitOptions | undefined;
   let isLast = false;
   return {
     current: () => current,
@@ -72,10 +72,12 @@ export function newHold(onWait: (run: Run) => void): Hold {
       if (decision === "confirm") return ok(undefined);
       // A rollback can take minutes, and an operator who arrives too late must not see the operation as still waiting.
       run.phase("running");
-      return err(decision === "late" ? wait.late : appError(TAKEN_BACK, "it was taken back on request"));
+      return err(
+        decision === "late" ? wait.late : appError(CANCELLED_BY_OPERATOR_CODE, "it was taken back on request"),
+      );
     },
     tell(decision, sender) {
-      if (current === undefined) return fail(NOT_WAITING, "it does not wait");
+      if (current === undefined) return fail(NOT_WAITING_CODE, "it does not wait");
       const objection = decision === "confirm" ? current.objection?.(sender) : undefined;
       if (objection !== undefined) return err(objection);
       current = undefined;
@@ -87,4 +89,4 @@ export function newHold(onWait: (run: Run) => void): Hold {
 }
 
 /** The error code for a decision sent to an apply that is not waiting, either not yet or no longer. */
-export const NOT_WAITING = "not-waiting";
+export const NOT_WAITING_CODE = "not-waiting";

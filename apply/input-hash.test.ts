@@ -2,11 +2,11 @@ import { expect, test } from "bun:test";
 import { parseDocument } from "../config/load.ts";
 import { Secret } from "../lib/core/secret.ts";
 import { makeDocument } from "../test/support/document-fixture.ts";
-import { type HashedInputs, inputHash, secretFingerprints } from "./input-hash.ts";
+import { type RenderHashInputs, hashRenderInputs, computeSecretFingerprints } from "./input-hash.ts";
 import { RENDER_VERSION } from "./render-version.ts";
 
 const addon = (name: string) => ({ name, chart: `oci://r.example.com/${name}`, namespace: "default" });
-const inputs = (more: Partial<HashedInputs> = {}): HashedInputs => ({
+const inputs = (more: Partial<RenderHashInputs> = {}): RenderHashInputs => ({
   document: makeDocument({ addons: [addon("a"), addon("b")] }),
   secrets: {},
   fingerprintKey: "key",
@@ -15,16 +15,17 @@ const inputs = (more: Partial<HashedInputs> = {}): HashedInputs => ({
   k0sVersion: "v1.36.3+k0s.2",
   ...more,
 });
-const secret = (field: string, text: string) => secretFingerprints(new Map([[field, new Secret(field, text)]]), "key");
+const secret = (field: string, text: string) =>
+  computeSecretFingerprints(new Map([[field, new Secret(field, text)]]), "key");
 
 test("reordering a named list or spelling out a default gives the same hash", () => {
   const reordered = makeDocument({ addons: [addon("b"), addon("a")] });
-  expect(inputHash(inputs({ document: reordered }))).toBe(inputHash(inputs()));
+  expect(hashRenderInputs(inputs({ document: reordered }))).toBe(hashRenderInputs(inputs()));
   const spelt = {
     ...inputs().document,
     backup: { enabled: false, schedule: "daily", path: "/var/lib/corium/backups", keep: 7 },
   };
-  expect(inputHash(inputs({ document: spelt }))).toBe(inputHash(inputs()));
+  expect(hashRenderInputs(inputs({ document: spelt }))).toBe(hashRenderInputs(inputs()));
 });
 
 const PROXY = "proxy: {https: 'http://p:3128'";
@@ -45,13 +46,13 @@ test.each([
   const hashes = [one, other].map((blocks) => {
     const { document, findings } = parseDocument(`role: single\n${blocks}`, { nowMs: 0 });
     expect(findings).toEqual([]);
-    return document && inputHash(inputs({ document }));
+    return document && hashRenderInputs(inputs({ document }));
   });
   expect(hashes[1]).toBe(hashes[0] ?? "no document");
 });
 
 test("every input affects the hash", () => {
-  const others: Partial<HashedInputs>[] = [
+  const others: Partial<RenderHashInputs>[] = [
     { document: makeDocument({ addons: [addon("a")] }) },
     { secrets: secret("ha.authPassFrom", "x") },
     { addresses: { nodeIp: "192.0.2.3" } },
@@ -60,13 +61,13 @@ test("every input affects the hash", () => {
     { isHandedOver: true },
     { renderVersion: RENDER_VERSION + 1 },
   ];
-  const hashes = new Set([inputs(), ...others.map(inputs)].map(inputHash));
+  const hashes = new Set([inputs(), ...others.map(inputs)].map(hashRenderInputs));
   expect(hashes.size).toBe(others.length + 1);
 });
 
 test("a rotated secret changes the hash, but a first-boot secret does not", () => {
-  const hash = (field: string, text: string) => inputHash(inputs({ secrets: secret(field, text) }));
+  const hash = (field: string, text: string) => hashRenderInputs(inputs({ secrets: secret(field, text) }));
   expect(hash("ha.authPassFrom", "a")).not.toBe(hash("ha.authPassFrom", "b"));
-  expect(hash("join.tokenFrom", "a")).toBe(inputHash(inputs()));
-  expect(hash("luks[data].passphraseFrom", "a")).toBe(inputHash(inputs()));
+  expect(hash("join.tokenFrom", "a")).toBe(hashRenderInputs(inputs()));
+  expect(hash("luks[data].passphraseFrom", "a")).toBe(hashRenderInputs(inputs()));
 });

@@ -6,12 +6,12 @@ import type { Document } from "../config/document.ts";
 import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import type { Secret } from "../lib/core/secret.ts";
 import { canonicalJson } from "./canonical.ts";
-import { diffFields, meaningAt } from "./fields.ts";
-import { fingerprint, withSecretFingerprints } from "./fingerprint.ts";
+import { diffFields, normalizeFieldValue } from "./fields.ts";
+import { fingerprintSecret, maskSecretsForHashing } from "./fingerprint.ts";
 import { RENDER_VERSION } from "./render-version.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 
-export interface HashedInputs {
+export interface RenderHashInputs {
   readonly document: Document;
   /** The secrets' fingerprints by field path, from `computeSecretFingerprints`. */
   readonly secrets: Readonly<Record<string, string>>;
@@ -35,7 +35,8 @@ const isFirstBootSecret = (field: string): boolean => /^join\.|^luks\[/.test(fie
  * Returns true if a change of this secret counts as a change of the node. Backup credentials do not count, because each
  * backup fetches them again.
  */
-export const isRecorded = (field: string): boolean => !isFirstBootSecret(field) && !field.startsWith("backup.");
+export const isTrackedSecretField = (field: string): boolean =>
+  !isFirstBootSecret(field) && !field.startsWith("backup.");
 
 /**
  * Returns a canonical form of the document that ignores spelling: the non-empty fields, with named lists keyed by name
@@ -44,30 +45,34 @@ export const isRecorded = (field: string): boolean => !isFirstBootSecret(field) 
 function canonicalDocument(document: Document, key: string): unknown {
   return diffFields({}, document).changes.map(({ path, name, new: value }) => [
     path,
-    withSecretFingerprints(name === "manifests" ? withSortedFiles(value) : meaningAt(path, value), name, key),
+    maskSecretsForHashing(
+      name === "manifests" ? withSortedStackFiles(value) : normalizeFieldValue(path, value),
+      name,
+      key,
+    ),
   ]);
 }
 
 /** Sorts a stack's files by name, because their order does not matter to k0s. */
-export function withSortedFiles(stack: unknown): unknown {
+export function withSortedStackFiles(stack: unknown): unknown {
   const { files, ...rest } = stack as { readonly files: readonly { readonly name: string }[] };
   return { ...rest, files: files.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
 }
 
 /** Returns the fingerprints of resolved secrets by field path, leaving out first-boot and backup secrets. */
-export function secretFingerprints(
+export function computeSecretFingerprints(
   secrets: ReadonlyMap<string, Secret>,
   key: string,
 ): Readonly<Record<string, string>> {
   return Object.fromEntries(
     [...secrets]
-      .filter(([field]) => isRecorded(field))
-      .map(([field, secret]) => [field, fingerprint(key, secret.reveal().trim())] as const),
+      .filter(([field]) => isTrackedSecretField(field))
+      .map(([field, secret]) => [field, fingerprintSecret(key, secret.reveal().trim())] as const),
   );
 }
 
 /** Returns the hex SHA-256 of everything that rendering reads. */
-export function inputHash(inputs: HashedInputs): string {
+export function hashRenderInputs(inputs: RenderHashInputs): string {
   const { fingerprintKey } = inputs;
   const canonical = canonicalJson({
     document: canonicalDocument(inputs.document, fingerprintKey),

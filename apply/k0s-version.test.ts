@@ -1,14 +1,14 @@
 /** Tests `kubernetes.version` on a node whose image is upgraded. */
 import { afterEach, expect, test } from "bun:test";
-import { RELEASE_FILE } from "../lib/bundle/model.ts";
-import { beginRun } from "../state/runner.ts";
-import { configReader } from "../supervisor/status/config-status.ts";
-import { gateService, removeServices } from "../test/support/gate-service.ts";
-import { indexOf, listed } from "../test/support/releases.ts";
-import { followK0s } from "./rerender/follow-k0s.ts";
-import { serveApply } from "./service/serve.ts";
+import { RELEASE_METADATA_FILE } from "../lib/bundle/model.ts";
+import { beginOperation } from "../state/runner.ts";
+import { createConfigStatusReader } from "../supervisor/status/config-status.ts";
+import { createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/gate-service.ts";
+import { sampleReleaseIndex, sampleListedRelease } from "../test/support/releases.ts";
+import { recordChangedK0sVersion } from "./rerender/follow-k0s.ts";
+import { handleApplyRequest } from "./service/serve.ts";
 
-afterEach(removeServices);
+afterEach(cleanUpApplyTestNodes);
 
 /** The simulator reports the version `NEW`. */
 const [OLD, NEW, NEXT] = ["v1.36.1+k0s.0", "v1.36.3+k0s.2", "v1.36.4+k0s.1"];
@@ -17,7 +17,7 @@ const documentWithVersion = (version?: string): string =>
 
 /** Creates a node that was installed with `OLD`, which its document still names, and has booted into a new image. */
 function createUpgradedNode() {
-  const { dependencies, fake } = gateService(documentWithVersion(OLD));
+  const { dependencies, fake } = createApplyTestNode(documentWithVersion(OLD));
   const { state } = dependencies;
   const baseline = state.baseline.get();
   if (baseline === undefined) throw new Error("no baseline");
@@ -28,12 +28,12 @@ function createUpgradedNode() {
     state,
     fake,
     start(k0sVersion = NEW): Promise<void> {
-      fake.put(RELEASE_FILE, JSON.stringify(listed("1.1.0", { k0sVersion })));
-      return followK0s(dependencies);
+      fake.put(RELEASE_METADATA_FILE, JSON.stringify(sampleListedRelease("1.1.0", { k0sVersion })));
+      return recordChangedK0sVersion(dependencies);
     },
-    reasons: async () => (await configReader(world)(facts)).reasons.map(({ code }) => code),
+    reasons: async () => (await createConfigStatusReader(world)(facts)).reasons.map(({ code }) => code),
     apply: (text: string) =>
-      serveApply(dependencies, { text, requester: { kind: "local" }, ownPatch: false, isDryRun: false }),
+      handleApplyRequest(dependencies, { text, requester: { kind: "local" }, ownPatch: false, isDryRun: false }),
   };
 }
 
@@ -57,7 +57,7 @@ test("does not run k0s when its version is unchanged since the last boot", async
 test("records neither an older minor version nor the k0s of a trial boot", async () => {
   const node = createUpgradedNode();
   await node.start("v1.35.8+k0s.1");
-  beginRun({ host: node.fake, state: node.state, version: "1" }, "upgrade", { kind: "local" });
+  beginOperation({ host: node.fake, state: node.state, version: "1" }, "upgrade", { kind: "local" });
   await node.start();
   expect(node.state.baseline.get()?.k0sVersion).toBe(OLD);
 });
@@ -85,15 +85,18 @@ test.each([[NEW], [undefined]])(
 test.each([
   [undefined, `k0s comes with the image: cctl upgrade to a release that has ${NEXT}`],
   [
-    [listed("1.1.0")],
+    [sampleListedRelease("1.1.0")],
     `k0s comes with the image, and no newer release in the index of 1970-01-01T00:00:00.000Z has ${NEXT}`,
   ],
-  [[listed("1.2.0", { k0sVersion: NEXT }), listed("1.1.0")], `${NEXT} comes with release 1.2.0: cctl upgrade to it`],
+  [
+    [sampleListedRelease("1.2.0", { k0sVersion: NEXT }), sampleListedRelease("1.1.0")],
+    `${NEXT} comes with release 1.2.0: cctl upgrade to it`,
+  ],
 ])("refuses any other version with a hint to upgrade, not to reset (%#)", async (releases, hint) => {
   const node = createUpgradedNode();
   await node.start();
   if (releases !== undefined) {
-    const index = indexOf(releases, 0);
+    const index = sampleReleaseIndex(releases, 0);
     node.state.meta.set("index", JSON.stringify({ ...index, source: "https://r.example/", fetchedAt: index.issuedAt }));
   }
   const refused = JSON.stringify(await node.apply(documentWithVersion(NEXT)));

@@ -1,15 +1,15 @@
 /** Hints and warnings for a document whose `kubernetes.version` differs from the node's k0s. */
-import type { KeptIndex } from "../lib/bundle/index-model.ts";
+import type { CachedReleaseIndex } from "../lib/bundle/index-model.ts";
 import type { Document } from "../config/document.ts";
 import type { Finding } from "../lib/core/finding.ts";
-import { namesOtherK0s, plainK0s } from "./same-meaning.ts";
+import { requestsOtherK0sVersion, normalizeK0sVersion } from "./same-meaning.ts";
 
 /**
  * Returns a hint on how to get a k0s version, naming the releases that include it according to the last fetched index.
  */
-export function wayToK0s(wanted: string, index: KeptIndex | undefined): string {
+export function formatK0sUpgradeHint(wanted: string, index: CachedReleaseIndex | undefined): string {
   if (index === undefined) return `k0s comes with the image: cctl upgrade to a release that has ${wanted}`;
-  const matchingReleases = index.releases.filter(({ k0sVersion }) => plainK0s(k0sVersion) === wanted);
+  const matchingReleases = index.releases.filter(({ k0sVersion }) => normalizeK0sVersion(k0sVersion) === wanted);
   const versions = [...new Set(matchingReleases.map(({ version }) => version))];
   return versions.length === 0
     ? `k0s comes with the image, and no newer release in the index of ${index.issuedAt} has ${wanted}`
@@ -20,9 +20,9 @@ export function wayToK0s(wanted: string, index: KeptIndex | undefined): string {
  * Warns about a document that still names the k0s version from before an upgrade. It is only a warning because the
  * document requests no change.
  */
-export function lintLeftBehind(proposal: Document, k0sVersion: string): readonly Finding[] {
-  if (!namesOtherK0s(proposal, k0sVersion)) return [];
-  const runningVersion = plainK0s(k0sVersion);
+export function lintOutdatedK0sVersion(proposal: Document, k0sVersion: string): readonly Finding[] {
+  if (!requestsOtherK0sVersion(proposal, k0sVersion)) return [];
+  const runningVersion = normalizeK0sVersion(k0sVersion);
   return [
     {
       severity: "warning",

@@ -4,7 +4,7 @@ import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 
-export interface HandEdit {
+export interface OverwrittenHandEdit {
   readonly path: string;
   /** The path where the edited file is saved before it is overwritten. */
   readonly copy: string;
@@ -19,7 +19,7 @@ function savedCopyPath(stateDir: string, path: string, digest: string): string {
   return `${handEditsDirectory(stateDir)}/${path.slice(1).replaceAll("/", "-")}.${digest.slice(0, 12)}`;
 }
 
-export interface Replacement {
+export interface FileReplacement {
   readonly path: string;
   /** The file's recorded digest, or undefined if none was recorded. */
   readonly recorded: string | undefined;
@@ -31,9 +31,9 @@ export interface Replacement {
 export async function findHandEdits(
   host: Host,
   stateDir: string,
-  replaced: readonly Replacement[],
-): Promise<readonly HandEdit[]> {
-  const edits: HandEdit[] = [];
+  replaced: readonly FileReplacement[],
+): Promise<readonly OverwrittenHandEdit[]> {
+  const edits: OverwrittenHandEdit[] = [];
   for (const { path, recorded, content } of replaced) {
     const found = await host.files.read(path);
     if (!found.ok) continue;
@@ -48,10 +48,10 @@ export async function findHandEdits(
  * Durably saves a copy of each edited file before it is overwritten. Only root can read the copies, because they may
  * hold secrets.
  */
-export async function keepHandEdits(
+export async function saveHandEdits(
   host: Host,
   stateDir: string,
-  edits: readonly Pick<HandEdit, "path">[],
+  edits: readonly Pick<OverwrittenHandEdit, "path">[],
 ): Promise<Result<void, AppError>> {
   const copies = new Set<string>();
   for (const { path } of edits) {
@@ -91,7 +91,7 @@ async function pruneOldestCopies(
   return ok(undefined);
 }
 
-export const describeHandEdits = (edits: readonly HandEdit[]): readonly string[] =>
+export const describeHandEdits = (edits: readonly OverwrittenHandEdit[]): readonly string[] =>
   edits.map(
     ({ path, copy }) =>
       `${path} was changed by hand since it was applied: that is replaced, and kept on the node as ${copy}`,

@@ -1,16 +1,16 @@
 /** Tests changes to `links`, `dns` and `time` on a bootstrapped node. */
 import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
 import type { RecordedAddresses } from "../lib/core/addresses.ts";
-import { DNS_FILE, TIME_FILE, timeWaitPath } from "../provision/network/render.ts";
-import { CARDS, fakeNetwork } from "../test/support/fake-network.ts";
-import { gateService, removeServices } from "../test/support/gate-service.ts";
-import { recoverApplies } from "./recover.ts";
+import { RESOLVED_CONFIG_FILE, TIMESYNCD_CONFIG_FILE, timeSyncDropInPath } from "../provision/network/render.ts";
+import { FAKE_INTERFACE_MACS, fakeNetwork } from "../test/support/fake-network.ts";
+import { createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/gate-service.ts";
+import { recoverInterruptedApplies } from "./recover.ts";
 import type { ApplyOutcome } from "./service/model.ts";
-import { serveApply } from "./service/serve.ts";
-import { resumeApply } from "./waiting.ts";
+import { handleApplyRequest } from "./service/serve.ts";
+import { confirmOrCancelApply } from "./waiting.ts";
 
 setDefaultTimeout(60_000);
-afterEach(removeServices);
+afterEach(cleanUpApplyTestNodes);
 
 const documentWith = (fields: string): string => `role: single\nnode: {name: n1}\n${fields}\n`;
 const PRIMARY_LINK = "{match: eno1, addresses: [192.0.2.10/24], gateway: 192.0.2.1}";
@@ -19,18 +19,18 @@ const linksWithBondAndVlan = (mode: string, id: number): string =>
     {name: v, vlan: {link: bond0, id: ${id}}, addresses: [198.51.100.2/24]}]`;
 
 function nodeWith(fields: string, addresses: RecordedAddresses = { nodeIp: "192.0.2.10" }) {
-  const service = gateService(documentWith(fields));
+  const service = createApplyTestNode(documentWith(fields));
   const { fake, dependencies } = service;
   const baseline = service.state().baseline.get();
   if (baseline !== undefined) service.state().baseline.set({ ...baseline, addresses });
   Object.assign(dependencies, { holdFor: () => new Promise(() => undefined), lastConnection: () => 1 });
   const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false } as const;
   const post = (next: string, more: object = { confirmWithinMs: 60_000 }) =>
-    serveApply(dependencies, { ...request, text: documentWith(next), ...more });
+    handleApplyRequest(dependencies, { ...request, text: documentWith(next), ...more });
   const tell = (outcome: ApplyOutcome, word: "confirm" | "take-back") => {
     expect(outcome).toMatchObject({ answer: { status: "awaiting-confirmation" } });
     const id = outcome.kind === "answer" ? (outcome.answer.operation ?? "") : "";
-    return resumeApply(dependencies, id, { word, teller: { connection: 2, isOfNewCa: false } });
+    return confirmOrCancelApply(dependencies, id, { word, teller: { connection: 2, isOfNewCa: false } });
   };
   return { service, fake, network: fakeNetwork(fake), post, tell };
 }
@@ -59,7 +59,7 @@ test("also rewrites the parent links' files, without which networkd would not re
 
 test("a rollback restores the MTU", async () => {
   const { post, tell, network } = nodeWith(`links: [${PRIMARY_LINK}]`);
-  const changed = await post(`links: [${PRIMARY_LINK}, {match: "${CARDS.eno2}", mtu: 9000}]`);
+  const changed = await post(`links: [${PRIMARY_LINK}, {match: "${FAKE_INTERFACE_MACS.eno2}", mtu: 9000}]`);
   expect(network.mtus.get("eno2")).toBe(9000);
   await tell(changed, "take-back");
   expect(network.mtus.get("eno2")).toBe(1500);
@@ -83,7 +83,7 @@ test("removes unconfirmed links after a power loss, even though networkd started
   expect([...network.devices.keys()]).toEqual(["bond0", "v"]);
   fake.put("/etc/systemd/system/systemd-networkd.service", "");
   await fake.systemd.start("systemd-networkd.service");
-  expect((await recoverApplies(service.reopen("next boot"))).ok).toBe(true);
+  expect((await recoverInterruptedApplies(service.reopen("next boot"))).ok).toBe(true);
   expect([[...network.devices.keys()], network.addressesOf("eno1")]).toEqual([[], ["192.0.2.10/24"]]);
 });
 
@@ -112,7 +112,7 @@ test.each([
   [
     "one interface matched by both name and MAC",
     "",
-    `links: [{match: eno2}, {match: "${CARDS.eno2}"}]`,
+    `links: [{match: eno2}, {match: "${FAKE_INTERFACE_MACS.eno2}"}]`,
     LEASED,
     "link-taken",
   ],
@@ -159,7 +159,8 @@ test("dns and time need no confirmation, leave the links alone, survive a boot a
     "exec systemctl try-restart systemd-timesyncd.service",
   ]);
   fake.boot();
-  const texts = () => [DNS_FILE, TIME_FILE, timeWaitPath("k0scontroller")].map((path) => fake.text(path));
+  const texts = () =>
+    [RESOLVED_CONFIG_FILE, TIMESYNCD_CONFIG_FILE, timeSyncDropInPath("k0scontroller")].map((path) => fake.text(path));
   expect(texts()).toEqual([
     expect.stringContaining("DNS=192.0.2.53\nDomains=a.example ~.\n"),
     expect.stringContaining("NTP=\nNTP=192.0.2.1 b.example\n"),

@@ -5,10 +5,10 @@
 import type { Document } from "../config/document.ts";
 import type { Secret } from "../lib/core/secret.ts";
 import type { Baseline } from "../state/model.ts";
-import { inputHash, secretFingerprints } from "./input-hash.ts";
+import { hashRenderInputs, computeSecretFingerprints } from "./input-hash.ts";
 import { RENDER_VERSION } from "./render-version.ts";
 
-export interface NewBaseline extends Pick<
+export interface NewBaselineInput extends Pick<
   Baseline,
   "hostname" | "machineId" | "addresses" | "k0sVersion" | "rendered" | "atMs"
 > {
@@ -19,10 +19,10 @@ export interface NewBaseline extends Pick<
   readonly isHandedOver: boolean;
 }
 
-export function newBaseline(input: NewBaseline): Baseline {
+export function buildBaseline(input: NewBaselineInput): Baseline {
   const { stored: document, hostname, machineId, addresses, k0sVersion, rendered, atMs } = input;
-  const secrets = secretFingerprints(input.secrets, input.fingerprintKey);
+  const secrets = computeSecretFingerprints(input.secrets, input.fingerprintKey);
   const node = { hostname, machineId, addresses, k0sVersion, renderVersion: RENDER_VERSION };
-  const hash = inputHash({ ...input, ...node, secrets });
+  const hash = hashRenderInputs({ ...input, ...node, secrets });
   return { ...node, document, inputHash: hash, secretFingerprints: secrets, rendered, atMs };
 }

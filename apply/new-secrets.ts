@@ -4,10 +4,10 @@
  * rotation request carries the new secret itself.
  */
 import type { Document } from "../config/document.ts";
-import { nameAt, SECRETS_FOLDER } from "../config/secret-files.ts";
-import { checkResolvedSecret, type SecretField, secretFields } from "../config/secrets.ts";
+import { secretNameFromPath, NODE_SECRETS_DIRECTORY } from "../config/secret-files.ts";
+import { checkResolvedSecret, type SecretField, listSecretFields } from "../config/secrets.ts";
 import { readControlPlane } from "../k0s/cluster/ask.ts";
-import { clusterConfig } from "../k0s/cluster-config.ts";
+import { buildClusterConfig } from "../k0s/cluster-config.ts";
 import { K0S_CONFIG } from "../k0s/paths.ts";
 import { type AppError, fail } from "../lib/core/app-error.ts";
 import type { Finding } from "../lib/core/finding.ts";
@@ -15,16 +15,21 @@ import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
 import { resolveSecrets } from "../provision/first-boot/gather.ts";
-import { homeOf, isPasswordField } from "../provision/outbound/passwords.ts";
+import { passwordFileForField, isOutboundPasswordField } from "../provision/outbound/passwords.ts";
 import { readStoredPassword } from "../provision/outbound/read.ts";
 import type { Baseline } from "../state/model.ts";
-import { privateKeyFrom } from "../wireguard/key.ts";
-import { keyMode, keyPathsOf, owner, privateKeyPath } from "../wireguard/render.ts";
-import { withStoredSecrets } from "./apply-document.ts";
-import { isSame } from "./canonical.ts";
-import { mayBeSeveral, ownOf } from "./cluster-content.ts";
-import { fingerprint } from "./fingerprint.ts";
-import type { NewSecret } from "./plan.ts";
+import { wireguardPrivateKeyFromBytes } from "../wireguard/key.ts";
+import {
+  WIREGUARD_KEY_MODE,
+  overlayKeyPathsByField,
+  NETWORKD_FILE_OWNER,
+  overlayPrivateKeyPath,
+} from "../wireguard/render.ts";
+import { withStoredVrrpPassword } from "./apply-document.ts";
+import { isSameJson } from "./canonical.ts";
+import { canHaveMultipleControllers, controllerIdentityOf } from "./cluster-content.ts";
+import { fingerprintSecret } from "./fingerprint.ts";
+import type { SecretUpdate } from "./plan.ts";
 import type { ApplyRequest } from "./service/model.ts";
 
 interface SecretComparison extends ApplyRequest {
@@ -39,8 +44,8 @@ interface UsedSecret extends SecretField {
   readonly usedIn: string;
 }
 
-export interface NewSecrets {
-  readonly taken: readonly NewSecret[];
+export interface SecretChanges {
+  readonly taken: readonly SecretUpdate[];
   /**
    * Warnings about changed secret files that this apply cannot use. They remain a pending difference and do not block
    * other changes.
@@ -55,22 +60,22 @@ export interface NewSecrets {
 const rotationNameOf = (path: string): string => path.replace(/From$/, "");
 
 function usedSecrets(document: Document): readonly UsedSecret[] {
-  const keyFiles = keyPathsOf(document);
+  const keyFiles = overlayKeyPathsByField(document);
   // A k0s patch may replace keepalived's VRRP instances, and with them the password.
   const isRendered = (path: string): boolean =>
-    path.startsWith("ha.") && JSON.stringify(clusterConfig(document, {})).includes(`<secret:${path}>`);
-  return secretFields(document).flatMap((field) => {
-    if (isPasswordField(field.path)) return [{ ...field, usedIn: homeOf(field.path) }];
+    path.startsWith("ha.") && JSON.stringify(buildClusterConfig(document, {})).includes(`<secret:${path}>`);
+  return listSecretFields(document).flatMap((field) => {
+    if (isOutboundPasswordField(field.path)) return [{ ...field, usedIn: passwordFileForField(field.path) }];
     const usedIn = isRendered(field.path) ? K0S_CONFIG : keyFiles.get(field.path);
     return usedIn === undefined ? [] : [{ ...field, usedIn }];
   });
 }
 
 /** Finds the secrets that an apply would change, without changing anything. */
-export async function findNewSecrets(host: Host, input: SecretComparison): Promise<Result<NewSecrets, AppError>> {
+export async function findSecretChanges(host: Host, input: SecretComparison): Promise<Result<SecretChanges, AppError>> {
   const { proposal, rotate = {}, fingerprintKey } = input;
   const [before, after] = [usedSecrets(input.running), usedSecrets(proposal)];
-  const taken: NewSecret[] = [];
+  const taken: SecretUpdate[] = [];
   const warnings: Finding[] = [];
   for (const [name, newValue] of Object.entries(rotate)) {
     const overlay = proposal.wireguard.find((one) => one.generateKey && name === `wireguard[${one.name}].privateKey`);
@@ -88,10 +93,13 @@ export async function findNewSecrets(host: Host, input: SecretComparison): Promi
     if (!wanted.ok) return wanted;
     if (wanted.value === undefined) continue;
     const secret = new Secret(field.path, wanted.value.reveal().trim());
-    const [old, next] = [await currentFingerprint(host, previous, input), fingerprint(fingerprintKey, secret.reveal())];
+    const [old, next] = [
+      await currentFingerprint(host, previous, input),
+      fingerprintSecret(fingerprintKey, secret.reveal()),
+    ];
     if (old === next) continue;
     const isRotated = rotationNameOf(field.path) in rotate;
-    const isFileContentChange = !isRotated && field.source !== undefined && isSame(field.source, previous.source);
+    const isFileContentChange = !isRotated && field.source !== undefined && isSameJson(field.source, previous.source);
     const checked = checkSecretFormat(host, field, secret);
     if (isFileContentChange) {
       const skipReason = checked.ok ? await findSkipReason(host, field, input) : checked.error;
@@ -127,13 +135,13 @@ async function findSkipReason(
   { path, usedIn }: UsedSecret,
   input: SecretComparison,
 ): Promise<SkipReason | undefined> {
-  if (isPasswordField(path)) return undefined;
+  if (isOutboundPasswordField(path)) return undefined;
   if (usedIn !== K0S_CONFIG) {
     if (input.confirmWithinMs !== undefined) return undefined;
     return { message: "another key could lock you out", hint: "an apply with --confirm-within 2m takes it" };
   }
-  if (!mayBeSeveral(input.proposal)) return undefined;
-  const found = await readControlPlane(host, ownOf(input.baseline));
+  if (!canHaveMultipleControllers(input.proposal)) return undefined;
+  const found = await readControlPlane(host, controllerIdentityOf(input.baseline));
   if (found.ok && found.value.members.length < 2) return undefined;
   return {
     message: "with another password than the other controllers this one would hold the shared address beside them",
@@ -152,19 +160,19 @@ const skippedSecretWarning = ({ path, source }: SecretField, { message, hint }: 
 /**
  * Generates a new WireGuard private key. The key is not rendered from the document, so its file is written directly.
  */
-function generateOverlayKey({ random }: Host, overlay: string): NewSecret {
+function generateOverlayKey({ random }: Host, overlay: string): SecretUpdate {
   const file = {
-    path: privateKeyPath(overlay),
-    mode: keyMode,
-    owner,
-    content: `${privateKeyFrom(random.bytes(32))}\n`,
+    path: overlayPrivateKeyPath(overlay),
+    mode: WIREGUARD_KEY_MODE,
+    owner: NETWORKD_FILE_OWNER,
+    content: `${wireguardPrivateKeyFromBytes(random.bytes(32))}\n`,
   };
   return { usedIn: file.path, field: `wireguard[${overlay}].generateKey`, change: { new: "a new key" }, file };
 }
 
 /** Returns the secret's source file if it is in the directory that Corium manages. */
 const managedSourceFile = ({ source }: SecretField): string | undefined =>
-  source?.file?.startsWith(`${SECRETS_FOLDER}/`) === true ? source.file : undefined;
+  source?.file?.startsWith(`${NODE_SECRETS_DIRECTORY}/`) === true ? source.file : undefined;
 
 /** Returns the value that the secret should have, or undefined if the node keeps its current one. */
 async function wantedSecret(
@@ -176,7 +184,7 @@ async function wantedSecret(
   const newValue = input.rotate?.[rotationNameOf(field.path)];
   if (typeof newValue === "string") return rotatedSecret(host, field, newValue, input);
   if (field.inline !== undefined) return ok(field.inline);
-  if (!isSame(field.source, previous.source)) {
+  if (!isSameJson(field.source, previous.source)) {
     // Secrets other than the VRRP password are fetched when their files are written (overlay.ts, passwords.ts).
     if (field.usedIn !== K0S_CONFIG) return ok(undefined);
     const fetched = await readSecretWithoutWaiting(host, field, input);
@@ -202,10 +210,10 @@ async function rotatedSecret(
     const current = await readSecretWithoutWaiting(host, field, input);
     if (!current.ok || current.value?.reveal().trim() === newValue.trim()) return current;
     return fail("not-rotated", `${field.path} holds another secret than the new one`, {
-      hint: `the node writes only below ${SECRETS_FOLDER}: put the new one into its source first`,
+      hint: `the node writes only below ${NODE_SECRETS_DIRECTORY}: put the new one into its source first`,
     });
   }
-  const other = secretFields(input.proposal).find(
+  const other = listSecretFields(input.proposal).find(
     ({ path, source }) => source?.file === file && input.rotate?.[rotationNameOf(path)] !== newValue,
   );
   if (other === undefined) return ok(new Secret(field.path, newValue));
@@ -220,7 +228,7 @@ async function readSecretWithoutWaiting(
   { secrets = {} }: SecretComparison,
 ): Promise<Result<Secret | undefined, AppError>> {
   if (source === undefined) return ok(inline);
-  const [, uploaded] = Object.entries(secrets).find(([name]) => name === nameAt(source.file ?? "")) ?? [];
+  const [, uploaded] = Object.entries(secrets).find(([name]) => name === secretNameFromPath(source.file ?? "")) ?? [];
   if (uploaded !== undefined) return ok(new Secret(path, uploaded));
   const { waitFor: _, ...immediateSource } = source;
   const fetched = await resolveSecrets(host, [{ path, source: immediateSource }], { report: () => undefined });
@@ -236,13 +244,13 @@ async function currentFingerprint(
   const recorded = field.inline === undefined ? baseline.secretFingerprints[field.path] : undefined;
   if (recorded !== undefined) return recorded;
   const text = field.inline?.reveal() ?? (await readSecretInUse(host, field));
-  return text === undefined ? undefined : fingerprint(fingerprintKey, text.trim());
+  return text === undefined ? undefined : fingerprintSecret(fingerprintKey, text.trim());
 }
 
 async function readSecretInUse(host: Host, { path, usedIn }: UsedSecret): Promise<string | undefined> {
-  if (isPasswordField(path)) return (await readStoredPassword(host, path))?.reveal();
+  if (isOutboundPasswordField(path)) return (await readStoredPassword(host, path))?.reveal();
   if (usedIn === K0S_CONFIG) {
-    const stored = await withStoredSecrets(host, new Map());
+    const stored = await withStoredVrrpPassword(host, new Map());
     return stored.ok ? stored.value.get("ha.authPassFrom")?.reveal() : undefined;
   }
   const key = await host.files.readText(usedIn);

@@ -1,27 +1,28 @@
 /** Identifies the Kubernetes objects in manifest files the way k0s's manifest deployer does when it prunes. */
 import type { ManifestStack } from "../config/document.ts";
-import { objectsIn, shownName } from "../k0s/objects/wanted.ts";
+import { parseManifestObjects, formatObjectName } from "../k0s/objects/wanted.ts";
 
 /** Identifies a Kubernetes object as `KIND/[NAMESPACE/]NAME`. */
-export type ObjectName = string;
+export type ManifestObjectName = string;
 
 /** Lists the objects in a manifest file. The file is assumed to parse, because validation refuses those that do not. */
-export const objectsInFile = (content: string): readonly ObjectName[] => objectsIn(content).map(shownName);
+export const listManifestObjectNames = (content: string): readonly ManifestObjectName[] =>
+  parseManifestObjects(content).map(formatObjectName);
 
-export interface GoneObject {
+export interface RemovedManifestObject {
   readonly stack: string;
   readonly file: string;
-  readonly object: ObjectName;
+  readonly object: ManifestObjectName;
 }
 
 /**
  * Finds the objects removed from stacks that both documents have. An object that moved to another file of its stack
  * does not count.
  */
-export function goneObjects(
+export function findRemovedManifestObjects(
   running: readonly ManifestStack[],
   proposal: readonly ManifestStack[],
-): readonly GoneObject[] {
+): readonly RemovedManifestObject[] {
   return running.flatMap((stack) => {
     const next = proposal.find((one) => one.name === stack.name);
     if (next === undefined) return [];
@@ -29,7 +30,7 @@ export function goneObjects(
       objectsRemovedFromFile(file, next).map((object) => ({ file: file.name, object })),
     );
     if (lost.length === 0) return [];
-    const remaining = new Set(next.files.flatMap((file) => objectsInFile(file.content)));
+    const remaining = new Set(next.files.flatMap((file) => listManifestObjectNames(file.content)));
     return lost.filter(({ object }) => !remaining.has(object)).map((one) => ({ stack: stack.name, ...one }));
   });
 }
@@ -38,9 +39,12 @@ export function goneObjects(
  * Lists the objects that a file's next version no longer has. Only changed files are parsed, because a stack may be
  * very large.
  */
-function objectsRemovedFromFile(file: ManifestStack["files"][number], next: ManifestStack): readonly ObjectName[] {
+function objectsRemovedFromFile(
+  file: ManifestStack["files"][number],
+  next: ManifestStack,
+): readonly ManifestObjectName[] {
   const after = next.files.find((one) => one.name === file.name);
   if (after === undefined || after.content === file.content) return [];
-  const kept = new Set(objectsInFile(after.content));
-  return objectsInFile(file.content).filter((object) => !kept.has(object));
+  const kept = new Set(listManifestObjectNames(after.content));
+  return listManifestObjectNames(file.content).filter((object) => !kept.has(object));
 }

@@ -2,39 +2,56 @@
  * Runs an apply as a tracked operation: starts it, executes it, waits for confirmation if needed and records its
  * outcome.
  */
-import { inlineSecrets, secretFields } from "../config/secrets.ts";
+import { collectInlineSecrets, listSecretFields } from "../config/secrets.ts";
 import type { Document } from "../config/document.ts";
 import { type AppError, appError, formatError } from "../lib/core/app-error.ts";
 import type { Result } from "../lib/core/result.ts";
 import type { Secret } from "../lib/core/secret.ts";
-import { waitForMembers } from "../k0s/cluster/ask.ts";
-import { beginRun, type Run, takeOver } from "../state/runner.ts";
-import { isAwaited, notConfirmed, objectionTo, objectionToReach, waitingMessage } from "./confirmation.ts";
-import { applyDocument, type ApplyEnd, type ApplyPorts, concludeApply } from "./apply-document.ts";
-import { nodeFingerprintKey } from "./fingerprint-key.ts";
-import { type Hold, TAKEN_BACK, type Wait } from "./hold.ts";
-import { inputHash, secretFingerprints } from "./input-hash.ts";
-import { noteMove, tellEtcd, waitForArrival } from "./move/arrive.ts";
-import { recoverApplies } from "./recover.ts";
-import { type ApplyDependencies, busy, refused, type ApplyOutcome, type PlannedApply } from "./service/model.ts";
-import { applySteps } from "./steps.ts";
-import { markAwaited, readRecords } from "./undo/undo.ts";
-import type { Awaited, Made, NewCa, UndoRecord } from "./undo/model.ts";
-import { untilItWaits } from "./waiting.ts";
-import { recordTogether } from "./transaction.ts";
+import { waitForEtcdMembers } from "../k0s/cluster/ask.ts";
+import { beginOperation, type OperationHandle, takeOverOperation } from "../state/runner.ts";
+import {
+  isAwaitingConfirmation,
+  notConfirmedError,
+  checkConfirmerConnection,
+  checkConfirmerNetworkAccess,
+  formatAwaitingConfirmation,
+} from "./confirmation.ts";
+import { applyDocument, type ApplyDocumentResult, type ApplyPorts, concludeApply } from "./apply-document.ts";
+import { ensureFingerprintKey } from "./fingerprint-key.ts";
+import { type ApplyHold, CANCELLED_BY_OPERATOR_CODE, type ApplyWaitOptions } from "./hold.ts";
+import { hashRenderInputs, computeSecretFingerprints } from "./input-hash.ts";
+import { recordAddressMove, updateEtcdPeerUrl, waitForNewNodeAddress } from "./move/arrive.ts";
+import { recoverInterruptedApplies } from "./recover.ts";
+import {
+  type ApplyDependencies,
+  busyApplyRefusal,
+  applyRefusal,
+  type ApplyOutcome,
+  type PlannedApply,
+} from "./service/model.ts";
+import { listApplySteps } from "./steps.ts";
+import { setUndoRecordConfirmation, readUndoRecords } from "./undo/undo.ts";
+import type { UnconfirmedChange, UnrecordedChange, PendingOperatorCa, UndoRecord } from "./undo/model.ts";
+import { runApplyUntilWaiting } from "./waiting.ts";
+import { runStateTransaction } from "./transaction.ts";
 
 const COORDINATED_WAIT_TIMEOUT_MS = 60 * 60_000;
 
 /** Runs a planned apply as an operation. Pass `hold` for a coordinated apply or one that needs confirmation. */
-export async function runOperation(
+export async function runApplyOperation(
   dependencies: ApplyDependencies,
   planned: PlannedApply,
-  hold?: Hold,
+  hold?: ApplyHold,
 ): Promise<ApplyOutcome> {
   const { requester, isCoordinated, confirmWithinMs } = planned;
   const waitKind = isCoordinated === true ? "hold" : confirmWithinMs === undefined ? undefined : "confirm";
-  const run = beginRun(dependencies, "apply", requester, applySteps(planned.plan, waitKind, isFollower(planned)));
-  if (!run.ok) return busy(run.error);
+  const run = beginOperation(
+    dependencies,
+    "apply",
+    requester,
+    listApplySteps(planned.plan, waitKind, isFollower(planned)),
+  );
+  if (!run.ok) return busyApplyRefusal(run.error);
   const result = await recoverAndApply(dependencies, run.value, planned, hold);
   const outcome = endOperation(run.value, result, planned.answer);
   if (planned.isInTurn === true && result.status === "reconciled") {
@@ -47,13 +64,13 @@ export async function runOperation(
 
 async function recoverAndApply(
   dependencies: ApplyDependencies,
-  run: Run,
+  run: OperationHandle,
   planned: PlannedApply,
-  hold?: Hold,
-): Promise<ApplyEnd> {
+  hold?: ApplyHold,
+): Promise<ApplyDocumentResult> {
   const { state, timeoutMs } = dependencies;
   const { baseline, proposal } = planned;
-  const recovered = await recoverApplies(dependencies);
+  const recovered = await recoverInterruptedApplies(dependencies);
   if (!recovered.ok) return { status: "failed", error: recovered.error };
   // Recovery may have just finished an earlier apply, which replaces the baseline that this plan was made for.
   if (state.baseline.get()?.document.id !== baseline.document.id) {
@@ -66,13 +83,13 @@ async function recoverAndApply(
   const members = planned.answer.controlPlane?.members;
   const { move } = planned.plan;
   const waitForAddress =
-    move && (() => waitForArrival(ports, { document: proposal, hostname: baseline.hostname, to: move.to }));
-  const settle = waitForAddress ?? (members && (() => waitForMembers(ports, members)));
+    move && (() => waitForNewNodeAddress(ports, { document: proposal, hostname: baseline.hostname, to: move.to }));
+  const settle = waitForAddress ?? (members && (() => waitForEtcdMembers(ports, members)));
   return applyDocument(
     {
       ...planned,
       operation: run.id,
-      secrets: inlineSecrets(proposal),
+      secrets: collectInlineSecrets(proposal),
       rendered: baseline.rendered,
       sourceSha256: baseline.document.sha256,
       baselineId: baseline.document.id,
@@ -96,17 +113,17 @@ function isFollower({ isCoordinated, baseline, plan, answer }: PlannedApply): bo
   return answer.controlPlane?.leader?.toLowerCase() !== baseline.hostname.toLowerCase() || plan.restarts.length > 0;
 }
 
-const newCaIn = ({ newCa }: { readonly newCa?: NewCa }): { readonly newCa?: NewCa } =>
+const newCaIn = ({ newCa }: { readonly newCa?: PendingOperatorCa }): { readonly newCa?: PendingOperatorCa } =>
   newCa === undefined ? {} : { newCa };
 
 function createApplyPorts(
   dependencies: ApplyDependencies,
-  { report, onStep }: Run,
+  { report, onStep }: OperationHandle,
   author: Pick<PlannedApply, "requester" | "newCa">,
 ): ApplyPorts {
   const { host, paths, state } = dependencies;
   const record: ApplyPorts["record"] = (change) => recordBaseline(dependencies, author, change);
-  return { host, paths, report, onStep, record, tellEtcd: () => tellEtcd(host, state) };
+  return { host, paths, report, onStep, record, tellEtcd: () => updateEtcdPeerUrl(host, state) };
 }
 
 /**
@@ -115,9 +132,9 @@ function createApplyPorts(
  */
 function createWaitingPorts(
   dependencies: ApplyDependencies,
-  run: Run,
+  run: OperationHandle,
   planned: PlannedApply,
-  hold: Hold,
+  hold: ApplyHold,
 ): Pick<ApplyPorts, "hold" | "isLast" | "confirm"> {
   const { host, state, paths, holdFor } = dependencies;
   const { requester, confirmWithinMs } = planned;
@@ -133,7 +150,7 @@ function createWaitingPorts(
     async confirm(change, record) {
       const untilMs = host.clock.monotonicMs() + confirmWithinMs;
       const byConnection = planned.isConfirmedByConnection === true ? ({ isByConnection: true } as const) : {};
-      const awaited: Awaited = {
+      const awaited: UnconfirmedChange = {
         ...change,
         requester,
         bootId: state.bootId,
@@ -141,14 +158,18 @@ function createWaitingPorts(
         ...newCaIn(planned),
         ...byConnection,
       };
-      const marked = await markAwaited(host, paths.stateDir, record, awaited);
+      const marked = await setUndoRecordConfirmation(host, paths.stateDir, record, awaited);
       if (!marked.ok) return marked;
       return hold.wait(run, confirmationWaitOptions(dependencies, record, awaited));
     },
   };
 }
 
-function confirmationWaitOptions(dependencies: ApplyDependencies, record: UndoRecord, awaited: Awaited): Wait {
+function confirmationWaitOptions(
+  dependencies: ApplyDependencies,
+  record: UndoRecord,
+  awaited: UnconfirmedChange,
+): ApplyWaitOptions {
   const { host, holdFor, lastConnection } = dependencies;
   const remainingMs = (): number => awaited.untilMs - host.clock.monotonicMs();
   const leftMs = remainingMs();
@@ -156,24 +177,25 @@ function confirmationWaitOptions(dependencies: ApplyDependencies, record: UndoRe
   return {
     sleep: holdFor ?? ((signal) => host.clock.sleep(leftMs, signal)),
     leftMs: remainingMs,
-    late: notConfirmed(),
-    message: waitingMessage(record.operation, awaited, host.clock.nowMs() + leftMs),
-    objection: (sender) => objectionTo(sender, awaited, since) ?? objectionToReach(sender, record),
+    late: notConfirmedError(),
+    message: formatAwaitingConfirmation(record.operation, awaited, host.clock.nowMs() + leftMs),
+    objection: (sender) =>
+      checkConfirmerConnection(sender, awaited, since) ?? checkConfirmerNetworkAccess(sender, record),
     ...(awaited.newCa === undefined ? {} : { newCa: awaited.newCa.operatorCA }),
     ...(awaited.isByConnection === undefined ? {} : { isByConnection: true as const }),
   };
 }
 
 /** At daemon start, resumes waiting for the confirmation of changes that an earlier process made during this boot. */
-export async function goOnWaiting(dependencies: ApplyDependencies): Promise<void> {
+export async function resumeConfirmationWaits(dependencies: ApplyDependencies): Promise<void> {
   const { host, state, paths, timeoutMs } = dependencies;
-  const records = await readRecords(host, paths.stateDir);
+  const records = await readUndoRecords(host, paths.stateDir);
   if (!records.ok) return;
   const now = { bootId: state.bootId, monotonicMs: host.clock.monotonicMs() };
   for (const record of records.value) {
     const { operation, awaited } = record;
-    if (awaited === undefined || !isAwaited(record, now)) continue;
-    const run = takeOver(dependencies, operation);
+    if (awaited === undefined || !isAwaitingConfirmation(record, now)) continue;
+    const run = takeOverOperation(dependencies, operation);
     const answer = {
       status: "reconciled",
       fields: [],
@@ -182,7 +204,7 @@ export async function goOnWaiting(dependencies: ApplyDependencies): Promise<void
       consequences: [],
       warnings: [],
     } as const;
-    await untilItWaits(state, {
+    await runApplyUntilWaiting(state, {
       answer,
       run: async (hold) => {
         const ports: ApplyPorts = {
@@ -198,21 +220,21 @@ export async function goOnWaiting(dependencies: ApplyDependencies): Promise<void
 }
 
 const secretFieldPaths = (proposal: Document): ReadonlySet<string> =>
-  new Set(secretFields(proposal).map(({ path }) => path));
+  new Set(listSecretFields(proposal).map(({ path }) => path));
 
 function summarizeRenderInputs(
   { host, state }: ApplyDependencies,
   { baseline, proposal, plan: { move } }: PlannedApply,
   secrets: ReadonlyMap<string, Secret>,
-): Pick<Made, "inputHash" | "secretFingerprints" | "moved"> {
-  const fingerprintKey = nodeFingerprintKey(state.meta, host.random);
+): Pick<UnrecordedChange, "inputHash" | "secretFingerprints" | "moved"> {
+  const fingerprintKey = ensureFingerprintKey(state.meta, host.random);
   // Secrets that the apply neither reads nor writes keep their recorded fingerprints: overlay keys, and files that an
   // older release rendered.
   const known = Object.entries(baseline.secretFingerprints).filter(([field]) => secretFieldPaths(proposal).has(field));
-  const fingerprints = { ...Object.fromEntries(known), ...secretFingerprints(secrets, fingerprintKey) };
+  const fingerprints = { ...Object.fromEntries(known), ...computeSecretFingerprints(secrets, fingerprintKey) };
   const isHandedOver = state.handover.done() !== undefined;
   const node = { ...baseline, addresses: move?.addresses ?? baseline.addresses };
-  const hash = inputHash({ ...node, document: proposal, secrets: fingerprints, fingerprintKey, isHandedOver });
+  const hash = hashRenderInputs({ ...node, document: proposal, secrets: fingerprints, fingerprintKey, isHandedOver });
   const moved = move && { moved: { addresses: move.addresses, hasPeerAddress: move.hasPeerAddress } };
   return { inputHash: hash, secretFingerprints: fingerprints, ...moved };
 }
@@ -221,16 +243,16 @@ function summarizeRenderInputs(
 function recordBaseline(
   { host, state }: ApplyDependencies,
   { requester, newCa }: Pick<PlannedApply, "requester" | "newCa">,
-  { text, rendered, inputHash: hash, secretFingerprints: fingerprints, moved }: Made,
+  { text, rendered, inputHash: hash, secretFingerprints: fingerprints, moved }: UnrecordedChange,
 ): Result<void, AppError> {
   const atMs = host.clock.nowMs();
-  return recordTogether(state, () => {
+  return runStateTransaction(state, () => {
     const baseline = state.baseline.get();
     if (baseline === undefined) throw new Error("there is no baseline to replace");
     const document = state.documents.add({ text, atMs, requester, origin: "apply" });
     const node = { ...baseline, addresses: moved?.addresses ?? baseline.addresses };
     state.baseline.set({ ...node, document, inputHash: hash, secretFingerprints: fingerprints, rendered, atMs });
-    if (moved !== undefined) noteMove(state, baseline.addresses, moved, atMs);
+    if (moved !== undefined) recordAddressMove(state, baseline.addresses, moved, atMs);
     if (newCa === undefined) return;
     state.claim.replace({ ...newCa, atMs, by: "document" });
     const message = `the operator CA ${newCa.fingerprint} is obeyed from now on, and no other`;
@@ -239,30 +261,35 @@ function recordBaseline(
 }
 
 /** Ends the operation and returns `answer` on success, or otherwise a refusal that explains the failure. */
-function endOperation(run: Run, result: ApplyEnd, answer: PlannedApply["answer"]): ApplyOutcome {
+function endOperation(run: OperationHandle, result: ApplyDocumentResult, answer: PlannedApply["answer"]): ApplyOutcome {
   const operation = run.id;
   if (result.status === "reconciled" || result.status === "unchanged") {
     run.succeed({ kind: "applied", severity: "info", message: `operation ${operation} applied a document` });
     return { kind: "answer", answer: { ...answer, operation } };
   }
   const failureReason = formatError(result.error);
-  const isCancelled = result.status === "rolled-back" && result.error.code === TAKEN_BACK;
+  const isCancelled = result.status === "rolled-back" && result.error.code === CANCELLED_BY_OPERATOR_CODE;
   const phase = isCancelled ? "cancelled" : result.status === "rolled-back" ? "rolled-back" : "failed";
   const message = `operation ${operation} ${phase}: ${result.error.message}`;
   run.end({ phase, failureReason }, { kind: "apply-failed", severity: "error", message });
   switch (result.status) {
     case "rolled-back":
-      return refused(409, isCancelled ? TAKEN_BACK : "rolled-back", `the change was taken back: ${failureReason}`, {
-        operation,
-      });
+      return applyRefusal(
+        409,
+        isCancelled ? CANCELLED_BY_OPERATOR_CODE : "rolled-back",
+        `the change was taken back: ${failureReason}`,
+        {
+          operation,
+        },
+      );
     case "chart-failed":
     case "etcd-untold":
     case "manifests-refused":
-      return refused(409, result.status, `the document is applied, but ${failureReason}`, { operation });
+      return applyRefusal(409, result.status, `the document is applied, but ${failureReason}`, { operation });
     case "stuck":
-      return refused(503, "stuck", failureReason, { operation });
+      return applyRefusal(503, "stuck", failureReason, { operation });
     case "failed":
-      return refused(
+      return applyRefusal(
         result.error.code === "k0s-config" ? 400 : 503,
         result.error.code,
         `nothing was changed: ${failureReason}`,

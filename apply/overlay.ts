@@ -1,6 +1,6 @@
 /** Checks and secret handling for an apply that changes the peers of a WireGuard overlay. */
 import type { Document } from "../config/document.ts";
-import { checkResolvedSecret, secretFields } from "../config/secrets.ts";
+import { checkResolvedSecret, listSecretFields } from "../config/secrets.ts";
 import type { AppError } from "../lib/core/app-error.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import type { Host } from "../lib/core/ports.ts";
@@ -8,28 +8,28 @@ import { ok, type Result } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
 import { resolveSecrets } from "../provision/first-boot/gather.ts";
 import { readNetwork } from "../provision/network/read.ts";
-import { lintOverlay } from "../provision/first-boot/lint.ts";
+import { lintOverlayAllowedIps } from "../provision/first-boot/lint.ts";
 import { probeNetwork } from "../provision/first-boot/probe-network.ts";
-import { keyPathsOf } from "../wireguard/render.ts";
-import { isSame } from "./canonical.ts";
+import { overlayKeyPathsByField } from "../wireguard/render.ts";
+import { isSameJson } from "./canonical.ts";
 import type { FileChange } from "./plan.ts";
 
 /**
  * Runs the first boot's overlay checks on the new peers and returns only new findings. A dry run makes no DNS queries.
  */
-export async function lintNewPeers(
+export async function lintNewOverlayPeers(
   host: Host,
   running: Document,
   proposal: Document,
   isDryRun: boolean,
 ): Promise<readonly Finding[]> {
-  if (isSame(running.wireguard, proposal.wireguard)) return [];
+  if (isSameJson(running.wireguard, proposal.wireguard)) return [];
   const read = await readNetwork(host);
   // If the links cannot be read, only the confirmation step protects the node's own network.
   const network = read.ok ? read.value : { links: [], routes: [] };
   const probes = isDryRun ? { answering: [] } : await probeNetwork(host, proposal, network, false);
-  const existingProblems = new Set(lintOverlay(running, network, probes).map(({ message }) => message));
-  return lintOverlay(proposal, network, probes).filter(({ message }) => !existingProblems.has(message));
+  const existingProblems = new Set(lintOverlayAllowedIps(running, network, probes).map(({ message }) => message));
+  return lintOverlayAllowedIps(proposal, network, probes).filter(({ message }) => !existingProblems.has(message));
 }
 
 /**
@@ -44,8 +44,8 @@ export async function withOverlayKeys(
   known: ReadonlyMap<string, Secret>,
 ): Promise<Result<ReadonlyMap<string, Secret>, AppError>> {
   const secrets = new Map(known);
-  const files = keyPathsOf(proposal);
-  for (const { path, source } of secretFields(proposal)) {
+  const files = overlayKeyPathsByField(proposal);
+  for (const { path, source } of listSecretFields(proposal)) {
     const file = files.get(path);
     if (file === undefined || source === undefined || secrets.has(path)) continue;
     if (!changes.some((change) => change.path === file)) {

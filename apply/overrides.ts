@@ -2,9 +2,9 @@
  * Detects when `k0s.patch` overrides settings that Corium treats as immutable. Corium does not validate such overrides,
  * but the operator must accept them with --own-patch.
  */
-import { K0S_ROUTER_ID } from "../config/schema/service.ts";
+import { K0S_DEFAULT_VRRP_ROUTER_ID } from "../config/schema/service.ts";
 import { isMap, valueAt } from "../k0s/merge.ts";
-import { canonicalJson, isSame } from "./canonical.ts";
+import { canonicalJson, isSameJson } from "./canonical.ts";
 
 /**
  * The k0s.yaml settings that Corium manages. A changed datastore is the most dangerous, because it comes up healthy but
@@ -33,7 +33,7 @@ const MANAGED_LIST_PATHS: readonly (readonly string[])[] = [
 ];
 
 /** The k0s.yaml content with `k0s.patch` applied (`config`) and without it (`plain`). */
-export interface Patched {
+export interface PatchedK0sConfig {
   readonly config: unknown;
   readonly plain: unknown;
 }
@@ -42,9 +42,9 @@ export interface Patched {
  * Returns the managed k0s.yaml paths that differ between the two configurations, and the lists from which the new patch
  * drops entries of the document.
  */
-export function changedOverrides(running: Patched, proposal: Patched): readonly string[] {
+export function findChangedPatchOverrides(running: PatchedK0sConfig, proposal: PatchedK0sConfig): readonly string[] {
   const [before, after] = [normalizeConfig(running.config), normalizeConfig(proposal.config)];
-  const changed = MANAGED_PATHS.filter((path) => !isSame(valueAt(before, path), valueAt(after, path)));
+  const changed = MANAGED_PATHS.filter((path) => !isSameJson(valueAt(before, path), valueAt(after, path)));
   const lost = MANAGED_LIST_PATHS.filter((path) => {
     const known = itemsDroppedByPatch(running, path);
     return itemsDroppedByPatch(proposal, path).some((item) => !known.includes(item));
@@ -52,7 +52,7 @@ export function changedOverrides(running: Patched, proposal: Patched): readonly 
   return [...changed, ...lost].map((path) => path.join("."));
 }
 
-function itemsDroppedByPatch({ config, plain }: Patched, path: readonly string[]): readonly string[] {
+function itemsDroppedByPatch({ config, plain }: PatchedK0sConfig, path: readonly string[]): readonly string[] {
   const itemsOf = (side: unknown): readonly string[] => {
     const list = valueAt(side, path);
     return Array.isArray(list) ? list.map(canonicalJson) : [];
@@ -62,7 +62,7 @@ function itemsDroppedByPatch({ config, plain }: Patched, path: readonly string[]
 }
 
 /** Returns the names of the Helm charts in a rendered ClusterConfig. */
-export function chartNames(config: unknown): readonly string[] {
+export function listChartNames(config: unknown): readonly string[] {
   const charts = valueAt(config, ["spec", "extensions", "helm", "charts"]);
   return (Array.isArray(charts) ? charts : []).flatMap((chart: unknown) =>
     isMap(chart) && typeof chart["name"] === "string" ? [chart["name"]] : [],
@@ -91,7 +91,7 @@ function normalizeConfig(config: unknown): unknown {
   const vrrp = valueAt(copy, ["spec", "network", "controlPlaneLoadBalancing", "keepalived", "vrrpInstances"]);
   for (const instance of Array.isArray(vrrp) ? vrrp.filter(isMap) : []) {
     change(instance, "unicastPeers", asSet);
-    instance["virtualRouterID"] ??= K0S_ROUTER_ID;
+    instance["virtualRouterID"] ??= K0S_DEFAULT_VRRP_ROUTER_ID;
   }
   return copy;
 }
@@ -100,4 +100,5 @@ function normalizeConfig(config: unknown): unknown {
  * Returns true if two configs mean the same to k0s. The order of charts or names and spelled-out defaults make no
  * difference.
  */
-export const isSameConfig = (a: unknown, b: unknown): boolean => isSame(normalizeConfig(a), normalizeConfig(b));
+export const isEquivalentK0sConfig = (a: unknown, b: unknown): boolean =>
+  isSameJson(normalizeConfig(a), normalizeConfig(b));

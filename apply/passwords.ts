@@ -6,7 +6,7 @@ import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import type { Secret } from "../lib/core/secret.ts";
 import { resolveSecrets } from "../provision/first-boot/gather.ts";
-import { changesPassword, passwordFields } from "../provision/outbound/passwords.ts";
+import { changesPassword, listOutboundPasswordFields } from "../provision/outbound/passwords.ts";
 import { readStoredPassword } from "../provision/outbound/read.ts";
 
 /** Adds the node's stored copy of each proxy or registry password that comes from a source and is not in `known`. */
@@ -16,7 +16,7 @@ export async function withStoredPasswords(
   known: ReadonlyMap<string, Secret>,
 ): Promise<ReadonlyMap<string, Secret>> {
   const secrets = new Map(known);
-  for (const { path, source } of passwordFields(document)) {
+  for (const { path, source } of listOutboundPasswordFields(document)) {
     const stored = source === undefined || known.has(path) ? undefined : await readStoredPassword(host, path);
     if (stored !== undefined) secrets.set(path, stored);
   }
@@ -27,14 +27,14 @@ export async function withStoredPasswords(
  * Adds the stored proxy and registry passwords to `known`, but fetches from its source any password that `fields`
  * changes or that the node has lost.
  */
-export async function withPasswords(
+export async function withResolvedPasswords(
   { host, report }: { readonly host: Host; readonly report: (message: string) => void },
   proposal: Document,
   fields: readonly FieldChange[],
   known: ReadonlyMap<string, Secret>,
 ): Promise<Result<ReadonlyMap<string, Secret>, AppError>> {
   const stored = await withStoredPasswords(host, proposal, known);
-  const wanted = passwordFields(proposal).flatMap(({ path, source }) =>
+  const wanted = listOutboundPasswordFields(proposal).flatMap(({ path, source }) =>
     source !== undefined && !known.has(path) && (!stored.has(path) || changesPassword(fields, path))
       ? [{ path, source }]
       : [],

@@ -6,9 +6,9 @@ import type { ConfigReason, EffectClass } from "../api/wire.ts";
 import { type Finding, formatFinding } from "../lib/core/finding.ts";
 import type { SecretField } from "../config/secrets.ts";
 import type { DocumentDiff } from "./classify.ts";
-import { isRecorded } from "./input-hash.ts";
-import { partOf } from "../provision/parts/table.ts";
-import { homeOf, isPasswordField } from "../provision/outbound/passwords.ts";
+import { isTrackedSecretField } from "./input-hash.ts";
+import { findPartForPath } from "../provision/parts/table.ts";
+import { passwordFileForField, isOutboundPasswordField } from "../provision/outbound/passwords.ts";
 
 /** The effect classes in order, from changes that an apply makes immediately to changes that no apply accepts. */
 const EFFECTS_BY_SEVERITY: readonly EffectClass[] = [
@@ -34,13 +34,13 @@ function effectOf({ fields, removed, reason, restarts }: DocumentDiff): EffectCl
 
 /** Returns what it takes for a re-rendered file to take effect. */
 function effectOfFile(path: string): EffectClass {
-  const part = partOf(path);
+  const part = findPartForPath(path);
   if (part?.isRerendered !== true) return "needs-reboot";
   return part.notice === "restart-k0s" ? "restarts-k0s" : "reboot-free";
 }
 
 /** The state of /etc/corium/config.yaml when it no longer holds the text that was applied. */
-export type SourceOne =
+export type ConfigFileState =
   | { readonly is: "deleted" }
   | { readonly is: "unreadable"; readonly why: string }
   | { readonly is: "invalid"; readonly first: Finding | undefined }
@@ -50,7 +50,7 @@ export type SourceOne =
  * Describes an edit of the node's config file as a pending change. Returns undefined if only comments, order or
  * spelling changed.
  */
-export function documentEdited(path: string, source: SourceOne): ConfigReason | undefined {
+export function describeConfigFileEdit(path: string, source: ConfigFileState): ConfigReason | undefined {
   const reason = (message: string, effect: EffectClass): ConfigReason => ({
     code: "document-edited",
     message,
@@ -84,21 +84,21 @@ export function documentEdited(path: string, source: SourceOne): ConfigReason | 
 }
 
 /** Lists the secret fields whose source is a file on this node, and whose content may therefore change. */
-export const watchedSecrets = (
+export const listFileBackedSecrets = (
   fields: readonly SecretField[],
 ): readonly { readonly path: string; readonly file: string }[] =>
   fields.flatMap(({ path, source }) =>
-    source?.file === undefined || !isRecorded(path) ? [] : [{ path, file: source.file }],
+    source?.file === undefined || !isTrackedSecretField(path) ? [] : [{ path, file: source.file }],
   );
 
 /**
  * Reports a secret whose source file has new content, which the next apply picks up. A VRRP password is shared, so its
  * hint names the command that updates all controllers.
  */
-export function secretChanged(field: string, file: string): ConfigReason {
-  if (isPasswordField(field)) {
+export function secretChangedReason(field: string, file: string): ConfigReason {
+  if (isOutboundPasswordField(field)) {
     const message = `${field}: ${file} holds another password than the node works with; \`cctl apply\` the document again`;
-    return { code: "secret-changed", message, path: file, class: effectOfFile(homeOf(field)) };
+    return { code: "secret-changed", message, path: file, class: effectOfFile(passwordFileForField(field)) };
   }
   const isOverlay = field.startsWith("wireguard");
   const what = isOverlay
@@ -112,13 +112,13 @@ export function secretChanged(field: string, file: string): ConfigReason {
   };
 }
 
-export const addressChanged = (addresses: readonly string[]): ConfigReason => ({
+export const addressChangedReason = (addresses: readonly string[]): ConfigReason => ({
   code: "address-changed",
   message: `this node entered service with ${addresses.join(", ")} and does not have it now: give it back to the machine, or move the node (\`cctl cluster move\`)`,
   class: "unsupported",
 });
 
-export const k0sChanged = (now: string, recorded: string): ConfigReason => ({
+export const k0sVersionChangedReason = (now: string, recorded: string): ConfigReason => ({
   code: "k0s-version",
   message: `k0s is ${now}, the configuration was rendered for ${recorded}`,
   class: "restarts-k0s",
@@ -128,19 +128,23 @@ export const k0sChanged = (now: string, recorded: string): ConfigReason => ({
  * Reports that this release cannot parse, and so cannot render, the running document. Another release applied it with
  * fields that this one does not know.
  */
-export const documentNotTaken = (first: Finding): ConfigReason => ({
+export const documentRejectedReason = (first: Finding): ConfigReason => ({
   code: "renderer-changed",
   message: `this release does not take the document that the node runs (${formatFinding(first).split("\n")[0] ?? ""}); k0s goes on with the files as they are; start the release that took it, and apply one there that is valid for both`,
   class: "unsupported",
 });
 
 /** Reports a pending handover: GitOps has taken over the CNI, but k0s still reads the bootstrap stack. */
-export const handoverWaits = (message: string): ConfigReason => ({ code: "handover", message, class: "restarts-k0s" });
+export const handoverPendingReason = (message: string): ConfigReason => ({
+  code: "handover",
+  message,
+  class: "restarts-k0s",
+});
 
 /**
  * Reports that this release has a different render version. `paths` lists the files that it would write differently.
  */
-export function rendererChanged(now: number, recorded: number, paths: readonly string[]): ConfigReason {
+export function rendererChangedReason(now: number, recorded: number, paths: readonly string[]): ConfigReason {
   const what = paths.length === 0 ? "and writes the same" : `and writes ${paths.toSorted().join(", ")} otherwise`;
   return {
     code: "renderer-changed",

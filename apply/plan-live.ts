@@ -1,29 +1,29 @@
 /** Plans an apply on the node itself, using its recorded state and the cluster's view of any dropped charts. */
 import type { Host } from "../lib/core/ports.ts";
-import { readChartStandings } from "../k0s/objects/ask.ts";
+import { readChartPresences } from "../k0s/objects/ask.ts";
 import type { Baseline } from "../state/model.ts";
-import type { State } from "../state/open.ts";
+import type { NodeStateStore } from "../state/open.ts";
 import type { Paths } from "../lib/core/paths.ts";
-import { describeHandEdits, findHandEdits, type Replacement } from "./keep-hand-edits.ts";
-import { nodeFingerprintKey } from "./fingerprint-key.ts";
-import { type ApplyPlan, planApply, type PlanInput } from "./plan.ts";
+import { describeHandEdits, findHandEdits, type FileReplacement } from "./keep-hand-edits.ts";
+import { ensureFingerprintKey } from "./fingerprint-key.ts";
+import { type ApplyPlan, planApply, type ApplyPlanInput } from "./plan.ts";
 
-export interface LiveNode {
+export interface NodePlanningContext {
   readonly host: Host;
-  readonly state: Pick<State, "meta" | "replacements" | "handover" | "operations">;
+  readonly state: Pick<NodeStateStore, "meta" | "replacements" | "handover" | "operations">;
   readonly paths: Pick<Paths, "stateDir" | "config">;
 }
 
-export async function planOnNode(
-  { host, state }: Pick<LiveNode, "host" | "state">,
+export async function planApplyOnNode(
+  { host, state }: Pick<NodePlanningContext, "host" | "state">,
   baseline: Baseline,
-  change: Pick<PlanInput, "running" | "proposal" | "ownPatch" | "isConfirmed" | "newSecrets" | "move">,
+  change: Pick<ApplyPlanInput, "running" | "proposal" | "ownPatch" | "isConfirmed" | "newSecrets" | "move">,
 ): Promise<ApplyPlan> {
   const handedOver = state.handover.done()?.stack;
-  const input: PlanInput = {
+  const input: ApplyPlanInput = {
     ...change,
     node: baseline,
-    fingerprintKey: nodeFingerprintKey(state.meta, host.random),
+    fingerprintKey: ensureFingerprintKey(state.meta, host.random),
     replaced: state.replacements.done(),
     ...(handedOver === undefined ? {} : { handedOver }),
   };
@@ -31,12 +31,12 @@ export async function planOnNode(
   // The cluster is queried only when needed, so a proposal that drops no chart can be planned without k0s.
   const droppedCharts = [...new Set([...offlinePlan.diff.vanished, ...offlinePlan.diff.moved])];
   if (droppedCharts.length === 0) return offlinePlan;
-  return planApply({ ...input, standings: await readChartStandings(host, droppedCharts) });
+  return planApply({ ...input, standings: await readChartPresences(host, droppedCharts) });
 }
 
 /** Adds to the plan the manual edits that the apply would overwrite, including any in /etc/corium/config.yaml. */
-export async function withHandEdits(
-  { host, paths, state }: LiveNode,
+export async function addHandEditsToPlan(
+  { host, paths, state }: NodePlanningContext,
   plan: ApplyPlan,
   {
     baseline,
@@ -45,7 +45,7 @@ export async function withHandEdits(
 ): Promise<ApplyPlan> {
   // Files written by a running operation must not be mistaken for manual edits.
   if (plan.diff.result === "unchanged" || state.operations.running() !== undefined) return plan;
-  const replaced: readonly Replacement[] = [
+  const replaced: readonly FileReplacement[] = [
     ...plan.files
       .filter(({ isUnrecorded }) => isUnrecorded !== true)
       .map((file) => ({

@@ -10,34 +10,34 @@ import type { FieldChange } from "../api/wire.ts";
 import type { Secret } from "../lib/core/secret.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
-import { unitOf } from "../k0s/argv.ts";
-import type { ChartStanding } from "../k0s/charts/parse.ts";
+import { k0sUnitNameOf } from "../k0s/argv.ts";
+import type { ChartPresence } from "../k0s/charts/parse.ts";
 import { K0S_CONFIG, type K0sUnit } from "../k0s/paths.ts";
 import { renderNode, type RenderedNode } from "../provision/parts/render.ts";
-import type { HandEdit } from "./keep-hand-edits.ts";
+import type { OverwrittenHandEdit } from "./keep-hand-edits.ts";
 import { diffDocuments, type DocumentDiff } from "./classify.ts";
-import { describeConsequences, describeCutOff, describeUndo } from "./consequences.ts";
-import { addressChange, describeMove, type Move } from "./move/plan.ts";
-import { isSameConfig } from "./overrides.ts";
-import { unifiedDiff } from "./show.ts";
-import { partsOf } from "../provision/parts/table.ts";
-import { secretFields } from "../config/secrets.ts";
-import { keyFieldOf } from "../wireguard/render.ts";
-import { isSame } from "./canonical.ts";
-import { changesPassword, isPasswordField, passwordsIn } from "../provision/outbound/passwords.ts";
+import { describeApplyEffects, describeLockoutRisks, describeRollback } from "./consequences.ts";
+import { addressMoveToFieldChange, describeAddressMove, type AddressMove } from "./move/plan.ts";
+import { isEquivalentK0sConfig } from "./overrides.ts";
+import { formatMaskedDiff } from "./show.ts";
+import { listPartsForFiles } from "../provision/parts/table.ts";
+import { listSecretFields } from "../config/secrets.ts";
+import { overlayKeyFieldOf } from "../wireguard/render.ts";
+import { isSameJson } from "./canonical.ts";
+import { changesPassword, isOutboundPasswordField, listPasswordPlaceholders } from "../provision/outbound/passwords.ts";
 
 /** The node's identity and addresses as recorded in the baseline. They are never detected again. */
-export interface NodeFacts {
+export interface RecordedNodeFacts {
   readonly hostname: string;
   readonly machineId: string;
   readonly addresses: RecordedAddresses;
   readonly k0sVersion?: string;
 }
 
-export interface PlanInput {
+export interface ApplyPlanInput {
   readonly running: Document;
   readonly proposal: Document;
-  readonly node: NodeFacts;
+  readonly node: RecordedNodeFacts;
   /** The node's secret key for computing the fingerprints that replace secrets. */
   readonly fingerprintKey: string;
   /** True if the operator takes responsibility for the settings that k0s.patch overrides. */
@@ -45,14 +45,14 @@ export interface PlanInput {
   /** True if the change needs confirmation and rolls back without it. */
   readonly isConfirmed?: boolean;
   readonly replaced?: readonly ReplacedDisk[];
-  readonly standings?: ReadonlyMap<string, ChartStanding>;
+  readonly standings?: ReadonlyMap<string, ChartPresence>;
   readonly handedOver?: string;
-  readonly newSecrets?: readonly NewSecret[];
-  readonly move?: Move;
+  readonly newSecrets?: readonly SecretUpdate[];
+  readonly move?: AddressMove;
 }
 
 /** A password or WireGuard key that the apply replaces with a new value. */
-export interface NewSecret {
+export interface SecretUpdate {
   readonly field: string;
   /** The file from which k0s, containerd or networkd reads the secret. */
   readonly usedIn: string;
@@ -81,21 +81,21 @@ export interface ApplyPlan {
   readonly diff: DocumentDiff;
   /** The file changes, sorted by path. Empty when the document is refused or unchanged. */
   readonly files: readonly FileChange[];
-  readonly newSecrets?: readonly NewSecret[];
-  readonly move?: Move;
+  readonly newSecrets?: readonly SecretUpdate[];
+  readonly move?: AddressMove;
   /** The charts that Helm must install or upgrade. */
   readonly charts: readonly string[];
   /** The k0s services to restart, without the .service suffix. */
   readonly restarts: readonly K0sUnit[];
   readonly consequences: readonly string[];
   /** The manual edits found on the node that this apply would overwrite. */
-  readonly handEdits?: readonly HandEdit[];
+  readonly handEdits?: readonly OverwrittenHandEdit[];
   /** Describes what a rollback would do, for example if k0s does not come back. */
   readonly undo: readonly string[];
   readonly warnings: readonly Finding[];
 }
 
-export function planApply(input: PlanInput): ApplyPlan {
+export function planApply(input: ApplyPlanInput): ApplyPlan {
   const { running, proposal, fingerprintKey, newSecrets = [], move } = input;
   // The fields are picked one by one because callers may pass a whole baseline, which has a `document` of its own.
   const { hostname, machineId, addresses } = input.node;
@@ -111,9 +111,15 @@ export function planApply(input: PlanInput): ApplyPlan {
     secretChanges: newSecrets.flatMap(({ field, usedIn, change }) =>
       change === undefined
         ? []
-        : [{ path: field, class: usedIn === K0S_CONFIG || isPasswordField(field) ? "safe" : "guarded", ...change }],
+        : [
+            {
+              path: field,
+              class: usedIn === K0S_CONFIG || isOutboundPasswordField(field) ? "safe" : "guarded",
+              ...change,
+            },
+          ],
     ),
-    ...(move === undefined ? {} : { addressChange: addressChange(move) }),
+    ...(move === undefined ? {} : { addressChange: addressMoveToFieldChange(move) }),
     ...(input.standings === undefined ? {} : { standings: input.standings }),
     ...handedOver,
   });
@@ -130,13 +136,15 @@ export function planApply(input: PlanInput): ApplyPlan {
     ...(move === undefined ? {} : { move }),
     charts: changedCharts(diff),
     restarts:
-      move !== undefined || partsOf(files).some(({ notice }) => notice === "restart-k0s") ? [unitOf(proposal)] : [],
+      move !== undefined || listPartsForFiles(files).some(({ notice }) => notice === "restart-k0s")
+        ? [k0sUnitNameOf(proposal)]
+        : [],
     consequences: [
-      ...describeConsequences(running, proposal, diff),
-      ...(move === undefined ? [] : describeMove(proposal, move)),
-      ...describeCutOff(partsOf(files)),
+      ...describeApplyEffects(running, proposal, diff),
+      ...(move === undefined ? [] : describeAddressMove(proposal, move)),
+      ...describeLockoutRisks(listPartsForFiles(files)),
     ],
-    undo: describeUndo(diff, { fileCount: files.length, isConfirmed: input.isConfirmed === true }),
+    undo: describeRollback(diff, { fileCount: files.length, isConfirmed: input.isConfirmed === true }),
     warnings: after.findings,
   };
 }
@@ -144,7 +152,7 @@ export function planApply(input: PlanInput): ApplyPlan {
 function changedFiles(
   before: RenderedNode,
   after: RenderedNode,
-  input: PlanInput,
+  input: ApplyPlanInput,
   { fields }: DocumentDiff,
 ): readonly FileChange[] {
   const key = input.fingerprintKey;
@@ -153,13 +161,13 @@ function changedFiles(
   const changes: FileChange[] = [];
   for (const [path, file] of next) {
     const oldFile = old.get(path);
-    const hasNewPassword = passwordsIn(file).some((field) => changesPassword(fields, field));
+    const hasNewPassword = listPasswordPlaceholders(file).some((field) => changesPassword(fields, field));
     if (oldFile !== undefined && !hasNewPassword && isSameFile(oldFile, file, input)) continue;
-    changes.push({ action: "write", path, file, diff: unifiedDiff(path, oldFile?.content, file.content, key) });
+    changes.push({ action: "write", path, file, diff: formatMaskedDiff(path, oldFile?.content, file.content, key) });
   }
   for (const [path, file] of old) {
     if (!next.has(path)) {
-      changes.push({ action: "remove", path, file, diff: unifiedDiff(path, file.content, undefined, key) });
+      changes.push({ action: "remove", path, file, diff: formatMaskedDiff(path, file.content, undefined, key) });
     }
   }
   for (const { file } of input.newSecrets ?? []) {
@@ -167,7 +175,7 @@ function changedFiles(
   }
   if (input.move?.unit !== undefined) {
     const { old: text, file } = input.move.unit;
-    const diff = unifiedDiff(file.path, text, file.content, key);
+    const diff = formatMaskedDiff(file.path, text, file.content, key);
     changes.push({ action: "write", path: file.path, file, diff, isUnrecorded: true });
   }
   return changes.toSorted((a, b) => (a.path < b.path ? -1 : 1));
@@ -178,18 +186,18 @@ function changedFiles(
  * document field.
  */
 function keyOrSourceOf(file: RenderedFile, document: Document): unknown {
-  const field = secretFields(document).find(({ path }) => path === keyFieldOf(file));
+  const field = listSecretFields(document).find(({ path }) => path === overlayKeyFieldOf(file));
   return field?.inline?.reveal() ?? field?.source;
 }
 
-function isSameFile(a: RenderedFile, b: RenderedFile, { running, proposal, newSecrets = [] }: PlanInput): boolean {
+function isSameFile(a: RenderedFile, b: RenderedFile, { running, proposal, newSecrets = [] }: ApplyPlanInput): boolean {
   if (newSecrets.some(({ usedIn }) => usedIn === a.path)) return false;
-  if (keyFieldOf(a) !== undefined) return isSame(keyOrSourceOf(a, running), keyOrSourceOf(b, proposal));
+  if (overlayKeyFieldOf(a) !== undefined) return isSameJson(keyOrSourceOf(a, running), keyOrSourceOf(b, proposal));
   if (a.content === b.content && a.mode === b.mode) return true;
   return (
     a.path === K0S_CONFIG &&
     a.mode === b.mode &&
-    isSameConfig(parseRenderedConfig(a.content), parseRenderedConfig(b.content))
+    isEquivalentK0sConfig(parseRenderedConfig(a.content), parseRenderedConfig(b.content))
   );
 }
 

@@ -1,30 +1,32 @@
 /** Recovers from applies that a crash or power loss interrupted. Runs at daemon start and before each apply. */
-import { ANY_TIME } from "../config/load.ts";
-import { mountPointsOf } from "../config/mount-points.ts";
+import { ALREADY_APPLIED_TIME } from "../config/load.ts";
+import { listMountPoints } from "../config/mount-points.ts";
 import { type AppError, appError } from "../lib/core/app-error.ts";
 import { err, ok, type Result } from "../lib/core/result.ts";
 import type { Operation } from "../state/model.ts";
-import { isOver } from "../state/model.ts";
-import { cutOff, takeOver } from "../state/runner.ts";
-import { isAwaited } from "./confirmation.ts";
-import { finishRecorded } from "./apply-document.ts";
-import { STEPS } from "./steps.ts";
-import { parseRenderRecord, renderMark } from "./rerender/model.ts";
+import { isOperationFinished } from "../state/model.ts";
+import { listInterruptedOperations, takeOverOperation } from "../state/runner.ts";
+import { isAwaitingConfirmation } from "./confirmation.ts";
+import { finishRecordedApply } from "./apply-document.ts";
+import { APPLY_STEPS } from "./steps.ts";
+import { parseRerenderRecord, rerenderMarker } from "./rerender/model.ts";
 import type { ApplyDependencies } from "./service/model.ts";
-import { readRecords, type Recovery, recoverApply } from "./undo/undo.ts";
+import { readUndoRecords, type ApplyRecovery, recoverOpenUndoRecords } from "./undo/undo.ts";
 import type { UndoRecord } from "./undo/model.ts";
 
 /**
  * Rolls back or finishes each interrupted apply and ends its operation with that outcome. At startup this runs before
  * k0s is up.
  */
-export async function recoverApplies(dependencies: ApplyDependencies): Promise<Result<readonly Recovery[], AppError>> {
+export async function recoverInterruptedApplies(
+  dependencies: ApplyDependencies,
+): Promise<Result<readonly ApplyRecovery[], AppError>> {
   const { host, paths, state } = dependencies;
   const baseline = state.baseline.get();
-  const render = parseRenderRecord(state.meta.get("rendered"));
+  const render = parseRerenderRecord(state.meta.get("rendered"));
   // A re-render does not write config.yaml, so there is nothing left to finish once it is recorded.
-  const rendered = render === undefined ? undefined : renderMark(render.operation);
-  const recovered = await recoverApply({
+  const rendered = render === undefined ? undefined : rerenderMarker(render.operation);
+  const recovered = await recoverOpenUndoRecords({
     host,
     stateDir: paths.stateDir,
     warn: (message) =>
@@ -38,12 +40,12 @@ export async function recoverApplies(dependencies: ApplyDependencies): Promise<R
         ? Promise.resolve(ok(undefined))
         : baseline === undefined
           ? Promise.resolve(err(appError("undo", "there is no baseline")))
-          : finishRecorded({ host, paths }, baseline.document, record),
+          : finishRecordedApply({ host, paths }, baseline.document, record),
   });
   if (!recovered.ok) return recovered;
-  const records = await readRecords(host, paths.stateDir);
+  const records = await readUndoRecords(host, paths.stateDir);
   if (!records.ok) return records;
-  for (const operation of cutOff(state).filter(({ settledBy }) => settledBy === "undo-record")) {
+  for (const operation of listInterruptedOperations(state).filter(({ settledBy }) => settledBy === "undo-record")) {
     const record = records.value.find((one) => one.operation === operation.id);
     if (record !== undefined && isStillAwaitingConfirmation(dependencies, record)) continue;
     const recovery = recovered.value.find((one) => one.operation === operation.id);
@@ -56,12 +58,12 @@ export async function recoverApplies(dependencies: ApplyDependencies): Promise<R
 function isStillAwaitingConfirmation({ host, state }: ApplyDependencies, record: UndoRecord): boolean {
   const phase = state.operations.get(record.operation)?.phase;
   const now = { bootId: state.bootId, monotonicMs: host.clock.monotonicMs() };
-  return phase !== undefined && !isOver(phase) && isAwaited(record, now);
+  return phase !== undefined && !isOperationFinished(phase) && isAwaitingConfirmation(record, now);
 }
 
 function mountPointsIn({ parse }: ApplyDependencies, text: string): readonly string[] {
-  const { document } = parse(text, ANY_TIME);
-  return document === undefined ? [] : mountPointsOf(document);
+  const { document } = parse(text, ALREADY_APPLIED_TIME);
+  return document === undefined ? [] : listMountPoints(document);
 }
 
 /**
@@ -74,16 +76,16 @@ function endInterruptedOperation(
   { record, wasAwaited }: { readonly record: UndoRecord | undefined; readonly wasAwaited: boolean },
 ): void {
   const isUnfinished = (wanted: string): boolean => steps.some((step) => step.id === wanted && step.state !== "done");
-  const applied = isUnfinished(STEPS.charts.id)
+  const applied = isUnfinished(APPLY_STEPS.charts.id)
     ? "unreleased"
-    : isUnfinished(STEPS.manifests.id)
+    : isUnfinished(APPLY_STEPS.manifests.id)
       ? "unseen"
       : "applied";
   const [phase, explanation] = OUTCOMES_BY_STATE[record?.state === "applied" ? applied : (record?.state ?? "open")];
   const why = wasAwaited ? "it was not confirmed before the node or its program stopped" : INTERRUPTED_REASON;
   const outcome = phase === "succeeded" ? { phase } : { phase, failureReason: `${why}; ${explanation}` };
   const message = `the ${kind} ${id} was cut off; ${explanation}`;
-  takeOver(dependencies, id).end(outcome, { kind: "apply-recovered", severity: "warning", message });
+  takeOverOperation(dependencies, id).end(outcome, { kind: "apply-recovered", severity: "warning", message });
 }
 
 const INTERRUPTED_REASON = "the node or its program stopped in the middle";

@@ -1,18 +1,18 @@
 import { afterEach, expect, test } from "bun:test";
-import { gateService, removeServices } from "../test/support/gate-service.ts";
-import { serveApply } from "./service/serve.ts";
+import { createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/gate-service.ts";
+import { handleApplyRequest } from "./service/serve.ts";
 
-afterEach(removeServices);
+afterEach(cleanUpApplyTestNodes);
 
 const NODE = "role: single\nnode: {name: n1}\n";
 const RUNS = "v1.36.4+k0s.1";
 
 function apply(running: string, proposed: string) {
-  const { dependencies } = gateService(NODE + running);
+  const { dependencies } = createApplyTestNode(NODE + running);
   const baseline = dependencies.state.baseline.get();
   if (baseline === undefined) throw new Error("no baseline");
   dependencies.state.baseline.set({ ...baseline, k0sVersion: RUNS });
-  return serveApply(dependencies, {
+  return handleApplyRequest(dependencies, {
     text: NODE + proposed,
     requester: { kind: "local" },
     ownPatch: false,

@@ -1,27 +1,28 @@
 /** Recognizes equivalent documents in cases that a field-by-field comparison would miss. */
 import type { Document } from "../config/document.ts";
-import { isSame } from "./canonical.ts";
+import { isSameJson } from "./canonical.ts";
 
 /** Strips the `-sim` suffix that the simulator appends to its k0s version. */
-export const plainK0s = (version: string): string => version.replace(/-sim$/, "");
+export const normalizeK0sVersion = (version: string): string => version.replace(/-sim$/, "");
 
 /**
  * Returns true if the document names a k0s version other than the running one. This happens to a node's own document
  * after an upgrade.
  */
-export function namesOtherK0s({ kubernetes: { version } }: Document, k0sVersion: string): boolean {
-  return version !== undefined && version !== plainK0s(k0sVersion);
+export function requestsOtherK0sVersion({ kubernetes: { version } }: Document, k0sVersion: string): boolean {
+  return version !== undefined && version !== normalizeK0sVersion(k0sVersion);
 }
 
 /**
  * Returns the proposal with the running document's wording wherever both mean the same: the two system disks in swapped
  * order, or the running k0s version written out or omitted. The version is aligned only if `k0sVersion` is known.
  */
-export function wordedAs(running: Document, proposal: Document, k0sVersion: string | undefined): Document {
+export function alignEquivalentFields(running: Document, proposal: Document, k0sVersion: string | undefined): Document {
   const [old, next] = [running.install, proposal.install];
   const isSwapped =
-    old !== undefined && next !== undefined && isSame(old.disk, next.mirror) && isSame(old.mirror, next.disk);
-  const isRunning = k0sVersion !== undefined && ![running, proposal].some((one) => namesOtherK0s(one, k0sVersion));
+    old !== undefined && next !== undefined && isSameJson(old.disk, next.mirror) && isSameJson(old.mirror, next.disk);
+  const isRunning =
+    k0sVersion !== undefined && ![running, proposal].some((one) => requestsOtherK0sVersion(one, k0sVersion));
   return {
     ...proposal,
     ...(isSwapped ? { install: { ...old, wipe: next.wipe } } : {}),

@@ -2,7 +2,7 @@
 import { createTwoFilesPatch } from "diff";
 import { type Document, isMap, isScalar, parseAllDocuments, visit } from "yaml";
 import { K0S_MANIFESTS } from "../k0s/paths.ts";
-import { fingerprint, maskText } from "./fingerprint.ts";
+import { fingerprintSecret, maskSecretsInText } from "./fingerprint.ts";
 
 const SECRET_DATA = ["data", "stringData"] as const;
 /** The limit can be high because parsing the document has already refused manifests that expand without bound. */
@@ -25,7 +25,7 @@ function maskManifest(text: string, key: string): string {
       if (!isMap(data)) continue;
       for (const pair of data.items) {
         const value = isScalar(pair.value) ? String(pair.value.value) : JSON.stringify(pair.value);
-        pair.value = document.createNode(fingerprint(key, value));
+        pair.value = document.createNode(fingerprintSecret(key, value));
       }
     }
   }
@@ -54,13 +54,13 @@ function maskAliased(document: Document, key: string): void {
     if (Array.isArray(value)) return value.map(masked);
     if (typeof value === "object" && value !== null)
       return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, masked(each)]));
-    return values.has(String(value)) ? fingerprint(key, String(value)) : value;
+    return values.has(String(value)) ? fingerprintSecret(key, String(value)) : value;
   };
   document.contents = document.createNode(masked(plain), { aliasDuplicateObjects: false });
 }
 
 const maskFile = (path: string, text: string, key: string): string =>
-  maskText(path.startsWith(`${K0S_MANIFESTS}/`) ? maskManifest(text, key) : text, key);
+  maskSecretsInText(path.startsWith(`${K0S_MANIFESTS}/`) ? maskManifest(text, key) : text, key);
 
 /** The most added or removed lines that the diff searches for. The search takes quadratic time. */
 const MAX_EDIT_LENGTH = 3000;
@@ -78,7 +78,7 @@ function wholeHunk(sign: "-" | "+", text: string): string {
  * Formats a unified diff with secrets masked. Pass undefined for a file that does not exist. Paths are in git's style
  * and there are no timestamps, so equal input gives equal output.
  */
-export function unifiedDiff(
+export function formatMaskedDiff(
   path: string,
   old: string | undefined,
   next: string | undefined,

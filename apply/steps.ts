@@ -3,7 +3,7 @@ import { K0S_MANIFESTS } from "../k0s/paths.ts";
 import type { OperationStep } from "../state/model.ts";
 import type { ApplyPlan } from "./plan.ts";
 
-export const STEPS = {
+export const APPLY_STEPS = {
   check: { id: "apply:check", title: "check what was rendered" },
   snapshot: { id: "apply:snapshot", title: "keep what will be replaced" },
   write: { id: "apply:write", title: "write what changed" },
@@ -16,24 +16,29 @@ export const STEPS = {
 } as const;
 
 /** Lists the steps that an apply operation shows from its start. */
-export function applySteps(
+export function listApplySteps(
   plan: ApplyPlan,
   waitKind?: "hold" | "confirm",
   isFollower = false,
 ): readonly Pick<OperationStep, "id" | "title">[] {
   const restarts = plan.restarts.map((unit) => ({ id: `apply:restart:${unit}`, title: `restart ${unit}` }));
   // In a coordinated apply only the last controller waits for Helm, and which one is last is not known yet.
-  const charts = plan.charts.length === 0 || waitKind === "hold" ? [] : [STEPS.charts];
-  const held = waitKind === "hold" ? [STEPS.hold] : [];
-  const confirmed = waitKind === "confirm" ? [STEPS.confirm] : [];
+  const charts = plan.charts.length === 0 || waitKind === "hold" ? [] : [APPLY_STEPS.charts];
+  const held = waitKind === "hold" ? [APPLY_STEPS.hold] : [];
+  const confirmed = waitKind === "confirm" ? [APPLY_STEPS.confirm] : [];
   const written = plan.files.filter(({ action }) => action === "write");
-  const manifests = isFollower || stacksOf(written).length === 0 ? [] : [STEPS.manifests];
-  const end = [STEPS.record, ...(plan.move?.hasPeerAddress === true ? [STEPS.etcd] : []), ...charts, ...manifests];
-  return [STEPS.check, STEPS.snapshot, STEPS.write, ...held, ...restarts, ...confirmed, ...end];
+  const manifests = isFollower || stackNamesOf(written).length === 0 ? [] : [APPLY_STEPS.manifests];
+  const end = [
+    APPLY_STEPS.record,
+    ...(plan.move?.hasPeerAddress === true ? [APPLY_STEPS.etcd] : []),
+    ...charts,
+    ...manifests,
+  ];
+  return [APPLY_STEPS.check, APPLY_STEPS.snapshot, APPLY_STEPS.write, ...held, ...restarts, ...confirmed, ...end];
 }
 
 /** Returns the names of the manifest stacks that these files belong to. */
-export function stacksOf(files: readonly { readonly path: string }[]): readonly string[] {
+export function stackNamesOf(files: readonly { readonly path: string }[]): readonly string[] {
   const inStacks = files.filter(({ path }) => path.startsWith(`${K0S_MANIFESTS}/`));
   return [...new Set(inStacks.map(({ path }) => path.slice(K0S_MANIFESTS.length + 1).split("/")[0] ?? ""))];
 }

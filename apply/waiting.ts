@@ -1,30 +1,36 @@
 /** Tracks the apply that is waiting in this process for an operator's decision, and delivers that decision. */
 import type { ApplyAnswer, OperationAnswer } from "../api/wire.ts";
 import type { Operation } from "../state/model.ts";
-import type { State } from "../state/open.ts";
-import type { Run } from "../state/runner.ts";
-import { type Hold, newHold, NOT_WAITING, type Teller, type Word } from "./hold.ts";
-import { type ApplyDependencies, refused, type ApplyOutcome } from "./service/model.ts";
+import type { NodeStateStore } from "../state/open.ts";
+import type { OperationHandle } from "../state/runner.ts";
+import {
+  type ApplyHold,
+  createApplyHold,
+  NOT_WAITING_CODE,
+  type ApplyDecisionSender,
+  type ApplyDecision,
+} from "./hold.ts";
+import { type ApplyDependencies, applyRefusal, type ApplyOutcome } from "./service/model.ts";
 
 interface WaitingApply {
-  readonly run: Run;
-  readonly hold: Hold;
+  readonly run: OperationHandle;
+  readonly hold: ApplyHold;
   readonly outcome: () => Promise<ApplyOutcome>;
 }
 
 /** Holds each node's most recent waiting apply until it ends. The `State` object identifies the node. */
-const waiting = new WeakMap<State, WaitingApply>();
+const waiting = new WeakMap<NodeStateStore, WaitingApply>();
 
 /**
  * Runs an apply. Resolves with `answer` as soon as the apply starts waiting, or with its outcome if it ends without
  * waiting.
  */
-export function untilItWaits(
-  state: State,
-  apply: { readonly answer: ApplyAnswer; readonly run: (hold: Hold) => Promise<ApplyOutcome> },
+export function runApplyUntilWaiting(
+  state: NodeStateStore,
+  apply: { readonly answer: ApplyAnswer; readonly run: (hold: ApplyHold) => Promise<ApplyOutcome> },
 ): Promise<ApplyOutcome> {
   const startedWaiting = Promise.withResolvers<ApplyOutcome>();
-  const hold: Hold = newHold((run) => {
+  const hold: ApplyHold = createApplyHold((run) => {
     waiting.set(state, { run, hold, outcome: () => outcome });
     startedWaiting.resolve({ kind: "answer", answer: { ...apply.answer, operation: run.id } });
   });
@@ -35,20 +41,20 @@ export function untilItWaits(
 }
 
 /** Confirms or cancels a waiting apply, and resolves when the apply has finished. */
-export async function resumeApply(
+export async function confirmOrCancelApply(
   { state }: Pick<ApplyDependencies, "state">,
   operation: string,
-  { word, teller }: { readonly word: Word; readonly teller: Teller },
+  { word, teller }: { readonly word: ApplyDecision; readonly teller: ApplyDecisionSender },
 ): Promise<ApplyOutcome> {
   const apply = waiting.get(state);
   const delivered = apply?.run.id === operation ? apply.hold.tell(word, teller) : undefined;
-  if (delivered?.ok === false && delivered.error.code !== NOT_WAITING) {
+  if (delivered?.ok === false && delivered.error.code !== NOT_WAITING_CODE) {
     const { code, message, hint } = delivered.error;
-    return refused(409, code, hint === undefined ? message : `${message}; ${hint}`, { operation });
+    return applyRefusal(409, code, hint === undefined ? message : `${message}; ${hint}`, { operation });
   }
   if (apply === undefined || delivered?.ok !== true) {
     const phase = state.operations.get(operation)?.phase ?? "unknown";
-    return refused(409, NOT_WAITING, `operation ${operation} does not wait to be confirmed: it is ${phase}`, {
+    return applyRefusal(409, NOT_WAITING_CODE, `operation ${operation} does not wait to be confirmed: it is ${phase}`, {
       operation,
     });
   }
@@ -61,10 +67,11 @@ export async function resumeApply(
  * Returns the new operator CA of the change that awaits confirmation, if any. Its operators are admitted during the
  * wait.
  */
-export const newCaOf = (state: State): string | undefined => waiting.get(state)?.hold.current()?.newCa;
+export const pendingOperatorCaOf = (state: NodeStateStore): string | undefined =>
+  waiting.get(state)?.hold.current()?.newCa;
 
 /** Adds the time left for confirmation to an operation that awaits one. */
-export function withConfirmation(state: State, operation: Operation): OperationAnswer {
+export function withConfirmationDeadline(state: NodeStateStore, operation: Operation): OperationAnswer {
   const apply = waiting.get(state);
   const wait = apply?.run.id === operation.id ? apply.hold.current() : undefined;
   if (wait?.leftMs === undefined) return operation;
@@ -76,11 +83,11 @@ export function withConfirmation(state: State, operation: Operation): OperationA
  * Handles a connection from an operator of the new CA. If the waiting change needs only that, it is confirmed and
  * finished when this resolves.
  */
-export async function confirmByConnection(
+export async function confirmOnNewCaConnection(
   dependencies: Pick<ApplyDependencies, "state">,
   connection: number,
 ): Promise<void> {
   const apply = waiting.get(dependencies.state);
   if (apply?.hold.current()?.isByConnection !== true) return;
-  await resumeApply(dependencies, apply.run.id, { word: "confirm", teller: { connection, isOfNewCa: true } });
+  await confirmOrCancelApply(dependencies, apply.run.id, { word: "confirm", teller: { connection, isOfNewCa: true } });
 }

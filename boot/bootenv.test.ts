@@ -5,12 +5,12 @@ import { join } from "node:path";
 import fc from "fast-check";
 import {
   BOOT_ENV_BYTES,
-  FIRST_GENERATION,
+  FIRST_BOOT_ENV_GENERATION,
   decodeBootEnv,
   decodeSlotEnv,
   encodeBootEnv,
   encodeSlotEnv,
-  newBootEnv,
+  createInitialBootEnv,
 } from "./bootenv.ts";
 import type { BootEnv, Slot, SlotState } from "./bootenv.ts";
 
@@ -24,7 +24,7 @@ const states = fc.constantFrom<SlotState>("good", "fail", "void");
 const environments: fc.Arbitrary<BootEnv> = fc
   .record(
     {
-      generation: fc.integer({ min: FIRST_GENERATION, max: 999_999_999 }),
+      generation: fc.integer({ min: FIRST_BOOT_ENV_GENERATION, max: 999_999_999 }),
       good: slots,
       try: slots,
       tried: slots,
@@ -72,7 +72,7 @@ describe("boot environment", () => {
         expect(decodeBootEnv(bytes).ok).toBe(false);
       }),
     );
-    const bytes = encodeBootEnv(newBootEnv(ID));
+    const bytes = encodeBootEnv(createInitialBootEnv(ID));
     expect(decodeBootEnv(bytes.subarray(0, 512)).ok).toBe(false);
     expect(
       decodeBootEnv(new TextEncoder().encode(new TextDecoder().decode(bytes).replace("good=A", "good=C"))).ok,
@@ -86,12 +86,15 @@ describe("boot environment", () => {
       const directory = mkdtempSync(join(tmpdir(), "bootenv-"));
       try {
         const file = join(directory, "env");
-        writeFileSync(file, encodeBootEnv({ ...newBootEnv(ID), try: "B" }));
+        writeFileSync(file, encodeBootEnv({ ...createInitialBootEnv(ID), try: "B" }));
         const list = Bun.spawnSync([editenv ?? "", file, "list"]).stdout.toString();
         expect(list).toContain("gen=100000001\n");
         expect(list).toContain("try=B\n");
         Bun.spawnSync([editenv ?? "", file, "set", "try=-", "tried=B"]);
-        expect(decodeBootEnv(readFileSync(file))).toEqual({ ok: true, value: { ...newBootEnv(ID), tried: "B" } });
+        expect(decodeBootEnv(readFileSync(file))).toEqual({
+          ok: true,
+          value: { ...createInitialBootEnv(ID), tried: "B" },
+        });
         writeFileSync(file, encodeSlotEnv({ version: "1", rootHash: "ab", hashOffsetBytes: 4096, args: "a=b c\\d" }));
         expect(Bun.spawnSync([editenv ?? "", file, "list"]).stdout.toString()).toBe(
           "version=1\nroothash=ab\nhashoffset=4096\nargs=a=b c\\d\n",

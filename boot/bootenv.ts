@@ -19,7 +19,7 @@ export const BOOT_ENV_PATH = "corium/env";
  * Generations start this high so that they never have leading zeros. GRUB's `-gt` and a plain string comparison then
  * agree.
  */
-export const FIRST_GENERATION = 100_000_001;
+export const FIRST_BOOT_ENV_GENERATION = 100_000_001;
 const LAST_BOOT_ENV_GENERATION = 999_999_999;
 
 export type Slot = "A" | "B";
@@ -53,16 +53,16 @@ const SECTOR_BYTES = BOOT_ENV_BYTES / 2;
 export const otherSlot = (slot: Slot): Slot => (slot === "A" ? "B" : "A");
 
 /** Returns the boot environment of a fresh installation: slot A is good and slot B is empty. */
-export const newBootEnv = (installation: string): BootEnv => ({
+export const createInitialBootEnv = (installation: string): BootEnv => ({
   id: installation,
-  generation: FIRST_GENERATION,
+  generation: FIRST_BOOT_ENV_GENERATION,
   good: "A",
   state: { A: "good", B: "void" },
 });
 
 export function encodeBootEnv(env: BootEnv): Uint8Array {
   if (!/^[0-9a-f]{32}$/.test(env.id)) throw new Error(`not an installation id: ${env.id}`);
-  if (env.generation < FIRST_GENERATION || env.generation > LAST_BOOT_ENV_GENERATION) {
+  if (env.generation < FIRST_BOOT_ENV_GENERATION || env.generation > LAST_BOOT_ENV_GENERATION) {
     throw new Error(`generation out of range: ${env.generation}`);
   }
   const values = {
@@ -95,7 +95,11 @@ export function decodeBootEnv(bytes: Uint8Array): Result<BootEnv, AppError> {
   const id = values.get("id") ?? "";
   const generation = Number(values.get("gen"));
   if (!/^[0-9a-f]{32}$/.test(id)) return invalid("no installation id");
-  if (!Number.isInteger(generation) || generation < FIRST_GENERATION || generation > LAST_BOOT_ENV_GENERATION) {
+  if (
+    !Number.isInteger(generation) ||
+    generation < FIRST_BOOT_ENV_GENERATION ||
+    generation > LAST_BOOT_ENV_GENERATION
+  ) {
     return invalid("no generation");
   }
   const slot = (name: string): Slot | undefined => {
@@ -123,7 +127,7 @@ export function decodeBootEnv(bytes: Uint8Array): Result<BootEnv, AppError> {
  * Returns the environment that GRUB chooses among several ESPs: the highest generation, and on a tie the one with no
  * trial boot armed.
  */
-export function newestEnv(envs: readonly BootEnv[]): BootEnv | undefined {
+export function findNewestBootEnv(envs: readonly BootEnv[]): BootEnv | undefined {
   const isBetter = (a: BootEnv, b: BootEnv): boolean =>
     a.generation > b.generation || (a.generation === b.generation && a.try === undefined && b.try !== undefined);
   return envs.reduce<BootEnv | undefined>(

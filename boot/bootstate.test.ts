@@ -1,9 +1,9 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
-import { decodeBootEnv, encodeBootEnv, newBootEnv } from "./bootenv.ts";
+import { decodeBootEnv, encodeBootEnv, createInitialBootEnv } from "./bootenv.ts";
 import type { BootEnv, Slot, SlotState } from "./bootenv.ts";
-import { decide, parseRequest, primarySlot } from "./bootstate.ts";
-import type { Request } from "./bootstate.ts";
+import { evaluateBootStateRequest, parseBootStateRequest, getNextBootSlot } from "./bootstate.ts";
+import type { BootStateRequest } from "./bootstate.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -11,9 +11,9 @@ setDefaultTimeout(120_000);
 const ID = "0123456789abcdef0123456789abcdef";
 
 function applyCommand(env: BootEnv, command: string, booted: Slot): BootEnv {
-  const request = parseRequest(command.split(" "));
+  const request = parseBootStateRequest(command.split(" "));
   if (request === undefined) throw new Error(`no request: ${command}`);
-  const outcome = decide(env, request, booted);
+  const outcome = evaluateBootStateRequest(env, request, booted);
   if (!outcome.ok) throw new Error(outcome.error.message);
   return outcome.value.next ?? env;
 }
@@ -26,14 +26,14 @@ function simulateGrubBoot(env: BootEnv): { readonly env: BootEnv; readonly boote
 }
 
 describe("boot state transitions in the order that RAUC requests them", () => {
-  const installing = applyCommand(newBootEnv(ID), "set-state B bad", "A");
+  const installing = applyCommand(createInitialBootEnv(ID), "set-state B bad", "A");
   const armed = applyCommand(installing, "set-primary B", "A");
 
   test("set-state bad marks the slot failed, then set-primary makes it bootable and arms one trial boot", () => {
     expect(installing.state.B).toBe("fail");
     expect(armed).toMatchObject({ good: "A", try: "B", state: { A: "good", B: "good" } });
-    expect(primarySlot(armed)).toBe("B");
-    expect(armed.generation).toBe(newBootEnv(ID).generation + 2);
+    expect(getNextBootSlot(armed)).toBe("B");
+    expect(armed.generation).toBe(createInitialBootEnv(ID).generation + 2);
   });
 
   test("an interrupted trial boot falls back to the old slot and is recorded as tried", () => {
@@ -67,8 +67,8 @@ describe("boot state transitions in the order that RAUC requests them", () => {
   });
 
   test("refuses to mark the default boot slot bad", () => {
-    for (const env of [newBootEnv(ID), armed]) {
-      expect(decide(env, { kind: "set-state", slot: "A", verdict: "bad" }, "A")).toMatchObject({
+    for (const env of [createInitialBootEnv(ID), armed]) {
+      expect(evaluateBootStateRequest(env, { kind: "set-state", slot: "A", verdict: "bad" }, "A")).toMatchObject({
         ok: false,
         error: { code: "last-good-slot" },
       });
@@ -76,15 +76,18 @@ describe("boot state transitions in the order that RAUC requests them", () => {
   });
 
   test("reports an empty slot as bad, and marking the inactive slot good does not switch to it", () => {
-    const getState = (env: BootEnv, slot: Slot) => decide(env, { kind: "get-state", slot }, "A");
-    expect(getState(newBootEnv(ID), "B")).toMatchObject({ value: { answer: "bad\n" } });
-    const markedGood = applyCommand(newBootEnv(ID), "set-state B good", "A");
+    const getState = (env: BootEnv, slot: Slot) => evaluateBootStateRequest(env, { kind: "get-state", slot }, "A");
+    expect(getState(createInitialBootEnv(ID), "B")).toMatchObject({ value: { answer: "bad\n" } });
+    const markedGood = applyCommand(createInitialBootEnv(ID), "set-state B good", "A");
     expect(getState(markedGood, "B")).toMatchObject({ value: { answer: "good\n" } });
     expect(simulateGrubBoot(markedGood).booted).toBe("A");
   });
 
   test("writes nothing if a request changes nothing", () => {
-    expect(decide(newBootEnv(ID), { kind: "mark-good" }, "A")).toEqual({ ok: true, value: { answer: "" } });
+    expect(evaluateBootStateRequest(createInitialBootEnv(ID), { kind: "mark-good" }, "A")).toEqual({
+      ok: true,
+      value: { answer: "" },
+    });
   });
 });
 
@@ -101,13 +104,13 @@ test("any sequence of requests and reboots leaves a good slot to boot and an enc
     fc.constant("reboot" as const),
   );
   fc.assert(
-    fc.property(fc.array(requests, { maxLength: 30 }), (steps: readonly (Request | "reboot")[]) => {
-      let env = newBootEnv(ID);
+    fc.property(fc.array(requests, { maxLength: 30 }), (steps: readonly (BootStateRequest | "reboot")[]) => {
+      let env = createInitialBootEnv(ID);
       let booted: Slot = "A";
       for (const step of steps) {
         if (step === "reboot") ({ env, booted } = simulateGrubBoot(env));
         else {
-          const outcome = decide(env, step, booted);
+          const outcome = evaluateBootStateRequest(env, step, booted);
           if (outcome.ok) env = outcome.value.next ?? env;
         }
         const state: SlotState = env.state[env.good];
@@ -129,6 +132,6 @@ test("rejects malformed bootstate commands", () => {
     "set-state A fine",
     "get-state A x",
   ]) {
-    expect(parseRequest(words.split(" "))).toBeUndefined();
+    expect(parseBootStateRequest(words.split(" "))).toBeUndefined();
   }
 });

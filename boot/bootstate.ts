@@ -10,10 +10,11 @@ import type { Result } from "../lib/core/result.ts";
 import { otherSlot } from "./bootenv.ts";
 import type { BootEnv, Slot } from "./bootenv.ts";
 
-export const primarySlot = (env: BootEnv): Slot => env.try ?? env.good;
+export const getNextBootSlot = (env: BootEnv): Slot => env.try ?? env.good;
 
 /** Returns a slot's state in RAUC's terms, where an empty slot counts as bad, like a broken one. */
-export const slotVerdict = (env: BootEnv, slot: Slot): "good" | "bad" => (env.state[slot] === "good" ? "good" : "bad");
+export const getRaucSlotState = (env: BootEnv, slot: Slot): "good" | "bad" =>
+  env.state[slot] === "good" ? "good" : "bad";
 
 type Without<T, K extends keyof T> = Omit<T, K>;
 const withoutArmedTrial = ({ try: _armed, ...rest }: BootEnv): Without<BootEnv, "try"> => rest;
@@ -24,13 +25,13 @@ const withoutTrialState = ({ try: _armed, tried: _started, ...rest }: BootEnv): 
  * Marks `slot` bootable and arms one trial boot of it. If it is already the default slot, any armed trial is cleared
  * instead.
  */
-export function setPrimary(env: BootEnv, slot: Slot): BootEnv {
+export function withPrimarySlot(env: BootEnv, slot: Slot): BootEnv {
   const bootable: BootEnv = { ...withoutTrialState(env), state: { ...env.state, [slot]: "good" } };
   return slot === env.good ? bootable : { ...bootable, try: slot };
 }
 
 /** Marks a slot as failed. Refuses the default slot, because that would leave nothing to boot. */
-export function markBad(env: BootEnv, slot: Slot): Result<BootEnv, AppError> {
+export function withSlotMarkedBad(env: BootEnv, slot: Slot): Result<BootEnv, AppError> {
   if (env.good === slot) {
     const other = otherSlot(slot);
     return fail("last-good-slot", `slot ${slot} is the one that boots, it can't be marked bad`, {
@@ -45,12 +46,12 @@ export function markBad(env: BootEnv, slot: Slot): Result<BootEnv, AppError> {
  * Marks a slot as good. The running slot (`booted`) also becomes the default; for the other slot this only records that
  * its contents are intact.
  */
-export function markGood(env: BootEnv, slot: Slot, booted: Slot): BootEnv {
+export function withSlotMarkedGood(env: BootEnv, slot: Slot, booted: Slot): BootEnv {
   const state = { ...env.state, [slot]: "good" as const };
   return slot === booted ? { ...withoutTrialState(env), good: slot, state } : { ...env, state };
 }
 
-export type Request =
+export type BootStateRequest =
   | { readonly kind: "show" }
   | { readonly kind: "get-primary" }
   | { readonly kind: "get-current" }
@@ -65,7 +66,7 @@ const isSlot = (text: string | undefined): text is Slot => text === "A" || text 
  * Parses the arguments of `corium bootstate`, or returns undefined if they are invalid. All commands but show and
  * mark-good are defined by RAUC.
  */
-export function parseRequest(argv: readonly string[]): Request | undefined {
+export function parseBootStateRequest(argv: readonly string[]): BootStateRequest | undefined {
   const [kind, slot, verdict, ...rest] = argv;
   if (rest.length > 0) return undefined;
   if (
@@ -79,7 +80,7 @@ export function parseRequest(argv: readonly string[]): Request | undefined {
   return undefined;
 }
 
-export interface Outcome {
+export interface BootStateOutcome {
   /** The text to print on standard output. */
   readonly answer: string;
   /** The environment to write, with its generation incremented. It is absent if nothing changed. */
@@ -90,8 +91,12 @@ const sameExceptGeneration = (a: BootEnv, b: BootEnv): boolean =>
   a.good === b.good && a.try === b.try && a.tried === b.tried && a.state.A === b.state.A && a.state.B === b.state.B;
 
 /** Computes the output of a bootstate request and the new boot environment, if the request changes it. */
-export function decide(env: BootEnv, request: Request, booted: Slot): Result<Outcome, AppError> {
-  const change = (next: BootEnv): Result<Outcome, AppError> =>
+export function evaluateBootStateRequest(
+  env: BootEnv,
+  request: BootStateRequest,
+  booted: Slot,
+): Result<BootStateOutcome, AppError> {
+  const change = (next: BootEnv): Result<BootStateOutcome, AppError> =>
     ok(
       sameExceptGeneration(env, next)
         ? { answer: "" }
@@ -99,20 +104,20 @@ export function decide(env: BootEnv, request: Request, booted: Slot): Result<Out
     );
   switch (request.kind) {
     case "show":
-      return ok({ answer: `${JSON.stringify({ ...env, booted, primary: primarySlot(env) })}\n` });
+      return ok({ answer: `${JSON.stringify({ ...env, booted, primary: getNextBootSlot(env) })}\n` });
     case "get-primary":
-      return ok({ answer: `${primarySlot(env)}\n` });
+      return ok({ answer: `${getNextBootSlot(env)}\n` });
     case "get-current":
       return ok({ answer: `${booted}\n` });
     case "get-state":
-      return ok({ answer: `${slotVerdict(env, request.slot)}\n` });
+      return ok({ answer: `${getRaucSlotState(env, request.slot)}\n` });
     case "set-primary":
-      return change(setPrimary(env, request.slot));
+      return change(withPrimarySlot(env, request.slot));
     case "mark-good":
-      return change(markGood(env, booted, booted));
+      return change(withSlotMarkedGood(env, booted, booted));
     case "set-state": {
-      if (request.verdict === "good") return change(markGood(env, request.slot, booted));
-      const marked = markBad(env, request.slot);
+      if (request.verdict === "good") return change(withSlotMarkedGood(env, request.slot, booted));
+      const marked = withSlotMarkedBad(env, request.slot);
       return marked.ok ? change(marked.value) : marked;
     }
     default:

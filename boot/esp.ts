@@ -10,10 +10,10 @@ import type { Result } from "../lib/core/result.ts";
 import { BOOT_ENV_BYTES, BOOT_ENV_PATH, decodeBootEnv, encodeBootEnv } from "./bootenv.ts";
 import type { BootEnv } from "./bootenv.ts";
 
-export type Runner = Pick<Host, "exec" | "files" | "clock">;
+export type BootHost = Pick<Host, "exec" | "files" | "clock">;
 
 /** The directory where an ESP is temporarily mounted. */
-export const ESP_FOLDER = "/run/corium/esp";
+export const ESP_MOUNT_POINT = "/run/corium/esp";
 const LOCK_FILE = "/run/corium/esp.lock";
 const LOCK_WAIT_MS = 120_000;
 /** No holder needs the lock for this long, so an older lock belongs to a process that was killed. */
@@ -25,7 +25,7 @@ const LOCK_STALE_MS = 300_000;
  * for a missing environment.
  */
 export async function withEspLock<T>(
-  host: Runner,
+  host: BootHost,
   work: () => Promise<Result<T, AppError>>,
 ): Promise<Result<T, AppError>> {
   const deadlineMs = host.clock.monotonicMs() + LOCK_WAIT_MS;
@@ -46,8 +46,8 @@ export async function withEspLock<T>(
   }
 }
 
-export async function must(
-  host: Runner,
+export async function runBootCommand(
+  host: BootHost,
   argv: readonly string[],
   failureMessage: string,
   stdin?: Uint8Array,
@@ -67,9 +67,9 @@ const UNMOUNT_RETRY_MS = 200;
  * Retries while umount reports `target is busy`, because any process that checks filesystem usage holds each mount
  * briefly.
  */
-async function unmount(host: Runner, mountPoint: string): Promise<Result<void, AppError>> {
+async function unmount(host: BootHost, mountPoint: string): Promise<Result<void, AppError>> {
   for (let attempt = 1; ; attempt += 1) {
-    const result = await must(host, ["umount", mountPoint], "the ESP can't be unmounted");
+    const result = await runBootCommand(host, ["umount", mountPoint], "the ESP can't be unmounted");
     if (result.ok || attempt >= MAX_UNMOUNT_ATTEMPTS || !result.error.message.includes("busy")) return result;
     await host.clock.sleep(UNMOUNT_RETRY_MS);
   }
@@ -79,17 +79,17 @@ async function unmount(host: Runner, mountPoint: string): Promise<Result<void, A
  * Mounts an ESP only while `use` runs, because a FAT filesystem that is mounted during a power loss is left marked
  * dirty.
  */
-export async function withEsp<T>(
-  host: Runner,
+export async function withMountedEsp<T>(
+  host: BootHost,
   device: string,
   mode: "ro" | "rw",
   use: (mountPoint: string) => Promise<Result<T, AppError>>,
-  mountPoint = ESP_FOLDER,
+  mountPoint = ESP_MOUNT_POINT,
 ): Promise<Result<T, AppError>> {
   const created = await host.files.mkdir(mountPoint, { mode: 0o700 });
   if (!created.ok) return created;
   const options = `${mode},nodev,nosuid,noexec,umask=0077`;
-  const mounted = await must(
+  const mounted = await runBootCommand(
     host,
     ["mount", "-t", "vfat", "-o", options, device, mountPoint],
     "the ESP can't be mounted",
@@ -100,16 +100,16 @@ export async function withEsp<T>(
   return result.ok && !unmounted.ok ? unmounted : result;
 }
 
-const readMountedBootEnv = async (host: Runner, mountPoint: string): Promise<Result<BootEnv, AppError>> => {
+const readMountedBootEnv = async (host: BootHost, mountPoint: string): Promise<Result<BootEnv, AppError>> => {
   const read = await host.files.read(`${mountPoint}/${BOOT_ENV_PATH}`, { maxBytes: BOOT_ENV_BYTES });
   return read.ok ? decodeBootEnv(read.value) : read;
 };
 
-export const readEnv = (host: Runner, device: string): Promise<Result<BootEnv, AppError>> =>
-  withEsp(host, device, "ro", (mountPoint) => readMountedBootEnv(host, mountPoint));
+export const readEspBootEnv = (host: BootHost, device: string): Promise<Result<BootEnv, AppError>> =>
+  withMountedEsp(host, device, "ro", (mountPoint) => readMountedBootEnv(host, mountPoint));
 
-export const writeEnv = (host: Runner, device: string, env: BootEnv): Promise<Result<void, AppError>> =>
-  withEsp(host, device, "rw", async (mountPoint) => {
+export const writeEspBootEnv = (host: BootHost, device: string, env: BootEnv): Promise<Result<void, AppError>> =>
+  withMountedEsp(host, device, "rw", async (mountPoint) => {
     // Overwrite the file in place with a single 1024-byte write. A rename or truncation would move the blocks that GRUB
     // knows.
     const argv = [
@@ -121,7 +121,7 @@ export const writeEnv = (host: Runner, device: string, env: BootEnv): Promise<Re
       "conv=notrunc,fsync",
       "status=none",
     ];
-    const written = await must(host, argv, "the boot environment can't be written", encodeBootEnv(env));
+    const written = await runBootCommand(host, argv, "the boot environment can't be written", encodeBootEnv(env));
     if (!written.ok) return written;
     const readBack = await readMountedBootEnv(host, mountPoint);
     if (!readBack.ok) return readBack;

@@ -10,17 +10,22 @@ import type { Result } from "../lib/core/result.ts";
 const MIB = 1024 * 1024;
 
 /** Every partition starts and ends on a multiple of this, whatever the sector size. */
-export const ALIGNMENT_BYTES = MIB;
+export const PARTITION_ALIGNMENT_BYTES = MIB;
 
 /** Below this size a node has no space for container images, so the disk is refused. */
-export const MINIMUM_DATA_BYTES = 2048 * MIB;
+export const MIN_DATA_PARTITION_BYTES = 2048 * MIB;
 
 /**
  * The mkfs.ext4 options for a boot partition. GRUB's ext2 driver reads neither a journal nor the features that mke2fs
  * added recently. It also looks up each block separately, so the options force large blocks where mke2fs would choose
  * small ones for a filesystem of this size.
  */
-export const GRUB_EXT4 = ["-b", "4096", "-O", "^has_journal,^metadata_csum_seed,^orphan_file,^64bit"] as const;
+export const GRUB_COMPATIBLE_EXT4_OPTIONS = [
+  "-b",
+  "4096",
+  "-O",
+  "^has_journal,^metadata_csum_seed,^orphan_file,^64bit",
+] as const;
 
 const BIOS_BOOT = "21686148-6449-6e6f-744e-656564454649";
 const EFI_SYSTEM = "c12a7328-f81f-11d2-ba4b-00a0c93ec93b";
@@ -40,7 +45,7 @@ interface PartitionKind {
 }
 
 /** The partitions of a system disk, ordered by partition number. */
-export const PARTITIONS: readonly PartitionKind[] = [
+export const SYSTEM_PARTITIONS: readonly PartitionKind[] = [
   { role: "bios", number: 1, name: "corium-bios", typeGuid: BIOS_BOOT },
   { role: "esp", number: 2, name: "corium-esp", typeGuid: EFI_SYSTEM },
   { role: "bootA", number: 3, name: "corium-boot-a", typeGuid: LINUX_DATA },
@@ -52,12 +57,12 @@ export const PARTITIONS: readonly PartitionKind[] = [
 ];
 
 /** The boot and root partitions that belong to each A/B slot. */
-export const SLOT_ROLES = {
+export const SLOT_PARTITION_ROLES = {
   A: { boot: "bootA", root: "rootA" },
   B: { boot: "bootB", root: "rootB" },
 } as const;
 
-export interface LayoutInput {
+export interface DiskLayoutInput {
   readonly diskSizeBytes: number;
   /** The logical sector size, 512 or 4096. Always read it from the disk instead of assuming it. */
   readonly sectorBytes: number;
@@ -80,17 +85,17 @@ export interface LayoutPartition extends PartitionKind {
   readonly sizeBytes: number;
 }
 
-export interface Layout {
+export interface DiskLayout {
   readonly diskGuid: string;
   readonly sectorBytes: number;
   readonly partitions: readonly LayoutPartition[];
 }
 
-const roundUp = (value: number): number => Math.ceil(value / ALIGNMENT_BYTES) * ALIGNMENT_BYTES;
-const roundDown = (value: number): number => Math.floor(value / ALIGNMENT_BYTES) * ALIGNMENT_BYTES;
+const roundUp = (value: number): number => Math.ceil(value / PARTITION_ALIGNMENT_BYTES) * PARTITION_ALIGNMENT_BYTES;
+const roundDown = (value: number): number => Math.floor(value / PARTITION_ALIGNMENT_BYTES) * PARTITION_ALIGNMENT_BYTES;
 
 /** Returns the size of each root partition on a disk that is installed with an image of the given size. */
-export const slotBytes = (rootImageBytes: number): number => roundUp(2 * rootImageBytes);
+export const rootPartitionSizeBytes = (rootImageBytes: number): number => roundUp(2 * rootImageBytes);
 
 function fixedSizeBytes(role: Exclude<PartitionRole, "data">, rootImageBytes: number): number {
   switch (role) {
@@ -103,7 +108,7 @@ function fixedSizeBytes(role: Exclude<PartitionRole, "data">, rootImageBytes: nu
       return 256 * MIB;
     case "rootA":
     case "rootB":
-      return slotBytes(rootImageBytes);
+      return rootPartitionSizeBytes(rootImageBytes);
     case "state":
       return 1024 * MIB;
     default:
@@ -115,33 +120,33 @@ function fixedSizeBytes(role: Exclude<PartitionRole, "data">, rootImageBytes: nu
  * Returns the size of the GPT header plus 16 KiB of entries, which is mirrored at the end of the disk. With the
  * protective MBR the table ends at LBA 34 for 512-byte sectors and at LBA 6 for 4096-byte sectors.
  */
-export const gptBytes = (sectorBytes: number): number => sectorBytes + 16_384;
+export const gptTableSizeBytes = (sectorBytes: number): number => sectorBytes + 16_384;
 
 /** Returns the size of the smallest disk that this root image can be installed on. */
-export function neededBytes(rootImageBytes: number, sectorBytes: number): number {
-  const fixed = PARTITIONS.map(({ role }) => (role === "data" ? 0 : fixedSizeBytes(role, rootImageBytes)));
-  const sum = fixed.reduce((total, size) => total + size, ALIGNMENT_BYTES);
-  return sum + MINIMUM_DATA_BYTES + gptBytes(sectorBytes);
+export function minimumDiskSizeBytes(rootImageBytes: number, sectorBytes: number): number {
+  const fixed = SYSTEM_PARTITIONS.map(({ role }) => (role === "data" ? 0 : fixedSizeBytes(role, rootImageBytes)));
+  const sum = fixed.reduce((total, size) => total + size, PARTITION_ALIGNMENT_BYTES);
+  return sum + MIN_DATA_PARTITION_BYTES + gptTableSizeBytes(sectorBytes);
 }
 
 /**
  * Computes the start and size of every partition. Refuses a disk that is too small and reports the required and actual
  * size.
  */
-export function planLayout(input: LayoutInput): Result<Layout, AppError> {
+export function planDiskLayout(input: DiskLayoutInput): Result<DiskLayout, AppError> {
   const { diskSizeBytes, sectorBytes, rootImageBytes } = input;
   if (sectorBytes !== 512 && sectorBytes !== 4096) {
     return fail("sector-size", `sectors of ${sectorBytes} bytes are not supported`, { hint: "use 512 or 4096" });
   }
-  const needed = neededBytes(rootImageBytes, sectorBytes);
+  const needed = minimumDiskSizeBytes(rootImageBytes, sectorBytes);
   if (diskSizeBytes < needed) {
     return fail("disk-too-small", `the disk has ${diskSizeBytes} bytes, ${needed} are needed`, {
       hint: "choose a larger disk",
     });
   }
-  const endBytes = roundDown(diskSizeBytes - gptBytes(sectorBytes));
-  let startBytes = ALIGNMENT_BYTES;
-  const partitions = PARTITIONS.map((kind): LayoutPartition => {
+  const endBytes = roundDown(diskSizeBytes - gptTableSizeBytes(sectorBytes));
+  let startBytes = PARTITION_ALIGNMENT_BYTES;
+  const partitions = SYSTEM_PARTITIONS.map((kind): LayoutPartition => {
     const sizeBytes = kind.role === "data" ? endBytes - startBytes : fixedSizeBytes(kind.role, rootImageBytes);
     const partition = { ...kind, partUuid: input.partUuids[kind.role].toLowerCase(), startBytes, sizeBytes };
     startBytes += sizeBytes;
@@ -150,7 +155,7 @@ export function planLayout(input: LayoutInput): Result<Layout, AppError> {
   return ok({ diskGuid: input.diskGuid.toLowerCase(), sectorBytes, partitions });
 }
 
-export function partitionOf(layout: Layout, role: PartitionRole): LayoutPartition {
+export function getPartitionByRole(layout: DiskLayout, role: PartitionRole): LayoutPartition {
   const found = layout.partitions.find((partition) => partition.role === role);
   if (found === undefined) throw new Error(`layout without ${role}`);
   return found;
@@ -160,7 +165,7 @@ export function partitionOf(layout: Layout, role: PartitionRole): LayoutPartitio
  * Renders the standard input for `sfdisk --wipe always --wipe-partitions always DISK`. sfdisk counts in the disk's own
  * sectors, so start and size are computed for `layout.sectorBytes` (sfdisk(8), "unit: sectors").
  */
-export function sfdiskScript(layout: Layout): string {
+export function renderSfdiskScript(layout: DiskLayout): string {
   const sectors = (bytes: number): number => bytes / layout.sectorBytes;
   const lines = layout.partitions.map(
     (partition) =>

@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
-import { bootSectors } from "./loader.ts";
+import { patchBiosBootImages } from "./loader.ts";
 
 const MIB = 1024 * 1024;
 
 test("patches the sector numbers of the BIOS boot partition into boot.img and core.img", () => {
-  const patched = bootSectors(new Uint8Array(512).fill(7), new Uint8Array(200_000).fill(9), MIB, MIB);
+  const patched = patchBiosBootImages(new Uint8Array(512).fill(7), new Uint8Array(200_000).fill(9), MIB, MIB);
   if (!patched.ok) throw new Error(patched.error.message);
   const boot = new DataView(patched.value.bootCode.buffer);
   expect(patched.value.bootCode.length).toBe(440);
@@ -15,6 +15,6 @@ test("patches the sector numbers of the BIOS boot partition into boot.img and co
 });
 
 test("refuses a core image that does not fit and a boot image of the wrong size", () => {
-  expect(bootSectors(new Uint8Array(512), new Uint8Array(MIB + 1), MIB, MIB)).toMatchObject({ ok: false });
-  expect(bootSectors(new Uint8Array(511), new Uint8Array(9), MIB, MIB)).toMatchObject({ ok: false });
+  expect(patchBiosBootImages(new Uint8Array(512), new Uint8Array(MIB + 1), MIB, MIB)).toMatchObject({ ok: false });
+  expect(patchBiosBootImages(new Uint8Array(511), new Uint8Array(9), MIB, MIB)).toMatchObject({ ok: false });
 });

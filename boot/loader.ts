@@ -12,16 +12,16 @@ import type { Result } from "../lib/core/result.ts";
 /**
  * The size of the boot code in the MBR. The disk signature and partition table follow it and must not be overwritten.
  */
-export const BOOT_CODE_BYTES = 440;
+export const MBR_BOOT_CODE_BYTES = 440;
 
 const SECTOR_BYTES = 512;
 /** The offset at which the boot code stores the number of core.img's first sector, as eight bytes. */
-export const KERNEL_SECTOR_OFFSET = 0x5c;
+export const GRUB_KERNEL_SECTOR_OFFSET = 0x5c;
 const BOOT_DRIVE_CHECK_OFFSET = 0x66;
 /** The first entry (12 bytes) of diskboot's block list lies at the very end of its sector. */
 const FIRST_BLOCK_OFFSET = SECTOR_BYTES - 12;
 
-export interface BootSectors {
+export interface BiosBootImages {
   /** The patched boot.img, to be written at byte 0 of the disk. */
   readonly bootCode: Uint8Array;
   /** The patched core.img, to be written at the sector that the boot code points to. */
@@ -33,20 +33,20 @@ export interface BootSectors {
  * counts in 512-byte BIOS sectors. A BIOS that presents 4096-byte sectors cannot run this code, so such a machine boots
  * by UEFI.
  */
-export function bootSectors(
+export function patchBiosBootImages(
   bootImage: Uint8Array,
   coreImage: Uint8Array,
   biosStartBytes: number,
   biosSizeBytes: number,
-): Result<BootSectors, AppError> {
+): Result<BiosBootImages, AppError> {
   if (bootImage.length !== SECTOR_BYTES) return fail("loader", `boot.img has ${bootImage.length} bytes instead of 512`);
   if (coreImage.length > biosSizeBytes) {
     return fail("loader", `core.img has ${coreImage.length} bytes, the BIOS boot partition ${biosSizeBytes}`);
   }
   const firstSector = BigInt(biosStartBytes / SECTOR_BYTES);
-  const bootCode = bootImage.slice(0, BOOT_CODE_BYTES);
+  const bootCode = bootImage.slice(0, MBR_BOOT_CODE_BYTES);
   const bootView = new DataView(bootCode.buffer);
-  bootView.setBigUint64(KERNEL_SECTOR_OFFSET, firstSector, true);
+  bootView.setBigUint64(GRUB_KERNEL_SECTOR_OFFSET, firstSector, true);
   // Replace a jump with two NOPs, because some BIOSes pass a wrong drive number (util/setup.c, "buggy BIOSes").
   bootView.setUint16(BOOT_DRIVE_CHECK_OFFSET, 0x9090, true);
   const core = coreImage.slice();

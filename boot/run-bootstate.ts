@@ -7,17 +7,21 @@ import type { AppError } from "../lib/core/app-error.ts";
 import type { BootFacts } from "../lib/core/paths.ts";
 import { ok } from "../lib/core/result.ts";
 import type { Result } from "../lib/core/result.ts";
-import { newBootEnv, newestEnv } from "./bootenv.ts";
+import { createInitialBootEnv, findNewestBootEnv } from "./bootenv.ts";
 import type { BootEnv, Slot } from "./bootenv.ts";
-import { decide } from "./bootstate.ts";
-import type { Request } from "./bootstate.ts";
-import { readEnv, withEspLock, writeEnv } from "./esp.ts";
-import type { Runner } from "./esp.ts";
-import { readMirror } from "./mirror/read.ts";
-import { espsInSync } from "./mirror/parse.ts";
+import { evaluateBootStateRequest } from "./bootstate.ts";
+import type { BootStateRequest } from "./bootstate.ts";
+import { readEspBootEnv, withEspLock, writeEspBootEnv } from "./esp.ts";
+import type { BootHost } from "./esp.ts";
+import { readSystemMirror } from "./mirror/read.ts";
+import { listInSyncEspPaths } from "./mirror/parse.ts";
 
 /** Executes one `corium bootstate` request and returns the text for standard output. */
-export async function bootState(host: Runner, facts: BootFacts, request: Request): Promise<Result<string, AppError>> {
+export async function runBootStateRequest(
+  host: BootHost,
+  facts: BootFacts,
+  request: BootStateRequest,
+): Promise<Result<string, AppError>> {
   const { slot } = facts;
   const booted = facts.partUuids?.esp;
   if (facts.mode !== "disk" || slot === undefined || booted === undefined) {
@@ -35,23 +39,23 @@ export async function bootState(host: Runner, facts: BootFacts, request: Request
  * Writes the initial boot environment if the disk booted before its installation had finished. GRUB boots slot A if the
  * environment is missing or was truncated by a power loss, but without one the node could never switch slots.
  */
-export async function completeEnv(host: Runner, facts: BootFacts): Promise<Result<void, AppError>> {
+export async function ensureBootEnvExists(host: BootHost, facts: BootFacts): Promise<Result<void, AppError>> {
   const esp = facts.partUuids?.esp;
   if (facts.mode !== "disk" || esp === undefined || facts.installation === undefined) return ok(undefined);
   const device = `/dev/disk/by-partuuid/${esp}`;
-  const found = await readEnv(host, device);
-  return found.ok ? ok(undefined) : writeEnv(host, device, newBootEnv(facts.installation));
+  const found = await readEspBootEnv(host, device);
+  return found.ok ? ok(undefined) : writeEspBootEnv(host, device, createInitialBootEnv(facts.installation));
 }
 
 interface RequestContext {
-  readonly request: Request;
+  readonly request: BootStateRequest;
   readonly slot: Slot;
   /** The device path of the ESP that the system booted from. */
   readonly booted: string;
 }
 
 async function executeRequest(
-  host: Runner,
+  host: BootHost,
   facts: BootFacts,
   { request, slot, booted }: RequestContext,
 ): Promise<Result<string, AppError>> {
@@ -59,8 +63,8 @@ async function executeRequest(
   const devices = await listWritableEsps(host, facts, booted);
   if (!devices.ok) return devices;
   const read: Result<BootEnv, AppError>[] = [];
-  for (const device of devices.value) read.push(await readEnv(host, device));
-  const found = newestEnv(read.flatMap((each) => (each.ok ? [each.value] : [])));
+  for (const device of devices.value) read.push(await readEspBootEnv(host, device));
+  const found = findNewestBootEnv(read.flatMap((each) => (each.ok ? [each.value] : [])));
   // One of the two disks may have no readable environment. The task that keeps the mirror's bootloaders in sync
   // rewrites it.
   const [first] = read;
@@ -69,13 +73,13 @@ async function executeRequest(
   if (found.id !== installation) {
     return fail("boot-environment", `the boot environment belongs to installation ${found.id}, not to ${installation}`);
   }
-  const outcome = decide(found, request, slot);
+  const outcome = evaluateBootStateRequest(found, request, slot);
   if (!outcome.ok) return outcome;
   const { next } = outcome.value;
   if (next === undefined) return ok(outcome.value.answer);
   // Write the ESPs one at a time, so that a power loss leaves one of them intact. The newer generation wins.
   for (const device of devices.value) {
-    const written = await writeEnv(host, device, next);
+    const written = await writeEspBootEnv(host, device, next);
     if (!written.ok) return written;
   }
   return ok(outcome.value.answer);
@@ -86,14 +90,14 @@ async function executeRequest(
  * generation.
  */
 async function listWritableEsps(
-  host: Runner,
+  host: BootHost,
   { isMirrored, installation }: BootFacts,
   booted: string,
 ): Promise<Result<readonly string[], AppError>> {
   if (isMirrored !== true || installation === undefined) return ok([booted]);
-  const mirror = await readMirror(host, installation);
+  const mirror = await readSystemMirror(host, installation);
   if (!mirror.ok) return mirror;
-  const devices = espsInSync(mirror.value);
+  const devices = listInSyncEspPaths(mirror.value);
   if (devices.length > 0) return ok(devices);
   return fail("boot-environment", "no disk of the mirrored system is in sync as a whole", {
     hint: "wait until the copy is complete; `cctl status` shows it",

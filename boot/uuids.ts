@@ -5,7 +5,7 @@
  */
 import { createHash } from "node:crypto";
 import type { PartitionRole } from "./layout.ts";
-import { PARTITIONS } from "./layout.ts";
+import { SYSTEM_PARTITIONS } from "./layout.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 
 /**
@@ -14,29 +14,29 @@ import { sha256Of } from "../lib/core/sha256.ts";
  */
 export type MirroredRole = Exclude<PartitionRole, "bios" | "esp">;
 
-export const isMirrored = (role: PartitionRole): role is MirroredRole => role !== "bios" && role !== "esp";
+export const isMirroredRole = (role: PartitionRole): role is MirroredRole => role !== "bios" && role !== "esp";
 
 /** Returns a UUID as lower-case hex digits without dashes, the form that the boot environment uses. */
-export const bare = (uuid: string): string => uuid.replaceAll("-", "").toLowerCase();
+export const stripUuidDashes = (uuid: string): string => uuid.replaceAll("-", "").toLowerCase();
 
-export const guidOf = (hex: string): string =>
+export const formatHexAsGuid = (hex: string): string =>
   `${hex.slice(0, 8)}-${hex.slice(8, 12)}-${hex.slice(12, 16)}-${hex.slice(16, 20)}-${hex.slice(20, 32)}`;
 
 /**
  * Derives the partition UUIDs from the installation id. The first partition shares the table's UUID, and the others are
  * hashes (RFC 9562 version 8, for custom schemes).
  */
-export function partUuidsOf(installation: string): Readonly<Record<PartitionRole, string>> {
-  const entries = PARTITIONS.map(({ role }) => [
+export function derivePartitionUuids(installation: string): Readonly<Record<PartitionRole, string>> {
+  const entries = SYSTEM_PARTITIONS.map(({ role }) => [
     role,
-    role === "bios" ? guidOf(installation) : deriveUuid(installation, role),
+    role === "bios" ? formatHexAsGuid(installation) : deriveUuid(installation, role),
   ]);
   return Object.fromEntries(entries) as Record<PartitionRole, string>;
 }
 
 function deriveUuid(installation: string, role: string): string {
   const hex = sha256Of(`corium ${installation} ${role}`);
-  return guidOf(`${hex.slice(0, 12)}8${hex.slice(13, 16)}8${hex.slice(17, 32)}`);
+  return formatHexAsGuid(`${hex.slice(0, 12)}8${hex.slice(13, 16)}8${hex.slice(17, 32)}`);
 }
 
 const MASK = createHash("sha256").update("corium mirror").digest();
@@ -45,18 +45,19 @@ const MASK = createHash("sha256").update("corium mirror").digest();
  * Derives the id from which the second disk of a mirrored system gets its UUIDs. Applying it twice gives the
  * installation id again, so either disk alone identifies its installation, and no two partitions share a UUID.
  */
-export const twinOf = (installation: string): string =>
+export const deriveMirrorTwinId = (installation: string): string =>
   [...Buffer.from(installation, "hex")]
     .map((byte, index) => (byte ^ (MASK[index] ?? 0)).toString(16).padStart(2, "0"))
     .join("");
 
 /** Derives the UUID of a system array in mdadm's notation: four groups of eight hex digits, separated by colons. */
-export function arrayUuidOf(installation: string, role: MirroredRole): string {
-  const hex = bare(deriveUuid(installation, `array ${role}`));
+export function deriveSystemArrayUuid(installation: string, role: MirroredRole): string {
+  const hex = stripUuidDashes(deriveUuid(installation, `array ${role}`));
   return (hex.match(/.{8}/g) ?? []).join(":");
 }
 
 /** Returns the name of a system array, such as `corium-root-a`, as used in /dev/md and in the superblock. */
-export const arrayNameOf = (role: MirroredRole): string => PARTITIONS.find((each) => each.role === role)?.name ?? role;
+export const getSystemArrayName = (role: MirroredRole): string =>
+  SYSTEM_PARTITIONS.find((each) => each.role === role)?.name ?? role;
 
-export const MIRRORED_ROLES: readonly MirroredRole[] = PARTITIONS.map(({ role }) => role).filter(isMirrored);
+export const MIRRORED_ROLES: readonly MirroredRole[] = SYSTEM_PARTITIONS.map(({ role }) => role).filter(isMirroredRole);

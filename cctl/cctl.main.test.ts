@@ -2,16 +2,16 @@ import { describe, expect, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
 import { type FakeHost, fakeHost } from "../test/support/fake-host.ts";
 import { runCctl } from "../test/support/run-cctl.ts";
-import { commands, interpret } from "./command-table.ts";
+import { cctlCommands, parseCctlCommandLine } from "./command-table.ts";
 import { globalFlags } from "./cli/context.ts";
-import { meaningOf } from "./run-command.ts";
+import { parseCommandLineLazily } from "./run-command.ts";
 
 const cctl = (host: FakeHost, argv: readonly string[]): ReturnType<typeof runCctl> => runCctl(host, argv);
 
 describe("usage", () => {
   test("a flag has the same shape in every command, so it can come before the command", () => {
     const seen = new Map<string, string>();
-    for (const { name, value, short } of [...globalFlags, ...commands.flatMap(({ flags }) => flags)]) {
+    for (const { name, value, short } of [...globalFlags, ...cctlCommands.flatMap(({ flags }) => flags)]) {
       const shape = `${value === undefined ? "switch" : "value"} ${short ?? ""}`;
       expect(seen.get(name) ?? shape).toBe(shape);
       seen.set(name, shape);
@@ -22,7 +22,7 @@ describe("usage", () => {
     const words = ["status", "logs", "upgrade", "help", "n1", "--dir", "-w", "-f", "--status", "--version", "-h", "--"];
     const lines = words.flatMap((a) => words.flatMap((b) => words.map((c) => [a, b, c])));
     for (const argv of lines.filter((line) => line.includes("status"))) {
-      expect([argv, await meaningOf(argv)]).toEqual([argv, interpret(argv)]);
+      expect([argv, await parseCommandLineLazily(argv)]).toEqual([argv, parseCctlCommandLine(argv)]);
     }
   });
 
@@ -34,7 +34,7 @@ describe("usage", () => {
     ["-f a.yaml apply n1", { file: "a.yaml" }],
     ["logs apply -fojson", { follow: "", output: "json" }],
   ])("-f means what the command defines it as: %s", (line, flags) => {
-    const read = interpret(line.split(" "));
+    const read = parseCctlCommandLine(line.split(" "));
     expect(read.ok && "given" in read.value ? Object.fromEntries(read.value.given.flags) : read).toEqual(flags);
   });
 
@@ -81,7 +81,7 @@ describe("usage", () => {
   test("prints help for all commands, a command group or one command", async () => {
     const all = await cctl(fakeHost(), ["help", "all"]);
     expect(all.status).toBe(0);
-    for (const { words } of commands) expect(all.out).toContain(`  ${words.join(" ")} `);
+    for (const { words } of cctlCommands) expect(all.out).toContain(`  ${words.join(" ")} `);
     const some = await cctl(fakeHost(), ["luks", "--help"]);
     expect(some.out).toMatch(
       /^usage: cctl COMMAND\n\n {2}luks recovery ADDR NAME .*\n {2}luks unlock ADDR NAME .*\n\n/,
@@ -94,7 +94,7 @@ describe("usage", () => {
     const { out } = await cctl(fakeHost(), ["--help"]);
     expect(out).toMatch(/^usage: cctl COMMAND\n\nBegin here:\n {2}pki init .*\n {2}enroll .*\n {2}apply /);
     expect(out.split("\n").length).toBeLessThan(36);
-    for (const { words } of commands) expect(out).toMatch(new RegExp(` ${words[0]}[ \n]`));
+    for (const { words } of cctlCommands) expect(out).toMatch(new RegExp(` ${words[0]}[ \n]`));
   });
 
   test.each(["status", "pki", "pki init", "validate"])("help %s prints the same text as --help", async (line) => {

@@ -7,12 +7,12 @@ import { realClock } from "../lib/host/clock.ts";
 import { realFiles } from "../lib/host/files.ts";
 import { realLargeFiles } from "../lib/host/large-files.ts";
 import { realRandom } from "../lib/host/random.ts";
-import { COMPLETE, exitStatus } from "./cli/context.ts";
-import { runOffline } from "./commands/offline.ts";
-import type { Machine } from "./run-command.ts";
+import { COMPLETION_SUBCOMMAND, exitStatus } from "./cli/context.ts";
+import { runIfOfflineCommand } from "./commands/offline.ts";
+import type { OperatorMachine } from "./run-command.ts";
 
 export const cctl: Command = (argv, io) =>
-  run(argv, io, {
+  runCctlOnMachine(argv, io, {
     files: realFiles({ takesPipes: true }),
     largeFiles: realLargeFiles,
     clock: realClock,
@@ -23,9 +23,14 @@ export const cctl: Command = (argv, io) =>
  * Runs cctl on the given machine; story tests pass an in-memory one. Only the modules that the command needs are
  * loaded.
  */
-export async function run(argv: readonly string[], io: CommandIo, machine: Machine): Promise<number> {
+export async function runCctlOnMachine(
+  argv: readonly string[],
+  io: CommandIo,
+  machine: OperatorMachine,
+): Promise<number> {
   const importRunCommand = () => import("./run-command.ts");
-  if (argv[0] === COMPLETE) return (await importRunCommand()).completeLine(argv.slice(1), io, machine);
-  const status = (await runOffline(argv, io)) ?? (await (await importRunCommand()).runCommand(argv, io, machine));
+  if (argv[0] === COMPLETION_SUBCOMMAND) return (await importRunCommand()).printCompletions(argv.slice(1), io, machine);
+  const status =
+    (await runIfOfflineCommand(argv, io)) ?? (await (await importRunCommand()).runCctlCommand(argv, io, machine));
   return isCtrlC(io.signal) ? exitStatus.interrupted : status;
 }

@@ -4,8 +4,20 @@ import type { ApplyAnswer } from "../api/wire.ts";
 import type { Operation } from "../state/model.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { runCctl } from "../test/support/run-cctl.ts";
-import { applying, type Enrolled, enrollScripted, operation, paths, plan } from "../test/support/scripted-apply.ts";
-import { type Received, type Scripted, type ScriptedNode, scriptedNode } from "../test/support/scripted-node.ts";
+import {
+  scriptSuccessfulApply,
+  type EnrolledScriptedNode,
+  enrollScriptedNode,
+  sampleApplyOperation,
+  listReceivedRequests,
+  sampleApplyPlan,
+} from "../test/support/scripted-apply.ts";
+import {
+  type ReceivedRequest,
+  type ScriptedResponse,
+  type ScriptedNode,
+  startScriptedNode,
+} from "../test/support/scripted-node.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -13,8 +25,8 @@ setDefaultTimeout(120_000);
 let node: ScriptedNode | undefined;
 afterEach(() => node?.close());
 
-async function enrollNode(respond: (request: Received) => Scripted): Promise<Enrolled> {
-  const enrollment = await enrollScripted(respond, () => headers);
+async function enrollNode(respond: (request: ReceivedRequest) => ScriptedResponse): Promise<EnrolledScriptedNode> {
+  const enrollment = await enrollScriptedNode(respond, () => headers);
   node = enrollment.node;
   return enrollment;
 }
@@ -25,10 +37,10 @@ afterEach(() => void (headers = {}));
 describe("disk add", () => {
   const disks = ["disks[media]: disk /dev/vdc (serial C) shows no data, and is overwritten"];
   const plan = { disks, steps: [{ id: "m", title: "mount" }], consequences: [], warnings: [], confirmation: "c1" };
-  const adding = ({ path }: Received): Scripted => {
+  const adding = ({ path }: ReceivedRequest): ScriptedResponse => {
     if (path === "/v1/disks/add?dryRun=true") return { body: { ...plan, status: "planned" } };
     if (path === "/v1/disks/add") return { status: 202, body: { ...plan, status: "adding", operation: "op1" } };
-    return { body: `${JSON.stringify(operation("succeeded", { kind: "disk-add" }))}\n` };
+    return { body: `${JSON.stringify(sampleApplyOperation("succeeded", { kind: "disk-add" }))}\n` };
   };
   const argv = ["disk", "add", "node1", "--file", "/next.yaml"];
 
@@ -37,7 +49,7 @@ describe("disk add", () => {
     host.put("/next.yaml", "role: single\n");
     expect((await runCctl(host, argv, { answers: ["n"] })).status).toBe(1);
     expect((await runCctl(host, [...argv, "--dry-run", "--yes"])).status).toBe(0);
-    expect(paths(peer)).not.toContain("POST /v1/disks/add");
+    expect(listReceivedRequests(peer)).not.toContain("POST /v1/disks/add");
     expect((await runCctl(host, argv, { answers: ["y"] })).out).toBe(`${disks[0]}\n- mount\nplan c1\ndone\n`);
     await runCctl(host, [...argv, "--yes", "--plan", "c0"]);
     const sent = peer.requests.filter(({ path }) => path === "/v1/disks/add").map(({ body }) => JSON.parse(body));
@@ -47,11 +59,11 @@ describe("disk add", () => {
 
 describe("disk replace", () => {
   const steps = [{ id: "raid:data:replace:1:add", title: "add disk /dev/vdd (serial C) to array data" }];
-  const replacing = ({ path }: Received): Scripted => {
+  const replacing = ({ path }: ReceivedRequest): ScriptedResponse => {
     if (path === "/v1/disks/replace?dryRun=true") return { body: { status: "planned", steps, warnings: [] } };
     if (path === "/v1/disks/replace")
       return { status: 202, body: { status: "replacing", steps, warnings: [], operation: "op1" } };
-    return { body: `${JSON.stringify(operation("succeeded", { kind: "disk-replace" }))}\n` };
+    return { body: `${JSON.stringify(sampleApplyOperation("succeeded", { kind: "disk-replace" }))}\n` };
   };
   const argv = ["disk", "replace", "node1", "data", "--old", "B", "--new", "C"];
 
@@ -69,19 +81,21 @@ describe("disk replace", () => {
     expect((await runCctl(host, argv, { answers: ["n"] })).status).toBe(1);
     expect((await runCctl(host, [...argv, "--dry-run", "--yes"])).status).toBe(0);
     expect((await runCctl(host, argv.slice(0, -2))).status).toBe(2);
-    expect(paths(peer)).not.toContain("POST /v1/disks/replace");
+    expect(listReceivedRequests(peer)).not.toContain("POST /v1/disks/replace");
   });
 });
 
 const unchanged =
   (operations: readonly Operation[]) =>
-  ({ path }: Received): Scripted => ({
-    body: path === "/v1/operations" ? { operations } : { ...plan, status: "unchanged" },
+  ({ path }: ReceivedRequest): ScriptedResponse => ({
+    body: path === "/v1/operations" ? { operations } : { ...sampleApplyPlan, status: "unchanged" },
   });
 
 describe("apply", () => {
   test("shows the plan, prompts, applies with the plan's ETag, and follows the operation to the end", async () => {
-    const { host, node: peer } = await enrollNode(applying([operation("running"), operation("succeeded")]));
+    const { host, node: peer } = await enrollNode(
+      scriptSuccessfulApply([sampleApplyOperation("running"), sampleApplyOperation("succeeded")]),
+    );
     const result = await runCctl(host, ["apply", "node1", "--file", "/n.yaml"], { answers: ["y"] });
     expect(result.out).toBe(`plan for node1 (${peer.address})
   + addons[metallb] (safe)
@@ -96,11 +110,9 @@ describe("apply", () => {
 applied: restarted k0scontroller
 `);
     expect(result.status).toBe(0);
-    expect(paths(peer).filter((line) => line !== "GET /v1/health" && line !== "GET /v1/operations")).toEqual([
-      "POST /v1/config?dryRun=true",
-      "POST /v1/config",
-      "GET /v1/operations/op1?follow=true&heartbeat=true",
-    ]);
+    expect(
+      listReceivedRequests(peer).filter((line) => line !== "GET /v1/health" && line !== "GET /v1/operations"),
+    ).toEqual(["POST /v1/config?dryRun=true", "POST /v1/config", "GET /v1/operations/op1?follow=true&heartbeat=true"]);
     const sent = peer.requests.find(({ path }) => path === "/v1/config");
     expect(sent?.headers.get("if-match")).toBe('"e1"');
     expect(JSON.parse(sent?.body ?? "")).toEqual({ document: "role: single\n" });
@@ -111,13 +123,13 @@ applied: restarted k0scontroller
     ['"3-ab"', '"3-ab"'],
     ["*", "*"],
   ])("--if-match %s is sent as a valid ETag even if the shell stripped the quotes", async (flagValue, sent) => {
-    const { host, node: peer } = await enrollNode(applying([operation("succeeded")]));
+    const { host, node: peer } = await enrollNode(scriptSuccessfulApply([sampleApplyOperation("succeeded")]));
     await runCctl(host, ["apply", "node1", "--file", "/n.yaml", "--yes", "--if-match", flagValue]);
     expect(peer.requests.find(({ path }) => path === "/v1/config")?.headers.get("if-match")).toBe(sent);
   });
 
   test.each([[["n"]], [[""]], [undefined]])("applies nothing without confirmation (%j)", async (answers) => {
-    const { host, node: peer } = await enrollNode(applying([]));
+    const { host, node: peer } = await enrollNode(scriptSuccessfulApply([]));
     const result = await runCctl(
       host,
       ["apply", "node1", "--file", "/n.yaml"],
@@ -125,34 +137,34 @@ applied: restarted k0scontroller
     );
     expect(result.status).toBe(1);
     expect(result.err).toContain("nothing was changed");
-    expect(paths(peer)).not.toContain("POST /v1/config");
+    expect(listReceivedRequests(peer)).not.toContain("POST /v1/config");
   });
 
   test("applies nothing with --dry-run or when the document is unchanged", async () => {
-    const { host, node: peer } = await enrollNode(applying([]));
+    const { host, node: peer } = await enrollNode(scriptSuccessfulApply([]));
     expect((await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--dry-run", "--yes"])).status).toBe(0);
-    expect(paths(peer)).not.toContain("POST /v1/config");
+    expect(listReceivedRequests(peer)).not.toContain("POST /v1/config");
     peer.close();
-    const same = await enrollNode(unchanged([operation("succeeded")]));
+    const same = await enrollNode(unchanged([sampleApplyOperation("succeeded")]));
     const result = await runCctl(same.host, ["apply", "node1", "-f", "-", "--yes"], { stdin: "role: single\n" });
     expect(result.out).toContain("unchanged, nothing to do");
-    expect(paths(same.node)).not.toContain("POST /v1/config");
+    expect(listReceivedRequests(same.node)).not.toContain("POST /v1/config");
   });
 
   test("refuses the old document instead of reporting unchanged while a change awaits confirmation", async () => {
-    const { host, node: peer } = await enrollNode(unchanged([operation("awaiting-confirmation")]));
+    const { host, node: peer } = await enrollNode(unchanged([sampleApplyOperation("awaiting-confirmation")]));
     const result = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"]);
     expect([result.status, result.out]).toEqual([1, ""]);
     expect(result.err).toContain("a change that waits to be confirmed, operation op1");
     expect(result.err).toContain("cctl cancel node1 op1");
-    expect(paths(peer)).not.toContain("POST /v1/config");
+    expect(listReceivedRequests(peer)).not.toContain("POST /v1/config");
     // A dry run is still allowed: it compares against the recorded document and changes nothing.
     expect((await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--dry-run"])).status).toBe(0);
   });
 
   test("a rolled-back operation fails with the node's reason", async () => {
-    const end = operation("rolled-back", { failureReason: "k0s did not answer in time" });
-    const { host } = await enrollNode(applying([end]));
+    const end = sampleApplyOperation("rolled-back", { failureReason: "k0s did not answer in time" });
+    const { host } = await enrollNode(scriptSuccessfulApply([end]));
     const result = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"]);
     expect(result.err).toBe("cctl: apply op1 failed and was undone: k0s did not answer in time\n");
     expect(result.status).toBe(1);
@@ -161,10 +173,10 @@ applied: restarted k0scontroller
   test("reconnects when the operation stream drops", async () => {
     let calls = 0;
     const { host } = await enrollNode((request) => {
-      if (!request.path.startsWith("/v1/operations/")) return applying([])(request);
+      if (!request.path.startsWith("/v1/operations/")) return scriptSuccessfulApply([])(request);
       calls += 1;
-      if (calls === 1) return { body: `${JSON.stringify(operation("running"))}\n`, breaksOff: true };
-      return { body: `${JSON.stringify(operation(calls === 2 ? "running" : "succeeded"))}\n` };
+      if (calls === 1) return { body: `${JSON.stringify(sampleApplyOperation("running"))}\n`, breaksOff: true };
+      return { body: `${JSON.stringify(sampleApplyOperation(calls === 2 ? "running" : "succeeded"))}\n` };
     });
     expect((await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"])).status).toBe(0);
     expect(calls).toBe(3);
@@ -174,7 +186,7 @@ applied: restarted k0scontroller
     const interrupt = new AbortController();
     const { host } = await enrollNode((request) => {
       if (request.path === "/v1/config") interrupt.abort();
-      return applying([])(request);
+      return scriptSuccessfulApply([])(request);
     });
     const result = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"], { signal: interrupt.signal });
     expect(result.status).toBe(130);
@@ -183,7 +195,7 @@ applied: restarted k0scontroller
   });
 
   test("refuses an invalid document locally without contacting the node", async () => {
-    const { host, node: peer } = await enrollNode(applying([]));
+    const { host, node: peer } = await enrollNode(scriptSuccessfulApply([]));
     host.put("/bad.yaml", "role: singel\n");
     const result = await runCctl(host, ["apply", "node1", "-f", "/bad.yaml", "--yes"]);
     expect(result.err).toStartWith("cctl: /bad.yaml is not valid; nothing was sent\n  /bad.yaml:1:7: error: role: ");
@@ -223,14 +235,14 @@ applied: restarted k0scontroller
 
 describe("apply --confirm-within", () => {
   const argv = ["apply", "node1", "-f", "/n.yaml", "--confirm-within", "2m"];
-  const pendingResponse: ApplyAnswer = { ...plan, status: "awaiting-confirmation", operation: "op1" };
-  const waiting = (request: Received): Scripted =>
+  const pendingResponse: ApplyAnswer = { ...sampleApplyPlan, status: "awaiting-confirmation", operation: "op1" };
+  const waiting = (request: ReceivedRequest): ScriptedResponse =>
     request.path === "/v1/config"
       ? { body: pendingResponse }
       : request.path.endsWith("/confirm")
-        ? { body: plan }
-        : applying([])(request);
-  const sent = (peer: ScriptedNode): string[] => paths(peer).filter((line) => line.startsWith("POST"));
+        ? { body: sampleApplyPlan }
+        : scriptSuccessfulApply([])(request);
+  const sent = (peer: ScriptedNode): string[] => listReceivedRequests(peer).filter((line) => line.startsWith("POST"));
 
   test("confirms the change over a new connection after the operator agrees twice", async () => {
     const { host, node: peer } = await enrollNode(waiting);
@@ -253,7 +265,7 @@ describe("apply --confirm-within", () => {
 
   test("reports the automatic rollback without prompting when a new connection is rejected", async () => {
     let isLockedOut = false;
-    node = await scriptedNode((request) => {
+    node = await startScriptedNode((request) => {
       if (isLockedOut) return { status: 401, body: { error: "not you" } };
       isLockedOut = request.path === "/v1/config";
       return request.path === "/v1/health" ? { body: { status: "ok" } } : waiting(request);
@@ -273,7 +285,7 @@ describe("apply --confirm-within", () => {
   test("refuses an api change without --confirm-within and suggests the flag", async () => {
     const fields = [{ path: "api.enabled", class: "guarded", new: false }] as const;
     const { host, node: peer } = await enrollNode((request) =>
-      request.path === "/v1/config?dryRun=true" ? { body: { ...plan, fields } } : waiting(request),
+      request.path === "/v1/config?dryRun=true" ? { body: { ...sampleApplyPlan, fields } } : waiting(request),
     );
     const result = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"]);
     expect([result.status, result.err.includes("--confirm-within 2m")]).toEqual([1, true]);
@@ -285,7 +297,7 @@ describe("apply --confirm-within", () => {
   test("confirm and cancel without an ID use the pending operation", async () => {
     const { host, node: peer } = await enrollNode((request) =>
       request.path === "/v1/operations"
-        ? { body: { operations: [operation("awaiting-confirmation")] } }
+        ? { body: { operations: [sampleApplyOperation("awaiting-confirmation")] } }
         : waiting(request),
     );
     expect((await runCctl(host, ["confirm", "node1"])).status).toBe(0);
@@ -330,7 +342,7 @@ describe("responses", () => {
       const result = await runCctl(host, ["diff", "node1"]);
       expect([result.out, result.status]).toEqual([`${state}\n  c: m\n`, exit]);
     }
-    const { host } = await enrollNode(applying([]));
+    const { host } = await enrollNode(scriptSuccessfulApply([]));
     expect((await runCctl(host, ["diff", "node1", "--file", "/n.yaml"])).status).toBe(5);
   });
 });
@@ -340,7 +352,7 @@ describe("the previous document", () => {
     const { host, node: peer } = await enrollNode((request) =>
       request.path === "/v1/config/previous"
         ? { body: { document: "role: single # before\n", sha256: "a", at: "t", by: "ann" } }
-        : applying([operation("succeeded")])(request),
+        : scriptSuccessfulApply([sampleApplyOperation("succeeded")])(request),
     );
     const result = await runCctl(host, ["apply", "node1", "--previous", "--yes"]);
     expect([result.status, result.err]).toEqual([0, ""]);
@@ -354,7 +366,7 @@ describe("the previous document", () => {
 });
 
 describe("enroll", () => {
-  const respond = ({ path, body }: Received): Scripted => {
+  const respond = ({ path, body }: ReceivedRequest): ScriptedResponse => {
     if (path !== "/v1/enroll") return { status: 404, body: { error: "no" } };
     const { acknowledge } = JSON.parse(body) as { acknowledge?: boolean };
     if (acknowledge !== true) {
@@ -421,7 +433,7 @@ describe("enroll", () => {
 });
 
 test("trust pins a node that was claimed after the store was created", async () => {
-  const { host, node: peer } = await enrollNode(applying([]));
+  const { host, node: peer } = await enrollNode(scriptSuccessfulApply([]));
   host.put("/home/ann/.corium/config.yaml", "nodes: {}\n");
   const lost = await runCctl(host, ["health", peer.address]);
   expect(lost.err).toContain(`cctl trust ${peer.address}`);
@@ -433,7 +445,7 @@ test("trust pins a node that was claimed after the store was created", async () 
 });
 
 test("trust recognizes a known node at a new address and keeps its name, and forget removes it", async () => {
-  const { host, node: peer } = await enrollNode(applying([]));
+  const { host, node: peer } = await enrollNode(scriptSuccessfulApply([]));
   const store = "/home/ann/.corium/config.yaml";
   // Simulate a pin at the node's previous address.
   host.put(store, (host.text(store) ?? "").replace(peer.address, "127.0.0.1:1"));

@@ -1,6 +1,6 @@
 /** Tests how cctl handles mistyped units, directories and values. */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { knowingOne } from "../test/support/one-node.ts";
+import { setUpCctlWithScriptedNode } from "../test/support/one-node.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -11,7 +11,7 @@ const services = [
 ];
 
 const withUnits = () =>
-  knowingOne(({ path }) => {
+  setUpCctlWithScriptedNode(({ path }) => {
     if (path === "/v1/services") return { body: { services } };
     if (path === "/v1/health" || path.includes("/k0scontroller")) return { body: {} };
     return { status: 404, body: { error: "no such unit", reason: "unknown-unit" } };
@@ -36,7 +36,7 @@ test("suggests the nearest unit for a typo, and restarts a valid one", async () 
 });
 
 test.each(["support n1", "backup n1"])("%s refuses a --file in a missing directory", async (line) => {
-  using site = await knowingOne(() => ({}));
+  using site = await setUpCctlWithScriptedNode(() => ({}));
   const result = await site.cctl(`${line} --file /missing/folder/x`);
   expect([result.status, result.err]).toEqual([1, expect.stringContaining("there is no folder /missing/folder")]);
   expect(site.node.requests).toEqual([]);
@@ -48,6 +48,6 @@ test.each([
   ["operations n1 --limit 5000", 2],
   ["logs n1 --lines 0", 1],
 ])("an invalid value in %s exits %d", async (line, status) => {
-  using site = await knowingOne(() => ({ status: 400, body: { error: "no", reason: "invalid-query" } }));
+  using site = await setUpCctlWithScriptedNode(() => ({ status: 400, body: { error: "no", reason: "invalid-query" } }));
   expect((await site.cctl(line)).status).toBe(status);
 });

@@ -3,15 +3,15 @@ import { type AppError, appError, fail, formatError } from "../lib/core/app-erro
 import type { CommandIo } from "../lib/core/command.ts";
 import type { Clock, Files, LargeFiles, Random } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
-import { type Meaning, readCommandLine } from "./cli/command-line.ts";
-import { complete, dirIn } from "./cli/completion.ts";
-import { type CctlCommand, exitStatus, statusOf } from "./cli/context.ts";
-import { offlineUsages } from "./commands/offline.ts";
-import { coloured, plain, printable } from "./output/printable.ts";
+import { type ParsedCommandLine, parseCommandLine } from "./cli/command-line.ts";
+import { completeWords, findDirFlagValue } from "./cli/completion.ts";
+import { type CctlCommand, exitStatus, exitStatusForError } from "./cli/context.ts";
+import { offlineCommandUsages } from "./commands/offline.ts";
+import { ansiColor, noColor, escapeControlChars } from "./output/printable.ts";
 import { statusCommand } from "./commands/status.ts";
-import { openStore } from "./store/store.ts";
+import { openCctlStore } from "./store/store.ts";
 
-export interface Machine {
+export interface OperatorMachine {
   readonly files: Files;
   readonly largeFiles: LargeFiles;
   readonly clock: Clock;
@@ -22,13 +22,21 @@ export interface Machine {
  * Parses a command line, and tries `status` alone first. It is the most common command, and loading the others takes
  * longer than running it.
  */
-export async function meaningOf(argv: readonly string[]): Promise<Result<Meaning<CctlCommand>, AppError>> {
-  const asStatus = readCommandLine(argv, [statusCommand], []);
-  return asStatus.ok && "command" in asStatus.value ? asStatus : (await import("./command-table.ts")).interpret(argv);
+export async function parseCommandLineLazily(
+  argv: readonly string[],
+): Promise<Result<ParsedCommandLine<CctlCommand>, AppError>> {
+  const asStatus = parseCommandLine(argv, [statusCommand], []);
+  return asStatus.ok && "command" in asStatus.value
+    ? asStatus
+    : (await import("./command-table.ts")).parseCctlCommandLine(argv);
 }
 
-export async function runCommand(argv: readonly string[], io: CommandIo, machine: Machine): Promise<number> {
-  const parsed = await meaningOf(argv);
+export async function runCctlCommand(
+  argv: readonly string[],
+  io: CommandIo,
+  machine: OperatorMachine,
+): Promise<number> {
+  const parsed = await parseCommandLineLazily(argv);
   if (!parsed.ok) return reportError(io, parsed.error);
   if ("help" in parsed.value) {
     const { help, isAsked } = parsed.value;
@@ -46,10 +54,10 @@ export async function runCommand(argv: readonly string[], io: CommandIo, machine
       io,
       ...machine,
       largeFiles: withAbort(machine.largeFiles, io.signal),
-      store: openStore(machine.files, dir),
+      store: openCctlStore(machine.files, dir),
       output,
       isAgreed: flags.has("yes"),
-      paint: hasColour ? coloured : plain,
+      paint: hasColour ? ansiColor : noColor,
     },
     given,
   );
@@ -74,11 +82,15 @@ function storeDir(dirFlag: string | undefined, { env }: CommandIo): string | und
   return dir === undefined ? `${home}/.corium` : dir.replace(/^~(?=\/|$)/, () => home);
 }
 
-export async function completeLine(typed: readonly string[], io: CommandIo, { files }: Machine): Promise<number> {
-  const dir = storeDir(dirIn(typed), io);
-  const store = dir === undefined ? undefined : openStore(files, dir);
-  const { commands } = await import("./command-table.ts");
-  io.out(await complete(typed, [...commands, ...offlineUsages], store));
+export async function printCompletions(
+  typed: readonly string[],
+  io: CommandIo,
+  { files }: OperatorMachine,
+): Promise<number> {
+  const dir = storeDir(findDirFlagValue(typed), io);
+  const store = dir === undefined ? undefined : openCctlStore(files, dir);
+  const { cctlCommands: commands } = await import("./command-table.ts");
+  io.out(await completeWords(typed, [...commands, ...offlineCommandUsages], store));
   return exitStatus.done;
 }
 
@@ -87,6 +99,6 @@ export async function completeLine(typed: readonly string[], io: CommandIo, { fi
  * commands.
  */
 function reportError(io: CommandIo, error: AppError): number {
-  io.err(`cctl: ${printable(formatError(error), "line-feeds")}\n`);
-  return statusOf(error);
+  io.err(`cctl: ${escapeControlChars(formatError(error), "line-feeds")}\n`);
+  return exitStatusForError(error);
 }

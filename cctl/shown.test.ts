@@ -3,7 +3,12 @@ import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { ApplyAnswer } from "../api/wire.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { runCctl } from "../test/support/run-cctl.ts";
-import { type Received, type Scripted, type ScriptedNode, scriptedNode } from "../test/support/scripted-node.ts";
+import {
+  type ReceivedRequest,
+  type ScriptedResponse,
+  type ScriptedNode,
+  startScriptedNode,
+} from "../test/support/scripted-node.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -32,7 +37,7 @@ describe("control characters from a node never reach the terminal", () => {
     version: EVIL,
     createdAtMs: 0,
   };
-  const respond = ({ path, method }: Received): Scripted => {
+  const respond = ({ path, method }: ReceivedRequest): ScriptedResponse => {
     if (path === "/v1/health" && method === "GET") return { body: { status: "ok" } };
     if (path === "/v1/config?dryRun=true") return { body: evil };
     if (path === "/v1/operations") return { body: { operations: [operation] } };
@@ -63,7 +68,7 @@ describe("control characters from a node never reach the terminal", () => {
     ["operations", "node1"],
     ["operations", "node1", "--output", "json"],
   ])("%s %s %s %s %s %s %s", async (...argv) => {
-    node = await scriptedNode(respond);
+    node = await startScriptedNode(respond);
     const host = fakeHost({ nowMs: Date.now() });
     await runCctl(host, ["pki", "init"]);
     const known = `nodes:\n  ${node.address}:\n    fingerprint: ${node.fingerprint}\n    name: node1\n`;

@@ -1,8 +1,8 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { testSeed } from "../test/support/seed.ts";
-import { calendarProblem, isCalendarExpression } from "./calendar.ts";
-import { cronToCalendar, isCron } from "./cron.ts";
+import { findCalendarProblem, isCalendarExpression } from "./calendar.ts";
+import { cronToCalendar, looksLikeCron } from "./cron.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -94,8 +94,8 @@ const expression = fc
   });
 
 describe("OnCalendar", () => {
-  test.each(validExpressions)("accepts %p", (text) => expect(calendarProblem(text)).toBeUndefined());
-  test.each(invalidExpressions)("refuses %p", (text) => expect(calendarProblem(text)).toBeDefined());
+  test.each(validExpressions)("accepts %p", (text) => expect(findCalendarProblem(text)).toBeUndefined());
+  test.each(invalidExpressions)("refuses %p", (text) => expect(findCalendarProblem(text)).toBeDefined());
 
   test.skipIf(analyze === null)("agrees with systemd-analyze on the listed expressions [needs systemd-analyze]", () => {
     for (const text of validExpressions) expect([text, systemdAccepts(text)]).toEqual([text, true]);
@@ -128,7 +128,7 @@ describe("cron", () => {
     ["15 1 * * sat,sun", "Sat,Sun 01:15"],
     ["@weekly", "Sun 00:00"],
   ])("converts %p to %p", (cron, calendar) => {
-    expect(isCron(cron)).toBe(true);
+    expect(looksLikeCron(cron)).toBe(true);
     expect(cronToCalendar(cron)).toBe(calendar);
     expect(isCalendarExpression(calendar)).toBe(true);
   });

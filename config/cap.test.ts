@@ -1,5 +1,5 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { capFindings, MOST_FINDINGS } from "./cap.ts";
+import { limitFindings, MAX_REPORTED_FINDINGS } from "./cap.ts";
 import { parseDocument } from "./load.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -11,11 +11,15 @@ const lines = (count: number, line: (index: number) => string): string =>
 
 test("reports only the first 100 of 5,000 unknown keys, and counts the rest", () => {
   const { findings, omitted, document } = parse(`role: single\n${lines(5_000, (index) => `k${index}: 1\n`)}`);
-  expect([document, findings.length, omitted]).toEqual([undefined, MOST_FINDINGS + 1, 5_000 - MOST_FINDINGS]);
+  expect([document, findings.length, omitted]).toEqual([
+    undefined,
+    MAX_REPORTED_FINDINGS + 1,
+    5_000 - MAX_REPORTED_FINDINGS,
+  ]);
   expect(findings.at(-1)).toMatchObject({ severity: "error", code: "more-problems", path: "" });
   expect(findings.at(-1)?.message).toContain("4900 more");
   // The fuzzer found that the summary of omitted findings had no position in the document.
-  expect(findings.at(-1)).toMatchObject({ line: MOST_FINDINGS + 2, column: 1 });
+  expect(findings.at(-1)).toMatchObject({ line: MAX_REPORTED_FINDINGS + 2, column: 1 });
 });
 
 test("keeps a single error among a thousand warnings, in document order", () => {
@@ -29,7 +33,7 @@ test("keeps a single error among a thousand warnings, in document order", () => 
 });
 
 test("keeps all findings when there are exactly 100", () => {
-  const { findings } = parse(`role: single\n${lines(MOST_FINDINGS, (index) => `k${index}: 1\n`)}`);
-  expect(capFindings(findings)).toEqual({ findings, omitted: 0 });
-  expect(findings.length).toBe(MOST_FINDINGS);
+  const { findings } = parse(`role: single\n${lines(MAX_REPORTED_FINDINGS, (index) => `k${index}: 1\n`)}`);
+  expect(limitFindings(findings)).toEqual({ findings, omitted: 0 });
+  expect(findings.length).toBe(MAX_REPORTED_FINDINGS);
 });

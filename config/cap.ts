@@ -1,10 +1,10 @@
 /** The maximum number of findings to report. A user who fixes the first hundred will validate again anyway. */
 import type { Finding } from "../lib/core/finding.ts";
-import { decodeSays } from "./messages/decode.ts";
+import { decodeMessages } from "./messages/decode.ts";
 
-export const MOST_FINDINGS = 100;
+export const MAX_REPORTED_FINDINGS = 100;
 
-export interface Capped {
+export interface LimitedFindings {
   /**
    * The findings in their original order. If some were omitted, a final finding gives their count, positioned at the
    * first omitted one.
@@ -17,14 +17,14 @@ export interface Capped {
  * Truncates a list of findings. Errors are kept in preference to warnings, so the reason why a document is invalid is
  * always shown.
  */
-export function capFindings(all: readonly Finding[]): Capped {
-  if (all.length <= MOST_FINDINGS) return { findings: all, omitted: 0 };
+export function limitFindings(all: readonly Finding[]): LimitedFindings {
+  if (all.length <= MAX_REPORTED_FINDINGS) return { findings: all, omitted: 0 };
   const errors = all.filter(({ severity }) => severity === "error");
   const warnings = all.filter(({ severity }) => severity === "warning");
-  const shown = new Set([...errors, ...warnings].slice(0, MOST_FINDINGS));
-  const omitted = all.length - MOST_FINDINGS;
-  const { code, message, hint } = decodeSays.moreProblems(omitted);
-  const severity = errors.length > MOST_FINDINGS ? "error" : "warning";
+  const shown = new Set([...errors, ...warnings].slice(0, MAX_REPORTED_FINDINGS));
+  const omitted = all.length - MAX_REPORTED_FINDINGS;
+  const { code, message, hint } = decodeMessages.moreProblems(omitted);
+  const severity = errors.length > MAX_REPORTED_FINDINGS ? "error" : "warning";
   // The summary points at the first omitted finding, so that the user knows where to continue.
   const { line, column } = all.find((finding) => !shown.has(finding)) ?? {};
   const last: Finding = {

@@ -1,6 +1,6 @@
-import { nodeCrypto } from "../lib/core/builtin.ts";
+import { loadNodeCrypto } from "../lib/core/builtin.ts";
 
-export interface Certificate {
+export interface CertificateSummary {
   readonly isCa: boolean;
   /** True if the key may sign certificates. A missing keyUsage extension allows every use (RFC 5280, 4.2.1.3). */
   readonly canSign: boolean;
@@ -9,7 +9,7 @@ export interface Certificate {
 }
 
 /** Parses every PEM certificate in the text. A malformed certificate yields `undefined` in its position. */
-export function readCertificates(pem: string): readonly (Certificate | undefined)[] {
+export function parsePemCertificates(pem: string): readonly (CertificateSummary | undefined)[] {
   return pemBlocks(pem).map((block) => {
     try {
       const certificate = readCertificate(block);
@@ -102,4 +102,4 @@ function readDerChildren(der: Uint8Array, parent: DerElement): readonly DerEleme
   return found;
 }
 
-const readCertificate = (block: string) => new (nodeCrypto().X509Certificate)(block);
+const readCertificate = (block: string) => new (loadNodeCrypto().X509Certificate)(block);

@@ -1,19 +1,19 @@
 /** Warns about cloud-init settings on the kernel command line or in the firmware, which Corium ignores. */
-import { shownUrl } from "../lib/core/shown-url.ts";
+import { redactUrl } from "../lib/core/shown-url.ts";
 import type { KernelArgument } from "./cmdline.ts";
 
 /** The SMBIOS serial number file. A hypervisor that cannot set kernel arguments passes `ds=nocloud;s=…` here. */
-export const FIRMWARE_SERIAL = "/sys/class/dmi/id/product_serial";
+export const SMBIOS_SERIAL_PATH = "/sys/class/dmi/id/product_serial";
 
 /**
  * Returns a warning for each cloud-init setting that points to a configuration source. A plain `ds=nocloud` gets none,
  * because it means seed media, which Corium does read.
  */
-export function unusedForCloudInit(list: readonly KernelArgument[], serial = ""): readonly string[] {
+export function listIgnoredCloudInitSettings(list: readonly KernelArgument[], serial = ""): readonly string[] {
   const fromCmdline = list.flatMap(({ name, value = "" }) => {
     if (name === "ds" || name === "ci.ds") return warnAboutDatasource(`${name}=`, value, "on the kernel command line");
     if (name === "cloud-config-url")
-      return [formatIgnoredWarning(`${name}=${shownUrl(value)}`, "on the kernel command line", value)];
+      return [formatIgnoredWarning(`${name}=${redactUrl(value)}`, "on the kernel command line", value)];
     return [];
   });
   const firmwareSetting = /^ds=(.*)$/s.exec(serial.trim())?.[1];
@@ -29,13 +29,13 @@ function warnAboutDatasource(key: string, value: string, where: string): readonl
   const [source = "", ...settings] = value.replace(/^'|'$/g, "").split(";");
   const from = settings.map((each) => /^(?:s|seedfrom)=(.+)$/.exec(each)?.[1]).find((each) => each !== undefined);
   if (from !== undefined)
-    return [formatIgnoredWarning(`${key}${source};s=${shownUrl(from)}`, where, `${from}user-data`)];
+    return [formatIgnoredWarning(`${key}${source};s=${redactUrl(from)}`, where, `${from}user-data`)];
   // Any datasource other than NoCloud is a cloud provider's metadata service.
   return /^(?:nocloud(?:-net)?|none|)$/i.test(source) ? [] : [formatIgnoredWarning(`${key}${source}`, where)];
 }
 
 function formatIgnoredWarning(what: string, where: string, url?: string): string {
-  const shown = url !== undefined && /^(?:https?:|\/)/.test(url) ? shownUrl(url) : "URL";
+  const shown = url !== undefined && /^(?:https?:|\/)/.test(url) ? redactUrl(url) : "URL";
   const pin = shown.startsWith("http:") ? " with corium.config.sha256=" : "";
   return `${what} ${where} is not used: there is no cloud-init here; give corium.config=${shown}${pin} instead`;
 }

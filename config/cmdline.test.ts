@@ -1,11 +1,12 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
-import { argumentValue, parseCmdline, unknownArguments } from "./cmdline.ts";
+import { findKernelArgumentValue, parseCmdline, warningsForUnknownKernelArguments } from "./cmdline.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const value = (text: string, name = "corium.config"): string | undefined => argumentValue(parseCmdline(text), name);
+const value = (text: string, name = "corium.config"): string | undefined =>
+  findKernelArgumentValue(parseCmdline(text), name);
 
 describe("kernel command line", () => {
   test("uses the last value of a repeated argument", () => {
@@ -33,19 +34,25 @@ describe("kernel command line", () => {
       expect(value(`"corium.config=${url}" ro`)).toBe(url);
     }
     const list = parseCmdline("Corium.Config=/a corium.config=[url:http://10.10.10.1/a]");
-    expect(argumentValue(list, "corium.config")).toBe("[url:http://10.10.10.1/a]");
-    expect(unknownArguments(list)).toEqual(["unknown kernel argument Corium.Config, did you mean corium.config?"]);
+    expect(findKernelArgumentValue(list, "corium.config")).toBe("[url:http://10.10.10.1/a]");
+    expect(warningsForUnknownKernelArguments(list)).toEqual([
+      "unknown kernel argument Corium.Config, did you mean corium.config?",
+    ]);
   });
 
   test("warns only about unknown corium arguments, and suggests the closest known one", () => {
     const list = parseCmdline(
       "ip=dhcp corium.confg=/a corium.config=/b corium.part.boot=x corium.luks-pcr7=x nomodeset",
     );
-    expect(unknownArguments(list)).toEqual(["unknown kernel argument corium.confg, did you mean corium.config?"]);
+    expect(warningsForUnknownKernelArguments(list)).toEqual([
+      "unknown kernel argument corium.confg, did you mean corium.config?",
+    ]);
   });
 
   test("warns about a corium argument written without its dot", () => {
-    expect(unknownArguments(parseCmdline("corium-config=/a corium_ntp=x corium=/b coriumx=1 corium.ntp=x"))).toEqual([
+    expect(
+      warningsForUnknownKernelArguments(parseCmdline("corium-config=/a corium_ntp=x corium=/b coriumx=1 corium.ntp=x")),
+    ).toEqual([
       "unknown kernel argument corium-config, did you mean corium.config?",
       "unknown kernel argument corium_ntp, did you mean corium.ntp?",
       expect.stringMatching(/^unknown kernel argument corium\b/),

@@ -1,7 +1,7 @@
-import { nearest } from "./names.ts";
+import { findClosestWord } from "./names.ts";
 
 /** Lists every `corium.*` kernel argument that the system reads. Any other one causes a warning. */
-export const KNOWN_ARGUMENTS: readonly string[] = [
+export const KNOWN_KERNEL_ARGUMENTS: readonly string[] = [
   "corium.config",
   "corium.config.sha256",
   "corium.config.ca",
@@ -42,16 +42,19 @@ export function parseCmdline(text: string): readonly KernelArgument[] {
 const unquote = (text: string): string => text.replace(/^"/, "").replace(/"$/, "");
 
 /** Returns the value of a kernel argument. If it is repeated, the last one wins, as in the kernel. */
-export const argumentValue = (list: readonly KernelArgument[], name: string): string | undefined =>
+export const findKernelArgumentValue = (list: readonly KernelArgument[], name: string): string | undefined =>
   list.findLast((argument) => argument.name === name && argument.value !== undefined)?.value;
 
 /** Returns a warning for each kernel argument that starts with `corium` but is not a known one. */
-export function unknownArguments(list: readonly KernelArgument[], known = KNOWN_ARGUMENTS): readonly string[] {
+export function warningsForUnknownKernelArguments(
+  list: readonly KernelArgument[],
+  known = KNOWN_KERNEL_ARGUMENTS,
+): readonly string[] {
   const names = new Set(list.map(({ name }) => name).filter((name) => /^corium(?:[._-]|$)/i.test(name)));
   return [...names]
     .filter((name) => !known.includes(name) && !name.startsWith("corium.part."))
     .map((name) => {
-      const near = nearest(name, known);
+      const near = findClosestWord(name, known);
       return `unknown kernel argument ${name}${near === undefined ? "" : `, did you mean ${near}?`}`;
     });
 }

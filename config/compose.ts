@@ -6,9 +6,9 @@ import { Composer, CST, isScalar, Lexer, type LineCounter, Parser, visit } from 
 import type { Document as YamlDocument } from "yaml";
 
 /** The maximum nesting depth of YAML values. Handwritten documents never reach it, and it keeps recursion bounded. */
-export const MAX_DEPTH = 100;
+export const MAX_YAML_DEPTH = 100;
 
-export interface Composed<T> {
+export interface ComposedYaml<T> {
   readonly kind: "composed";
   readonly documents: readonly T[];
   /** The offset of the first YAML directive (a line that starts with `%`). */
@@ -19,7 +19,7 @@ export interface Composed<T> {
  * Explains why YAML could not be parsed. `open-bracket` means that a line inside brackets is not indented enough, so
  * everything after it is misread.
  */
-export interface NotComposed {
+export interface YamlComposeFailure {
   readonly kind: "too-deep" | "open-bracket";
   readonly offset: number;
 }
@@ -35,7 +35,7 @@ export function composeYaml<T>(
   text: string,
   lines: LineCounter,
   keep: (document: YamlDocument.Parsed) => T,
-): Composed<T> | NotComposed {
+): ComposedYaml<T> | YamlComposeFailure {
   const parser = new Parser(lines.addNewLine);
   const composer = new Composer(OPTIONS);
   lines.addNewLine(0);
@@ -49,7 +49,7 @@ export function composeYaml<T>(
   try {
     for (const lexeme of new Lexer().lex(text)) {
       if (lexeme === CST.FLOW_END) openAt ??= parser.offset;
-      if (countNesting(nesting, lexeme) > MAX_DEPTH) return { kind: "too-deep", offset: parser.offset };
+      if (countNesting(nesting, lexeme) > MAX_YAML_DEPTH) return { kind: "too-deep", offset: parser.offset };
       for (const token of parser.next(lexeme)) consumeToken(token);
     }
     for (const token of parser.end()) consumeToken(token);
@@ -84,7 +84,7 @@ function countNesting(nesting: Nesting, lexeme: string): number {
 }
 
 /** Finds the first duplicate map key, and reports whether anything is nested deeper than MAX_YAML_DEPTH. */
-export function inspectNodes(document: YamlDocument.Parsed): {
+export function checkYamlDepthAndDuplicates(document: YamlDocument.Parsed): {
   readonly duplicateAt?: number;
   readonly isTooDeep: boolean;
 } {
@@ -93,7 +93,7 @@ export function inspectNodes(document: YamlDocument.Parsed): {
   visit(document, {
     Collection: (_key, _collection, ancestors) => {
       // The ancestors also include the document and the key-value pair between two maps. Pairs do not count as a level.
-      isTooDeep = ancestors.filter((node) => !("key" in node)).length > MAX_DEPTH;
+      isTooDeep = ancestors.filter((node) => !("key" in node)).length > MAX_YAML_DEPTH;
       return isTooDeep ? visit.BREAK : undefined;
     },
   });

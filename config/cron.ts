@@ -14,7 +14,7 @@ const NICKNAMES: Readonly<Record<string, string>> = {
 };
 
 /** Returns true if the text looks like a cron schedule. */
-export const isCron = (text: string): boolean =>
+export const looksLikeCron = (text: string): boolean =>
   /^@[a-z]+$/i.test(text.trim()) || /^(?:[\d*/,A-Za-z?L#-]+\s+){4}[\d*/,A-Za-z?L#-]+$/.test(text.trim());
 
 /** Converts a cron schedule to the equivalent OnCalendar expression, or returns undefined if there is none. */

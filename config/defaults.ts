@@ -1,9 +1,9 @@
 import * as z from "zod";
 import type { Document } from "./document.ts";
-import { getAt } from "./path.ts";
-import { metaOf } from "./schema/meta.ts";
+import { getValueAtPath } from "./path.ts";
+import { getFieldMeta } from "./schema/meta.ts";
 import { type DocumentInput, documentSchema } from "./schema/root.ts";
-import { pick, shapeOf } from "./schema/walk.ts";
+import { selectUnionBranch, getSchemaShape } from "./schema/walk.ts";
 
 /**
  * Fills a valid document with the defaults from the schema. Absent fields get no key, so that equivalent documents
@@ -12,15 +12,15 @@ import { pick, shapeOf } from "./schema/walk.ts";
  */
 export function applyDefaults(input: DocumentInput): Document {
   function fill(schema: z.core.$ZodType, written: unknown, depth: number): unknown {
-    const meta = metaOf(schema);
+    const meta = getFieldMeta(schema);
     const normalized = meta.normal === undefined ? written : meta.normal(written as never, input);
     const value = normalized ?? (schema instanceof z.ZodPrefault ? {} : meta.default);
     if (value === undefined) return undefined;
-    const shape = pick(shapeOf(schema), value);
+    const shape = selectUnionBranch(getSchemaShape(schema), value);
     if (shape.kind === "list") return (value as unknown[]).map((item) => fill(shape.item, item, depth + 1));
     if (shape.kind !== "map") return value;
     const filled = Object.entries(shape.fields).map(
-      ([key, field]) => [key, fill(field, getAt(value, [key]), depth + 1)] as const,
+      ([key, field]) => [key, fill(field, getValueAtPath(value, [key]), depth + 1)] as const,
     );
     // Below the top-level blocks, keys keep the order they were written in, because messages quote entries and
     // selectors.

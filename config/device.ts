@@ -20,7 +20,7 @@ export function parseSize(text: string): number | undefined {
 }
 
 /** Returns true for an absolute path that has no `//`, `.`, `..` or trailing slash. */
-export const isNormalPath = (path: string): boolean =>
+export const isNormalizedPath = (path: string): boolean =>
   path.startsWith("/") &&
   // oxlint-disable-next-line no-control-regex -- exactly those are refused
   !/[\u0000-\u001f\u007f\\]/.test(path) &&
@@ -30,7 +30,7 @@ export const isNormalPath = (path: string): boolean =>
     .every((part) => part !== "" && part !== "." && part !== "..");
 
 /** Extracts NAME from `/dev/md/NAME`. */
-export const arrayName = (device: string): string | undefined => /^\/dev\/md\/([^/]+)$/.exec(device)?.[1];
+export const parseRaidArrayName = (device: string): string | undefined => /^\/dev\/md\/([^/]+)$/.exec(device)?.[1];
 
 const PARTITION = [
   /^\/dev\/(?:sd|hd|vd|xvd)[a-z]+\d+$/,
@@ -66,9 +66,9 @@ export type DevicePathProblem = "not-dev" | "not-normal" | "glob" | "partition" 
  * Returns why a path cannot be a whole disk, or undefined if it can. This check is offline; only the node can tell
  * whether the disk exists.
  */
-export function devicePathProblem(path: string): DevicePathProblem | undefined {
+export function findDevicePathProblem(path: string): DevicePathProblem | undefined {
   if (!path.startsWith("/dev/")) return "not-dev";
-  if (!isNormalPath(path) || /\s/.test(path)) return "not-normal";
+  if (!isNormalizedPath(path) || /\s/.test(path)) return "not-normal";
   if (PARTITION.some((pattern) => pattern.test(path))) return "partition";
   if (/^\/dev\/(?:md\d+|md\/.*|md_.*|dm-\d+)$/.test(path)) return "array";
   // udev never puts glob characters into a device name.
@@ -79,21 +79,21 @@ export function devicePathProblem(path: string): DevicePathProblem | undefined {
 }
 
 /** Returns true for names such as /dev/sda, which depend on discovery order and can change when a disk is added. */
-export const isUnstableDevice = (path: string): boolean =>
+export const isUnstableDeviceName = (path: string): boolean =>
   /^\/dev\/(?:sd|hd|vd|xvd)[a-z]+$|^\/dev\/(?:nvme\d+n\d+|mmcblk\d+)$/.test(path);
 
 /**
  * Returns a key for comparing disk references. Equal keys mean the same path or the same selector, and therefore the
  * same disk.
  */
-export function deviceKey(device: string | object): string {
+export function deviceComparisonKey(device: string | object): string {
   if (typeof device === "string") return device;
   const fields = Object.entries(device).filter(([, value]) => value !== undefined);
   return JSON.stringify(fields.sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
 /** Formats a disk reference for messages, as a path or as `{serial: X, type: ssd}`. */
-export function describeDevice(device: string | object): string {
+export function formatDeviceRef(device: string | object): string {
   if (typeof device === "string") return device;
   const fields = Object.entries(device).filter(([, value]) => value !== undefined);
   return `{${fields.map(([key, value]) => `${key}: ${String(value)}`).join(", ")}}`;

@@ -3,9 +3,9 @@
  * defined in schema/.
  */
 import type * as z from "zod";
-import type { documentSchema, Exact } from "./schema/root.ts";
+import type { documentSchema, DeepReadonlyDefined } from "./schema/root.ts";
 
-type DocumentWithDefaults = Exact<z.output<typeof documentSchema>>;
+type DocumentWithDefaults = DeepReadonlyDefined<z.output<typeof documentSchema>>;
 
 /**
  * A node's validated configuration. Only the fields whose normalized type is narrower than their input type are

@@ -6,7 +6,7 @@ import { nodePaths } from "../lib/core/paths.ts";
 import { err, ok } from "../lib/core/result.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { findDocument } from "./find-document.ts";
-import type { SeedFile, Source } from "./source.ts";
+import type { SeedFile, DocumentSearchResult } from "./source.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 
 const NODE_CONFIG = "/etc/corium/config.yaml";
@@ -24,7 +24,7 @@ interface Environment {
   readonly seeds?: readonly SeedFile[];
 }
 
-function find({ files = {}, cmdline = "", http, seeds = [] }: Environment): Promise<Source> {
+function find({ files = {}, cmdline = "", http, seeds = [] }: Environment): Promise<DocumentSearchResult> {
   const host = fakeHost({ files, ...(http === undefined ? {} : { http }) });
   const readSeeds = async () => ok({ files: seeds, notes: [] });
   return findDocument(host, { paths: nodePaths(), boot, cmdline, readSeeds });
@@ -84,12 +84,12 @@ describe("no document is found", () => {
   });
 });
 
-function expectFound(source: Source): Source & { readonly kind: "found" } {
+function expectFound(source: DocumentSearchResult): DocumentSearchResult & { readonly kind: "found" } {
   if (source.kind !== "found") throw new Error(JSON.stringify(source));
   return source;
 }
 
-function expectFailed(source: Source): { readonly text: string; readonly retryable: boolean } {
+function expectFailed(source: DocumentSearchResult): { readonly text: string; readonly retryable: boolean } {
   if (source.kind !== "failed") throw new Error(JSON.stringify(source));
   return { text: formatError(source.error), retryable: source.retryable };
 }

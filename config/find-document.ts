@@ -10,28 +10,40 @@ import type { Result } from "../lib/core/result.ts";
 import { appError, fail } from "../lib/core/app-error.ts";
 import { ok } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
-import { FIRMWARE_SERIAL, unusedForCloudInit } from "./cloud-init.ts";
-import { argumentValue, parseCmdline, unknownArguments } from "./cmdline.ts";
-import { missingFrom } from "./looked.ts";
-import { BESIDE_DOCUMENT, isSecretName, MAX_SECRET_BYTES, MAX_SECRETS, secretProblem } from "./secret-files.ts";
-import type { FoundSource, Origin, SeedReading, Source, SourceContext } from "./source.ts";
+import { SMBIOS_SERIAL_PATH, listIgnoredCloudInitSettings } from "./cloud-init.ts";
+import { findKernelArgumentValue, parseCmdline, warningsForUnknownKernelArguments } from "./cmdline.ts";
+import { describeMissingDocument } from "./looked.ts";
 import {
-  agreedSeed,
-  argumentProblem,
-  decodeText,
-  failure,
-  judge,
-  UNUSED_FILES,
-  unusedFile,
-  warnClearText,
+  SECRETS_SUBDIRECTORY_NAME,
+  isSecretName,
+  MAX_SECRET_BYTES,
+  MAX_SECRET_FILES,
+  validateSecretFile,
+} from "./secret-files.ts";
+import type {
+  FoundDocument,
+  DocumentOrigin,
+  SeedScanResult,
+  DocumentSearchResult,
+  DocumentSearchContext,
+} from "./source.ts";
+import {
+  mergeSeedDocuments,
+  validateConfigKernelArguments,
+  decodeUtf8Strictly,
+  documentSourceFailure,
+  evaluateDocumentSource,
+  IGNORED_NOCLOUD_FILES,
+  formatIgnoredSeedFileNote,
+  warnAboutSecretsOverHttp,
 } from "./source.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
-import { shownUrl } from "../lib/core/shown-url.ts";
+import { redactUrl } from "../lib/core/shown-url.ts";
 
 /** The result of reading a source. The value is `null` if the source does not exist. */
 type ReadResult = Result<Uint8Array | null, AppError & { readonly retryable?: boolean }>;
 
-interface Candidate extends Origin {
+interface Candidate extends DocumentOrigin {
   read(): Promise<ReadResult>;
   /** Returns the message to show if the source does not exist. */
   missing?(): Promise<string | undefined>;
@@ -39,7 +51,7 @@ interface Candidate extends Origin {
   readonly secrets?: ReadonlyMap<string, Secret>;
 }
 
-type Search = (notes: string[]) => Promise<Source>;
+type Search = (notes: string[]) => Promise<DocumentSearchResult>;
 
 const MAX_BYTES = 1024 * 1024;
 /** If the image includes cloud-init, Corium lets it read the seed media and uses its merged result. */
@@ -48,27 +60,28 @@ const CLOUD_INIT = "/usr/bin/cloud-init";
  * The merged cloud-config that cloud-init writes. cloud-init has already applied everything in it except the `corium`
  * block.
  */
-export const CLOUD_INIT_MERGED = "/var/lib/cloud/instance/cloud-config.txt";
+export const CLOUD_INIT_MERGED_CONFIG_PATH = "/var/lib/cloud/instance/cloud-config.txt";
 
 /**
  * Returns the first source that holds a Corium document. Any failure other than absence stops the search, so that an
  * unreachable configuration never silently falls back to a default.
  */
-export async function findDocument(host: Host, context: SourceContext): Promise<Source> {
+export async function findDocument(host: Host, context: DocumentSearchContext): Promise<DocumentSearchResult> {
   const { paths, boot, cmdline } = context;
   const list = parseCmdline(cmdline);
-  const notes: string[] = [...unknownArguments(list)];
-  const value = argumentValue(list, "corium.config");
-  const pin = argumentValue(list, "corium.config.sha256")?.toLowerCase();
-  const argumentError = argumentProblem(value, pin);
+  const notes: string[] = [...warningsForUnknownKernelArguments(list)];
+  const value = findKernelArgumentValue(list, "corium.config");
+  const pin = findKernelArgumentValue(list, "corium.config.sha256")?.toLowerCase();
+  const argumentError = validateConfigKernelArguments(value, pin);
   if (argumentError !== undefined) return { kind: "failed", error: argumentError, retryable: false, notes };
   const argument: Candidate | undefined =
     value === undefined || value === ""
       ? undefined
       : {
-          origin: `corium.config=${shownUrl(value)}`,
+          origin: `corium.config=${redactUrl(value)}`,
           isOurs: true,
-          read: () => readArgument(host, value, argumentValue(list, "corium.config.ca"), pin !== undefined, boot),
+          read: () =>
+            readArgument(host, value, findKernelArgumentValue(list, "corium.config.ca"), pin !== undefined, boot),
         };
   const search =
     (candidate: Candidate): Search =>
@@ -105,7 +118,7 @@ export async function findDocument(host: Host, context: SourceContext): Promise<
  * argument. A URL is never fetched just for this.
  */
 async function noteShadowed(
-  found: FoundSource,
+  found: FoundDocument,
   others: readonly Search[],
   argument: Candidate | undefined,
   notes: string[],
@@ -123,12 +136,12 @@ async function noteShadowed(
  * Searches the seed media, the second source in priority. All seeds must agree, and an unreadable one is a failure
  * because it might disagree.
  */
-async function findSeed(host: Host, context: SourceContext, notes: string[]): Promise<Source> {
+async function findSeed(host: Host, context: DocumentSearchContext, notes: string[]): Promise<DocumentSearchResult> {
   const cloudInit = await host.files.stat(CLOUD_INIT);
-  if (!cloudInit.ok) return failure({ origin: CLOUD_INIT }, cloudInit.error, notes);
-  if (cloudInit.value !== null) return tryCandidate(fileCandidate(host, CLOUD_INIT_MERGED, false), notes);
-  const serial = await host.files.readText(FIRMWARE_SERIAL, { maxBytes: 4096 });
-  notes.push(...unusedForCloudInit(parseCmdline(context.cmdline), serial.ok ? serial.value : ""));
+  if (!cloudInit.ok) return documentSourceFailure({ origin: CLOUD_INIT }, cloudInit.error, notes);
+  if (cloudInit.value !== null) return tryCandidate(fileCandidate(host, CLOUD_INIT_MERGED_CONFIG_PATH, false), notes);
+  const serial = await host.files.readText(SMBIOS_SERIAL_PATH, { maxBytes: 4096 });
+  notes.push(...listIgnoredCloudInitSettings(parseCmdline(context.cmdline), serial.ok ? serial.value : ""));
   const directory = context.boot?.medium?.mountPoint;
   if (directory !== undefined) await noteUnusedFiles(host, directory, notes);
   const onBootMedium =
@@ -138,20 +151,20 @@ async function findSeed(host: Host, context: SourceContext, notes: string[]): Pr
           withSecretsFromMedia(host, fileCandidate(host, `${directory}/config.yaml`, true), directory),
           withSecretsFromMedia(host, fileCandidate(host, `${directory}/user-data`, false), directory),
         ]);
-  const seeds = (await context.readSeeds?.()) ?? ok<SeedReading>({ files: [], notes: [] });
-  if (!seeds.ok) return failure({ origin: "seed media" }, seeds.error, notes);
+  const seeds = (await context.readSeeds?.()) ?? ok<SeedScanResult>({ files: [], notes: [] });
+  if (!seeds.ok) return documentSourceFailure({ origin: "seed media" }, seeds.error, notes);
   notes.push(...seeds.value.notes);
   const onOtherMedia = seeds.value.files.map((file): Candidate => ({
     ...file,
     read: () => Promise.resolve(file.content),
   }));
-  const foundSeeds: FoundSource[] = [];
+  const foundSeeds: FoundDocument[] = [];
   for (const candidate of [...onBootMedium, ...onOtherMedia]) {
     const found = await tryCandidate(candidate, notes);
     if (found.kind === "failed") return found;
     if (found.kind === "found") foundSeeds.push(found);
   }
-  const agreed = agreedSeed(foundSeeds, notes);
+  const agreed = mergeSeedDocuments(foundSeeds, notes);
   if (agreed.kind !== "none") return agreed;
   const bootMediaNote =
     directory === undefined ? undefined : await describeMissingFiles(host, directory, ["config.yaml", "user-data"]);
@@ -167,13 +180,13 @@ async function describeMissingFiles(
   names: readonly [string, ...string[]],
 ): Promise<string | undefined> {
   const listed = await host.files.list(directory);
-  return missingFrom(directory, listed.ok ? listed.value : [], names);
+  return describeMissingDocument(directory, listed.ok ? listed.value : [], names);
 }
 
 async function noteUnusedFiles(host: Host, directory: string, notes: string[]): Promise<void> {
-  for (const name of UNUSED_FILES) {
+  for (const name of IGNORED_NOCLOUD_FILES) {
     const file = await host.files.stat(`${directory}/${name}`);
-    if (file.ok && file.value !== null) notes.push(unusedFile(name, `${directory}/${name}`));
+    if (file.ok && file.value !== null) notes.push(formatIgnoredSeedFileNote(name, `${directory}/${name}`));
   }
 }
 
@@ -186,9 +199,9 @@ async function findPinned(
   pin: string,
   others: readonly Search[],
   notes: string[],
-): Promise<Source> {
+): Promise<DocumentSearchResult> {
   const read = await argument.read();
-  if (!read.ok) return failure(argument, read.error, notes);
+  if (!read.ok) return documentSourceFailure(argument, read.error, notes);
   const sha256 = sha256Of(read.value ?? new Uint8Array());
   if (sha256 !== pin) {
     const error = appError("sha256", `${argument.origin} is not the document that corium.config.sha256 pins`, {
@@ -206,18 +219,18 @@ async function findPinned(
     });
     return { kind: "failed", error, retryable: false, notes };
   }
-  const found = judge(argument, read.value, notes);
+  const found = evaluateDocumentSource(argument, read.value, notes);
   if (found.kind !== "found") return found;
-  const pinned: FoundSource = { ...found, pinned: true };
-  return argument.origin.startsWith("corium.config=http://") ? warnClearText(pinned, notes) : pinned;
+  const pinned: FoundDocument = { ...found, pinned: true };
+  return argument.origin.startsWith("corium.config=http://") ? warnAboutSecretsOverHttp(pinned, notes) : pinned;
 }
 
-async function tryCandidate(candidate: Candidate, notes: string[]): Promise<Source> {
+async function tryCandidate(candidate: Candidate, notes: string[]): Promise<DocumentSearchResult> {
   const read = await candidate.read();
-  if (!read.ok) return failure(candidate, read.error, notes);
+  if (!read.ok) return documentSourceFailure(candidate, read.error, notes);
   const missing = read.value === null ? await candidate.missing?.() : undefined;
   if (missing !== undefined) return { kind: "none", notes, looked: [missing] };
-  const found = judge(candidate, read.value, notes);
+  const found = evaluateDocumentSource(candidate, read.value, notes);
   const { secrets } = candidate;
   return found.kind === "found" && secrets !== undefined ? { ...found, secrets } : found;
 }
@@ -227,12 +240,12 @@ async function tryCandidate(candidate: Candidate, notes: string[]): Promise<Sour
  * something needs it.
  */
 async function withSecretsFromMedia(host: Host, candidate: Candidate, directory: string): Promise<Candidate> {
-  const listed = await host.files.list(`${directory}/${BESIDE_DOCUMENT}`);
+  const listed = await host.files.list(`${directory}/${SECRETS_SUBDIRECTORY_NAME}`);
   const secrets = new Map<string, Secret>();
-  for (const name of listed.ok ? listed.value.filter(isSecretName).slice(0, MAX_SECRETS) : []) {
-    const path = `${directory}/${BESIDE_DOCUMENT}/${name}`;
+  for (const name of listed.ok ? listed.value.filter(isSecretName).slice(0, MAX_SECRET_FILES) : []) {
+    const path = `${directory}/${SECRETS_SUBDIRECTORY_NAME}/${name}`;
     const text = await host.files.readText(path, { maxBytes: MAX_SECRET_BYTES });
-    if (text.ok && secretProblem(name, text.value) === undefined) secrets.set(name, new Secret(name, text.value));
+    if (text.ok && validateSecretFile(name, text.value) === undefined) secrets.set(name, new Secret(name, text.value));
   }
   return secrets.size === 0 ? candidate : { ...candidate, secrets };
 }
@@ -275,11 +288,11 @@ async function readArgument(
  * Reads the PEM certificates from the file named by `corium.config.ca=`. Returns undefined if the argument is not set,
  * and fails if the file does not exist.
  */
-export async function readSiteAuthority(
+export async function readKernelArgumentCa(
   host: Host,
-  { boot, cmdline }: Pick<SourceContext, "boot" | "cmdline">,
+  { boot, cmdline }: Pick<DocumentSearchContext, "boot" | "cmdline">,
 ): Promise<Result<string | undefined, AppError>> {
-  const value = argumentValue(parseCmdline(cmdline), "corium.config.ca");
+  const value = findKernelArgumentValue(parseCmdline(cmdline), "corium.config.ca");
   if (value === undefined || value === "") return ok(undefined);
   return readCaFile(host, value, boot);
 }
@@ -291,7 +304,7 @@ async function readCaFile(
   boot: BootFacts | undefined,
 ): Promise<Result<string | undefined, AppError>> {
   const read = await readArgumentFile(host, value, boot);
-  return read.ok ? ok(read.value === null ? undefined : decodeText(read.value)) : read;
+  return read.ok ? ok(read.value === null ? undefined : decodeUtf8Strictly(read.value)) : read;
 }
 
 /**

@@ -3,7 +3,7 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { formatFinding } from "../lib/core/finding.ts";
 import { gzipSync } from "node:zlib";
 import { parseDocument } from "./load.ts";
-import { readJoinToken } from "./token.ts";
+import { parseJoinToken } from "./token.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -188,7 +188,7 @@ test("refuses a join token whose user is named constructor", () => {
     clusters: [{ cluster: { server: "https://192.0.2.10:6443" } }],
     users: [{ name: "constructor", user: { token: "abcdef.0123456789abcdef" } }],
   };
-  expect(readJoinToken(gzipSync(JSON.stringify(kubeconfig)).toString("base64"))).toBeUndefined();
+  expect(parseJoinToken(gzipSync(JSON.stringify(kubeconfig)).toString("base64"))).toBeUndefined();
 });
 
 test("hides a secret on a line that was absorbed into the block scalar above it", () => {

@@ -7,14 +7,14 @@ import type * as types from "ip-address";
 const loadIpLibrary = (): typeof types => require("ip-address") as typeof types;
 
 /** An IP address, as its family (4 or 6) and its numeric value. */
-export interface Ip {
+export interface IpAddress {
   readonly family: 4 | 6;
   readonly value: bigint;
 }
 
 /** An IP address with its prefix length, and the first and last address of its network. */
 export interface Cidr {
-  readonly ip: Ip;
+  readonly ip: IpAddress;
   readonly prefix: number;
   readonly first: bigint;
   readonly last: bigint;
@@ -31,7 +31,7 @@ const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/;
 /**
  * Parses an IP address. Refuses a prefix length, a zone and leading zeros (some programs read `010.9.0.7` as octal).
  */
-export function parseIp(text: string): Ip | undefined {
+export function parseIp(text: string): IpAddress | undefined {
   if (IPV4.test(text))
     return { family: 4, value: BigInt(text.split(".").reduce((sum, byte) => sum * 256 + Number(byte), 0)) };
   if (text.length > MAX_IP_LENGTH || !text.includes(":") || /[/%\s]/.test(text)) return undefined;
@@ -51,14 +51,14 @@ export function parseCidr(text: string): Cidr | undefined {
   return { ip, prefix, first, last: first | host, hasHostBits: first !== ip.value };
 }
 
-export const overlaps = (a: Cidr, b: Cidr): boolean =>
+export const cidrsOverlap = (a: Cidr, b: Cidr): boolean =>
   a.ip.family === b.ip.family && a.first <= b.last && b.first <= a.last;
 
-export const contains = (range: Cidr, ip: Ip): boolean =>
+export const cidrContains = (range: Cidr, ip: IpAddress): boolean =>
   range.ip.family === ip.family && range.first <= ip.value && ip.value <= range.last;
 
 /** Turns `10.9.0.7/24` into `10.9.0.0/24`. Text that is not a CIDR is returned unchanged. */
-export function maskCidr(text: string): string {
+export function clearCidrHostBits(text: string): string {
   const cidr = parseCidr(text);
   if (cidr === undefined || !cidr.hasHostBits) return text;
   const address = loadIpLibrary()[cidr.ip.family === 4 ? "Address4" : "Address6"].fromBigInt(cidr.first);
@@ -68,7 +68,7 @@ export function maskCidr(text: string): string {
 /**
  * Returns the canonical spelling of an IP address, with or without a prefix length. Other text is returned unchanged.
  */
-export function plainIp(text: string): string {
+export function normalizeIp(text: string): string {
   const [address = "", ...prefix] = text.split("/");
   const ip = parseIp(address);
   return ip?.family === 6 ? [loadIpLibrary().Address6.fromBigInt(ip.value).correctForm(), ...prefix].join("/") : text;
@@ -78,11 +78,11 @@ export function plainIp(text: string): string {
 export const cidrKey = (cidr: Cidr): string => `${cidr.ip.family}:${cidr.first}/${cidr.prefix}`;
 
 /** Returns true for addresses in 169.254.0.0/16 and fe80::/10, which the kubelet does not accept. */
-export const isLinkLocal = ({ family, value }: Ip): boolean =>
+export const isLinkLocal = ({ family, value }: IpAddress): boolean =>
   family === 4 ? value >> 16n === 0xa9_fen : value >> 118n === 0x3fan;
 
 /** Returns true unless the address is unspecified, loopback, multicast or in the reserved range above multicast. */
-export function isHostAddress({ family, value }: Ip): boolean {
+export function isUnicastAddress({ family, value }: IpAddress): boolean {
   if (family === 6) return value > 1n && value >> 120n !== 0xffn;
   const first = value >> 24n;
   return first !== 0n && first !== 127n && first < 224n;
@@ -92,12 +92,12 @@ export function isHostAddress({ family, value }: Ip): boolean {
  * Returns true for IPv4-mapped addresses such as `::ffff:192.0.2.1`. They exist only in socket APIs, never on an
  * interface or in a packet.
  */
-export const isMapped = ({ family, value }: Ip): boolean => family === 6 && value >> 32n === 0xff_ffn;
+export const isIpv4Mapped = ({ family, value }: IpAddress): boolean => family === 6 && value >> 32n === 0xff_ffn;
 
 /** Returns true if the address can be assigned to a network interface: it is unicast and not IPv4-mapped. */
-export const isMachineAddress = (ip: Ip): boolean => isHostAddress(ip) && !isMapped(ip);
+export const isAssignableAddress = (ip: IpAddress): boolean => isUnicastAddress(ip) && !isIpv4Mapped(ip);
 
 /** Returns true if the address is in the subnet and is neither its network address nor its broadcast address. */
-export const isMachineIn = (network: Cidr, ip: Ip): boolean =>
-  contains(network, ip) &&
+export const isUsableHostInSubnet = (network: Cidr, ip: IpAddress): boolean =>
+  cidrContains(network, ip) &&
   (network.last - network.first < 2n || (ip.value !== network.first && (ip.family === 6 || ip.value !== network.last)));

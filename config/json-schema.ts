@@ -1,7 +1,7 @@
 import * as z from "zod";
-import { describe } from "./explain.ts";
+import { formatFieldDescription } from "./explain.ts";
 import { documentSchema } from "./schema/root.ts";
-import { type FieldMeta, metaOf, type OwnMeta } from "./schema/meta.ts";
+import { type FieldMeta, getFieldMeta, type CustomFieldMeta } from "./schema/meta.ts";
 
 /**
  * Builds the JSON Schema (2020-12) for a document, standalone or inside a cloud-config. It covers keys, types and
@@ -34,7 +34,7 @@ export function documentJsonSchema(): Readonly<Record<string, unknown>> {
  * Builds the JSON Schema for a standalone document without descriptions, examples and defaults, for inclusion in an
  * upgrade bundle.
  */
-export function bareDocumentSchema(): Readonly<Record<string, unknown>> {
+export function minimalDocumentJsonSchema(): Readonly<Record<string, unknown>> {
   return z.toJSONSchema(documentSchema, {
     target: "draft-2020-12",
     io: "input",
@@ -58,7 +58,7 @@ const CUSTOM_KEYWORDS = Object.keys({
   rule: 0,
   since: 0,
   notYet: 0,
-} satisfies Record<keyof OwnMeta, 0>);
+} satisfies Record<keyof CustomFieldMeta, 0>);
 
 /**
  * Appends a field's validation rule to its description, because JSON Schema has no keyword for it and editors show the
@@ -67,7 +67,7 @@ const CUSTOM_KEYWORDS = Object.keys({
 function describeRule(schema: Record<string, unknown>): void {
   const { rule, description } = schema as FieldMeta;
   if (description !== undefined)
-    schema["description"] = describe(schema) + (rule === undefined ? "" : ` Rule: ${rule}.`);
+    schema["description"] = formatFieldDescription(schema) + (rule === undefined ? "" : ` Rule: ${rule}.`);
   for (const keyword of CUSTOM_KEYWORDS) delete schema[keyword];
 }
 
@@ -78,7 +78,7 @@ function allowNulls(schema: Record<string, unknown>, { shape }: z.ZodObject): vo
     readonly required?: readonly string[];
   };
   for (const [name, field] of Object.entries(properties)) {
-    const isRefused = shape[name] !== undefined && metaOf(shape[name]).valueless === "refused";
+    const isRefused = shape[name] !== undefined && getFieldMeta(shape[name]).valueless === "refused";
     if (!required.includes(name) && !isRefused) allowNull(field);
     // In a map of strings, such as labels, individual values may be null too.
     const values = field["additionalProperties"] as Record<string, unknown> | undefined;

@@ -1,14 +1,14 @@
 /** Removes a document's own secrets from messages, even if a secret was also pasted into another field. */
-import { redactPlain } from "./redact.ts";
+import { redactRawDocument } from "./redact.ts";
 import { parseJson } from "../lib/core/json.ts";
 
 /** Shorter strings would match ordinary words by chance. */
 const MIN_MATCH_LENGTH = 6;
 
 /** Returns the values of a document's secret fields, longest first. The document does not have to be valid. */
-export function secretTexts(root: unknown): readonly string[] {
+export function collectSecretValues(root: unknown): readonly string[] {
   const found = new Set<string>();
-  redactPlain(root, {
+  redactRawDocument(root, {
     mark: (_, value) => {
       if (typeof value === "string" && value.trim().length >= MIN_MATCH_LENGTH) found.add(value.trim());
       return undefined;
@@ -18,7 +18,7 @@ export function secretTexts(root: unknown): readonly string[] {
 }
 
 /** Masks every fragment of a secret inside the quoted parts of a message. The unquoted text is unchanged. */
-export function withoutKnown(text: string, secrets: readonly string[]): string {
+export function maskKnownSecrets(text: string, secrets: readonly string[]): string {
   if (secrets.length === 0) return text;
   return text.replace(/"(?:[^"\\]|\\.)*"/g, (quoted) => {
     const content = unquote(quoted);

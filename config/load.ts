@@ -1,22 +1,22 @@
 import type { Finding } from "../lib/core/finding.ts";
-import { capFindings } from "./cap.ts";
+import { limitFindings } from "./cap.ts";
 import { applyDefaults } from "./defaults.ts";
 import type { Document } from "./document.ts";
-import { secretTexts, withoutKnown } from "./known-secrets.ts";
-import { readFreeMaps } from "./free-maps.ts";
-import { CODES } from "./messages/codes.ts";
-import { decodeSays } from "./messages/decode.ts";
-import { hasCommentBelow, withPastedCauses } from "./pasted.ts";
-import { formatPath, getAt, type Path } from "./path.ts";
-import { RULES } from "./rules/all.ts";
+import { collectSecretValues, maskKnownSecrets } from "./known-secrets.ts";
+import { reinterpretFreeFormMaps } from "./free-maps.ts";
+import { FINDING_CODES } from "./messages/codes.ts";
+import { decodeMessages } from "./messages/decode.ts";
+import { hasCommentBelow, addPasteArtifactHints } from "./pasted.ts";
+import { formatDocumentPath, getValueAtPath, type DocumentPath } from "./path.ts";
+import { VALIDATION_RULES } from "./rules/all.ts";
 import type { RuleContext } from "./rules/rule.ts";
 import { documentSchema, type DocumentDraft, type DocumentInput } from "./schema/root.ts";
-import { findValueless } from "./schema/valueless.ts";
-import { checkShape } from "./shape.ts";
-import { shownPath } from "./shown-key.ts";
-import { decode, type Decoded, type PlacedProblem, type Position } from "./yaml.ts";
+import { findKeysWithoutValue } from "./schema/valueless.ts";
+import { validateAgainstSchema } from "./shape.ts";
+import { maskSecretKeysInPath } from "./shown-key.ts";
+import { decodeYamlDocument, type DecodedYaml, type ProblemAtPath, type TextPosition } from "./yaml.ts";
 
-export interface ParseOptions {
+export interface ParseDocumentOptions {
   /** The file name to show in findings. */
   readonly file?: string;
   /**
@@ -41,43 +41,45 @@ export interface ParsedDocument {
    * Returns the position of a path's key or list entry. An empty path gives the start of the document, and a path that
    * is not set gives undefined.
    */
-  readonly positionOf: (path: string) => Position | undefined;
+  readonly positionOf: (path: string) => TextPosition | undefined;
 }
 
 /**
  * Pass this as `nowMs` to parse a document that the node already runs. It skips the checks that must not stop a running
  * node: certificate expiry, a clock that went backwards, and rules added in later releases.
  */
-export const ANY_TIME = Number.NaN;
+export const ALREADY_APPLIED_TIME = Number.NaN;
 
 const ROOT_KEYS = Object.keys(documentSchema.shape);
 
 /**
  * Parses and validates a document, standalone or inside a cloud-config. It does not access the network, disk or clock.
  */
-export function parseDocument(text: string | Uint8Array, options: ParseOptions): ParsedDocument {
-  const read = decode(text, ROOT_KEYS);
+export function parseDocument(text: string | Uint8Array, options: ParseDocumentOptions): ParsedDocument {
+  const read = decodeYamlDocument(text, ROOT_KEYS);
   const parseContext = { places: read.places, isRunning: Number.isNaN(options.nowMs) };
-  const decoded = read.root === undefined ? read : { ...read, root: readFreeMaps(read.root, parseContext) };
-  const positionOf = (path: string): Position | undefined => {
+  const decoded = read.root === undefined ? read : { ...read, root: reinterpretFreeFormMaps(read.root, parseContext) };
+  const positionOf = (path: string): TextPosition | undefined => {
     if (path === "") return decoded.positionOf(0);
     const found = decoded.places.get(path);
     return found === undefined ? undefined : decoded.positionOf(found.key ?? found.value);
   };
   if (decoded.root === undefined) {
-    const placed = withPastedCauses(toPositionedFindings(decoded, decoded.problems, options.file), text);
-    return { ...capFindings(placed), positionOf };
+    const placed = addPasteArtifactHints(toPositionedFindings(decoded, decoded.problems, options.file), text);
+    return { ...limitFindings(placed), positionOf };
   }
-  const checked = checkShape(documentSchema, decoded.root, decoded.places);
-  const templates = decoded.problems.filter(({ code }) => code === "template").map(({ path }) => formatPath(path));
-  const shape = checked.problems.filter(({ path }) => !templates.includes(formatPath(path)));
+  const checked = validateAgainstSchema(documentSchema, decoded.root, decoded.places);
+  const templates = decoded.problems
+    .filter(({ code }) => code === "template")
+    .map(({ path }) => formatDocumentPath(path));
+  const shape = checked.problems.filter(({ path }) => !templates.includes(formatDocumentPath(path)));
   const problems = [...decoded.problems, ...findEmptyKeyProblems(decoded.root, options), ...shape];
   const found = checkRules(decoded, problems, checked.value, {
     ...options,
-    hasCommentBelow: (path) => hasCommentBelow(text, positionOf(formatPath(path))),
+    hasCommentBelow: (path) => hasCommentBelow(text, positionOf(formatDocumentPath(path))),
   });
-  const all = withPastedCauses(toPositionedFindings(decoded, [...problems, ...found], options.file), text);
-  const result = { ...capFindings(all), raw: decoded.root, positionOf };
+  const all = addPasteArtifactHints(toPositionedFindings(decoded, [...problems, ...found], options.file), text);
+  const result = { ...limitFindings(all), raw: decoded.root, positionOf };
   if (all.some(({ severity }) => severity === "error")) return result;
   return { ...result, document: applyDefaults(checked.value as DocumentInput) };
 }
@@ -86,40 +88,41 @@ export function parseDocument(text: string | Uint8Array, options: ParseOptions):
  * Reports keys without a value. An already applied document is exempt, because it keeps the meaning that it had when it
  * was stored.
  */
-const findEmptyKeyProblems = (root: unknown, { nowMs }: ParseOptions): readonly PlacedProblem[] =>
+const findEmptyKeyProblems = (root: unknown, { nowMs }: ParseDocumentOptions): readonly ProblemAtPath[] =>
   Number.isNaN(nowMs)
     ? []
-    : findValueless(documentSchema, root).map(({ path, name, is }) => ({
-        ...decodeSays.valueless(name, is),
+    : findKeysWithoutValue(documentSchema, root).map(({ path, name, is }) => ({
+        ...decodeMessages.valueless(name, is),
         path,
       }));
 
 function checkRules(
-  decoded: Decoded,
-  problems: readonly PlacedProblem[],
+  decoded: DecodedYaml,
+  problems: readonly ProblemAtPath[],
   value: unknown,
-  options: ParseOptions & Pick<RuleContext, "hasCommentBelow">,
-): readonly PlacedProblem[] {
-  const errors = problems.filter(({ code }) => CODES[code].severity === "error").map(({ path }) => path);
-  const found: PlacedProblem[] = [];
-  const offsetOf = (path: Path): number => decoded.places.get(formatPath(path))?.value ?? -1;
+  options: ParseDocumentOptions & Pick<RuleContext, "hasCommentBelow">,
+): readonly ProblemAtPath[] {
+  const errors = problems.filter(({ code }) => FINDING_CODES[code].severity === "error").map(({ path }) => path);
+  const found: ProblemAtPath[] = [];
+  const offsetOf = (path: DocumentPath): number => decoded.places.get(formatDocumentPath(path))?.value ?? -1;
   const context: RuleContext = {
     draft: removeInvalidValues(value, errors) as DocumentDraft,
     nowMs: options.nowMs,
     isRunning: Number.isNaN(options.nowMs),
     ...(options.k0sVersions === undefined ? {} : { k0sVersions: options.k0sVersions }),
-    given: (path) => getAt(value, path) !== undefined,
-    isNull: (path) => getAt(decoded.root, path) === null,
+    given: (path) => getValueAtPath(value, path) !== undefined,
+    isNull: (path) => getValueAtPath(decoded.root, path) === null,
     isBlank: (path) =>
-      getAt(decoded.root, path) === null && (decoded.places.get(formatPath(path))?.source ?? "") === "",
-    commentAt: (path) => decoded.places.get(formatPath(path))?.comment ?? "",
+      getValueAtPath(decoded.root, path) === null &&
+      (decoded.places.get(formatDocumentPath(path))?.source ?? "") === "",
+    commentAt: (path) => decoded.places.get(formatDocumentPath(path))?.comment ?? "",
     hasCommentBelow: options.hasCommentBelow,
     isSound: createValidityCheck(errors),
     later: (a, b) => (offsetOf(b) >= offsetOf(a) ? b : a),
-    isPlain: (path) => decoded.places.get(formatPath(path))?.isPlain === true,
+    isPlain: (path) => decoded.places.get(formatDocumentPath(path))?.isPlain === true,
     report: (path, problem) => found.push({ ...problem, path }),
   };
-  for (const rule of RULES) rule(context);
+  for (const rule of VALIDATION_RULES) rule(context);
   return found;
 }
 
@@ -127,9 +130,9 @@ function checkRules(
  * Returns a function that tells whether a path, its ancestors and its descendants are all free of errors. Errors at the
  * root are ignored, because they would affect every field.
  */
-function createValidityCheck(errors: readonly Path[]): (path: Path) => boolean {
-  const key = (path: Path): string => JSON.stringify(path);
-  const prefixes = (path: Path): readonly string[] => path.map((_, index) => key(path.slice(0, index + 1)));
+function createValidityCheck(errors: readonly DocumentPath[]): (path: DocumentPath) => boolean {
+  const key = (path: DocumentPath): string => JSON.stringify(path);
+  const prefixes = (path: DocumentPath): readonly string[] => path.map((_, index) => key(path.slice(0, index + 1)));
   const errorPaths = new Set(errors.filter((path) => path.length > 0).map(key));
   const errorAncestors = new Set(errors.flatMap(prefixes));
   return (path) => !errorAncestors.has(key(path)) && !prefixes(path).some((start) => errorPaths.has(start));
@@ -139,11 +142,11 @@ function createValidityCheck(errors: readonly Path[]): (path: Path) => boolean {
  * Returns a copy without the invalid values. An invalid list entry leaves a hole, so that the other indexes do not
  * shift.
  */
-function removeInvalidValues(value: unknown, errors: readonly Path[]): unknown {
+function removeInvalidValues(value: unknown, errors: readonly DocumentPath[]): unknown {
   if (errors.length === 0) return value;
   const copy: unknown = structuredClone(value);
   for (const path of errors) {
-    const parent = getAt(copy, path.slice(0, -1));
+    const parent = getValueAtPath(copy, path.slice(0, -1));
     const last = path.at(-1);
     if (typeof parent !== "object" || parent === null || last === undefined) continue;
     if (Array.isArray(parent)) parent[Number(last)] = undefined;
@@ -154,11 +157,11 @@ function removeInvalidValues(value: unknown, errors: readonly Path[]): unknown {
 
 /** Converts problems to findings with a line and column, deduplicated and in document order. */
 function toPositionedFindings(
-  decoded: Decoded,
-  problems: readonly PlacedProblem[],
+  decoded: DecodedYaml,
+  problems: readonly ProblemAtPath[],
   file: string | undefined,
 ): readonly Finding[] {
-  const secrets = problems.length === 0 ? [] : secretTexts(decoded.root);
+  const secrets = problems.length === 0 ? [] : collectSecretValues(decoded.root);
   const seen = new Set<string>();
   return (
     problems
@@ -166,15 +169,15 @@ function toPositionedFindings(
       .sort((a, b) => a.offset - b.offset)
       // Deduplicate by the full path, so that two keys whose names are hidden still give two findings.
       .filter(({ found }) => {
-        const key = `${found.code}\n${formatPath(found.path)}\n${found.message}`;
+        const key = `${found.code}\n${formatDocumentPath(found.path)}\n${found.message}`;
         return !seen.has(key) && seen.add(key) !== undefined;
       })
       .map(({ found, offset }): Finding => {
         const { code } = found;
-        const message = withoutKnown(found.message, secrets);
-        const hint = found.hint === undefined ? undefined : withoutKnown(found.hint, secrets);
-        const { severity } = CODES[code];
-        const path = formatPath(shownPath(found.path));
+        const message = maskKnownSecrets(found.message, secrets);
+        const hint = found.hint === undefined ? undefined : maskKnownSecrets(found.hint, secrets);
+        const { severity } = FINDING_CODES[code];
+        const path = formatDocumentPath(maskSecretKeysInPath(found.path));
         const at = { ...(file === undefined ? {} : { file }), ...decoded.positionOf(offset) };
         return { severity, code, path, message, ...(hint === undefined ? {} : { hint }), ...at };
       })
@@ -185,9 +188,9 @@ function toPositionedFindings(
  * Returns the text offset for a problem. An unknown key points at the key, and a missing field points at the map that
  * should contain it.
  */
-function offsetFor(decoded: Decoded, { path, code }: PlacedProblem): number {
+function offsetFor(decoded: DecodedYaml, { path, code }: ProblemAtPath): number {
   for (let length = path.length; length > 0; length--) {
-    const found = decoded.places.get(formatPath(path.slice(0, length)));
+    const found = decoded.places.get(formatDocumentPath(path.slice(0, length)));
     if (found === undefined) continue;
     return length < path.length || code === "unknown-key" ? (found.key ?? found.value) : found.value;
   }

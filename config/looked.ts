@@ -7,7 +7,7 @@
 const SIMILAR_FILE_NAME = /^(?:config|corium|user[-_ ]?data)(?:[^a-z].*)?$/i;
 
 /** Returns a hint to rename similarly named files to `expectedName`, or an empty string if there are none. */
-export function misnamed(names: readonly string[], expectedName: string): string {
+export function formatMisnamedFileHint(names: readonly string[], expectedName: string): string {
   const similar = names.filter((name) => SIMILAR_FILE_NAME.test(name)).slice(0, 3);
   return similar.length === 0
     ? ""
@@ -15,16 +15,16 @@ export function misnamed(names: readonly string[], expectedName: string): string
 }
 
 /** Returns a message that a location has none of the expected files, or undefined if it has one. */
-export function missingFrom(
+export function describeMissingDocument(
   location: string,
   names: readonly string[],
   [first, ...others]: readonly [string, ...string[]],
 ): string | undefined {
   if ([first, ...others].some((name) => names.includes(name))) return undefined;
-  return `${location} has no ${[first, ...others].join(" and no ")}${misnamed(names, first)}`;
+  return `${location} has no ${[first, ...others].join(" and no ")}${formatMisnamedFileHint(names, first)}`;
 }
 
-export interface PassedMedium {
+export interface SkippedMedia {
   readonly path: string;
   readonly filesystem?: string;
   readonly label?: string;
@@ -36,7 +36,12 @@ export interface PassedMedium {
  * Explains why removable media was skipped because of its label. Returns undefined if it has no filesystem that could
  * hold a document.
  */
-export function unlabelled({ path, filesystem, label, bootSectorLabel }: PassedMedium): string | undefined {
+export function describeWrongMediaLabel({
+  path,
+  filesystem,
+  label,
+  bootSectorLabel,
+}: SkippedMedia): string | undefined {
   if (label !== undefined) return `${path} is labelled '${label}', not CORIUM or CIDATA`;
   if (bootSectorLabel !== undefined && /^(?:corium|cidata)$/i.test(bootSectorLabel)) {
     return `${path} has its label ${bootSectorLabel} only in the boot sector, where it does not count: label it again`;

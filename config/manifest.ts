@@ -2,11 +2,11 @@
  * Parses a file of Kubernetes manifests, both for `corium validate` and for the comparison when a change is applied.
  */
 import { type Document as YamlDocument, LineCounter } from "yaml";
-import { composeYaml, inspectNodes } from "./compose.ts";
+import { composeYaml, checkYamlDepthAndDuplicates } from "./compose.ts";
 
 const MAX_ALIAS_COUNT = 1000;
 
-export type Manifest =
+export type ParsedManifest =
   /**
    * `objects` has one entry per YAML document, with `null` for an empty one. `lines` has the 1-based line where each
    * begins.
@@ -16,7 +16,7 @@ export type Manifest =
   | { readonly kind: "broken"; readonly line: number }
   | { readonly kind: "too-deep" };
 
-export function readManifest(content: string): Manifest {
+export function parseManifest(content: string): ParsedManifest {
   const lines = new LineCounter();
   const composed = composeYaml(content, lines, (document) => readObject(document, lines));
   if (composed.kind !== "composed") {
@@ -32,10 +32,10 @@ export function readManifest(content: string): Manifest {
   );
 }
 
-function readObject(document: YamlDocument.Parsed, lines: LineCounter): Manifest {
+function readObject(document: YamlDocument.Parsed, lines: LineCounter): ParsedManifest {
   const [error] = document.errors;
   if (error !== undefined) return broken(lines, error.pos[0]);
-  const { isTooDeep, duplicateAt } = inspectNodes(document);
+  const { isTooDeep, duplicateAt } = checkYamlDepthAndDuplicates(document);
   if (isTooDeep) return { kind: "too-deep" };
   if (duplicateAt !== undefined) return broken(lines, duplicateAt);
   try {
@@ -48,7 +48,7 @@ function readObject(document: YamlDocument.Parsed, lines: LineCounter): Manifest
   }
 }
 
-const broken = (lines: LineCounter, offset: number): Manifest => ({
+const broken = (lines: LineCounter, offset: number): ParsedManifest => ({
   kind: "broken",
   line: lineAt(lines, offset),
 });

@@ -1,10 +1,10 @@
 /** Validates the syntax of names, following the rules of the program that consumes each one. */
 
 /** Checks for a lower-case RFC 1123 label of at most 63 characters. */
-export const isLabel = (text: string): boolean => text.length <= 63 && /^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(text);
+export const isDnsLabel = (text: string): boolean => text.length <= 63 && /^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(text);
 
 /** Checks a Helm release name of at most 53 characters, like ValidateReleaseName in helm.sh/helm pkg/chartutil. */
-export const isReleaseName = (text: string): boolean =>
+export const isHelmReleaseName = (text: string): boolean =>
   text.length <= 53 && /^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/.test(text);
 
 /**
@@ -28,7 +28,7 @@ export const isStorageName = (text: string): boolean => text.length <= 32 && /^[
  * also safe in file and unit names. `lo` already exists, and the kernel reserves `all` and `default`
  * (Documentation/networking/ip-sysctl).
  */
-export const isInterfaceName = (text: string): boolean =>
+export const isSafeInterfaceName = (text: string): boolean =>
   /^[a-z0-9][a-z0-9-]{0,14}$/.test(text) && !["lo", "all", "default"].includes(text);
 
 /**
@@ -36,10 +36,10 @@ export const isInterfaceName = (text: string): boolean =>
  */
 export const isLinkName = (text: string): boolean => /^[A-Za-z0-9][A-Za-z0-9._:@-]{0,14}$/.test(text);
 
-export const isMac = (text: string): boolean => /^[0-9a-f]{2}(?::[0-9a-f]{2}){5}$/i.test(text);
+export const isMacAddress = (text: string): boolean => /^[0-9a-f]{2}(?::[0-9a-f]{2}){5}$/i.test(text);
 
 /** Checks a Kubernetes `[prefix/]name` key, like IsQualifiedName in apimachinery. */
-export function isQualifiedName(text: string): boolean {
+export function isKubernetesQualifiedName(text: string): boolean {
   const parts = text.split("/");
   const name = parts.at(-1) ?? "";
   if (parts.length > 2 || name.length > 63 || !/^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$/.test(name)) return false;
@@ -50,7 +50,7 @@ const isSubdomain = (text: string): boolean =>
   text.length <= 253 && /^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/.test(text);
 
 /** Checks the value of a Kubernetes label or taint, which may be empty. */
-export const isLabelValue = (text: string): boolean =>
+export const isKubernetesLabelValue = (text: string): boolean =>
   text.length <= 63 && /^([A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?)?$/.test(text);
 
 const KUBELET_LABELS = new Set([
@@ -84,7 +84,7 @@ export function isForbiddenNodeLabel(key: string): boolean {
 /**
  * Manifest stack names that users cannot take, because k0s's manifest deployer skips them or k0s writes them itself.
  */
-export const K0S_STACKS: readonly string[] = [
+export const RESERVED_K0S_STACK_NAMES: readonly string[] = [
   "helm",
   "api-config",
   "autopilot",
@@ -102,7 +102,7 @@ export const K0S_STACKS: readonly string[] = [
 ];
 
 /** Returns the known word that the user probably meant, or undefined if none is similar enough. */
-export function nearest(word: string, known: readonly string[]): string | undefined {
+export function findClosestWord(word: string, known: readonly string[]): string | undefined {
   let best: { readonly word: string; readonly distance: number } | undefined;
   for (const candidate of known) {
     const distance = editDistance(word.toLowerCase(), candidate.toLowerCase());
@@ -117,7 +117,7 @@ export function nearest(word: string, known: readonly string[]): string | undefi
 
 /** Returns true if the word is clearly a typo of a known word. This is stricter than `findClosestWord`. */
 export function isMisspelling(word: string, known: readonly string[]): boolean {
-  const near = nearest(word, known);
+  const near = findClosestWord(word, known);
   return near !== undefined && editDistance(word.toLowerCase(), near.toLowerCase()) <= Math.ceil(near.length / 3);
 }
 

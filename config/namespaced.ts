@@ -31,7 +31,7 @@ const NAMESPACED: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Returns true for a built-in namespaced Kubernetes kind. `apiVersion` is a value such as `v1` or `apps/v1`. */
-export function isNamespaced(apiVersion: string, kind: string): boolean {
+export function isNamespacedKind(apiVersion: string, kind: string): boolean {
   const group = apiVersion.includes("/") ? (apiVersion.split("/")[0] ?? "") : "";
   return Object.hasOwn(NAMESPACED, group) && NAMESPACED[group]?.includes(kind) === true;
 }

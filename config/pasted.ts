@@ -2,20 +2,20 @@
  * Detects leftovers from web pages, editors and templates, which cause errors that otherwise point at the wrong thing.
  */
 import type { Finding } from "../lib/core/finding.ts";
-import { kindHint } from "./messages/kinds.ts";
-import type { Position } from "./yaml.ts";
+import { valueTypeHints } from "./messages/kinds.ts";
+import type { TextPosition } from "./yaml.ts";
 
 /** Matches invisible characters and any whitespace other than a plain space. */
 const INVISIBLE = /(?! )[\p{Z}\p{Cf}]/u;
 
-export const hasTemplate = (text: string): boolean => /\{\{.*\}\}|\{%.*%\}/.test(text);
+export const hasTemplatePlaceholder = (text: string): boolean => /\{\{.*\}\}|\{%.*%\}/.test(text);
 
 function findPasteArtifactHint(line: string): string | undefined {
   const text = line.replace(/(?:^| )#.*$/, "");
-  if (/^\s*(?:```|~~~)/.test(text)) return kindHint.fence(text.trim().slice(0, 3));
-  if (hasTemplate(text)) return kindHint.template;
+  if (/^\s*(?:```|~~~)/.test(text)) return valueTypeHints.fence(text.trim().slice(0, 3));
+  if (hasTemplatePlaceholder(text)) return valueTypeHints.template;
   const at = text.search(INVISIBLE);
-  return at < 0 ? undefined : kindHint.invisible(text.codePointAt(at) ?? 0, at + 1);
+  return at < 0 ? undefined : valueTypeHints.invisible(text.codePointAt(at) ?? 0, at + 1);
 }
 
 function linesOf(source: string | Uint8Array): readonly string[] {
@@ -27,7 +27,7 @@ function linesOf(source: string | Uint8Array): readonly string[] {
  * Returns true if the next non-empty line after a key is a comment indented under it, as opposed to a heading for the
  * next block.
  */
-export function hasCommentBelow(source: string | Uint8Array, key: Position | undefined): boolean {
+export function hasCommentBelow(source: string | Uint8Array, key: TextPosition | undefined): boolean {
   if (key === undefined) return false;
   const next = linesOf(source).find((line, at) => at >= key.line && line.trim() !== "") ?? "";
   return next.trimStart().startsWith("#") && next.indexOf("#") >= key.column;
@@ -37,7 +37,7 @@ export function hasCommentBelow(source: string | Uint8Array, key: Position | und
  * Replaces an error's hint if its line has a paste artifact: a code fence, an unrendered template or an invisible
  * character.
  */
-export function withPastedCauses(findings: readonly Finding[], source: string | Uint8Array): readonly Finding[] {
+export function addPasteArtifactHints(findings: readonly Finding[], source: string | Uint8Array): readonly Finding[] {
   if (!findings.some(({ severity }) => severity === "error")) return findings;
   const lines = linesOf(source);
   return findings.map((finding) => {

@@ -1,9 +1,9 @@
-import { maskQueries } from "../lib/core/secret.ts";
+import { maskUrlQueries } from "../lib/core/secret.ts";
 import type { Document } from "./document.ts";
-import { getAt } from "./path.ts";
-import { metaOf } from "./schema/meta.ts";
+import { getValueAtPath } from "./path.ts";
+import { getFieldMeta } from "./schema/meta.ts";
 import { documentSchema } from "./schema/root.ts";
-import { fieldAt, fromEntries } from "./schema/walk.ts";
+import { findFieldSchema, objectFromEntriesSafely } from "./schema/walk.ts";
 
 export interface RedactOptions {
   /**
@@ -16,16 +16,16 @@ export interface RedactOptions {
 }
 
 /** Returns a copy of the document with its secrets replaced by placeholders. */
-export function redact(document: Document, options: RedactOptions = {}): Document {
-  return redactPlain(document, options) as Document;
+export function redactDocument(document: Document, options: RedactOptions = {}): Document {
+  return redactRawDocument(document, options) as Document;
 }
 
 /** Redacts the secrets in unvalidated document data, such as the `raw` result of parseDocument. */
-export function redactPlain(value: unknown, options: RedactOptions = {}): unknown {
+export function redactRawDocument(value: unknown, options: RedactOptions = {}): unknown {
   const mark = options.mark ?? ((path: string): unknown => `<secret:${path}>`);
   const isHidden = (pattern: string): boolean => {
-    const field = fieldAt(documentSchema, pattern);
-    const hidden = field && metaOf(field).hidden;
+    const field = findFieldSchema(documentSchema, pattern);
+    const hidden = field && getFieldMeta(field).hidden;
     return hidden === "always" || (hidden === "from-readers" && options.isForReaders === true);
   };
   function copy(item: unknown, pattern: string, path: string): unknown {
@@ -34,15 +34,15 @@ export function redactPlain(value: unknown, options: RedactOptions = {}): unknow
       options.isForReaders === true && pattern === "manifests[].files[].content" && holdsSecret(item);
     if (isSecret || isSecretManifest) return mark(path, item);
     if (options.isForReaders === true && typeof item === "string")
-      return maskQueries(item, (query) => String(mark(path, query)));
+      return maskUrlQueries(item, (query) => String(mark(path, query)));
     if (Array.isArray(item)) {
       return item.map((entry: unknown, index) =>
-        copy(entry, `${pattern}[]`, `${path}[${nameOf(pattern, entry) ?? index}]`),
+        copy(entry, `${pattern}[]`, `${path}[${findListEntryName(pattern, entry) ?? index}]`),
       );
     }
     if (typeof item !== "object" || item === null) return item;
     const prefix = (base: string): string => (base === "" ? "" : `${base}.`);
-    return fromEntries(
+    return objectFromEntriesSafely(
       Object.entries(item).map(([key, inner]) => [key, copy(inner, prefix(pattern) + key, prefix(path) + key)]),
     );
   }
@@ -53,9 +53,9 @@ export function redactPlain(value: unknown, options: RedactOptions = {}): unknow
  * Returns the name that identifies a list entry in paths. Top-level lists and manifest files use `name`, and registries
  * use `host`. Entries of other lists, such as peers, have none.
  */
-export function nameOf(pattern: string, entry: unknown): string | undefined {
+export function findListEntryName(pattern: string, entry: unknown): string | undefined {
   if (pattern.includes(".") && pattern !== "manifests[].files") return undefined;
-  const name = getAt(entry, [pattern === "registries" ? "host" : "name"]);
+  const name = getValueAtPath(entry, [pattern === "registries" ? "host" : "name"]);
   return typeof name === "string" ? name : undefined;
 }
 

@@ -3,19 +3,19 @@ import { diffDocuments } from "../apply/classify.ts";
 import type { ReplacedDisk } from "../lib/core/disk.ts";
 import type { Document } from "./document.ts";
 import { parseDocument } from "./load.ts";
-import { standInFor } from "./replaced.ts";
-import { deviceKey } from "./device.ts";
+import { findReplacementDisk } from "./replaced.ts";
+import { deviceComparisonKey } from "./device.ts";
 
 const swap = (old: string, next: string, named = old): ReplacedDisk => ({
   array: "data",
-  device: deviceKey({ serial: named }),
+  device: deviceComparisonKey({ serial: named }),
   old: { serial: old, sizeBytes: 1 },
   new: { serial: next, sizeBytes: 1 },
   newLinks: [`/dev/disk/by-id/virtio-${next}`],
 });
 
 const serial = (named: string, replaced: readonly ReplacedDisk[]): string | undefined =>
-  standInFor("data", { serial: named }, replaced)?.serial;
+  findReplacementDisk("data", { serial: named }, replaced)?.serial;
 
 describe("resolving a disk reference after replacements", () => {
   test("follows one or two replacements, even if the document was updated in between", () => {
@@ -25,7 +25,7 @@ describe("resolving a disk reference after replacements", () => {
     expect(serial("B", [swap("B", "C"), swap("C", "D", "B")])).toBe("D");
     expect(serial("B", [swap("B", "C"), swap("C", "D", "C")])).toBe("D");
     expect(serial("C", [swap("B", "C"), swap("C", "D", "C")])).toBe("D");
-    expect(standInFor("other", { serial: "B" }, [swap("B", "C")])).toBeUndefined();
+    expect(findReplacementDisk("other", { serial: "B" }, [swap("B", "C")])).toBeUndefined();
   });
 
   test("handles the original disk being put back", () => {

@@ -4,32 +4,33 @@
  */
 import { type AppError, appError } from "../lib/core/app-error.ts";
 import type { Document, SecretSource } from "./document.ts";
-import { secretFields } from "./secrets.ts";
+import { listSecretFields } from "./secrets.ts";
 
 /** The node's secrets directory. It persists across reboots, like the rest of /etc/corium. */
-export const SECRETS_FOLDER = "/etc/corium/secrets";
+export const NODE_SECRETS_DIRECTORY = "/etc/corium/secrets";
 /**
  * The name of the directory next to a document that holds its secret files, on seed media and on the machine that runs
  * `cctl`.
  */
-export const BESIDE_DOCUMENT = "secrets";
+export const SECRETS_SUBDIRECTORY_NAME = "secrets";
 
 export const MAX_SECRET_BYTES = 64 * 1024;
-export const MAX_SECRETS = 32;
+export const MAX_SECRET_FILES = 32;
 
 /** Matches a secret's name, which is its file name: `vrrp` means `/etc/corium/secrets/vrrp`. */
 const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
-export const NAME_WORDS = "up to 64 letters, digits, dots, dashes and underscores, the first a letter or digit";
+export const SECRET_NAME_RULE_TEXT =
+  "up to 64 letters, digits, dots, dashes and underscores, the first a letter or digit";
 
 export const isSecretName = (name: string): boolean => NAME.test(name);
-export const secretPath = (name: string): string => `${SECRETS_FOLDER}/${name}`;
+export const secretFilePath = (name: string): string => `${NODE_SECRETS_DIRECTORY}/${name}`;
 
 /**
  * Validates a secret's name and content. The error never includes the value, nor an invalid name, which might be a
  * value.
  */
-export function secretProblem(name: string, text: string): AppError | undefined {
-  if (!isSecretName(name)) return appError("secret-name", `the name of a secret is ${NAME_WORDS}`);
+export function validateSecretFile(name: string, text: string): AppError | undefined {
+  if (!isSecretName(name)) return appError("secret-name", `the name of a secret is ${SECRET_NAME_RULE_TEXT}`);
   if (text.trim() === "") return appError("secret-empty", `the secret ${name} is empty`);
   if (Buffer.byteLength(text) <= MAX_SECRET_BYTES) return undefined;
   return appError("secret-size", `the secret ${name} is larger than ${MAX_SECRET_BYTES / 1024} KiB`, {
@@ -44,15 +45,18 @@ export interface SecretFile {
 }
 
 /** Returns the files in the secrets directory that a document references, without duplicates. */
-export function secretFilesOf(document: Document, isWanted = (_field: string) => true): readonly SecretFile[] {
+export function listReferencedSecretFiles(
+  document: Document,
+  isWanted = (_field: string) => true,
+): readonly SecretFile[] {
   const operatorCA = document.api?.operatorCAFrom;
   const sources: readonly { readonly path: string; readonly source?: SecretSource }[] = [
-    ...secretFields(document),
+    ...listSecretFields(document),
     ...(operatorCA === undefined ? [] : [{ path: "api.operatorCAFrom", source: operatorCA }]),
   ];
   const files = sources.flatMap(({ path, source }) =>
     [source?.file, source?.authFile].flatMap((file) => {
-      const name = file === undefined ? undefined : nameAt(file);
+      const name = file === undefined ? undefined : secretNameFromPath(file);
       return name === undefined || !isWanted(path) ? [] : [{ name, field: path }];
     }),
   );
@@ -60,8 +64,8 @@ export function secretFilesOf(document: Document, isWanted = (_field: string) =>
 }
 
 /** Returns the secret's name for a path in the secrets directory, or undefined for any other path. */
-export function nameAt(path: string): string | undefined {
-  const name = path.startsWith(`${SECRETS_FOLDER}/`) ? path.slice(SECRETS_FOLDER.length + 1) : "";
+export function secretNameFromPath(path: string): string | undefined {
+  const name = path.startsWith(`${NODE_SECRETS_DIRECTORY}/`) ? path.slice(NODE_SECRETS_DIRECTORY.length + 1) : "";
   return isSecretName(name) ? name : undefined;
 }
 
@@ -69,7 +73,7 @@ export function nameAt(path: string): string | undefined {
  * Returns the `cctl` command that uploads a missing secret file, or undefined if the path is outside the secrets
  * directory.
  */
-export function howToGive(path: string): string | undefined {
-  const name = nameAt(path);
+export function formatSecretUploadCommand(path: string): string | undefined {
+  const name = secretNameFromPath(path);
   return name === undefined ? undefined : `cctl apply NODE --secret ${name}=FILE`;
 }

@@ -2,11 +2,11 @@ import { describe, expect, test } from "bun:test";
 import { gzipSync } from "node:zlib";
 import { realRandom } from "../lib/host/random.ts";
 import { Secret } from "../lib/core/secret.ts";
-import { mintAuthority } from "../lib/pki/issue.ts";
+import { createOperatorCa } from "../lib/pki/issue.ts";
 import { parseDocument } from "./load.ts";
-import { redact, redactPlain } from "./redact.ts";
-import { checkResolvedSecret, secretFields } from "./secrets.ts";
-import { type JoinToken, readJoinToken } from "./token.ts";
+import { redactDocument, redactRawDocument } from "./redact.ts";
+import { checkResolvedSecret, listSecretFields } from "./secrets.ts";
+import { type JoinToken, parseJoinToken } from "./token.ts";
 
 const nowMs = Date.UTC(2027, 0, 1);
 const KEY = "7hDUcKsaepawVY5NXmcH92omo1dQvB2Kj1v7LE4IcGc=";
@@ -36,7 +36,7 @@ if (document === undefined) throw new Error("the fixture is not valid");
 
 describe("secretFields", () => {
   test("lists every secret by its field path, using names for entries of named lists", () => {
-    expect(secretFields(document).map(({ path, inline, source }) => [path, inline?.reveal() ?? source])).toEqual([
+    expect(listSecretFields(document).map(({ path, inline, source }) => [path, inline?.reveal() ?? source])).toEqual([
       ["join.tokenFrom", { file: "/run/secrets/token" }],
       ["ha.authPass", "vrrpPw77"],
       ["luks[vault].passphrase", "correct-horse"],
@@ -48,18 +48,22 @@ describe("secretFields", () => {
 
 describe("redact", () => {
   test("replaces secrets with placeholders that hold their paths, and changes nothing else", () => {
-    const copy = JSON.stringify(redact(document));
-    for (const { inline, path } of secretFields(document)) {
+    const copy = JSON.stringify(redactDocument(document));
+    for (const { inline, path } of listSecretFields(document)) {
       if (inline === undefined) continue;
       expect(copy).not.toContain(inline.reveal());
       expect(copy).toContain(`<secret:${path}>`);
     }
-    expect(redact(document)).toMatchObject({ cluster: document.cluster, k0s: document.k0s, addons: document.addons });
+    expect(redactDocument(document)).toMatchObject({
+      cluster: document.cluster,
+      k0s: document.k0s,
+      addons: document.addons,
+    });
     expect(JSON.stringify(document)).toContain("vrrpPw77");
   });
 
   test("also redacts values, patches and Secret manifests for readers, using the given marker", () => {
-    const copy = JSON.stringify(redactPlain(raw, { isForReaders: true, mark: (path) => `digest of ${path}` }));
+    const copy = JSON.stringify(redactRawDocument(raw, { isForReaders: true, mark: (path) => `digest of ${path}` }));
     for (const leak of ["vrrpPw77", KEY, "in-the-patch", "in-the-values", "in-the-manifest"])
       expect(copy).not.toContain(leak);
     expect(copy).toContain("digest of manifests[site].files[s.yaml].content");
@@ -69,13 +73,13 @@ describe("redact", () => {
   test("hides the query string of a signed URL from readers", () => {
     const url = "https://depot.example.net/a.tar?sig=key";
     const linked = { images: [{ name: "a", url }], join: { tokenFrom: { url } }, upgrades: { source: url } };
-    const copy = JSON.stringify(redactPlain(linked, { isForReaders: true, mark: () => "digest" }));
+    const copy = JSON.stringify(redactRawDocument(linked, { isForReaders: true, mark: () => "digest" }));
     expect(copy).toBe(JSON.stringify(linked).replaceAll("sig=key", "digest"));
-    expect(redactPlain(linked)).toEqual(linked);
+    expect(redactRawDocument(linked)).toEqual(linked);
   });
 
   test("handles an invalid document", () => {
-    expect(redactPlain({ join: { token: [1] }, wireguard: "x", ha: null })).toEqual({
+    expect(redactRawDocument({ join: { token: [1] }, wireguard: "x", ha: null })).toEqual({
       join: { token: "<secret:join.token>" },
       wireguard: "x",
       ha: null,
@@ -99,11 +103,11 @@ describe("join tokens", () => {
     const plain = token("kubelet-bootstrap");
     const wrapped = plain.replace(/.{76}/g, "$&\r\n");
     expect(wrapped).not.toBe(plain);
-    expect(readJoinToken(`${wrapped}\r\n`)).toEqual(readJoinToken(plain) as JoinToken);
+    expect(parseJoinToken(`${wrapped}\r\n`)).toEqual(parseJoinToken(plain) as JoinToken);
   });
 
   test("are refused without a secret or for the wrong role, and cause a warning for another server", async () => {
-    const { certificate } = await mintAuthority({ commonName: "c", nowMs, random: realRandom });
+    const { certificate } = await createOperatorCa({ commonName: "c", nowMs, random: realRandom });
     const authority = Buffer.from(certificate).toString("base64");
     const clusters = [{ cluster: { server: "https://[fd00::10]:6443", "certificate-authority-data": authority } }];
     const validate = (text: string, endpoint = "fd00:0::10"): readonly string[] => {
@@ -145,11 +149,11 @@ describe("join tokens", () => {
   });
 
   test("yield their role and server", () => {
-    expect(readJoinToken(token("kubelet-bootstrap"))).toMatchObject({
+    expect(parseJoinToken(token("kubelet-bootstrap"))).toMatchObject({
       role: "worker",
       server: "https://192.0.2.10:6443",
     });
-    expect(readJoinToken(`${token("controller-bootstrap")}\n`)?.role).toBe("controller");
+    expect(parseJoinToken(`${token("controller-bootstrap")}\n`)?.role).toBe("controller");
   });
 
   test.each([
@@ -162,7 +166,7 @@ describe("join tokens", () => {
       token("kubelet-bootstrap", { clusters: [{ cluster: { server: "https://[" } }] }),
     ],
     ["a gzip bomb", gzipSync("a".repeat(20_000_000)).toString("base64")],
-  ])("%s is not a join token", (_, input) => expect(readJoinToken(input)).toBeUndefined());
+  ])("%s is not a join token", (_, input) => expect(parseJoinToken(input)).toBeUndefined());
 });
 
 describe("checkResolvedSecret", () => {

@@ -3,13 +3,13 @@ import type { Result } from "../lib/core/result.ts";
 import { fail } from "../lib/core/app-error.ts";
 import { ok } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
-import { readCertificates } from "./certificate.ts";
+import { parsePemCertificates } from "./certificate.ts";
 import type { Document, Role, SecretSource } from "./document.ts";
-import { isKey32 } from "./schema/wireguard.ts";
-import { decodeJoinToken, NO_AUTHORITY, serverElsewhere } from "./token.ts";
-import { getAt } from "./path.ts";
-import { nameOf } from "./redact.ts";
-import { SECRET_PATTERNS } from "./schema/table.ts";
+import { isWireguardKey } from "./schema/wireguard.ts";
+import { decodeJoinToken, TOKEN_WITHOUT_CA_REASON, checkTokenServerMatchesEndpoint } from "./token.ts";
+import { getValueAtPath } from "./path.ts";
+import { findListEntryName } from "./redact.ts";
+import { SECRET_FIELD_PATTERNS } from "./schema/table.ts";
 
 /** A secret in a document. Exactly one of `inline` and `source` is set. */
 export interface SecretField {
@@ -27,14 +27,14 @@ export interface SecretField {
  * that path. Keys that the node generates (`generateKey`) are not included, and neither is the operator CA, which is
  * public.
  */
-export const secretFields = (document: Document): readonly SecretField[] =>
+export const listSecretFields = (document: Document): readonly SecretField[] =>
   collectSecretFields(document, SECRET_KEYS, "");
 
 /**
  * The paths of the schema's `hidden: "always"` fields, split into keys. Each has a sibling field `KEYFrom` for its
  * source.
  */
-const SECRET_KEYS = SECRET_PATTERNS.map((pattern) => pattern.replaceAll("[]", "").split("."));
+const SECRET_KEYS = SECRET_FIELD_PATTERNS.map((pattern) => pattern.replaceAll("[]", "").split("."));
 
 function collectSecretFields(
   block: unknown,
@@ -42,24 +42,24 @@ function collectSecretFields(
   prefix: string,
 ): readonly SecretField[] {
   return [...Map.groupBy(patterns, ([key = ""]) => key)].flatMap(([key, group]): readonly SecretField[] => {
-    const [path, value] = [prefix + key, getAt(block, [key])];
+    const [path, value] = [prefix + key, getValueAtPath(block, [key])];
     const below = group.map((keys) => keys.slice(1)).filter((keys) => keys.length > 0);
     if (below.length === 0) {
       if (typeof value === "string") return [{ path, inline: new Secret(path, value) }];
-      const source = getAt(block, [`${key}From`]) as SecretSource | undefined;
+      const source = getValueAtPath(block, [`${key}From`]) as SecretSource | undefined;
       return source === undefined ? [] : [{ path: `${path}From`, source }];
     }
     if (!Array.isArray(value)) return collectSecretFields(value, below, `${path}.`);
     return value.flatMap((entry: unknown, index) =>
-      collectSecretFields(entry, below, `${path}[${nameOf(path, entry) ?? index}].`),
+      collectSecretFields(entry, below, `${path}[${findListEntryName(path, entry) ?? index}].`),
     );
   });
 }
 
 /** Returns the secrets that are written directly in the document, keyed by field path. */
-export const inlineSecrets = (document: Document): ReadonlyMap<string, Secret> =>
+export const collectInlineSecrets = (document: Document): ReadonlyMap<string, Secret> =>
   new Map(
-    secretFields(document).flatMap(({ path, inline }) => (inline === undefined ? [] : [[path, inline] as const])),
+    listSecretFields(document).flatMap(({ path, inline }) => (inline === undefined ? [] : [[path, inline] as const])),
   );
 
 interface SecretContext {
@@ -85,7 +85,7 @@ export function checkResolvedSecret(
       hint: "keepalived cuts the rest off",
     });
   }
-  if ((name === "privateKey" || name === "presharedKey") && !isKey32(text)) {
+  if ((name === "privateKey" || name === "presharedKey") && !isWireguardKey(text)) {
     return fail("secret-form", `${path} is not base64 of 32 bytes`, {
       hint: "44 characters, as `wg genkey` prints it",
     });
@@ -108,9 +108,9 @@ function checkToken(
       hint: `make one with \`cctl join-token CONTROLLER --role ${expectedRole}\``,
     });
   }
-  const [authority] = readCertificates(token.certificateAuthority ?? "");
+  const [authority] = parsePemCertificates(token.certificateAuthority ?? "");
   if (authority === undefined) {
-    return fail("secret-form", `${path} is no k0s join token: ${NO_AUTHORITY}`, TOKEN_HINT);
+    return fail("secret-form", `${path} is no k0s join token: ${TOKEN_WITHOUT_CA_REASON}`, TOKEN_HINT);
   }
   if (authority.validToMs < nowMs) {
     const [until, now] = [authority.validToMs, nowMs].map((ms) => new Date(ms).toISOString().slice(0, 10));
@@ -118,6 +118,6 @@ function checkToken(
       hint: "make a new token on a controller, or set the clock if that is wrong",
     });
   }
-  const mismatch = serverElsewhere(token, endpoint);
+  const mismatch = checkTokenServerMatchesEndpoint(token, endpoint);
   return ok(mismatch === undefined ? undefined : `${path}: ${mismatch.message}; ${mismatch.hint ?? ""}`);
 }

@@ -1,11 +1,11 @@
 /**
  * Decides which keys a finding may print. A secret that lost its field name or colon ends up in the position of a key.
  */
-import { looksLikeKey } from "./messages/codes.ts";
+import { looksLikeSecretKey } from "./messages/codes.ts";
 import { isMisspelling } from "./names.ts";
-import { isSecretPath, type Path } from "./path.ts";
+import { isSecretPath, type DocumentPath } from "./path.ts";
 import { documentSchema } from "./schema/root.ts";
-import { schemaFields, shapeOf, type Shape } from "./schema/walk.ts";
+import { listSchemaFields, getSchemaShape, type SchemaShape } from "./schema/walk.ts";
 
 /** The placeholder for a hidden key. The finding's position and hint still locate it. */
 const HIDDEN = "…";
@@ -13,13 +13,16 @@ const HIDDEN = "…";
 /** Shorter keys are too short to be useful secrets, so they are always shown. */
 const MIN_SECRET_LENGTH = 6;
 
-const FIELD_NAMES = new Set(["<<", ...schemaFields(documentSchema).map(({ pattern }) => pattern.split(".").at(-1))]);
+const FIELD_NAMES = new Set([
+  "<<",
+  ...listSchemaFields(documentSchema).map(({ pattern }) => pattern.split(".").at(-1)),
+]);
 
 /**
  * Returns true if an unknown key is safe to print: it is a misspelt or misplaced field name, or a plain word in a map
  * that holds no secrets. `known` is undefined if the schema expects no map here.
  */
-export function isShownKey(key: string, known: readonly string[] | undefined): boolean {
+export function isKeySafeToPrint(key: string, known: readonly string[] | undefined): boolean {
   if (key.length < MIN_SECRET_LENGTH || FIELD_NAMES.has(key)) return true;
   if (known === undefined) return false;
   if (isMisspelling(key, known)) return true;
@@ -31,32 +34,35 @@ export function isShownKey(key: string, known: readonly string[] | undefined): b
  * Returns the path with keys that might be secrets masked. In free-form maps and labels, only keys that look like
  * encoded secrets are masked.
  */
-export function shownPath(path: Path): Path {
-  let next: Shape | undefined = shapeOf(documentSchema);
+export function maskSecretKeysInPath(path: DocumentPath): DocumentPath {
+  let next: SchemaShape | undefined = getSchemaShape(documentSchema);
   return path.map((part) => {
     const shape = next;
     next = shape === undefined || shape.kind === "anything" ? shape : descend(shape, part);
     if (typeof part === "number") return part;
-    if (shape?.kind === "record" || shape?.kind === "anything") return looksLikeKey(part) ? HIDDEN : part;
+    if (shape?.kind === "record" || shape?.kind === "anything") return looksLikeSecretKey(part) ? HIDDEN : part;
     const known = shape === undefined ? undefined : fieldsOf(shape);
-    return known?.includes(part) === true || isShownKey(part, known) ? part : HIDDEN;
+    return known?.includes(part) === true || isKeySafeToPrint(part, known) ? part : HIDDEN;
   });
 }
 
 /** Returns the schema shape below a key or index. For a union it uses the branch that fits the key or index. */
-function descend(shape: Shape, part: string | number): Shape | undefined {
+function descend(shape: SchemaShape, part: string | number): SchemaShape | undefined {
   if (shape.kind === "choice") {
-    const fitting = shape.options.map(shapeOf).find(({ kind }) => kind === (typeof part === "number" ? "list" : "map"));
+    const fitting = shape.options
+      .map(getSchemaShape)
+      .find(({ kind }) => kind === (typeof part === "number" ? "list" : "map"));
     return fitting === undefined ? undefined : descend(fitting, part);
   }
-  if (shape.kind === "list") return typeof part === "number" ? shapeOf(shape.item) : undefined;
-  if (shape.kind === "record") return shapeOf(shape.value);
+  if (shape.kind === "list") return typeof part === "number" ? getSchemaShape(shape.item) : undefined;
+  if (shape.kind === "record") return getSchemaShape(shape.value);
   const field = shape.kind === "map" && Object.hasOwn(shape.fields, part) ? shape.fields[part] : undefined;
-  return field === undefined ? undefined : shapeOf(field);
+  return field === undefined ? undefined : getSchemaShape(field);
 }
 
-function fieldsOf(shape: Shape): readonly string[] | undefined {
+function fieldsOf(shape: SchemaShape): readonly string[] | undefined {
   if (shape.kind === "map") return Object.keys(shape.fields);
-  const map = shape.kind === "choice" ? shape.options.map(shapeOf).find(({ kind }) => kind === "map") : undefined;
+  const map =
+    shape.kind === "choice" ? shape.options.map(getSchemaShape).find(({ kind }) => kind === "map") : undefined;
   return map === undefined ? undefined : fieldsOf(map);
 }

@@ -9,17 +9,17 @@ import type { Result } from "../lib/core/result.ts";
 import type { Secret } from "../lib/core/secret.ts";
 import { appError } from "../lib/core/app-error.ts";
 import { parseDocument } from "./load.ts";
-import { redactPlain } from "./redact.ts";
+import { redactRawDocument } from "./redact.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
-import { shownUrl } from "../lib/core/shown-url.ts";
+import { redactUrl } from "../lib/core/shown-url.ts";
 
-export interface SourceContext {
+export interface DocumentSearchContext {
   readonly paths: Paths;
   readonly boot?: BootFacts;
   /** The contents of /proc/cmdline. */
   readonly cmdline: string;
   /** Scans for seed media. If this is omitted, the search assumes that there are none. */
-  readonly readSeeds?: () => Promise<Result<SeedReading, AppError>>;
+  readonly readSeeds?: () => Promise<Result<SeedScanResult, AppError>>;
   /**
    * If set, skips the notes about lower-priority sources, so that the caller does not wait for their media to be read.
    */
@@ -27,7 +27,7 @@ export interface SourceContext {
 }
 
 /** The files found on all attached seed media. `notes` explain which media were skipped and why. */
-export interface SeedReading {
+export interface SeedScanResult {
   readonly files: readonly SeedFile[];
   readonly notes: readonly string[];
   /** Explains why each other removable device is not seed media. This is shown when no document is found. */
@@ -51,7 +51,7 @@ export interface SeedFile {
  * The result of searching for a node's document. `notes` are log messages about sources without a document and about
  * unknown kernel arguments.
  */
-export type Source = { readonly notes: readonly string[] } &
+export type DocumentSearchResult = { readonly notes: readonly string[] } &
   /** `looked` lists the searched locations that were empty, in addition to those in `notes`. */
   (
     | { readonly kind: "none"; readonly looked?: readonly string[] }
@@ -73,17 +73,17 @@ export type Source = { readonly notes: readonly string[] } &
     | { readonly kind: "failed"; readonly error: AppError; readonly retryable: boolean }
   );
 
-export type FoundSource = Source & { readonly kind: "found" };
+export type FoundDocument = DocumentSearchResult & { readonly kind: "found" };
 
-export interface Origin {
+export interface DocumentOrigin {
   readonly origin: string;
   readonly isOurs: boolean;
 }
 
 /** The files of a NoCloud seed that only cloud-init would use, and that Corium ignores. */
-export const UNUSED_FILES: readonly string[] = ["network-config", "vendor-data"];
+export const IGNORED_NOCLOUD_FILES: readonly string[] = ["network-config", "vendor-data"];
 
-export function unusedFile(name: string, origin: string): string {
+export function formatIgnoredSeedFileNote(name: string, origin: string): string {
   const instead = name === "network-config" ? "; addresses are given with ip= on the kernel command line" : "";
   return `${origin} is not used: there is no cloud-init here${instead}`;
 }
@@ -92,12 +92,16 @@ export function unusedFile(name: string, origin: string): string {
  * Decides whether a source's bytes (`null` if absent) hold a document. Content meant for other software is skipped with
  * a note, but a Corium file without a document is a failure.
  */
-export function judge(source: Origin, bytes: Uint8Array | null, notes: string[]): Source {
+export function evaluateDocumentSource(
+  source: DocumentOrigin,
+  bytes: Uint8Array | null,
+  notes: string[],
+): DocumentSearchResult {
   if (bytes === null) return { kind: "none", notes };
-  const text = decodeText(bytes);
+  const text = decodeUtf8Strictly(bytes);
   if (text === undefined) {
     if (!source.isOurs) return skipSource(source, "it is not text", notes);
-    return failure(source, appError("not-utf8", "it is not UTF-8 text"), notes);
+    return documentSourceFailure(source, appError("not-utf8", "it is not UTF-8 text"), notes);
   }
   if (text.trim() === "") return skipSource(source, "it is empty", notes);
   const { findings } = parseDocument(text, { nowMs: 0 });
@@ -107,7 +111,7 @@ export function judge(source: Origin, bytes: Uint8Array | null, notes: string[])
     const isForOthers = !source.isOurs || /^\ufeff?#cloud-config/.test(text) || isOnlyComments(text);
     if (isForOthers) return skipSource(source, noConfiguration.message, notes);
     const hint = noConfiguration.hint === undefined ? {} : { hint: noConfiguration.hint };
-    return failure(source, appError("no-configuration", noConfiguration.message, hint), notes);
+    return documentSourceFailure(source, appError("no-configuration", noConfiguration.message, hint), notes);
   }
   const isScript = !source.isOurs && !/^corium:/m.test(text) && findings.some(({ code }) => code === "not-yaml");
   if (isScript) return skipSource(source, "it is not YAML", notes);
@@ -118,7 +122,7 @@ export function judge(source: Origin, bytes: Uint8Array | null, notes: string[])
  * Merges the documents found on seed media into one result. Fails if they differ, because it is then unclear which one
  * was intended.
  */
-export function agreedSeed(found: readonly FoundSource[], notes: readonly string[]): Source {
+export function mergeSeedDocuments(found: readonly FoundDocument[], notes: readonly string[]): DocumentSearchResult {
   const [first, ...others] = found;
   if (first === undefined) return { kind: "none", notes };
   const other = others.find((each) => !isSameDocument(first.text, each.text));
@@ -138,16 +142,20 @@ function isSameDocument(a: string, b: string): boolean {
   return left !== undefined && isDeepStrictEqual(left, right);
 }
 
-export function failure(
-  { origin }: Pick<Origin, "origin">,
+export function documentSourceFailure(
+  { origin }: Pick<DocumentOrigin, "origin">,
   cause: AppError & { readonly retryable?: boolean },
   notes: readonly string[],
-): Source & { readonly kind: "failed" } {
+): DocumentSearchResult & { readonly kind: "failed" } {
   const error = appError("source", `the configuration source ${origin} failed`, { cause });
   return { kind: "failed", error, retryable: cause.retryable === true, notes };
 }
 
-function skipSource({ origin }: Origin, why: string, notes: string[]): Source & { readonly kind: "none" } {
+function skipSource(
+  { origin }: DocumentOrigin,
+  why: string,
+  notes: string[],
+): DocumentSearchResult & { readonly kind: "none" } {
   notes.push(`${origin} is no answer: ${why}`);
   return { kind: "none", notes };
 }
@@ -158,7 +166,7 @@ const isOnlyComments = (text: string): boolean =>
     .split("\n")
     .every((line) => /^\s*(?:#.*)?$/.test(line));
 
-export function decodeText(bytes: Uint8Array): string | undefined {
+export function decodeUtf8Strictly(bytes: Uint8Array): string | undefined {
   try {
     // Keep a byte order mark, because the document is recorded exactly as it was given.
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
@@ -167,7 +175,10 @@ export function decodeText(bytes: Uint8Array): string | undefined {
   }
 }
 
-export function argumentProblem(value: string | undefined, pin: string | undefined): AppError | undefined {
+export function validateConfigKernelArguments(
+  value: string | undefined,
+  pin: string | undefined,
+): AppError | undefined {
   if (pin !== undefined && !/^[0-9a-f]{64}$/.test(pin)) {
     return appError("argument", "corium.config.sha256 is not 64 hexadecimal digits");
   }
@@ -175,12 +186,12 @@ export function argumentProblem(value: string | undefined, pin: string | undefin
     return pin === undefined ? undefined : appError("argument", "corium.config.sha256 is given without corium.config");
   }
   if (value.startsWith("http://") && pin === undefined) {
-    return appError("argument", `corium.config=${shownUrl(value)} is plain http`, {
+    return appError("argument", `corium.config=${redactUrl(value)} is plain http`, {
       hint: "use https, or pin the content with corium.config.sha256=",
     });
   }
   if (/^(?:https?:\/\/[^/]|medium:\/.|\/.)/.test(value)) return undefined;
-  return appError("argument", `corium.config=${shownUrl(value)} is neither an absolute path nor an https URL`, {
+  return appError("argument", `corium.config=${redactUrl(value)} is neither an absolute path nor an https URL`, {
     hint: "e.g. corium.config=/corium/node-1.yaml or corium.config=https://seed.example.net/node-1.yaml",
   });
 }
@@ -189,10 +200,10 @@ export function argumentProblem(value: string | undefined, pin: string | undefin
  * Adds a warning if a document fetched over plain http contains secrets, because anyone on the provisioning network
  * could read them.
  */
-export function warnClearText(found: FoundSource, notes: string[]): Source {
+export function warnAboutSecretsOverHttp(found: FoundDocument, notes: string[]): DocumentSearchResult {
   const secrets: string[] = [];
   const note = (path: string): string => (secrets.push(path), "");
-  redactPlain(parseDocument(found.text, { nowMs: 0 }).raw, { mark: note });
+  redactRawDocument(parseDocument(found.text, { nowMs: 0 }).raw, { mark: note });
   if (secrets.length > 0) notes.push(`${found.origin} came over plain http and holds secrets: ${secrets.join(", ")}`);
   return found;
 }

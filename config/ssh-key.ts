@@ -29,9 +29,9 @@ function fieldsOf(blob: Buffer): readonly Buffer[] {
   return at === blob.length ? fields : [];
 }
 
-export const spellKey = (line: string): string => line.trim().replace(/[ \t]+/g, " ");
+export const normalizeSshKeyLine = (line: string): string => line.trim().replace(/[ \t]+/g, " ");
 
-export function isSshKey(line: string): boolean {
+export function isSshPublicKey(line: string): boolean {
   const [, type = "", encoded = ""] = (line.length > 4096 ? null : LINE.exec(line)) ?? [];
   const blob = Buffer.from(encoded, "base64");
   const [name, ...rest] = fieldsOf(blob);

@@ -1,11 +1,11 @@
 import { LineCounter } from "yaml";
 import { composeYaml } from "./compose.ts";
-import { nodeZlib } from "../lib/core/builtin.ts";
+import { loadNodeZlib } from "../lib/core/builtin.ts";
 import { Secret } from "../lib/core/secret.ts";
 import { parseIp } from "./ip.ts";
-import type { Problem } from "./messages/codes.ts";
-import { ruleSays } from "./messages/rules.ts";
-import { getAt } from "./path.ts";
+import type { ValidationProblem } from "./messages/codes.ts";
+import { ruleMessages } from "./messages/rules.ts";
+import { getValueAtPath } from "./path.ts";
 
 export interface JoinToken {
   /** The public part of the token, which identifies it in the cluster's token list. */
@@ -28,7 +28,7 @@ const ROLES: ReadonlyMap<string, JoinToken["role"]> = new Map([
  * Parses a k0s join token, which is a gzipped kubeconfig in base64. Returns undefined if it is invalid. The token's
  * content is never quoted in messages.
  */
-export function readJoinToken(text: string): JoinToken | undefined {
+export function parseJoinToken(text: string): JoinToken | undefined {
   const decoded = decodeJoinToken(text);
   return "why" in decoded ? undefined : decoded;
 }
@@ -40,7 +40,7 @@ export function decodeJoinToken(text: string): JoinToken | { readonly why: strin
   if (!/^[A-Za-z0-9+/]+={0,2}$/.test(base64)) return { why: "it is not base64" };
   let kubeconfig: unknown;
   try {
-    const plain = nodeZlib().gunzipSync(Buffer.from(base64, "base64"), { maxOutputLength: 1024 * 1024 });
+    const plain = loadNodeZlib().gunzipSync(Buffer.from(base64, "base64"), { maxOutputLength: 1024 * 1024 });
     const composed = composeYaml(plain.toString("utf8"), new LineCounter(), (document) => document);
     const [document, ...others] = composed.kind === "composed" ? composed.documents : [];
     if (document === undefined || others.length > 0 || document.errors.length > 0) return { why: NO_KUBECONFIG };
@@ -51,10 +51,10 @@ export function decodeJoinToken(text: string): JoinToken | { readonly why: strin
     return { why: isTruncated ? "its end is missing" : NO_KUBECONFIG };
   }
   if (base64.length % 4 !== 0) return { why: "its end is missing" };
-  const server = getAt(kubeconfig, ["clusters", 0, "cluster", "server"]);
-  const authority = getAt(kubeconfig, ["clusters", 0, "cluster", "certificate-authority-data"]);
+  const server = getValueAtPath(kubeconfig, ["clusters", 0, "cluster", "server"]);
+  const authority = getValueAtPath(kubeconfig, ["clusters", 0, "cluster", "certificate-authority-data"]);
   const role = ROLES.get(currentUser(kubeconfig) ?? "");
-  const secret = getAt(kubeconfig, ["users", 0, "user", "token"]);
+  const secret = getValueAtPath(kubeconfig, ["users", 0, "user", "token"]);
   if (role === undefined) return { why: `the kubeconfig in it is for none of ${[...ROLES.keys()].join(", ")}` };
   if (typeof server !== "string" || !isJoinUrl(server)) return { why: "the kubeconfig in it names no server" };
   const [bearerText, id] = typeof secret === "string" ? (/^([a-z0-9]{6})\.[a-z0-9]{16}$/.exec(secret) ?? []) : [];
@@ -65,18 +65,18 @@ export function decodeJoinToken(text: string): JoinToken | { readonly why: strin
 }
 
 /** The reason to report when a join token has no usable CA certificate. */
-export const NO_AUTHORITY = "it holds no cluster CA";
+export const TOKEN_WITHOUT_CA_REASON = "it holds no cluster CA";
 const NO_KUBECONFIG = "it does not hold a compressed kubeconfig";
 
 const isJoinUrl = (text: string): boolean => /^https:\/\/[^\s/]+/.test(text) && URL.canParse(text);
 
 /** Returns the user of the current context, whose name determines the token's role. */
 function currentUser(kubeconfig: unknown): string | undefined {
-  const current = getAt(kubeconfig, ["current-context"]);
-  const contexts = getAt(kubeconfig, ["contexts"]);
+  const current = getValueAtPath(kubeconfig, ["current-context"]);
+  const contexts = getValueAtPath(kubeconfig, ["contexts"]);
   const list: readonly unknown[] = Array.isArray(contexts) ? contexts : [];
-  const context = list.find((item) => getAt(item, ["name"]) === current) ?? list[0];
-  const user = getAt(context, ["context", "user"]) ?? getAt(kubeconfig, ["users", 0, "name"]);
+  const context = list.find((item) => getValueAtPath(item, ["name"]) === current) ?? list[0];
+  const user = getValueAtPath(context, ["context", "user"]) ?? getValueAtPath(kubeconfig, ["users", 0, "name"]);
   return typeof user === "string" ? user : undefined;
 }
 
@@ -84,9 +84,12 @@ function currentUser(kubeconfig: unknown): string | undefined {
  * Returns a warning if the token's server differs from the cluster endpoint. The token may be for another cluster, or
  * just use another route to the same one.
  */
-export function serverElsewhere({ server }: JoinToken, endpoint: string | undefined): Problem | undefined {
+export function checkTokenServerMatchesEndpoint(
+  { server }: JoinToken,
+  endpoint: string | undefined,
+): ValidationProblem | undefined {
   const host = new URL(server).hostname;
-  return endpoint === undefined || isSameHost(host, endpoint) ? undefined : ruleSays.tokenServer(host, endpoint);
+  return endpoint === undefined || isSameHost(host, endpoint) ? undefined : ruleMessages.tokenServer(host, endpoint);
 }
 
 /** Compares hostnames as text and IP addresses by value, so that `fd00::1` equals `[fd00:0::1]`. */

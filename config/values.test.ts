@@ -2,11 +2,11 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { isIP } from "node:net";
-import { deviceKey, devicePathProblem, isUnstableDevice, parseSize } from "./device.ts";
+import { deviceComparisonKey, findDevicePathProblem, isUnstableDeviceName, parseSize } from "./device.ts";
 import { parseDuration } from "./duration.ts";
-import { contains, maskCidr, overlaps, parseCidr, parseIp } from "./ip.ts";
-import { isDnsName, isForbiddenNodeLabel, isQualifiedName, nearest } from "./names.ts";
-import { formatPath } from "./path.ts";
+import { cidrContains, clearCidrHostBits, cidrsOverlap, parseCidr, parseIp } from "./ip.ts";
+import { isDnsName, isForbiddenNodeLabel, isKubernetesQualifiedName, findClosestWord } from "./names.ts";
+import { formatDocumentPath } from "./path.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -36,11 +36,11 @@ describe("addresses", () => {
     );
     fc.assert(
       fc.property(cidr, ([address, prefix]) => {
-        const masked = parseCidr(maskCidr(`${address}/${prefix}`));
+        const masked = parseCidr(clearCidrHostBits(`${address}/${prefix}`));
         const ip = parseIp(address);
         if (masked === undefined || ip === undefined) throw new Error("not read");
         expect(masked.hasHostBits).toBe(false);
-        expect(contains(masked, ip)).toBe(true);
+        expect(cidrContains(masked, ip)).toBe(true);
       }),
     );
   });
@@ -48,7 +48,7 @@ describe("addresses", () => {
   test("ranges of two families never overlap", () => {
     const [four, six] = [parseCidr("0.0.0.0/0"), parseCidr("::/0")];
     if (four === undefined || six === undefined) throw new Error("not read");
-    expect(overlaps(four, six)).toBe(false);
+    expect(cidrsOverlap(four, six)).toBe(false);
   });
 });
 
@@ -85,7 +85,7 @@ describe("devices", () => {
     ["/dev/mapper/control", "no-disk"],
     ["sda", "not-dev"],
     ["/dev", "not-dev"],
-  ] as const)("refuses %s as a whole disk: %s", (path, why) => expect(devicePathProblem(path)).toBe(why));
+  ] as const)("refuses %s as a whole disk: %s", (path, why) => expect(findDevicePathProblem(path)).toBe(why));
 
   test.each([
     "/dev/sda",
@@ -101,16 +101,16 @@ describe("devices", () => {
     "/dev/disk/by-diskseq/3",
     "/dev/mapper/mpatha",
     "/dev/block/8:0",
-  ])("accepts %s as a whole disk", (path) => expect(devicePathProblem(path)).toBeUndefined());
+  ])("accepts %s as a whole disk", (path) => expect(findDevicePathProblem(path)).toBeUndefined());
 
   test("distinguishes discovery-order names from stable ones", () => {
-    expect(isUnstableDevice("/dev/sdb")).toBe(true);
-    expect(isUnstableDevice("/dev/disk/by-id/ata-X")).toBe(false);
+    expect(isUnstableDeviceName("/dev/sdb")).toBe(true);
+    expect(isUnstableDeviceName("/dev/disk/by-id/ata-X")).toBe(false);
   });
 
   test("gives equal selectors the same key regardless of field order", () => {
-    expect(deviceKey({ serial: "A", type: "ssd" })).toBe(deviceKey({ type: "ssd", serial: "A" }));
-    expect(deviceKey({ serial: "A" })).not.toBe(deviceKey({ model: "A" }));
+    expect(deviceComparisonKey({ serial: "A", type: "ssd" })).toBe(deviceComparisonKey({ type: "ssd", serial: "A" }));
+    expect(deviceComparisonKey({ serial: "A" })).not.toBe(deviceComparisonKey({ model: "A" }));
   });
 
   test("sizes need their unit", () => {
@@ -140,13 +140,13 @@ describe("names", () => {
     ]) {
       expect([key, isForbiddenNodeLabel(key)]).toEqual([key, false]);
     }
-    expect(isQualifiedName("example.com/a/b")).toBe(false);
+    expect(isKubernetesQualifiedName("example.com/a/b")).toBe(false);
   });
 
   test("suggests the closest known key", () => {
-    expect(nearest("endpont", ["name", "endpoint"])).toBe("endpoint");
-    expect(nearest("miror", ["disk", "mirror", "wipe"])).toBe("mirror");
-    expect(nearest("xyzzy", ["name", "endpoint"])).toBeUndefined();
+    expect(findClosestWord("endpont", ["name", "endpoint"])).toBe("endpoint");
+    expect(findClosestWord("miror", ["disk", "mirror", "wipe"])).toBe("mirror");
+    expect(findClosestWord("xyzzy", ["name", "endpoint"])).toBeUndefined();
   });
 });
 
@@ -158,7 +158,7 @@ describe("durations and paths", () => {
   });
 
   test("keys with dots and slashes are quoted", () => {
-    expect(formatPath(["node", "labels", "example.com/x"])).toBe('node.labels["example.com/x"]');
-    expect(formatPath(["wireguard", 0, "peers", 1, "endpoint"])).toBe("wireguard[0].peers[1].endpoint");
+    expect(formatDocumentPath(["node", "labels", "example.com/x"])).toBe('node.labels["example.com/x"]');
+    expect(formatDocumentPath(["wireguard", 0, "peers", 1, "endpoint"])).toBe("wireguard[0].peers[1].endpoint");
   });
 });

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { parseDocument } from "./load.ts";
-import { examplesNowMs, readExamples } from "../test/support/examples.ts";
-import { blocksOf, withBlocks } from "./with-blocks.ts";
-import { withInstall } from "./with-install.ts";
+import { examplesNowMs, readExampleDocuments } from "../test/support/examples.ts";
+import { extractSharedBlocks, mergeSharedBlocks } from "./with-blocks.ts";
+import { withInstallBlock } from "./with-install.ts";
 
 const unwrap = <T>(result: { readonly ok: true; readonly value: T } | { readonly ok: false }): T => {
   if (!result.ok) throw new Error(JSON.stringify(result));
@@ -38,7 +38,7 @@ manifests:
         content: |
           kind: ConfigMap
 `;
-    const composed = unwrap(withBlocks(NODE_DOCUMENT, unwrap(blocksOf(source))));
+    const composed = unwrap(mergeSharedBlocks(NODE_DOCUMENT, unwrap(extractSharedBlocks(source))));
     expect(composed).toBe(`# the second controller
 role: controller
 node:
@@ -67,16 +67,19 @@ manifests:
   - { name: a, chart: oci://r.example.com/a, version: 1.2.3, values: &v ${values} }
   - { name: b, chart: oci://r.example.com/b, version: 1.2.3, values: *v }
 `;
-    const composed = unwrap(withBlocks(NODE_DOCUMENT, unwrap(blocksOf(source))));
+    const composed = unwrap(mergeSharedBlocks(NODE_DOCUMENT, unwrap(extractSharedBlocks(source))));
     expect(composed.split(values)).toHaveLength(3);
     const read = (text: string) => parseDocument(text, { nowMs: 0 }).document?.addons;
     expect(read(composed)).toEqual(read(`role: controller\n${source}`));
   });
 
   test("keeps the meaning of every documented example when its own blocks or a new install block are merged in", () => {
-    for (const { name, text, parsed } of readExamples()) {
+    for (const { name, text, parsed } of readExampleDocuments()) {
       const disk = { serial: "0123" };
-      const written = [withBlocks(text, unwrap(blocksOf(text))), withInstall(text, { disk, wipe: true })].map(unwrap);
+      const written = [
+        mergeSharedBlocks(text, unwrap(extractSharedBlocks(text))),
+        withInstallBlock(text, { disk, wipe: true }),
+      ].map(unwrap);
       const [same, moved] = written.map((each) => parseDocument(each, { nowMs: examplesNowMs }).document);
       expect([name, same]).toEqual([name, parsed.document]);
       expect([name, moved]).toEqual([name, { ...parsed.document, install: { disk, wipe: true } } as typeof moved]);
@@ -84,7 +87,7 @@ manifests:
   });
 
   test("removes omitted cluster-wide blocks and keeps omitted per-node blocks", () => {
-    const { document } = parseDocument(unwrap(withBlocks(NODE_DOCUMENT, "")), { nowMs: 0 });
+    const { document } = parseDocument(unwrap(mergeSharedBlocks(NODE_DOCUMENT, "")), { nowMs: 0 });
     expect([document?.addons, document?.backup?.enabled]).toEqual([[], true]);
   });
 
@@ -92,7 +95,7 @@ manifests:
     const own = "#cloud-config\ncorium:\n  role: controller\n  node: {name: n2}\n";
     const source =
       "#cloud-config\ncorium:\n  addons: [{name: a, chart: 'oci://r.example.com/a'}]\n  role: controller\n";
-    const composed = unwrap(withBlocks(own, unwrap(blocksOf(source))));
+    const composed = unwrap(mergeSharedBlocks(own, unwrap(extractSharedBlocks(source))));
     expect(composed.startsWith("#cloud-config\n")).toBe(true);
     const { document } = parseDocument(composed, { nowMs: 0 });
     expect([document?.node.name, document?.addons.map(({ name }) => name)]).toEqual(["n2", ["a"]]);
@@ -100,24 +103,26 @@ manifests:
 
   test("expands an alias whose anchor is in another block", () => {
     const source = "cluster: {name: &n shop}\naddons: [{name: *n, chart: 'oci://r.example.com/a'}]\n";
-    const blocks = unwrap(blocksOf(source));
+    const blocks = unwrap(extractSharedBlocks(source));
     expect(blocks).not.toMatch(/[&*]n/);
     expect(parseDocument(blocks, { nowMs: 0 }).document?.addons[0]?.name).toBe("shop");
   });
 
   test("refuses an unsupported block, a non-map, and removing an anchor that is still in use", () => {
-    expect(withBlocks(NODE_DOCUMENT, "role: worker\n")).toMatchObject({ ok: false, error: { code: "blocks" } });
-    expect(withBlocks(NODE_DOCUMENT, "- a\n")).toMatchObject({ ok: false, error: { code: "blocks" } });
+    expect(mergeSharedBlocks(NODE_DOCUMENT, "role: worker\n")).toMatchObject({ ok: false, error: { code: "blocks" } });
+    expect(mergeSharedBlocks(NODE_DOCUMENT, "- a\n")).toMatchObject({ ok: false, error: { code: "blocks" } });
     const tangled = "addons: [{name: &n a, chart: 'oci://r.example.com/a'}]\nnode: {name: *n}\n";
-    expect(withBlocks(tangled, "")).toMatchObject({ ok: false, error: { code: "not-editable" } });
+    expect(mergeSharedBlocks(tangled, "")).toMatchObject({ ok: false, error: { code: "not-editable" } });
   });
 
   test("yields valid empty blocks for a document that has none", () => {
     for (const without of ["role: single\n", ""]) {
-      const blocks = unwrap(blocksOf(without));
+      const blocks = unwrap(extractSharedBlocks(without));
       // Empty text is not a valid document, so it would make removing the last add-on fail validation.
       expect(parseDocument(blocks, { nowMs: 0 }).findings).toEqual([]);
-      expect(parseDocument(unwrap(withBlocks(NODE_DOCUMENT, blocks)), { nowMs: 0 }).document?.addons).toEqual([]);
+      expect(parseDocument(unwrap(mergeSharedBlocks(NODE_DOCUMENT, blocks)), { nowMs: 0 }).document?.addons).toEqual(
+        [],
+      );
     }
   });
 });

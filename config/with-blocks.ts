@@ -8,7 +8,7 @@ import type { AppError } from "../lib/core/app-error.ts";
 import { fail } from "../lib/core/app-error.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
-import { openText } from "./edited-text.ts";
+import { parseEditableYaml } from "./edited-text.ts";
 
 /** These blocks are the same on every controller. An omitted one is removed from the document. */
 const CLUSTER_WIDE_BLOCKS = ["addons", "manifests", "k0s"] as const;
@@ -24,7 +24,7 @@ interface EditableDocument {
 
 /** Parses a document for editing. In a cloud-config, the root is the map under `corium`. */
 function parseForEditing(text: string): EditableDocument | undefined {
-  const document = openText(text);
+  const document = parseEditableYaml(text);
   if (document.errors.length > 0) return undefined;
   if (document.contents === null) return { document };
   const root = document.has("corium") ? document.get("corium", true) : document.contents;
@@ -49,12 +49,12 @@ const keyOf = (key: unknown): unknown => (isScalar(key) ? key.value : key);
 const NO_BLOCKS = "addons: []\n";
 
 /** Extracts the shareable blocks of a validated document as YAML, with their comments. */
-export function blocksOf(text: string): Result<string, AppError> {
+export function extractSharedBlocks(text: string): Result<string, AppError> {
   const opened = parseForEditing(text);
   if (opened === undefined) return fail("not-editable", "the blocks of this document can't be taken out of it");
   expandAliases(opened);
   const { root } = opened;
-  const extracted = openText("{}");
+  const extracted = parseEditableYaml("{}");
   const map = extracted.createNode({}) as YAMLMap;
   map.items = (root?.items ?? []).filter(({ key }) => SHAREABLE_BLOCKS.includes(String(keyOf(key))));
   if (map.items.length === 0) return ok(NO_BLOCKS);
@@ -66,7 +66,7 @@ export function blocksOf(text: string): Result<string, AppError> {
  * Returns the node's document with the given blocks merged in. Both inputs must be validated. Comments and all other
  * blocks are preserved.
  */
-export function withBlocks(nodeDocument: string, blocks: string): Result<string, AppError> {
+export function mergeSharedBlocks(nodeDocument: string, blocks: string): Result<string, AppError> {
   const target = parseForEditing(nodeDocument);
   const opened = parseForEditing(blocks);
   if (opened === undefined) return fail("blocks", "the blocks are no map of blocks");

@@ -1,19 +1,19 @@
 /** Edits one field of a document's text, preserving comments and everything else. This module does no I/O. */
 import { type AppError, fail } from "../lib/core/app-error.ts";
 import { ok, type Result } from "../lib/core/result.ts";
-import { openText, writtenOut } from "./edited-text.ts";
-import { formatPath, type Path } from "./path.ts";
+import { parseEditableYaml, toEditableYamlValue } from "./edited-text.ts";
+import { formatDocumentPath, type DocumentPath } from "./path.ts";
 
 /** Returns the validated document `text` with one field set. A value of `undefined` removes the field or list entry. */
-export function withField(text: string, path: Path, value: unknown): Result<string, AppError> {
-  const document = openText(text);
+export function withDocumentField(text: string, path: DocumentPath, value: unknown): Result<string, AppError> {
+  const document = parseEditableYaml(text);
   try {
     const at = document.has("corium") ? ["corium", ...path] : path;
     if (value === undefined) document.deleteIn(at);
-    else document.setIn(at, document.createNode(writtenOut(value)));
+    else document.setIn(at, document.createNode(toEditableYamlValue(value)));
     return ok(document.toString({ lineWidth: 0 }));
   } catch {
-    return fail("not-editable", `${formatPath(path)} can't be changed in the node's document`, {
+    return fail("not-editable", `${formatDocumentPath(path)} can't be changed in the node's document`, {
       hint: "apply one to it first that has no YAML anchor or alias there",
     });
   }

@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import { parseDocument } from "./load.ts";
-import { withInstall } from "./with-install.ts";
+import { withInstallBlock } from "./with-install.ts";
 
 const chosen = { disk: { serial: "A" }, wipe: false };
 const composed = (text: string, install = chosen): string => {
-  const result = withInstall(text, install);
+  const result = withInstallBlock(text, install);
   if (!result.ok) throw new Error(result.error.message);
   return result.value;
 };
@@ -45,12 +45,12 @@ describe("setting the install block", () => {
   test("handles a comment-only document, a flow mapping and a mirror disk", () => {
     expect(parsed(composed("# nothing yet\n")).document?.install?.disk).toEqual({ serial: "A" });
     expect(parsed(composed("{role: single}")).document).toMatchObject({ role: "single", install: { wipe: false } });
-    const mirrored = withInstall("role: single\n", { ...chosen, mirror: "/dev/disk/by-path/x" });
+    const mirrored = withInstallBlock("role: single\n", { ...chosen, mirror: "/dev/disk/by-path/x" });
     expect(mirrored.ok && parsed(mirrored.value).document?.install?.mirror).toBe("/dev/disk/by-path/x");
   });
 
   test("refuses a document that is not a mapping instead of overwriting it", () => {
-    expect(withInstall("- a\n", chosen)).toMatchObject({ ok: false, error: { code: "not-editable" } });
-    expect(withInstall("corium: &a\n", chosen).ok).toBe(false);
+    expect(withInstallBlock("- a\n", chosen)).toMatchObject({ ok: false, error: { code: "not-editable" } });
+    expect(withInstallBlock("corium: &a\n", chosen).ok).toBe(false);
   });
 });

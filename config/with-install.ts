@@ -5,7 +5,7 @@ import { fail } from "../lib/core/app-error.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
 import type { DeviceRef } from "./document.ts";
-import { openText, writtenOut } from "./edited-text.ts";
+import { parseEditableYaml, toEditableYamlValue } from "./edited-text.ts";
 
 export interface InstallBlock {
   readonly disk: DeviceRef;
@@ -14,7 +14,7 @@ export interface InstallBlock {
 }
 
 /** Returns the validated document `text` with a new `install` block. Comments and all other blocks are preserved. */
-export function withInstall(text: string, install: InstallBlock): Result<string, AppError> {
+export function withInstallBlock(text: string, install: InstallBlock): Result<string, AppError> {
   const { disk, mirror, wipe } = install;
   const block = {
     disk,
@@ -22,7 +22,7 @@ export function withInstall(text: string, install: InstallBlock): Result<string,
     // Write `wipe` only if it is needed, so that no unnecessary permission to erase stays in the document.
     ...(wipe ? { wipe: true } : {}),
   };
-  const document = openText(text);
+  const document = parseEditableYaml(text);
   // The document is empty or has only comments.
   if (document.contents === null && document.errors.length === 0) return ok(`${text}${stringify({ install: block })}`);
   // In a cloud-config, the configuration is under the `corium` key.
@@ -33,6 +33,6 @@ export function withInstall(text: string, install: InstallBlock): Result<string,
       hint: "write the block into it yourself",
     });
   }
-  root.set("install", document.createNode(writtenOut(block)));
+  root.set("install", document.createNode(toEditableYamlValue(block)));
   return ok(document.toString({ lineWidth: 0 }));
 }

@@ -4,7 +4,7 @@ import type { AppError } from "../lib/core/app-error.ts";
 import { fail } from "../lib/core/app-error.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
-import { isBlank, openText, writtenOut } from "./edited-text.ts";
+import { isNullYamlNode, parseEditableYaml, toEditableYamlValue } from "./edited-text.ts";
 
 const notEditable = (): Result<never, AppError> =>
   fail(
@@ -20,18 +20,18 @@ const notEditable = (): Result<never, AppError> =>
  * preserved.
  */
 export function withOperatorCa(text: string, pem: string): Result<string, AppError> {
-  const document = openText(text);
+  const document = parseEditableYaml(text);
   // In a cloud-config, the configuration is under the `corium` key.
   const root = document.has("corium") ? document.get("corium", true) : document.contents;
   const apiNode = isMap(root) ? root.get("api", true) : undefined;
   // Treat `api:` without a value as absent.
-  const api = isBlank(apiNode) ? undefined : apiNode;
+  const api = isNullYamlNode(apiNode) ? undefined : apiNode;
   if (document.errors.length > 0 || !isMap(root) || (api !== undefined && !isMap(api))) {
     return notEditable();
   }
   const literal = new Scalar(pem);
   literal.type = Scalar.BLOCK_LITERAL;
-  if (api === undefined) root.set("api", document.createNode(writtenOut({ enabled: true })));
+  if (api === undefined) root.set("api", document.createNode(toEditableYamlValue({ enabled: true })));
   const block = root.get("api", true);
   if (!isMap(block)) return notEditable();
   for (const key of ["operatorCAFrom", "insecure"]) block.delete(key);

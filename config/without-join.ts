@@ -3,14 +3,14 @@
  * I/O.
  */
 import { isMap } from "yaml";
-import { openText } from "./edited-text.ts";
+import { parseEditableYaml } from "./edited-text.ts";
 
 /**
  * Removes the `join` block, preserving comments and all other blocks. Returns the text unchanged if the block cannot be
  * removed.
  */
-export function withoutJoin(text: string): string {
-  const document = openText(text);
+export function withoutJoinBlock(text: string): string {
+  const document = parseEditableYaml(text);
   // In a cloud-config, the configuration is under the `corium` key.
   const root = document.has("corium") ? document.get("corium", true) : document.contents;
   if (document.errors.length > 0 || !isMap(root) || !root.delete("join")) return text;

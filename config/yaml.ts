@@ -4,13 +4,13 @@
  */
 import { isAlias, isMap, isPair, isScalar, isSeq, LineCounter } from "yaml";
 import type { Alias, Document as YamlDocument, Node, Pair, YAMLMap } from "yaml";
-import { composeYaml, MAX_DEPTH } from "./compose.ts";
-import type { Problem } from "./messages/codes.ts";
-import { decodeSays } from "./messages/decode.ts";
-import { kindName } from "./messages/kinds.ts";
-import { isMisspelling, nearest } from "./names.ts";
-import { formatPath, type Path } from "./path.ts";
-import { fromEntries } from "./schema/walk.ts";
+import { composeYaml, MAX_YAML_DEPTH } from "./compose.ts";
+import type { ValidationProblem } from "./messages/codes.ts";
+import { decodeMessages } from "./messages/decode.ts";
+import { valueTypeNames } from "./messages/kinds.ts";
+import { isMisspelling, findClosestWord } from "./names.ts";
+import { formatDocumentPath, type DocumentPath } from "./path.ts";
+import { objectFromEntriesSafely } from "./schema/walk.ts";
 
 const MAX_BYTES = 1024 * 1024;
 const MAX_ALIASED_VALUES = 10_000;
@@ -21,7 +21,7 @@ const MAX_KEY_LENGTH = 1024;
  * The location of a value, as character offsets into the text after CRLF was converted to LF. `source` is a scalar
  * exactly as written.
  */
-export interface Place {
+export interface YamlValueLocation {
   readonly key?: number;
   readonly value: number;
   readonly source?: string;
@@ -31,48 +31,48 @@ export interface Place {
   readonly comment?: string;
 }
 
-export interface Position {
+export interface TextPosition {
   readonly line: number;
   readonly column: number;
 }
 
-export interface PlacedProblem extends Problem {
-  readonly path: Path;
+export interface ProblemAtPath extends ValidationProblem {
+  readonly path: DocumentPath;
   /** The offset in the text, for problems that do not belong to a value in the document. */
   readonly offset?: number;
 }
 
-export interface Decoded {
-  readonly problems: readonly PlacedProblem[];
+export interface DecodedYaml {
+  readonly problems: readonly ProblemAtPath[];
   /** The top-level configuration map, absent if the text has none. */
   readonly root?: Readonly<Record<string, unknown>>;
-  readonly places: ReadonlyMap<string, Place>;
-  readonly positionOf: (offset: number) => Position;
+  readonly places: ReadonlyMap<string, YamlValueLocation>;
+  readonly positionOf: (offset: number) => TextPosition;
 }
 
 /** Thrown to abort decoding when the whole document is invalid. */
 class FatalDecodeError extends Error {
-  readonly problem: Problem;
+  readonly problem: ValidationProblem;
   readonly offset: number | undefined;
-  constructor(problem: Problem, offset?: number) {
+  constructor(problem: ValidationProblem, offset?: number) {
     super(problem.message);
     this.problem = problem;
     this.offset = offset;
   }
 }
 
-export function decode(source: string | Uint8Array, rootKeys: readonly string[]): Decoded {
+export function decodeYamlDocument(source: string | Uint8Array, rootKeys: readonly string[]): DecodedYaml {
   const lines = new LineCounter();
-  const positionOf = (offset: number): Position => {
+  const positionOf = (offset: number): TextPosition => {
     const { line, col } = lines.linePos(offset);
     return { line: Math.max(1, line), column: Math.max(1, col) };
   };
-  const decoder = { problems: [] as PlacedProblem[], places: new Map<string, Place>(), lines };
+  const decoder = { problems: [] as ProblemAtPath[], places: new Map<string, YamlValueLocation>(), lines };
   const empty = { places: decoder.places, positionOf };
   try {
     return { ...empty, ...decodeText(readText(source, lines), rootKeys, decoder, positionOf) };
   } catch (error) {
-    const fatalError = error instanceof RangeError ? new FatalDecodeError(decodeSays.tooDeep()) : error;
+    const fatalError = error instanceof RangeError ? new FatalDecodeError(decodeMessages.tooDeep()) : error;
     if (!(fatalError instanceof FatalDecodeError)) throw error;
     const offset = fatalError.offset === undefined ? {} : { offset: fatalError.offset };
     return { ...empty, problems: [...decoder.problems, { ...fatalError.problem, path: [], ...offset }] };
@@ -81,34 +81,34 @@ export function decode(source: string | Uint8Array, rootKeys: readonly string[])
 
 function readText(source: string | Uint8Array, lines: LineCounter): string {
   const size = typeof source === "string" ? Buffer.byteLength(source) : source.byteLength;
-  if (size > MAX_BYTES) throw new FatalDecodeError(decodeSays.tooLarge());
+  if (size > MAX_BYTES) throw new FatalDecodeError(decodeMessages.tooLarge());
   let text: string;
   try {
     text = typeof source === "string" ? source : new TextDecoder("utf-8", { fatal: true }).decode(source);
   } catch {
-    throw new FatalDecodeError(decodeSays.notUtf8());
+    throw new FatalDecodeError(decodeMessages.notUtf8());
   }
-  if (text.includes("\ufffd\ufffd")) throw new FatalDecodeError(decodeSays.notUtf8());
+  if (text.includes("\ufffd\ufffd")) throw new FatalDecodeError(decodeMessages.notUtf8());
   const plain = text.replace(/^\ufeff/, "").replace(/\r\n?/g, "\n");
   const nul = plain.indexOf("\0");
   // Many NUL bytes indicate UTF-16, which has one next to every ASCII character.
   if (nul >= 0 && plain.split("\0", 1001).length > Math.min(1000, plain.length / 4))
-    throw new FatalDecodeError(decodeSays.notUtf8());
+    throw new FatalDecodeError(decodeMessages.notUtf8());
   const loneSurrogateAt = plain.isWellFormed() ? -1 : plain.search(LONE_SURROGATE);
   if (nul < 0 && loneSurrogateAt < 0) return plain;
   lines.addNewLine(0);
   for (let at = plain.indexOf("\n"); at >= 0; at = plain.indexOf("\n", at + 1)) lines.addNewLine(at + 1);
   throw nul < 0
-    ? new FatalDecodeError(decodeSays.halfCharacter(), loneSurrogateAt)
-    : new FatalDecodeError(decodeSays.nul(), nul);
+    ? new FatalDecodeError(decodeMessages.halfCharacter(), loneSurrogateAt)
+    : new FatalDecodeError(decodeMessages.nul(), nul);
 }
 
 /** A lone surrogate can only arrive in a JSON request, and cannot be stored in a UTF-8 file. */
 const LONE_SURROGATE = /[\ud800-\udbff](?![\udc00-\udfff])|(?<![\ud800-\udbff])[\udc00-\udfff]/;
 
 interface Decoder {
-  readonly problems: PlacedProblem[];
-  readonly places: Map<string, Place>;
+  readonly problems: ProblemAtPath[];
+  readonly places: Map<string, YamlValueLocation>;
   readonly lines: LineCounter;
 }
 
@@ -116,14 +116,17 @@ function decodeText(
   text: string,
   rootKeys: readonly string[],
   decoder: Decoder,
-  positionOf: (offset: number) => Position,
-): Pick<Decoded, "problems" | "root"> {
+  positionOf: (offset: number) => TextPosition,
+): Pick<DecodedYaml, "problems" | "root"> {
   const composed = composeYaml(text, decoder.lines, (document) => document);
   if (composed.kind !== "composed") {
     const isDeep = composed.kind === "too-deep";
-    throw new FatalDecodeError(isDeep ? decodeSays.tooDeep() : decodeSays.syntax("OPEN_BRACKET"), composed.offset);
+    throw new FatalDecodeError(
+      isDeep ? decodeMessages.tooDeep() : decodeMessages.syntax("OPEN_BRACKET"),
+      composed.offset,
+    );
   }
-  if (composed.directiveAt !== undefined) throw new FatalDecodeError(decodeSays.directive(), composed.directiveAt);
+  if (composed.directiveAt !== undefined) throw new FatalDecodeError(decodeMessages.directive(), composed.directiveAt);
   const { documents } = composed;
   const seen = new Set<number>();
   for (const { code, pos, message } of documents.flatMap((document) => document.errors)) {
@@ -133,16 +136,17 @@ function decodeText(
     const hasTab = code === "TAB_AS_INDENT" || /^[ ]*\t/.test(text.split("\n", line)[line - 1] ?? "");
     // The library uses BAD_INDENT for both open brackets and misaligned keys. Its message tells them apart, but is
     // never shown.
-    const problem = decodeSays.syntax(code === "BAD_INDENT" && message.startsWith("Flow ") ? "OPEN_BRACKET" : code);
-    decoder.problems.push({ ...(hasTab ? decodeSays.tab() : problem), path: [], offset: pos[0] });
+    const problem = decodeMessages.syntax(code === "BAD_INDENT" && message.startsWith("Flow ") ? "OPEN_BRACKET" : code);
+    decoder.problems.push({ ...(hasTab ? decodeMessages.tab() : problem), path: [], offset: pos[0] });
   }
   if (seen.size > 0) return { problems: decoder.problems };
   const [document, ...others] = documents;
   const extra = others.find((other) => !isNullNode(other.contents));
   if (extra !== undefined) {
-    decoder.problems.push({ ...decodeSays.secondDocument(), path: [], offset: startOffset(extra.contents) });
+    decoder.problems.push({ ...decodeMessages.secondDocument(), path: [], offset: startOffset(extra.contents) });
   }
-  if (document === undefined || isNullNode(document.contents)) throw new FatalDecodeError(decodeSays.emptyDocument());
+  if (document === undefined || isNullNode(document.contents))
+    throw new FatalDecodeError(decodeMessages.emptyDocument());
   return decodeDocument(document as YamlDocument.Parsed, rootKeys, decoder, positionOf);
 }
 
@@ -150,10 +154,10 @@ function decodeDocument(
   document: YamlDocument.Parsed,
   rootKeys: readonly string[],
   decoder: Decoder,
-  positionOf: (offset: number) => Position,
-): Pick<Decoded, "problems" | "root"> {
+  positionOf: (offset: number) => TextPosition,
+): Pick<DecodedYaml, "problems" | "root"> {
   const top = document.contents;
-  if (!isMap(top)) throw new FatalDecodeError(decodeSays.notAMap(kindOf(top)), startOffset(top));
+  if (!isMap(top)) throw new FatalDecodeError(decodeMessages.notAMap(kindOf(top)), startOffset(top));
   const aliases = resolveAliases(document);
   const keys = top.items.map((pair) => (isScalar(pair.key) ? pair.key.value : undefined)).filter(isText);
   const corium = top.items.filter((pair) => isScalar(pair.key) && pair.key.value === "corium");
@@ -161,14 +165,14 @@ function decodeDocument(
   const [block, duplicate] = corium;
   if (duplicate !== undefined) {
     const line = positionOf(startOffset(block?.key)).line;
-    decoder.problems.push({ ...decodeSays.coriumTwice(line), path: [], offset: startOffset(duplicate.key) });
+    decoder.problems.push({ ...decodeMessages.coriumTwice(line), path: [], offset: startOffset(duplicate.key) });
   }
   if (block === undefined) {
     if (!keys.some((key) => rootKeys.includes(key))) {
       const known = ["corium", ...rootKeys];
       const key = keys.find((candidate) => isMisspelling(candidate, known));
       throw new FatalDecodeError(
-        decodeSays.noConfiguration(key, key === undefined ? undefined : nearest(key, known)),
+        decodeMessages.noConfiguration(key, key === undefined ? undefined : findClosestWord(key, known)),
         startOffset(top),
       );
     }
@@ -176,7 +180,7 @@ function decodeDocument(
   }
   reportForeignKeys(decoder, top);
   const value = resolveAlias(context, block.value as Node | null, startOffset(block.key));
-  if (!isMap(value)) throw new FatalDecodeError(decodeSays.coriumNotAMap(kindOf(value)), startOffset(block.key));
+  if (!isMap(value)) throw new FatalDecodeError(decodeMessages.coriumNotAMap(kindOf(value)), startOffset(block.key));
   const offset = isAlias(block.value) ? startOffset(block.value) : undefined;
   return { problems: decoder.problems, root: readMap(context, value, [], offset, 0) };
 }
@@ -192,7 +196,7 @@ function reportForeignKeys(decoder: Decoder, top: YAMLMap): void {
     .filter(({ value }) => isText(value) && value !== "corium" && !value.startsWith("x-"));
   const names = [...new Set(foreign.map(({ value }) => String(value)))];
   if (names.length > 0)
-    decoder.problems.push({ ...decodeSays.foreignKeys(names), path: [], offset: startOffset(foreign[0]) });
+    decoder.problems.push({ ...decodeMessages.foreignKeys(names), path: [], offset: startOffset(foreign[0]) });
 }
 
 /** Maps every alias to its node in one pass, because `Alias.resolve` searches the whole document on each call. */
@@ -217,14 +221,14 @@ function resolveAliases(document: YamlDocument.Parsed): ReadonlyMap<Alias, Node>
 
 interface Context extends Decoder {
   readonly aliases: ReadonlyMap<Alias, Node>;
-  readonly positionOf: (offset: number) => Position;
+  readonly positionOf: (offset: number) => TextPosition;
   readonly aliased: { count: number };
 }
 
 function resolveAlias(context: Context, node: Node | null, offset: number): Node | null {
   if (!isAlias(node)) return node;
   const target = context.aliases.get(node);
-  if (target === undefined) throw new FatalDecodeError(decodeSays.aliasWithoutAnchor(), node.range?.[0] ?? offset);
+  if (target === undefined) throw new FatalDecodeError(decodeMessages.aliasWithoutAnchor(), node.range?.[0] ?? offset);
   return target;
 }
 
@@ -235,28 +239,28 @@ function resolveAlias(context: Context, node: Node | null, offset: number): Node
 function readValue(
   context: Context,
   rawNode: Node | null,
-  path: Path,
+  path: DocumentPath,
   key: number | undefined,
   aliasAt: number | undefined,
   depth: number,
 ): unknown {
-  if (depth > MAX_DEPTH) throw new FatalDecodeError(decodeSays.tooDeep(), aliasAt ?? startOffset(rawNode));
+  if (depth > MAX_YAML_DEPTH) throw new FatalDecodeError(decodeMessages.tooDeep(), aliasAt ?? startOffset(rawNode));
   const node = resolveAlias(context, rawNode, key ?? 0);
   const at = aliasAt ?? (isAlias(rawNode) ? startOffset(rawNode) : undefined);
   if (at !== undefined && ++context.aliased.count > MAX_ALIASED_VALUES)
-    throw new FatalDecodeError(decodeSays.aliasBomb(), at);
+    throw new FatalDecodeError(decodeMessages.aliasBomb(), at);
   const value = at ?? (node === null ? (key ?? 0) : startOffset(node));
   const isPlain = isScalar(node) && node.type === "PLAIN" && node.tag === undefined;
   const source = isScalar(node) && typeof node.source === "string" ? { source: node.source, isPlain } : {};
   const comment = isNullNode(node) && typeof node?.comment === "string" ? { comment: node.comment } : {};
-  context.places.set(formatPath(path), { value, ...(key === undefined ? {} : { key }), ...source, ...comment });
+  context.places.set(formatDocumentPath(path), { value, ...(key === undefined ? {} : { key }), ...source, ...comment });
   if (node === null) return null;
   if ((isScalar(node) || isMap(node) || isSeq(node)) && !isCoreTag(node.tag)) {
-    context.problems.push({ ...decodeSays.tag(), path });
+    context.problems.push({ ...decodeMessages.tag(), path });
   }
   if (isScalar(node)) {
     if (isText(node.value) && !node.value.isWellFormed())
-      context.problems.push({ ...decodeSays.halfCharacter("value"), path });
+      context.problems.push({ ...decodeMessages.halfCharacter("value"), path });
     return node.value;
   }
   if (isSeq(node)) return node.items.map((item, index) => readItem(context, item, [...path, index], at, depth));
@@ -264,7 +268,7 @@ function readValue(
   return null;
 }
 
-function readItem(context: Context, item: unknown, path: Path, at: number | undefined, depth: number): unknown {
+function readItem(context: Context, item: unknown, path: DocumentPath, at: number | undefined, depth: number): unknown {
   // `[a: 1]` is a list that contains a single-pair map.
   const node = isPair(item) ? null : (item as Node | null);
   return readValue(context, node, path, undefined, at, depth + 1);
@@ -273,13 +277,13 @@ function readItem(context: Context, item: unknown, path: Path, at: number | unde
 function readMap(
   context: Context,
   map: YAMLMap,
-  path: Path,
+  path: DocumentPath,
   at: number | undefined,
   depth: number,
 ): Record<string, unknown> {
   const entries = new Map<string, unknown>();
   if (isTemplate(map)) {
-    context.problems.push({ ...decodeSays.template(), path });
+    context.problems.push({ ...decodeMessages.template(), path });
     return {};
   }
   for (const pair of map.items as Pair<Node, Node | null>[]) {
@@ -288,23 +292,23 @@ function readMap(
     const key = isScalar(keyNode) ? keyNode.value : undefined;
     if (typeof key !== "string") {
       const written = isScalar(keyNode) ? (keyNode.source ?? "null") : "?";
-      context.problems.push({ ...decodeSays.nonStringKey(), path: [...path, written], offset });
+      context.problems.push({ ...decodeMessages.nonStringKey(), path: [...path, written], offset });
       continue;
     }
     if (key.length > MAX_KEY_LENGTH) {
-      context.problems.push({ ...decodeSays.syntax("KEY_OVER_1024_CHARS"), path: [], offset });
+      context.problems.push({ ...decodeMessages.syntax("KEY_OVER_1024_CHARS"), path: [], offset });
       continue;
     }
     const here = [...path, key];
     if (entries.has(key)) {
-      const first = context.places.get(formatPath(here))?.key ?? 0;
-      const problem = decodeSays.duplicateKey(context.positionOf(first).line);
+      const first = context.places.get(formatDocumentPath(here))?.key ?? 0;
+      const problem = decodeMessages.duplicateKey(context.positionOf(first).line);
       context.problems.push({ ...problem, path: here, offset });
       continue;
     }
     entries.set(key, readValue(context, pair.value, here, offset, at, depth + 1));
   }
-  return fromEntries([...entries]);
+  return objectFromEntriesSafely([...entries]);
 }
 
 /** Detects an unrendered `{{ name }}` placeholder, which YAML parses as a map whose only key is a map. */
@@ -323,7 +327,7 @@ function startOffset(node: unknown): number {
 }
 
 function kindOf(node: unknown): string {
-  if (isSeq(node)) return kindName.list;
-  if (isMap(node)) return kindName.map;
-  return isNullNode(node) ? kindName.nothing : kindName.text;
+  if (isSeq(node)) return valueTypeNames.list;
+  if (isMap(node)) return valueTypeNames.map;
+  return isNullNode(node) ? valueTypeNames.nothing : valueTypeNames.text;
 }

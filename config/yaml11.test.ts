@@ -1,12 +1,12 @@
 import { describe, expect, test } from "bun:test";
 import { parseDocument } from "./load.ts";
-import { isPlainText, readPlain } from "./yaml11.ts";
+import { isStringInYaml11, parseYaml11Scalar } from "./yaml11.ts";
 
 test("parses unquoted scalars the way Helm and k0s do", () => {
-  const read = (texts: string): readonly unknown[] => texts.split(" ").map(readPlain);
+  const read = (texts: string): readonly unknown[] => texts.split(" ").map(parseYaml11Scalar);
   expect(read("yes Yes on Y true TRUE")).toEqual([true, true, true, true, true, true]);
   expect(read("no OFF n False")).toEqual([false, false, false, false]);
-  expect([readPlain(""), ...read("~ Null")]).toEqual([null, null, null]);
+  expect([parseYaml11Scalar(""), ...read("~ Null")]).toEqual([null, null, null]);
   expect(read("0400 0o400 0x1F 0b101 -0x10 1_000 +5 -0 0")).toEqual([256, 256, 31, 5, -16, 1000, 5, 0, 0]);
   expect(read(".5_0 -._5 1__0")).toEqual([0.5, -0.5, 10]);
   // A number that is not valid octal is read as decimal.
@@ -29,8 +29,8 @@ test("parses unquoted scalars the way Helm and k0s do", () => {
     "0b2",
     ".5_",
   ]) {
-    expect([text, readPlain(text)]).toEqual([text, text]);
-    expect(isPlainText(text)).toBe(true);
+    expect([text, parseYaml11Scalar(text)]).toEqual([text, text]);
+    expect(isStringInYaml11(text)).toBe(true);
   }
 });
 

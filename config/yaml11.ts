@@ -28,7 +28,7 @@ function readNumber(text: string): number | undefined {
 }
 
 /** Returns the YAML 1.1 value of a scalar that has neither quotes nor a tag. */
-export function readPlain(text: string): string | number | boolean | null {
+export function parseYaml11Scalar(text: string): string | number | boolean | null {
   if (TRUE.test(text)) return true;
   if (FALSE.test(text)) return false;
   if (NULL.test(text)) return null;
@@ -42,4 +42,4 @@ export function readPlain(text: string): string | number | boolean | null {
 }
 
 /** Returns true if Helm and k0s would read this text as a string even without quotes. */
-export const isPlainText = (text: string): boolean => typeof readPlain(text) === "string";
+export const isStringInYaml11 = (text: string): boolean => typeof parseYaml11Scalar(text) === "string";

@@ -4,7 +4,7 @@ import type { DiskFilesystemStep } from "./model.ts";
  * With `--lock`, wipefs takes the BSD lock on the disk, and udev does not probe a locked disk
  * (systemd.io/BLOCK_DEVICE_LOCKING).
  */
-export const wipeArgv = (path: string): string[] => ["wipefs", "--lock=yes", "-a", path];
+export const wipefsArgv = (path: string): string[] => ["wipefs", "--lock=yes", "-a", path];
 
 /**
  * Builds the mkfs command, which creates the filesystem without a label. A single `-F` suppresses prompts; a second one
@@ -23,15 +23,15 @@ export function mkfsArgv(step: Pick<DiskFilesystemStep, "filesystem" | "uuid" | 
  * after mkfs has succeeded and its writes are flushed. The UUID cannot be that marker: both mkfs tools write it with
  * the superblock, and we do not control which writes reach the disk first.
  */
-export const labelArgv = (step: Pick<DiskFilesystemStep, "filesystem" | "label" | "device">): string[] =>
+export const setFilesystemLabelArgv = (step: Pick<DiskFilesystemStep, "filesystem" | "label" | "device">): string[] =>
   step.filesystem === "ext4"
     ? ["tune2fs", "-L", step.label, step.device.path]
     : ["xfs_admin", "-L", step.label, step.device.path];
 
 /** Running `sync` on a device node calls fsync, which flushes both the page cache and the disk's write cache. */
-export const syncArgv = (path: string): string[] => ["sync", path];
+export const syncDeviceArgv = (path: string): string[] => ["sync", path];
 
-export function filesystemArgv(step: DiskFilesystemStep): string[][] {
-  const sync = syncArgv(step.device.path);
-  return [mkfsArgv(step), sync, labelArgv(step), sync];
+export function createFilesystemCommands(step: DiskFilesystemStep): string[][] {
+  const sync = syncDeviceArgv(step.device.path);
+  return [mkfsArgv(step), sync, setFilesystemLabelArgv(step), sync];
 }

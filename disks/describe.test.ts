@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { Signature } from "../lib/core/disk.ts";
-import { describeContent, formatSize } from "./describe.ts";
+import { describeDiskContent, formatSize } from "./describe.ts";
 import { blankDisk } from "../test/support/disks.ts";
 
 const blank = blankDisk("/dev/sda", { serial: "A", sizeBytes: 1 << 26 });
@@ -18,9 +18,9 @@ test("formats sizes in binary units with enough precision to tell disks apart", 
 
 test("collapses the 512 signatures of a ZFS pool member into one entry", () => {
   const uberblocks = Array.from({ length: 512 }, (_, index) => signatureAt("zfs_member", 0x3fc00 - index * 1024));
-  expect(describeContent({ ...blank, signatures: [signatureAt("ext4", 0x438, { label: "new" }), ...uberblocks] })).toBe(
-    'ext4 "new" on the whole disk at 0x438, zfs_member on the whole disk at 0x3fc00 and 511 other places',
-  );
+  expect(
+    describeDiskContent({ ...blank, signatures: [signatureAt("ext4", 0x438, { label: "new" }), ...uberblocks] }),
+  ).toBe('ext4 "new" on the whole disk at 0x438, zfs_member on the whole disk at 0x3fc00 and 511 other places');
 });
 
 test("lists a pair of signatures in full, and keeps different labels and devices apart", () => {
@@ -30,7 +30,7 @@ test("lists a pair of signatures in full, and keeps different labels and devices
     signatureAt("vfat", 0, { device: "/dev/sda1", where: "partition 1 at 0x0" }),
     signatureAt("vfat", 0, { device: "/dev/sda2", where: "partition 2 at 0x0", label: "EFI" }),
   ];
-  expect(describeContent({ ...blank, signatures })).toBe(
+  expect(describeDiskContent({ ...blank, signatures })).toBe(
     'gpt on the whole disk at 0x200, gpt on the whole disk at 0xfffe00, vfat on partition 1 at 0x0, vfat "EFI" on partition 2 at 0x0',
   );
 });

@@ -1,4 +1,4 @@
-import type { Disk, DiskIdentity, DiskUser, Inventory, Signature } from "../lib/core/disk.ts";
+import type { Disk, DiskIdentity, DiskUser, DiskInventory, Signature } from "../lib/core/disk.ts";
 
 /** GiB is the largest unit, because a tenth of a TiB is too coarse to tell two disks apart. */
 const units = ["B", "KiB", "MiB", "GiB"] as const;
@@ -21,17 +21,17 @@ export function formatSize(bytes: number): string {
  * Returns true if the text is how `formatSize` prints this size. A size copied from Corium's output selects disks of
  * exactly that printed size.
  */
-export const isShownAs = (text: string, bytes: number): boolean =>
+export const matchesFormattedSize = (text: string, bytes: number): boolean =>
   text.replace(" ", "") === formatSize(bytes).replace(" ", "");
 
 /**
  * Describes a disk so that an operator can find it in the rack: `/dev/sda (Samsung SSD 870, serial S5Y1, 465.8 GiB)`.
  */
 export function describeDisk(disk: { readonly path: string; readonly identity: DiskIdentity }): string {
-  return `${disk.path} (${describeIdentity(disk.identity)})`;
+  return `${disk.path} (${describeDiskIdentity(disk.identity)})`;
 }
 
-export function describeIdentity(identity: DiskIdentity): string {
+export function describeDiskIdentity(identity: DiskIdentity): string {
   const name =
     identity.serial !== undefined
       ? `serial ${identity.serial}`
@@ -42,7 +42,7 @@ export function describeIdentity(identity: DiskIdentity): string {
 }
 
 /** Describes an on-disk signature, for example `ext4 "data" on the whole disk at 0x438`. */
-export function describeSignature(signature: Signature): string {
+export function describeDiskSignature(signature: Signature): string {
   const label = signature.label === undefined ? "" : ` ${JSON.stringify(signature.label)}`;
   return `${signature.type}${label} on ${signature.where}`;
 }
@@ -52,11 +52,11 @@ export function describeSignature(signature: Signature): string {
  */
 function describeSimilarSignatures(signatures: readonly Signature[]): readonly string[] {
   const [first] = signatures;
-  if (first === undefined || signatures.length <= 2) return signatures.map(describeSignature);
-  return [`${describeSignature(first)} and ${signatures.length - 1} other places`];
+  if (first === undefined || signatures.length <= 2) return signatures.map(describeDiskSignature);
+  return [`${describeDiskSignature(first)} and ${signatures.length - 1} other places`];
 }
 
-export function describeContent(disk: Disk): string {
+export function describeDiskContent(disk: Disk): string {
   const kinds = Map.groupBy(disk.signatures, ({ type, label, device }) => JSON.stringify([type, label, device]));
   const seen = [...kinds.values()].flatMap(describeSimilarSignatures);
   const bare = disk.partitions.filter((part) => !disk.signatures.some((each) => each.device === part.path));
@@ -65,13 +65,13 @@ export function describeContent(disk: Disk): string {
 }
 
 /** A disk holds data if it has any signature or any partition, even a partition without a signature. */
-export const holdsData = (disk: Disk): boolean => disk.signatures.length > 0 || disk.partitions.length > 0;
+export const diskHoldsData = (disk: Disk): boolean => disk.signatures.length > 0 || disk.partitions.length > 0;
 
 /**
  * Describes what is using a disk, for example `program qemu-system-x86 (pid 4242)`. An array is shown with the name its
  * creator gave it: `array data (md127)`.
  */
-export const describeUser = (user: DiskUser, { arrays }: Pick<Inventory, "arrays">): string =>
+export const describeDiskUser = (user: DiskUser, { arrays }: Pick<DiskInventory, "arrays">): string =>
   ({
     mount: `a mount at ${user.name}`,
     swap: `swap on ${user.name}`,
@@ -82,7 +82,7 @@ export const describeUser = (user: DiskUser, { arrays }: Pick<Inventory, "arrays
     other: user.name,
   })[user.kind];
 
-function describeArray(kernelName: string, arrays: Inventory["arrays"]): string {
+function describeArray(kernelName: string, arrays: DiskInventory["arrays"]): string {
   const name = arrays.find(({ path }) => path === `/dev/${kernelName}`)?.name;
   return name === undefined || name === kernelName ? kernelName : `${name} (${kernelName})`;
 }

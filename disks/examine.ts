@@ -2,9 +2,9 @@
  * Parses the parts of `mdadm --examine` that the inventory needs: which array a member belongs to, and where its data
  * starts.
  */
-import { clean, parseProperties } from "./parse.ts";
+import { cleanDeviceString, parseKeyValueLines } from "./parse.ts";
 
-export interface Superblock {
+export interface MdSuperblock {
   /** The array UUID in mdadm's format: four groups of eight hex digits, separated by colons. */
   readonly uuid: string;
   readonly name?: string;
@@ -16,12 +16,12 @@ export interface Superblock {
  * Parses `mdadm --examine --export DEVICE`, or returns undefined if the output names no array. The homehost prefix
  * (`any:`) is removed from the name.
  */
-export function parseExamineExport(stdout: string): Superblock | undefined {
-  const values = parseProperties(stdout);
+export function parseMdadmExamineExport(stdout: string): MdSuperblock | undefined {
+  const values = parseKeyValueLines(stdout);
   const uuid = values.get("MD_UUID");
   if (uuid === undefined || !/^[0-9a-f]{8}(:[0-9a-f]{8}){3}$/.test(uuid)) return undefined;
-  const name = clean(values.get("MD_NAME"))?.replace(/^[^:]*:/, "");
-  const level = clean(values.get("MD_LEVEL"));
+  const name = cleanDeviceString(values.get("MD_NAME"))?.replace(/^[^:]*:/, "");
+  const level = cleanDeviceString(values.get("MD_LEVEL"));
   const expected = Number(values.get("MD_DEVICES"));
   return {
     uuid,
@@ -37,7 +37,7 @@ export function parseExamineExport(stdout: string): Superblock | undefined {
  * member in RAID 1. In RAID 6 (left-symmetric: drivers/md/raid5.c, raid5_compute_sector) role 0 starts with Q parity
  * and the data starts on role 1.
  */
-export function parseDataStart(stdout: string): number | undefined {
+export function parseArrayDataOffset(stdout: string): number | undefined {
   const offset = /^\s*Data Offset : (\d+) sectors/m.exec(stdout)?.[1];
   const role = /^\s*Device Role : Active device (\d+)/m.exec(stdout)?.[1];
   const level = /^\s*Raid Level : (raid\d+)$/m.exec(stdout)?.[1];

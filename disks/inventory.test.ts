@@ -2,15 +2,15 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
-import type { DiskUse } from "../lib/core/disk.ts";
+import type { DiskUsageInventory } from "../lib/core/disk.ts";
 import type { ExecRequest } from "../lib/core/ports.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
-import { readDiskUse, readInventory } from "./read-inventory.ts";
-import { describeContent, holdsData } from "./describe.ts";
-import { parseDataStart, parseExamineExport } from "./examine.ts";
-import type { MemberFacts } from "./inventory.ts";
-import { buildInventory, busOf, flatten } from "./inventory.ts";
-import { clean, parseBlkid, parseLsblk, parseWipefs } from "./parse.ts";
+import { readDiskUsage, readDiskInventory } from "./read-inventory.ts";
+import { describeDiskContent, diskHoldsData } from "./describe.ts";
+import { parseArrayDataOffset, parseMdadmExamineExport } from "./examine.ts";
+import type { ArrayMemberInfo } from "./inventory.ts";
+import { buildDiskInventory, getDiskBus, indexByKernelName } from "./inventory.ts";
+import { cleanDeviceString, parseBlkid, parseLsblk, parseWipefs } from "./parse.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -26,7 +26,7 @@ const hasSample = (name: string): boolean => {
 
 /** Maps each device path of the captured machine to its serial number without the `FD-` prefix. */
 const serials: Readonly<Record<string, string>> = Object.fromEntries(
-  [...flatten(unwrap(parseLsblk(sample("lsblk-json-b-O-foreign-disks-idle.txt")))).values()].map((node) => [
+  [...indexByKernelName(unwrap(parseLsblk(sample("lsblk-json-b-O-foreign-disks-idle.txt")))).values()].map((node) => [
     node.path,
     (node.serial ?? "").replace("FD-", ""),
   ]),
@@ -71,7 +71,7 @@ async function readCapturedInventory(lsblk: string, boot = {}) {
     for (const name of ["sda/holders/md127", "sdb/holders/md127", "sdg/holders/md9"])
       host.drop(`/sys/class/block/${name}`);
   }
-  const read = await readInventory(host, { mode: "live", ...boot });
+  const read = await readDiskInventory(host, { mode: "live", ...boot });
   return { inventory: unwrap(read), calls: host.calls, host };
 }
 
@@ -83,7 +83,7 @@ describe("readInventory on eighteen foreign disks", () => {
   test("reports the content of each disk and partition", async () => {
     const { inventory } = await readCapturedInventory("lsblk-json-b-O-foreign-disks-idle.txt");
     const content = Object.fromEntries(
-      inventory.disks.map((disk) => [disk.identity.serial ?? disk.path, describeContent(disk)]),
+      inventory.disks.map((disk) => [disk.identity.serial ?? disk.path, describeDiskContent(disk)]),
     );
     expect(content).toMatchObject({
       "FD-md12a": 'linux_raid_member "otherbox:foreign12" on the whole disk at 0x1000',
@@ -101,7 +101,7 @@ describe("readInventory on eighteen foreign disks", () => {
       hasSample(`wipefs-J-${disk.identity.serial?.replace("FD-", "")}.txt`),
     );
     expect(probed.length).toBe(14);
-    expect(probed.filter((disk) => !holdsData(disk)).map((disk) => disk.identity.serial)).toEqual(["FD-zer"]);
+    expect(probed.filter((disk) => !diskHoldsData(disk)).map((disk) => disk.identity.serial)).toEqual(["FD-zer"]);
   });
 
   test("marks the disk that holds the live system's root as the boot media", async () => {
@@ -153,7 +153,7 @@ describe("readInventory on a machine with a running array", () => {
   });
 });
 
-const pickUsageFields = ({ disks }: DiskUse) =>
+const pickUsageFields = ({ disks }: DiskUsageInventory) =>
   disks.map(({ path, identity, users, isBootMedium }) => ({ path, identity, users, isBootMedium }));
 
 test("reads which disks are in use without probing any disk", async () => {
@@ -162,7 +162,7 @@ test("reads which disks are in use without probing any disk", async () => {
   const probes = (): number => host.calls.filter((call) => /\b(blkid|wipefs|mdadm|dd) /.test(call)).length;
   const before = probes();
   expect(before).toBeGreaterThan(0);
-  expect(pickUsageFields(unwrap(await readDiskUse(host, boot)))).toEqual(pickUsageFields(inventory));
+  expect(pickUsageFields(unwrap(await readDiskUsage(host, boot)))).toEqual(pickUsageFields(inventory));
   expect(probes()).toBe(before);
 });
 
@@ -184,9 +184,9 @@ async function readFakeInventory(
   host.programs.set("wipefs", () => "");
   host.programs.set("blkid", () => ({ exitCode: 2 }));
   for (const [path, target] of Object.entries(links)) host.put(path, "", { kind: "symlink", target });
-  const use = unwrap(await readDiskUse(host, { mode: "disk" }));
+  const use = unwrap(await readDiskUsage(host, { mode: "disk" }));
   expect(host.calls[0]).toContain("udevadm settle");
-  const inventory = unwrap(await readInventory(host, { mode: "disk" }));
+  const inventory = unwrap(await readDiskInventory(host, { mode: "disk" }));
   expect(pickUsageFields(use)).toEqual(pickUsageFields(inventory));
   return inventory;
 }
@@ -313,7 +313,7 @@ describe("readInventory", () => {
         blkid: () => ({ exitCode: 2 }),
       },
     });
-    const inventory = unwrap(await readInventory(host, { mode: "disk" }));
+    const inventory = unwrap(await readDiskInventory(host, { mode: "disk" }));
     expect(inventory.unknown).toEqual(["/dev/sda: wipefs failed: killed by SIGSEGV"]);
   });
 
@@ -329,7 +329,7 @@ describe("readInventory", () => {
           sample(argv.includes("--export") ? "mdadm-examine-export-md12a.txt" : "mdadm-examine-md12b.txt"),
       },
     });
-    const inventory = unwrap(await readInventory(host, { mode: "disk" }));
+    const inventory = unwrap(await readDiskInventory(host, { mode: "disk" }));
     expect(inventory.unknown).toEqual([
       "/dev/sda: in its array, the search for what is on it was not finished: Input/output error",
     ]);
@@ -376,7 +376,7 @@ describe("readInventory", () => {
         dd: ({ argv }) => read(argv.includes("skip=0") ? first : last),
       },
     });
-    const inventory = unwrap(await readInventory(host, { mode: "disk" }));
+    const inventory = unwrap(await readDiskInventory(host, { mode: "disk" }));
     expect(inventory.unknown).toEqual(expectedProblems.map((line) => `/dev/sda: ${line}`));
   });
 });
@@ -388,8 +388,8 @@ describe("parsers", () => {
   });
 
   test("trims NUL and space padding from identity strings", () => {
-    expect(clean("ABC\0\0\0  ")).toBe("ABC");
-    expect(clean(" \0")).toBeUndefined();
+    expect(cleanDeviceString("ABC\0\0\0  ")).toBe("ABC");
+    expect(cleanDeviceString(" \0")).toBeUndefined();
   });
 
   test("blkid's export form is unescaped", () => {
@@ -397,27 +397,27 @@ describe("parsers", () => {
   });
 
   test("parses 0.90, 1.x and DDF superblocks, and returns undefined if there is none", () => {
-    expect(parseExamineExport(sample("mdadm-examine-export-md12a.txt"))).toEqual({
+    expect(parseMdadmExamineExport(sample("mdadm-examine-export-md12a.txt"))).toEqual({
       uuid: "557c5b94:881be2de:bc5f369b:49d8761f",
       name: "foreign12",
       level: "raid1",
       expectedMembers: 2,
     });
-    expect(parseExamineExport(sample("mdadm-examine-export-md09a.txt"))).toMatchObject({ level: "raid1" });
-    expect(parseExamineExport(sample("mdadm-examine-export-ddfa.txt"))).toMatchObject({ level: "container" });
-    expect(parseExamineExport(sample("mdadm-examine-export-zer.txt"))).toBeUndefined();
+    expect(parseMdadmExamineExport(sample("mdadm-examine-export-md09a.txt"))).toMatchObject({ level: "raid1" });
+    expect(parseMdadmExamineExport(sample("mdadm-examine-export-ddfa.txt"))).toMatchObject({ level: "container" });
+    expect(parseMdadmExamineExport(sample("mdadm-examine-export-zer.txt"))).toBeUndefined();
   });
 
   test("finds the data offset only on members that hold the array's first byte", () => {
     const mirror = sample("mdadm-examine-md12b.txt");
-    expect(parseDataStart(mirror)).toBe(1024 * 1024);
+    expect(parseArrayDataOffset(mirror)).toBe(1024 * 1024);
     const stripe = mirror.replace("Raid Level : raid1", "Raid Level : raid0");
-    expect(parseDataStart(stripe)).toBeUndefined();
-    expect(parseDataStart(stripe.replace("Active device 1", "Active device 0"))).toBe(1024 * 1024);
+    expect(parseArrayDataOffset(stripe)).toBeUndefined();
+    expect(parseArrayDataOffset(stripe.replace("Active device 1", "Active device 0"))).toBe(1024 * 1024);
     // In RAID 6 the member with role 0 starts with parity.
     const double = mirror.replace("Raid Level : raid1", "Raid Level : raid6");
-    expect(parseDataStart(double)).toBe(1024 * 1024);
-    expect(parseDataStart(double.replace("Active device 1", "Active device 0"))).toBeUndefined();
+    expect(parseArrayDataOffset(double)).toBe(1024 * 1024);
+    expect(parseArrayDataOffset(double.replace("Active device 1", "Active device 0"))).toBeUndefined();
   });
 
   test("never throws, whatever the input", () => {
@@ -426,7 +426,7 @@ describe("parsers", () => {
         parseLsblk(text);
         parseWipefs(text);
         parseBlkid(text);
-        parseExamineExport(text);
+        parseMdadmExamineExport(text);
       }),
     );
   });
@@ -434,10 +434,10 @@ describe("parsers", () => {
   test("derives the bus from the transport, or from the subsystems if lsblk reports no transport", () => {
     const [node] = unwrap(parseLsblk(JSON.stringify({ blockdevices: [blockNode("/dev/sda", { tran: "sata" })] })));
     if (node === undefined) throw new Error("no node");
-    expect(busOf(node)).toBe("sata");
+    expect(getDiskBus(node)).toBe("sata");
     const { transport: _, ...silent } = node;
-    expect(busOf({ ...silent, subsystems: ["block", "scsi", "usb", "pci"] })).toBe("usb");
-    expect(busOf({ ...silent, subsystems: ["block"] })).toBe("other");
+    expect(getDiskBus({ ...silent, subsystems: ["block", "scsi", "usb", "pci"] })).toBe("usb");
+    expect(getDiskBus({ ...silent, subsystems: ["block"] })).toBe("other");
   });
 });
 
@@ -460,8 +460,8 @@ test("treats a dropped member of the system mirror as a system disk, although no
       },
     ],
   }));
-  const member = (path: string, uuid: string): MemberFacts => ({ path, uuid });
-  const { disks } = buildInventory({
+  const member = (path: string, uuid: string): ArrayMemberInfo => ({ path, uuid });
+  const { disks } = buildDiskInventory({
     tree: unwrap(parseLsblk(JSON.stringify({ blockdevices: tree }))),
     signatures: new Map(),
     entries: new Map(),

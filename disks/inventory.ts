@@ -2,11 +2,20 @@
  * Builds the disk inventory from raw tool output. The code is pure, so tests can feed it output captured on real
  * machines.
  */
-import type { Bus, Disk, DiskIdentity, DiskUser, Inventory, MdArray, Partition, Signature } from "../lib/core/disk.ts";
+import type {
+  Bus,
+  Disk,
+  DiskIdentity,
+  DiskUser,
+  DiskInventory,
+  MdArray,
+  Partition,
+  Signature,
+} from "../lib/core/disk.ts";
 import type { BlockNode, PartitionEntry, ProbedSignature } from "./model.ts";
-import { clean } from "./parse.ts";
+import { cleanDeviceString } from "./parse.ts";
 
-export interface RawInventory {
+export interface RawDiskInventory {
   readonly tree: readonly BlockNode[];
   /** The signatures found on each disk and partition, by device path. */
   readonly signatures: ReadonlyMap<string, readonly ProbedSignature[]>;
@@ -26,7 +35,7 @@ export interface RawInventory {
   readonly mappings: ReadonlyMap<string, { readonly name: string; readonly uuid: string }>;
   /** The programs that have each device open, by device path. */
   readonly openers: ReadonlyMap<string, readonly string[]>;
-  readonly arrays: readonly MemberFacts[];
+  readonly arrays: readonly ArrayMemberInfo[];
   /** The known device paths of the boot media. */
   readonly mediumPaths: readonly string[];
   readonly mediumMountPoint?: string;
@@ -36,7 +45,7 @@ export interface RawInventory {
 }
 
 /** The `mdadm --examine` data of one array member, plus the filesystem inside the array if it could be read. */
-export interface MemberFacts {
+export interface ArrayMemberInfo {
   readonly path: string;
   readonly uuid: string;
   readonly name?: string;
@@ -55,11 +64,11 @@ interface PhysicalDisk {
 
 const systemMountPoints = ["/", "/usr", "/boot", "/efi", "/etc", "/var", "/var/lib/corium"];
 
-export function buildInventory(raw: RawInventory): Inventory {
-  const nodes = flatten(raw.tree);
+export function buildDiskInventory(raw: RawDiskInventory): DiskInventory {
+  const nodes = indexByKernelName(raw.tree);
   const arrays = toArrays(raw);
   const disks = markSystemMirrorMembers(
-    physicalDisks(raw).map((physical) => toDisk(physical, raw, nodes)),
+    findPhysicalDisks(raw).map((physical) => toDisk(physical, raw, nodes)),
     arrays,
   );
   return {
@@ -69,7 +78,7 @@ export function buildInventory(raw: RawInventory): Inventory {
   };
 }
 
-export const flatten = (tree: readonly BlockNode[]): ReadonlyMap<string, BlockNode> => {
+export const indexByKernelName = (tree: readonly BlockNode[]): ReadonlyMap<string, BlockNode> => {
   const nodes = new Map<string, BlockNode>();
   const visit = (node: BlockNode): void => {
     nodes.set(node.kernelName, node);
@@ -98,7 +107,7 @@ const isPodVolume = ({ kernelName, transport, subsystems }: BlockNode): boolean 
  * Lists the physical disks. All paths below one multipath mapping count as a single disk, which is accessed through the
  * mapping.
  */
-export function physicalDisks(raw: Pick<RawInventory, "tree" | "diskTypes">): readonly PhysicalDisk[] {
+export function findPhysicalDisks(raw: Pick<RawDiskInventory, "tree" | "diskTypes">): readonly PhysicalDisk[] {
   const plain: PhysicalDisk[] = [];
   const bundles = new Map<string, { readonly top: BlockNode; readonly paths: BlockNode[] }>();
   for (const node of raw.tree.filter((each) => isDiskNode(each, raw.diskTypes))) {
@@ -115,14 +124,14 @@ export function physicalDisks(raw: Pick<RawInventory, "tree" | "diskTypes">): re
 }
 
 /** Returns the block devices that hold a disk's content: the disk itself and its partitions. */
-export const contentNodes = (top: BlockNode): readonly BlockNode[] => [
+export const listDiskAndPartitions = (top: BlockNode): readonly BlockNode[] => [
   top,
   ...top.children.filter((child) => child.type === "part"),
 ];
 
-function toDisk({ top, paths }: PhysicalDisk, raw: RawInventory, nodes: ReadonlyMap<string, BlockNode>): Disk {
+function toDisk({ top, paths }: PhysicalDisk, raw: RawDiskInventory, nodes: ReadonlyMap<string, BlockNode>): Disk {
   const [first = top] = paths.toSorted((a, b) => (a.path < b.path ? -1 : 1));
-  const content = contentNodes(top);
+  const content = listDiskAndPartitions(top);
   const links = [top, ...paths].flatMap((node) => listStableLinks(node, raw));
   const partitions = content.slice(1).map((node, index) => toPartition(node, index, raw.entries.get(node.path)));
   const users = content.flatMap((node) => findUsers(node, raw, nodes));
@@ -133,13 +142,13 @@ function toDisk({ top, paths }: PhysicalDisk, raw: RawInventory, nodes: Readonly
   return {
     path: top.path,
     links: [...new Set(links)].toSorted(),
-    identity: identityOf(first, raw),
+    identity: getDiskIdentity(first, raw),
     sizeBytes: first.sizeBytes,
     logicalSectorBytes: first.logicalSectorBytes,
     physicalSectorBytes: first.physicalSectorBytes,
-    bus: busOf(first),
-    type: busOf(first) === "nvme" ? "nvme" : first.isRotational ? "hdd" : "ssd",
-    isRemovable: first.isRemovable || busOf(first) === "usb",
+    bus: getDiskBus(first),
+    type: getDiskBus(first) === "nvme" ? "nvme" : first.isRotational ? "hdd" : "ssd",
+    isRemovable: first.isRemovable || getDiskBus(first) === "usb",
     isReadOnly: first.isReadOnly,
     partitions,
     signatures: content.flatMap((node) => listSignatures(node, top, raw)),
@@ -188,7 +197,7 @@ function markSystemMirrorMembers(disks: readonly Disk[], arrays: readonly MdArra
   );
 }
 
-function listSignatures(node: BlockNode, top: BlockNode, raw: RawInventory): Signature[] {
+function listSignatures(node: BlockNode, top: BlockNode, raw: RawDiskInventory): Signature[] {
   const location = node === top ? "the whole disk" : `partition ${getPartitionNumber(node, 0)}`;
   return (raw.signatures.get(node.path) ?? []).map(({ type, offsetBytes, uuid, label }) => ({
     type,
@@ -205,7 +214,7 @@ function listSignatures(node: BlockNode, top: BlockNode, raw: RawInventory): Sig
  */
 function findUsers(
   node: BlockNode | undefined,
-  raw: RawInventory,
+  raw: RawDiskInventory,
   nodes: ReadonlyMap<string, BlockNode>,
   seen: ReadonlySet<string> = new Set(),
 ): DiskUser[] {
@@ -226,7 +235,7 @@ function findUsers(
 
 function findHolderUsers(
   name: string,
-  raw: RawInventory,
+  raw: RawDiskInventory,
   nodes: ReadonlyMap<string, BlockNode>,
   seen: ReadonlySet<string>,
 ): DiskUser[] {
@@ -274,7 +283,7 @@ const uniqueUsers = (users: readonly DiskUser[]): readonly DiskUser[] => [
   ...new Map(users.map((user) => [`${user.kind} ${user.name}`, user])).values(),
 ];
 
-const listStableLinks = (node: BlockNode, raw: RawInventory): string[] =>
+const listStableLinks = (node: BlockNode, raw: RawDiskInventory): string[] =>
   (raw.udev.get(node.path)?.get("DEVLINKS") ?? "")
     .split(" ")
     // Links such as by-diskseq and by-label depend on the boot or on the content, so they do not identify the disk.
@@ -284,10 +293,10 @@ const listStableLinks = (node: BlockNode, raw: RawInventory): string[] =>
  * Takes each identity field from lsblk and falls back to udev, because either tool can lack NVMe and virtio serial
  * numbers.
  */
-export function identityOf(node: BlockNode, raw: Pick<RawInventory, "udev">): DiskIdentity {
+export function getDiskIdentity(node: BlockNode, raw: Pick<RawDiskInventory, "udev">): DiskIdentity {
   const udev = raw.udev.get(node.path);
   const read = (...keys: string[]): string | undefined =>
-    keys.map((key) => clean(udev?.get(key))).find((value) => value !== undefined);
+    keys.map((key) => cleanDeviceString(udev?.get(key))).find((value) => value !== undefined);
   const wwn = node.wwn ?? read("ID_WWN_WITH_EXTENSION", "ID_WWN");
   const serial = node.serial ?? read("ID_SCSI_SERIAL", "ID_SERIAL_SHORT");
   const model = node.model ?? read("ID_MODEL");
@@ -304,7 +313,7 @@ export function identityOf(node: BlockNode, raw: Pick<RawInventory, "udev">): Di
   };
 }
 
-export function busOf(node: BlockNode): Bus {
+export function getDiskBus(node: BlockNode): Bus {
   switch (node.transport) {
     case "nvme":
     case "sata":
@@ -322,16 +331,16 @@ export function busOf(node: BlockNode): Bus {
   }
 }
 
-function toArrays(raw: RawInventory): readonly MdArray[] {
-  const byUuid = new Map<string, MemberFacts[]>();
+function toArrays(raw: RawDiskInventory): readonly MdArray[] {
+  const byUuid = new Map<string, ArrayMemberInfo[]>();
   for (const member of raw.arrays) byUuid.set(member.uuid, [...(byUuid.get(member.uuid) ?? []), member]);
-  const nodes = new Map([...flatten(raw.tree).values()].map((node) => [node.path, node]));
+  const nodes = new Map([...indexByKernelName(raw.tree).values()].map((node) => [node.path, node]));
   return [...byUuid.entries()]
     .toSorted(([a], [b]) => (a < b ? -1 : 1))
     .map(([uuid, members]) => {
-      const pick = <K extends keyof MemberFacts>(key: K): Partial<Pick<MemberFacts, K>> => {
+      const pick = <K extends keyof ArrayMemberInfo>(key: K): Partial<Pick<ArrayMemberInfo, K>> => {
         const value = members.map((member) => member[key]).find((each) => each !== undefined);
-        return value === undefined ? {} : ({ [key]: value } as unknown as Pick<MemberFacts, K>);
+        return value === undefined ? {} : ({ [key]: value } as unknown as Pick<ArrayMemberInfo, K>);
       };
       const holder = members
         .flatMap((member) => raw.holders.get(nodes.get(member.path)?.kernelName ?? "") ?? [])

@@ -1,6 +1,6 @@
 import type { Finding } from "../lib/core/finding.ts";
-import type { Disk, DiskUser, Inventory, MdArray } from "../lib/core/disk.ts";
-import { describeContent, describeDisk, describeUser, holdsData } from "./describe.ts";
+import type { Disk, DiskUser, DiskInventory, MdArray } from "../lib/core/disk.ts";
+import { describeDiskContent, describeDisk, describeDiskUser, diskHoldsData } from "./describe.ts";
 
 /** A disk that an entry in the document claims. */
 export interface DiskClaim {
@@ -27,7 +27,7 @@ const error = (code: string, path: string, message: string, hint: string): Findi
 /**
  * Returns every reason why the claimed disks must not be touched. An empty list means that all of them may be wiped.
  */
-export function lintClaims(claims: readonly DiskClaim[], inventory: Inventory): Finding[] {
+export function lintDiskClaims(claims: readonly DiskClaim[], inventory: DiskInventory): Finding[] {
   return [...lintDuplicateClaims(claims), ...claims.flatMap((claim) => lintClaim(claim, claims, inventory))];
 }
 
@@ -40,10 +40,10 @@ function lintDuplicateClaims(claims: readonly DiskClaim[]): Finding[] {
   });
 }
 
-function lintClaim(claim: DiskClaim, claims: readonly DiskClaim[], inventory: Inventory): Finding[] {
+function lintClaim(claim: DiskClaim, claims: readonly DiskClaim[], inventory: DiskInventory): Finding[] {
   const { disk, field } = claim;
   const findings: Finding[] = [];
-  const readProblems = inventory.unknown.filter((line) => isAbout(line, disk));
+  const readProblems = inventory.unknown.filter((line) => isMessageAboutDisk(line, disk));
   if (readProblems.length > 0) {
     const message = `disk ${describeDisk(disk)} can't be judged: ${readProblems.join("; ")}`;
     findings.push(
@@ -54,11 +54,11 @@ function lintClaim(claim: DiskClaim, claims: readonly DiskClaim[], inventory: In
   }
   if (claim.isOurs) return findings;
   for (const user of disk.users.filter((each) => each.isBusy)) {
-    const message = `disk ${describeDisk(disk)} is in use by ${describeUser(user, inventory)}`;
+    const message = `disk ${describeDisk(disk)} is in use by ${describeDiskUser(user, inventory)}`;
     findings.push(error("in-use", field, message, "a disk in use is never touched, whatever wipe says: free it first"));
   }
-  if (holdsData(disk) && !claim.wipe) {
-    const message = `disk ${describeDisk(disk)} holds data: ${describeContent(disk)}${describeArrayMembership(disk, inventory)}`;
+  if (diskHoldsData(disk) && !claim.wipe) {
+    const message = `disk ${describeDisk(disk)} holds data: ${describeDiskContent(disk)}${describeArrayMembership(disk, inventory)}`;
     findings.push(error("holds-data", field, message, "wipe: true destroys it; or name another disk"));
   }
   for (const user of disk.users.filter((each) => !each.isBusy)) {
@@ -68,9 +68,14 @@ function lintClaim(claim: DiskClaim, claims: readonly DiskClaim[], inventory: In
 }
 
 /** An idle array or mapping can be stopped first, but only if every disk below it may be wiped. */
-function lintHolder(user: DiskUser, claim: DiskClaim, claims: readonly DiskClaim[], inventory: Inventory): Finding[] {
+function lintHolder(
+  user: DiskUser,
+  claim: DiskClaim,
+  claims: readonly DiskClaim[],
+  inventory: DiskInventory,
+): Finding[] {
   const { disk, field } = claim;
-  const held = `disk ${describeDisk(disk)} is held by ${describeUser(user, inventory)}`;
+  const held = `disk ${describeDisk(disk)} is held by ${describeDiskUser(user, inventory)}`;
   if (user.kind !== "md" && user.kind !== "dm")
     return [error("held", field, `${held}, which is not taken down from here`, "take it down by hand")];
   const others = inventory.disks.filter(
@@ -91,7 +96,7 @@ function lintHolder(user: DiskUser, claim: DiskClaim, claims: readonly DiskClaim
  * Names the arrays that the disk belongs to. Even if an array is not assembled, wiping this member affects the other
  * members.
  */
-function describeArrayMembership(disk: Disk, inventory: Inventory): string {
+function describeArrayMembership(disk: Disk, inventory: DiskInventory): string {
   const isMember = (each: Disk, array: MdArray): boolean =>
     [each, ...each.partitions].some(({ path }) => array.memberPaths.includes(path));
   return inventory.arrays
@@ -105,5 +110,5 @@ function describeArrayMembership(disk: Disk, inventory: Inventory): string {
 }
 
 /** Returns true if a read-failure message refers to this disk or to one of its partitions. */
-export const isAbout = (line: string, disk: Disk): boolean =>
+export const isMessageAboutDisk = (line: string, disk: Disk): boolean =>
   [disk.path, ...disk.partitions.map((part) => part.path)].some((path) => line.startsWith(`${path}:`));

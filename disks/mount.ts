@@ -15,5 +15,5 @@ export const isK0sMount = (point: string): boolean =>
   k0sPaths.some((path) => path === point || path.startsWith(`${point}/`) || point.startsWith(`${path}/`));
 
 /** Sorts parent mounts first and then by name, so that the order in the document does not matter. */
-export const byDepth = (a: string, b: string): number =>
+export const compareMountDepth = (a: string, b: string): number =>
   a.split("/").length - b.split("/").length || (a < b ? -1 : a > b ? 1 : 0);

@@ -59,7 +59,10 @@ export function parseFindmnt(stdout: string): readonly MountedFilesystem[] {
 }
 
 /** Builds a report for every given mount point, including those where nothing is mounted. */
-export function reportMounts(points: readonly string[], mounts: readonly MountedFilesystem[]): readonly MountReport[] {
+export function buildMountReports(
+  points: readonly string[],
+  mounts: readonly MountedFilesystem[],
+): readonly MountReport[] {
   return points.map((path) => {
     const mount = mounts.find((each) => each.point === path);
     if (mount === undefined) return { path, source: "", filesystem: "", mounted: false };

@@ -62,22 +62,22 @@ function toNode(raw: unknown): BlockNode | undefined {
     sizeBytes: toNumber(data.size),
     logicalSectorBytes: logical,
     physicalSectorBytes: toNumber(data["phy-sec"]) || logical,
-    subsystems: clean(data.subsystems)?.split(":") ?? [],
+    subsystems: cleanDeviceString(data.subsystems)?.split(":") ?? [],
     isRemovable: isSet(data.rm),
     isHotplug: isSet(data.hotplug),
     isReadOnly: isSet(data.ro),
     isRotational: isSet(data.rota),
     mountPoints: (data.mountpoints ?? []).filter((point) => point !== null),
     children: (data.children ?? []).flatMap((each) => toNode(each) ?? []),
-    ...optional("transport", clean(data.tran)),
-    ...optional("serial", clean(data.serial)),
-    ...optional("wwn", clean(data.wwn)),
-    ...optional("model", clean(data.model)),
-    ...optional("partUuid", clean(data.partuuid)),
-    ...optional("partLabel", clean(data.partlabel)),
-    ...optional("filesystem", clean(data.fstype)),
-    ...optional("label", clean(data.label)),
-    ...optional("sequence", clean(data["disk-seq"])),
+    ...optional("transport", cleanDeviceString(data.tran)),
+    ...optional("serial", cleanDeviceString(data.serial)),
+    ...optional("wwn", cleanDeviceString(data.wwn)),
+    ...optional("model", cleanDeviceString(data.model)),
+    ...optional("partUuid", cleanDeviceString(data.partuuid)),
+    ...optional("partLabel", cleanDeviceString(data.partlabel)),
+    ...optional("filesystem", cleanDeviceString(data.fstype)),
+    ...optional("label", cleanDeviceString(data.label)),
+    ...optional("sequence", cleanDeviceString(data["disk-seq"])),
     ...(data.partn === null || data.partn === undefined ? {} : { partitionNumber: toNumber(data.partn) }),
   };
 }
@@ -101,8 +101,8 @@ export function parseWipefs(stdout: string): Result<readonly ProbedSignature[], 
     parsed.data.signatures.map(({ offset, type, uuid, label }) => ({
       type,
       ...(offset === null || offset === undefined ? {} : { offsetBytes: Number(offset) }),
-      ...optional("uuid", clean(uuid)),
-      ...optional("label", clean(label)),
+      ...optional("uuid", cleanDeviceString(uuid)),
+      ...optional("label", cleanDeviceString(label)),
     })),
   );
 }
@@ -111,7 +111,7 @@ export function parseWipefs(stdout: string): Result<readonly ProbedSignature[], 
  * Parses the `KEY=value` lines of `blkid -p -o export` (which escapes spaces with a backslash) and `udevadm info -q
  * property`.
  */
-export function parseProperties(stdout: string): ReadonlyMap<string, string> {
+export function parseKeyValueLines(stdout: string): ReadonlyMap<string, string> {
   const values = new Map<string, string>();
   for (const line of stdout.split("\n")) {
     const at = line.indexOf("=");
@@ -122,8 +122,8 @@ export function parseProperties(stdout: string): ReadonlyMap<string, string> {
 
 /** Parses `blkid -p -o export`, which reports the single content type that libblkid chose, plus the partition table. */
 export function parseBlkid(stdout: string): readonly ProbedSignature[] {
-  const values = parseProperties(stdout);
-  const read = (key: string): string | undefined => clean(values.get(key)?.replace(/\\(.)/g, "$1"));
+  const values = parseKeyValueLines(stdout);
+  const read = (key: string): string | undefined => cleanDeviceString(values.get(key)?.replace(/\\(.)/g, "$1"));
   const found: ProbedSignature[] = [];
   const type = read("TYPE");
   if (type !== undefined) found.push({ type, ...optional("uuid", read("UUID")), ...optional("label", read("LABEL")) });
@@ -137,8 +137,8 @@ export function parseBlkid(stdout: string): readonly ProbedSignature[] {
  * gets them from udev.
  */
 export function parsePartitionEntry(stdout: string): PartitionEntry {
-  const values = parseProperties(stdout);
-  const read = (key: string): string | undefined => clean(values.get(key)?.replace(/\\(.)/g, "$1"));
+  const values = parseKeyValueLines(stdout);
+  const read = (key: string): string | undefined => cleanDeviceString(values.get(key)?.replace(/\\(.)/g, "$1"));
   return { ...optional("partUuid", read("PART_ENTRY_UUID")), ...optional("partLabel", read("PART_ENTRY_NAME")) };
 }
 
@@ -146,7 +146,7 @@ export function parsePartitionEntry(stdout: string): PartitionEntry {
  * Merges the signatures from wipefs and blkid without duplicates. Each tool misses some, and only wipefs reports
  * offsets.
  */
-export function mergeSignatures(
+export function mergeDiskSignatures(
   wipefs: readonly ProbedSignature[],
   blkid: readonly ProbedSignature[],
 ): readonly ProbedSignature[] {
@@ -157,7 +157,7 @@ export function mergeSignatures(
 }
 
 /** Removes the spaces and NULs that firmware pads identity strings with. Returns undefined if nothing is left. */
-export function clean(value: string | number | null | undefined): string | undefined {
+export function cleanDeviceString(value: string | number | null | undefined): string | undefined {
   if (value === null || value === undefined) return undefined;
   const bare = String(value).replace(/\0/g, " ").replace(/\s+/g, " ").trim();
   return bare === "" ? undefined : bare;

@@ -1,25 +1,25 @@
 import type { Disk, DiskIdentity } from "../lib/core/disk.ts";
-import { describeContent, describeDisk } from "./describe.ts";
+import { describeDiskContent, describeDisk } from "./describe.ts";
 import type { DiskFilesystemStep, DiskWipeStep, StepDevice } from "./model.ts";
 
-export const stepDevice = (disk: Disk): StepDevice => ({ path: disk.path, identity: disk.identity });
+export const toStepDevice = (disk: Disk): StepDevice => ({ path: disk.path, identity: disk.identity });
 
 /**
  * Only the title mentions the data that will be lost. The rest of the step must stay identical if it is planned again
  * halfway through.
  */
-export function wipeStep(id: string, disk: Disk): DiskWipeStep {
-  const content = describeContent(disk);
+export function planDiskWipeStep(id: string, disk: Disk): DiskWipeStep {
+  const content = describeDiskContent(disk);
   return {
     kind: "disk:wipe",
     id,
     title: `wipe ${describeDisk(disk)}${content === "" ? "" : `, which holds ${content}`}`,
-    device: stepDevice(disk),
+    device: toStepDevice(disk),
     destroys: [disk.identity],
   };
 }
 
-export interface FilesystemOrder {
+export interface FilesystemStepOptions {
   readonly id: string;
   readonly device: StepDevice;
   /** The device as shown to the user, for example `disk /dev/sdb (…)` or `array data`. */
@@ -30,7 +30,7 @@ export interface FilesystemOrder {
   readonly disks: readonly DiskIdentity[];
 }
 
-export function filesystemStep(options: FilesystemOrder): DiskFilesystemStep {
+export function planFilesystemStep(options: FilesystemStepOptions): DiskFilesystemStep {
   return {
     kind: "disk:filesystem",
     id: options.id,

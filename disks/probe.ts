@@ -7,13 +7,13 @@ import type { ExecResult, Host } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
 import type { PartitionEntry, ProbedSignature } from "./model.ts";
-import { mergeSignatures, parseBlkid, parsePartitionEntry, parseWipefs } from "./parse.ts";
-import { libblkidTrace, parseUnfinished, withoutTrace } from "./trace.ts";
+import { mergeDiskSignatures, parseBlkid, parsePartitionEntry, parseWipefs } from "./parse.ts";
+import { libblkidTraceEnv, parseLibblkidProbeError, stripLibblkidTrace } from "./trace.ts";
 
 const MIB = 1024 * 1024;
 const timeoutMs = 60_000;
 
-export interface Probed {
+export interface DeviceProbeResult {
   readonly signatures: readonly ProbedSignature[];
   readonly entry: PartitionEntry;
   /** The reason why the probe may have missed something. If it is set, the device must not be treated as blank. */
@@ -23,8 +23,11 @@ export interface Probed {
 /**
  * Returns the device's signatures for callers that act on them. An incomplete probe is an error, never a blank device.
  */
-export async function probeSignatures(host: Host, path: string): Promise<Result<readonly ProbedSignature[], AppError>> {
-  const { signatures, doubt } = await probeNode(host, path);
+export async function probeDiskSignatures(
+  host: Host,
+  path: string,
+): Promise<Result<readonly ProbedSignature[], AppError>> {
+  const { signatures, doubt } = await probeBlockDevice(host, path);
   if (doubt === undefined) return ok(signatures);
   return fail("unreadable", `${path} can't be judged: ${doubt}`, {
     hint: "nothing is done on a guess: check the disk and its cabling, or replace it",
@@ -32,24 +35,26 @@ export async function probeSignatures(host: Host, path: string): Promise<Result<
 }
 
 /** Collects every signature on a block device. It runs both wipefs and blkid, because each misses some. */
-export async function probeNode(host: Host, path: string): Promise<Probed> {
+export async function probeBlockDevice(host: Host, path: string): Promise<DeviceProbeResult> {
   const readError = await findReadError(host, path);
   const [wipefs, blkid] = await Promise.all([
-    host.exec({ argv: ["wipefs", "-J", path], env: libblkidTrace, timeoutMs }).then(extractTraceError),
-    host.exec({ argv: ["blkid", "-p", "-o", "export", path], env: libblkidTrace, timeoutMs }).then(extractTraceError),
+    host.exec({ argv: ["wipefs", "-J", path], env: libblkidTraceEnv, timeoutMs }).then(extractTraceError),
+    host
+      .exec({ argv: ["blkid", "-p", "-o", "export", path], env: libblkidTraceEnv, timeoutMs })
+      .then(extractTraceError),
   ]);
   const listed = wipefs.exitCode === 0 ? parseWipefs(wipefs.stdout) : undefined;
   const problems = [
-    wipefs.exitCode === 0 ? undefined : `wipefs failed: ${howItEnded(wipefs)}`,
+    wipefs.exitCode === 0 ? undefined : `wipefs failed: ${describeExecFailure(wipefs)}`,
     // 2: nothing found; 8: several things found, which wipefs has listed each.
-    [0, 2, 8].includes(blkid.exitCode ?? -1) ? undefined : `blkid failed: ${howItEnded(blkid)}`,
+    [0, 2, 8].includes(blkid.exitCode ?? -1) ? undefined : `blkid failed: ${describeExecFailure(blkid)}`,
     listed?.ok === false ? listed.error.message : undefined,
     readError,
     wipefs.unfinished ?? blkid.unfinished,
   ];
   const doubt = problems.find((each) => each !== undefined);
   return {
-    signatures: mergeSignatures(listed?.ok === true ? listed.value : [], parseBlkid(blkid.stdout)),
+    signatures: mergeDiskSignatures(listed?.ok === true ? listed.value : [], parseBlkid(blkid.stdout)),
     entry: parsePartitionEntry(blkid.stdout),
     ...(doubt === undefined ? {} : { doubt }),
   };
@@ -61,8 +66,8 @@ export async function probeNode(host: Host, path: string): Promise<Probed> {
  */
 const extractTraceError = (result: ExecResult): ExecResult & { readonly unfinished: string | undefined } => ({
   ...result,
-  stderr: withoutTrace(result.stderr),
-  unfinished: parseUnfinished(result.stderr),
+  stderr: stripLibblkidTrace(result.stderr),
+  unfinished: parseLibblkidProbeError(result.stderr),
 });
 
 /** Checks that the first and last MiB are fully readable, because partition tables and superblocks are stored there. */
@@ -70,7 +75,7 @@ async function findReadError(host: Host, path: string): Promise<string | undefin
   const measured = await host.exec({ argv: ["blockdev", "--getsize64", path], timeoutMs });
   const size = Number(measured.stdout.trim());
   if (measured.exitCode !== 0 || !Number.isSafeInteger(size) || size <= 0)
-    return `its size can't be read: ${howItEnded(measured)}`;
+    return `its size can't be read: ${describeExecFailure(measured)}`;
   for (const [where, from] of [
     ["first", 0],
     ["last", Math.max(0, size - MIB)],
@@ -78,13 +83,13 @@ async function findReadError(host: Host, path: string): Promise<string | undefin
     const argv = ["dd", `if=${path}`, "of=/dev/null", "bs=1M", "count=1", `skip=${from}`, "iflag=direct,skip_bytes"];
     const read = await host.exec({ argv, timeoutMs });
     if (read.exitCode === 0) continue;
-    const reason = /: ([^:\n]+)$/m.exec(read.stderr)?.[1] ?? howItEnded(read);
-    return `its ${where} MiB can't be read: ${read.timedOut ? howItEnded(read) : reason}`;
+    const reason = /: ([^:\n]+)$/m.exec(read.stderr)?.[1] ?? describeExecFailure(read);
+    return `its ${where} MiB can't be read: ${read.timedOut ? describeExecFailure(read) : reason}`;
   }
   return undefined;
 }
 
-export function howItEnded(result: ExecResult): string {
+export function describeExecFailure(result: ExecResult): string {
   if (result.failure !== undefined) return `the program is ${result.failure}`;
   if (result.timedOut) return "it did not end in time";
   if (result.signal !== null) return `killed by ${result.signal}`;

@@ -3,21 +3,21 @@
  */
 import type { AppError } from "../lib/core/app-error.ts";
 import { appError } from "../lib/core/app-error.ts";
-import type { DiskUse, Inventory } from "../lib/core/disk.ts";
+import type { DiskUsageInventory, DiskInventory } from "../lib/core/disk.ts";
 import type { BootFacts } from "../lib/core/paths.ts";
 import type { Host } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
 import { err, ok } from "../lib/core/result.ts";
-import { parseDataStart, parseExamineExport } from "./examine.ts";
-import type { MemberFacts, RawInventory } from "./inventory.ts";
-import { buildInventory, contentNodes, flatten, physicalDisks } from "./inventory.ts";
+import { parseArrayDataOffset, parseMdadmExamineExport } from "./examine.ts";
+import type { ArrayMemberInfo, RawDiskInventory } from "./inventory.ts";
+import { buildDiskInventory, listDiskAndPartitions, indexByKernelName, findPhysicalDisks } from "./inventory.ts";
 import type { BlockNode, ProbedSignature } from "./model.ts";
 import type { MountReport, MountedFilesystem } from "./mounts.ts";
-import { parseFindmnt, reportMounts } from "./mounts.ts";
-import { parseBlkid, parseLsblk, parseProperties } from "./parse.ts";
-import type { Probed } from "./probe.ts";
-import { howItEnded, probeNode } from "./probe.ts";
-import { libblkidTrace, parseUnfinished } from "./trace.ts";
+import { parseFindmnt, buildMountReports } from "./mounts.ts";
+import { parseBlkid, parseLsblk, parseKeyValueLines } from "./parse.ts";
+import type { DeviceProbeResult } from "./probe.ts";
+import { describeExecFailure, probeBlockDevice } from "./probe.ts";
+import { libblkidTraceEnv, parseLibblkidProbeError } from "./trace.ts";
 
 /** These programs routinely open every disk and release it when it is needed, so they do not count as users. */
 const ignoredPrograms = /^\(?(systemd-udevd?|udev-worker|sd-udev|multipathd|smartd|smartctl|mdadm|blkid|lsblk|wipefs)/;
@@ -30,35 +30,35 @@ const PROBE_CONCURRENCY = 16;
 
 const raidMember = /_raid_member$/;
 
-export interface InventoryOptions {
+export interface DiskInventoryOptions {
   /** The lsblk device types that count as disks. Tests use this to work on loop devices. */
   readonly diskTypes?: readonly string[];
 }
 
-export const readInventory = (
+export const readDiskInventory = (
   host: Host,
   boot: BootFacts,
-  options: InventoryOptions = {},
-): Promise<Result<Inventory, AppError>> => readDisks(host, boot, options, contentNodes);
+  options: DiskInventoryOptions = {},
+): Promise<Result<DiskInventory, AppError>> => readDisks(host, boot, options, listDiskAndPartitions);
 
 /** Reads which disks are in use without opening any of them, which saves five program runs per disk and partition. */
-export const readDiskUse = (
+export const readDiskUsage = (
   host: Host,
   boot: BootFacts,
-  options: InventoryOptions = {},
-): Promise<Result<DiskUse, AppError>> => readDisks(host, boot, options, () => []);
+  options: DiskInventoryOptions = {},
+): Promise<Result<DiskUsageInventory, AppError>> => readDisks(host, boot, options, () => []);
 
 async function readDisks(
   host: Host,
   boot: BootFacts,
-  options: InventoryOptions,
+  options: DiskInventoryOptions,
   nodesToProbe: (top: BlockNode) => readonly BlockNode[],
-): Promise<Result<Inventory, AppError>> {
+): Promise<Result<DiskInventory, AppError>> {
   const diskTypes = options.diskTypes ?? ["disk"];
   // Wait for udev, or disks that are still being discovered would be missed. A failure is ignored, because without udev
   // there is nothing to wait for.
   await host.exec({ argv: ["udevadm", "settle", "--timeout=30"], timeoutMs: 40_000 });
-  const all = await readTree(host);
+  const all = await readBlockDeviceTree(host);
   if (!all.ok) return all;
   const tree: BlockNode[] = [];
   for (const node of all.value) if (!(await isNvmePodVolume(host, node))) tree.push(node);
@@ -66,7 +66,7 @@ async function readDisks(
   // Scan for open devices now, before our own probes open every disk.
   const openers = await readOpeners(host);
   const unknown: string[] = [];
-  const tops = physicalDisks({ tree, diskTypes });
+  const tops = findPhysicalDisks({ tree, diskTypes });
   const probed = tops.flatMap(({ top }) => nodesToProbe(top));
   const known = [...new Set([...tops.flatMap(({ top, paths }) => [top, ...paths]), ...probed])];
   const [probes, udev, holders, mappings, medium] = await Promise.all([
@@ -79,7 +79,7 @@ async function readDisks(
   const signatures = new Map([...probes].map(([path, each]) => [path, each.signatures] as const));
   const arrays = await readMembers(host, probed, signatures, holders, unknown);
   return ok(
-    buildInventory({
+    buildDiskInventory({
       tree,
       signatures,
       entries: new Map([...probes].map(([path, each]) => [path, each.entry] as const)),
@@ -96,9 +96,9 @@ async function readDisks(
   );
 }
 
-export async function readTree(host: Pick<Host, "exec">): Promise<Result<readonly BlockNode[], AppError>> {
+export async function readBlockDeviceTree(host: Pick<Host, "exec">): Promise<Result<readonly BlockNode[], AppError>> {
   const result = await host.exec({ argv: ["lsblk", "--json", "-b", "-O"], timeoutMs: 60_000 });
-  if (result.exitCode !== 0) return err(appError("lsblk", `lsblk failed: ${howItEnded(result)}`));
+  if (result.exitCode !== 0) return err(appError("lsblk", `lsblk failed: ${describeExecFailure(result)}`));
   return parseLsblk(result.stdout);
 }
 
@@ -129,15 +129,15 @@ async function mapNodes<T>(
   return found;
 }
 
-async function probe(host: Host, { path }: BlockNode, unknown: string[]): Promise<Probed> {
-  const probed = await probeNode(host, path);
+async function probe(host: Host, { path }: BlockNode, unknown: string[]): Promise<DeviceProbeResult> {
+  const probed = await probeBlockDevice(host, path);
   if (probed.doubt !== undefined) unknown.push(`${path}: ${probed.doubt}`);
   return probed;
 }
 
 async function readUdev(host: Host, path: string): Promise<ReadonlyMap<string, string> | undefined> {
   const result = await host.exec({ argv: ["udevadm", "info", "--query=property", `--name=${path}`] });
-  return result.exitCode === 0 ? parseProperties(result.stdout) : undefined;
+  return result.exitCode === 0 ? parseKeyValueLines(result.stdout) : undefined;
 }
 
 /**
@@ -146,7 +146,7 @@ async function readUdev(host: Host, path: string): Promise<ReadonlyMap<string, s
  */
 async function readHolders(host: Host, tree: readonly BlockNode[]): Promise<ReadonlyMap<string, readonly string[]>> {
   const holders = new Map<string, readonly string[]>();
-  const waiting = [...flatten(tree).keys()];
+  const waiting = [...indexByKernelName(tree).keys()];
   for (let name = waiting.pop(); name !== undefined; name = waiting.pop()) {
     if (holders.has(name)) continue;
     const listed = await host.files.list(`/sys/class/block/${name}/holders`);
@@ -157,9 +157,9 @@ async function readHolders(host: Host, tree: readonly BlockNode[]): Promise<Read
   return holders;
 }
 
-async function readMappings(host: Host, tree: readonly BlockNode[]): Promise<RawInventory["mappings"]> {
+async function readMappings(host: Host, tree: readonly BlockNode[]): Promise<RawDiskInventory["mappings"]> {
   const mappings = new Map<string, { readonly name: string; readonly uuid: string }>();
-  for (const name of flatten(tree).keys()) {
+  for (const name of indexByKernelName(tree).keys()) {
     if (!name.startsWith("dm-")) continue;
     const read = async (file: string): Promise<string> => {
       const text = await host.files.readText(`/sys/class/block/${name}/dm/${file}`);
@@ -223,19 +223,19 @@ async function readMembers(
   signatures: ReadonlyMap<string, readonly ProbedSignature[]>,
   holders: ReadonlyMap<string, readonly string[]>,
   unknown: string[],
-): Promise<readonly MemberFacts[]> {
-  const members: MemberFacts[] = [];
+): Promise<readonly ArrayMemberInfo[]> {
+  const members: ArrayMemberInfo[] = [];
   for (const node of nodes) {
     if (!(signatures.get(node.path) ?? []).some((each) => raidMember.test(each.type))) continue;
     const examined = await host.exec({ argv: ["mdadm", "--examine", "--export", node.path] });
-    const superblock = examined.exitCode === 0 ? parseExamineExport(examined.stdout) : undefined;
+    const superblock = examined.exitCode === 0 ? parseMdadmExamineExport(examined.stdout) : undefined;
     if (superblock === undefined) {
       // Exit code 1 means that mdadm does not know the superblock format, such as another vendor's firmware RAID. Any
       // other failure is a read error, and the unread array could be ours. Firmware RAID is never ours, so its errors
       // are ignored; mdadm crashes on some corrupt firmware metadata.
       const isNative = (signatures.get(node.path) ?? []).some((each) => each.type === "linux_raid_member");
       if (isNative && examined.exitCode !== 1 && examined.exitCode !== 0)
-        unknown.push(`${node.path}: mdadm failed: ${howItEnded(examined)}`);
+        unknown.push(`${node.path}: mdadm failed: ${describeExecFailure(examined)}`);
       continue;
     }
     const holder = (holders.get(node.kernelName) ?? []).find((name) => name.startsWith("md"));
@@ -254,16 +254,16 @@ async function readArrayFilesystem(
   path: string,
   holder: string | undefined,
   unknown: string[],
-): Promise<Pick<MemberFacts, "filesystemUuid" | "filesystemType" | "label">> {
+): Promise<Pick<ArrayMemberInfo, "filesystemUuid" | "filesystemType" | "label">> {
   let argv = ["blkid", "-p", "-o", "export", `/dev/${holder}`];
   if (holder === undefined) {
     const examined = await host.exec({ argv: ["mdadm", "--examine", path] });
-    const start = examined.exitCode === 0 ? parseDataStart(examined.stdout) : undefined;
+    const start = examined.exitCode === 0 ? parseArrayDataOffset(examined.stdout) : undefined;
     if (start === undefined) return {};
     argv = ["blkid", "-p", "-O", String(start), "-o", "export", path];
   }
-  const result = await host.exec({ argv, env: libblkidTrace });
-  const unfinished = parseUnfinished(result.stderr);
+  const result = await host.exec({ argv, env: libblkidTraceEnv });
+  const unfinished = parseLibblkidProbeError(result.stderr);
   // The filesystem identifies an array as this node's own. If a read error made it look empty, it could be wiped as a
   // foreign array.
   if (unfinished !== undefined) unknown.push(`${path}: in its array, ${unfinished}`);
@@ -275,11 +275,11 @@ async function readArrayFilesystem(
 }
 
 /** Reports whether each given mount point is mounted and how full it is. */
-export async function readMounts(host: Host, points: readonly string[]): Promise<readonly MountReport[]> {
-  return points.length === 0 ? [] : reportMounts(points, await findMounts(host));
+export async function readMountReports(host: Host, points: readonly string[]): Promise<readonly MountReport[]> {
+  return points.length === 0 ? [] : buildMountReports(points, await listMountedFilesystems(host));
 }
 
-export async function findMounts(host: Host): Promise<readonly MountedFilesystem[]> {
+export async function listMountedFilesystems(host: Host): Promise<readonly MountedFilesystem[]> {
   const argv = ["findmnt", "--json", "-b", "--list", "--real", "-o", "TARGET,SOURCE,FSTYPE,UUID,SIZE,AVAIL,OPTIONS"];
   const result = await host.exec({ argv, timeoutMs: 20_000 });
   return result.exitCode === 0 ? parseFindmnt(result.stdout) : [];

@@ -4,11 +4,11 @@ import { formatError } from "../lib/core/app-error.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
 import type { StepContext } from "../lib/core/step.ts";
-import { mountStep } from "../provision/storage/mount-plan.ts";
+import { planMountStep } from "../provision/storage/mount-plan.ts";
 import type { FakeHost } from "../test/support/fake-host.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
 import type { DiskWipeStep } from "./model.ts";
-import { confirmDevices, diskExecutors } from "./run-steps.ts";
+import { verifyDeviceIdentities, diskExecutors } from "./run-steps.ts";
 
 const unwrap = <T>(result: Result<T, AppError>): T => {
   if (!result.ok) throw new Error(formatError(result.error));
@@ -129,7 +129,7 @@ describe("disk:wipe", () => {
       error: { code: "disk-changed" },
     });
     expect(
-      await confirmDevices(host, [{ path: "/dev/sdz", identity: { serial: "A", sizeBytes: 1000 } }]),
+      await verifyDeviceIdentities(host, [{ path: "/dev/sdz", identity: { serial: "A", sizeBytes: 1000 } }]),
     ).toMatchObject({
       ok: false,
       error: { code: "disk-gone" },
@@ -160,7 +160,7 @@ describe("disk:mount", () => {
   }
 
   test("persists the mount, makes k0s wait for it, and changes nothing on a second run", async () => {
-    const step = mountStep({ ...order, point: "/var/lib/k0s" });
+    const step = planMountStep({ ...order, point: "/var/lib/k0s" });
     const host = machine(step.point, step.unit);
     expect(unwrap(await executor.check(step, context(host)))).toBe("todo");
     unwrap(await executor.run(step, context(host)));
@@ -178,14 +178,14 @@ describe("disk:mount", () => {
   });
 
   test("makes a mount point outside the k0s directories immutable", async () => {
-    const step = mountStep({ ...order, point: "/srv/data" });
+    const step = planMountStep({ ...order, point: "/srv/data" });
     const host = machine(step.point, step.unit);
     unwrap(await executor.run(step, context(host)));
     expect(executedCommands(host)).toContain("chattr +i /srv/data");
   });
 
   test("refuses a non-empty mount point, because the mount would hide its files", async () => {
-    const step = mountStep({ ...order, point: "/srv/data" });
+    const step = planMountStep({ ...order, point: "/srv/data" });
     const host = machine(step.point, step.unit);
     host.put("/srv/data/photos", "x");
     expect(await executor.run(step, context(host))).toMatchObject({ ok: false, error: { code: "point-not-empty" } });
@@ -193,7 +193,7 @@ describe("disk:mount", () => {
   });
 
   test("refuses an occupied mount point, and includes the journal when mounting fails", async () => {
-    const step = mountStep({ ...order, point: "/srv/data" });
+    const step = planMountStep({ ...order, point: "/srv/data" });
     const taken = machine(step.point, step.unit);
     taken.programs.set("findmnt", () =>
       JSON.stringify({ filesystems: [{ target: "/srv/data", source: "/dev/sdx", uuid: "other" }] }),

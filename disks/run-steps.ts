@@ -4,29 +4,29 @@ import { fail } from "../lib/core/app-error.ts";
 import type { Host } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
-import type { Executors, StepContext, StepState } from "../lib/core/step.ts";
-import { filesystemArgv, labelArgv, mkfsArgv, syncArgv, wipeArgv } from "./argv.ts";
-import { describeIdentity } from "./describe.ts";
-import { findMounts, readTree } from "./read-inventory.ts";
-import { contentNodes, flatten, identityOf } from "./inventory.ts";
-import { sameDisk } from "../lib/core/disk.ts";
-import { parseProperties } from "./parse.ts";
-import { howItEnded, probeSignatures } from "./probe.ts";
+import type { StepExecutorsByKind, StepContext, StepState } from "../lib/core/step.ts";
+import { createFilesystemCommands, setFilesystemLabelArgv, mkfsArgv, syncDeviceArgv, wipefsArgv } from "./argv.ts";
+import { describeDiskIdentity } from "./describe.ts";
+import { listMountedFilesystems, readBlockDeviceTree } from "./read-inventory.ts";
+import { listDiskAndPartitions, indexByKernelName, getDiskIdentity } from "./inventory.ts";
+import { isSameDisk } from "../lib/core/disk.ts";
+import { parseKeyValueLines } from "./parse.ts";
+import { describeExecFailure, probeDiskSignatures } from "./probe.ts";
 import { unmountExecutor } from "./unmount.ts";
 import type { BlockNode, DiskFilesystemStep, DiskMountStep, DiskStep, DiskWipeStep, StepDevice } from "./model.ts";
-import { checkFiles, writeUnwritten } from "../lib/files/write.ts";
+import { checkFilesUpToDate, writeOutdatedFiles } from "../lib/files/write.ts";
 
 const mkfsTimeoutMs = 60 * 60_000;
 const appearTimeoutMs = 30_000;
 
-export const diskExecutors: Executors<DiskStep> = {
+export const diskExecutors: StepExecutorsByKind<DiskStep> = {
   "disk:wipe": {
-    argv: (step) => [wipeArgv(step.device.path)],
+    argv: (step) => [wipefsArgv(step.device.path)],
     check: (step, context) => checkBlank(step, context),
     run: (step, context) => wipe(step, context),
   },
   "disk:filesystem": {
-    argv: (step) => filesystemArgv(step),
+    argv: (step) => createFilesystemCommands(step),
     check: (step, context) => checkFilesystem(step, context),
     run: (step, context) => createFilesystem(step, context),
   },
@@ -46,12 +46,15 @@ export const diskExecutors: Executors<DiskStep> = {
  * Verifies that each path still leads to the disk that was planned for. Kernel names change when disks are added or
  * removed.
  */
-export async function confirmDevices(host: Host, devices: readonly StepDevice[]): Promise<Result<void, AppError>> {
+export async function verifyDeviceIdentities(
+  host: Host,
+  devices: readonly StepDevice[],
+): Promise<Result<void, AppError>> {
   const wanted = devices.filter((device) => device.identity !== undefined);
   if (wanted.length === 0) return ok(undefined);
-  const tree = await readTree(host);
+  const tree = await readBlockDeviceTree(host);
   if (!tree.ok) return tree;
-  const nodes = new Map([...flatten(tree.value).values()].map((node) => [node.path, node]));
+  const nodes = new Map([...indexByKernelName(tree.value).values()].map((node) => [node.path, node]));
   for (const { path, identity } of wanted) {
     const node = nodes.get(path);
     if (node === undefined || identity === undefined)
@@ -60,11 +63,11 @@ export async function confirmDevices(host: Host, devices: readonly StepDevice[])
     const below = tree.value.find((top) => top.children.some((child) => child.path === path && child.type === "mpath"));
     const real = below ?? node;
     const udevInfo = await host.exec({ argv: ["udevadm", "info", "--query=property", `--name=${real.path}`] });
-    const udev = new Map(udevInfo.exitCode === 0 ? [[real.path, parseProperties(udevInfo.stdout)]] : []);
-    const found = identityOf(real, { udev });
-    if (!sameDisk(found, identity))
-      return fail("disk-changed", `${path} is another disk now: ${describeIdentity(found)}`, {
-        details: [`wanted: ${describeIdentity(identity)}`],
+    const udev = new Map(udevInfo.exitCode === 0 ? [[real.path, parseKeyValueLines(udevInfo.stdout)]] : []);
+    const found = getDiskIdentity(real, { udev });
+    if (!isSameDisk(found, identity))
+      return fail("disk-changed", `${path} is another disk now: ${describeDiskIdentity(found)}`, {
+        details: [`wanted: ${describeDiskIdentity(identity)}`],
         hint: "nothing was written; try again, the disks are looked at anew",
       });
   }
@@ -72,9 +75,9 @@ export async function confirmDevices(host: Host, devices: readonly StepDevice[])
 }
 
 async function readBlockNode(host: Host, path: string): Promise<Result<BlockNode, AppError>> {
-  const tree = await readTree(host);
+  const tree = await readBlockDeviceTree(host);
   if (!tree.ok) return tree;
-  const node = [...flatten(tree.value).values()].find((each) => each.path === path);
+  const node = [...indexByKernelName(tree.value).values()].find((each) => each.path === path);
   return node === undefined ? fail("disk-gone", `${path} is not there any more`) : ok(node);
 }
 
@@ -83,19 +86,19 @@ async function checkBlank(step: DiskWipeStep, { host }: StepContext): Promise<Re
   const node = await readBlockNode(host, step.device.path);
   if (!node.ok) return node;
   const holders = await listHolders(host, node.value.kernelName);
-  if (contentNodes(node.value).length > 1 || holders.length > 0) return ok("todo");
-  const found = await probeSignatures(host, step.device.path);
+  if (listDiskAndPartitions(node.value).length > 1 || holders.length > 0) return ok("todo");
+  const found = await probeDiskSignatures(host, step.device.path);
   if (!found.ok) return found;
   return ok(found.value.length === 0 ? "done" : "todo");
 }
 
 async function wipe(step: DiskWipeStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
   const { path } = step.device;
-  const confirmed = await confirmDevices(host, [step.device]);
+  const confirmed = await verifyDeviceIdentities(host, [step.device]);
   if (!confirmed.ok) return confirmed;
   const node = await readBlockNode(host, path);
   if (!node.ok) return node;
-  const content = contentNodes(node.value);
+  const content = listDiskAndPartitions(node.value);
   for (const each of content) {
     const freed = await stopHolders(host, each.kernelName, report);
     if (!freed.ok) return freed;
@@ -106,13 +109,13 @@ async function wipe(step: DiskWipeStep, { host, report }: StepContext): Promise<
     const blank = await wipeNode(host, each.path, report);
     if (!blank.ok) return blank;
   }
-  await runTool(host, syncArgv(path));
+  await runTool(host, syncDeviceArgv(path));
   await host.exec({ argv: ["udevadm", "settle", "--timeout=30"], timeoutMs: 40_000 });
   return ok(undefined);
 }
 
 async function wipeNode(host: Host, path: string, report: StepContext["report"]): Promise<Result<void, AppError>> {
-  const found = await probeSignatures(host, path);
+  const found = await probeDiskSignatures(host, path);
   if (!found.ok) return found;
   // wipefs only erases the magic bytes, whereas mdadm clears the whole superblock. The result is ignored because mdadm
   // fails on formats it cannot clear (DDF).
@@ -120,11 +123,11 @@ async function wipeNode(host: Host, path: string, report: StepContext["report"])
     await host.exec({ argv: ["mdadm", "--zero-superblock", path] });
   const attempts = 15;
   for (let attempt = 1; ; attempt += 1) {
-    const wiped = await host.exec({ argv: wipeArgv(path), timeoutMs: 120_000 });
+    const wiped = await host.exec({ argv: wipefsArgv(path), timeoutMs: 120_000 });
     if (wiped.exitCode === 0) return ok(undefined);
     const isBusy = /busy/i.test(wiped.stderr);
     if (!isBusy || attempt === attempts)
-      return fail("wipe-failed", `wipefs on ${path} failed: ${howItEnded(wiped)}`, {
+      return fail("wipe-failed", `wipefs on ${path} failed: ${describeExecFailure(wiped)}`, {
         hint: isBusy ? "something still uses the disk; it was left as it is" : "see the message of wipefs",
       });
     // Retry, because a background probe releases the disk within moments. A real user does not.
@@ -145,9 +148,9 @@ async function stopHolders(
   report: StepContext["report"],
 ): Promise<Result<void, AppError>> {
   for (const holder of await listHolders(host, kernelName)) {
-    const tree = await readTree(host);
+    const tree = await readBlockDeviceTree(host);
     if (!tree.ok) return tree;
-    const node = flatten(tree.value).get(holder);
+    const node = indexByKernelName(tree.value).get(holder);
     const busy = node === undefined ? undefined : findMountPoint(node);
     if (busy !== undefined)
       return fail("disk-busy", `/dev/${kernelName} is in use: ${holder} is mounted at ${busy}`, {
@@ -192,7 +195,7 @@ async function pathExists(host: Host, path: string): Promise<boolean> {
 async function runTool(host: Host, argv: readonly string[], timeoutMs = 120_000): Promise<Result<void, AppError>> {
   const result = await host.exec({ argv, timeoutMs });
   if (result.exitCode === 0) return ok(undefined);
-  return fail("tool-failed", `${argv[0]} on ${argv.at(-1)} failed: ${howItEnded(result)}`);
+  return fail("tool-failed", `${argv[0]} on ${argv.at(-1)} failed: ${describeExecFailure(result)}`);
 }
 
 /**
@@ -201,7 +204,7 @@ async function runTool(host: Host, argv: readonly string[], timeoutMs = 120_000)
  */
 async function checkFilesystem(step: DiskFilesystemStep, { host }: StepContext): Promise<Result<StepState, AppError>> {
   if (!(await pathExists(host, step.device.path))) return ok("todo");
-  const found = await probeSignatures(host, step.device.path);
+  const found = await probeDiskSignatures(host, step.device.path);
   if (!found.ok) return found;
   const isDone =
     found.value.length === 1 &&
@@ -218,9 +221,9 @@ async function createFilesystem(
   const { path } = step.device;
   const appeared = await waitForDevice(host, path, report);
   if (!appeared.ok) return appeared;
-  const confirmed = await confirmDevices(host, [step.device]);
+  const confirmed = await verifyDeviceIdentities(host, [step.device]);
   if (!confirmed.ok) return confirmed;
-  for (const argv of [mkfsArgv(step), syncArgv(path), labelArgv(step), syncArgv(path)]) {
+  for (const argv of [mkfsArgv(step), syncDeviceArgv(path), setFilesystemLabelArgv(step), syncDeviceArgv(path)]) {
     const done = await runTool(host, argv, mkfsTimeoutMs);
     if (!done.ok) return done;
   }
@@ -239,7 +242,7 @@ async function waitForDevice(host: Host, path: string, report: StepContext["repo
 }
 
 async function checkMount(step: DiskMountStep, { host }: StepContext): Promise<Result<StepState, AppError>> {
-  const written = await checkFiles(host, step.files);
+  const written = await checkFilesUpToDate(host, step.files);
   if (!written.ok || written.value === "todo") return written;
   const link = await host.files.stat(step.wantsLink, { noFollow: true });
   if (!link.ok) return link;
@@ -248,7 +251,7 @@ async function checkMount(step: DiskMountStep, { host }: StepContext): Promise<R
 }
 
 async function identifyMount(host: Host, step: DiskMountStep): Promise<"ours" | "other" | "nothing"> {
-  const found = (await findMounts(host)).find((each) => each.point === step.point);
+  const found = (await listMountedFilesystems(host)).find((each) => each.point === step.point);
   if (found === undefined) return "nothing";
   if (found.uuid === step.uuid) return "ours";
   // findmnt gets UUIDs from udev and may have none, so fall back to the by-uuid link.
@@ -260,7 +263,7 @@ async function mount(step: DiskMountStep, { host, report }: StepContext): Promis
   const mounted = await identifyMount(host, step);
   if (mounted === "other")
     return fail("point-taken", `something else is mounted at ${step.point}`, { hint: "free the mount point" });
-  const written = await writeUnwritten(host, step.files);
+  const written = await writeOutdatedFiles(host, step.files);
   if (!written.ok) return written;
   if (mounted === "nothing") {
     const ready = await prepareMountPoint(step, host, report);
@@ -308,6 +311,6 @@ async function prepareMountPoint(
   if (!step.isPointImmutable) return ok(undefined);
   const result = await host.exec({ argv: ["chattr", "+i", step.point] });
   // Not every filesystem supports the immutable flag, and the mount works without it.
-  if (result.exitCode !== 0) report(`${step.point} could not be made immutable: ${howItEnded(result)}`);
+  if (result.exitCode !== 0) report(`${step.point} could not be made immutable: ${describeExecFailure(result)}`);
   return ok(undefined);
 }

@@ -3,12 +3,12 @@ import fc from "fast-check";
 import { parseSize } from "../config/device.ts";
 import { formatError } from "../lib/core/app-error.ts";
 import type { DeviceRef } from "../config/document.ts";
-import { machine } from "../test/machines/machines.ts";
+import { getRecordedInventory } from "../test/machines/machines.ts";
 import { formatSize } from "./describe.ts";
-import { resolveDevice } from "./select.ts";
+import { resolveDiskRef } from "./select.ts";
 
 const select = (ref: DeviceRef, name: string): string => {
-  const found = resolveDevice(ref, machine(name));
+  const found = resolveDiskRef(ref, getRecordedInventory(name));
   return found.ok ? found.value.path : formatError(found.error);
 };
 
@@ -27,11 +27,11 @@ describe("resolveDevice", () => {
   });
 
   test("selects a disk by the size that Corium prints for it", () => {
-    const [disk] = machine("blank-pair").disks.filter(({ identity }) => identity.serial === "A");
+    const [disk] = getRecordedInventory("blank-pair").disks.filter(({ identity }) => identity.serial === "A");
     if (disk === undefined) throw new Error("no disk");
     const find = (sizeBytes: number, ref: DeviceRef) => {
       const only = { ...disk, sizeBytes, identity: { ...disk.identity, sizeBytes } };
-      return resolveDevice(ref, { disks: [only], arrays: [], unknown: [] }).ok;
+      return resolveDiskRef(ref, { disks: [only], arrays: [], unknown: [] }).ok;
     };
     fc.assert(
       fc.property(fc.integer({ min: 2048, max: 2 ** 36 }), fc.boolean(), (sectors, isSpaced) => {
@@ -77,33 +77,33 @@ describe("resolveDevice", () => {
   });
 
   test("gives a hint when the selector has a serial number but no disk reports one", () => {
-    const inventory = machine("blank-pair");
+    const inventory = getRecordedInventory("blank-pair");
     const disks = inventory.disks.map((disk) => ({
       ...disk,
       identity: { sizeBytes: disk.sizeBytes, byPath: disk.path },
     }));
-    const found = resolveDevice({ serial: "X" }, { ...inventory, disks });
+    const found = resolveDiskRef({ serial: "X" }, { ...inventory, disks });
     expect(found.ok ? "" : found.error.hint).toContain("no disk here shows a serial");
   });
 
   test("accepts every WWN spelling, and treats spaces and underscores in a model as equal", () => {
-    const inventory = machine("blank-pair");
+    const inventory = getRecordedInventory("blank-pair");
     const disks = inventory.disks.map((disk, at) =>
       at === 1 ? { ...disk, identity: { ...disk.identity, wwn: "0x5000C500A1B2", model: "Samsung SSD  870" } } : disk,
     );
     for (const ref of [{ wwn: "0x5000c500a1b2" }, { wwn: "wwn-0x5000c500a1b2" }, { model: "Samsung_SSD_8?0" }])
-      expect(resolveDevice(ref, { ...inventory, disks })).toMatchObject({ ok: true, value: { path: "/dev/vdb" } });
+      expect(resolveDiskRef(ref, { ...inventory, disks })).toMatchObject({ ok: true, value: { path: "/dev/vdb" } });
   });
 });
 
 test("matches a model pattern with many asterisks without hanging", () => {
-  const inventory = machine("blank-pair");
+  const inventory = getRecordedInventory("blank-pair");
   const blank = inventory.disks.filter((disk) => !disk.isSystemDisk && !disk.isBootMedium);
   const disks = blank.slice(0, 1).map((disk) => ({
     ...disk,
     identity: { ...disk.identity, model: "a".repeat(40) },
   }));
-  const matches = (model: string): boolean => resolveDevice({ model }, { ...inventory, disks }).ok;
+  const matches = (model: string): boolean => resolveDiskRef({ model }, { ...inventory, disks }).ok;
   expect(matches(`${"*a".repeat(19)}*b`)).toBe(false);
   expect(matches(`${"*a".repeat(19)}*`)).toBe(true);
   for (const model of ["*", "a*", "*a", `${"?".repeat(40)}`, "a*?*a"])

@@ -1,24 +1,24 @@
 import type { AppError } from "../lib/core/app-error.ts";
 import { fail } from "../lib/core/app-error.ts";
-import { describeDevice, parseSize } from "../config/device.ts";
+import { formatDeviceRef, parseSize } from "../config/device.ts";
 import type { DeviceRef, DeviceSelector } from "../config/document.ts";
-import type { Disk, Inventory } from "../lib/core/disk.ts";
-import { sameDisk } from "../lib/core/disk.ts";
+import type { Disk, DiskInventory } from "../lib/core/disk.ts";
+import { isSameDisk } from "../lib/core/disk.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
-import { describeDisk, describeUser, isShownAs } from "./describe.ts";
-import { isAbout } from "./lint.ts";
+import { describeDisk, describeDiskUser, matchesFormattedSize } from "./describe.ts";
+import { isMessageAboutDisk } from "./lint.ts";
 
 /**
  * Resolves a device path or selector to exactly one disk. On failure, the error lists every disk with its size in bytes
  * and why it does or does not match.
  */
-export function resolveDevice(ref: DeviceRef, inventory: Inventory): Result<Disk, AppError> {
+export function resolveDiskRef(ref: DeviceRef, inventory: DiskInventory): Result<Disk, AppError> {
   const candidates = inventory.disks.map((disk) => ({ disk, reasons: listMismatches(ref, disk, inventory) }));
   const matching = candidates.filter(({ reasons }) => reasons.length === 0);
   const [first] = matching;
   if (first !== undefined && matching.length === 1) return ok(first.disk);
-  const wanted = describeDevice(ref);
+  const wanted = formatDeviceRef(ref);
   const details = candidates.map(
     ({ disk, reasons }) =>
       `${describeDisk(disk)}, ${disk.sizeBytes} bytes: ${reasons.length === 0 ? "matches" : reasons.join("; ")}`,
@@ -35,28 +35,31 @@ export function resolveDevice(ref: DeviceRef, inventory: Inventory): Result<Disk
 }
 
 /** Reports whether a document may use this disk, and why or why not. Used by `GET /v1/disks` and the console. */
-export function judgeDisk(disk: Disk, inventory: Inventory): { readonly usable: boolean; readonly reason: string } {
+export function checkDiskUsability(
+  disk: Disk,
+  inventory: DiskInventory,
+): { readonly usable: boolean; readonly reason: string } {
   const exclusionReasons = listExclusionReasons(disk, inventory);
   if (exclusionReasons.length > 0) return { usable: false, reason: exclusionReasons.join("; ") };
   const busy = disk.users.find((user) => user.isBusy);
-  if (busy !== undefined) return { usable: false, reason: `in use by ${describeUser(busy, inventory)}` };
-  const readProblems = inventory.unknown.filter((line) => isAbout(line, disk));
+  if (busy !== undefined) return { usable: false, reason: `in use by ${describeDiskUser(busy, inventory)}` };
+  const readProblems = inventory.unknown.filter((line) => isMessageAboutDisk(line, disk));
   if (readProblems.length > 0) return { usable: false, reason: `can't be judged: ${readProblems.join("; ")}` };
   const [holder] = disk.users;
   if (holder !== undefined)
-    return { usable: true, reason: `held by ${describeUser(holder, inventory)}: needs wipe: true` };
+    return { usable: true, reason: `held by ${describeDiskUser(holder, inventory)}: needs wipe: true` };
   if (disk.signatures.length > 0 || disk.partitions.length > 0)
     return { usable: true, reason: "holds data: needs wipe: true" };
   return { usable: true, reason: disk.isRemovable ? "blank, but removable: name it by path or serial" : "blank" };
 }
 
 /** Returns true if the path or selector matches the disk, even if the disk may not be used. */
-export const fitsDevice = (ref: DeviceRef, disk: Disk, inventory: Inventory): boolean =>
+export const diskMatchesRef = (ref: DeviceRef, disk: Disk, inventory: DiskInventory): boolean =>
   typeof ref === "string"
     ? disk.path === ref || disk.links.includes(ref)
     : selectorMismatches(ref, disk, inventory).length === 0;
 
-function listExclusionReasons(disk: Disk, inventory: Inventory): string[] {
+function listExclusionReasons(disk: Disk, inventory: DiskInventory): string[] {
   const reasons: string[] = [];
   if (disk.isBootMedium) reasons.push("the medium that this system booted from");
   if (disk.isSystemDisk) reasons.push("the disk under the running system");
@@ -65,14 +68,14 @@ function listExclusionReasons(disk: Disk, inventory: Inventory): string[] {
   // A disk's identity is verified again before every write, which is impossible if it has no identifier.
   if (wwn === undefined && serial === undefined && byPath === undefined)
     reasons.push("shows neither wwn nor serial nor its place: nothing tells it from another disk");
-  const twin = inventory.disks.find((other) => other !== disk && sameDisk(other.identity, disk.identity));
+  const twin = inventory.disks.find((other) => other !== disk && isSameDisk(other.identity, disk.identity));
   if (twin !== undefined) reasons.push(`can't be told apart from ${twin.path}: same serial or wwn`);
   return reasons;
 }
 
-function listMismatches(ref: DeviceRef, disk: Disk, inventory: Inventory): string[] {
+function listMismatches(ref: DeviceRef, disk: Disk, inventory: DiskInventory): string[] {
   if (typeof ref === "string") {
-    if (!fitsDevice(ref, disk, inventory)) return [`not ${ref}`];
+    if (!diskMatchesRef(ref, disk, inventory)) return [`not ${ref}`];
     return listExclusionReasons(disk, inventory);
   }
   const reasons = [...listExclusionReasons(disk, inventory), ...selectorMismatches(ref, disk, inventory)];
@@ -81,7 +84,7 @@ function listMismatches(ref: DeviceRef, disk: Disk, inventory: Inventory): strin
   return reasons;
 }
 
-function selectorMismatches(selector: DeviceSelector, disk: Disk, inventory: Inventory): string[] {
+function selectorMismatches(selector: DeviceSelector, disk: Disk, inventory: DiskInventory): string[] {
   const reasons: string[] = [];
   const { identity } = disk;
   const compareField = (
@@ -106,13 +109,13 @@ function selectorMismatches(selector: DeviceSelector, disk: Disk, inventory: Inv
   const maxBytes = selector.maxSize === undefined ? undefined : parseSize(selector.maxSize);
   if (
     selector.minSize !== undefined &&
-    !isShownAs(selector.minSize, disk.sizeBytes) &&
+    !matchesFormattedSize(selector.minSize, disk.sizeBytes) &&
     (minBytes === undefined || disk.sizeBytes < minBytes)
   )
     reasons.push(`smaller than ${selector.minSize} (${minBytes ?? "unreadable"} bytes)`);
   if (
     selector.maxSize !== undefined &&
-    !isShownAs(selector.maxSize, disk.sizeBytes) &&
+    !matchesFormattedSize(selector.maxSize, disk.sizeBytes) &&
     (maxBytes === undefined || disk.sizeBytes > maxBytes)
   )
     reasons.push(`larger than ${selector.maxSize} (${maxBytes ?? "unreadable"} bytes)`);
@@ -154,7 +157,7 @@ function isWildcardMatch(glob: string, text: string): boolean {
   return /^\**$/.test(glob.slice(globIndex));
 }
 
-function hintFor(ref: DeviceRef, inventory: Inventory): string {
+function hintFor(ref: DeviceRef, inventory: DiskInventory): string {
   if (typeof ref !== "string" && ref.serial !== undefined && inventory.disks.every((disk) => !disk.identity.serial))
     return "no disk here shows a serial: name it by its path under /dev/disk/by-path";
   return "correct the device to one that is listed, or connect the disk";

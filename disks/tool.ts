@@ -3,17 +3,17 @@ import { type AppError, fail } from "../lib/core/app-error.ts";
 import type { ExecResult, Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 
-export const minuteMs = 60_000;
+export const ONE_MINUTE_MS = 60_000;
 
-export async function tool(
+export async function runCommand(
   host: Host,
   argv: readonly string[],
   options: { readonly stdin?: string | Uint8Array; readonly timeoutMs?: number } = {},
 ): Promise<Result<void, AppError>> {
-  return outcomeOf(await host.exec({ argv, ...options }));
+  return checkExitStatus(await host.exec({ argv, ...options }));
 }
 
-export const outcomeOf = (result: ExecResult): Result<void, AppError> =>
+export const checkExitStatus = (result: ExecResult): Result<void, AppError> =>
   result.exitCode === 0 ? ok(undefined) : fail("tool", `${result.argv[0]} failed: ${describeFailure(result)}`);
 
 function describeFailure(result: ExecResult): string {

@@ -2,11 +2,11 @@
  * The environment that turns on libblkid's probe trace. Only the trace distinguishes a probe that stopped at a read
  * error from one that found nothing.
  */
-export const libblkidTrace = { LIBBLKID_DEBUG: "lowprobe" } as const;
+export const libblkidTraceEnv = { LIBBLKID_DEBUG: "lowprobe" } as const;
 
 const TRACE_LINE = /^\d+: libblkid: /;
 
-export const withoutTrace = (stderr: string): string =>
+export const stripLibblkidTrace = (stderr: string): string =>
   stderr
     .split("\n")
     .filter((line) => !TRACE_LINE.test(line))
@@ -16,7 +16,7 @@ export const withoutTrace = (stderr: string): string =>
  * Returns a message if the trace shows that a probe was aborted. `failed=1` is the normal end of a probe that finds
  * nothing more; a negative number is an error.
  */
-export function parseUnfinished(stderr: string): string | undefined {
+export function parseLibblkidProbeError(stderr: string): string | undefined {
   if (!/^\d+: libblkid: .*\(failed=-\d+\)/m.test(stderr)) return undefined;
   const reason = /^\d+: libblkid: .*\bread failed: (.+)$/m.exec(stderr)?.[1]?.trim();
   return `the search for what is on it was not finished${reason === undefined ? "" : `: ${reason}`}`;

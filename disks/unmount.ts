@@ -5,7 +5,7 @@ import type { Host } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
 import type { StepContext, StepExecutor } from "../lib/core/step.ts";
-import { findMounts } from "./read-inventory.ts";
+import { listMountedFilesystems } from "./read-inventory.ts";
 import type { DiskUnmountStep } from "./model.ts";
 
 export const unmountExecutor: StepExecutor<DiskUnmountStep> = {
@@ -22,7 +22,7 @@ export const unmountExecutor: StepExecutor<DiskUnmountStep> = {
 };
 
 const isMounted = async (host: Host, point: string): Promise<boolean> =>
-  (await findMounts(host)).some((mount) => mount.point === point);
+  (await listMountedFilesystems(host)).some((mount) => mount.point === point);
 
 async function unmount(
   { unit, point, files, unitPath }: DiskUnmountStep,

@@ -2,33 +2,33 @@
 import type { AppError } from "../lib/core/app-error.ts";
 import type { ExecResult, Host } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
-import { minuteMs, outcomeOf, tool } from "./tool.ts";
+import { ONE_MINUTE_MS, checkExitStatus, runCommand } from "./tool.ts";
 
-export const mountRoot = "/run/corium/install";
+export const temporaryMountRoot = "/run/corium/install";
 const UNMOUNT_ATTEMPTS = 15;
 
 /**
  * Mounts a device, runs `work` and unmounts the device whether or not `work` succeeds. A mount left by an earlier
  * attempt is removed first.
  */
-export async function withMount<T>(
+export async function withTemporaryMount<T>(
   host: Host,
   device: string,
   type: "ext4" | "vfat",
   access: "ro" | "rw",
   work: (root: string) => Promise<Result<T, AppError>>,
 ): Promise<Result<T, AppError>> {
-  const root = `${mountRoot}/${device.slice(device.lastIndexOf("/") + 1)}`;
-  const created = await tool(host, ["mkdir", "-p", root]);
+  const root = `${temporaryMountRoot}/${device.slice(device.lastIndexOf("/") + 1)}`;
+  const created = await runCommand(host, ["mkdir", "-p", root]);
   if (!created.ok) return created;
   await host.exec({ argv: ["umount", "--quiet", root] });
-  const mounted = await tool(host, ["mount", "-t", type, "-o", access, device, root]);
+  const mounted = await runCommand(host, ["mount", "-t", type, "-o", access, device, root]);
   if (!mounted.ok) return mounted;
   const outcome = await work(root);
-  const unmounted = outcomeOf(await unmount(host, root, 10 * minuteMs));
+  const unmounted = checkExitStatus(await unmountWithRetry(host, root, 10 * ONE_MINUTE_MS));
   if (!outcome.ok) return outcome;
   if (!unmounted.ok) return unmounted;
-  const flushed = await tool(host, ["blockdev", "--flushbufs", device]);
+  const flushed = await runCommand(host, ["blockdev", "--flushbufs", device]);
   return flushed.ok ? outcome : flushed;
 }
 
@@ -36,7 +36,7 @@ export async function withMount<T>(
  * Unmounts a filesystem and retries while it is busy. A program that just exited may still have a file open, and a disk
  * usage query briefly holds every filesystem.
  */
-export async function unmount(host: Host, point: string, timeoutMs: number): Promise<ExecResult> {
+export async function unmountWithRetry(host: Host, point: string, timeoutMs: number): Promise<ExecResult> {
   for (let attempt = 1; ; attempt += 1) {
     const result = await host.exec({ argv: ["umount", point], timeoutMs });
     if (result.exitCode === 0 || attempt === UNMOUNT_ATTEMPTS || !/busy/i.test(result.stderr)) return result;

@@ -23,7 +23,7 @@ function cpioEntry(name: string, mode: number, content: Uint8Array, inode: numbe
  * Builds a cpio archive that holds `/corium-baked/config.yaml`. The mode is 0600 because the document may contain
  * secrets.
  */
-export function bakedSegment(document: string): Uint8Array {
+export function buildEmbeddedConfigCpio(document: string): Uint8Array {
   const parts = [
     ...cpioEntry("corium-baked", 0o040700, new Uint8Array(), 1),
     ...cpioEntry("corium-baked/config.yaml", 0o100600, new TextEncoder().encode(document), 2),

@@ -8,20 +8,20 @@ import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { valid } from "semver";
 import { RENDER_VERSION } from "../apply/render-version.ts";
-import { compatibleOf, type OwnRelease } from "../lib/bundle/model.ts";
+import { raucCompatibleOf, type ImageRelease } from "../lib/bundle/model.ts";
 import { MIGRATIONS } from "../state/migrations/list.ts";
-import { makeBundle, releaseFiles } from "./build/bundle.ts";
-import { getSigning } from "./build/signing.ts";
-import { makeBase } from "./build/base.ts";
-import { assembleRoot, type ImageOptions, makeRootImage } from "./build/image.ts";
-import { makeBootFiles } from "./build/initrd.ts";
-import { getK0s, k0sVersionOf, standInBanner } from "./build/k0s.ts";
-import { linkBootFiles, makeIso, makePxe } from "./build/media.ts";
-import { makeRootfs } from "./build/rootfs.ts";
-import { BuildError, run, say } from "./build/run.ts";
-import { sizeComplaints } from "./image-content.ts";
-import { lockDrift, lockLines } from "./package-lock.ts";
-import { compile, versionOf } from "./compile.ts";
+import { buildUpgradeBundle, renderReleaseFiles } from "./build/bundle.ts";
+import { resolveBundleSigning } from "./build/signing.ts";
+import { buildDebianBase } from "./build/base.ts";
+import { assembleRootTree, type RootImageOptions, buildRootImage } from "./build/image.ts";
+import { buildBootFiles } from "./build/initrd.ts";
+import { prepareK0sArtifact, getK0sArtifactVersion, formatSimulatorBanner } from "./build/k0s.ts";
+import { exportBootloaderFiles, buildIso, buildPxeFiles } from "./build/media.ts";
+import { buildRootfs } from "./build/rootfs.ts";
+import { BuildError, runBuildTool, logBuildProgress } from "./build/run.ts";
+import { checkImageSizes } from "./image-content.ts";
+import { findPackageLockDrift, parsePackageLock } from "./package-lock.ts";
+import { compileBinary, readBuildVersion } from "./compile.ts";
 
 const USAGE = `usage: bun iso/build.ts [OPTION…]
 
@@ -51,7 +51,7 @@ const MIN_FROM = "0.1.0-dev";
 
 const repository = join(import.meta.dir, "..");
 
-export function buildTime(): number {
+export function getBuildEpochSeconds(): number {
   const override = process.env["SOURCE_DATE_EPOCH"];
   if (override !== undefined && /^\d+$/.test(override)) return Number(override);
   // Use the day of the last commit. It stays stable during development and gives the node's clock a lower bound.
@@ -67,10 +67,10 @@ export function buildTime(): number {
  */
 function checkLock(listing: string, options: { readonly isRelease: boolean; readonly isUpdate: boolean }): void {
   const path = join(repository, "iso/packages.lock");
-  const built = lockLines(readFileSync(listing, "utf8"));
+  const built = parsePackageLock(readFileSync(listing, "utf8"));
   if (options.isUpdate)
     return writeFileSync(path, `# Made by: bun iso/build.ts --k0s sim --update-lock\n${built.join("\n")}\n`);
-  const drift = lockDrift(existsSync(path) ? lockLines(readFileSync(path, "utf8")) : [], built);
+  const drift = findPackageLockDrift(existsSync(path) ? parsePackageLock(readFileSync(path, "utf8")) : [], built);
   if (drift.length === 0) return;
   const shown = drift.slice(0, 10).concat(drift.length > 10 ? [`… and ${drift.length - 10} more`] : []);
   if (options.isRelease) {
@@ -78,7 +78,7 @@ function checkLock(listing: string, options: { readonly isRelease: boolean; read
       `the packages are not those of iso/packages.lock:\n${shown.join("\n")}\nlook at them, then --update-lock`,
     );
   }
-  say(`warning: ${drift.length} packages differ from iso/packages.lock: ${shown.slice(0, 3).join("; ")}`);
+  logBuildProgress(`warning: ${drift.length} packages differ from iso/packages.lock: ${shown.slice(0, 3).join("; ")}`);
 }
 
 /**
@@ -143,12 +143,12 @@ async function build(): Promise<void> {
   const out = resolve(values.out);
   const cache = join(repository, "out/cache");
   const work = createWorkDirectory(join(repository, "out/work"));
-  const epoch = buildTime();
+  const epoch = getBuildEpochSeconds();
   // mksquashfs rejects this variable when its own time options are used, so it is passed only to the tools that need
   // it.
   delete process.env["SOURCE_DATE_EPOCH"];
-  const version = values.version ?? (await versionOf(isRelease));
-  const { signer, keyring } = getSigning({
+  const version = values.version ?? (await readBuildVersion(isRelease));
+  const { signer, keyring } = resolveBundleSigning({
     key: values["signing-key"],
     certificate: values["signing-cert"],
     keyring: values.keyring,
@@ -157,7 +157,7 @@ async function build(): Promise<void> {
   });
   mkdirSync(out, { recursive: true });
 
-  const k0s = getK0s({
+  const k0s = prepareK0sArtifact({
     source: values.k0s,
     repository,
     cache,
@@ -168,23 +168,23 @@ async function build(): Promise<void> {
   let binary = values.binary;
   if (binary === undefined) {
     binary = join(work, "corium");
-    say("corium: compiling");
-    compile(join(repository, "main.ts"), binary, version);
+    logBuildProgress("corium: compiling");
+    compileBinary(join(repository, "main.ts"), binary, version);
   }
-  const base = makeBase(cache, { hasStandIn: k0s.name === "sim", epoch });
-  const boot = makeBootFiles(base, { repository, cache, work, epoch });
+  const base = buildDebianBase(cache, { hasStandIn: k0s.name === "sim", epoch });
+  const boot = buildBootFiles(base, { repository, cache, work, epoch });
   checkLock(join(boot.folder, "packages"), { isRelease, isUpdate: values["update-lock"] });
-  const rootfs = makeRootfs(base, boot, { repository, cache });
-  const release: OwnRelease = {
+  const rootfs = buildRootfs(base, boot, { repository, cache });
+  const release: ImageRelease = {
     version,
     minFrom: MIN_FROM,
     architecture: "amd64",
-    compatible: compatibleOf("amd64", isRelease),
-    k0sVersion: k0sVersionOf(k0s, values["k0s-version"]),
+    compatible: raucCompatibleOf("amd64", isRelease),
+    k0sVersion: getK0sArtifactVersion(k0s, values["k0s-version"]),
     renderVersion: RENDER_VERSION,
     stateSchema: MIGRATIONS.length,
   };
-  const contents: ImageOptions = {
+  const contents: RootImageOptions = {
     cache,
     work,
     version,
@@ -192,17 +192,17 @@ async function build(): Promise<void> {
     binary,
     k0s: k0s.tree,
     k0sName: k0s.name,
-    releaseFiles: releaseFiles(release, keyring),
+    releaseFiles: renderReleaseFiles(release, keyring),
     ...(values.add !== undefined && { added: resolve(values.add) }),
     hasDevShell: values["dev-shell"],
     zstdLevel: isRelease ? 19 : 3,
   };
   if (values["root-only"]) {
-    assembleRoot(rootfs, contents, join(out, "root"));
-    run(["rm", "-rf", work]);
-    return say(join(out, "root"));
+    assembleRootTree(rootfs, contents, join(out, "root"));
+    runBuildTool(["rm", "-rf", work]);
+    return logBuildProgress(join(out, "root"));
   }
-  const image = makeRootImage(rootfs, contents);
+  const image = buildRootImage(rootfs, contents);
   const media = {
     repository,
     cache,
@@ -213,14 +213,14 @@ async function build(): Promise<void> {
     ...(values.args !== undefined && { args: values.args }),
   };
   const iso = join(out, `corium-${version}-amd64.iso`);
-  makeIso(boot, image, iso, media);
+  buildIso(boot, image, iso, media);
   if (k0s.name === "sim" || k0s.name === "none") {
-    const problems = sizeComplaints({ rootBytes: Bun.file(image.file).size, isoBytes: Bun.file(iso).size });
+    const problems = checkImageSizes({ rootBytes: Bun.file(image.file).size, isoBytes: Bun.file(iso).size });
     if (problems.length > 0) throw new BuildError(problems.join("\n"));
   }
-  makePxe(boot, image, join(out, "pxe"), media);
+  buildPxeFiles(boot, image, join(out, "pxe"), media);
   const bundle = iso.replace(/iso$/, "raucb");
-  if (signer !== undefined) makeBundle(boot, image, bundle, { cache, work, epoch, release, signer });
+  if (signer !== undefined) buildUpgradeBundle(boot, image, bundle, { cache, work, epoch, release, signer });
   const { file, rootHash, hashOffsetBytes, sha256 } = image;
   const imageInfo = {
     version,
@@ -228,21 +228,23 @@ async function build(): Promise<void> {
     hashOffsetBytes,
     sha256,
     rootBytes: Bun.file(file).size,
-    bootFiles: linkBootFiles(boot, join(out, "boot")),
+    bootFiles: exportBootloaderFiles(boot, join(out, "boot")),
   };
   await Bun.write(join(out, "image.json"), `${JSON.stringify(imageInfo, null, 2)}\n`);
-  run(["rm", "-rf", work]);
+  runBuildTool(["rm", "-rf", work]);
   const mebibytes = (path: string): string => `${(Bun.file(path).size / 1024 / 1024).toFixed(0)} MiB`;
-  say(
+  logBuildProgress(
     `root image ${mebibytes(image.file)}, initramfs ${mebibytes(join(boot.folder, "initrd"))}, ISO ${mebibytes(iso)}`,
   );
-  say(`${iso}, ${join(out, "pxe")}/`);
-  say(signer === undefined ? "no upgrade bundle: that needs --signing-key" : bundle);
-  if (keyring === "") say("this image trusts no key: its nodes take no upgrade, and are renewed from an ISO");
-  if (k0s.name === "sim") process.stdout.write(`${standInBanner()}\n`);
-  if (k0s.name === "unlocked") say(`this image holds a k0s that k0s/k0s.lock.json does NOT know: ${values.k0s}`);
-  if (k0s.name === "none") say("this image holds no k0s at all");
-  if (values["dev-shell"]) say("this image has a ROOT SHELL on ttyS1: for tests only");
+  logBuildProgress(`${iso}, ${join(out, "pxe")}/`);
+  logBuildProgress(signer === undefined ? "no upgrade bundle: that needs --signing-key" : bundle);
+  if (keyring === "")
+    logBuildProgress("this image trusts no key: its nodes take no upgrade, and are renewed from an ISO");
+  if (k0s.name === "sim") process.stdout.write(`${formatSimulatorBanner()}\n`);
+  if (k0s.name === "unlocked")
+    logBuildProgress(`this image holds a k0s that k0s/k0s.lock.json does NOT know: ${values.k0s}`);
+  if (k0s.name === "none") logBuildProgress("this image holds no k0s at all");
+  if (values["dev-shell"]) logBuildProgress("this image has a ROOT SHELL on ttyS1: for tests only");
 }
 
 if (import.meta.main) {

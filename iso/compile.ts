@@ -4,7 +4,7 @@
  */
 import { mkdirSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { BuildError, run } from "./build/run.ts";
+import { BuildError, runBuildTool } from "./build/run.ts";
 
 const repository = join(import.meta.dir, "..");
 
@@ -12,10 +12,10 @@ const repository = join(import.meta.dir, "..");
  * Compiles an entry point into a standalone binary. The binary must not be stripped: the program is appended to the ELF
  * image, and strip would remove it.
  */
-export function compile(entry: string, outfile: string, version: string, flags: readonly string[] = []): void {
+export function compileBinary(entry: string, outfile: string, version: string, flags: readonly string[] = []): void {
   mkdirSync(dirname(outfile), { recursive: true });
   const partial = `${outfile}.partial`;
-  run(
+  runBuildTool(
     [
       process.execPath,
       "build",
@@ -40,7 +40,7 @@ export function compile(entry: string, outfile: string, version: string, flags: 
   renameSync(partial, outfile);
 }
 
-export async function versionOf(isRelease: boolean): Promise<string> {
+export async function readBuildVersion(isRelease: boolean): Promise<string> {
   const { version } = (await Bun.file(join(repository, "package.json")).json()) as { version: string };
   return isRelease ? version : `${version}-dev`;
 }
@@ -49,7 +49,7 @@ if (import.meta.main) {
   const [flag, value] = process.argv.slice(2);
   const outfile = flag === "--outfile" && value !== undefined ? value : join(repository, "out/corium");
   try {
-    compile(join(repository, "main.ts"), outfile, await versionOf(false));
+    compileBinary(join(repository, "main.ts"), outfile, await readBuildVersion(false));
     const cctl = join(dirname(outfile), "cctl");
     rmSync(cctl, { force: true });
     symlinkSync("corium", cctl);

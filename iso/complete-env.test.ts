@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { fakeHost } from "../test/support/fake-host.ts";
 import type { FakeHost } from "../test/support/fake-host.ts";
-import { decodeBootEnv, encodeBootEnv, newBootEnv } from "../boot/bootenv.ts";
-import { completeEnv } from "../boot/run-bootstate.ts";
+import { decodeBootEnv, encodeBootEnv, createInitialBootEnv } from "../boot/bootenv.ts";
+import { ensureBootEnvExists } from "../boot/run-bootstate.ts";
 
 const installation = "0123456789abcdef0123456789abcdef";
 const path = "/run/corium/esp/corium/env";
@@ -35,7 +35,7 @@ describe("repairs the boot environment after a power loss in the last step of an
     ["rewrites an empty environment file", new Uint8Array()],
   ])("%s", async (_, env) => {
     const host = node(env);
-    expect(await completeEnv(host, facts)).toEqual({ ok: true, value: undefined });
+    expect(await ensureBootEnvExists(host, facts)).toEqual({ ok: true, value: undefined });
     expect(decodeBootEnv(host.node(path)?.content ?? new Uint8Array())).toMatchObject({
       ok: true,
       value: { id: installation, good: "A" },
@@ -43,9 +43,9 @@ describe("repairs the boot environment after a power loss in the last step of an
   });
 
   test("leaves a readable environment unchanged", async () => {
-    const env = encodeBootEnv({ ...newBootEnv(installation), generation: 100_000_007 });
+    const env = encodeBootEnv({ ...createInitialBootEnv(installation), generation: 100_000_007 });
     const host = node(env);
-    expect((await completeEnv(host, facts)).ok).toBe(true);
+    expect((await ensureBootEnvExists(host, facts)).ok).toBe(true);
     expect(host.calls.filter((call) => call.startsWith("exec dd"))).toEqual([]);
   });
 });

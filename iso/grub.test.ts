@@ -2,7 +2,13 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { BIOS_MODULES, installedGrubConfig, ipxeScript, mediumEarlyConfig, mediumGrubConfig } from "./grub.ts";
+import {
+  GRUB_BIOS_MODULES,
+  renderInstalledGrubConfig,
+  renderIpxeScript,
+  renderMediaEarlyGrubConfig,
+  renderMediaGrubConfig,
+} from "./grub.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -10,9 +16,9 @@ setDefaultTimeout(120_000);
 const image = { version: "1.2.3", rootHash: "ab".repeat(32), hashOffsetBytes: 163_840 };
 
 const scripts = {
-  installed: installedGrubConfig(),
-  medium: mediumGrubConfig(image),
-  "medium, early": mediumEarlyConfig(image.rootHash),
+  installed: renderInstalledGrubConfig(),
+  medium: renderMediaGrubConfig(image),
+  "medium, early": renderMediaEarlyGrubConfig(image.rootHash),
 };
 
 describe("GRUB configuration", () => {
@@ -37,7 +43,7 @@ describe("GRUB configuration", () => {
   }
 
   test("the BIOS core has every command that the scripts call", () => {
-    const modules = new Set<string>(BIOS_MODULES);
+    const modules = new Set<string>(GRUB_BIOS_MODULES);
     const module: Readonly<Record<string, string>> = {
       regexp: "regexp",
       load_env: "loadenv",
@@ -99,7 +105,7 @@ describe("GRUB configuration", () => {
     for (const text of [
       scripts.installed,
       scripts.medium,
-      ipxeScript({ ...image, sha256: "00", isBaked: false, args: "" }),
+      renderIpxeScript({ ...image, sha256: "00", isBaked: false, args: "" }),
     ]) {
       expect(text).toContain("panic=10");
       expect(text).toContain("systemd.import_credentials=no");
@@ -113,7 +119,7 @@ describe("GRUB configuration", () => {
 
 describe("iPXE script", () => {
   test("retries every failed download and prints its URL", () => {
-    const text = ipxeScript({ ...image, sha256: "cd".repeat(32), isBaked: true, args: "corium.ntp=10.0.0.1" });
+    const text = renderIpxeScript({ ...image, sha256: "cd".repeat(32), isBaked: true, args: "corium.ntp=10.0.0.1" });
     const fetches = text.split("\n").filter((line) => /^(kernel|initrd|boot)\b/.test(line));
     expect(fetches.length).toBe(4);
     for (const line of fetches) expect(line).toEndWith("|| goto failed");

@@ -43,7 +43,7 @@ set consoles="${DEFAULT_CONSOLES}"
 `;
 
 /** The GRUB modules in the BIOS core image. The signed EFI image has all of them built in except biosdisk. */
-export const BIOS_MODULES = [
+export const GRUB_BIOS_MODULES = [
   "biosdisk",
   "part_gpt",
   "part_msdos",
@@ -74,7 +74,7 @@ export const BIOS_MODULES = [
  * Renders `/EFI/debian/grub.cfg` for the ESP of an installed disk. It is identical for every installation, and reads
  * `/corium/env` (bootenv.ts) and `/corium/id.cfg` (`set installation=ID`) from the same partition.
  */
-export function installedGrubConfig(): string {
+export function renderInstalledGrubConfig(): string {
   return `# Corium: boot loader of an installed disk. Written by the installer, the same on every disk.
 ${PROLOGUE}# Hidden: only Escape brings the menu. Noise on a serial line would else open the editor, which asks for a password
 # and waits for ever.
@@ -203,14 +203,14 @@ menuentry "Corium rescue menu (slot $slot)" --unrestricted {
 `;
 }
 
-export interface MediumImage {
+export interface BootMediaImage {
   readonly version: string;
   readonly rootHash: string;
   readonly hashOffsetBytes: number;
 }
 
 /** Renders `/boot/grub/grub.cfg` for the ISO. */
-export function mediumGrubConfig(image: MediumImage): string {
+export function renderMediaGrubConfig(image: BootMediaImage): string {
   return `# Corium ${image.version}: boot loader of the medium.
 ${PROLOGUE}set timeout=3
 set default=live
@@ -276,10 +276,10 @@ menuentry "Corium ${image.version} rescue menu: renew or repair what is installe
  * The GRUB prefix built into the BIOS core image of an installed disk. It names no disk, so `$root` is on the disk that
  * the BIOS booted.
  */
-export const installedCorePrefix = "(,gpt2)/EFI/debian";
+export const installedGrubPrefix = "(,gpt2)/EFI/debian";
 
 /** Renders the first commands that GRUB runs on boot media. They locate the media and load its main configuration. */
-export function mediumEarlyConfig(rootHash: string): string {
+export function renderMediaEarlyGrubConfig(rootHash: string): string {
   return `search --no-floppy --set=root --file /corium/id/${rootHash.slice(0, 32)}
 set prefix=($root)/boot/grub
 configfile ($root)/boot/grub/grub.cfg
@@ -287,8 +287,8 @@ configfile ($root)/boot/grub/grub.cfg
 }
 
 /** Renders `boot.ipxe`. It fetches files relative to its own URL, reports each failure and retries forever. */
-export function ipxeScript(
-  image: MediumImage & { readonly sha256: string; readonly isBaked: boolean; readonly args: string },
+export function renderIpxeScript(
+  image: BootMediaImage & { readonly sha256: string; readonly isBaked: boolean; readonly args: string },
 ): string {
   const initrds = image.isBaked ? "initrd=initrd-net initrd=baked.img" : "initrd=initrd-net";
   return `#!ipxe

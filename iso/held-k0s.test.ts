@@ -7,7 +7,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, wri
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { nodePaths } from "../lib/core/paths.ts";
-import { peersPath, stoodDownPath } from "../supervisor/restore/stand-down.ts";
+import { peerControllersFilePath, fenceFilePath } from "../supervisor/restore/stand-down.ts";
 
 setDefaultTimeout(120_000);
 
@@ -80,7 +80,11 @@ describe("waiting for the node's bootstrap address", () => {
 describe("checking for a restore on another controller", () => {
   const mayStart = "rootfs/usr/lib/corium/may-start";
   const paths = nodePaths(join(directory, "corium"));
-  const [fenceMarker, peers, queriedMarker] = [stoodDownPath(paths), peersPath(paths), join(directory, "asked")];
+  const [fenceMarker, peers, queriedMarker] = [
+    fenceFilePath(paths),
+    peerControllersFilePath(paths),
+    join(directory, "asked"),
+  ];
 
   test.each([
     ["knows no other controller starts without a query", [], "exit 0", [0, false]],

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { sizeComplaints, treeComplaints } from "./image-content.ts";
+import { checkImageSizes, findForbiddenImageFiles } from "./image-content.ts";
 
 test.each([
   "etc/systemd/system/multi-user.target.wants/ssh.service",
@@ -12,17 +12,17 @@ test.each([
   "usr/lib/udev/rules.d/60-multipath.rules",
   "usr/lib/modules-load.d/multipath.conf",
 ])("rejects %s, which a Debian package leaves behind", (path) => {
-  expect(treeComplaints([path])).toEqual([expect.stringContaining(path)]);
+  expect(findForbiddenImageFiles([path])).toEqual([expect.stringContaining(path)]);
 });
 
 test("accepts units that are not enabled, and journald itself", () => {
   const units = ["ssh.service", "iscsid.socket", "sockets.target.wants/systemd-journald.socket"];
-  expect(treeComplaints(units.map((name) => `usr/lib/systemd/system/${name}`))).toEqual([]);
+  expect(findForbiddenImageFiles(units.map((name) => `usr/lib/systemd/system/${name}`))).toEqual([]);
 });
 
 test("an image must fit the slots of 310 MiB that the first release made, and its ISO stay below 450 MB", () => {
   const limits = { rootBytes: 310 * 1024 * 1024, isoBytes: 449_999_999 };
-  expect(sizeComplaints(limits)).toEqual([]);
-  expect(sizeComplaints({ ...limits, rootBytes: limits.rootBytes + 1 })).toEqual([expect.stringContaining("slots")]);
-  expect(sizeComplaints({ ...limits, isoBytes: limits.isoBytes + 1 })).toEqual([expect.stringContaining("ISO")]);
+  expect(checkImageSizes(limits)).toEqual([]);
+  expect(checkImageSizes({ ...limits, rootBytes: limits.rootBytes + 1 })).toEqual([expect.stringContaining("slots")]);
+  expect(checkImageSizes({ ...limits, isoBytes: limits.isoBytes + 1 })).toEqual([expect.stringContaining("ISO")]);
 });

@@ -1,7 +1,7 @@
 /**
  * Defines what the finished image must not contain and how large it may be. Every build is checked against these rules.
  */
-import { slotBytes } from "../boot/layout.ts";
+import { rootPartitionSizeBytes } from "../boot/layout.ts";
 
 const OPTIONAL = "(ssh|iscsi|open-iscsi|multipath|rpc|nfs|systemd-journal-(remote|upload|gatewayd))";
 
@@ -16,7 +16,7 @@ const FORBIDDEN: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** Reports the forbidden files in the image. `paths` lists the whole tree, without leading slashes. */
-export const treeComplaints = (paths: readonly string[]): string[] =>
+export const findForbiddenImageFiles = (paths: readonly string[]): string[] =>
   paths.flatMap((path) => FORBIDDEN.filter(([pattern]) => pattern.test(path)).map(([, reason]) => `${path} ${reason}`));
 
 /**
@@ -30,8 +30,8 @@ const MAX_ISO_BYTES = 450_000_000;
  * Checks the size of an image without k0s. An image with k0s has more headroom, because k0s was counted twice when the
  * slots were sized.
  */
-export function sizeComplaints({ rootBytes, isoBytes }: { rootBytes: number; isoBytes: number }): string[] {
-  const slot = slotBytes(FIRST_ROOT_BYTES);
+export function checkImageSizes({ rootBytes, isoBytes }: { rootBytes: number; isoBytes: number }): string[] {
+  const slot = rootPartitionSizeBytes(FIRST_ROOT_BYTES);
   return [
     ...(rootBytes > slot ? [`the root image has ${rootBytes} bytes, and the slots of the oldest nodes ${slot}`] : []),
     ...(isoBytes >= MAX_ISO_BYTES ? [`the ISO has ${isoBytes} bytes, and must stay below ${MAX_ISO_BYTES}`] : []),

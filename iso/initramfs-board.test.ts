@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { realHost } from "../lib/host/real.ts";
 import { nodePaths } from "../lib/core/paths.ts";
-import { readOtherBoard, recordMove } from "../supervisor/node/board.ts";
+import { readMachineChange, recordMoveToNewMachine } from "../supervisor/node/board.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "board-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
@@ -50,7 +50,7 @@ function disk(files: readonly string[] = ["bootstrapped", `etc/${NETDEV}`]) {
 test("blocks a cloned disk on every boot, and starts it again in its original machine", async () => {
   const { boot, root, paths, hasId } = disk();
   expect([boot([A]), boot([B]), boot([B])]).toEqual([false, true, true]);
-  expect(await readOtherBoard(realHost(), paths)).toEqual({ recorded: A, found: B });
+  expect(await readMachineChange(realHost(), paths)).toEqual({ recorded: A, found: B });
   expect(readFileSync(`${root}/run/${NETDEV}.d/50-board.conf`, "utf8")).toStartWith("[Match]\n");
   expect([boot([A]), hasId()]).toEqual([false, true]);
 });
@@ -107,7 +107,7 @@ test.each([
   const { boot, paths, hasId } = disk();
   boot([A]);
   boot([B]);
-  expect((await recordMove(realHost(), paths)).ok).toBe(true);
+  expect((await recordMoveToNewMachine(realHost(), paths)).ok).toBe(true);
   expect([uuids.map((uuid) => boot([uuid])), hasId()]).toEqual([[...held], true]);
 });
 

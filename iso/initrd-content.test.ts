@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { initrdComplaints, lackingMicrocode } from "./initrd-content.ts";
+import { checkInitrdContents, findMissingMicrocode } from "./initrd-content.ts";
 
 const good = new Map(
   ["scripts/corium", "etc/corium/kept", "usr/sbin/dmsetup", "usr/sbin/e2fsck", "usr/sbin/blkid", "usr/sbin/mdadm"]
@@ -11,13 +11,13 @@ const good = new Map(
 const conf = readFileSync(join(import.meta.dir, "initramfs/corium-mdadm.conf"), "utf8");
 
 test("accepts a valid initramfs with our mdadm.conf", () => {
-  expect(initrdComplaints(good, conf)).toEqual([]);
+  expect(checkInitrdContents(good, conf)).toEqual([]);
 });
 
 test("rejects vendor rules that assemble devices, but accepts an empty file that masks one", () => {
   const rule = "usr/lib/udev/rules.d/64-md-raid-assembly.rules";
-  expect(initrdComplaints(new Map([...good, [rule, 812]]), conf)).toEqual([`${rule} must not be there`]);
-  expect(initrdComplaints(new Map([...good, [`etc/${rule.slice(8)}`, 0]]), conf)).toEqual([]);
+  expect(checkInitrdContents(new Map([...good, [rule, 812]]), conf)).toEqual([`${rule} must not be there`]);
+  expect(checkInitrdContents(new Map([...good, [`etc/${rule.slice(8)}`, 0]]), conf)).toEqual([]);
   for (const path of [
     "usr/lib/udev/rules.d/69-lvm.rules",
     "scripts/local-block/mdadm",
@@ -26,13 +26,13 @@ test("rejects vendor rules that assemble devices, but accepts an empty file that
     "usr/lib/udev/rules.d/55-scsi-sg3_id.rules",
     "usr/lib/udev/rules.d/60-multipath.rules",
   ]) {
-    expect(initrdComplaints(new Map([...good, [path, 1]]), conf).length).toBe(1);
+    expect(checkInitrdContents(new Map([...good, [path, 1]]), conf).length).toBe(1);
   }
 });
 
 test("rejects an mdadm.conf that lacks AUTO -all or lists the build machine's arrays", () => {
-  expect(initrdComplaints(good, "HOMEHOST <none>\n")).toEqual(["etc/mdadm/mdadm.conf does not say AUTO -all"]);
-  expect(initrdComplaints(good, `${conf}ARRAY /dev/md0 UUID=1:2:3:4\n`).length).toBe(1);
+  expect(checkInitrdContents(good, "HOMEHOST <none>\n")).toEqual(["etc/mdadm/mdadm.conf does not say AUTO -all"]);
+  expect(checkInitrdContents(good, `${conf}ARRAY /dev/md0 UUID=1:2:3:4\n`).length).toBe(1);
 });
 
 test("finds microcode only in the leading uncompressed archives", () => {
@@ -43,7 +43,7 @@ test("finds microcode only in the leading uncompressed archives", () => {
     const header = `070701${hex(0).repeat(6)}${hex(content.length)}${hex(0).repeat(4)}${hex(name.length)}${hex(0)}`;
     return (pad(header + name) + pad(content)).padEnd(512, "\0");
   };
-  const findMissing = (...parts: string[]): string[] => lackingMicrocode(Buffer.from(parts.join("")));
+  const findMissing = (...parts: string[]): string[] => findMissingMicrocode(Buffer.from(parts.join("")));
   expect(findMissing(archive("AuthenticAMD"), archive("GenuineIntel"), "zstd")).toEqual([]);
   expect(findMissing(archive("AuthenticAMD"), "zstd", archive("GenuineIntel"))).toEqual(["GenuineIntel"]);
   expect(findMissing(archive("AuthenticAMD", ""), archive("GenuineIntel"))).toEqual(["AuthenticAMD"]);

@@ -13,7 +13,7 @@ const FORBIDDEN = [
  * Reports forbidden and missing files in an initramfs. `contents` maps each path to its size in bytes. An empty rules
  * file is allowed, because it masks the rule of that name.
  */
-export function initrdComplaints(contents: ReadonlyMap<string, number>, mdadmConf: string): string[] {
+export function checkInitrdContents(contents: ReadonlyMap<string, number>, mdadmConf: string): string[] {
   const problems: string[] = [];
   for (const [path, sizeBytes] of contents) {
     if (sizeBytes > 0 && FORBIDDEN.some((pattern) => pattern.test(path))) problems.push(`${path} must not be there`);
@@ -48,7 +48,7 @@ const CPIO_HEADER_BYTES = 110;
  * Returns the CPU vendors whose microcode the kernel would not find. The kernel only searches the uncompressed archives
  * at the start of the initrd.
  */
-export function lackingMicrocode(initrd: Buffer): string[] {
+export function findMissingMicrocode(initrd: Buffer): string[] {
   const names = new Set<string>();
   const padded = (offset: number): number => Math.ceil(offset / 4) * 4;
   for (let position = 0; initrd.toString("latin1", position, position + 6) === "070701";) {

@@ -52,7 +52,7 @@ export const MASKED_UNITS = [
  * Targets that are redirected to the rescue menu, so that `rescue` on the kernel command line gives no shell. We ship
  * our own emergency.target.
  */
-export const RESCUE_NAMES = ["rescue.target"] as const;
+export const RESCUE_TARGET_ALIASES = ["rescue.target"] as const;
 
 /**
  * The generators to mask. Generators act on the kernel command line and on disks before any unit runs, and can start a

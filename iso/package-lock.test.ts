@@ -1,14 +1,14 @@
 import { expect, test } from "bun:test";
-import { lockDrift, lockLines } from "./package-lock.ts";
+import { findPackageLockDrift, parsePackageLock } from "./package-lock.ts";
 
-const lock = lockLines("# packages\na 1 aa\nb 2 bb\n\nc 3 cc\n");
+const lock = parsePackageLock("# packages\na 1 aa\nb 2 bb\n\nc 3 cc\n");
 
 test("reports no drift for locked packages, even if the lock lists more than the image has", () => {
-  expect(lockDrift(lock, ["a 1 aa", "c 3 cc"])).toEqual([]);
+  expect(findPackageLockDrift(lock, ["a 1 aa", "c 3 cc"])).toEqual([]);
 });
 
 test("reports a different version, a different hash and an unknown package as drift", () => {
-  expect(lockDrift(lock, ["a 2 xx", "b 2 xx", "d 1 dd"])).toEqual([
+  expect(findPackageLockDrift(lock, ["a 2 xx", "b 2 xx", "d 1 dd"])).toEqual([
     "a is 2, the lock says 1",
     "b 2 has another hash than the lock says",
     "d 1 is not in the lock",

@@ -1,7 +1,7 @@
 /** Reads iso/packages.lock, which has one `name version sha256` line per package, taken from Debian's signed index. */
 
 /** Reports the packages in this build that differ from the lock in version or hash, or that the lock does not list. */
-export function lockDrift(lock: readonly string[], built: readonly string[]): string[] {
+export function findPackageLockDrift(lock: readonly string[], built: readonly string[]): string[] {
   const locked = new Map(lock.map((line) => [line.split(" ")[0] ?? "", line]));
   return built.flatMap((line) => {
     const [name = "", version = ""] = line.split(" ");
@@ -17,5 +17,5 @@ export function lockDrift(lock: readonly string[], built: readonly string[]): st
   });
 }
 
-export const lockLines = (text: string): string[] =>
+export const parsePackageLock = (text: string): string[] =>
   text.split("\n").filter((line) => line !== "" && !line.startsWith("#"));

@@ -3,8 +3,8 @@
  * docs/adr/0201-image-contents.md explains what is left out.
  */
 
-export const SUITE = "trixie";
-export const COMPONENTS = ["main", "non-free-firmware"] as const;
+export const DEBIAN_SUITE = "trixie";
+export const DEBIAN_COMPONENTS = ["main", "non-free-firmware"] as const;
 
 /** The packages that the running system contains. */
 export const IMAGE_PACKAGES = [
@@ -83,10 +83,10 @@ export const BUILD_PACKAGES = [
 ] as const;
 
 /** The k0s simulator runs the real keepalived. Real k0s bundles its own copy. */
-export const STAND_IN_PACKAGES = ["keepalived"] as const;
+export const SIMULATOR_PACKAGES = ["keepalived"] as const;
 
 /** The paths that dpkg never unpacks (path-exclude). License files are kept. */
-export const EXCLUDED_PATHS = [
+export const DPKG_EXCLUDED_PATHS = [
   "/usr/share/doc/*",
   "/usr/share/man/*",
   "/usr/share/info/*",
@@ -100,7 +100,7 @@ export const EXCLUDED_PATHS = [
 export const PRUNED_WITHOUT_KEEPALIVED = ["usr/lib/x86_64-linux-gnu/libperl*"] as const;
 
 /** The globs, relative to the root, that are removed before the squashfs is built. */
-export const PRUNED = [
+export const PRUNED_IMAGE_PATHS = [
   // The kernel and initramfs are on the boot partition.
   "boot/*",
   "vmlinuz*",
@@ -205,7 +205,7 @@ export const PRUNED = [
 ] as const;
 
 /** The kernel modules that no server needs, as globs relative to kernel/. depmod runs after they are removed. */
-export const PRUNED_MODULES = [
+export const PRUNED_KERNEL_MODULES = [
   "sound",
   "drivers/media",
   "drivers/net/wireless",
@@ -241,7 +241,7 @@ export const PRUNED_MODULES = [
 /**
  * The directories that a node creates in /var before anything runs. The `C` and `d` lines in tmpfiles.d add the rest.
  */
-export const VAR_FOLDERS = [
+export const INITIAL_VAR_DIRECTORIES = [
   "lib",
   "lib/systemd",
   "cache",

@@ -6,8 +6,8 @@ import { afterAll, expect, test } from "bun:test";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { mintSigner } from "../test/support/releases.ts";
-import { publish } from "./publish.ts";
+import { createReleaseSigningKey } from "../test/support/releases.ts";
+import { publishReleaseIndex } from "./publish.ts";
 
 const root = mkdtempSync(join(tmpdir(), "corium-publish-"));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -17,7 +17,7 @@ function put(name: string, text: string): string {
   return join(root, name);
 }
 
-const [ours, other] = [await mintSigner(), await mintSigner()];
+const [ours, other] = [await createReleaseSigningKey(), await createReleaseSigningKey()];
 const [key, certificate] = [put("key.pem", ours.privateKey), put("cert.pem", ours.certificate)];
 const signed = ["--signing-key", key, "--signing-cert", certificate];
 
@@ -38,11 +38,11 @@ test.each<[string, Readonly<Record<string, string>>, readonly string[], string]>
 ])("%s is refused, and no index is written", (_, files, flags, message) => {
   const directory = mkdtempSync(join(root, "site-"));
   for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
-  expect(() => publish([directory, ...flags], 0)).toThrow(message);
+  expect(() => publishReleaseIndex([directory, ...flags], 0)).toThrow(message);
   expect(existsSync(join(directory, "index.json"))).toBe(false);
 });
 
 test("an empty directory withdraws every release", () => {
-  const output = publish([mkdtempSync(join(root, "site-")), ...signed, "--days", "2"], 0);
+  const output = publishReleaseIndex([mkdtempSync(join(root, "site-")), ...signed, "--days", "2"], 0);
   expect(output).toEndWith("index.json is good until 1970-01-03T00:00:00.000Z, and lists\n  no release\n");
 });

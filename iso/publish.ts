@@ -6,8 +6,13 @@ import { createPrivateKey, X509Certificate } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { BUNDLE_NAME, INDEX_FILE, type Listed, MAX_INDEX_BYTES } from "../lib/bundle/index-model.ts";
-import { signIndex } from "../lib/bundle/index-signature.ts";
+import {
+  BUNDLE_FILE_NAME_PATTERN,
+  RELEASE_INDEX_FILE,
+  type IndexedRelease,
+  MAX_INDEX_BYTES,
+} from "../lib/bundle/index-model.ts";
+import { signReleaseIndex } from "../lib/bundle/index-signature.ts";
 import { releaseSchema } from "../lib/bundle/model.ts";
 import { parseJson } from "../lib/core/json.ts";
 import { BuildError } from "./build/run.ts";
@@ -21,12 +26,13 @@ function read(path: string, hint: string): string {
   return readFileSync(path, "utf8");
 }
 
-function listBundles(directory: string): readonly Listed[] {
+function listBundles(directory: string): readonly IndexedRelease[] {
   if (!existsSync(directory)) throw new BuildError(`${directory}: no such folder`);
   const files = readdirSync(directory).filter((name) => name.endsWith(".raucb"));
   return files.toSorted().map((file) => {
     const path = join(directory, file);
-    if (!BUNDLE_NAME.test(file)) throw new BuildError(`${path}: a bundle's name has letters, digits and . _ + - only`);
+    if (!BUNDLE_FILE_NAME_PATTERN.test(file))
+      throw new BuildError(`${path}: a bundle's name has letters, digits and . _ + - only`);
     const release = releaseSchema.safeParse(parseJson(read(`${path}.json`, "the build writes it beside the bundle")));
     if (!release.success) throw new BuildError(`${path}.json does not describe a release`);
     return { ...release.data, file };
@@ -63,7 +69,7 @@ function readArguments(args: readonly string[]) {
  * Writes the signed release index and returns a summary to print. An empty directory gives an empty index, which
  * withdraws every release.
  */
-export function publish(args: readonly string[], nowMs: number): string {
+export function publishReleaseIndex(args: readonly string[], nowMs: number): string {
   const { values, positionals } = readArguments(args);
   const { "signing-key": keyFile, "signing-cert": certificateFile } = values;
   const [directory] = positionals;
@@ -82,13 +88,13 @@ export function publish(args: readonly string[], nowMs: number): string {
     certificateFile ?? join(DEVELOPMENT_KEYS, "cert.pem"),
   );
   const [issuedAt, expiresAt] = [new Date(nowMs).toISOString(), new Date(nowMs + days * 86_400_000).toISOString()];
-  const text = signIndex({ format: 1, issuedAt, expiresAt, releases }, key);
+  const text = signReleaseIndex({ format: 1, issuedAt, expiresAt, releases }, key);
   if (Buffer.byteLength(text) > MAX_INDEX_BYTES) {
     throw new BuildError(
       `the index would be larger than the ${MAX_INDEX_BYTES} bytes that a node reads: remove bundles`,
     );
   }
-  const path = join(directory, INDEX_FILE);
+  const path = join(directory, RELEASE_INDEX_FILE);
   writeFileSync(`${path}.partial`, text);
   renameSync(`${path}.partial`, path);
   const listed = releases.map(({ file, k0sVersion }) => `  ${file}, k0s ${k0sVersion}\n`).join("");
@@ -97,7 +103,7 @@ export function publish(args: readonly string[], nowMs: number): string {
 
 if (import.meta.main) {
   try {
-    process.stdout.write(publish(process.argv.slice(2), Date.now()));
+    process.stdout.write(publishReleaseIndex(process.argv.slice(2), Date.now()));
   } catch (error) {
     if (!(error instanceof BuildError)) throw error;
     process.stderr.write(`publish: ${error.message}\n`);

@@ -3,13 +3,13 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { EXIT_DISABLED, WATCHDOG_MS } from "../supervisor/server/serve.main.ts";
-import { HEAP_ENVIRONMENT } from "../lib/core/heap-environment.ts";
+import { EXIT_API_DISABLED, WATCHDOG_INTERVAL_MS } from "../supervisor/server/serve.main.ts";
+import { DAEMON_GC_ENVIRONMENT } from "../lib/core/heap-environment.ts";
 import { ADMIN_KUBECONFIG } from "../k0s/paths.ts";
 import { nodePaths } from "../lib/core/paths.ts";
-import { GRANT_TIMER, GRANT_UNIT } from "../supervisor/upgrade/auto/grant-watch.ts";
-import { installedGrubConfig, mediumGrubConfig } from "./grub.ts";
-import { IMAGE_PACKAGES, PRUNED } from "./packages.ts";
+import { UPGRADE_GRANT_TIMER, UPGRADE_GRANT_UNIT } from "../supervisor/upgrade/auto/grant-watch.ts";
+import { renderInstalledGrubConfig, renderMediaGrubConfig } from "./grub.ts";
+import { IMAGE_PACKAGES, PRUNED_IMAGE_PATHS } from "./packages.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -55,7 +55,7 @@ test("the device timeout is long enough for an array that a slow machine starts 
 test("the image has the AppArmor parser, so pods can use AppArmor profiles", () => {
   expect(IMAGE_PACKAGES).toContain("apparmor");
   const removedBy = (path: string): string | undefined =>
-    PRUNED.find((pattern) => new Bun.Glob(pattern).match(path) || path.startsWith(`${pattern}/`));
+    PRUNED_IMAGE_PATHS.find((pattern) => new Bun.Glob(pattern).match(path) || path.startsWith(`${pattern}/`));
   expect(removedBy("usr/lib/apparmor/profile-load")).toBe("usr/lib/apparmor");
   // Keep the parser and the files that containerd's default profile includes.
   for (const path of ["usr/sbin/apparmor_parser", "etc/apparmor.d/abstractions/base", "etc/apparmor.d/tunables/global"])
@@ -91,7 +91,7 @@ describe("consoles", () => {
 
   test("the default serial console has a baud rate, and a user's console= replaces the default", () => {
     const image = { version: "1.2.3", rootHash: "ab".repeat(32), hashOffsetBytes: 163_840 };
-    for (const text of [installedGrubConfig(), mediumGrubConfig(image)]) {
+    for (const text of [renderInstalledGrubConfig(), renderMediaGrubConfig(image)]) {
       expect(text.match(/console=ttyS\d\S*/g)?.every((argument) => /,115200\b/.test(argument))).toBe(true);
       expect(text).toMatch(/if regexp 'console=' "\$args"; then set consoles=""; fi/);
       const kernels = text.match(/^\s*(?:if )?linux .*$/gm) ?? [];
@@ -184,24 +184,24 @@ describe("the API", () => {
 
   test("uses the benchmark's heap settings, with option names that Bun recognizes", () => {
     const heapSettings = readUnitValues(apid, "Environment").filter((each) => each.startsWith("BUN_"));
-    expect(heapSettings).toEqual(Object.entries(HEAP_ENVIRONMENT).map(([name, value]) => `${name}=${value}`));
-    const env = { ...HEAP_ENVIRONMENT, BUN_JSC_dumpOptions: "2" };
+    expect(heapSettings).toEqual(Object.entries(DAEMON_GC_ENVIRONMENT).map(([name, value]) => `${name}=${value}`));
+    const env = { ...DAEMON_GC_ENVIRONMENT, BUN_JSC_dumpOptions: "2" };
     const options = Bun.spawnSync([process.execPath, "-e", "0"], { env }).stderr.toString();
     for (const each of heapSettings) expect(options).toContain(each.replace("BUN_JSC_", " "));
   });
 
   test("is not killed when a few watchdog pings are late", () => {
-    expect(Number(readUnitValues(apid, "WatchdogSec")[0]) * 1000).toBeGreaterThanOrEqual(10 * WATCHDOG_MS);
+    expect(Number(readUnitValues(apid, "WatchdogSec")[0]) * 1000).toBeGreaterThanOrEqual(10 * WATCHDOG_INTERVAL_MS);
   });
 
   test("stays stopped without failing when the document disables it", () => {
-    expect(readUnitValues(apid, "RestartPreventExitStatus")).toEqual([String(EXIT_DISABLED)]);
-    expect(readUnitValues(apid, "SuccessExitStatus")).toEqual([String(EXIT_DISABLED)]);
+    expect(readUnitValues(apid, "RestartPreventExitStatus")).toEqual([String(EXIT_API_DISABLED)]);
+    expect(readUnitValues(apid, "SuccessExitStatus")).toEqual([String(EXIT_API_DISABLED)]);
   });
 });
 
 test("the units that grant workers' requests match the names the daemon starts, and run only on controllers", () => {
-  expect(GRANT_TIMER.replace(/timer$/, "service")).toBe(GRANT_UNIT);
-  expect(readUnitValues(unit(GRANT_TIMER), "OnCalendar")).toHaveLength(1);
-  expect(readUnitValues(unit(GRANT_UNIT), "ConditionPathExists")).toContain(ADMIN_KUBECONFIG);
+  expect(UPGRADE_GRANT_TIMER.replace(/timer$/, "service")).toBe(UPGRADE_GRANT_UNIT);
+  expect(readUnitValues(unit(UPGRADE_GRANT_TIMER), "OnCalendar")).toHaveLength(1);
+  expect(readUnitValues(unit(UPGRADE_GRANT_UNIT), "ConditionPathExists")).toContain(ADMIN_KUBECONFIG);
 });

@@ -1,13 +1,13 @@
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { calendarProblem } from "../config/calendar.ts";
-import { lockLines } from "./package-lock.ts";
-import { IMAGE_PACKAGES, PRUNED } from "./packages.ts";
+import { findCalendarProblem } from "../config/calendar.ts";
+import { parsePackageLock } from "./package-lock.ts";
+import { IMAGE_PACKAGES, PRUNED_IMAGE_PATHS } from "./packages.ts";
 
 test("the image has the legacy time zones that validation accepts: US/Eastern, CET and Europe/Kiev", () => {
-  for (const zone of ["US/Eastern", "CET", "Europe/Kiev"]) expect(calendarProblem(`03:00 ${zone}`)).toBeUndefined();
-  const lock = lockLines(readFileSync(join(import.meta.dir, "packages.lock"), "utf8"));
+  for (const zone of ["US/Eastern", "CET", "Europe/Kiev"]) expect(findCalendarProblem(`03:00 ${zone}`)).toBeUndefined();
+  const lock = parsePackageLock(readFileSync(join(import.meta.dir, "packages.lock"), "utf8"));
   for (const name of ["tzdata", "tzdata-legacy"]) {
     expect(IMAGE_PACKAGES).toContain(name as (typeof IMAGE_PACKAGES)[number]);
     expect(lock.filter((line) => line.startsWith(`${name} `))).toHaveLength(1);
@@ -16,7 +16,7 @@ test("the image has the legacy time zones that validation accepts: US/Eastern, C
 
 test("validation rejects the time zones that the image omits", () => {
   for (const directory of ["posix", "right"]) {
-    expect(PRUNED).toContain(`usr/share/zoneinfo/${directory}` as (typeof PRUNED)[number]);
-    expect(calendarProblem(`03:00 ${directory}/Europe/Berlin`)).toBeDefined();
+    expect(PRUNED_IMAGE_PATHS).toContain(`usr/share/zoneinfo/${directory}` as (typeof PRUNED_IMAGE_PATHS)[number]);
+    expect(findCalendarProblem(`03:00 ${directory}/Europe/Berlin`)).toBeDefined();
   }
 });

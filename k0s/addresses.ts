@@ -17,7 +17,7 @@ const overlayAddresses = (document: Document): readonly string[] =>
  * Returns the node address that a WireGuard overlay provides, if any. Among several, the first in podCIDR's address
  * family wins.
  */
-export function overlayAddress(document: Document): string | undefined {
+export function overlayNodeAddress(document: Document): string | undefined {
   const addresses = overlayAddresses(document);
   return addresses.find((address) => isV6(address) === isV6(document.network.podCIDR)) ?? addresses[0];
 }
@@ -30,8 +30,8 @@ export const isDualStack = (document: Document): boolean =>
   valueAt(document.k0s.patch, ["spec", "network", "dualStack", "enabled"]) === true;
 
 /** Returns the addresses for the kubelet's --node-ip, or an empty list if k0s may choose. */
-export function nodeIps(document: Document, recorded: RecordedAddresses): readonly string[] {
-  const overlay = overlayAddress(document);
+export function kubeletNodeIps(document: Document, recorded: RecordedAddresses): readonly string[] {
+  const overlay = overlayNodeAddress(document);
   const first = overlay ?? recorded.nodeIp;
   if (first === undefined) return [];
   const second =
@@ -53,7 +53,7 @@ export function addressesToRecord(
   ownAddress: string | undefined,
   second?: string,
 ): RecordedAddresses {
-  const overlay = overlayAddress(document);
+  const overlay = overlayNodeAddress(document);
   const address = overlay ?? ownAddress;
   if (address === undefined) return {};
   const isUnicast = document.ha.enabled && document.ha.unicastPeers.length > 0 && ownAddress !== undefined;

@@ -1,6 +1,6 @@
 import type { Document, Taint } from "../config/document.ts";
 import type { RecordedAddresses } from "../lib/core/addresses.ts";
-import { nodeIps } from "./addresses.ts";
+import { kubeletNodeIps } from "./addresses.ts";
 import { K0S_CONFIG, K0S_JOIN_TOKEN, type K0sUnit } from "./paths.ts";
 
 const formatTaint = (taint: Taint): string =>
@@ -30,22 +30,23 @@ function roleArgv(document: Document): readonly string[] {
   }
 }
 
-export const unitOf = (document: Document): K0sUnit => (document.role === "worker" ? "k0sworker" : "k0scontroller");
+export const k0sUnitNameOf = (document: Document): K0sUnit =>
+  document.role === "worker" ? "k0sworker" : "k0scontroller";
 
-export const joins = (document: Document): boolean =>
+export const joinsExistingCluster = (document: Document): boolean =>
   document.join?.token !== undefined || document.join?.tokenFrom !== undefined;
 
 /**
  * Returns the arguments of `k0s`, starting with `install`, or null if the node has no role. They hold no secret,
  * because the join token is passed as a file.
  */
-export function installArgv(document: Document, addresses: RecordedAddresses): string[] | null {
+export function k0sInstallArgv(document: Document, addresses: RecordedAddresses): string[] | null {
   if (document.role === undefined) return null;
   const argv = [...roleArgv(document)];
   // The update prober contacts the k0s project for newer versions regardless of the `telemetry` setting.
   if (document.role !== "worker") argv.push("--disable-components", "update-prober");
-  if (joins(document)) argv.push("--token-file", K0S_JOIN_TOKEN);
-  const ips = nodeIps(document, addresses);
+  if (joinsExistingCluster(document)) argv.push("--token-file", K0S_JOIN_TOKEN);
+  const ips = kubeletNodeIps(document, addresses);
   if (ips.length > 0) argv.push("--kubelet-extra-args", `--node-ip=${ips.join(",")}`);
   const { labels, taints } = document.node;
   if (Object.keys(labels).length > 0) argv.push("--labels", formatLabels(labels));

@@ -3,12 +3,12 @@
  * whether to run it only at startup, so the ConfigMap that it reads may have changed since.
  */
 import { parse } from "yaml";
-import { getAt } from "../config/path.ts";
+import { getValueAtPath } from "../config/path.ts";
 import type { AppError } from "../lib/core/app-error.ts";
 import { parseJson } from "../lib/core/json.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
-import { askAs, askAsKubelet } from "./membership/ask.ts";
+import { requestWithKubeconfig, requestAsKubelet } from "./membership/ask.ts";
 import { K0S_DATA } from "./paths.ts";
 
 const TIMEOUT_MS = 10_000;
@@ -23,17 +23,19 @@ const CACHED_PROFILE = `${K0S_DATA}/worker-profile.yaml`;
  * Returns true if the cluster enables node-local load balancing but this node runs no balancer, or undefined if that
  * cannot be determined. `k0sVersion` is this node's version, such as `v1.36.3+k0s.2`.
  */
-export async function lacksBalancer(host: Host, k0sVersion: string): Promise<boolean | undefined> {
+export async function isNodeBalancerMissing(host: Host, k0sVersion: string): Promise<boolean | undefined> {
   const kubeconfig = await host.files.stat(BALANCER_KUBECONFIG);
   if (!kubeconfig.ok) return undefined;
   if (kubeconfig.value !== null) return false;
   const profile = await readWorkerProfile(host, k0sVersion);
-  return profile === undefined ? undefined : getAt(settingOf(profile, "nodeLocalLoadBalancing"), ["enabled"]) === true;
+  return profile === undefined
+    ? undefined
+    : getValueAtPath(settingOf(profile, "nodeLocalLoadBalancing"), ["enabled"]) === true;
 }
 
 /** Sends a request through the balancer. Returns undefined on a node that has none. */
-export async function probeBalancer(host: Host): Promise<Result<void, AppError> | undefined> {
-  const response = await askAs(host, BALANCER_KUBECONFIG, "/version", { timeoutMs: PROBE_TIMEOUT_MS });
+export async function probeNodeBalancer(host: Host): Promise<Result<void, AppError> | undefined> {
+  const response = await requestWithKubeconfig(host, BALANCER_KUBECONFIG, "/version", { timeoutMs: PROBE_TIMEOUT_MS });
   return response?.ok === true ? ok(undefined) : response;
 }
 
@@ -55,7 +57,7 @@ export const readPublishedControllers = async (host: Host, k0sVersion: string): 
   controllersIn(await readWorkerProfile(host, k0sVersion));
 
 function settingOf(profile: unknown, key: string): unknown {
-  const setting = getAt(profile, ["data", key]);
+  const setting = getValueAtPath(profile, ["data", key]);
   return typeof setting === "string" ? parseJson(setting) : undefined;
 }
 
@@ -69,9 +71,9 @@ async function readWorkerProfile(host: Host, k0sVersion: string): Promise<unknow
   const minor = /^v(\d+\.\d+)\./.exec(k0sVersion)?.[1];
   if (minor === undefined) return undefined;
   const path = `/api/v1/namespaces/kube-system/configmaps/worker-config-default-${minor}`;
-  const response = await askAsKubelet(host, path, TIMEOUT_MS);
+  const response = await requestAsKubelet(host, path, TIMEOUT_MS);
   if (response?.ok !== true || response.value.status !== 200) return undefined;
   const profile = parseJson(new TextDecoder().decode(response.value.body));
-  const data = getAt(profile, ["data"]);
+  const data = getValueAtPath(profile, ["data"]);
   return typeof data === "object" && data !== null ? profile : undefined;
 }

@@ -7,13 +7,13 @@ import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import { K0S_DATA } from "./paths.ts";
 
-export const BACKUP_UNIT = "corium-k0s-backup.service";
+export const K0S_BACKUP_UNIT = "corium-k0s-backup.service";
 
 /**
  * The unit reaches the staging directory through this symbolic link. If its temporary directory had `/var/lib/k0s` in its path,
  * k0s would archive the datastore under that path, where `k0s restore` does not look for it.
  */
-export const STAGING_LINK = "/run/corium/backup";
+export const K0S_BACKUP_STAGING_LINK = "/run/corium/backup";
 
 /** The name of the file in the staging directory that receives the backup unit's standard output. */
 export const K0S_ARCHIVE_NAME = "k0s.tar.gz";
@@ -23,7 +23,7 @@ const DATASTORE_FILES = { etcd: ["etcd/member/snap/db"], sqlite: ["db/state.db",
 export type Datastore = keyof typeof DATASTORE_FILES;
 
 /** Returns the staging directory that is on the same filesystem as the datastore. */
-export function stagingDirectory(datastore: Datastore, mountPoints: readonly string[]): string {
+export function k0sBackupStagingDirectory(datastore: Datastore, mountPoints: readonly string[]): string {
   const datastoreDirectory = `${K0S_DATA}/${datastore === "etcd" ? "etcd" : "db"}`;
   return `${mountPoints.includes(datastoreDirectory) ? datastoreDirectory : K0S_DATA}/backup-staging`;
 }
@@ -43,11 +43,11 @@ export async function readDatastoreBytes({ files }: Host, datastore: Datastore):
 }
 
 /** Removes a staging directory, first stopping any backup that a killed daemon left running. */
-export async function removeStaging(host: Host, directory: string): Promise<Result<void, AppError>> {
+export async function removeK0sBackupStaging(host: Host, directory: string): Promise<Result<void, AppError>> {
   const found = await host.files.stat(directory);
   if (found.ok && found.value === null) return ok(undefined);
-  const stopped = await host.systemd.stop(BACKUP_UNIT);
-  await host.systemd.resetFailed(BACKUP_UNIT);
+  const stopped = await host.systemd.stop(K0S_BACKUP_UNIT);
+  await host.systemd.resetFailed(K0S_BACKUP_UNIT);
   const removed = await host.files.remove(directory, { recursive: true });
   return stopped.ok ? removed : stopped;
 }
@@ -58,17 +58,17 @@ export async function removeStaging(host: Host, directory: string): Promise<Resu
  */
 export async function takeK0sBackup(host: Host, directory: string): Promise<Result<string, AppError>> {
   const created = await host.files.mkdir(directory, { mode: 0o700 });
-  const linked = created.ok ? await host.files.symlink(directory, STAGING_LINK) : created;
+  const linked = created.ok ? await host.files.symlink(directory, K0S_BACKUP_STAGING_LINK) : created;
   if (!linked.ok) return linked;
-  const started = await host.systemd.start(BACKUP_UNIT);
-  await host.files.remove(STAGING_LINK);
+  const started = await host.systemd.start(K0S_BACKUP_UNIT);
+  await host.files.remove(K0S_BACKUP_STAGING_LINK);
   if (started.ok) return ok(`${directory}/${K0S_ARCHIVE_NAME}`);
   return fail("k0s-backup", `k0s backup failed: ${(await lastError(host)) ?? started.error.message}`);
 }
 
 /** Returns the error that k0s or systemd logged for the last backup run. */
 async function lastError(host: Host): Promise<string | undefined> {
-  const tail = await host.systemd.journalTail(BACKUP_UNIT, 20);
+  const tail = await host.systemd.journalTail(K0S_BACKUP_UNIT, 20);
   const lines = tail.ok ? tail.value : [];
   const last = lines.slice(lines.findLastIndex((line) => line.startsWith("Starting ")) + 1);
   return (last.find((line) => line.startsWith("Error: ")) ?? last.find((line) => /failed/i.test(line)))?.replace(

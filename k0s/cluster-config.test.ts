@@ -2,23 +2,25 @@
 import { expect, test } from "bun:test";
 import { parse } from "yaml";
 import type { Document } from "../config/document.ts";
-import { getAt } from "../config/path.ts";
+import { getValueAtPath } from "../config/path.ts";
 import { makeDocument } from "../test/support/document-fixture.ts";
 import { renderK0s } from "./render.ts";
 
 function render(document: Partial<Document>) {
   const { files, installArgv } = renderK0s({ document: makeDocument(document), addresses: {} });
   const text = files.find(({ path }) => path === "/etc/k0s/k0s.yaml")?.content ?? "";
-  return { spec: getAt(parse(text), ["spec"]), argv: installArgv ?? [] };
+  return { spec: getValueAtPath(parse(text), ["spec"]), argv: installArgv ?? [] };
 }
 
 test("Calico uses the node's Kubernetes address instead of the first interface it finds", () => {
   const network = { ...makeDocument({}).network, cni: "calico" } as const;
   const method = "kubernetes-internal-ip";
   const calico = ["network", "calico"];
-  expect(getAt(render({ role: "controller", network }).spec, calico)).toEqual({ ipAutodetectionMethod: method });
+  expect(getValueAtPath(render({ role: "controller", network }).spec, calico)).toEqual({
+    ipAutodetectionMethod: method,
+  });
   const patch = { spec: { network: { dualStack: { enabled: true } } } };
-  expect(getAt(render({ role: "controller", network, k0s: { patch } }).spec, calico)).toEqual({
+  expect(getValueAtPath(render({ role: "controller", network, k0s: { patch } }).spec, calico)).toEqual({
     ipAutodetectionMethod: method,
     ipV6AutodetectionMethod: method,
   });
@@ -31,7 +33,7 @@ test("disables telemetry and the k0s update prober", () => {
       "--disable-components",
       "update-prober",
     ]);
-    expect(getAt(spec, ["telemetry"])).toEqual({ enabled: false });
+    expect(getValueAtPath(spec, ["telemetry"])).toEqual({ enabled: false });
   }
   // A worker has no such component.
   expect(render({ role: "worker" }).argv).not.toContain("--disable-components");
@@ -40,5 +42,5 @@ test("disables telemetry and the k0s update prober", () => {
 test("turns off forced upgrades, which fail for an add-on with a volume claim", () => {
   const addon = { name: "db", chart: "oci://registry.example.com/db", version: "1.2.3", namespace: "db" };
   const { spec } = render({ role: "single", addons: [addon] });
-  expect(getAt(spec, ["extensions", "helm", "charts", 0, "forceUpgrade"])).toBe(false);
+  expect(getValueAtPath(spec, ["extensions", "helm", "charts", 0, "forceUpgrade"])).toBe(false);
 });

@@ -1,8 +1,8 @@
 import type { Addon, Document } from "../config/document.ts";
 import type { RecordedAddresses } from "../lib/core/addresses.ts";
-import { isDualStack, overlayAddress } from "./addresses.ts";
-import { mergePatch, type Plain, valueAt } from "./merge.ts";
-import { quote, writeYaml } from "./yaml.ts";
+import { isDualStack, overlayNodeAddress } from "./addresses.ts";
+import { mergePatch, type PlainMap, valueAt } from "./merge.ts";
+import { quoteYamlString, formatPortableYaml } from "./yaml.ts";
 
 /** WireGuard's default MTU. VXLAN adds 50 bytes to each IPv4 pod packet inside it. */
 const WIREGUARD_MTU = 1420;
@@ -11,15 +11,15 @@ const VXLAN_BYTES = 50;
 const unique = <T>(items: readonly T[]): T[] => [...new Set(items)];
 
 /** Drops undefined entries, because k0s treats an empty value as one that was set. */
-const withoutUndefined = (map: Plain): Plain =>
+const withoutUndefined = (map: PlainMap): PlainMap =>
   Object.fromEntries(Object.entries(map).filter(([, value]) => value !== undefined));
 
-const undefinedIfEmpty = (map: Plain): Plain | undefined => (Object.keys(map).length === 0 ? undefined : map);
+const undefinedIfEmpty = (map: PlainMap): PlainMap | undefined => (Object.keys(map).length === 0 ? undefined : map);
 
-function apiSection(document: Document, addresses: RecordedAddresses): Plain {
+function apiSection(document: Document, addresses: RecordedAddresses): PlainMap {
   const { endpoint, subjectAltNames } = document.cluster;
   const { ha } = document;
-  const overlay = overlayAddress(document);
+  const overlay = overlayNodeAddress(document);
   const sans = unique([endpoint, ...subjectAltNames, overlay].filter((name) => name !== undefined));
   return withoutUndefined({
     address: overlay ?? addresses.apiAddress,
@@ -34,7 +34,7 @@ function apiSection(document: Document, addresses: RecordedAddresses): Plain {
  * On a WireGuard overlay the CNI must encapsulate pod packets, because pod addresses are not in allowedIPs and would be
  * dropped.
  */
-function cniSection(document: Document): Plain {
+function cniSection(document: Document): PlainMap {
   const overlay = document.wireguard.find((link) => link.nodeAddress);
   switch (document.network.cni) {
     case "kuberouter":
@@ -53,7 +53,7 @@ function cniSection(document: Document): Plain {
   }
 }
 
-function loadBalancing(document: Document, addresses: RecordedAddresses): Plain | undefined {
+function loadBalancing(document: Document, addresses: RecordedAddresses): PlainMap | undefined {
   const { ha } = document;
   if (!ha.enabled) return undefined;
   const isUnicast = ha.unicastPeers.length > 0;
@@ -68,10 +68,10 @@ function loadBalancing(document: Document, addresses: RecordedAddresses): Plain 
   return { enabled: true, type: "Keepalived", keepalived: { vrrpInstances: [instance] } };
 }
 
-function storageSection(document: Document, addresses: RecordedAddresses): Plain {
+function storageSection(document: Document, addresses: RecordedAddresses): PlainMap {
   // kine without a dataSource is k0s's own SQLite file.
   if (document.storage.type === "sqlite") return { type: "kine" };
-  const peerAddress = overlayAddress(document) ?? addresses.peerAddress;
+  const peerAddress = overlayNodeAddress(document) ?? addresses.peerAddress;
   return withoutUndefined({ type: "etcd", etcd: peerAddress === undefined ? undefined : { peerAddress } });
 }
 
@@ -80,7 +80,7 @@ function storageSection(document: Document, addresses: RecordedAddresses): Plain
  * is the port of Corium's API, so another is used. It stays off if the patch sets an external address, because k0s
  * refuses the two together.
  */
-function nodeLocalBalancing({ ha, k0s }: Document): Plain | undefined {
+function nodeLocalBalancing({ ha, k0s }: Document): PlainMap | undefined {
   const external = valueAt(k0s.patch, ["spec", "api", "externalAddress"]);
   if (!ha.enabled || (typeof external === "string" && external !== "")) return undefined;
   return { enabled: true, envoyProxy: { apiServerBindPort: 7450 } };
@@ -90,18 +90,18 @@ function nodeLocalBalancing({ ha, k0s }: Document): Plain | undefined {
  * k0s pastes name, namespace and version verbatim into its Chart object's YAML, so a version needs its own quotes or
  * `1.10` becomes a number. Forced upgrades are off because they replace objects, which volume claims do not survive.
  */
-const chart = (addon: Addon): Plain =>
+const chart = (addon: Addon): PlainMap =>
   withoutUndefined({
     name: addon.name,
     chartname: addon.chart,
-    version: addon.version === undefined ? undefined : quote(addon.version),
+    version: addon.version === undefined ? undefined : quoteYamlString(addon.version),
     namespace: addon.namespace,
     forceUpgrade: false,
-    values: Object.keys(addon.values ?? {}).length === 0 ? undefined : writeYaml(addon.values),
+    values: Object.keys(addon.values ?? {}).length === 0 ? undefined : formatPortableYaml(addon.values),
   });
 
-function extensionsSection(addons: readonly Addon[]): Plain | undefined {
-  const repositories = new Map<string, Plain>();
+function extensionsSection(addons: readonly Addon[]): PlainMap | undefined {
+  const repositories = new Map<string, PlainMap>();
   for (const { repository } of addons) {
     if (repository !== undefined && !repositories.has(repository.name)) {
       repositories.set(repository.name, { name: repository.name, url: repository.url });
@@ -115,7 +115,7 @@ function extensionsSection(addons: readonly Addon[]): Plain | undefined {
 }
 
 /** Builds the k0s ClusterConfig from the document's fields, before `k0s.patch` is applied. */
-export function modelledConfig(document: Document, addresses: RecordedAddresses): Plain {
+export function buildUnpatchedClusterConfig(document: Document, addresses: RecordedAddresses): PlainMap {
   const { network } = document;
   return {
     apiVersion: "k0s.k0sproject.io/v1beta1",
@@ -139,6 +139,6 @@ export function modelledConfig(document: Document, addresses: RecordedAddresses)
 }
 
 /** Builds the ClusterConfig that k0s gets, with `k0s.patch` merged last. Secrets appear as placeholders. */
-export function clusterConfig(document: Document, addresses: RecordedAddresses): Plain {
-  return mergePatch(modelledConfig(document, addresses), document.k0s.patch) as Plain;
+export function buildClusterConfig(document: Document, addresses: RecordedAddresses): PlainMap {
+  return mergePatch(buildUnpatchedClusterConfig(document, addresses), document.k0s.patch) as PlainMap;
 }

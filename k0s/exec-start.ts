@@ -29,7 +29,7 @@ const fromBytes = (bytes: string): string => Buffer.from(bytes, "latin1").toStri
  * Matches the first ExecStart= line of a unit. It avoids `.` and `$`, which treat U+2028 as a line end although systemd
  * does not.
  */
-export const EXEC_START = /(?<=^|\n)ExecStart=([^\r\n]+)/;
+export const EXEC_START_PATTERN = /(?<=^|\n)ExecStart=([^\r\n]+)/;
 
 /** Decodes the escape after a backslash and returns its value and length. An unknown escape stays as it is. */
 function readEscape(rest: string): readonly [value: string, length: number] {
@@ -75,7 +75,7 @@ const HAS_SUBSTITUTION = /^(?:[^%]|%%|%(?![A-Za-z%]))*%[A-Za-z]|^\$[^{$]|^(?:[^$
  * Splits a unit's command line into the arguments that the program receives. Returns undefined if systemd would
  * substitute a specifier or variable.
  */
-export function readCommandLine(line: string): readonly string[] | undefined {
+export function parseSystemdCommandLine(line: string): readonly string[] | undefined {
   const words = splitWords(line);
   if (words.some((word) => HAS_SUBSTITUTION.test(word))) return undefined;
   return words.map((word) => word.replaceAll("%%", "%").replaceAll("$$", "$"));
@@ -85,7 +85,7 @@ export function readCommandLine(line: string): readonly string[] | undefined {
  * Escapes an argument so that systemd passes it on unchanged. Spaces are left to the caller, because k0s escapes them
  * itself (and nothing else).
  */
-export const escapeWord = (word: string): string =>
+export const escapeSystemdArgument = (word: string): string =>
   word
     .replaceAll(/["'\\]/g, String.raw`\$&`)
     .replaceAll(/[%$]/g, "$&$&")

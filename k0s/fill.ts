@@ -3,7 +3,7 @@ import type { RenderedFile } from "../lib/core/rendered.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import type { Secret } from "../lib/core/secret.ts";
 import { K0S_CONFIG, K0S_JOIN_TOKEN } from "./paths.ts";
-import { quote } from "./yaml.ts";
+import { quoteYamlString } from "./yaml.ts";
 
 /**
  * The only secret fields that are filled into k0s's files. The same placeholder text in a manifest or in chart values
@@ -15,7 +15,10 @@ const SECRET_FIELDS = /^(?:ha\.authPass(?:From)?|join\.token(?:From)?)$/;
  * Replaces the secret placeholders in k0s.yaml or the join token file with their values. Any other file is returned
  * unchanged.
  */
-export function fillSecrets(file: RenderedFile, secrets: ReadonlyMap<string, Secret>): Result<RenderedFile, AppError> {
+export function fillK0sSecrets(
+  file: RenderedFile,
+  secrets: ReadonlyMap<string, Secret>,
+): Result<RenderedFile, AppError> {
   if (file.path !== K0S_CONFIG && file.path !== K0S_JOIN_TOKEN) return ok(file);
   const missing: string[] = [];
   const replaceWith = (write: (secret: string) => string) => (placeholder: string, field: string) => {
@@ -30,7 +33,7 @@ export function fillSecrets(file: RenderedFile, secrets: ReadonlyMap<string, Sec
     file.path === K0S_CONFIG
       ? file.content.replace(
           /"<secret:([^>]+)>"/g,
-          replaceWith((pass) => quote(pass.trim())),
+          replaceWith((pass) => quoteYamlString(pass.trim())),
         )
       : file.content.replace(
           /<secret:([^>]+)>/g,
@@ -44,10 +47,10 @@ export function fillSecrets(file: RenderedFile, secrets: ReadonlyMap<string, Sec
 const escapeRegExp = (text: string): string => text.replace(/[.*+?^${}()|[\]\\]/g, "\\$&");
 
 /** Removes the given secrets from a tool's output, both in plain form and as escaped in YAML. */
-export function withoutSecrets(text: string, secrets: ReadonlyMap<string, Secret>): string {
+export function redactKnownSecrets(text: string, secrets: ReadonlyMap<string, Secret>): string {
   let masked = text;
   for (const secret of secrets.values()) {
-    for (const form of new Set([secret.reveal(), quote(secret.reveal()).slice(1, -1)])) {
+    for (const form of new Set([secret.reveal(), quoteYamlString(secret.reveal()).slice(1, -1)])) {
       if (form === "") continue;
       // A short secret is masked only as a whole word, or most of the text would be masked.
       const pattern = form.length < 4 ? `(?<![\\w])${escapeRegExp(form)}(?![\\w])` : escapeRegExp(form);

@@ -1,13 +1,13 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { foldLine, type Level } from "./fold-line.ts";
+import { unwrapLogLine, type LogLineLevel } from "./fold-line.ts";
 
-const fold = (message: string) => foldLine({ unit: "k0scontroller.service", message, level: "info" });
+const fold = (message: string) => unwrapLogLine({ unit: "k0scontroller.service", message, level: "info" });
 /** Wraps a line the way k0s logs the output of a program that it runs. */
 const wrapped = (part: string, line: string): string =>
   `time="2026-12-24 17:39:22" level=info msg=${JSON.stringify(line)} component=${part} stream=stderr`;
 
-test.each<[string, string, Level, string]>([
+test.each<[string, string, LogLineLevel, string]>([
   [`time="2026-12-24 17:39:22" level=info msg="Starting"`, "k0s", "info", "Starting"],
   [
     String.raw`time="2026-12-24 17:41:22" level=error msg="Failed to apply helm stack" component=extensions_controller error="Chart \"good\" is invalid"`,
@@ -54,15 +54,15 @@ test.each<[string, string, Level, string]>([
 
 test("lines from other units and systemd's own messages keep their text and level", () => {
   const message = 'level=error msg="x"';
-  expect(foldLine({ unit: "rauc.service", message, level: "info" })).toEqual({
+  expect(unwrapLogLine({ unit: "rauc.service", message, level: "info" })).toEqual({
     part: "rauc",
     level: "info",
     text: message,
   });
-  expect(foldLine({ unit: "k0sworker.service", message: "Failed.", level: "warning" }).level).toBe("warning");
+  expect(unwrapLogLine({ unit: "k0sworker.service", message: "Failed.", level: "warning" }).level).toBe("warning");
 });
 
-test.each<[string, Level]>([
+test.each<[string, LogLineLevel]>([
   ["DEBU", "debug"],
   ["INFO", "info"],
   ["WARN", "warning"],
@@ -86,7 +86,7 @@ test("removes every wrapper, header and colour from a real k0s journal", async (
 
 test("a continuation line keeps the level that it came with", () => {
   const message = wrapped("kube-apiserver", "\tError updating APIService");
-  expect(foldLine({ unit: "k0scontroller.service", message, level: "error" })).toMatchObject({ level: "error" });
+  expect(unwrapLogLine({ unit: "k0scontroller.service", message, level: "error" })).toMatchObject({ level: "error" });
 });
 
 test("any text from a component is unwrapped unchanged", () => {

@@ -5,26 +5,26 @@
 import { parseJson } from "../lib/core/json.ts";
 
 /** The log levels, from least to most severe. */
-export const LEVELS = ["debug", "info", "warning", "error"] as const;
-export type Level = (typeof LEVELS)[number];
+export const LOG_LEVELS = ["debug", "info", "warning", "error"] as const;
+export type LogLineLevel = (typeof LOG_LEVELS)[number];
 
-export interface FoldedLine {
+export interface UnwrappedLogLine {
   /**
    * The component that logged the line, such as `etcd`, `kubelet` or `k0s` itself. For other units it is the unit's
    * name without `.service`.
    */
   readonly part: string;
   /** The level named inside the line, or else the level that the journal gave it. */
-  readonly level: Level | undefined;
+  readonly level: LogLineLevel | undefined;
   readonly text: string;
   /** The line has no header of its own, so it continues the previous line of its part and has that line's level. */
   readonly isContinuation?: true;
 }
 
 type Fields = Map<string, string>;
-type LevelAndText = Pick<FoldedLine, "level" | "text">;
+type LevelAndText = Pick<UnwrappedLogLine, "level" | "text">;
 
-const LEVEL_ALIASES: Readonly<Record<Level, readonly string[]>> = {
+const LEVEL_ALIASES: Readonly<Record<LogLineLevel, readonly string[]>> = {
   debug: ["debug", "trace", "debu", "trac"],
   info: ["info", "notice", "i"],
   warning: ["warning", "warn", "w"],
@@ -32,17 +32,18 @@ const LEVEL_ALIASES: Readonly<Record<Level, readonly string[]>> = {
 };
 
 /** Parses a log level from any name that k0s's components use for it, ignoring case. */
-export const levelNamed = (name = ""): Level | undefined =>
-  LEVELS.find((level) => LEVEL_ALIASES[level].includes(name.toLowerCase()));
+export const parseLogLevel = (name = ""): LogLineLevel | undefined =>
+  LOG_LEVELS.find((level) => LEVEL_ALIASES[level].includes(name.toLowerCase()));
 
-export const isAtLeast = (level: Level, minimum: Level): boolean => LEVELS.indexOf(level) >= LEVELS.indexOf(minimum);
+export const isLogLevelAtLeast = (level: LogLineLevel, minimum: LogLineLevel): boolean =>
+  LOG_LEVELS.indexOf(level) >= LOG_LEVELS.indexOf(minimum);
 
 /** Extracts the component, level and text from a journal line. Only the lines of k0s units are unwrapped. */
-export function foldLine(line: {
+export function unwrapLogLine(line: {
   readonly unit: string;
   readonly message: string;
-  readonly level?: Level;
-}): FoldedLine {
+  readonly level?: LogLineLevel;
+}): UnwrappedLogLine {
   const { unit, message, level } = line;
   if (!/^k0s(?:controller|worker)\.service$/.test(unit)) {
     return { part: unit.replace(/\.service$/, ""), level, text: message };
@@ -80,10 +81,10 @@ const GO_FATAL_PREFIX = /^(?:Error|panic|fatal error): /;
 
 function unwrap(text: string): LevelAndText {
   const klog = KLOG.exec(text);
-  if (klog !== null) return { level: levelNamed(klog[1]), text: withoutQuotes(text.slice(klog[0].length)) };
+  if (klog !== null) return { level: parseLogLevel(klog[1]), text: withoutQuotes(text.slice(klog[0].length)) };
   const plain = text.replace(COLOUR, "");
   const terminal = LOGRUS_TERMINAL.exec(plain);
-  if (terminal !== null) return { level: levelNamed(terminal[1]), text: plain.slice(terminal[0].length) };
+  if (terminal !== null) return { level: parseLogLevel(terminal[1]), text: plain.slice(terminal[0].length) };
   const fields = logrusFields(text) ?? jsonFields(text);
   if (fields !== undefined) return mergeFields(fields, { level: undefined, text: fields.get("msg") ?? "" });
   return { level: GO_FATAL_PREFIX.test(text) ? "error" : undefined, text: text.replace(TIMESTAMP_PREFIX, "") };
@@ -96,7 +97,7 @@ function mergeFields(fields: Fields, inner: LevelAndText): LevelAndText {
     .filter(([name]) => !HEADER_FIELDS.has(name))
     .map(([name, value]) => `${name}=${quoted(value)}`);
   // k0s always wraps a component's line at level info, so any other outer level is k0s's own and takes precedence.
-  const outer = levelNamed(fields.get("level"));
+  const outer = parseLogLevel(fields.get("level"));
   const level = outer === undefined || outer === "info" ? (inner.level ?? outer) : outer;
   return { level, text: [inner.text, ...rest].join(" ").trim() };
 }

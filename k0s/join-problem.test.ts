@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { joinProblem } from "./join-problem.ts";
+import { findJoinProblem } from "./join-problem.ts";
 
 const JOIN = "Error: failed to join controller: failed to join existing cluster via https://10.99.0.9:9443: ";
 const ETCD =
@@ -46,7 +46,11 @@ describe("each k0s join error is mapped to its own cause", () => {
       "https://10.99.0.9:9443 does not answer",
     ],
   ])("%s", (line, code, expectedText) => {
-    const problem = joinProblem(["level=info msg=x", line, "k0scontroller.service: Failed with result 'exit-code'."]);
+    const problem = findJoinProblem([
+      "level=info msg=x",
+      line,
+      "k0scontroller.service: Failed with result 'exit-code'.",
+    ]);
     expect(problem).toMatchObject({ code, message: expect.stringContaining(expectedText) });
   });
 
@@ -56,10 +60,10 @@ describe("each k0s join error is mapped to its own cause", () => {
     "403 Forbidden",
     'failed to pull image "r.example.net/x": tls: failed to verify certificate: x509: certificate signed by unknown authority',
   ])("is not a join problem: %s", (line) => {
-    expect(joinProblem([line])).toBeUndefined();
+    expect(findJoinProblem([line])).toBeUndefined();
   });
 
   test("ignores journal lines left by an earlier token", () => {
-    expect(joinProblem(["status: 401"], ["status: 401"])).toBeUndefined();
+    expect(findJoinProblem(["status: 401"], ["status: 401"])).toBeUndefined();
   });
 });

@@ -13,8 +13,8 @@ interface KnownProblem extends Omit<JoinProblem, "message"> {
   readonly message: string | ((found: readonly string[]) => string);
 }
 
-export const TOKEN_REFUSED = "the cluster refuses the join token (401): it has expired, or was revoked";
-export const TOKEN_REFUSED_HINT =
+export const JOIN_TOKEN_REFUSED_MESSAGE = "the cluster refuses the join token (401): it has expired, or was revoked";
+export const JOIN_TOKEN_REFUSED_HINT =
   "make a new one on a controller (`cctl join-token`), give it to this node in its document, and `cctl retry`; check its clock too";
 
 export const JOIN_VERSION_HINT =
@@ -29,8 +29,8 @@ const KNOWN_PROBLEMS: readonly KnownProblem[] = [
     // These are the messages of the Kubernetes client, the join API, and the API server when a kubelet requests its
     // certificate.
     says: /asked for the client to provide credentials|\b401 Unauthorized\b|\bstatus:? 401\b|: Unauthorized\b/,
-    message: TOKEN_REFUSED,
-    hint: TOKEN_REFUSED_HINT,
+    message: JOIN_TOKEN_REFUSED_MESSAGE,
+    hint: JOIN_TOKEN_REFUSED_HINT,
   },
   {
     code: "join-untrusted",
@@ -95,7 +95,7 @@ const roleOf = (type: string): string => (type === "kubelet" ? "worker" : type);
  * Finds the latest known join problem in the k0s journal. The lines in `before` are ignored: they predate this wait and
  * may be about an earlier token.
  */
-export function joinProblem(
+export function findJoinProblem(
   journal: readonly string[],
   before: readonly string[] = [],
 ): (JoinProblem & { readonly line: string }) | undefined {
@@ -111,7 +111,7 @@ export function joinProblem(
 }
 
 /** Returns an explanation and a hint for a known k0s join error, or the original message for any other. */
-export function explainJoin(k0sMessage: string): string {
-  const problem = joinProblem([k0sMessage]);
+export function explainJoinError(k0sMessage: string): string {
+  const problem = findJoinProblem([k0sMessage]);
   return problem === undefined ? k0sMessage : `${problem.message}; ${problem.hint}`;
 }

@@ -9,9 +9,9 @@ import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import { type AppError, fail } from "../lib/core/app-error.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
 import { ok, type Result } from "../lib/core/result.ts";
-import { installArgv, unitOf } from "./argv.ts";
-import { unitFile } from "./paths.ts";
-import { execStart, wantedCommand } from "./unit.ts";
+import { k0sInstallArgv, k0sUnitNameOf } from "./argv.ts";
+import { k0sUnitFilePath } from "./paths.ts";
+import { formatExecStart, unitCommandFromInstallArgv } from "./unit.ts";
 
 export const KUBELET_DROP_IN = "60-corium-kubelet.conf";
 const EXTRA_ARGS_FLAG = "kubelet-extra-args";
@@ -36,17 +36,17 @@ function kubeletArgs({ role, node: { kubelet = {} } }: Document): readonly strin
   ];
 }
 
-export function renderKubelet(document: Document, addresses: RecordedAddresses): readonly RenderedFile[] {
-  const [argv, args] = [installArgv(document, addresses), kubeletArgs(document)];
+export function renderKubeletDropIn(document: Document, addresses: RecordedAddresses): readonly RenderedFile[] {
+  const [argv, args] = [k0sInstallArgv(document, addresses), kubeletArgs(document)];
   if (argv === null || args.length === 0) return [];
-  const command = wantedCommand(argv);
+  const command = unitCommandFromInstallArgv(argv);
   const extra = [command.flags.get(EXTRA_ARGS_FLAG) ?? [], args].flat().join(" ");
-  const line = execStart({ ...command, flags: new Map([...command.flags, [EXTRA_ARGS_FLAG, extra]]) });
+  const line = formatExecStart({ ...command, flags: new Map([...command.flags, [EXTRA_ARGS_FLAG, extra]]) });
   const content = `# Written by corium from the node's document.\n[Service]\nExecStart=\n${line}\n`;
-  return [{ path: `${unitFile(unitOf(document))}.d/${KUBELET_DROP_IN}`, mode: 0o644, content }];
+  return [{ path: `${k0sUnitFilePath(k0sUnitNameOf(document))}.d/${KUBELET_DROP_IN}`, mode: 0o644, content }];
 }
 
-export interface Capacity {
+export interface MachineCapacity {
   readonly processors: number;
   readonly memoryMiB: number;
 }
@@ -55,7 +55,10 @@ export interface Capacity {
  * Checks that the kubelet's reservations leave CPU and memory for pods. A kubelet that reserves more than the machine
  * has crashes in a loop while k0s still reports that it is healthy.
  */
-export function checkRoomForPods(dropIn: string, { processors, memoryMiB }: Capacity): Result<void, AppError> {
+export function checkKubeletReservations(
+  dropIn: string,
+  { processors, memoryMiB }: MachineCapacity,
+): Result<void, AppError> {
   const sizes = dropIn.match(/(?<=memory=|memory\.available<)\d+[MG]i/g) ?? [];
   const reservedMiB = sizes.reduce((sum, size) => sum + (parseMebibytes(size) ?? 0), 0);
   const [, millicores = "0"] = /cpu=(\d+)m/.exec(dropIn) ?? [];

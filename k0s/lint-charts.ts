@@ -3,8 +3,8 @@
  * A value that does not parse as a string there silently stops every add-on in the cluster.
  */
 import type { Document } from "../config/document.ts";
-import { formatPath, getAt } from "../config/path.ts";
-import { isPlainText } from "../config/yaml11.ts";
+import { formatDocumentPath, getValueAtPath } from "../config/path.ts";
+import { isStringInYaml11 } from "../config/yaml11.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import { isMap, valueAt } from "./merge.ts";
 
@@ -26,7 +26,7 @@ function parsePastedString(pasted: string): string | undefined {
   }
   if (/^'(?:[^']|'')*'$/.test(pasted)) return pasted.slice(1, -1).replaceAll("''", "'");
   const isSyntax = /^[-?:]?(?:\s|$)|^[,[\]{}#&*!|>'"%@`]|:(?:\s|$)|\s#/.test(pasted);
-  return isSyntax || !isPlainText(pasted) ? undefined : pasted;
+  return isSyntax || !isStringInYaml11(pasted) ? undefined : pasted;
 }
 
 /** A blank version or `~` counts as unset. Values that are not strings are reported by the schema check. */
@@ -37,15 +37,15 @@ const isVersionUnset = (version: unknown): boolean =>
  * Warns about chart fields that k0s would misread and about inexact versions. If `patch` has charts, they replace the
  * add-ons and the findings point into the patch.
  */
-export function lintCharts(config: unknown, patch: unknown): readonly Finding[] {
+export function lintHelmCharts(config: unknown, patch: unknown): readonly Finding[] {
   const charts = valueAt(config, CHARTS);
-  const isPatched = getAt(patch, CHARTS) !== undefined;
+  const isPatched = getValueAtPath(patch, CHARTS) !== undefined;
   const findings: Finding[] = [];
   for (const [index, chart] of (Array.isArray(charts) ? charts : []).entries()) {
     if (!isMap(chart)) continue;
     const start = isPatched ? ["k0s", "patch", ...CHARTS, index] : ["addons", index];
     const warn = (key: string, found: Pick<Finding, "code" | "message" | "hint">): void =>
-      void findings.push({ severity: "warning", path: formatPath([...start, key]), ...found });
+      void findings.push({ severity: "warning", path: formatDocumentPath([...start, key]), ...found });
     for (const key of ["name", "chartname", "namespace", "version"]) {
       const value = chart[key];
       if (
@@ -77,9 +77,9 @@ export function lintCharts(config: unknown, patch: unknown): readonly Finding[] 
 /**
  * Warns about repository fields that k0s would misread. The findings never quote a value, because it may be a password.
  */
-export function lintRepositories(config: unknown, { addons, k0s }: Document): readonly Finding[] {
+export function lintHelmRepositories(config: unknown, { addons, k0s }: Document): readonly Finding[] {
   const repositories = valueAt(config, REPOSITORIES);
-  const isPatched = getAt(k0s.patch, REPOSITORIES) !== undefined;
+  const isPatched = getValueAtPath(k0s.patch, REPOSITORIES) !== undefined;
   const findings: Finding[] = [];
   for (const [index, repository] of (Array.isArray(repositories) ? repositories : []).entries()) {
     if (!isMap(repository)) continue;
@@ -91,7 +91,7 @@ export function lintRepositories(config: unknown, { addons, k0s }: Document): re
       findings.push({
         severity: "warning",
         code: "chart-not-text",
-        path: formatPath([...start, key]),
+        path: formatDocumentPath([...start, key]),
         message: `k0s does not read this ${key} as the text that it is, which can stop every add-on of the cluster`,
         hint:
           key === "url" ? "an address without spaces, and without a colon at its end" : `quotes within quotes: '"…"'`,

@@ -2,7 +2,7 @@
  * Warns about k0s components whose ports collide. k0s accepts such a configuration, but one of the components never
  * starts.
  */
-import { formatPath, getAt } from "../config/path.ts";
+import { formatDocumentPath, getValueAtPath } from "../config/path.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import { valueAt } from "./merge.ts";
 
@@ -45,11 +45,11 @@ function listenersOf(config: unknown): readonly (readonly Listener[])[] {
 /** Returns the document path of a setting in the patch, or of its nearest parent that the patch contains. */
 function pathIn(patch: unknown, at: readonly string[]): string {
   let length = at.length;
-  while (length > 1 && getAt(patch, at.slice(0, length)) === undefined) length--;
-  return formatPath(["k0s", "patch", ...at.slice(0, length)]);
+  while (length > 1 && getValueAtPath(patch, at.slice(0, length)) === undefined) length--;
+  return formatDocumentPath(["k0s", "patch", ...at.slice(0, length)]);
 }
 
-export function lintPorts(config: unknown, patch: unknown): readonly Finding[] {
+export function lintK0sPorts(config: unknown, patch: unknown): readonly Finding[] {
   return listenersOf(config).flatMap((listeners) => {
     const taken = new Map<unknown, Listener | undefined>([[CORIUM_API_PORT, undefined]]);
     return listeners.flatMap((current): readonly Finding[] => {
@@ -59,7 +59,7 @@ export function lintPorts(config: unknown, patch: unknown): readonly Finding[] {
       }
       const first = taken.get(current.port);
       // When two ports collide, the finding points at the one that the patch changed.
-      const at = first !== undefined && getAt(patch, current.at) === undefined ? first.at : current.at;
+      const at = first !== undefined && getValueAtPath(patch, current.at) === undefined ? first.at : current.at;
       const owner = first?.what ?? "the API of the node";
       return [
         {

@@ -3,13 +3,13 @@
  * about them.
  */
 import type { Document } from "../config/document.ts";
-import { nearest } from "../config/names.ts";
-import { formatPath, getAt, type Path } from "../config/path.ts";
+import { findClosestWord } from "../config/names.ts";
+import { formatDocumentPath, getValueAtPath, type DocumentPath } from "../config/path.ts";
 import type { Finding } from "../lib/core/finding.ts";
-import { joins } from "./argv.ts";
-import { lintPorts } from "./lint-ports.ts";
+import { joinsExistingCluster } from "./argv.ts";
+import { lintK0sPorts } from "./lint-ports.ts";
 import { valueAt } from "./merge.ts";
-import { clusterConfigViolations, type SchemaPath, type Violation } from "./schema.ts";
+import { findClusterConfigViolations, type SchemaPath, type K0sSchemaViolation } from "./schema.ts";
 
 const VRRP = "spec.network.controlPlaneLoadBalancing.keepalived.vrrpInstances[0]";
 
@@ -17,7 +17,7 @@ const VRRP = "spec.network.controlPlaneLoadBalancing.keepalived.vrrpInstances[0]
 const SECRET_SAMPLE = "xxxxxxxx";
 
 /** Maps paths in k0s.yaml to the document fields that they are rendered from. */
-const DOCUMENT_PATHS: readonly (readonly [string, Path])[] = [
+const DOCUMENT_PATHS: readonly (readonly [string, DocumentPath])[] = [
   ["metadata.name", ["cluster", "name"]],
   ["spec.api.externalAddress", ["cluster", "endpoint"]],
   ["spec.api.sans", ["cluster", "subjectAltNames"]],
@@ -38,11 +38,11 @@ const DOCUMENT_PATHS: readonly (readonly [string, Path])[] = [
  * Translates a k0s.yaml path to a document path: in the patch if the patch sets it or its parent, otherwise the field
  * it is rendered from, and as a fallback in the patch.
  */
-function pathInDocument(patch: unknown, path: SchemaPath): Path {
+function pathInDocument(patch: unknown, path: SchemaPath): DocumentPath {
   const inPatch = ["k0s", "patch", ...path];
-  if (getAt(patch, path) !== undefined) return inPatch;
-  if (path.length > 1 && getAt(patch, path.slice(0, -1)) !== undefined) return inPatch;
-  const text = formatPath(path);
+  if (getValueAtPath(patch, path) !== undefined) return inPatch;
+  if (path.length > 1 && getValueAtPath(patch, path.slice(0, -1)) !== undefined) return inPatch;
+  const text = formatDocumentPath(path);
   const isBelow = (start: string): boolean =>
     text === start || text.startsWith(`${start}.`) || text.startsWith(`${start}[`);
   return DOCUMENT_PATHS.find(([start]) => isBelow(start))?.[1] ?? inPatch;
@@ -50,14 +50,16 @@ function pathInDocument(patch: unknown, path: SchemaPath): Path {
 
 /** Suggests a fix for an unknown key, which is either misspelled or a `spec` block at the wrong level. */
 function hintFor(key: string, known: readonly string[]): string | undefined {
-  const near = nearest(key, known);
+  const near = findClosestWord(key, known);
   if (near !== undefined) return `did you mean ${near}?`;
-  const belongsUnderSpec = !clusterConfigViolations({ spec: { [key]: {} } }).some(({ kind }) => kind === "unknown-key");
+  const belongsUnderSpec = !findClusterConfigViolations({ spec: { [key]: {} } }).some(
+    ({ kind }) => kind === "unknown-key",
+  );
   return belongsUnderSpec ? `${key} belongs directly below spec` : undefined;
 }
 
-function toFinding(patch: unknown, violation: Violation): Finding {
-  const path = formatPath(pathInDocument(patch, violation.path));
+function toFinding(patch: unknown, violation: K0sSchemaViolation): Finding {
+  const path = formatDocumentPath(pathInDocument(patch, violation.path));
   if (violation.kind !== "unknown-key") {
     const { hint, effect = "k0s will refuse it" } = violation;
     const message = `${violation.message}: ${effect}`;
@@ -98,7 +100,7 @@ function lintPodRange(config: unknown): readonly Finding[] {
     {
       severity: "warning",
       code: "pod-range",
-      path: formatPath(["k0s", "patch", ...at, "IPv6podCIDR"]),
+      path: formatDocumentPath(["k0s", "patch", ...at, "IPv6podCIDR"]),
       message: `no node gets addresses out of ${range}: each takes a /${mask}, and there may be ${NODE_BITS} bits between the two`,
       hint: `a range from /${mask - NODE_BITS} to /${mask}, e.g. ${network}/${mask - 9}; or node-cidr-mask-size-ipv6 in spec.controllerManager.extraArgs`,
     },
@@ -109,7 +111,7 @@ function lintPodRange(config: unknown): readonly Finding[] {
  * Warns if nothing balances traffic across several controllers, in which case agents reach only the one that they
  * joined through. Only a joining controller is known to have peers.
  */
-export function lintReach(document: Document, config: unknown): readonly Finding[] {
+export function lintControllerLoadBalancing(document: Document, config: unknown): readonly Finding[] {
   const network = ["spec", "network"];
   const isOn = (section: string): boolean => valueAt(config, [...network, section, "enabled"]) === true;
   if (document.role === "worker") return [];
@@ -118,13 +120,13 @@ export function lintReach(document: Document, config: unknown): readonly Finding
       {
         severity: "warning",
         code: "no-balancer",
-        path: formatPath(["k0s", "patch", ...network, "controlPlaneLoadBalancing"]),
+        path: formatDocumentPath(["k0s", "patch", ...network, "controlPlaneLoadBalancing"]),
         message: `ha is on, and the patch turns off what gives its address to a controller: nobody has ${document.ha.virtualIP ?? "it"}`,
         hint: "take it out of the patch, or set ha.enabled: false",
       },
     ];
   }
-  if (!joins(document)) return [];
+  if (!joinsExistingCluster(document)) return [];
   if (isOn("controlPlaneLoadBalancing") || isOn("nodeLocalLoadBalancing")) return [];
   if (valueAt(config, ["spec", "api", "externalAddress"]) !== undefined) return [];
   return [
@@ -149,13 +151,15 @@ const withSampleSecrets = (value: unknown): unknown =>
  * decision. Paths refer to the document, so every command reports the same. If `isAddressKnown` is false, the address
  * that only the node knows is not reported as missing.
  */
-export function lintConfig(config: unknown, patch: unknown, isAddressKnown: boolean): readonly Finding[] {
-  const isKnownOnlyOnNode = ({ kind, path }: Violation): boolean =>
-    !isAddressKnown && kind === "missing" && formatPath(path) === `${VRRP}.unicastSourceIP` && isModelled(path);
-  const isModelled = (path: SchemaPath): boolean => getAt(patch, path.slice(0, -1)) === undefined;
-  const violations = clusterConfigViolations(withSampleSecrets(config)).filter((found) => !isKnownOnlyOnNode(found));
+export function lintClusterConfig(config: unknown, patch: unknown, isAddressKnown: boolean): readonly Finding[] {
+  const isKnownOnlyOnNode = ({ kind, path }: K0sSchemaViolation): boolean =>
+    !isAddressKnown && kind === "missing" && formatDocumentPath(path) === `${VRRP}.unicastSourceIP` && isModelled(path);
+  const isModelled = (path: SchemaPath): boolean => getValueAtPath(patch, path.slice(0, -1)) === undefined;
+  const violations = findClusterConfigViolations(withSampleSecrets(config)).filter(
+    (found) => !isKnownOnlyOnNode(found),
+  );
   const findings = violations.map((found) => toFinding(patch, found));
-  return [...findings, ...lintPorts(config, patch), ...lintPodRange(config)].toSorted((a, b) =>
+  return [...findings, ...lintK0sPorts(config, patch), ...lintPodRange(config)].toSorted((a, b) =>
     a.path < b.path ? -1 : 1,
   );
 }

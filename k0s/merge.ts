@@ -1,6 +1,6 @@
-export type Plain = Record<string, unknown>;
+export type PlainMap = Record<string, unknown>;
 
-export const isMap = (value: unknown): value is Plain =>
+export const isMap = (value: unknown): value is PlainMap =>
   typeof value === "object" && value !== null && !Array.isArray(value);
 
 /**

@@ -18,20 +18,20 @@ export interface K0sStatus {
 }
 
 /** The k0s command line in a unit file written by `k0s install`. */
-export interface UnitCommand {
+export interface K0sUnitCommand {
   readonly binary: string;
   readonly command: string;
   /** The flags by name, without their leading dashes. A boolean flag has the value `true`. */
   readonly flags: ReadonlyMap<string, string>;
 }
 
-export interface TokenStep extends StepBase {
+export interface K0sTokenStep extends StepBase {
   readonly kind: "k0s:token";
   readonly file: RenderedFile;
   readonly unit: K0sUnit;
 }
 
-export interface InstallStep extends StepBase {
+export interface K0sInstallStep extends StepBase {
   readonly kind: "k0s:install";
   readonly unit: K0sUnit;
   /** The arguments of k0s, starting with `install` and without `--force`. */
@@ -40,17 +40,17 @@ export interface InstallStep extends StepBase {
   readonly files: readonly RenderedFile[];
 }
 
-export interface StartStep extends StepBase {
+export interface K0sStartStep extends StepBase {
   readonly kind: "k0s:start";
   readonly unit: K0sUnit;
   readonly isJoining: boolean;
 }
 
-export interface ReadyStep extends StepBase {
+export interface K0sReadyStep extends StepBase {
   readonly kind: "k0s:ready";
   readonly unit: K0sUnit;
   /** True if the node joins with a token, which the cluster may refuse. */
   readonly isJoining: boolean;
 }
 
-export type K0sStep = TokenStep | InstallStep | StartStep | ReadyStep;
+export type K0sStep = K0sTokenStep | K0sInstallStep | K0sStartStep | K0sReadyStep;

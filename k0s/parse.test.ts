@@ -1,8 +1,8 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
-import { escapeWord } from "./exec-start.ts";
-import { parseStatus, parseUnit, parseVersion } from "./parse.ts";
-import { isSameCommand, wantedCommand, withCommand } from "./unit.ts";
+import { escapeSystemdArgument } from "./exec-start.ts";
+import { parseK0sStatus, parseK0sUnitCommand, parseK0sVersion } from "./parse.ts";
+import { isSameUnitCommand, unitCommandFromInstallArgv, replaceUnitCommand } from "./unit.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -20,7 +20,7 @@ const status = (more: object): string =>
 describe("status", () => {
   test("parses the simulator's complete output", async () => {
     const text = await Bun.file(new URL("testdata/status-controller.json", import.meta.url)).text();
-    expect(parseStatus(text)).toEqual({
+    expect(parseK0sStatus(text)).toEqual({
       ok: true,
       value: { version: "v1.36.4+k0s.1-sim", pid: 1809, role: "controller" },
     });
@@ -28,26 +28,26 @@ describe("status", () => {
 
   test("tells controller+worker and single apart from a plain controller", () => {
     const roles = [{}, { Workloads: true }, { Workloads: true, SingleNode: true }, { Role: "worker", Workloads: true }];
-    const found = roles.map((more) => parseStatus(status(more))).map((one) => (one.ok ? one.value.role : one.error));
+    const found = roles.map((more) => parseK0sStatus(status(more))).map((one) => (one.ok ? one.value.role : one.error));
     expect(found).toEqual(["controller", "controller+worker", "single", "worker"]);
   });
 
   test("reads the worker's connection status and its message", () => {
     const text = status({ Role: "worker", WorkerToAPIConnectionStatus: { Message: "x509: expired", Success: false } });
-    expect(parseStatus(text)).toMatchObject({ value: { isConnected: false, connectionMessage: "x509: expired" } });
+    expect(parseK0sStatus(text)).toMatchObject({ value: { isConnected: false, connectionMessage: "x509: expired" } });
   });
 
   test("returns an error for any other output and never throws", () => {
-    fc.assert(fc.property(fc.oneof(fc.string(), fc.json()), (text) => !parseStatus(text).ok));
-    expect(parseStatus(status({ Role: "etcd" })).ok).toBe(false);
+    fc.assert(fc.property(fc.oneof(fc.string(), fc.json()), (text) => !parseK0sStatus(text).ok));
+    expect(parseK0sStatus(status({ Role: "etcd" })).ok).toBe(false);
   });
 });
 
 test("parses the versions of k0s and of the simulator", () => {
-  expect(parseVersion("v1.36.3+k0s.2\n")).toEqual({ ok: true, value: "v1.36.3+k0s.2" });
-  expect(parseVersion("v1.36.4+k0s.1-sim\n").ok).toBe(true);
-  expect(parseVersion("v1.37.0-alpha.1+k0s.0").ok).toBe(true);
-  expect(parseVersion("1.36.3").ok).toBe(false);
+  expect(parseK0sVersion("v1.36.3+k0s.2\n")).toEqual({ ok: true, value: "v1.36.3+k0s.2" });
+  expect(parseK0sVersion("v1.36.4+k0s.1-sim\n").ok).toBe(true);
+  expect(parseK0sVersion("v1.37.0-alpha.1+k0s.0").ok).toBe(true);
+  expect(parseK0sVersion("1.36.3").ok).toBe(false);
 });
 
 describe("units", () => {
@@ -68,8 +68,8 @@ ExecStart=/usr/bin/k0s worker --kubelet-extra-args=--node-ip=192.0.2.9 --labels=
 `;
 
   test("the unit that k0s wrote matches the install arguments", () => {
-    const found = parseUnit(unit);
-    expect(found.ok && isSameCommand(found.value, wantedCommand(argv))).toBe(true);
+    const found = parseK0sUnitCommand(unit);
+    expect(found.ok && isSameUnitCommand(found.value, unitCommandFromInstallArgv(argv))).toBe(true);
   });
 
   test("an added, missing or changed flag makes a different command", () => {
@@ -80,15 +80,15 @@ ExecStart=/usr/bin/k0s worker --kubelet-extra-args=--node-ip=192.0.2.9 --labels=
       unit.replace(" worker ", " controller "),
       unit.replace("/usr/bin", "/opt"),
     ]) {
-      const found = parseUnit(other);
-      expect(found.ok && isSameCommand(found.value, wantedCommand(argv))).toBe(false);
+      const found = parseK0sUnitCommand(other);
+      expect(found.ok && isSameUnitCommand(found.value, unitCommandFromInstallArgv(argv))).toBe(false);
     }
   });
 
   test("replaces only the command in a unit, formatted as k0s would write it", () => {
-    expect(withCommand(unit, wantedCommand(argv))).toBe(unit);
+    expect(replaceUnitCommand(unit, unitCommandFromInstallArgv(argv))).toBe(unit);
     const [spaced, cost] = ["--node-ip=192.0.2.9 --v=2", "$&"];
-    const other = wantedCommand([
+    const other = unitCommandFromInstallArgv([
       "install",
       "controller",
       "--no-taints",
@@ -97,17 +97,20 @@ ExecStart=/usr/bin/k0s worker --kubelet-extra-args=--node-ip=192.0.2.9 --labels=
       "--kubelet-extra-args",
       spaced,
     ]);
-    const written = withCommand(unit, other);
+    const written = replaceUnitCommand(unit, other);
     const line = String.raw`ExecStart=/usr/bin/k0s controller --kubelet-extra-args=--node-ip=192.0.2.9\x20--v=2 --labels=$$& --no-taints=true`;
     expect(written).toBe(`[Service]\nStartLimitInterval=5\n${line}\n`);
-    const found = parseUnit(written);
-    expect(found.ok && isSameCommand(found.value, other)).toBe(true);
+    const found = parseK0sUnitCommand(written);
+    expect(found.ok && isSameUnitCommand(found.value, other)).toBe(true);
   });
 
   test("compares labels and taints regardless of the order in which k0s writes them", () => {
     const isEquivalent = (flag: string, given: string, written: string): boolean => {
-      const found = parseUnit(`ExecStart=/usr/bin/k0s worker --${flag}=${written}\n`);
-      return found.ok && isSameCommand(found.value, wantedCommand(["install", "worker", `--${flag}`, given]));
+      const found = parseK0sUnitCommand(`ExecStart=/usr/bin/k0s worker --${flag}=${written}\n`);
+      return (
+        found.ok &&
+        isSameUnitCommand(found.value, unitCommandFromInstallArgv(["install", "worker", `--${flag}`, given]))
+      );
     };
     // A real k0s wrote the labels in this order.
     expect(isEquivalent("labels", "rack=a,rack-row=b,rack.x=c,a=1", "a=1,rack-row=b,rack.x=c,rack=a")).toBe(true);
@@ -126,14 +129,14 @@ ExecStart=/usr/bin/k0s worker --kubelet-extra-args=--node-ip=192.0.2.9 --labels=
       fc.property(fc.oneof(value, special), special, (extra, profile) => {
         const argv = ["install", "worker", "--kubelet-extra-args", extra, "--profile", profile];
         // Mimic how k0s writes its arguments into the unit: it escapes only spaces.
-        const [, ...words] = argv.map(escapeWord);
+        const [, ...words] = argv.map(escapeSystemdArgument);
         const [command, , first, , second] = words;
         const line = ["/usr/bin/k0s", command, `--kubelet-extra-args=${first}`, `--profile=${second}`]
           .map((word) => word?.replaceAll(" ", String.raw`\x20`))
           .join(" ");
         const text = `[Service]\nExecStart=${line}\n`;
-        expect(parseUnit(text)).toEqual({ ok: true, value: wantedCommand(argv) });
-        expect(withCommand(text, wantedCommand(argv))).toBe(text);
+        expect(parseK0sUnitCommand(text)).toEqual({ ok: true, value: unitCommandFromInstallArgv(argv) });
+        expect(replaceUnitCommand(text, unitCommandFromInstallArgv(argv))).toBe(text);
       }),
       // These characters end a line in JavaScript but not in systemd, and must not truncate the argument.
       {
@@ -148,7 +151,7 @@ ExecStart=/usr/bin/k0s worker --kubelet-extra-args=--node-ip=192.0.2.9 --labels=
 
   test("rejects a unit in which systemd would substitute a value, and decodes escaped text", () => {
     const argument = (text: string) => {
-      const found = parseUnit(`ExecStart=/usr/bin/k0s worker ${text}\n`);
+      const found = parseK0sUnitCommand(`ExecStart=/usr/bin/k0s worker ${text}\n`);
       return found.ok ? (found.value.flags.get("a") ?? "") : undefined;
     };
     expect(["--a=%h", "--a=${HOME}", "--a=b $HOME", "--a=%%%h", "--a=$$${X}"].map(argument)).toEqual(
@@ -162,6 +165,6 @@ ExecStart=/usr/bin/k0s worker --kubelet-extra-args=--node-ip=192.0.2.9 --labels=
   });
 
   test("rejects a file without ExecStart", () => {
-    expect(parseUnit("[Unit]\nDescription=x\n").ok).toBe(false);
+    expect(parseK0sUnitCommand("[Unit]\nDescription=x\n").ok).toBe(false);
   });
 });

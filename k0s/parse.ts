@@ -1,14 +1,14 @@
 import { type AppError, fail } from "../lib/core/app-error.ts";
 import { ok, type Result } from "../lib/core/result.ts";
-import { EXEC_START, readCommandLine } from "./exec-start.ts";
+import { EXEC_START_PATTERN, parseSystemdCommandLine } from "./exec-start.ts";
 import { isMap } from "./merge.ts";
-import type { K0sStatus, UnitCommand } from "./model.ts";
+import type { K0sStatus, K0sUnitCommand } from "./model.ts";
 import { parseJson } from "../lib/core/json.ts";
 
 /** Matches a k0s version such as `v1.36.3+k0s.2`, with or without the simulator's `-sim` suffix. */
 const VERSION = /^v\d+\.\d+\.\d+(?:-[0-9A-Za-z.-]+)?\+k0s\.\d+(?:-[0-9A-Za-z.]+)?$/;
 
-export function parseVersion(stdout: string): Result<string, AppError> {
+export function parseK0sVersion(stdout: string): Result<string, AppError> {
   const text = stdout.trim();
   return VERSION.test(text)
     ? ok(text)
@@ -16,7 +16,7 @@ export function parseVersion(stdout: string): Result<string, AppError> {
 }
 
 /** Parses the output of `k0s status -o json`. */
-export function parseStatus(stdout: string): Result<K0sStatus, AppError> {
+export function parseK0sStatus(stdout: string): Result<K0sStatus, AppError> {
   const json = parseJson(stdout);
   if (json === undefined) return fail("k0s-status", "k0s status printed no JSON");
   if (!isMap(json) || typeof json["Version"] !== "string" || typeof json["Pid"] !== "number") {
@@ -48,14 +48,14 @@ function readRole(role: unknown, hasWorkloads: boolean, isSingle: boolean): K0sS
  * Parses the ExecStart line of a unit that `k0s install` wrote: `BINARY controller --name=value …`. Fails for anything
  * else.
  */
-export function parseUnit(text: string): Result<UnitCommand, AppError> {
-  const words = readCommandLine(EXEC_START.exec(text)?.[1] ?? "");
+export function parseK0sUnitCommand(text: string): Result<K0sUnitCommand, AppError> {
+  const words = parseSystemdCommandLine(EXEC_START_PATTERN.exec(text)?.[1] ?? "");
   if (words === undefined) return fail("k0s-unit", "the unit of k0s has an argument that systemd fills in");
   const [binary, command, ...args] = words;
   if (binary === undefined || binary === "" || command === undefined) {
     return fail("k0s-unit", "the unit of k0s has no ExecStart that starts k0s");
   }
-  return ok({ binary, command, flags: readFlags(args) });
+  return ok({ binary, command, flags: parseK0sFlags(args) });
 }
 
 /**
@@ -65,7 +65,7 @@ export function parseUnit(text: string): Result<UnitCommand, AppError> {
 const SWITCHES = new Set(["single", "enable-worker", "no-taints", "force"]);
 
 /** Parses `--name=value`, `--name value` and `--switch` as Go's pflag does. */
-export function readFlags(args: readonly string[]): ReadonlyMap<string, string> {
+export function parseK0sFlags(args: readonly string[]): ReadonlyMap<string, string> {
   const flags = new Map<string, string>();
   for (let index = 0; index < args.length; index += 1) {
     const [, name, value] = /^--([^=]+)(?:=(.*))?$/s.exec(args[index] ?? "") ?? [];

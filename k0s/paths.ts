@@ -1,7 +1,7 @@
 /** The paths of k0s and of the files that it reads. They are fixed by k0s and by the image. */
 export const K0S_BINARY = "/usr/bin/k0s";
 /** Returns the k0s command line that a plan displays. The real call goes through call.ts. */
-export const shownK0s = (...args: readonly string[]): readonly string[] => [K0S_BINARY, ...args];
+export const k0sArgvForDisplay = (...args: readonly string[]): readonly string[] => [K0S_BINARY, ...args];
 export const K0S_CONFIG = "/etc/k0s/k0s.yaml";
 export const K0S_JOIN_TOKEN = "/etc/k0s/join-token";
 export const K0S_DATA = "/var/lib/k0s";
@@ -11,33 +11,36 @@ export const K0S_IMAGES = `${K0S_DATA}/images`;
 export const KUBELET_KUBECONFIG = `${K0S_DATA}/kubelet.conf`;
 /** The cluster admin's kubeconfig, which exists only on controllers. */
 export const ADMIN_KUBECONFIG = `${K0S_DATA}/pki/admin.conf`;
-export const UNIT_FOLDER = "/etc/systemd/system";
+export const SYSTEMD_UNIT_DIRECTORY = "/etc/systemd/system";
 
 export type K0sUnit = "k0scontroller" | "k0sworker";
 
-export const unitFile = (unit: K0sUnit): string => `${UNIT_FOLDER}/${unit}.service`;
+export const k0sUnitFilePath = (unit: K0sUnit): string => `${SYSTEMD_UNIT_DIRECTORY}/${unit}.service`;
 
 /** Returns the symlink that `systemctl enable` creates for the unit's WantedBy=multi-user.target. */
-export const unitWant = (unit: K0sUnit): string => `${UNIT_FOLDER}/multi-user.target.wants/${unit}.service`;
+export const k0sUnitWantsLinkPath = (unit: K0sUnit): string =>
+  `${SYSTEMD_UNIT_DIRECTORY}/multi-user.target.wants/${unit}.service`;
 
 /**
  * The temporary copy of k0s.yaml that k0s validates. It is kept in RAM and deleted afterwards, because it holds
  * secrets.
  */
-export const VALIDATED_FILE = "/run/corium/k0s-validate.yaml";
-export const VALIDATE_ARGS = ["config", "validate", "--config", VALIDATED_FILE] as const;
+export const K0S_VALIDATION_FILE = "/run/corium/k0s-validate.yaml";
+export const K0S_VALIDATE_ARGS = ["config", "validate", "--config", K0S_VALIDATION_FILE] as const;
 
 /** `k0s restore` unpacks its archive here. */
-export const RESTORE_STAGING = `${K0S_DATA}/restore-staging`;
+export const K0S_RESTORE_STAGING_DIRECTORY = `${K0S_DATA}/restore-staging`;
 
 /**
  * The directories into which `k0s backup` may copy the datastore. The first is used unless the datastore's own
  * directory is a mount point.
  */
-export const BACKUP_STAGING = [K0S_DATA, `${K0S_DATA}/etcd`, `${K0S_DATA}/db`].map((path) => `${path}/backup-staging`);
+export const K0S_BACKUP_STAGING_DIRECTORIES = [K0S_DATA, `${K0S_DATA}/etcd`, `${K0S_DATA}/db`].map(
+  (path) => `${path}/backup-staging`,
+);
 
 /**
  * The directories that hold unencrypted data while a backup or restore runs. corium-remove-staging.service lists them
  * too.
  */
-export const STAGING_DIRECTORIES = [RESTORE_STAGING, ...BACKUP_STAGING];
+export const K0S_STAGING_DIRECTORIES = [K0S_RESTORE_STAGING_DIRECTORY, ...K0S_BACKUP_STAGING_DIRECTORIES];

@@ -1,19 +1,19 @@
 import type { Document } from "../config/document.ts";
-import { unitOf } from "./argv.ts";
+import { k0sUnitNameOf } from "./argv.ts";
 import type { K0sStep } from "./model.ts";
-import { K0S_JOIN_TOKEN, UNIT_FOLDER } from "./paths.ts";
+import { K0S_JOIN_TOKEN, SYSTEMD_UNIT_DIRECTORY } from "./paths.ts";
 import type { RenderedK0s } from "./render.ts";
 
 /** Plans the steps that install and start the k0s service. A node without a role has none. */
 export function planK0s(document: Document, rendered: RenderedK0s): readonly K0sStep[] {
   if (rendered.installArgv === null) return [];
-  const unit = unitOf(document);
+  const unit = k0sUnitNameOf(document);
   const steps: K0sStep[] = [];
   const token = rendered.files.find((file) => file.path === K0S_JOIN_TOKEN);
   if (token !== undefined) {
     steps.push({ kind: "k0s:token", id: "k0s:token", title: "store the join token", file: token, unit });
   }
-  const files = rendered.files.filter((file) => file.path.startsWith(`${UNIT_FOLDER}/`));
+  const files = rendered.files.filter((file) => file.path.startsWith(`${SYSTEMD_UNIT_DIRECTORY}/`));
   const argv = rendered.installArgv;
   const isJoining = token !== undefined;
   steps.push(

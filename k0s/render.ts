@@ -2,13 +2,13 @@ import type { Document } from "../config/document.ts";
 import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
-import { installArgv, joins } from "./argv.ts";
-import { clusterConfig } from "./cluster-config.ts";
-import { addressHold } from "./hold.ts";
-import { lintCharts, lintRepositories } from "./lint-charts.ts";
-import { lintConfig, lintReach } from "./lint.ts";
+import { k0sInstallArgv, joinsExistingCluster } from "./argv.ts";
+import { buildClusterConfig } from "./cluster-config.ts";
+import { renderAddressWaitDropIn } from "./hold.ts";
+import { lintHelmCharts, lintHelmRepositories } from "./lint-charts.ts";
+import { lintClusterConfig, lintControllerLoadBalancing } from "./lint.ts";
 import { K0S_CONFIG, K0S_JOIN_TOKEN, K0S_MANIFESTS } from "./paths.ts";
-import { writeYaml } from "./yaml.ts";
+import { formatPortableYaml } from "./yaml.ts";
 
 export interface RenderedK0s {
   readonly files: readonly RenderedFile[];
@@ -37,24 +37,28 @@ export function renderManifests(document: Document): readonly RenderedFile[] {
 export function renderK0s(input: { readonly document: Document; readonly addresses: RecordedAddresses }): RenderedK0s {
   const { document, addresses } = input;
   const lint = (config: unknown): readonly Finding[] =>
-    lintConfig(config, document.k0s.patch, addresses.unicastSourceIp !== undefined);
+    lintClusterConfig(config, document.k0s.patch, addresses.unicastSourceIp !== undefined);
   // A node without a role renders nothing, but its patch is still linted so that mistakes show early.
   if (document.role === undefined) {
     const isPatched = Object.keys(document.k0s.patch).length > 0;
-    return { files: [], installArgv: null, findings: isPatched ? lint(clusterConfig(document, addresses)) : [] };
+    return { files: [], installArgv: null, findings: isPatched ? lint(buildClusterConfig(document, addresses)) : [] };
   }
   const files: RenderedFile[] = [];
   const findings: Finding[] = [];
   if (document.role !== "worker") {
-    const config = clusterConfig(document, addresses);
-    files.push({ path: K0S_CONFIG, mode: PRIVATE_MODE, content: writeYaml(config) });
-    findings.push(...lint(config), ...lintReach(document, config), ...lintCharts(config, document.k0s.patch));
-    findings.push(...lintRepositories(config, document));
+    const config = buildClusterConfig(document, addresses);
+    files.push({ path: K0S_CONFIG, mode: PRIVATE_MODE, content: formatPortableYaml(config) });
+    findings.push(
+      ...lint(config),
+      ...lintControllerLoadBalancing(document, config),
+      ...lintHelmCharts(config, document.k0s.patch),
+    );
+    findings.push(...lintHelmRepositories(config, document));
   }
-  if (joins(document)) {
+  if (joinsExistingCluster(document)) {
     const field = document.join?.tokenFrom === undefined ? "join.token" : "join.tokenFrom";
     files.push({ path: K0S_JOIN_TOKEN, mode: PRIVATE_MODE, content: `<secret:${field}>\n` });
   }
-  files.push(...renderManifests(document), ...addressHold(document, addresses));
-  return { files, installArgv: installArgv(document, addresses), findings };
+  files.push(...renderManifests(document), ...renderAddressWaitDropIn(document, addresses));
+  return { files, installArgv: k0sInstallArgv(document, addresses), findings };
 }

@@ -4,14 +4,14 @@ import { Secret } from "../lib/core/secret.ts";
 import type { StepContext } from "../lib/core/step.ts";
 import { fakeHost, type FakeHost, MachineDied } from "../test/support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../test/support/fake-k0s.ts";
-import { changeDocument, makeDocument } from "../test/support/document-fixture.ts";
+import { withDocumentOverrides, makeDocument } from "../test/support/document-fixture.ts";
 import { k0sExecutors } from "./run-steps.ts";
 import type { K0sStep } from "./model.ts";
 import { planK0s } from "./plan.ts";
 import { renderK0s } from "./render.ts";
 import type { PartStep } from "../provision/parts/model.ts";
-import { partExecutor } from "../provision/parts/change.ts";
-import { partsOf, partStep } from "../provision/parts/table.ts";
+import { createPartStepExecutor } from "../provision/parts/change.ts";
+import { listPartsForFiles, planPartStep } from "../provision/parts/table.ts";
 
 const UNIT = "/etc/systemd/system/k0scontroller.service";
 const PERSISTENT_UNITS = "/var/lib/corium/etc/systemd/system";
@@ -24,11 +24,11 @@ const secrets = new Map([["ha.authPass", new Secret("ha.authPass", 'a"b\\c')]]);
 /** Returns the k0s steps of a first boot: the two parts that write its files, then its service. */
 function stepsOf(document: Document, addresses = {}): readonly (K0sStep | PartStep)[] {
   const rendered = renderK0s({ document, addresses });
-  const read = partsOf(rendered.files).filter(({ name }) => name !== "k0s-service");
-  return [...read.map((part) => partStep(part, rendered.files, "n1")), ...planK0s(document, rendered)];
+  const read = listPartsForFiles(rendered.files).filter(({ name }) => name !== "k0s-service");
+  return [...read.map((part) => planPartStep(part, rendered.files, "n1")), ...planK0s(document, rendered)];
 }
 
-const executors = { ...k0sExecutors, "node:part": partExecutor(() => {}) };
+const executors = { ...k0sExecutors, "node:part": createPartStepExecutor(() => {}) };
 
 async function run(steps: readonly (K0sStep | PartStep)[], context: StepContext): Promise<string | undefined> {
   for (const step of steps) {
@@ -116,7 +116,7 @@ describe("an existing unit", () => {
   test("that differs is replaced with --force", async () => {
     const { fake, context } = machine();
     await run(stepsOf(controller), context);
-    const labelled = changeDocument(controller, { node: { labels: { pool: "edge" } } });
+    const labelled = withDocumentOverrides(controller, { node: { labels: { pool: "edge" } } });
     expect(await run(stepsOf(labelled), context)).toBeUndefined();
     expect(fake.calls.filter((call) => call.includes("--force"))).toHaveLength(1);
     expect(fake.text(`${PERSISTENT_UNITS}/k0scontroller.service`)).toContain("--labels=pool=edge");

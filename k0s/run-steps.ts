@@ -5,17 +5,32 @@
 import { type AppError, fail } from "../lib/core/app-error.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
-import type { Executors, StepContext, StepState } from "../lib/core/step.ts";
+import type { StepExecutorsByKind, StepContext, StepState } from "../lib/core/step.ts";
 import type { Secret } from "../lib/core/secret.ts";
-import { escapeWord } from "./exec-start.ts";
-import { fillSecrets, withoutSecrets } from "./fill.ts";
-import type { InstallStep, K0sStep, StartStep, TokenStep } from "./model.ts";
-import { parseUnit } from "./parse.ts";
+import { escapeSystemdArgument } from "./exec-start.ts";
+import { fillK0sSecrets, redactKnownSecrets } from "./fill.ts";
+import type { K0sInstallStep, K0sStep, K0sStartStep, K0sTokenStep } from "./model.ts";
+import { parseK0sUnitCommand } from "./parse.ts";
 import { callK0s } from "./call.ts";
-import { type K0sUnit, shownK0s, unitFile, unitWant, VALIDATE_ARGS, VALIDATED_FILE } from "./paths.ts";
-import { failureOf, isUp, service, unitFails, waitFor, waitUntilReady, whatIsMissing } from "./service/control.ts";
-import { isSameCommand, wantedCommand } from "./unit.ts";
-import { checkFiles, writeUnwritten } from "../lib/files/write.ts";
+import {
+  type K0sUnit,
+  k0sArgvForDisplay,
+  k0sUnitFilePath,
+  k0sUnitWantsLinkPath,
+  K0S_VALIDATE_ARGS,
+  K0S_VALIDATION_FILE,
+} from "./paths.ts";
+import {
+  describeK0sFailure,
+  isUnitActiveOrStarting,
+  k0sServiceName,
+  failWithK0sExitReason,
+  waitForCondition,
+  waitUntilK0sReady,
+  explainK0sNotReady,
+} from "./service/control.ts";
+import { isSameUnitCommand, unitCommandFromInstallArgv } from "./unit.ts";
+import { checkFilesUpToDate, writeOutdatedFiles } from "../lib/files/write.ts";
 
 const INSTALL_TIMEOUT_MS = 120_000;
 const VALIDATE_TIMEOUT_MS = 60_000;
@@ -25,19 +40,19 @@ const START_TIMEOUT_MS = 5 * 60_000;
 /**
  * Runs `k0s config validate` on a config with its secrets filled in. k0s checks things that the schema cannot express.
  */
-export async function validateConfig(
+export async function validateK0sConfig(
   host: Host,
   content: string,
   secrets: ReadonlyMap<string, Secret>,
 ): Promise<Result<void, AppError>> {
-  const written = await host.files.write(VALIDATED_FILE, content, { mode: 0o600 });
+  const written = await host.files.write(K0S_VALIDATION_FILE, content, { mode: 0o600 });
   if (!written.ok) return written;
-  const result = await callK0s(host, VALIDATE_ARGS, { timeoutMs: VALIDATE_TIMEOUT_MS });
-  const removed = await host.files.remove(VALIDATED_FILE);
+  const result = await callK0s(host, K0S_VALIDATE_ARGS, { timeoutMs: VALIDATE_TIMEOUT_MS });
+  const removed = await host.files.remove(K0S_VALIDATION_FILE);
   if (result.exitCode === 0) return removed;
-  if (result.exitCode === null) return fail("k0s-validate", `k0s config validate: ${failureOf(result)}`);
+  if (result.exitCode === null) return fail("k0s-validate", `k0s config validate: ${describeK0sFailure(result)}`);
   // k0s prints the problems in random order.
-  const problems = withoutSecrets(result.stderr, secrets)
+  const problems = redactKnownSecrets(result.stderr, secrets)
     .trim()
     .split("\n")
     .map((line) => line.replace(/^Error: /, ""))
@@ -52,9 +67,9 @@ export async function validateConfig(
  * Checks whether the join token is stored. Its source may allow only one fetch, so a stored token is enough on later
  * runs.
  */
-async function checkToken(step: TokenStep, context: StepContext): Promise<Result<StepState, AppError>> {
-  const filled = fillSecrets(step.file, context.secrets);
-  if (filled.ok) return checkFiles(context.host, [filled.value]);
+async function checkToken(step: K0sTokenStep, context: StepContext): Promise<Result<StepState, AppError>> {
+  const filled = fillK0sSecrets(step.file, context.secrets);
+  if (filled.ok) return checkFilesUpToDate(context.host, [filled.value]);
   const stored = await context.host.files.readText(step.file.path);
   if (!stored.ok && stored.error.code !== "ENOENT") return stored;
   return ok(stored.ok && stored.value.trim() !== "" ? "done" : "todo");
@@ -64,43 +79,44 @@ async function checkToken(step: TokenStep, context: StepContext): Promise<Result
  * Writes the join token. k0s reads it only at startup, so a k0s that is still trying an earlier token is stopped, and a
  * later step starts it.
  */
-async function writeToken(step: TokenStep, context: StepContext): Promise<Result<void, AppError>> {
+async function writeToken(step: K0sTokenStep, context: StepContext): Promise<Result<void, AppError>> {
   const { host } = context;
-  const filled = fillSecrets(step.file, context.secrets);
-  const written = filled.ok ? await writeUnwritten(host, [filled.value]) : filled;
+  const filled = fillK0sSecrets(step.file, context.secrets);
+  const written = filled.ok ? await writeOutdatedFiles(host, [filled.value]) : filled;
   if (!written.ok) return written;
-  const status = await host.systemd.status(service(step.unit));
-  if (!status.ok || status.value.loadState === "not-found" || !isUp(status.value)) return ok(undefined);
-  return host.systemd.stop(service(step.unit));
+  const status = await host.systemd.status(k0sServiceName(step.unit));
+  if (!status.ok || status.value.loadState === "not-found" || !isUnitActiveOrStarting(status.value))
+    return ok(undefined);
+  return host.systemd.stop(k0sServiceName(step.unit));
 }
 
 type InstalledUnitState = "absent" | "other" | "same";
 
-async function readInstalledUnitState(step: InstallStep, host: Host): Promise<Result<InstalledUnitState, AppError>> {
-  const text = await host.files.readText(unitFile(step.unit));
+async function readInstalledUnitState(step: K0sInstallStep, host: Host): Promise<Result<InstalledUnitState, AppError>> {
+  const text = await host.files.readText(k0sUnitFilePath(step.unit));
   if (!text.ok) return text.error.code === "ENOENT" ? ok("absent") : text;
-  const found = parseUnit(text.value);
+  const found = parseK0sUnitCommand(text.value);
   // A unit that cannot be parsed counts as different.
-  return ok(found.ok && isSameCommand(found.value, wantedCommand(step.argv)) ? "same" : "other");
+  return ok(found.ok && isSameUnitCommand(found.value, unitCommandFromInstallArgv(step.argv)) ? "same" : "other");
 }
 
-async function checkInstalled(step: InstallStep, context: StepContext): Promise<Result<StepState, AppError>> {
+async function checkInstalled(step: K0sInstallStep, context: StepContext): Promise<Result<StepState, AppError>> {
   const { host } = context;
-  const dropInState = await checkFiles(host, step.files);
+  const dropInState = await checkFilesUpToDate(host, step.files);
   if (!dropInState.ok || dropInState.value === "todo") return dropInState;
   const found = await readInstalledUnitState(step, host);
   if (!found.ok || found.value !== "same") return found.ok ? ok("todo") : found;
-  const status = await host.systemd.status(service(step.unit));
+  const status = await host.systemd.status(k0sServiceName(step.unit));
   if (!status.ok) return status;
   return ok(status.value.unitFileState === "enabled" ? "done" : "todo");
 }
 
-async function install(step: InstallStep, context: StepContext): Promise<Result<void, AppError>> {
+async function install(step: K0sInstallStep, context: StepContext): Promise<Result<void, AppError>> {
   const { host } = context;
-  const dropInState = await checkFiles(host, step.files);
+  const dropInState = await checkFilesUpToDate(host, step.files);
   if (!dropInState.ok) return dropInState;
   if (dropInState.value === "todo") {
-    const written = await writeUnwritten(host, step.files);
+    const written = await writeOutdatedFiles(host, step.files);
     if (!written.ok) return written;
     const reloaded = await host.systemd.daemonReload();
     if (!reloaded.ok) return reloaded;
@@ -108,50 +124,55 @@ async function install(step: InstallStep, context: StepContext): Promise<Result<
   const found = await readInstalledUnitState(step, host);
   if (!found.ok) return found;
   if (found.value === "same") {
-    const enabled = await host.systemd.enable(service(step.unit));
+    const enabled = await host.systemd.enable(k0sServiceName(step.unit));
     if (!enabled.ok) return enabled;
     return persistUnit(step.unit, host);
   }
   // --force is only for replacing a unit, because on a first install k0s would warn that the unit is missing.
   const force = found.value === "other" ? ["--force"] : [];
-  const result = await callK0s(host, [...step.argv.map(escapeWord), ...force], { timeoutMs: INSTALL_TIMEOUT_MS });
-  if (result.exitCode !== 0) return fail("k0s-install", `k0s install: ${failureOf(result)}`);
+  const result = await callK0s(host, [...step.argv.map(escapeSystemdArgument), ...force], {
+    timeoutMs: INSTALL_TIMEOUT_MS,
+  });
+  if (result.exitCode !== 0) return fail("k0s-install", `k0s install: ${describeK0sFailure(result)}`);
   return persistUnit(step.unit, host);
 }
 
 /** Persists the unit files that k0s wrote itself, because anything else in /etc is lost at the next boot. */
 async function persistUnit(unit: K0sUnit, host: Host): Promise<Result<void, AppError>> {
-  for (const path of [unitFile(unit), unitWant(unit)]) {
+  for (const path of [k0sUnitFilePath(unit), k0sUnitWantsLinkPath(unit)]) {
     const kept = await host.files.keep(path);
     if (!kept.ok) return kept;
   }
   return ok(undefined);
 }
 
-async function start(step: StartStep, context: StepContext): Promise<Result<void, AppError>> {
+async function start(step: K0sStartStep, context: StepContext): Promise<Result<void, AppError>> {
   const { host } = context;
   // Persist again, because the process may have died right after `k0s install`.
   const kept = await persistUnit(step.unit, host);
   if (!kept.ok) return kept;
-  const status = await host.systemd.status(service(step.unit));
+  const status = await host.systemd.status(k0sServiceName(step.unit));
   if (!status.ok) return status;
   if (status.value.activeState === "failed") {
-    const reset = await host.systemd.resetFailed(service(step.unit));
+    const reset = await host.systemd.resetFailed(k0sServiceName(step.unit));
     if (!reset.ok) return reset;
   }
   // The start must not block, because the unit may be ordered after the service that runs this code.
-  const started = await host.systemd.start(service(step.unit), { noBlock: true });
+  const started = await host.systemd.start(k0sServiceName(step.unit), { noBlock: true });
   if (!started.ok) return started;
-  return waitFor(context, {
+  return waitForCondition(context, {
     what: `${step.unit} to start`,
     timeoutMs: START_TIMEOUT_MS,
     probe: async () => {
-      const now = await host.systemd.status(service(step.unit));
+      const now = await host.systemd.status(k0sServiceName(step.unit));
       if (!now.ok) return now;
       // A k0s that has already exited is restarted by systemd. The readiness wait evaluates such exits.
-      if (isUp(now.value)) return ok(undefined);
+      if (isUnitActiveOrStarting(now.value)) return ok(undefined);
       if (now.value.activeState === "failed") {
-        return unitFails(host, step.unit, { how: `failed (${now.value.result})`, isJoining: step.isJoining });
+        return failWithK0sExitReason(host, step.unit, {
+          how: `failed (${now.value.result})`,
+          isJoining: step.isJoining,
+        });
       }
       return ok(`it is ${now.value.activeState}`);
     },
@@ -164,31 +185,31 @@ async function start(step: StartStep, context: StepContext): Promise<Result<void
  */
 const readySteps = new WeakSet<object>();
 
-export const k0sExecutors: Executors<K0sStep> = {
+export const k0sExecutors: StepExecutorsByKind<K0sStep> = {
   "k0s:token": {
     argv: () => [],
     check: checkToken,
     run: writeToken,
   },
   "k0s:install": {
-    argv: (step) => [shownK0s(...step.argv)],
+    argv: (step) => [k0sArgvForDisplay(...step.argv)],
     check: checkInstalled,
     run: install,
   },
   "k0s:start": {
-    argv: (step) => [["systemctl", "start", "--no-block", service(step.unit)]],
+    argv: (step) => [["systemctl", "start", "--no-block", k0sServiceName(step.unit)]],
     check: async (step, { host }) => {
-      const status = await host.systemd.status(service(step.unit));
-      return status.ok ? ok(isUp(status.value) ? "done" : "todo") : status;
+      const status = await host.systemd.status(k0sServiceName(step.unit));
+      return status.ok ? ok(isUnitActiveOrStarting(status.value) ? "done" : "todo") : status;
     },
     run: start,
   },
   "k0s:ready": {
-    argv: () => [shownK0s("status", "-o", "json"), shownK0s("kubectl", "get", "--raw", "/readyz")],
+    argv: () => [k0sArgvForDisplay("status", "-o", "json"), k0sArgvForDisplay("kubectl", "get", "--raw", "/readyz")],
     check: async (step, { host }) =>
-      ok(readySteps.has(step) || (await whatIsMissing(host)) === undefined ? "done" : "todo"),
+      ok(readySteps.has(step) || (await explainK0sNotReady(host)) === undefined ? "done" : "todo"),
     run: async (step, context) => {
-      const ready = await waitUntilReady(context, { unit: step.unit, isJoining: step.isJoining });
+      const ready = await waitUntilK0sReady(context, { unit: step.unit, isJoining: step.isJoining });
       if (ready.ok) readySteps.add(step);
       return ready;
     },

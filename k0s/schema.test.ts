@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import schema from "./cluster-config.schema.json" with { type: "json" };
-import { clusterConfigViolations } from "./schema.ts";
+import { findClusterConfigViolations } from "./schema.ts";
 
 const HANDLED = new Set(
   "$ref type properties additionalProperties required dependentRequired items minItems maxItems uniqueItems pattern minLength maxLength minimum maximum const enum allOf anyOf not if then $defs x-k0s-rejects-unknown".split(
@@ -29,11 +29,11 @@ test("the validator handles every keyword of the schema", () => {
 
 const minimal = { apiVersion: "k0s.k0sproject.io/v1beta1", kind: "ClusterConfig", metadata: { name: "c" } };
 const problems = (spec: unknown): string[] =>
-  clusterConfigViolations({ ...minimal, spec }).map((one) => `${one.path.join(".")} ${one.kind}`);
+  findClusterConfigViolations({ ...minimal, spec }).map((one) => `${one.path.join(".")} ${one.kind}`);
 
 test("reports each kind of violation at its path", () => {
   expect(problems({})).toEqual([]);
-  expect(clusterConfigViolations({ spec: {} }).map((one) => one.kind)).toContain("missing");
+  expect(findClusterConfigViolations({ spec: {} }).map((one) => one.kind)).toContain("missing");
   expect(problems({ api: { port: 0 } })).toEqual(["spec.api.port invalid"]);
   expect(problems({ api: { port: "6443" } })).toEqual(["spec.api.port invalid"]);
   expect(problems({ api: { address: "0.0.0.0" } })).toEqual(["spec.api.address invalid"]);

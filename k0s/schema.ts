@@ -8,14 +8,14 @@ import clusterConfigSchema from "./cluster-config.schema.json" with { type: "jso
 import { isMap } from "./merge.ts";
 
 /** The JSON Schema keywords that the k0s schema uses. A test fails if the schema gains another one. */
-export interface Schema {
+export interface K0sJsonSchema {
   readonly $ref?: string;
   readonly type?: string | readonly string[];
-  readonly properties?: Readonly<Record<string, Schema>>;
-  readonly additionalProperties?: boolean | Schema;
+  readonly properties?: Readonly<Record<string, K0sJsonSchema>>;
+  readonly additionalProperties?: boolean | K0sJsonSchema;
   readonly required?: readonly string[];
   readonly dependentRequired?: Readonly<Record<string, readonly string[]>>;
-  readonly items?: Schema;
+  readonly items?: K0sJsonSchema;
   readonly minItems?: number;
   readonly maxItems?: number;
   readonly uniqueItems?: boolean;
@@ -26,12 +26,12 @@ export interface Schema {
   readonly maximum?: number;
   readonly const?: unknown;
   readonly enum?: readonly unknown[];
-  readonly allOf?: readonly Schema[];
-  readonly anyOf?: readonly Schema[];
-  readonly not?: Schema;
-  readonly if?: Schema;
-  readonly then?: Schema;
-  readonly $defs?: Readonly<Record<string, Schema>>;
+  readonly allOf?: readonly K0sJsonSchema[];
+  readonly anyOf?: readonly K0sJsonSchema[];
+  readonly not?: K0sJsonSchema;
+  readonly if?: K0sJsonSchema;
+  readonly then?: K0sJsonSchema;
+  readonly $defs?: Readonly<Record<string, K0sJsonSchema>>;
   readonly "x-k0s-rejects-unknown"?: boolean;
   /** The unknown keys that k0s drops here although it rejects other unknown keys. */
   readonly "x-k0s-forgives"?: readonly string[];
@@ -43,7 +43,7 @@ export interface Schema {
 
 export type SchemaPath = readonly (string | number)[];
 
-export interface Violation {
+export interface K0sSchemaViolation {
   readonly kind: "unknown-key" | "missing" | "invalid";
   readonly path: SchemaPath;
   readonly message: string;
@@ -59,9 +59,9 @@ export interface Violation {
 
 const EXTERNAL_ADDRESS_CONFLICT_HINT = "take one of the two out: each is a way to reach the controllers";
 
-const root = clusterConfigSchema as unknown as Schema;
+const root = clusterConfigSchema as unknown as K0sJsonSchema;
 
-export const clusterConfigViolations = (value: unknown): readonly Violation[] => validate(root, value, []);
+export const findClusterConfigViolations = (value: unknown): readonly K0sSchemaViolation[] => validate(root, value, []);
 
 const typeOf = (value: unknown): string => {
   if (value === null) return "null";
@@ -76,13 +76,13 @@ const hasType = (value: unknown, wanted: string): boolean => {
 
 const isEqual = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);
 
-function resolve(schema: Schema): Schema {
+function resolve(schema: K0sJsonSchema): K0sJsonSchema {
   if (schema.$ref === undefined) return schema;
   return root.$defs?.[schema.$ref.replace("#/$defs/", "")] ?? {};
 }
 
-function validate(schema: Schema, value: unknown, path: SchemaPath): Violation[] {
-  const found: Violation[] = [];
+function validate(schema: K0sJsonSchema, value: unknown, path: SchemaPath): K0sSchemaViolation[] {
+  const found: K0sSchemaViolation[] = [];
   const ignored = schema["x-k0s-ignores"] === true ? { effect: "k0s does not look at it" } : {};
   const invalid = (message: string, hint?: string): void =>
     void found.push({ kind: "invalid", path, message, ...ignored, ...(hint === undefined ? {} : { hint }) });
@@ -114,8 +114,8 @@ function validate(schema: Schema, value: unknown, path: SchemaPath): Violation[]
   return found;
 }
 
-function validateString(schema: Schema, value: string, path: SchemaPath): Violation[] {
-  const found: Violation[] = [];
+function validateString(schema: K0sJsonSchema, value: string, path: SchemaPath): K0sSchemaViolation[] {
+  const found: K0sSchemaViolation[] = [];
   const invalid = (message: string): void => void found.push({ kind: "invalid", path, message });
   const length = [...value].length;
   if (schema.minLength !== undefined && length < schema.minLength)
@@ -134,8 +134,8 @@ function validateString(schema: Schema, value: string, path: SchemaPath): Violat
   return found;
 }
 
-function validateList(schema: Schema, value: readonly unknown[], path: SchemaPath): Violation[] {
-  const found: Violation[] = [];
+function validateList(schema: K0sJsonSchema, value: readonly unknown[], path: SchemaPath): K0sSchemaViolation[] {
+  const found: K0sSchemaViolation[] = [];
   const invalid = (message: string): void => void found.push({ kind: "invalid", path, message });
   if (schema.minItems !== undefined && value.length < schema.minItems)
     invalid(`wanted ${schema.minItems} entries or more`);
@@ -156,13 +156,17 @@ const EMPTY_VALUE_VIOLATION = {
   hint: "give it a value, or take the key out",
 };
 
-function allowsNull(schema: Schema): boolean {
+function allowsNull(schema: K0sJsonSchema): boolean {
   const { type } = resolve(schema);
   return type === undefined || [type].flat().includes("null");
 }
 
-function validateMap(schema: Schema, value: Readonly<Record<string, unknown>>, path: SchemaPath): Violation[] {
-  const found: Violation[] = [];
+function validateMap(
+  schema: K0sJsonSchema,
+  value: Readonly<Record<string, unknown>>,
+  path: SchemaPath,
+): K0sSchemaViolation[] {
+  const found: K0sSchemaViolation[] = [];
   const missing = (key: string): void => {
     if (!Object.hasOwn(value, key) || value[key] === null)
       found.push({ kind: "missing", path: [...path, key], message: "is missing" });
@@ -193,9 +197,9 @@ function validateMap(schema: Schema, value: Readonly<Record<string, unknown>>, p
   return found;
 }
 
-function validateCombined(schema: Schema, value: unknown, path: SchemaPath): Violation[] {
-  const found: Violation[] = [];
-  const holds = (one: Schema): boolean => validate(one, value, path).length === 0;
+function validateCombined(schema: K0sJsonSchema, value: unknown, path: SchemaPath): K0sSchemaViolation[] {
+  const found: K0sSchemaViolation[] = [];
+  const holds = (one: K0sJsonSchema): boolean => validate(one, value, path).length === 0;
   for (const one of schema.allOf ?? []) found.push(...validate(one, value, path));
   if (schema.anyOf !== undefined && !schema.anyOf.some(holds)) {
     found.push({ kind: "invalid", path, message: "is in none of the forms k0s knows" });

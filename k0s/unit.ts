@@ -1,6 +1,6 @@
-import { EXEC_START, escapeWord } from "./exec-start.ts";
-import type { UnitCommand } from "./model.ts";
-import { readFlags } from "./parse.ts";
+import { EXEC_START_PATTERN, escapeSystemdArgument } from "./exec-start.ts";
+import type { K0sUnitCommand } from "./model.ts";
+import { parseK0sFlags } from "./parse.ts";
 import { K0S_BINARY, K0S_DATA } from "./paths.ts";
 
 /** The default values that k0s may write into its unit although they were not passed. */
@@ -23,19 +23,19 @@ function normalizeFlag(name: string, value: string | undefined): string | undefi
 }
 
 /** Returns the unit command that `k0s install` produces from these arguments. */
-export function wantedCommand(installArgv: readonly string[]): UnitCommand {
+export function unitCommandFromInstallArgv(installArgv: readonly string[]): K0sUnitCommand {
   const [, command = "", ...flags] = installArgv;
-  return { binary: K0S_BINARY, command, flags: readFlags(flags) };
+  return { binary: K0S_BINARY, command, flags: parseK0sFlags(flags) };
 }
 
 /**
  * Returns true if two unit commands are equivalent. An equivalent unit is kept, and a different one needs `--force`.
  */
-export const isSameCommand = (found: UnitCommand, wanted: UnitCommand): boolean =>
-  doesAllOf(found, wanted) && doesAllOf(wanted, found);
+export const isSameUnitCommand = (found: K0sUnitCommand, wanted: K0sUnitCommand): boolean =>
+  includesAllArguments(found, wanted) && includesAllArguments(wanted, found);
 
 /** Returns true if `one` has every argument of `other`. It may have more. */
-export function doesAllOf(one: UnitCommand, other: UnitCommand): boolean {
+export function includesAllArguments(one: K0sUnitCommand, other: K0sUnitCommand): boolean {
   if (one.binary !== other.binary || one.command !== other.command) return false;
   const isDefault = (name: string, value: string): boolean => DEFAULT_FLAGS.get(name) === value;
   return [...other.flags].every(
@@ -46,18 +46,18 @@ export function doesAllOf(one: UnitCommand, other: UnitCommand): boolean {
 }
 
 /** Formats an ExecStart line as k0s writes it, with the flags sorted by name in `--name=value` form. */
-export function execStart({ binary, command, flags }: UnitCommand): string {
+export function formatExecStart({ binary, command, flags }: K0sUnitCommand): string {
   const byName = [...flags].toSorted(([a], [b]) => (a < b ? -1 : 1));
   const words = [binary, command, ...byName.map(([name, value]) => `--${name}=${value}`)];
-  return `ExecStart=${words.map((word) => escapeWord(word).replaceAll(" ", String.raw`\x20`)).join(" ")}`;
+  return `ExecStart=${words.map((word) => escapeSystemdArgument(word).replaceAll(" ", String.raw`\x20`)).join(" ")}`;
 }
 
 /** Returns the text of a k0s unit file with its command replaced and everything else unchanged. */
-export const withCommand = (unit: string, command: UnitCommand): string =>
-  unit.replace(EXEC_START, () => execStart(command));
+export const replaceUnitCommand = (unit: string, command: K0sUnitCommand): string =>
+  unit.replace(EXEC_START_PATTERN, () => formatExecStart(command));
 
 /** Returns the command with the kubelet's --node-ip replaced. Arguments that were added by hand are kept. */
-export function withNodeIps(command: UnitCommand, ips: readonly string[]): UnitCommand {
+export function withKubeletNodeIps(command: K0sUnitCommand, ips: readonly string[]): K0sUnitCommand {
   const flag = "kubelet-extra-args";
   const others = (command.flags.get(flag) ?? "").split(" ").filter((word) => !/^(?:$|--node-ip=)/.test(word));
   return {

@@ -1,7 +1,7 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { parse } from "yaml";
-import { writeYaml } from "./yaml.ts";
+import { formatPortableYaml } from "./yaml.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -62,7 +62,7 @@ test("the output parses the same in YAML 1.1 and 1.2", () => {
   fc.assert(
     fc.property(data, (value) => {
       fc.pre(isText(value));
-      const text = writeYaml(value);
+      const text = formatPortableYaml(value);
       const expected = JSON.parse(
         JSON.stringify(value, (_, item: unknown) => (Object.is(item, -0) ? 0 : item)),
       ) as unknown;
@@ -77,16 +77,16 @@ const normalizeJson = (value: unknown): unknown =>
   JSON.parse(JSON.stringify(value, (_, item: unknown) => (Object.is(item, -0) ? 0 : item)));
 
 test("the key e0 is not read as a number", () => {
-  expect(parse(writeYaml({ e0: null }), { version: "1.1" })).toEqual({ e0: null });
+  expect(parse(formatPortableYaml({ e0: null }), { version: "1.1" })).toEqual({ e0: null });
 });
 
 test("the order of keys does not matter, the order of lists does", () => {
-  expect(writeYaml({ b: 1, a: [2, 1] })).toBe(writeYaml({ a: [2, 1], b: 1 }));
-  expect(writeYaml([1, 2])).not.toBe(writeYaml([2, 1]));
+  expect(formatPortableYaml({ b: 1, a: [2, 1] })).toBe(formatPortableYaml({ a: [2, 1], b: 1 }));
+  expect(formatPortableYaml([1, 2])).not.toBe(formatPortableYaml([2, 1]));
 });
 
 test("lists and maps use the conventional block layout", () => {
-  expect(writeYaml({ list: [{ name: "a", values: "x: 1\ny: 2\n" }, [1, 2], {}], on: true })).toBe(`list:
+  expect(formatPortableYaml({ list: [{ name: "a", values: "x: 1\ny: 2\n" }, [1, 2], {}], on: true })).toBe(`list:
   - name: "a"
     values: |
       x: 1

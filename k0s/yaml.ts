@@ -16,14 +16,14 @@ const ESCAPED =
 const PLAIN_KEY = /^(?=.*[A-DF-Za-df-z])[A-Za-z_][A-Za-z0-9_./-]*$/;
 const NOT_PLAIN = /^(?:y|n|yes|no|on|off|true|false|null)$/i;
 
-export function quote(text: string): string {
+export function quoteYamlString(text: string): string {
   return JSON.stringify(text).replace(
     ESCAPED,
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`,
   );
 }
 
-const writeKey = (key: string): string => (PLAIN_KEY.test(key) && !NOT_PLAIN.test(key) ? key : quote(key));
+const writeKey = (key: string): string => (PLAIN_KEY.test(key) && !NOT_PLAIN.test(key) ? key : quoteYamlString(key));
 
 function writeNumber(value: number): string {
   if (Number.isNaN(value)) return ".nan";
@@ -53,7 +53,7 @@ const byCodeUnits = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 
 function writeScalar(value: unknown, indent: string): string {
   switch (typeof value) {
     case "string":
-      return canBeBlock(value) ? `|\n${value.replace(/^(?=[^\n])/gm, indent).slice(0, -1)}` : quote(value);
+      return canBeBlock(value) ? `|\n${value.replace(/^(?=[^\n])/gm, indent).slice(0, -1)}` : quoteYamlString(value);
     case "number":
       return writeNumber(value);
     case "bigint":
@@ -90,7 +90,7 @@ function writeLines(value: object, indent: string, lines: string[]): void {
  * Formats plain data as one YAML document that ends in a newline and means the same in YAML 1.1 and 1.2. Lists must not
  * contain undefined.
  */
-export function writeYaml(value: unknown): string {
+export function formatPortableYaml(value: unknown): string {
   if (isScalar(value)) return `${writeScalar(value, "  ")}\n`;
   const object = value as object;
   if (isEmpty(object)) return Array.isArray(object) ? "[]\n" : "{}\n";

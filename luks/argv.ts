@@ -4,30 +4,30 @@ import type { LuksFormatStep } from "./model.ts";
  * Returns the device-mapper name of a LUKS volume. The prefix keeps it apart from `corium-root`, the mapping of the
  * root filesystem.
  */
-export const mappingName = (name: string): string => `corium-luks-${name}`;
-export const mappingPath = (name: string): string => `/dev/mapper/${mappingName(name)}`;
+export const luksMappingName = (name: string): string => `corium-luks-${name}`;
+export const luksMappingPath = (name: string): string => `/dev/mapper/${luksMappingName(name)}`;
 /**
  * Returns the unit that systemd-cryptsetup-generator creates from the volume's crypttab line. The dash is the only
  * character of a valid name that needs escaping.
  */
-export const cryptsetupUnit = (name: string): string =>
-  `systemd-cryptsetup@${mappingName(name).replaceAll("-", "\\x2d")}.service`;
+export const cryptsetupUnitName = (name: string): string =>
+  `systemd-cryptsetup@${luksMappingName(name).replaceAll("-", "\\x2d")}.service`;
 
 /** Returns a path that finds a LUKS header by UUID, whichever device it is on. */
-export const headerPath = (uuid: string): string => `/dev/disk/by-uuid/${uuid}`;
+export const luksDevicePathByUuid = (uuid: string): string => `/dev/disk/by-uuid/${uuid}`;
 
 /** Returns the UUID that device-mapper gives an open LUKS 2 volume with this header UUID and name. */
-export const mappingUuid = (uuid: string, name: string): string =>
-  `CRYPT-LUKS2-${uuid.replaceAll("-", "")}-${mappingName(name)}`;
+export const luksMappingUuid = (uuid: string, name: string): string =>
+  `CRYPT-LUKS2-${uuid.replaceAll("-", "")}-${luksMappingName(name)}`;
 
-export const KEY_FOLDER = "/var/lib/corium/luks";
+export const LUKS_KEY_DIRECTORY = "/var/lib/corium/luks";
 /** Returns the file (mode 0600) that holds a volume's passphrase. The passphrase is stored nowhere else. */
-export const passphraseFile = (name: string): string => `${KEY_FOLDER}/${name}.key`;
+export const luksPassphrasePath = (name: string): string => `${LUKS_KEY_DIRECTORY}/${name}.key`;
 /**
  * Returns the file that holds the random initial key of a TPM volume. The file exists only until the TPM can unlock the
  * volume.
  */
-export const bootstrapKeyFile = (name: string): string => `${KEY_FOLDER}/${name}.bootstrap`;
+export const luksBootstrapKeyPath = (name: string): string => `${LUKS_KEY_DIRECTORY}/${name}.bootstrap`;
 
 /**
  * A passphrase chosen by a person gets an expensive key derivation. The cost is fixed, because a benchmark takes ten
@@ -49,7 +49,7 @@ const KEY_DERIVATION_OPTIONS = {
 } as const;
 
 /** Formats without a label. As with filesystems, the label is set later to mark the format as complete. */
-export const formatArgv = ({
+export const luksFormatArgv = ({
   unlock,
   uuid,
   device,
@@ -67,7 +67,7 @@ export const formatArgv = ({
   keyFile,
 ];
 
-export const labelArgv = (path: string, label: string): string[] => [
+export const luksSetLabelArgv = (path: string, label: string): string[] => [
   "cryptsetup",
   "-q",
   "config",
@@ -77,16 +77,16 @@ export const labelArgv = (path: string, label: string): string[] => [
 ];
 
 /** Builds the command that calls fsync on a device node. */
-export const syncArgv = (path: string): string[] => ["sync", path];
+export const syncDeviceArgv = (path: string): string[] => ["sync", path];
 
-export const dumpArgv = (path: string): string[] => ["cryptsetup", "luksDump", "--dump-json-metadata", path];
+export const luksDumpArgv = (path: string): string[] => ["cryptsetup", "luksDump", "--dump-json-metadata", path];
 
 /**
  * Builds the command that tests a key: it exits with 0 if the key unlocks the volume and with 2 if not. Without
  * `--disable-external-tokens` any key would pass while the TPM can unlock the volume, because the token plugin is tried
  * first. A `keyFile` of `-` reads the key from stdin.
  */
-export const testKeyArgv = (path: string, keyFile: string): string[] => [
+export const luksTestKeyArgv = (path: string, keyFile: string): string[] => [
   "cryptsetup",
   "open",
   "--test-passphrase",
@@ -97,7 +97,7 @@ export const testKeyArgv = (path: string, keyFile: string): string[] => [
 ];
 
 /** Builds the command that tests whether the TPM alone unlocks the volume. */
-export const testTpmArgv = (path: string): string[] => [
+export const luksTestTpmUnlockArgv = (path: string): string[] => [
   "cryptsetup",
   "open",
   "--test-passphrase",
@@ -108,7 +108,7 @@ export const testTpmArgv = (path: string): string[] => [
 ];
 
 /** Builds the command that opens a volume with a key read from stdin. */
-export const openArgv = (path: string, mapping: string, extraOptions: readonly string[] = []): string[] => [
+export const luksOpenWithKeyArgv = (path: string, mapping: string, extraOptions: readonly string[] = []): string[] => [
   "cryptsetup",
   "open",
   ...extraOptions,
@@ -121,7 +121,7 @@ export const openArgv = (path: string, mapping: string, extraOptions: readonly s
   mapping,
 ];
 
-export const openTpmArgv = (path: string, mapping: string, extraOptions: readonly string[] = []): string[] => [
+export const luksOpenWithTpmArgv = (path: string, mapping: string, extraOptions: readonly string[] = []): string[] => [
   "cryptsetup",
   "open",
   ...extraOptions,
@@ -134,11 +134,11 @@ export const openTpmArgv = (path: string, mapping: string, extraOptions: readonl
   mapping,
 ];
 
-export const closeArgv = (mapping: string): string[] => ["cryptsetup", "close", mapping];
+export const luksCloseArgv = (mapping: string): string[] => ["cryptsetup", "close", mapping];
 
 const TPM_OPTIONS = ["--tpm2-device=auto", "--tpm2-pcrs=7"] as const;
 
-export const enrollArgv = (path: string, keyFile: string): string[] => [
+export const luksEnrollTpmArgv = (path: string, keyFile: string): string[] => [
   "systemd-cryptenroll",
   `--unlock-key-file=${keyFile}`,
   ...TPM_OPTIONS,
@@ -150,7 +150,7 @@ export const enrollArgv = (path: string, keyFile: string): string[] => [
  * calls: for a different TPM with the same measurements, systemd-cryptenroll prints "This PCR set is already enrolled",
  * does nothing and exits with 0.
  */
-export const wipeTpmArgv = (path: string, keyFile: string): string[] => [
+export const luksWipeTpmSlotsArgv = (path: string, keyFile: string): string[] => [
   "systemd-cryptenroll",
   `--unlock-key-file=${keyFile}`,
   "--wipe-slot=tpm2",
@@ -158,7 +158,7 @@ export const wipeTpmArgv = (path: string, keyFile: string): string[] => [
 ];
 
 /** Wipes key slots by type, never by number, because a number read a moment ago may now refer to another slot. */
-export const wipePasswordArgv = (path: string): string[] => [
+export const luksWipePasswordSlotsArgv = (path: string): string[] => [
   "systemd-cryptenroll",
   "--unlock-tpm2-device=auto",
   "--wipe-slot=password",
@@ -169,7 +169,11 @@ export const wipePasswordArgv = (path: string): string[] => [
  * Builds the command that enrolls a recovery key. It prints the key and a newline on stdout, and explanatory text on
  * stderr.
  */
-export const recoveryArgv = (path: string, keyFile: string | undefined, isReplacing: boolean): string[] => [
+export const luksEnrollRecoveryKeyArgv = (
+  path: string,
+  keyFile: string | undefined,
+  isReplacing: boolean,
+): string[] => [
   "systemd-cryptenroll",
   keyFile === undefined ? "--unlock-tpm2-device=auto" : `--unlock-key-file=${keyFile}`,
   ...(isReplacing ? ["--wipe-slot=recovery"] : []),
@@ -178,4 +182,13 @@ export const recoveryArgv = (path: string, keyFile: string | undefined, isReplac
 ];
 
 /** This command prints `NAME UUID` for every device-mapper mapping. */
-export const mappingsArgv = ["dmsetup", "info", "-c", "--noheadings", "--separator", " ", "-o", "name,uuid"] as const;
+export const listDeviceMappingsArgv = [
+  "dmsetup",
+  "info",
+  "-c",
+  "--noheadings",
+  "--separator",
+  " ",
+  "-o",
+  "name,uuid",
+] as const;

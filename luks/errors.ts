@@ -6,9 +6,9 @@ import type { ExecResult } from "../lib/core/ports.ts";
  * cryptsetup(8) lists these return codes: 1 wrong parameters, 2 no permission (bad passphrase), 4 wrong device, 5
  * already exists or busy.
  */
-export const WRONG_KEY = 2;
+export const CRYPTSETUP_WRONG_KEY_EXIT_CODE = 2;
 
-export function toolFailed(message: string, result: ExecResult, hint?: string): AppError {
+export function luksCommandError(message: string, result: ExecResult, hint?: string): AppError {
   const program = result.argv[0] ?? "";
   const reason =
     result.failure !== undefined

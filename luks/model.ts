@@ -7,7 +7,7 @@ export type Unlock = "tpm2" | "passphrase";
  * The device that holds a LUKS header: either a whole disk, whose identity must be verified at its path, or an array
  * under its stable name.
  */
-export interface VolumeDevice {
+export interface LuksBackingDevice {
   readonly path: string;
   readonly identity?: DiskIdentity;
 }
@@ -19,7 +19,7 @@ export interface VolumeDevice {
 export interface LuksKeyStep extends StepBase {
   readonly kind: "luks:key";
   readonly name: string;
-  readonly device: VolumeDevice;
+  readonly device: LuksBackingDevice;
   readonly uuid: string;
   readonly keyFile: string;
   /** The path of the secret's field in the document, such as `luks[vault].passphraseFrom`. */
@@ -29,7 +29,7 @@ export interface LuksKeyStep extends StepBase {
 export interface LuksFormatStep extends StepBase {
   readonly kind: "luks:format";
   readonly name: string;
-  readonly device: VolumeDevice;
+  readonly device: LuksBackingDevice;
   /** The header's UUID, which is chosen before formatting. */
   readonly uuid: string;
   /** The label is set last, so a header with this label is known to have its first key. */
@@ -43,7 +43,7 @@ export interface LuksFormatStep extends StepBase {
 export interface LuksEnrollStep extends StepBase {
   readonly kind: "luks:enroll";
   readonly name: string;
-  readonly device: VolumeDevice;
+  readonly device: LuksBackingDevice;
   readonly uuid: string;
   readonly keyFile: string;
 }
@@ -64,15 +64,15 @@ export interface LuksOpenStep extends StepBase {
 export type LuksStep = LuksKeyStep | LuksFormatStep | LuksEnrollStep | LuksCrypttabStep | LuksOpenStep;
 
 /** The kind of credential that unlocks a key slot. Any slot without a LUKS token counts as `password`. */
-export type SlotKind = "password" | "tpm2" | "recovery" | "other";
+export type LuksKeySlotKind = "password" | "tpm2" | "recovery" | "other";
 
-export interface KeySlot {
+export interface LuksKeySlot {
   readonly number: number;
-  readonly kind: SlotKind;
+  readonly kind: LuksKeySlotKind;
 }
 
-export interface Header {
-  readonly slots: readonly KeySlot[];
+export interface LuksHeader {
+  readonly slots: readonly LuksKeySlot[];
   /** The PCRs of each systemd-tpm2 token. */
   readonly tpm2Pcrs: readonly (readonly number[])[];
 }
@@ -91,7 +91,7 @@ export interface TpmFacts {
  * The contents of a LUKS volume that the node has no record of, found by opening it with the unlock method in the
  * document.
  */
-export interface Probed {
+export interface ProbedLuksVolume {
   readonly uuid: string;
   readonly filesystem?: { readonly type: string; readonly uuid?: string; readonly label?: string };
 }
@@ -106,7 +106,7 @@ export interface VolumeReport {
   readonly hasRecoveryKey?: boolean;
 }
 
-export interface KnownVolume {
+export interface RecordedLuksVolume {
   readonly name: string;
   readonly uuid: string;
   readonly unlock: Unlock;

@@ -3,7 +3,7 @@ import type { AppError } from "../lib/core/app-error.ts";
 import { fail } from "../lib/core/app-error.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
-import type { Header, KeySlot, SlotKind } from "./model.ts";
+import type { LuksHeader, LuksKeySlot, LuksKeySlotKind } from "./model.ts";
 import { parseJson } from "../lib/core/json.ts";
 
 const luksDumpSchema = z.looseObject({
@@ -20,7 +20,7 @@ const luksDumpSchema = z.looseObject({
     .default({}),
 });
 
-const SLOT_KIND_BY_TOKEN_TYPE: Readonly<Record<string, SlotKind>> = {
+const SLOT_KIND_BY_TOKEN_TYPE: Readonly<Record<string, LuksKeySlotKind>> = {
   "systemd-tpm2": "tpm2",
   "systemd-recovery": "recovery",
 };
@@ -29,7 +29,7 @@ const SLOT_KIND_BY_TOKEN_TYPE: Readonly<Record<string, SlotKind>> = {
  * Parses the output of `cryptsetup luksDump --dump-json-metadata`. A key slot's kind comes from the token that refers
  * to it.
  */
-export function parseHeader(stdout: string): Result<Header, AppError> {
+export function parseLuksHeader(stdout: string): Result<LuksHeader, AppError> {
   const json = parseJson(stdout);
   if (json === undefined) return fail("not-json", "cryptsetup luksDump printed no JSON");
   const parsed = luksDumpSchema.safeParse(json);
@@ -38,7 +38,7 @@ export function parseHeader(stdout: string): Result<Header, AppError> {
     return fail("not-understood", `cryptsetup luksDump printed what was not expected: ${fieldPath}`);
   }
   const tokens = Object.values(parsed.data.tokens);
-  const slots = Object.keys(parsed.data.keyslots).map((key): KeySlot => {
+  const slots = Object.keys(parsed.data.keyslots).map((key): LuksKeySlot => {
     const token = tokens.find(({ keyslots }) => keyslots.includes(key));
     return {
       number: Number(key),
@@ -51,14 +51,15 @@ export function parseHeader(stdout: string): Result<Header, AppError> {
   });
 }
 
-export const hasSlot = (header: Header, kind: SlotKind): boolean => header.slots.some((slot) => slot.kind === kind);
+export const hasLuksKeySlot = (header: LuksHeader, kind: LuksKeySlotKind): boolean =>
+  header.slots.some((slot) => slot.kind === kind);
 
 /** Returns true if the volume has a TPM key slot and is bound to PCR 7 only. */
-export const isBoundToTpm = (header: Header): boolean =>
-  hasSlot(header, "tpm2") && header.tpm2Pcrs.every((pcrs) => pcrs.length === 1 && pcrs[0] === 7);
+export const isBoundToTpm = (header: LuksHeader): boolean =>
+  hasLuksKeySlot(header, "tpm2") && header.tpm2Pcrs.every((pcrs) => pcrs.length === 1 && pcrs[0] === 7);
 
 /** Parses the output of `dmsetup info -c -o name,uuid` into a map from name to UUID. */
-export const parseMappings = (stdout: string): ReadonlyMap<string, string> =>
+export const parseDeviceMappings = (stdout: string): ReadonlyMap<string, string> =>
   new Map(
     stdout.split("\n").flatMap((line) => {
       const [name, uuid] = line.trim().split(" ");

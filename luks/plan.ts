@@ -1,5 +1,5 @@
 import type { DiskIdentity } from "../lib/core/disk.ts";
-import { bootstrapKeyFile, passphraseFile } from "./argv.ts";
+import { luksBootstrapKeyPath, luksPassphrasePath } from "./argv.ts";
 import type {
   LuksCrypttabStep,
   LuksEnrollStep,
@@ -7,27 +7,27 @@ import type {
   LuksKeyStep,
   LuksOpenStep,
   Unlock,
-  VolumeDevice,
+  LuksBackingDevice,
 } from "./model.ts";
-import { crypttabLine } from "./render.ts";
+import { renderCrypttabLine } from "./render.ts";
 
 /** The label always fits: a LUKS 2 label holds 47 bytes, and volume names have at most 32. */
-export const headerLabel = (name: string): string => `corium-${name}`;
+export const luksHeaderLabel = (name: string): string => `corium-${name}`;
 
-export interface VolumeOrder {
+export interface LuksVolumeSpec {
   readonly name: string;
   readonly unlock: Unlock;
-  readonly device: VolumeDevice;
+  readonly device: LuksBackingDevice;
   /** A description of the device for messages, such as `disk /dev/sdb (…)` or `array data`. */
   readonly deviceName: string;
   readonly uuid: string;
   readonly disks: readonly DiskIdentity[];
 }
 
-const keyFileOf = ({ name, unlock }: Pick<VolumeOrder, "name" | "unlock">): string =>
-  unlock === "tpm2" ? bootstrapKeyFile(name) : passphraseFile(name);
+const keyFileOf = ({ name, unlock }: Pick<LuksVolumeSpec, "name" | "unlock">): string =>
+  unlock === "tpm2" ? luksBootstrapKeyPath(name) : luksPassphrasePath(name);
 
-export const keyStep = (volume: VolumeOrder, field: string): LuksKeyStep => ({
+export const planLuksKeyStep = (volume: LuksVolumeSpec, field: string): LuksKeyStep => ({
   kind: "luks:key",
   id: `luks:${volume.name}:key`,
   title: `keep the passphrase of volume ${volume.name}`,
@@ -38,20 +38,20 @@ export const keyStep = (volume: VolumeOrder, field: string): LuksKeyStep => ({
   field,
 });
 
-export const formatStep = (volume: VolumeOrder): LuksFormatStep => ({
+export const planLuksFormatStep = (volume: LuksVolumeSpec): LuksFormatStep => ({
   kind: "luks:format",
   id: `luks:${volume.name}:format`,
   title: `encrypt ${volume.deviceName} as volume ${volume.name}`,
   name: volume.name,
   device: volume.device,
   uuid: volume.uuid,
-  label: headerLabel(volume.name),
+  label: luksHeaderLabel(volume.name),
   unlock: volume.unlock,
   keyFile: keyFileOf(volume),
   destroys: volume.disks,
 });
 
-export const enrollStep = (volume: VolumeOrder): LuksEnrollStep => ({
+export const planLuksEnrollStep = (volume: LuksVolumeSpec): LuksEnrollStep => ({
   kind: "luks:enroll",
   id: `luks:${volume.name}:enroll`,
   title: `bind volume ${volume.name} to the TPM`,
@@ -61,14 +61,14 @@ export const enrollStep = (volume: VolumeOrder): LuksEnrollStep => ({
   keyFile: keyFileOf(volume),
 });
 
-export const crypttabStep = (volume: VolumeOrder): LuksCrypttabStep => ({
+export const planCrypttabStep = (volume: LuksVolumeSpec): LuksCrypttabStep => ({
   kind: "luks:crypttab",
   id: `luks:${volume.name}:crypttab`,
   title: `record volume ${volume.name} for the next boots`,
-  line: crypttabLine(volume),
+  line: renderCrypttabLine(volume),
 });
 
-export const openStep = ({ name, uuid, unlock }: VolumeOrder): LuksOpenStep => ({
+export const planLuksOpenStep = ({ name, uuid, unlock }: LuksVolumeSpec): LuksOpenStep => ({
   kind: "luks:open",
   id: `luks:${name}:open`,
   title: `open volume ${name}`,

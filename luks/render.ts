@@ -3,22 +3,22 @@
  * unchanged. `headless=1` prevents a prompt on a console that may not exist. `nofail` lets the node boot and serve its
  * API with a volume locked. `token-timeout=10s` is how long a TPM may take to appear.
  */
-import { mappingName, passphraseFile } from "./argv.ts";
+import { luksMappingName, luksPassphrasePath } from "./argv.ts";
 import type { Unlock } from "./model.ts";
 
-export const CRYPTTAB = "/etc/crypttab";
+export const CRYPTTAB_PATH = "/etc/crypttab";
 const BEGIN_MARKER = "# corium: volumes of this node, written by corium";
 const END_MARKER = "# corium: end";
 
-export interface RecordedVolume {
+export interface CrypttabVolume {
   readonly name: string;
   readonly uuid: string;
   readonly unlock: Unlock;
 }
 
-export function crypttabLine({ name, uuid, unlock }: RecordedVolume): string {
-  const [key, unlockOption] = unlock === "tpm2" ? ["none", ",tpm2-device=auto"] : [passphraseFile(name), ""];
-  return `${mappingName(name)} UUID=${uuid} ${key} luks${unlockOption},headless=1,nofail,token-timeout=10s`;
+export function renderCrypttabLine({ name, uuid, unlock }: CrypttabVolume): string {
+  const [key, unlockOption] = unlock === "tpm2" ? ["none", ",tpm2-device=auto"] : [luksPassphrasePath(name), ""];
+  return `${luksMappingName(name)} UUID=${uuid} ${key} luks${unlockOption},headless=1,nofail,token-timeout=10s`;
 }
 
 const mappingNameOf = (line: string): string => line.split(/\s/)[0] ?? "";
@@ -40,13 +40,13 @@ function joinManagedLines(others: string, ours: readonly string[]): string {
 }
 
 /** Returns the crypttab text with `line` added to Corium's block, replacing any line for the same mapping. */
-export function withLine(text: string, line: string): string {
+export function withCrypttabLine(text: string, line: string): string {
   const { ours, others } = splitManagedLines(text);
   return joinManagedLines(others, [...ours.filter((each) => mappingNameOf(each) !== mappingNameOf(line)), line]);
 }
 
 /** Returns the crypttab text with the lines for these mappings removed from Corium's block. */
-export function withoutLines(text: string, mappings: readonly string[]): string {
+export function withoutCrypttabLines(text: string, mappings: readonly string[]): string {
   const { ours, others } = splitManagedLines(text);
   return joinManagedLines(
     others,
@@ -55,10 +55,11 @@ export function withoutLines(text: string, mappings: readonly string[]): string 
 }
 
 /** Returns the mapping names in Corium's block of crypttab. */
-export const lineNames = (text: string): readonly string[] => splitManagedLines(text).ours.map(mappingNameOf);
+export const listManagedCrypttabNames = (text: string): readonly string[] =>
+  splitManagedLines(text).ours.map(mappingNameOf);
 
 /** Renders a complete crypttab that has only Corium's lines. Returns undefined if there are no volumes. */
-export function renderCrypttab(volumes: readonly RecordedVolume[]): string | undefined {
+export function renderCrypttab(volumes: readonly CrypttabVolume[]): string | undefined {
   if (volumes.length === 0) return undefined;
-  return volumes.reduce((text, volume) => withLine(text, crypttabLine(volume)), "");
+  return volumes.reduce((text, volume) => withCrypttabLine(text, renderCrypttabLine(volume)), "");
 }

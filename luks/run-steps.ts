@@ -5,49 +5,49 @@ import type { Host } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
 import { err, ok } from "../lib/core/result.ts";
 import type { Secret } from "../lib/core/secret.ts";
-import type { Executors, StepContext, StepState } from "../lib/core/step.ts";
+import type { StepExecutorsByKind, StepContext, StepState } from "../lib/core/step.ts";
 import {
-  KEY_FOLDER,
-  cryptsetupUnit,
-  enrollArgv,
-  formatArgv,
-  headerPath,
-  labelArgv,
-  mappingPath,
-  syncArgv,
-  testKeyArgv,
-  testTpmArgv,
-  wipePasswordArgv,
-  wipeTpmArgv,
+  LUKS_KEY_DIRECTORY,
+  cryptsetupUnitName,
+  luksEnrollTpmArgv,
+  luksFormatArgv,
+  luksDevicePathByUuid,
+  luksSetLabelArgv,
+  luksMappingPath,
+  syncDeviceArgv,
+  luksTestKeyArgv,
+  luksTestTpmUnlockArgv,
+  luksWipePasswordSlotsArgv,
+  luksWipeTpmSlotsArgv,
 } from "./argv.ts";
-import { isOpen, readHeader, readHeaderMarks } from "./volumes.ts";
-import { WRONG_KEY, toolFailed } from "./errors.ts";
+import { isLuksVolumeOpen, readLuksHeader, readLuksUuidAndLabel } from "./volumes.ts";
+import { CRYPTSETUP_WRONG_KEY_EXIT_CODE, luksCommandError } from "./errors.ts";
 import type { LuksEnrollStep, LuksFormatStep, LuksKeyStep, LuksOpenStep, LuksStep } from "./model.ts";
-import { hasSlot, isBoundToTpm } from "./parse.ts";
-import { CRYPTTAB, withLine } from "./render.ts";
+import { hasLuksKeySlot, isBoundToTpm } from "./parse.ts";
+import { CRYPTTAB_PATH, withCrypttabLine } from "./render.ts";
 
 /** The timeout is long because Argon2 takes a second or two on a slow machine, and a TPM may be slower still. */
 const toolTimeoutMs = 5 * 60_000;
 const appearTimeoutMs = 30_000;
 const BOOTSTRAP_KEY_BYTES = 64;
 
-export const luksExecutors: Executors<LuksStep> = {
-  "luks:key": { argv: (step) => [testKeyArgv(step.device.path, "-")], check: checkKey, run: storePassphrase },
+export const luksStepExecutors: StepExecutorsByKind<LuksStep> = {
+  "luks:key": { argv: (step) => [luksTestKeyArgv(step.device.path, "-")], check: checkKey, run: storePassphrase },
   "luks:format": {
     argv: (step) => [
-      formatArgv(step),
-      syncArgv(step.device.path),
-      labelArgv(step.device.path, step.label),
-      syncArgv(step.device.path),
+      luksFormatArgv(step),
+      syncDeviceArgv(step.device.path),
+      luksSetLabelArgv(step.device.path, step.label),
+      syncDeviceArgv(step.device.path),
     ],
     check: checkFormat,
     run: formatVolume,
   },
   "luks:enroll": {
     argv: (step) => [
-      enrollArgv(step.device.path, step.keyFile),
-      testTpmArgv(step.device.path),
-      wipePasswordArgv(step.device.path),
+      luksEnrollTpmArgv(step.device.path, step.keyFile),
+      luksTestTpmUnlockArgv(step.device.path),
+      luksWipePasswordSlotsArgv(step.device.path),
     ],
     check: checkEnroll,
     run: enrollTpm,
@@ -56,17 +56,17 @@ export const luksExecutors: Executors<LuksStep> = {
     argv: () => [],
     check: async (step, { host }) => ok((await readCrypttab(host)).split("\n").includes(step.line) ? "done" : "todo"),
     run: async (step, { host }) =>
-      host.files.write(CRYPTTAB, withLine(await readCrypttab(host), step.line), { mode: 0o644 }),
+      host.files.write(CRYPTTAB_PATH, withCrypttabLine(await readCrypttab(host), step.line), { mode: 0o644 }),
   },
   "luks:open": {
-    argv: (step) => [["systemctl", "start", cryptsetupUnit(step.name)]],
-    check: async (step, { host }) => ok((await isOpen(host, step)) ? "done" : "todo"),
+    argv: (step) => [["systemctl", "start", cryptsetupUnitName(step.name)]],
+    check: async (step, { host }) => ok((await isLuksVolumeOpen(host, step)) ? "done" : "todo"),
     run: openVolume,
   },
 };
 
 async function readCrypttab(host: Host): Promise<string> {
-  const text = await host.files.readText(CRYPTTAB);
+  const text = await host.files.readText(CRYPTTAB_PATH);
   return text.ok ? text.value : "";
 }
 
@@ -85,25 +85,26 @@ async function storePassphrase(step: LuksKeyStep, { host, secrets }: StepContext
   const secret = secretOf(step, secrets);
   if (secret === undefined) return fail("secret-missing", `there is no value for ${step.field}`);
   const text = secret.reveal().trim();
-  const headerId = await readHeaderMarks(host, step.device.path);
+  const headerId = await readLuksUuidAndLabel(host, step.device.path);
   // A header without a label may not have its first key yet, so it is not tested.
   if (headerId.ok && headerId.value?.uuid === step.uuid && headerId.value.label !== undefined) {
     const tested = await host.exec({
-      argv: testKeyArgv(step.device.path, "-"),
+      argv: luksTestKeyArgv(step.device.path, "-"),
       stdin: text,
       timeoutMs: toolTimeoutMs,
     });
-    if (tested.exitCode === WRONG_KEY)
+    if (tested.exitCode === CRYPTSETUP_WRONG_KEY_EXIT_CODE)
       return fail("wrong-key", `${step.field} does not open volume ${step.name}`, {
         hint: "the volume was made with another passphrase: give that one",
       });
-    if (tested.exitCode !== 0) return err(toolFailed(`the passphrase of volume ${step.name} can't be tried`, tested));
+    if (tested.exitCode !== 0)
+      return err(luksCommandError(`the passphrase of volume ${step.name} can't be tried`, tested));
   }
   return writeKey(host, step.keyFile, text);
 }
 
 async function writeKey(host: Host, path: string, content: string | Uint8Array): Promise<Result<void, AppError>> {
-  const created = await host.files.mkdir(KEY_FOLDER, { mode: 0o700 });
+  const created = await host.files.mkdir(LUKS_KEY_DIRECTORY, { mode: 0o700 });
   return created.ok ? host.files.write(path, content, { mode: 0o600 }) : created;
 }
 
@@ -112,7 +113,7 @@ async function writeKey(host: Host, path: string, content: string | Uint8Array):
  * the first key may be missing.
  */
 async function checkFormat(step: LuksFormatStep, { host }: StepContext): Promise<Result<StepState, AppError>> {
-  const headerId = await readHeaderMarks(host, step.device.path);
+  const headerId = await readLuksUuidAndLabel(host, step.device.path);
   if (!headerId.ok) return headerId;
   return ok(headerId.value?.uuid === step.uuid && headerId.value.label === step.label ? "done" : "todo");
 }
@@ -128,9 +129,14 @@ async function formatVolume(step: LuksFormatStep, { host, report }: StepContext)
     const key = await writeKey(host, step.keyFile, host.random.bytes(BOOTSTRAP_KEY_BYTES));
     if (!key.ok) return key;
   }
-  for (const argv of [formatArgv(step), syncArgv(path), labelArgv(path, step.label), syncArgv(path)]) {
+  for (const argv of [
+    luksFormatArgv(step),
+    syncDeviceArgv(path),
+    luksSetLabelArgv(path, step.label),
+    syncDeviceArgv(path),
+  ]) {
     const result = await host.exec({ argv, timeoutMs: toolTimeoutMs });
-    if (result.exitCode !== 0) return err(toolFailed(`volume ${step.name} could not be made on ${path}`, result));
+    if (result.exitCode !== 0) return err(luksCommandError(`volume ${step.name} could not be made on ${path}`, result));
   }
   await host.exec({ argv: ["udevadm", "settle", "--timeout=30"], timeoutMs: 40_000 });
   return ok(undefined);
@@ -141,9 +147,9 @@ async function checkEnroll(step: LuksEnrollStep, { host }: StepContext): Promise
   const key = await host.files.stat(step.keyFile);
   if (!key.ok) return key;
   if (key.value !== null) return ok("todo");
-  const header = await readHeader(host, step.device.path);
+  const header = await readLuksHeader(host, step.device.path);
   if (!header.ok) return header;
-  return ok(isBoundToTpm(header.value) && !hasSlot(header.value, "password") ? "done" : "todo");
+  return ok(isBoundToTpm(header.value) && !hasLuksKeySlot(header.value, "password") ? "done" : "todo");
 }
 
 async function enrollTpm(step: LuksEnrollStep, { host }: StepContext): Promise<Result<void, AppError>> {
@@ -151,32 +157,32 @@ async function enrollTpm(step: LuksEnrollStep, { host }: StepContext): Promise<R
   const failureMessage = `volume ${step.name} could not be bound to the TPM`;
   const run = async (argv: readonly string[]): Promise<Result<void, AppError>> => {
     const result = await host.exec({ argv, timeoutMs: toolTimeoutMs });
-    return result.exitCode === 0 ? ok(undefined) : err(toolFailed(failureMessage, result));
+    return result.exitCode === 0 ? ok(undefined) : err(luksCommandError(failureMessage, result));
   };
   const opensByTpm = async (): Promise<boolean> =>
-    (await host.exec({ argv: testTpmArgv(path), timeoutMs: toolTimeoutMs })).exitCode === 0;
+    (await host.exec({ argv: luksTestTpmUnlockArgv(path), timeoutMs: toolTimeoutMs })).exitCode === 0;
 
-  const before = await readHeader(host, path);
+  const before = await readLuksHeader(host, path);
   if (!before.ok) return before;
   if (!isBoundToTpm(before.value) || !(await opensByTpm())) {
-    if (hasSlot(before.value, "tpm2")) {
-      const wiped = await run(wipeTpmArgv(path, step.keyFile));
+    if (hasLuksKeySlot(before.value, "tpm2")) {
+      const wiped = await run(luksWipeTpmSlotsArgv(path, step.keyFile));
       if (!wiped.ok) return wiped;
     }
-    const enrolled = await run(enrollArgv(path, step.keyFile));
+    const enrolled = await run(luksEnrollTpmArgv(path, step.keyFile));
     if (!enrolled.ok) return enrolled;
     // Verify the enrollment, because after this step only the TPM can unlock the volume.
     if (!(await opensByTpm())) return fail("tpm", `${failureMessage}: the TPM does not open it afterwards`);
   }
-  const bound = await readHeader(host, path);
+  const bound = await readLuksHeader(host, path);
   if (!bound.ok) return bound;
-  if (hasSlot(bound.value, "password")) {
-    const wiped = await run(wipePasswordArgv(path));
+  if (hasLuksKeySlot(bound.value, "password")) {
+    const wiped = await run(luksWipePasswordSlotsArgv(path));
     if (!wiped.ok) return wiped;
   }
-  const after = await readHeader(host, path);
+  const after = await readLuksHeader(host, path);
   if (!after.ok) return after;
-  if (hasSlot(after.value, "password") || !(await opensByTpm()))
+  if (hasLuksKeySlot(after.value, "password") || !(await opensByTpm()))
     return fail("tpm", `${failureMessage}: its slots are not as they should be after the first key was taken away`);
   return host.files.remove(step.keyFile);
 }
@@ -185,11 +191,11 @@ async function enrollTpm(step: LuksEnrollStep, { host }: StepContext): Promise<R
  * Opens the volume through its systemd unit, as every boot does, so that success here means it will also open at boot.
  */
 async function openVolume(step: LuksOpenStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
-  const appeared = await waitForDevice(host, headerPath(step.uuid), report);
+  const appeared = await waitForDevice(host, luksDevicePathByUuid(step.uuid), report);
   if (!appeared.ok) return appeared;
   const reloaded = await host.systemd.daemonReload();
   if (!reloaded.ok) return reloaded;
-  const unit = cryptsetupUnit(step.name);
+  const unit = cryptsetupUnitName(step.name);
   await host.systemd.resetFailed(unit);
   const started = await host.systemd.start(unit);
   if (!started.ok) {
@@ -204,7 +210,7 @@ async function openVolume(step: LuksOpenStep, { host, report }: StepContext): Pr
       hint,
     });
   }
-  return waitForDevice(host, mappingPath(step.name), report);
+  return waitForDevice(host, luksMappingPath(step.name), report);
 }
 
 async function waitForDevice(host: Host, path: string, report: StepContext["report"]): Promise<Result<void, AppError>> {

@@ -7,20 +7,23 @@ import type { AppError } from "../lib/core/app-error.ts";
 import { formatError } from "../lib/core/app-error.ts";
 import type { Result } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
-import { memoryState } from "../state/open.ts";
-import { nodeVolumes, remindOfRecovery } from "../supervisor/node/volumes.ts";
+import { createInMemoryState } from "../state/open.ts";
+import { createEncryptedVolumeService, warnAboutMissingRecoveryKeys } from "../supervisor/node/volumes.ts";
 import type { FakeHost } from "../test/support/fake-host.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
-import type { FakeLuks, FakeSlot } from "../test/support/fake-luks.ts";
+import type { FakeLuks, FakeLuksKeySlot } from "../test/support/fake-luks.ts";
 import { fakeLuks } from "../test/support/fake-luks.ts";
-import { mintRecoveryKey, readTpm, unlockVolume, volumeReader } from "./volumes.ts";
-import type { KnownVolume } from "./model.ts";
+import { createLuksRecoveryKey, readTpmFacts, unlockLuksVolume, createLuksStatusReader } from "./volumes.ts";
+import type { RecordedLuksVolume } from "./model.ts";
 
 const uuid = "11111111-2222-4333-8444-555555555555";
-const vault: KnownVolume = { name: "vault", uuid, unlock: "tpm2" };
+const vault: RecordedLuksVolume = { name: "vault", uuid, unlock: "tpm2" };
 const unit = "systemd-cryptsetup@corium\\x2dluks\\x2dvault.service";
 
-function createMachine(slots: FakeSlot[] = [{ kind: "tpm2", opens: "a:7" }]): { luks: FakeLuks; host: FakeHost } {
+function createMachine(slots: FakeLuksKeySlot[] = [{ kind: "tpm2", opens: "a:7" }]): {
+  luks: FakeLuks;
+  host: FakeHost;
+} {
   const luks = fakeLuks({ "/dev/vdb": { serial: "A", header: { uuid, label: "corium-vault", slots } } });
   const host = fakeHost({
     files: { [`/dev/disk/by-uuid/${uuid}`]: "", "/sys/class/tpm/tpm0/tpm_version_major": "2\n" },
@@ -36,13 +39,13 @@ const unwrap = <T>(result: Result<T, AppError>): T => {
   return result.value;
 };
 const errorCodeOf = (result: Result<unknown, AppError>): string => (result.ok ? "ok" : result.error.code);
-const slotsOf = (luks: FakeLuks): readonly FakeSlot[] => luks.disks.get("/dev/vdb")?.header?.slots ?? [];
+const slotsOf = (luks: FakeLuks): readonly FakeLuksKeySlot[] => luks.disks.get("/dev/vdb")?.header?.slots ?? [];
 const secret = (text: string): Secret => new Secret("key", text);
 
 describe("creating a recovery key", () => {
   test("uses the TPM to enroll the key, and never puts the key on a command line or in a file", async () => {
     const { luks, host } = createMachine();
-    const key = unwrap(await mintRecoveryKey(host, vault, false));
+    const key = unwrap(await createLuksRecoveryKey(host, vault, false));
     expect(key.reveal()).toBe("recovery-1");
     expect(slotsOf(luks).map(({ kind }) => kind)).toEqual(["tpm2", "recovery"]);
     expect(host.calls.filter((call) => call.includes("recovery-1"))).toEqual([]);
@@ -51,23 +54,23 @@ describe("creating a recovery key", () => {
 
   test("creates a second key only as a replacement, which invalidates the first", async () => {
     const { luks, host } = createMachine();
-    unwrap(await mintRecoveryKey(host, vault, false));
-    expect(errorCodeOf(await mintRecoveryKey(host, vault, false))).toBe("has-recovery-key");
-    expect(unwrap(await mintRecoveryKey(host, vault, true)).reveal()).toBe("recovery-2");
+    unwrap(await createLuksRecoveryKey(host, vault, false));
+    expect(errorCodeOf(await createLuksRecoveryKey(host, vault, false))).toBe("has-recovery-key");
+    expect(unwrap(await createLuksRecoveryKey(host, vault, true)).reveal()).toBe("recovery-2");
     expect(slotsOf(luks).map(({ opens }) => opens)).toEqual(["a:7", "recovery-2"]);
   });
 
   test('fails with "locked" once the TPM no longer unlocks the volume', async () => {
     const { luks, host } = createMachine();
     luks.tpm = "a:new";
-    const minted = await mintRecoveryKey(host, vault, false);
+    const minted = await createLuksRecoveryKey(host, vault, false);
     expect(errorCodeOf(minted)).toBe("locked");
     expect(slotsOf(luks)).toHaveLength(1);
   });
 });
 
 describe("unlocking a volume manually", () => {
-  const recovery: FakeSlot = { kind: "recovery", opens: "recovery-0" };
+  const recovery: FakeLuksKeySlot = { kind: "recovery", opens: "recovery-0" };
   const createLockedMachine = (): ReturnType<typeof createMachine> => {
     const fixture = createMachine([{ kind: "tpm2", opens: "a:7" }, recovery]);
     fixture.luks.tpm = "a:new";
@@ -76,7 +79,7 @@ describe("unlocking a volume manually", () => {
 
   test("opens with the recovery key and rebinds to the TPM after firmware changed its measurements", async () => {
     const { luks, host } = createLockedMachine();
-    expect(unwrap(await unlockVolume(host, vault, secret("recovery-0")))).toEqual({ isBoundAnew: true });
+    expect(unwrap(await unlockLuksVolume(host, vault, secret("recovery-0")))).toEqual({ isBoundAnew: true });
     expect(luks.open.get("corium-luks-vault")).toBe("/dev/vdb");
     expect(slotsOf(luks)).toEqual([recovery, { kind: "tpm2", opens: "a:new" }]);
     expect(host.paths("/run/corium")).toEqual([]);
@@ -88,14 +91,14 @@ describe("unlocking a volume manually", () => {
   test("enrolls a new slot for a replacement TPM even if its measurements are the same", async () => {
     const { luks, host } = createLockedMachine();
     luks.tpm = "b:7";
-    expect(unwrap(await unlockVolume(host, vault, secret("recovery-0")))).toEqual({ isBoundAnew: true });
+    expect(unwrap(await unlockLuksVolume(host, vault, secret("recovery-0")))).toEqual({ isBoundAnew: true });
     expect(slotsOf(luks)).toEqual([recovery, { kind: "tpm2", opens: "b:7" }]);
   });
 
   test("leaves the volume open and reports the error without retrying if rebinding fails", async () => {
     const { luks, host } = createLockedMachine();
     luks.isEnrolmentBroken = true;
-    const opened = unwrap(await unlockVolume(host, vault, secret("recovery-0")));
+    const opened = unwrap(await unlockLuksVolume(host, vault, secret("recovery-0")));
     expect(opened.isBoundAnew).toBe(false);
     expect(formatError(opened.problem ?? { code: "", message: "" })).toContain("No such file or directory");
     expect(luks.open.has("corium-luks-vault")).toBe(true);
@@ -106,7 +109,7 @@ describe("unlocking a volume manually", () => {
 
   test("rejects a wrong key even if the TPM would unlock the volume", async () => {
     const { luks, host } = createMachine();
-    expect(errorCodeOf(await unlockVolume(host, vault, secret("anything")))).toBe("wrong-key");
+    expect(errorCodeOf(await unlockLuksVolume(host, vault, secret("anything")))).toBe("wrong-key");
     expect(luks.open.size).toBe(0);
   });
 
@@ -114,20 +117,20 @@ describe("unlocking a volume manually", () => {
     const { luks, host } = createLockedMachine();
     luks.tpm = undefined;
     host.drop("/sys/class/tpm/tpm0/tpm_version_major");
-    const opened = unwrap(await unlockVolume(host, vault, secret("recovery-0")));
+    const opened = unwrap(await unlockLuksVolume(host, vault, secret("recovery-0")));
     expect(opened.problem?.code).toBe("no-tpm2");
-    expect(errorCodeOf(await unlockVolume(host, vault, secret("recovery-0")))).toBe("already-open");
+    expect(errorCodeOf(await unlockLuksVolume(host, vault, secret("recovery-0")))).toBe("already-open");
     host.drop(`/dev/disk/by-uuid/${uuid}`);
-    expect(errorCodeOf(await unlockVolume(host, { ...vault, name: "other" }, secret("x")))).toBe("missing");
+    expect(errorCodeOf(await unlockLuksVolume(host, { ...vault, name: "other" }, secret("x")))).toBe("missing");
   });
 });
 
 describe("volume status", () => {
   test("reports the volume's state and caches whether it has a recovery key", async () => {
     const { host } = createMachine();
-    const read = volumeReader(host);
+    const read = createLuksStatusReader(host);
     expect(await read([vault])).toEqual([{ name: "vault", unlock: "tpm2", state: "locked", hasRecoveryKey: false }]);
-    unwrap(await mintRecoveryKey(host, vault, false));
+    unwrap(await createLuksRecoveryKey(host, vault, false));
     const dumps = (): number => host.calls.filter((call) => call.includes("luksDump")).length;
     const before = dumps();
     expect((await read([vault]))[0]?.hasRecoveryKey).toBe(false);
@@ -141,19 +144,19 @@ describe("volume status", () => {
 
   test("warns once per boot about a volume that has no recovery key", async () => {
     const { host } = createMachine();
-    const state = memoryState();
+    const state = createInMemoryState();
     const text = "role: single\nluks: [{name: vault, device: {serial: A}, mountPoint: /srv/vault}]\n";
     state.documents.add({ text, atMs: 1, requester: { kind: "document" }, origin: "apply" });
     state.owned.put({ kind: "luks", name: "vault", uuid, disks: [] });
-    const volumes = nodeVolumes(host, state);
-    await remindOfRecovery(host, state, volumes);
-    await remindOfRecovery(host, state, volumes);
+    const volumes = createEncryptedVolumeService(host, state);
+    await warnAboutMissingRecoveryKeys(host, state, volumes);
+    await warnAboutMissingRecoveryKeys(host, state, volumes);
     const reminders = () => state.events.last().filter(({ kind }) => kind === "no-recovery-key");
     expect(reminders().map(({ severity }) => severity)).toEqual(["warning"]);
     expect(reminders()[0]?.message).toContain("cctl luks recovery NODE vault");
     state.meta.set("reminded-of-recovery", "an earlier boot");
     unwrap(await volumes.recovery(vault, false));
-    await remindOfRecovery(host, state, volumes);
+    await warnAboutMissingRecoveryKeys(host, state, volumes);
     expect(reminders()).toHaveLength(1);
   });
 });
@@ -162,7 +165,7 @@ test("reads Secure Boot from the fifth byte of its EFI variable and matches the 
   const variable = "/sys/firmware/efi/efivars/SecureBoot-8be4df61-93ca-11d2-aa0d-00e098032b8c";
   const read = async (cmdline: string, secureBoot?: number) => {
     const efi = secureBoot === undefined ? {} : { [variable]: new Uint8Array([6, 0, 0, 0, secureBoot]) };
-    return readTpm(fakeHost({ files: { "/proc/cmdline": cmdline, ...efi } }));
+    return readTpmFacts(fakeHost({ files: { "/proc/cmdline": cmdline, ...efi } }));
   };
   const withoutEfi = { isEfi: false, isSecureBoot: false, isAcknowledged: false };
   expect(await read("quiet\n")).toEqual(withoutEfi);

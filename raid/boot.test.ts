@@ -14,7 +14,7 @@ import {
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { arrayPath } from "./argv.ts";
+import { arrayDevicePath } from "./argv.ts";
 import { renderArrayConfig } from "./render.ts";
 
 // The scripts under test sleep, so the timeout is generous.
@@ -108,7 +108,7 @@ describe("arrays assemble", () => {
   test("identifies the array by UUID only, never by kernel name", () => {
     const [line = ""] = machine({ members: 2 })("assemble").mdadm;
     expect(line).not.toMatch(/\/dev\/md\d/);
-    expect(arrayPath(uuid)).toBe(`/dev/disk/by-id/md-uuid-${uuid}`);
+    expect(arrayDevicePath(uuid)).toBe(`/dev/disk/by-id/md-uuid-${uuid}`);
   });
 
   test("passes only the array's own members, because mdadm can crash on foreign metadata", () => {

@@ -5,7 +5,7 @@ import type { Host } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
 import { assembleArray } from "./run-steps.ts";
-import type { StartPlan } from "./start.ts";
+import type { ArrayStartPlan } from "./start.ts";
 import { writeKernelValue } from "../lib/files/write.ts";
 
 const DIRTY_DEGRADED_PATH = "/sys/module/md_mod/parameters/start_dirty_degraded";
@@ -15,10 +15,10 @@ const DIRTY_DEGRADED_PATH = "/sys/module/md_mod/parameters/start_dirty_degraded"
  * --force`, which treats stale members as current when too few are left, and marks the array clean so that the
  * remaining parity of a RAID 6 is never resynced.
  */
-export async function startArray(
+export async function forceStartArray(
   host: Host,
   array: { readonly name: string; readonly uuid: string },
-  plan: StartPlan,
+  plan: ArrayStartPlan,
 ): Promise<Result<void, AppError>> {
   const paths = plan.used.map(({ device }) => device);
   const assemble = () => assembleArray(array, paths, { host, report: () => undefined });
@@ -33,7 +33,7 @@ export async function startArray(
  * Turns `start_dirty_degraded` off again. The daemon calls this at startup, in case its predecessor died in the middle
  * of a forced start.
  */
-export async function restoreRefusal(host: Host): Promise<Result<void, AppError>> {
+export async function disableDirtyDegradedStart(host: Host): Promise<Result<void, AppError>> {
   const current = await host.files.readText(DIRTY_DEGRADED_PATH);
   return current.ok && current.value.trim() !== "0" ? setDirtyDegraded(host, "0") : ok(undefined);
 }

@@ -1,13 +1,13 @@
 import type { RaidSpec } from "../config/document.ts";
 import type { Disk } from "../lib/core/disk.ts";
 import type { Finding } from "../lib/core/finding.ts";
-import { hasParityLog } from "./argv.ts";
+import { supportsParityLog } from "./argv.ts";
 
 /**
  * Reports errors and wasted capacity when these disks form one array. `members` is in declared order and excludes the
  * spares.
  */
-export function lintArray(
+export function lintRaidArray(
   spec: RaidSpec,
   field: string,
   members: readonly Disk[],
@@ -52,7 +52,7 @@ export function lintArray(
       hint: "take a spare at least as large as the smallest member: mdadm would refuse it",
     });
   }
-  if ((spec.level === 5 || spec.level === 6) && !hasParityLog(spec.level, members.length)) {
+  if ((spec.level === 5 || spec.level === 6) && !supportsParityLog(spec.level, members.length)) {
     findings.push({
       severity: "warning",
       code: "write-hole",

@@ -68,7 +68,7 @@ export type RaidReplaceStep = RaidAddStep | RaidRebuildStep | RaidRetireStep;
 export type RaidStep = RaidCreateStep | RaidAssembleStep | RaidConfigStep;
 
 /** The parsed output of `mdadm --detail --export`. */
-export interface ArrayDetail {
+export interface MdadmArrayDetail {
   readonly uuid?: string;
   /** The array name without the homehost prefix. */
   readonly name?: string;

@@ -2,9 +2,9 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
-import { parseDetailExport, parseMdstat } from "./parse.ts";
+import { parseMdadmDetailExport, parseMdstat } from "./parse.ts";
 import type { ArrayReport, RunningArray } from "./report.ts";
-import { reportArrays } from "./report.ts";
+import { buildArrayReports } from "./report.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -54,13 +54,13 @@ describe("parseMdstat", () => {
   });
 
   test("never throws, whatever the input", () => {
-    fc.assert(fc.property(fc.string(), (text) => void [parseMdstat(text), parseDetailExport(text)]));
+    fc.assert(fc.property(fc.string(), (text) => void [parseMdstat(text), parseMdadmDetailExport(text)]));
   });
 });
 
 describe("parseMdadmDetailExport", () => {
   test("omits a removed member but keeps the expected count", () => {
-    expect(parseDetailExport(sample("mdadm-detail-export-hotplug-removed-s.txt"))).toEqual({
+    expect(parseMdadmDetailExport(sample("mdadm-detail-export-hotplug-removed-s.txt"))).toEqual({
       uuid: "50e47d1c:a3c1d44c:ccc09941:406317d3",
       name: "s",
       level: "raid1",
@@ -82,12 +82,12 @@ describe("buildArrayReports", () => {
     reports.map((each) => `${each.name} ${each.state} ${each.active}/${each.expected}`);
 
   test("reports each array's state and member counts", () => {
-    expect(short(reportArrays([], running("healthy")))).toEqual([
+    expect(short(buildArrayReports([], running("healthy")))).toEqual([
       "md125 healthy 2/2",
       "md126 healthy 2/2",
       "md127 degraded 1/2",
     ]);
-    expect(reportArrays([], running("recovering"))[0]).toEqual({
+    expect(buildArrayReports([], running("recovering"))[0]).toEqual({
       name: "md125",
       level: "raid1",
       state: "rebuilding",
@@ -104,12 +104,12 @@ describe("buildArrayReports", () => {
   test("reports a pulled disk that the idle mirror has not noticed yet", () => {
     const [first] = running("healthy", { detached: ["sdc"] });
     if (first === undefined) throw new Error("no array");
-    expect(short(reportArrays([], [first]))).toEqual(["md125 degraded 1/2"]);
+    expect(short(buildArrayReports([], [first]))).toEqual(["md125 degraded 1/2"]);
   });
 
   test("reports a recorded array that is not running as missing", () => {
     const wanted = { name: "data", uuid: "1:2:3:4", level: "raid1", memberCount: 2 };
-    expect(short(reportArrays([wanted], []))).toEqual(["data missing 0/2"]);
+    expect(short(buildArrayReports([wanted], []))).toEqual(["data missing 0/2"]);
   });
 
   test("reports an array that the kernel calls broken as failed, with its members", () => {
@@ -120,7 +120,7 @@ describe("buildArrayReports", () => {
     expect(found).toMatchObject({ isActive: true, isBroken: true, isReadOnly: true, level: "raid1", active: 1 });
     const wanted = { name: "data", uuid: "1:2:3:4", level: "raid1", memberCount: 2 };
     const detail = { uuid: wanted.uuid, expected: 2, members: [] };
-    expect(reportArrays([wanted], [{ mdstat: found, detail, detached: [] }])).toMatchObject([
+    expect(buildArrayReports([wanted], [{ mdstat: found, detail, detached: [] }])).toMatchObject([
       {
         name: "data",
         state: "failed",
@@ -133,11 +133,11 @@ describe("buildArrayReports", () => {
   });
 
   test("reports a mirror as failed when it is broken, and RAID 0 when one member is gone", () => {
-    expect(short(reportArrays([], running("degraded", { arrayState: "broken" })))).toEqual(["md127 failed 1/2"]);
+    expect(short(buildArrayReports([], running("degraded", { arrayState: "broken" })))).toEqual(["md127 failed 1/2"]);
     const [raid0] = parseMdstat("md0 : active raid0 vdb[0] vdc[1]\n      1 blocks super 1.2 512k chunks\n");
     if (raid0 === undefined) throw new Error("no array");
     const detail = { members: [], expected: 2 };
-    expect(short(reportArrays([], [{ mdstat: raid0, detail, detached: [] }]))).toEqual(["md0 healthy 2/2"]);
-    expect(short(reportArrays([], [{ mdstat: raid0, detail, detached: ["vdc"] }]))).toEqual(["md0 failed 1/2"]);
+    expect(short(buildArrayReports([], [{ mdstat: raid0, detail, detached: [] }]))).toEqual(["md0 healthy 2/2"]);
+    expect(short(buildArrayReports([], [{ mdstat: raid0, detail, detached: ["vdc"] }]))).toEqual(["md0 failed 1/2"]);
   });
 });

@@ -1,10 +1,10 @@
-import type { ArrayDetail, MdstatArray } from "./model.ts";
+import type { MdadmArrayDetail, MdstatArray } from "./model.ts";
 
 /**
  * Parses `mdadm --detail --export`. Removed members are not listed, so the number missing is `expected` minus the
  * members with a role.
  */
-export function parseDetailExport(stdout: string): ArrayDetail {
+export function parseMdadmDetailExport(stdout: string): MdadmArrayDetail {
   const values = new Map<string, string>();
   for (const line of stdout.split("\n")) {
     const separator = line.indexOf("=");
@@ -31,7 +31,8 @@ export function parseDetailExport(stdout: string): ArrayDetail {
 }
 
 /** Returns the UUID of the array that a device belongs to, from the output of `mdadm --examine --export`. */
-export const parseExamineUuid = (stdout: string): string | undefined => /^MD_UUID=([0-9a-f:]{35})$/m.exec(stdout)?.[1];
+export const parseMemberArrayUuid = (stdout: string): string | undefined =>
+  /^MD_UUID=([0-9a-f:]{35})$/m.exec(stdout)?.[1];
 
 /** Parses `/proc/mdstat`, which has one header line per array followed by indented detail lines. */
 export function parseMdstat(text: string): readonly MdstatArray[] {

@@ -1,52 +1,52 @@
 import type { RaidSpec } from "../config/document.ts";
-import type { Disk, Inventory, MdArray } from "../lib/core/disk.ts";
+import type { Disk, DiskInventory, MdArray } from "../lib/core/disk.ts";
 import type { RaidAssembleStep, RaidConfigStep, RaidCreateStep, RaidMember } from "./model.ts";
 import { renderArrayConfig } from "./render.ts";
 
-export const levelName = (level: number): string => `raid${level}`;
+export const formatRaidLevel = (level: number): string => `raid${level}`;
 
 const toRaidMember = (disk: Disk): RaidMember => ({ path: disk.path, identity: disk.identity });
 
 /** Finds the array with this UUID on the disks, even if it is incomplete. */
-export const findArray = (inventory: Inventory, uuid: string): MdArray | undefined =>
+export const findArrayByUuid = (inventory: DiskInventory, uuid: string): MdArray | undefined =>
   inventory.arrays.find((array) => array.uuid === uuid);
 
 /** Returns the disks that have no superblock of this array. */
-export const disksWithout = (array: MdArray, disks: readonly Disk[]): readonly Disk[] =>
+export const listNonMemberDisks = (array: MdArray, disks: readonly Disk[]): readonly Disk[] =>
   disks.filter((disk) => !array.memberPaths.includes(disk.path));
 
 /**
  * Finds an unrecorded array that can only be ours, because its name, level, exact member set and filesystem label all
  * match. Any weaker match is treated as foreign data.
  */
-export const findOurArray = (
+export const findAdoptableArray = (
   spec: RaidSpec,
   label: string,
   disks: readonly Disk[],
-  inventory: Inventory,
-): MdArray | undefined => findArrayWith(spec, { type: spec.filesystem, label }, disks, inventory);
+  inventory: DiskInventory,
+): MdArray | undefined => findArrayByContent(spec, { type: spec.filesystem, label }, disks, inventory);
 
 /** Finds an array by its name, level and exact member set, and by the type and label of its content. */
-export function findArrayWith(
+export function findArrayByContent(
   spec: RaidSpec,
   { type, label }: { readonly type: string; readonly label: string },
   disks: readonly Disk[],
-  inventory: Inventory,
+  inventory: DiskInventory,
 ): MdArray | undefined {
   return inventory.arrays.find(
     (array) =>
       array.name === spec.name &&
-      array.level === levelName(spec.level) &&
+      array.level === formatRaidLevel(spec.level) &&
       array.label === label &&
       (array.filesystemType ?? type) === type &&
       array.filesystemUuid !== undefined &&
       array.expectedMembers === spec.devices.length &&
       array.memberPaths.length === disks.length &&
-      disksWithout(array, disks).length === 0,
+      listNonMemberDisks(array, disks).length === 0,
   );
 }
 
-export function createStep(
+export function planRaidCreateStep(
   spec: RaidSpec,
   uuid: string,
   members: readonly Disk[],
@@ -66,7 +66,7 @@ export function createStep(
   };
 }
 
-export function assembleStep(name: string, uuid: string, disks: readonly Disk[]): RaidAssembleStep {
+export function planRaidAssembleStep(name: string, uuid: string, disks: readonly Disk[]): RaidAssembleStep {
   return {
     kind: "raid:assemble",
     id: `raid:${name}:assemble`,
@@ -77,7 +77,7 @@ export function assembleStep(name: string, uuid: string, disks: readonly Disk[])
   };
 }
 
-export function configStep(name: string, uuid: string, memberCount: number): RaidConfigStep {
+export function planRaidConfigStep(name: string, uuid: string, memberCount: number): RaidConfigStep {
   return {
     kind: "raid:config",
     id: `raid:${name}:config`,

@@ -4,19 +4,19 @@ import { fail } from "../lib/core/app-error.ts";
 import type { Host } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
-import type { Executors, StepContext, StepState } from "../lib/core/step.ts";
-import { readRunning } from "./run-steps.ts";
+import type { StepExecutorsByKind, StepContext, StepState } from "../lib/core/step.ts";
+import { readRunningArrays } from "./run-steps.ts";
 import type { RaidAddStep, RaidRebuildStep, RaidReplaceStep, RaidRetireStep } from "./model.ts";
-import { mdadm } from "./mdadm.ts";
-import { parseExamineUuid } from "./parse.ts";
+import { runMdadm } from "./mdadm.ts";
+import { parseMemberArrayUuid } from "./parse.ts";
 import type { RunningArray } from "./report.ts";
-import { isWorking } from "./report.ts";
-import { stopCheck } from "./scrub/control.ts";
+import { isArrayWorking } from "./report.ts";
+import { stopArrayCheck } from "./scrub/control.ts";
 
 const POLL_MS = 2_000;
 const RETIRE_ATTEMPTS = 10;
 
-export const replaceExecutors: Executors<RaidReplaceStep> = {
+export const raidReplaceExecutors: StepExecutorsByKind<RaidReplaceStep> = {
   "raid:add": {
     argv: (step) => [["mdadm", `/dev/md/${step.name}`, "--add", step.member.path]],
     check: (step, { host }) => checkAdded(step, host),
@@ -36,7 +36,7 @@ export const replaceExecutors: Executors<RaidReplaceStep> = {
 };
 
 async function findWorkingArray(host: Host, step: RaidReplaceStep): Promise<Result<RunningArray, AppError>> {
-  const found = (await readRunning(host)).find((each) => each.detail.uuid === step.uuid && isWorking(each));
+  const found = (await readRunningArrays(host)).find((each) => each.detail.uuid === step.uuid && isArrayWorking(each));
   return found === undefined ? fail("array-gone", `array ${step.name} does not run any more`) : ok(found);
 }
 
@@ -67,18 +67,18 @@ async function add(step: RaidAddStep, host: Host): Promise<Result<void, AppError
   const { member } = step;
   // Remove detached and failed members to free their slots. There may be none, so errors are ignored.
   for (const selector of ["detached", "failed"])
-    await mdadm(host, [path, ...(selector === "detached" ? ["--fail", selector] : []), "--remove", selector]);
+    await runMdadm(host, [path, ...(selector === "detached" ? ["--fail", selector] : []), "--remove", selector]);
   if (array.value.mdstat.isAutoReadOnly) {
-    const writable = await mdadm(host, ["--readwrite", path]);
+    const writable = await runMdadm(host, ["--readwrite", path]);
     if (!writable.ok) return writable;
   }
   // If power was lost after the superblock was written, mdadm would treat the disk as a former member that it cannot
   // re-add.
   if ((await readArrayUuid(host, member.path)) === step.uuid) {
-    const cleared = await mdadm(host, ["--zero-superblock", member.path]);
+    const cleared = await runMdadm(host, ["--zero-superblock", member.path]);
     if (!cleared.ok) return cleared;
   }
-  return mdadm(host, [path, "--add", member.path]);
+  return runMdadm(host, [path, "--add", member.path]);
 }
 
 async function checkRebuilt(step: RaidRebuildStep, host: Host): Promise<Result<StepState, AppError>> {
@@ -111,7 +111,7 @@ async function rebuild(step: RaidRebuildStep, { host, report }: StepContext): Pr
     // Stop a running check. md gives the new disk no slot during one, and its progress would be reported as rebuild
     // progress.
     if (array.value.mdstat.action === "check") {
-      const stopped = await stopCheck(host, array.value.mdstat.device);
+      const stopped = await stopArrayCheck(host, array.value.mdstat.device);
       if (!stopped.ok) return stopped;
       await host.clock.sleep(POLL_MS);
       continue;
@@ -144,8 +144,8 @@ async function advanceReplacement(
 ): Promise<Result<void, AppError>> {
   const { member, leaving, now, stands } = options;
   if (stands === "active" && now === "spare")
-    return mdadm(host, [path, "--replace", leaving.path, "--with", member.path]);
-  if (stands === "failed" || stands === "spare") return mdadm(host, [path, "--remove", leaving.path]);
+    return runMdadm(host, [path, "--replace", leaving.path, "--with", member.path]);
+  if (stands === "failed" || stands === "spare") return runMdadm(host, [path, "--remove", leaving.path]);
   return ok(undefined);
 }
 
@@ -155,7 +155,7 @@ async function advanceReplacement(
  */
 async function retire(step: RaidRetireStep, host: Host): Promise<Result<void, AppError>> {
   for (let attempt = 1; ; attempt += 1) {
-    const cleared = await mdadm(host, ["--zero-superblock", step.member.path]);
+    const cleared = await runMdadm(host, ["--zero-superblock", step.member.path]);
     if (cleared.ok || attempt === RETIRE_ATTEMPTS) return cleared;
     await host.clock.sleep(POLL_MS);
   }
@@ -167,5 +167,5 @@ async function checkRetired(step: RaidRetireStep, host: Host): Promise<Result<St
 
 async function readArrayUuid(host: Host, path: string): Promise<string | undefined> {
   const examined = await host.exec({ argv: ["mdadm", "--examine", "--export", path] });
-  return examined.exitCode === 0 ? parseExamineUuid(examined.stdout) : undefined;
+  return examined.exitCode === 0 ? parseMemberArrayUuid(examined.stdout) : undefined;
 }

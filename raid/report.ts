@@ -1,6 +1,6 @@
 import type { DiskIdentity } from "../lib/core/disk.ts";
-import { sameDisk } from "../lib/core/disk.ts";
-import type { ArrayDetail, MdstatArray } from "./model.ts";
+import { isSameDisk } from "../lib/core/disk.ts";
+import type { MdadmArrayDetail, MdstatArray } from "./model.ts";
 
 /** One entry of `NodeAnswer.storage.arrays[]`. */
 export interface ArrayReport {
@@ -19,7 +19,7 @@ export interface ArrayReport {
  * Formats a count such as `1 of 2 members`. `expected` is 0 if a stopped array does not report how many members it
  * should have.
  */
-export const countMembers = ({ active, expected }: Pick<ArrayReport, "active" | "expected">): string =>
+export const formatMemberCount = ({ active, expected }: Pick<ArrayReport, "active" | "expected">): string =>
   expected === 0 ? "no active member" : `${active} of ${expected} members`;
 
 export interface ArrayMember {
@@ -35,7 +35,7 @@ export type MemberState = "active" | "rebuilding" | "spare" | "failed" | "detach
 
 export interface RunningArray {
   readonly mdstat: MdstatArray;
-  readonly detail: ArrayDetail;
+  readonly detail: MdadmArrayDetail;
   /** The content of `/sys/block/mdN/md/array_state`. It is `broken` once the last member is gone. */
   readonly arrayState?: string;
   /**
@@ -49,7 +49,7 @@ export interface RunningArray {
   readonly slots?: ReadonlyMap<string, { readonly state: string; readonly slot: string }>;
 }
 
-export interface WantedArray {
+export interface ExpectedArray {
   readonly name: string;
   readonly uuid: string;
   readonly level?: string;
@@ -59,18 +59,18 @@ export interface WantedArray {
 }
 
 /** Maps each kernel name to the identity of the disk that currently has it. */
-export type Identities = ReadonlyMap<string, DiskIdentity>;
+export type DiskIdentitiesByKernelName = ReadonlyMap<string, DiskIdentity>;
 
-const noIdentities: Identities = new Map();
+const noIdentities: DiskIdentitiesByKernelName = new Map();
 
 /**
  * Reports the node's own arrays first, in the given order and even if they are missing, followed by any other running
  * arrays.
  */
-export function reportArrays(
-  wanted: readonly WantedArray[],
+export function buildArrayReports(
+  wanted: readonly ExpectedArray[],
   running: readonly RunningArray[],
-  identities: Identities = noIdentities,
+  identities: DiskIdentitiesByKernelName = noIdentities,
 ): readonly ArrayReport[] {
   const ours = wanted.map((array): ArrayReport => {
     const found = running.find((each) => each.detail.uuid === array.uuid);
@@ -91,7 +91,7 @@ export function reportArrays(
 function buildArrayReport(
   running: RunningArray,
   name: string,
-  identities: Identities,
+  identities: DiskIdentitiesByKernelName,
   recorded?: readonly DiskIdentity[],
 ): ArrayReport {
   const { mdstat, detail, arrayState, detached } = running;
@@ -115,14 +115,14 @@ function buildArrayReport(
 }
 
 /** Returns true if the array is started and has not failed. */
-export const isWorking = ({ mdstat, arrayState }: Pick<RunningArray, "mdstat" | "arrayState">): boolean =>
+export const isArrayWorking = ({ mdstat, arrayState }: Pick<RunningArray, "mdstat" | "arrayState">): boolean =>
   mdstat.isActive && !mdstat.isBroken && arrayState !== "broken";
 
 const memberStateOrder: readonly MemberState[] = ["active", "rebuilding", "spare", "failed", "detached", "missing"];
 
 function listMembers(
   running: RunningArray,
-  identities: Identities,
+  identities: DiskIdentitiesByKernelName,
   recorded: readonly DiskIdentity[] | undefined,
 ): readonly ArrayMember[] {
   const listed = running.mdstat.members.map((member): ArrayMember => {
@@ -156,7 +156,7 @@ function listMissingMembers(
   present: readonly DiskIdentity[],
 ): readonly ArrayMember[] {
   return (recorded ?? [])
-    .filter((one) => !present.some((other) => sameDisk(one, other)))
+    .filter((one) => !present.some((other) => isSameDisk(one, other)))
     .map(({ serial }) => ({ ...(serial === undefined ? {} : { serial }), state: "missing" as const }));
 }
 

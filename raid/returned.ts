@@ -1,16 +1,16 @@
 /** Decides whether a disk that has reappeared may rejoin its array. The code is pure. */
 
 /** The state of the array as recorded in one member's superblock (`mdadm --examine`). */
-export interface MemberView {
+export interface MemberSuperblockState {
   readonly events: number;
   /** The slot states that this member last saw, such as `AA.`: `A` is active, `R` is replacing and `.` is missing. */
   readonly slots: string;
   readonly role?: number;
 }
 
-export type Judgement = "ours" | "diverged";
+export type RejoinVerdict = "ours" | "diverged";
 
-export function parseMemberView(stdout: string): MemberView | undefined {
+export function parseMemberSuperblockState(stdout: string): MemberSuperblockState | undefined {
   const events = /^\s*Events : (\d+)$/m.exec(stdout)?.[1];
   const slots = /^\s*Array State : ([A-Z.]+) /m.exec(stdout)?.[1];
   if (events === undefined || slots === undefined) return undefined;
@@ -19,7 +19,7 @@ export function parseMemberView(stdout: string): MemberView | undefined {
 }
 
 /** Parses the event count from `mdadm --detail`, which is how often the running array's state has changed. */
-export function parseArrayEvents(stdout: string): number | undefined {
+export function parseArrayEventCount(stdout: string): number | undefined {
   const events = /^\s*Events : (\d+)$/m.exec(stdout)?.[1];
   return events === undefined ? undefined : Number(events);
 }
@@ -31,10 +31,10 @@ export function parseArrayEvents(stdout: string): number | undefined {
  * are two signs of divergence: the member has more events than the array, or it lists none of the currently active
  * members as active.
  */
-export function judgeReturned(
-  member: MemberView,
+export function checkMemberCanRejoin(
+  member: MemberSuperblockState,
   running: { readonly events: number; readonly activeRoles: readonly number[] },
-): Judgement {
+): RejoinVerdict {
   if (member.events > running.events) return "diverged";
   if (member.role === undefined) return "ours";
   // Ignore the member's own slot: a spare may have taken it, and that spare may only know the other half's history.

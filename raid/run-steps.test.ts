@@ -5,10 +5,10 @@ import type { AppError } from "../lib/core/app-error.ts";
 import type { StepBase, StepContext, StepExecutor } from "../lib/core/step.ts";
 import type { FakeHost } from "../test/support/fake-host.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
-import { assembleArgv, createArgv, mdUuid } from "./argv.ts";
+import { mdadmAssembleArgv, mdadmCreateArgv, toMdadmUuid } from "./argv.ts";
 import { raidExecutors } from "./run-steps.ts";
 import type { RaidCreateStep } from "./model.ts";
-import { assembleStep, configStep } from "./plan.ts";
+import { planRaidAssembleStep, planRaidConfigStep } from "./plan.ts";
 
 const uuid = "00000000:00004000:80000000:00000001";
 
@@ -81,7 +81,7 @@ describe("raid:create", () => {
     expect(unwrap(await check(step, context(host)))).toBe("todo");
     unwrap(await run(step, context(host)));
     expect(unwrap(await check(step, context(host)))).toBe("done");
-    expect(mdadmCalls(host)).toEqual([createArgv(step).join(" ")]);
+    expect(mdadmCalls(host)).toEqual([mdadmCreateArgv(step).join(" ")]);
     host.drop(`/dev/disk/by-id/md-uuid-${uuid}`);
     expect(unwrap(await check(step, context(host)))).toBe("todo");
   });
@@ -90,14 +90,14 @@ describe("raid:create", () => {
     const host = machine();
     for (const { path } of step.members) host.superblocks.set(path, uuid);
     unwrap(await run(step, context(host)));
-    expect(mdadmCalls(host)).toEqual([assembleArgv("data", uuid, ["/dev/vdb", "/dev/vdc"]).join(" ")]);
+    expect(mdadmCalls(host)).toEqual([mdadmAssembleArgv("data", uuid, ["/dev/vdb", "/dev/vdc"]).join(" ")]);
   });
 
   test("recreates the array with the same UUID after a power loss between two superblocks", async () => {
     const host = machine();
     host.superblocks.set("/dev/vdb", uuid);
     unwrap(await run(step, context(host)));
-    expect(mdadmCalls(host)).toEqual([createArgv(step).join(" ")]);
+    expect(mdadmCalls(host)).toEqual([mdadmCreateArgv(step).join(" ")]);
   });
 
   test("stops its own incomplete array first, but never a foreign one", async () => {
@@ -117,7 +117,7 @@ describe("raid:create", () => {
 describe("raid:assemble and raid:config", () => {
   test("a running array is left alone", async () => {
     const host = machine();
-    const assemble = assembleStep("data", uuid, []);
+    const assemble = planRaidAssembleStep("data", uuid, []);
     const { check, run } = bound(raidExecutors["raid:assemble"]);
     expect(unwrap(await check(assemble, context(host)))).toBe("todo");
     unwrap(await run(assemble, context(host)));
@@ -130,7 +130,7 @@ describe("raid:assemble and raid:config", () => {
     const host = machine();
     for (const { path } of step.members) host.superblocks.set(path, uuid);
     host.put("/proc/mdstat", "md127 : broken raid1 vdb[0](F) vdc[1](F)\n      1 blocks super 1.2 [2/0] [__]\n");
-    const assemble = assembleStep("data", uuid, []);
+    const assemble = planRaidAssembleStep("data", uuid, []);
     const { check, run } = bound(raidExecutors["raid:assemble"]);
     expect(unwrap(await check(assemble, context(host)))).toBe("todo");
     unwrap(await run(assemble, context(host)));
@@ -140,7 +140,7 @@ describe("raid:assemble and raid:config", () => {
 
   test("the config names the array by UUID and survives a reboot", async () => {
     const host = machine();
-    const config = configStep("data", uuid, 2);
+    const config = planRaidConfigStep("data", uuid, 2);
     const { check, run } = bound(raidExecutors["raid:config"]);
     expect(unwrap(await check(config, context(host)))).toBe("todo");
     unwrap(await run(config, context(host)));
@@ -160,11 +160,11 @@ describe("argv", () => {
     [6, 4, "--bitmap=internal"],
   ] as const)("chooses a parity log or a bitmap: level %d with %d members gets %s", (level, length, flags) => {
     const members = Array.from({ length }, (_, at) => ({ path: `/dev/d${at}`, identity: { sizeBytes: 1 } }));
-    expect(createArgv({ ...step, level, members }).join(" ")).toContain(`--raid-devices=${length} ${flags} --run`);
+    expect(mdadmCreateArgv({ ...step, level, members }).join(" ")).toContain(`--raid-devices=${length} ${flags} --run`);
   });
 
   test("gives a mirror a bitmap and no homehost, gives a stripe no bitmap, and never assumes clean members", () => {
-    expect(createArgv(step)).toEqual([
+    expect(mdadmCreateArgv(step)).toEqual([
       "mdadm",
       "--create",
       "/dev/md/data",
@@ -179,8 +179,8 @@ describe("argv", () => {
       "/dev/vdb",
       "/dev/vdc",
     ]);
-    expect(createArgv({ ...step, level: 0 }).join(" ")).not.toMatch(/bitmap|assume-clean/);
-    expect(createArgv({ ...step, spares: [{ path: "/dev/vdd", identity: { sizeBytes: 1 } }] }).slice(-5)).toEqual([
+    expect(mdadmCreateArgv({ ...step, level: 0 }).join(" ")).not.toMatch(/bitmap|assume-clean/);
+    expect(mdadmCreateArgv({ ...step, spares: [{ path: "/dev/vdd", identity: { sizeBytes: 1 } }] }).slice(-5)).toEqual([
       "--spare-devices=1",
       "--run",
       "/dev/vdb",
@@ -190,6 +190,6 @@ describe("argv", () => {
   });
 
   test("converts a blkid UUID to mdadm's format", () => {
-    expect(mdUuid("557c5b94-881b-e2de-bc5f-369b49d8761f")).toBe("557c5b94:881be2de:bc5f369b:49d8761f");
+    expect(toMdadmUuid("557c5b94-881b-e2de-bc5f-369b49d8761f")).toBe("557c5b94:881be2de:bc5f369b:49d8761f");
   });
 });

@@ -3,27 +3,27 @@ import { appError, fail } from "../lib/core/app-error.ts";
 import type { ExecResult, Host } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
 import { err, ok } from "../lib/core/result.ts";
-import type { Executors, StepContext, StepState } from "../lib/core/step.ts";
-import { arrayPath, assembleArgv, createArgv } from "./argv.ts";
+import type { StepExecutorsByKind, StepContext, StepState } from "../lib/core/step.ts";
+import { arrayDevicePath, mdadmAssembleArgv, mdadmCreateArgv } from "./argv.ts";
 import type { RaidAssembleStep, RaidCreateStep, RaidStep } from "./model.ts";
-import { parseDetailExport, parseExamineUuid, parseMdstat } from "./parse.ts";
-import type { ArrayReport, Identities, RunningArray, WantedArray } from "./report.ts";
-import { isWorking, reportArrays } from "./report.ts";
+import { parseMdadmDetailExport, parseMemberArrayUuid, parseMdstat } from "./parse.ts";
+import type { ArrayReport, DiskIdentitiesByKernelName, RunningArray, ExpectedArray } from "./report.ts";
+import { isArrayWorking, buildArrayReports } from "./report.ts";
 import type { ExaminedMember } from "./start.ts";
-import { parseParitySuperblock, planStart, startAdvice } from "./start.ts";
-import { checkFiles, writeFiles } from "../lib/files/write.ts";
+import { parseParitySuperblock, planArrayStart, formatArrayStartHint } from "./start.ts";
+import { checkFilesUpToDate, writeFiles } from "../lib/files/write.ts";
 
 const appearTimeoutMs = 30_000;
 
-export const raidExecutors: Executors<RaidStep> = {
+export const raidExecutors: StepExecutorsByKind<RaidStep> = {
   "raid:create": {
-    argv: (step) => [createArgv(step)],
+    argv: (step) => [mdadmCreateArgv(step)],
     check: (step, { host }) => checkRunning(host, step.uuid),
     run: (step, context) => create(step, context),
   },
   "raid:assemble": {
     argv: (step) => [
-      assembleArgv(
+      mdadmAssembleArgv(
         step.name,
         step.uuid,
         step.members.map((member) => member.path),
@@ -34,21 +34,21 @@ export const raidExecutors: Executors<RaidStep> = {
   },
   "raid:config": {
     argv: () => [],
-    check: (step, { host }) => checkFiles(host, step.files),
+    check: (step, { host }) => checkFilesUpToDate(host, step.files),
     run: (step, { host }) => writeFiles(host, step.files),
   },
 };
 
 /** Reports every assembled array, plus the expected arrays that are not assembled. */
-export async function readArrays(
+export async function readArrayReports(
   host: Host,
-  wanted: readonly WantedArray[],
-  identities?: Identities,
+  wanted: readonly ExpectedArray[],
+  identities?: DiskIdentitiesByKernelName,
 ): Promise<readonly ArrayReport[]> {
-  return reportArrays(wanted, await readRunning(host), identities);
+  return buildArrayReports(wanted, await readRunningArrays(host), identities);
 }
 
-export async function readRunning(host: Host): Promise<readonly RunningArray[]> {
+export async function readRunningArrays(host: Host): Promise<readonly RunningArray[]> {
   // The file does not exist if the md module is not loaded, in which case there are no arrays.
   const mdstat = await host.files.readText("/proc/mdstat");
   if (!mdstat.ok) return [];
@@ -70,7 +70,7 @@ export async function readRunning(host: Host): Promise<readonly RunningArray[]> 
       }
       return {
         mdstat: array,
-        detail: parseDetailExport(detail.exitCode === 0 ? detail.stdout : ""),
+        detail: parseMdadmDetailExport(detail.exitCode === 0 ? detail.stdout : ""),
         detached,
         slots,
         ...(state.ok ? { arrayState: state.value.trim() } : {}),
@@ -81,13 +81,13 @@ export async function readRunning(host: Host): Promise<readonly RunningArray[]> 
 
 /** The step is done once the array runs with this UUID and udev has created the symlink that everything else uses. */
 async function checkRunning(host: Host, uuid: string): Promise<Result<StepState, AppError>> {
-  const found = (await readRunning(host)).find((each) => each.detail.uuid === uuid);
-  if (found === undefined || !isWorking(found)) return ok("todo");
+  const found = (await readRunningArrays(host)).find((each) => each.detail.uuid === uuid);
+  if (found === undefined || !isArrayWorking(found)) return ok("todo");
   return ok((await hasLink(host, uuid)) ? "done" : "todo");
 }
 
 async function hasLink(host: Host, uuid: string): Promise<boolean> {
-  const stat = await host.files.stat(arrayPath(uuid));
+  const stat = await host.files.stat(arrayDevicePath(uuid));
   return stat.ok && stat.value !== null;
 }
 
@@ -99,12 +99,12 @@ async function create(step: RaidCreateStep, { host, report }: StepContext): Prom
     // If power was lost after mdadm wrote all the superblocks, the array already exists and only needs to be assembled.
     const owners = await Promise.all(allMembers.map((member) => readArrayUuid(host, member.path)));
     const argv = owners.every((uuid) => uuid === step.uuid)
-      ? assembleArgv(
+      ? mdadmAssembleArgv(
           step.name,
           step.uuid,
           allMembers.map((member) => member.path),
         )
-      : createArgv(step);
+      : mdadmCreateArgv(step);
     const result = await host.exec({ argv, timeoutMs: 5 * 60_000 });
     if (result.exitCode !== 0)
       return err(await addStartHint(host, step, mdadmError(`array ${step.name} could not be created`, result)));
@@ -126,7 +126,7 @@ export async function assembleArray(
   const stopped = await stopInactive(host, uuid);
   if (!stopped.ok) return stopped;
   if ((await isRunning(host, uuid)) === false) {
-    const result = await host.exec({ argv: assembleArgv(name, uuid, paths), timeoutMs: 120_000 });
+    const result = await host.exec({ argv: mdadmAssembleArgv(name, uuid, paths), timeoutMs: 120_000 });
     if (result.exitCode !== 0) return err(mdadmError(`array ${name} could not be started`, result));
   }
   return waitForLink(host, uuid, report);
@@ -135,12 +135,12 @@ export async function assembleArray(
 /** Adds a recovery hint to the error if md refused to start the array because it is dirty and degraded. */
 async function addStartHint(host: Host, step: RaidAssembleStep | RaidCreateStep, error: AppError): Promise<AppError> {
   const disks = step.members.map(({ path }) => ({ device: path, label: path }));
-  const plan = planStart(await examineMembers(host, step.uuid, disks));
-  return plan?.start === "at-risk" ? { ...error, hint: startAdvice(step.name, plan.start) } : error;
+  const plan = planArrayStart(await examineParityMembers(host, step.uuid, disks));
+  return plan?.start === "at-risk" ? { ...error, hint: formatArrayStartHint(step.name, plan.start) } : error;
 }
 
 /** Examines the disks and returns those that have a valid superblock of this RAID 5 or 6 array. */
-export async function examineMembers(
+export async function examineParityMembers(
   host: Host,
   uuid: string,
   disks: readonly Pick<ExaminedMember, "device" | "label">[],
@@ -156,7 +156,7 @@ export async function examineMembers(
 }
 
 async function isRunning(host: Host, uuid: string): Promise<boolean> {
-  return (await readRunning(host)).some((each) => each.detail.uuid === uuid && isWorking(each));
+  return (await readRunningArrays(host)).some((each) => each.detail.uuid === uuid && isArrayWorking(each));
 }
 
 /**
@@ -164,8 +164,8 @@ async function isRunning(host: Host, uuid: string): Promise<boolean> {
  * reused.
  */
 async function stopInactive(host: Host, uuid: string): Promise<Result<void, AppError>> {
-  for (const running of await readRunning(host)) {
-    if (isWorking(running)) continue;
+  for (const running of await readRunningArrays(host)) {
+    if (isArrayWorking(running)) continue;
     const { mdstat, detail } = running;
     // An inactive array does not always report its UUID, but its members do.
     const owners =
@@ -181,15 +181,15 @@ async function stopInactive(host: Host, uuid: string): Promise<Result<void, AppE
 
 async function readArrayUuid(host: Host, path: string): Promise<string | undefined> {
   const examined = await host.exec({ argv: ["mdadm", "--examine", "--export", path] });
-  return examined.exitCode === 0 ? parseExamineUuid(examined.stdout) : undefined;
+  return examined.exitCode === 0 ? parseMemberArrayUuid(examined.stdout) : undefined;
 }
 
 async function waitForLink(host: Host, uuid: string, report: StepContext["report"]): Promise<Result<void, AppError>> {
   const deadlineMs = host.clock.monotonicMs() + appearTimeoutMs;
   while (!(await hasLink(host, uuid))) {
     if (host.clock.monotonicMs() > deadlineMs)
-      return fail("device-absent", `${arrayPath(uuid)} did not appear within ${appearTimeoutMs / 1000} s`);
-    report(`waiting for ${arrayPath(uuid)} to appear`);
+      return fail("device-absent", `${arrayDevicePath(uuid)} did not appear within ${appearTimeoutMs / 1000} s`);
+    report(`waiting for ${arrayDevicePath(uuid)} to appear`);
     await host.clock.sleep(500);
   }
   return ok(undefined);

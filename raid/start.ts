@@ -2,11 +2,11 @@
  * Determines whether a stopped RAID 5 or 6 array can be started, from which members, and at what risk. The code is
  * pure.
  */
-import type { MemberView } from "./returned.ts";
-import { parseMemberView } from "./returned.ts";
+import type { MemberSuperblockState } from "./returned.ts";
+import { parseMemberSuperblockState } from "./returned.ts";
 
 /** The superblock of a RAID 5 or 6 member, as reported by `mdadm --examine`. */
-export interface ParitySuperblock extends MemberView {
+export interface ParitySuperblock extends MemberSuperblockState {
   readonly uuid: string;
   readonly level: 5 | 6;
   /** True if writes were in flight or parity was incomplete when the array last ran. */
@@ -23,7 +23,7 @@ export interface ExaminedMember extends ParitySuperblock {
   readonly label: string;
 }
 
-export interface StartPlan {
+export interface ArrayStartPlan {
   /**
    * `at-risk` means that the array is dirty and degraded, so md refuses to start it. `impossible` means that too few
    * members are up to date.
@@ -44,7 +44,7 @@ export interface StartPlan {
  * checksum.
  */
 export function parseParitySuperblock(stdout: string): ParitySuperblock | undefined {
-  const view = parseMemberView(stdout);
+  const view = parseMemberSuperblockState(stdout);
   const uuid = /^\s*Array UUID : (\S+)$/m.exec(stdout)?.[1];
   const level = /^\s*Raid Level : raid([56])$/m.exec(stdout)?.[1];
   if (view === undefined || uuid === undefined || level === undefined) return undefined;
@@ -60,7 +60,7 @@ export function parseParitySuperblock(stdout: string): ParitySuperblock | undefi
   };
 }
 
-const listsAsPresent = (viewer: MemberView, { role }: MemberView): boolean =>
+const listsAsPresent = (viewer: MemberSuperblockState, { role }: MemberSuperblockState): boolean =>
   role === undefined || viewer.slots[role] !== ".";
 const isComplete = ({ role, isPartial }: ParitySuperblock): boolean => role !== undefined && !isPartial;
 
@@ -69,7 +69,7 @@ const isComplete = ({ role, isPartial }: ParitySuperblock): boolean => role !== 
  * between the superblock writes of one update, so md accepts a member that is one event behind, unless that event was
  * its own failure (drivers/md/md.c, super_1_validate).
  */
-export function planStart(members: readonly ExaminedMember[]): StartPlan | undefined {
+export function planArrayStart(members: readonly ExaminedMember[]): ArrayStartPlan | undefined {
   const [newest] = members.filter(({ role }) => role !== undefined).toSorted((a, b) => b.events - a.events);
   if (newest === undefined) return undefined;
   const used = members.filter(
@@ -92,7 +92,7 @@ const formatLabels = (members: readonly ExaminedMember[]): string => members.map
  * Returns the explanation that an operator reads before confirming a start. `absent` lists the recorded disks on which
  * no superblock of the array could be read.
  */
-export function explainStart(name: string, plan: StartPlan, absent: readonly string[]): readonly string[] {
+export function explainArrayStart(name: string, plan: ArrayStartPlan, absent: readonly string[]): readonly string[] {
   const { start, level, expected, current, stale } = plan;
   const fate = start === "impossible" ? "never used" : "left out, then overwritten by the rebuild";
   const members = [
@@ -116,11 +116,11 @@ export function explainStart(name: string, plan: StartPlan, absent: readonly str
  * Builds a token that changes whenever the members, their event counts or the risk change, so that a confirmation
  * applies only to what was shown.
  */
-export const confirmationOf = ({ start, used, stale }: StartPlan): string =>
+export const buildStartConfirmationToken = ({ start, used, stale }: ArrayStartPlan): string =>
   [start, ...[...used, ...stale].map(({ label, events }) => `${label}@${events}`).toSorted()].join(",");
 
 /** Explains why an array is waiting to be started, and gives the command that starts it. */
-export function startAdvice(name: string, start: "safe" | "at-risk"): string {
+export function formatArrayStartHint(name: string, start: "safe" | "at-risk"): string {
   const how = `\`cctl array start NODE ${name}\`, or the key a of the console`;
   return start === "safe"
     ? `enough members are here to start it: ${how}`

@@ -1,8 +1,8 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
-import { type ArrayMember, type MemberState, reportArrays } from "./report.ts";
-import type { Decision, Look, Memory, ReturnedDisk, WatchedArray } from "./watch.ts";
-import { decide } from "./watch.ts";
+import { type ArrayMember, type MemberState, buildArrayReports } from "./report.ts";
+import type { ArrayWatchDecision, ArraySnapshot, ArrayWatchState, ReturnedDisk, WatchedArray } from "./watch.ts";
+import { planArrayMaintenance } from "./watch.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -38,21 +38,26 @@ const returned = (more: Partial<ReturnedDisk> = {}): ReturnedDisk => ({
   ...more,
 });
 
-const snapshotOf = (...arrays: WatchedArray[]): Look => ({ arrays, returned: [] });
+const snapshotOf = (...arrays: WatchedArray[]): ArraySnapshot => ({ arrays, returned: [] });
 /** Processes the snapshots in order, carrying the watch state forward, and returns the last decision. */
-function replay(...snapshots: readonly Look[]): Decision {
-  let decision: Decision | undefined;
-  for (const snapshot of snapshots) decision = decide(decision?.memory, snapshot);
+function replay(...snapshots: readonly ArraySnapshot[]): ArrayWatchDecision {
+  let decision: ArrayWatchDecision | undefined;
+  for (const snapshot of snapshots) decision = planArrayMaintenance(decision?.memory, snapshot);
   if (decision === undefined) throw new Error("no look");
   return decision;
 }
-const eventLines = ({ events }: Decision): string[] => events.map(({ kind, message }) => `${kind}: ${message}`);
+const eventLines = ({ events }: ArrayWatchDecision): string[] =>
+  events.map(({ kind, message }) => `${kind}: ${message}`);
 
 const healthy = mirror();
 const degraded = mirror({ state: "degraded", active: 1, members: [member("a", "active", 0), member("b", "missing")] });
 
 test("reports a stopped array as having no active member, not as 0 of 0", () => {
-  const stopped = reportArrays([{ name: "data", uuid }], []).map((one) => ({ ...one, uuid, isAutoReadOnly: false }));
+  const stopped = buildArrayReports([{ name: "data", uuid }], []).map((one) => ({
+    ...one,
+    uuid,
+    isAutoReadOnly: false,
+  }));
   for (const earlier of [[], [snapshotOf(healthy)]]) {
     expect(eventLines(replay(...earlier, snapshotOf(...stopped))).at(-1)).toBe(
       "array-failed: array data is missing: no active member",
@@ -102,15 +107,15 @@ describe("losing a member", () => {
   });
 
   test("does not report a member that is being replaced on request", () => {
-    const first = decide(undefined, snapshotOf(healthy));
+    const first = planArrayMaintenance(undefined, snapshotOf(healthy));
     const third = mirror({ members: [member("a", "active", 0), member("c", "active", 1), member("b", "failed")] });
-    const kinds = decide(first.memory, snapshotOf(third), ["b"]).events.map(({ kind }) => kind);
+    const kinds = planArrayMaintenance(first.memory, snapshotOf(third), ["b"]).events.map(({ kind }) => kind);
     expect(kinds).toEqual(["array-member-added"]);
   });
 });
 
 describe("a disk that comes back", () => {
-  const snapshotWith = (disk: ReturnedDisk): Look => ({ arrays: [degraded], returned: [disk] });
+  const snapshotWith = (disk: ReturnedDisk): ArraySnapshot => ({ arrays: [degraded], returned: [disk] });
 
   test("is re-added once per appearance, so a disk that fails again does not flap", () => {
     const action = { kind: "re-add", name: "data", path: "/dev/md127", device: "/dev/vdd" } as const;
@@ -134,14 +139,14 @@ describe("a disk that comes back", () => {
 
   test("is not re-added until the array runs", () => {
     const { path: _path, ...lost } = mirror({ state: "missing", active: 0, members: [] });
-    const early: Look = { arrays: [lost], returned: [returned()] };
+    const early: ArraySnapshot = { arrays: [lost], returned: [returned()] };
     expect(replay(early).actions).toEqual([]);
     expect(replay(early, snapshotWith(returned())).actions).toHaveLength(1);
   });
 });
 
 describe("rebuilding", () => {
-  const rebuilt = (progressPercent: number): Look =>
+  const rebuilt = (progressPercent: number): ArraySnapshot =>
     snapshotOf(
       mirror({
         state: "rebuilding",
@@ -260,10 +265,10 @@ test("reports an unchanged state only once, even after the watch state is serial
   });
   fc.assert(
     fc.property(arrays, arrays, (one, two) => {
-      const first = decide(undefined, snapshotOf(mirror(one)));
-      const memory = JSON.parse(JSON.stringify(first.memory)) as Memory;
-      const second = decide(memory, { arrays: [mirror(two)], returned: [returned()] });
-      const third = decide(second.memory, { arrays: [mirror(two)], returned: [returned()] });
+      const first = planArrayMaintenance(undefined, snapshotOf(mirror(one)));
+      const memory = JSON.parse(JSON.stringify(first.memory)) as ArrayWatchState;
+      const second = planArrayMaintenance(memory, { arrays: [mirror(two)], returned: [returned()] });
+      const third = planArrayMaintenance(second.memory, { arrays: [mirror(two)], returned: [returned()] });
       expect(third.events).toEqual([]);
       expect(third.actions.filter(({ kind }) => kind === "re-add")).toEqual([]);
       // No action is ever taken on a failed array.

@@ -2,8 +2,8 @@
  * Compares two snapshots of the node's arrays and decides which actions to take and which events to emit. The code is
  * pure.
  */
-import { type ArrayMember, type ArrayReport, countMembers } from "./report.ts";
-import type { Judgement } from "./returned.ts";
+import { type ArrayMember, type ArrayReport, formatMemberCount } from "./report.ts";
+import type { RejoinVerdict } from "./returned.ts";
 
 /** One of the node's own arrays, as found in a snapshot. */
 export interface WatchedArray extends ArrayReport {
@@ -21,16 +21,16 @@ export interface ReturnedDisk {
   readonly serial?: string;
   /** Identifies this appearance of the disk. It changes each time the disk is plugged in. */
   readonly sequence: string;
-  readonly judgement: Judgement;
+  readonly judgement: RejoinVerdict;
 }
 
-export interface Look {
+export interface ArraySnapshot {
   readonly arrays: readonly WatchedArray[];
   readonly returned: readonly ReturnedDisk[];
 }
 
 /** The watcher's state, which prevents repeated events. It survives daemon restarts but not reboots. */
-export interface Memory {
+export interface ArrayWatchState {
   readonly arrays: readonly WatchedArray[];
   /**
    * The disk appearances already handled. Each is handled once, so that a disk that fails again immediately does not
@@ -52,10 +52,10 @@ export interface ArrayEvent {
   readonly message: string;
 }
 
-export interface Decision {
+export interface ArrayWatchDecision {
   readonly actions: readonly ArrayAction[];
   readonly events: readonly ArrayEvent[];
-  readonly memory: Memory;
+  readonly memory: ArrayWatchState;
 }
 
 const DOWN_STATES = new Set(["failed", "inactive", "missing"]);
@@ -67,7 +67,11 @@ const PROGRESS_STEP_PERCENT = 25;
  * Compares a snapshot with the previous state and returns the actions to take and the events to emit. `leaving` lists
  * the serial numbers of members being replaced on request, which are not reported as lost.
  */
-export function decide(memory: Memory | undefined, snapshot: Look, leaving: readonly string[] = []): Decision {
+export function planArrayMaintenance(
+  memory: ArrayWatchState | undefined,
+  snapshot: ArraySnapshot,
+  leaving: readonly string[] = [],
+): ArrayWatchDecision {
   const events: ArrayEvent[] = [];
   const actions: ArrayAction[] = [];
   for (const current of snapshot.arrays) {
@@ -160,7 +164,7 @@ function changeEvents(before: WatchedArray, current: WatchedArray, leaving: read
   const usedSpare = events.some(({ kind }) => kind === "array-spare-used");
   const wasPartial = before.active < before.expected || DOWN_STATES.has(before.state) || usedSpare;
   if (wasPartial && current.active >= current.expected) {
-    const message = `array ${current.name} is whole again: ${countMembers(current)}`;
+    const message = `array ${current.name} is whole again: ${formatMemberCount(current)}`;
     events.push({ kind: "array-recovered", severity: "info", message });
   }
   return events;
@@ -193,12 +197,12 @@ function progressEvents(before: WatchedArray | undefined, current: WatchedArray)
 const failedEvent = (current: WatchedArray): ArrayEvent => ({
   kind: "array-failed",
   severity: "error",
-  message: `array ${current.name} is ${current.state}: ${countMembers(current)}`,
+  message: `array ${current.name} is ${current.state}: ${formatMemberCount(current)}`,
 });
 
 function degradedEvent(current: WatchedArray, missing: readonly ArrayMember[]): ArrayEvent {
   const names = missing.length === 0 ? "" : `, without ${missing.map(describeMember).join(", ")}`;
-  const message = `array ${current.name} is degraded: ${countMembers(current)}${names}`;
+  const message = `array ${current.name} is degraded: ${formatMemberCount(current)}${names}`;
   return { kind: "array-degraded", severity: "warning", message };
 }
 

@@ -1,8 +1,8 @@
-import type { Entries, Entry } from "./entries.ts";
+import type { EntryRepository, EntryRow } from "./entries.ts";
 import type { AuditRecord } from "./model.ts";
 
 /** The audit log, which records who made each request and its outcome. It never stores request bodies. */
-export interface Audit {
+export interface AuditRepository {
   add(record: Omit<AuditRecord, "seq">): AuditRecord;
   since(seq: number, limit?: number): readonly AuditRecord[];
   /** Returns the most recent records, oldest first. */
@@ -11,7 +11,7 @@ export interface Audit {
 
 const LIMIT = 1000;
 
-export function auditIn(entries: Entries): Audit {
+export function createAuditRepository(entries: EntryRepository): AuditRepository {
   return {
     add({ atMs, route, outcome, requester, status }) {
       const data = { requester, status };
@@ -28,7 +28,7 @@ export function auditIn(entries: Entries): Audit {
   };
 }
 
-function toRecord(entry: Entry): AuditRecord {
+function toRecord(entry: EntryRow): AuditRecord {
   const data = JSON.parse(entry.data) as Pick<AuditRecord, "requester" | "status">;
   return { seq: entry.seq, atMs: entry.at_ms, route: entry.subject, outcome: entry.kind, ...data };
 }

@@ -1,6 +1,6 @@
 import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import type { DocumentRow } from "./documents.ts";
-import { toDocument } from "./documents.ts";
+import { rowToStoredDocument } from "./documents.ts";
 import type { Baseline, RenderedDigests } from "./model.ts";
 import type { Database } from "./sqlite.ts";
 
@@ -27,7 +27,7 @@ interface Row extends Omit<DocumentRow, "at_ms"> {
   readonly at_ms: number;
 }
 
-export function baselineIn(database: Database): BaselineRepository {
+export function createBaselineRepository(database: Database): BaselineRepository {
   const select = database.prepare<[], Row>(
     `SELECT b.*, d.at_ms AS document_at_ms, d.requester, d.origin, d.sha256, d.text
      FROM baseline b JOIN documents d ON d.id = b.document_id`,
@@ -61,7 +61,7 @@ export function baselineIn(database: Database): BaselineRepository {
 
 function toBaseline(row: Row): Baseline {
   return {
-    document: toDocument({ ...row, id: row.document_id, at_ms: row.document_at_ms }),
+    document: rowToStoredDocument({ ...row, id: row.document_id, at_ms: row.document_at_ms }),
     hostname: row.hostname,
     machineId: row.machine_id,
     addresses: JSON.parse(row.addresses) as RecordedAddresses,

@@ -2,7 +2,7 @@ import type { AppError } from "../lib/core/app-error.ts";
 import { fail } from "../lib/core/app-error.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
-import type { Claim } from "./model.ts";
+import type { NodeClaim } from "./model.ts";
 import type { Database } from "./sqlite.ts";
 
 /**
@@ -10,11 +10,11 @@ import type { Database } from "./sqlite.ts";
  * new CA is accepted, and removed by re-keying in the rescue menu.
  */
 export interface ClaimRepository {
-  get(): Claim | undefined;
+  get(): NodeClaim | undefined;
   /** Records the first claim. Fails with `claimed` if one exists, so exactly one of two concurrent claims succeeds. */
-  record(claim: Claim): Result<void, AppError>;
+  record(claim: NodeClaim): Result<void, AppError>;
   /** Replaces the existing claim when the operator CA is rotated. */
-  replace(claim: Claim): void;
+  replace(claim: NodeClaim): void;
   forget(): void;
   /** Revokes a certificate. Returns false if it was already revoked. */
   revoke(issuer: string, serial: string, atMs: number): boolean;
@@ -33,10 +33,10 @@ interface Row {
   readonly operator_ca: string;
   readonly fingerprint: string;
   readonly at_ms: number;
-  readonly claimed_by: Claim["by"];
+  readonly claimed_by: NodeClaim["by"];
 }
 
-export function claimIn(database: Database): ClaimRepository {
+export function createClaimRepository(database: Database): ClaimRepository {
   const select = database.prepare<[], Row>("SELECT * FROM claim");
   const insert = database.prepare(
     "INSERT INTO claim (id, operator_ca, fingerprint, at_ms, claimed_by) VALUES (1, ?, ?, ?, ?) ON CONFLICT DO NOTHING",

@@ -3,7 +3,7 @@ import type { Database } from "./sqlite.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 
 /** Stores the last ten documents plus the baseline's document. They contain secrets, so the database has mode 0600. */
-export interface Documents {
+export interface DocumentRepository {
   add(document: Pick<StoredDocument, "text" | "atMs" | "requester" | "origin">): StoredDocument;
   get(id: number): StoredDocument | undefined;
   latest(): StoredDocument | undefined;
@@ -22,7 +22,7 @@ export interface DocumentRow {
   readonly text: string;
 }
 
-export function documentsIn(database: Database): Documents {
+export function createDocumentRepository(database: Database): DocumentRepository {
   const insert = database.prepare(
     "INSERT INTO documents (at_ms, requester, origin, sha256, text) VALUES (?, ?, ?, ?, ?)",
   );
@@ -33,7 +33,7 @@ export function documentsIn(database: Database): Documents {
   const one = database.prepare<[number], DocumentRow>("SELECT * FROM documents WHERE id = ?");
   const all = database.prepare<[], DocumentRow>("SELECT * FROM documents ORDER BY id DESC");
   const last = database.prepare<[], DocumentRow>("SELECT * FROM documents ORDER BY id DESC LIMIT 1");
-  const add = database.transaction((document: Parameters<Documents["add"]>[0]): StoredDocument => {
+  const add = database.transaction((document: Parameters<DocumentRepository["add"]>[0]): StoredDocument => {
     const sha256 = sha256Of(document.text);
     const { lastInsertRowid } = insert.run(
       document.atMs,
@@ -46,16 +46,16 @@ export function documentsIn(database: Database): Documents {
     return { id: Number(lastInsertRowid), sha256, ...document };
   });
   const found = (row: DocumentRow | undefined): StoredDocument | undefined =>
-    row === undefined ? undefined : toDocument(row);
+    row === undefined ? undefined : rowToStoredDocument(row);
   return {
     add: (document) => add.immediate(document),
     get: (id) => found(one.get(id)),
     latest: () => found(last.get()),
-    list: () => all.all().map(toDocument),
+    list: () => all.all().map(rowToStoredDocument),
   };
 }
 
-export function toDocument(row: DocumentRow): StoredDocument {
+export function rowToStoredDocument(row: DocumentRow): StoredDocument {
   return {
     id: row.id,
     text: row.text,

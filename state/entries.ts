@@ -1,8 +1,8 @@
 import type { Database } from "./sqlite.ts";
 
-export type Stream = "operation" | "event" | "audit";
+export type EntryStream = "operation" | "event" | "audit";
 
-export interface Entry {
+export interface EntryRow {
   readonly seq: number;
   readonly at_ms: number;
   readonly boot_id: string;
@@ -11,38 +11,38 @@ export interface Entry {
   readonly data: string;
 }
 
-export interface NewEntry {
+export interface NewEntryRow {
   readonly atMs: number;
-  readonly stream: Stream;
+  readonly stream: EntryStream;
   readonly subject: string;
   readonly kind: string;
   readonly data: unknown;
 }
 
 /** The append-only table that stores operations, events and audit records. Only prune.ts and a reset delete from it. */
-export interface Entries {
-  append(entry: NewEntry): number;
+export interface EntryRepository {
+  append(entry: NewEntryRow): number;
   /** Returns the entries for one subject, oldest first. */
-  of(stream: Stream, subject: string): readonly Entry[];
+  of(stream: EntryStream, subject: string): readonly EntryRow[];
   /** Returns the entries of one stream after `seq`, oldest first. */
-  since(stream: Stream, seq: number, limit: number): readonly Entry[];
+  since(stream: EntryStream, seq: number, limit: number): readonly EntryRow[];
   /** Returns the most recent entries of one stream, oldest first. */
-  last(stream: Stream, limit: number): readonly Entry[];
+  last(stream: EntryStream, limit: number): readonly EntryRow[];
   /** Returns the sequence number of a subject's newest entry, or 0 if it has none. */
-  lastSeq(stream: Stream, subject: string): number;
+  lastSeq(stream: EntryStream, subject: string): number;
 }
 
-export function entriesIn(database: Database, bootId: string): Entries {
+export function createEntryRepository(database: Database, bootId: string): EntryRepository {
   const insert = database.prepare(
     "INSERT INTO entries (at_ms, boot_id, stream, subject, kind, data) VALUES (?, ?, ?, ?, ?, ?)",
   );
-  const of = database.prepare<[string, string], Entry>(
+  const of = database.prepare<[string, string], EntryRow>(
     "SELECT * FROM entries WHERE stream = ? AND subject = ? ORDER BY seq",
   );
-  const since = database.prepare<[string, number, number], Entry>(
+  const since = database.prepare<[string, number, number], EntryRow>(
     "SELECT * FROM entries WHERE stream = ? AND seq > ? ORDER BY seq LIMIT ?",
   );
-  const last = database.prepare<[string, number], Entry>(
+  const last = database.prepare<[string, number], EntryRow>(
     "SELECT * FROM (SELECT * FROM entries WHERE stream = ? ORDER BY seq DESC LIMIT ?) ORDER BY seq",
   );
   const lastSeq = database.prepare<[string, string], { seq: number | null }>(

@@ -9,9 +9,9 @@ import { fail } from "../lib/core/app-error.ts";
 import type { Paths } from "../lib/core/paths.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
-import { migrate } from "./migrate.ts";
-import type { State } from "./open.ts";
-import { stateIn } from "./open.ts";
+import { migrateDatabase } from "./migrate.ts";
+import type { NodeStateStore } from "./open.ts";
+import { createStateStore } from "./open.ts";
 import type { Database } from "./sqlite.ts";
 import { openDatabase } from "./sqlite.ts";
 
@@ -23,7 +23,7 @@ const PRESERVED_META_KEYS = ["schema", "installation", "time-floor-ms"];
  */
 const DISK_TABLES = ["owned", "volumes", "replacements"];
 
-export interface Erasure {
+export interface EraseOptions {
   readonly atMs: number;
   readonly isKeepingDisks: boolean;
   /** The message of the first event after the reset. */
@@ -32,10 +32,10 @@ export interface Erasure {
 
 export interface ErasableState {
   /** The state before erasing. Absent if the database cannot be read. */
-  readonly state?: State;
+  readonly state?: NodeStateStore;
   readonly isErased: () => boolean;
   /** Erases the database durably, so that the old content cannot be recovered from the file. */
-  readonly erase: (options: Erasure) => Result<void, AppError>;
+  readonly erase: (options: EraseOptions) => Result<void, AppError>;
   readonly close: () => void;
 }
 
@@ -43,26 +43,26 @@ export interface ErasableState {
  * Opens the database for a reset, whatever its condition, because a reset is also how a lost or damaged database is
  * recovered.
  */
-export function openErasable(paths: Pick<Paths, "database">): ErasableState {
+export function openErasableState(paths: Pick<Paths, "database">): ErasableState {
   const recreate = (): Database => {
     for (const suffix of ["-wal", "-shm", "-journal", ""]) rmSync(`${paths.database}${suffix}`, { force: true });
     const fresh = openDatabase(paths.database);
-    migrate(fresh);
+    migrateDatabase(fresh);
     return fresh;
   };
   return createErasableState(openReadable(paths.database), recreate);
 }
 
 /** Creates an in-memory ErasableState for tests. */
-export function memoryErasable(): ErasableState & { readonly state: State } {
+export function createInMemoryErasableState(): ErasableState & { readonly state: NodeStateStore } {
   const database = openDatabase(":memory:");
-  migrate(database);
-  return { ...createErasableState(database, () => database), state: stateIn(database) };
+  migrateDatabase(database);
+  return { ...createErasableState(database, () => database), state: createStateStore(database) };
 }
 
 function createErasableState(found: Database | undefined, recreate: () => Database): ErasableState {
   let database = found;
-  const state = database === undefined ? undefined : stateIn(database);
+  const state = database === undefined ? undefined : createStateStore(database);
   return {
     ...(state === undefined ? {} : { state }),
     isErased: () => database !== undefined && isErased(database),
@@ -88,7 +88,7 @@ function openReadable(path: string): Database | undefined {
     database = openDatabase(path);
     const [check] = database.pragma("quick_check(1)") as readonly { readonly quick_check: string }[];
     if (check?.quick_check === "ok") {
-      migrate(database);
+      migrateDatabase(database);
       return database;
     }
   } catch {
@@ -99,12 +99,12 @@ function openReadable(path: string): Database | undefined {
 }
 
 const isErased = (database: Database): boolean => {
-  const { claim, baseline, documents, meta } = stateIn(database);
+  const { claim, baseline, documents, meta } = createStateStore(database);
   const isUnclaimed = claim.get() === undefined && baseline.get() === undefined && documents.list().length === 0;
   return isUnclaimed && meta.get("held") !== undefined && meta.get("in-service-at-ms") === undefined;
 };
 
-function eraseDatabase(database: Database, { atMs, isKeepingDisks, message }: Erasure): void {
+function eraseDatabase(database: Database, { atMs, isKeepingDisks, message }: EraseOptions): void {
   // Overwrite deleted content, because documents may contain secrets.
   database.pragma("secure_delete = ON");
   const work = database.transaction(() => {
@@ -124,7 +124,7 @@ function eraseDatabase(database: Database, { atMs, isKeepingDisks, message }: Er
     database.exec("DELETE FROM replacements WHERE outcome IS NOT 'done'");
     database.exec(`DELETE FROM meta WHERE key NOT IN (${PRESERVED_META_KEYS.map((key) => `'${key}'`).join(", ")})`);
     for (const { sql } of triggers) database.exec(sql);
-    const { meta, events } = stateIn(database);
+    const { meta, events } = createStateStore(database);
     meta.set("held", String(atMs));
     events.add({ atMs, kind: "reset", severity: "info", message });
   });

@@ -1,7 +1,7 @@
-import type { Entries, Entry } from "./entries.ts";
+import type { EntryRepository, EntryRow } from "./entries.ts";
 import type { EventRecord } from "./model.ts";
 
-export interface Events {
+export interface EventRepository {
   add(event: Pick<EventRecord, "atMs" | "kind" | "severity" | "message">): EventRecord;
   since(seq: number, limit?: number): readonly EventRecord[];
   /** Returns the most recent events, oldest first. */
@@ -10,7 +10,7 @@ export interface Events {
 
 const LIMIT = 1000;
 
-export function eventsIn(entries: Entries): Events {
+export function createEventRepository(entries: EntryRepository): EventRepository {
   return {
     add({ atMs, kind, severity, message }) {
       const seq = entries.append({ atMs, stream: "event", subject: "", kind, data: { severity, message } });
@@ -21,7 +21,7 @@ export function eventsIn(entries: Entries): Events {
   };
 }
 
-function toEvent(entry: Entry): EventRecord {
+function toEvent(entry: EntryRow): EventRecord {
   const data = JSON.parse(entry.data) as Pick<EventRecord, "severity" | "message">;
   return { seq: entry.seq, atMs: entry.at_ms, kind: entry.kind, severity: data.severity, message: data.message };
 }

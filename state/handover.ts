@@ -1,5 +1,5 @@
-import type { HandoverCondition, HandoverDone } from "./model.ts";
-import type { Meta } from "./meta.ts";
+import type { HandoverCondition, CompletedHandover } from "./model.ts";
+import type { MetaRepository } from "./meta.ts";
 
 /**
  * Stores the status of the CNI handover to GitOps, and its result once it is complete. On a node in service, only a
@@ -9,9 +9,9 @@ export interface HandoverRepository {
   condition(): HandoverCondition | undefined;
   /** Updates the condition. `atMs` is kept if the status, reason and message are unchanged. */
   set(condition: HandoverCondition): void;
-  done(): HandoverDone | undefined;
+  done(): CompletedHandover | undefined;
   /** Records the completed handover and sets the condition to True. */
-  finish(done: HandoverDone): void;
+  finish(done: CompletedHandover): void;
   /** Clears the handover. Use it only when a first boot restarts before k0s has run, possibly for another cluster. */
   forget(): void;
 }
@@ -20,7 +20,7 @@ export interface HandoverRepository {
  * Creates the repository on top of the `meta` table, because each record is a single value that older releases can
  * ignore.
  */
-export function handoverIn(meta: Pick<Meta, "get" | "set" | "remove">): HandoverRepository {
+export function createHandoverRepository(meta: Pick<MetaRepository, "get" | "set" | "remove">): HandoverRepository {
   const read = <T>(key: "handover" | "handed-over"): T | undefined => {
     const text = meta.get(key);
     return text === undefined ? undefined : (JSON.parse(text) as T);

@@ -1,13 +1,13 @@
 import type { DiskIdentity } from "../lib/core/disk.ts";
 import type { StepBase } from "../lib/core/step.ts";
-import type { Intent } from "./model.ts";
+import type { StepIntent } from "./model.ts";
 import type { Database } from "./sqlite.ts";
 
 /** Stores the intent records of destructive steps. Each write is durable when the call returns. */
 export interface JournalRepository {
-  intents(): readonly Intent[];
+  intents(): readonly StepIntent[];
   /** Records an intent before its step runs, replacing any earlier one with the same step ID. */
-  open(intent: Intent): void;
+  open(intent: StepIntent): void;
   close(stepId: string, atMs: number): void;
   /** Deletes a step's intent, so that whatever the step created no longer counts as Corium's. */
   forget(stepId: string): void;
@@ -21,7 +21,7 @@ interface Row {
   readonly closed_at_ms: number | null;
 }
 
-export function journalIn(database: Database): JournalRepository {
+export function createJournalRepository(database: Database): JournalRepository {
   const all = database.prepare<[], Row>("SELECT * FROM journal ORDER BY opened_at_ms, step_id");
   const open = database.prepare(
     `INSERT INTO journal (step_id, kind, step, disks, opened_at_ms, closed_at_ms) VALUES (?, ?, ?, ?, ?, ?)
@@ -39,7 +39,7 @@ export function journalIn(database: Database): JournalRepository {
   };
 }
 
-function toIntent(row: Row): Intent {
+function toIntent(row: Row): StepIntent {
   return {
     stepId: row.step_id,
     step: JSON.parse(row.step) as StepBase,

@@ -64,7 +64,7 @@ export type MetaKey =
    */
   | "told-certificates";
 
-export interface Meta {
+export interface MetaRepository {
   get(key: MetaKey): string | undefined;
   set(key: MetaKey, value: string): void;
   remove(key: MetaKey): void;
@@ -74,7 +74,7 @@ export interface Meta {
   raiseTimeFloor(toMs: number): void;
 }
 
-export function metaIn(database: Database): Meta {
+export function createMetaRepository(database: Database): MetaRepository {
   const select = database.prepare<[string], { value: string }>("SELECT value FROM meta WHERE key = ?");
   const upsert = database.prepare(
     "INSERT INTO meta (key, value) VALUES (?, ?) ON CONFLICT (key) DO UPDATE SET value = excluded.value",

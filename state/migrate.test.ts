@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 
-import { migrate, schemaNumber } from "./migrate.ts";
+import { migrateDatabase, readSchemaVersion } from "./migrate.ts";
 import { MIGRATIONS } from "./migrations/list.ts";
 import type { Database } from "./sqlite.ts";
 import { openDatabase } from "./sqlite.ts";
@@ -25,7 +25,7 @@ function findBreakingChanges(migrations: typeof MIGRATIONS): readonly string[] {
   for (const [index, migration] of migrations.entries()) {
     if (migration.number !== index + 1) lost.push(`number ${migration.number} at place ${index + 1}`);
     if (/\b(DROP|RENAME)\b/i.test(migration.sql)) lost.push(`${migration.number} drops or renames`);
-    migrate(database, migrations.slice(0, index + 1));
+    migrateDatabase(database, migrations.slice(0, index + 1));
     const after = columns(database);
     for (const [column, type] of before) if (after.get(column) !== type) lost.push(`${column} is lost or retyped`);
     before = after;
@@ -48,14 +48,14 @@ test("migrations never drop, rename or retype anything", () => {
 
 test("a migration that fails leaves the old schema, and a newer schema is left alone", () => {
   const database = openDatabase(":memory:");
-  migrate(database);
+  migrateDatabase(database);
   const before = columns(database);
   const number = MIGRATIONS.length + 1;
   const broken = { number, sql: "CREATE TABLE extra (a TEXT) STRICT; CREATE TABLE extra (a TEXT) STRICT" };
-  expect(() => migrate(database, [...MIGRATIONS, broken])).toThrow();
+  expect(() => migrateDatabase(database, [...MIGRATIONS, broken])).toThrow();
   expect(columns(database)).toEqual(before);
-  migrate(database, [...MIGRATIONS, { number, sql: "CREATE TABLE extra (a TEXT) STRICT" }]);
-  migrate(database);
-  expect(schemaNumber(database)).toBe(number);
+  migrateDatabase(database, [...MIGRATIONS, { number, sql: "CREATE TABLE extra (a TEXT) STRICT" }]);
+  migrateDatabase(database);
+  expect(readSchemaVersion(database)).toBe(number);
   database.close();
 });

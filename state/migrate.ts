@@ -6,10 +6,10 @@ import type { Database } from "./sqlite.ts";
  * Updates the schema in one transaction, so that a power loss leaves the old schema intact. A schema newer than this
  * program, as after a rollback, is left alone because migrations only add.
  */
-export function migrate(database: Database, migrations: readonly Migration[] = MIGRATIONS): void {
+export function migrateDatabase(database: Database, migrations: readonly Migration[] = MIGRATIONS): void {
   const applyPending = database.transaction(() => {
     database.exec("CREATE TABLE IF NOT EXISTS meta (key TEXT PRIMARY KEY, value TEXT NOT NULL) STRICT");
-    const currentVersion = schemaNumber(database);
+    const currentVersion = readSchemaVersion(database);
     for (const migration of migrations.filter(({ number }) => number > currentVersion)) {
       database.exec(migration.sql);
       database
@@ -23,7 +23,7 @@ export function migrate(database: Database, migrations: readonly Migration[] = M
   applyPending.immediate();
 }
 
-export function schemaNumber(database: Database): number {
+export function readSchemaVersion(database: Database): number {
   const row = database.prepare<[], { value: string }>("SELECT value FROM meta WHERE key = 'schema'").get();
   return Number(row?.value ?? 0);
 }

@@ -64,11 +64,11 @@ export interface Operation {
   readonly endedAtMs?: number;
 }
 
-export const isOver = (phase: OperationPhase): boolean =>
+export const isOperationFinished = (phase: OperationPhase): boolean =>
   phase === "succeeded" || phase === "failed" || phase === "rolled-back" || phase === "cancelled";
 
 /** Formats the message for a client that tries to start an operation while this one is in progress. */
-export function inTheWay({ id, kind, phase }: Pick<Operation, "id" | "kind" | "phase">): string {
+export function formatOperationBusyMessage({ id, kind, phase }: Pick<Operation, "id" | "kind" | "phase">): string {
   const isWaiting = phase === "awaiting-confirmation";
   const what = isWaiting ? "waits to be confirmed; confirm or cancel it first" : "is running; wait for it";
   return `operation ${id} (${kind}) ${what}`;
@@ -98,7 +98,7 @@ export interface AuditRecord {
  * The journal record of a destructive step, written before it runs. The step may be repeated only on exactly these
  * disks and with the same UUIDs.
  */
-export interface Intent {
+export interface StepIntent {
   readonly stepId: string;
   readonly step: StepBase;
   readonly disks: readonly DiskIdentity[];
@@ -156,7 +156,7 @@ export interface HandoverCondition {
   readonly atMs: number;
 }
 
-export interface HandoverDone {
+export interface CompletedHandover {
   /** The name of the `manifests[]` entry that k0s no longer applies. */
   readonly stack: string;
   /** The directory where the stack's files are kept. */
@@ -164,7 +164,7 @@ export interface HandoverDone {
   readonly atMs: number;
 }
 
-export interface Claim {
+export interface NodeClaim {
   /** The operator CA, as a single PEM certificate. */
   readonly operatorCA: string;
   readonly fingerprint: string;

@@ -5,51 +5,51 @@ import { appError, fail } from "../lib/core/app-error.ts";
 import type { Paths } from "../lib/core/paths.ts";
 import type { Result } from "../lib/core/result.ts";
 import { err, ok } from "../lib/core/result.ts";
-import type { Audit } from "./audit.ts";
-import { auditIn } from "./audit.ts";
+import type { AuditRepository } from "./audit.ts";
+import { createAuditRepository } from "./audit.ts";
 import type { BaselineRepository } from "./baseline.ts";
-import { baselineIn } from "./baseline.ts";
+import { createBaselineRepository } from "./baseline.ts";
 import type { ClaimRepository } from "./claim.ts";
-import { claimIn } from "./claim.ts";
-import type { Documents } from "./documents.ts";
-import { documentsIn } from "./documents.ts";
-import { entriesIn } from "./entries.ts";
-import type { Events } from "./events.ts";
-import { eventsIn } from "./events.ts";
+import { createClaimRepository } from "./claim.ts";
+import type { DocumentRepository } from "./documents.ts";
+import { createDocumentRepository } from "./documents.ts";
+import { createEntryRepository } from "./entries.ts";
+import type { EventRepository } from "./events.ts";
+import { createEventRepository } from "./events.ts";
 import type { HandoverRepository } from "./handover.ts";
-import { handoverIn } from "./handover.ts";
+import { createHandoverRepository } from "./handover.ts";
 import type { JournalRepository } from "./journal.ts";
-import { journalIn } from "./journal.ts";
-import type { Meta } from "./meta.ts";
-import { metaIn } from "./meta.ts";
-import { migrate } from "./migrate.ts";
-import type { Operations } from "./operations.ts";
-import { operationsIn } from "./operations.ts";
-import type { OwnedRepository } from "./owned.ts";
-import { ownedIn } from "./owned.ts";
-import { processOwners, readBootId } from "./owners.ts";
-import { type Pruning, pruneEntries } from "./prune.ts";
-import type { Replacements } from "./replacements.ts";
-import { replacementsIn } from "./replacements.ts";
+import { createJournalRepository } from "./journal.ts";
+import type { MetaRepository } from "./meta.ts";
+import { createMetaRepository } from "./meta.ts";
+import { migrateDatabase } from "./migrate.ts";
+import type { OperationRepository } from "./operations.ts";
+import { createOperationRepository } from "./operations.ts";
+import type { OwnedStorageRepository } from "./owned.ts";
+import { createOwnedStorageRepository } from "./owned.ts";
+import { createProcessOwners, readBootId } from "./owners.ts";
+import { type PruneOptions, pruneEntries } from "./prune.ts";
+import type { DiskReplacementRepository } from "./replacements.ts";
+import { createDiskReplacementRepository } from "./replacements.ts";
 import type { Database } from "./sqlite.ts";
-import { isSqliteError, openDatabase, revisionOf } from "./sqlite.ts";
+import { isSqliteError, openDatabase, createRevisionReader } from "./sqlite.ts";
 
 /**
  * The node's persistent state. Every call is synchronous and is durable when it returns. A disk failure throws an error
  * that `isSqliteError` recognizes.
  */
-export interface State {
-  readonly operations: Operations;
-  readonly events: Events;
-  readonly audit: Audit;
+export interface NodeStateStore {
+  readonly operations: OperationRepository;
+  readonly events: EventRepository;
+  readonly audit: AuditRepository;
   readonly journal: JournalRepository;
-  readonly documents: Documents;
+  readonly documents: DocumentRepository;
   readonly baseline: BaselineRepository;
   readonly claim: ClaimRepository;
-  readonly owned: OwnedRepository;
-  readonly replacements: Replacements;
+  readonly owned: OwnedStorageRepository;
+  readonly replacements: DiskReplacementRepository;
   readonly handover: HandoverRepository;
-  readonly meta: Meta;
+  readonly meta: MetaRepository;
   readonly bootId: string;
   /** Returns a number that changes whenever the database does. Data that was read stays valid while it is unchanged. */
   revision(): number;
@@ -59,7 +59,7 @@ export interface State {
    * Deletes some of the oldest events, audit records and operations if there are too many. Returns the number of
    * entries deleted.
    */
-  prune(pruning: Pruning): number;
+  prune(pruning: PruneOptions): number;
   /** Writes a consistent copy of the database for a backup. Never copy the database, WAL and shm files directly. */
   snapshotTo(path: string): void;
   /** Checks that the database is readable. A failure makes the API return `503` and the status `degraded`. */
@@ -75,7 +75,7 @@ export interface State {
  * - `state-unmarked`: the database says in service but the marker is missing
  * - `state-corrupt` and `state-unreadable`
  */
-export function openState(paths: Pick<Paths, "database" | "marker">): Result<State, AppError> {
+export function openState(paths: Pick<Paths, "database" | "marker">): Result<NodeStateStore, AppError> {
   const isMarked = existsSync(paths.marker);
   // Check this before SQLite creates a new file, because an empty database would let anyone claim a node that is still
   // a cluster member.
@@ -92,8 +92,8 @@ export function openState(paths: Pick<Paths, "database" | "marker">): Result<Sta
         hint: RESCUE_HINT,
       });
     }
-    migrate(database);
-    const state = stateIn(database);
+    migrateDatabase(database);
+    const state = createStateStore(database);
     const consistent = checkMarker(paths, state, isMarked);
     if (consistent.ok) return ok(state);
     state.close();
@@ -116,18 +116,18 @@ export function openState(paths: Pick<Paths, "database" | "marker">): Result<Sta
  * Opens a database for which `openState` returns `no-baseline`, only for `baseline adopt`. The node's existing claim
  * still applies.
  */
-export function openWithoutBaseline(paths: Pick<Paths, "database" | "marker">): State | undefined {
+export function openStateWithoutBaseline(paths: Pick<Paths, "database" | "marker">): NodeStateStore | undefined {
   const opened = openState(paths);
   if (opened.ok) opened.value.close();
   if (opened.ok || opened.error.code !== "no-baseline") return undefined;
-  return stateIn(openDatabase(paths.database));
+  return createStateStore(openDatabase(paths.database));
 }
 
 /** Creates an in-memory state, for tests and for the API to use when the real database cannot be opened. */
-export function memoryState(): State {
+export function createInMemoryState(): NodeStateStore {
   const database = openDatabase(":memory:");
-  migrate(database);
-  return stateIn(database);
+  migrateDatabase(database);
+  return createStateStore(database);
 }
 
 const ADOPT_HINT =
@@ -135,24 +135,24 @@ const ADOPT_HINT =
 const RESCUE_HINT = "Kubernetes keeps running; restore a backup or reset the node at the console";
 
 /** Creates all repositories on one database connection. Unlike `openState`, it does not check the bootstrap marker. */
-export function stateIn(database: Database): State {
+export function createStateStore(database: Database): NodeStateStore {
   const bootId = readBootId();
-  const entries = entriesIn(database, bootId);
-  const meta = metaIn(database);
+  const entries = createEntryRepository(database, bootId);
+  const meta = createMetaRepository(database);
   return {
-    operations: operationsIn(database, entries, processOwners(bootId)),
-    events: eventsIn(entries),
-    audit: auditIn(entries),
-    journal: journalIn(database),
-    documents: documentsIn(database),
-    baseline: baselineIn(database),
-    claim: claimIn(database),
-    owned: ownedIn(database),
-    replacements: replacementsIn(database),
-    handover: handoverIn(meta),
+    operations: createOperationRepository(database, entries, createProcessOwners(bootId)),
+    events: createEventRepository(entries),
+    audit: createAuditRepository(entries),
+    journal: createJournalRepository(database),
+    documents: createDocumentRepository(database),
+    baseline: createBaselineRepository(database),
+    claim: createClaimRepository(database),
+    owned: createOwnedStorageRepository(database),
+    replacements: createDiskReplacementRepository(database),
+    handover: createHandoverRepository(meta),
     meta,
     bootId,
-    revision: revisionOf(database),
+    revision: createRevisionReader(database),
     transaction: (work) => database.transaction(work).immediate(),
     prune: (pruning) => pruneEntries(database, pruning),
     snapshotTo: (path) => void database.prepare("VACUUM INTO ?").run(path),
@@ -173,7 +173,7 @@ export function stateIn(database: Database): State {
  * `in-service-at-ms`. A power loss in between is recoverable: without the marker bootstrap continues, and a missing
  * `in-service-at-ms` is recorded now. Any other mismatch is damage.
  */
-function checkMarker(paths: Pick<Paths, "marker">, state: State, isMarked: boolean): Result<void, AppError> {
+function checkMarker(paths: Pick<Paths, "marker">, state: NodeStateStore, isMarked: boolean): Result<void, AppError> {
   const inService = state.meta.get("in-service-at-ms");
   if (!isMarked) {
     return inService === undefined

@@ -2,10 +2,10 @@ import { randomBytes } from "node:crypto";
 
 import type { Result } from "../lib/core/result.ts";
 import { err, ok } from "../lib/core/result.ts";
-import type { Entries, Entry } from "./entries.ts";
+import type { EntryRepository, EntryRow } from "./entries.ts";
 import type { Operation, OperationKind, OperationPhase, OperationStep, Requester } from "./model.ts";
-import { isOver } from "./model.ts";
-import type { Owners } from "./owners.ts";
+import { isOperationFinished } from "./model.ts";
+import type { ProcessOwners } from "./owners.ts";
 import type { Database } from "./sqlite.ts";
 
 export interface NewOperation {
@@ -21,7 +21,7 @@ export interface NewOperation {
 /**
  * Stores operations. Each change is appended as an entry, and an operation's state is derived by replaying its entries.
  */
-export interface Operations {
+export interface OperationRepository {
   /**
    * Starts an operation owned by this process. If another one is unfinished, in any process, it fails and returns that
    * one.
@@ -45,7 +45,7 @@ export interface Operations {
   message(id: string, message: string | undefined, atMs: number): void;
   phase(id: string, phase: OperationPhase, atMs: number): void;
   /** Finishes the operation and clears its message. Finishing it twice is a bug and throws. */
-  end(id: string, outcome: Outcome, atMs: number): Operation;
+  end(id: string, outcome: OperationOutcome, atMs: number): Operation;
   /** Returns the unfinished operations whose process is gone because of a crash or power loss. */
   abandoned(): readonly Operation[];
   /** Makes this process the owner of the operation. */
@@ -54,7 +54,7 @@ export interface Operations {
   revision(id: string): number;
 }
 
-export interface Outcome {
+export interface OperationOutcome {
   readonly phase: "succeeded" | "failed" | "rolled-back" | "cancelled";
   readonly failureReason?: string;
 }
@@ -72,11 +72,15 @@ interface ReplayedOperation {
   readonly owner: string;
 }
 
-export const LIST_LIMIT = 50;
+export const DEFAULT_OPERATION_LIST_LIMIT = 50;
 /** Operation IDs use Crockford's base32 alphabet, which has no characters that are easily confused. */
 const ID_ALPHABET = "0123456789abcdefghjkmnpqrstvwxyz";
 
-export function operationsIn(database: Database, entries: Entries, owners: Owners): Operations {
+export function createOperationRepository(
+  database: Database,
+  entries: EntryRepository,
+  owners: ProcessOwners,
+): OperationRepository {
   const ids = database.prepare<[number, number], { id: string }>(
     "SELECT id FROM operations WHERE first_seq < ? ORDER BY first_seq DESC LIMIT ?",
   );
@@ -92,7 +96,7 @@ export function operationsIn(database: Database, entries: Entries, owners: Owner
   );
   const append = (id: string, change: Change, atMs: number): void => {
     const { kind, ...data } = change;
-    const isEnd = change.kind === "phase" && isOver(change.phase);
+    const isEnd = change.kind === "phase" && isOperationFinished(change.phase);
     entries.append({ atMs, stream: "operation", subject: id, kind: isEnd ? "over" : kind, data });
   };
   const fold = (id: string): ReplayedOperation | undefined => foldEntries(entries.of("operation", id));
@@ -124,8 +128,8 @@ export function operationsIn(database: Database, entries: Entries, owners: Owner
     append(operation.id, { kind: "owner", owner: owners.self }, input.atMs);
     return ok(operation);
   });
-  const end = database.transaction((id: string, outcome: Outcome, atMs: number): Operation => {
-    if (isOver(requireOperation(id).phase)) throw new Error(`operation ${id} is over already`);
+  const end = database.transaction((id: string, outcome: OperationOutcome, atMs: number): Operation => {
+    if (isOperationFinished(requireOperation(id).phase)) throw new Error(`operation ${id} is over already`);
     append(id, { kind: "phase", ...outcome }, atMs);
     return requireOperation(id);
   });
@@ -133,7 +137,7 @@ export function operationsIn(database: Database, entries: Entries, owners: Owner
   return {
     begin: (input) => begin.immediate(input),
     get: (id) => fold(id)?.operation,
-    list(limit = LIST_LIMIT, after) {
+    list(limit = DEFAULT_OPERATION_LIST_LIMIT, after) {
       const before = after === undefined ? Number.MAX_SAFE_INTEGER : (entries.of("operation", after)[0]?.seq ?? 0);
       return ids.all(before, limit).map(({ id }) => requireOperation(id));
     },
@@ -158,7 +162,7 @@ export function operationsIn(database: Database, entries: Entries, owners: Owner
   };
 }
 
-function foldEntries(rows: readonly Entry[]): ReplayedOperation | undefined {
+function foldEntries(rows: readonly EntryRow[]): ReplayedOperation | undefined {
   let folded: ReplayedOperation | undefined;
   for (const row of rows) {
     const kind = row.kind === "over" ? "phase" : row.kind;
@@ -193,7 +197,7 @@ function applyChange(
         owner,
       };
     case "phase": {
-      if (!isOver(change.phase)) return { operation: { ...operation, phase: change.phase }, owner };
+      if (!isOperationFinished(change.phase)) return { operation: { ...operation, phase: change.phase }, owner };
       const reason = change.failureReason === undefined ? {} : { failureReason: change.failureReason };
       return { operation: { ...withoutMessage, phase: change.phase, endedAtMs: atMs, ...reason }, owner };
     }

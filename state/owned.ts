@@ -2,7 +2,7 @@ import type { DiskIdentity, OwnedStorage } from "../lib/core/disk.ts";
 import type { Database } from "./sqlite.ts";
 
 /** Stores the disks, arrays and volumes that Corium created. */
-export interface OwnedRepository {
+export interface OwnedStorageRepository {
   list(): readonly OwnedStorage[];
   /** Records a storage object, replacing any record with the same kind and name. */
   put(storage: OwnedStorage): void;
@@ -17,7 +17,7 @@ interface Row {
   readonly disks: string;
 }
 
-export function ownedIn(database: Database): OwnedRepository {
+export function createOwnedStorageRepository(database: Database): OwnedStorageRepository {
   const all = database.prepare<[], Row>(
     `SELECT kind, name, uuid, filesystem_uuid, disks FROM owned
      UNION ALL SELECT 'luks', name, uuid, filesystem_uuid, disks FROM volumes ORDER BY kind, name`,

@@ -2,19 +2,19 @@ import type { DiskIdentity, ReplacedDisk } from "../lib/core/disk.ts";
 import type { Database } from "./sqlite.ts";
 
 /** A request to replace one disk of a RAID array. */
-export interface Replacement extends ReplacedDisk {
+export interface DiskReplacement extends ReplacedDisk {
   readonly id: number;
   /** True if existing data on the new disk may be destroyed. */
   readonly isWipeAllowed: boolean;
   readonly begunAtMs: number;
 }
 
-export interface Replacements {
+export interface DiskReplacementRepository {
   /** Returns the ID that the next replacement will get. */
   nextId(): number;
-  begin(replacement: Omit<Replacement, "id">): Replacement;
+  begin(replacement: Omit<DiskReplacement, "id">): DiskReplacement;
   /** Returns the unfinished replacement. There is at most one. */
-  open(): Replacement | undefined;
+  open(): DiskReplacement | undefined;
   end(id: number, outcome: "done" | "failed", atMs: number): void;
   /** Returns the completed replacements, oldest first. */
   done(): readonly ReplacedDisk[];
@@ -31,7 +31,7 @@ interface Row {
   readonly begun_at_ms: number;
 }
 
-export function replacementsIn(database: Database): Replacements {
+export function createDiskReplacementRepository(database: Database): DiskReplacementRepository {
   const last = database.prepare<[], { id: number | null }>("SELECT max(id) AS id FROM replacements");
   const open = database.prepare<[], Row>("SELECT * FROM replacements WHERE outcome IS NULL ORDER BY id DESC LIMIT 1");
   const done = database.prepare<[], Row>("SELECT * FROM replacements WHERE outcome = 'done' ORDER BY id");
@@ -56,7 +56,7 @@ export function replacementsIn(database: Database): Replacements {
   };
 }
 
-const toReplacement = (row: Row): Replacement => ({
+const toReplacement = (row: Row): DiskReplacement => ({
   id: row.id,
   array: row.array_name,
   device: row.device,

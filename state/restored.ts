@@ -1,8 +1,8 @@
-import type { Meta } from "./meta.ts";
-import type { HandoverDone } from "./model.ts";
+import type { MetaRepository } from "./meta.ts";
+import type { CompletedHandover } from "./model.ts";
 
 /** The record of the last restore onto this node. A reset erases it. */
-export interface Restored {
+export interface RestoreRecord {
   readonly datastore: "etcd" | "sqlite";
   /** When the restored backup was made. */
   readonly backupAtMs?: number;
@@ -14,12 +14,12 @@ export interface Restored {
    */
   readonly former: readonly { readonly name: string; readonly address: string }[];
   /** Present only for a restore at first boot, which continues from the backup's data instead of creating a cluster. */
-  readonly firstBoot?: { readonly isUnpacked: boolean; readonly handedOver?: HandoverDone };
+  readonly firstBoot?: { readonly isUnpacked: boolean; readonly handedOver?: CompletedHandover };
   /** Absent in records from older releases, which did not wait for workloads. */
-  readonly workload?: AwaitedWorkload;
+  readonly workload?: WorkloadRecovery;
 }
 
-export interface AwaitedWorkload {
+export interface WorkloadRecovery {
   /** When the restore began. Any Kubernetes status older than this comes from the backup. */
   readonly sinceMs: number;
   /** The Nodes and workloads that were already down when the backup was made. */
@@ -30,16 +30,16 @@ export interface AwaitedWorkload {
   readonly hints?: readonly string[];
 }
 
-export function readRestored(meta: Pick<Meta, "get">): Restored | undefined {
+export function readRestoreRecord(meta: Pick<MetaRepository, "get">): RestoreRecord | undefined {
   const text = meta.get("restored");
-  return text === undefined ? undefined : (JSON.parse(text) as Restored);
+  return text === undefined ? undefined : (JSON.parse(text) as RestoreRecord);
 }
 
-export const recordRestored = (meta: Pick<Meta, "set">, restored: Restored): void =>
+export const writeRestoreRecord = (meta: Pick<MetaRepository, "set">, restored: RestoreRecord): void =>
   meta.set("restored", JSON.stringify(restored));
 
 /** The timestamps that decide which of two controllers with the same cluster CA has stale data and must be fenced. */
-export interface Dates {
+export interface ClusterDataTimestamps {
   /** The time of the controller's first boot, last restore or last unfencing. */
   readonly sinceMs: number;
   /** Present only once a restore onto this node can no longer be rolled back. */
@@ -47,21 +47,32 @@ export interface Dates {
 }
 
 /** Returns the timestamps of this node's cluster data, or undefined until the node is in service. */
-export function readDates(meta: Pick<Meta, "get">): Dates | undefined {
+export function readClusterDataTimestamps(meta: Pick<MetaRepository, "get">): ClusterDataTimestamps | undefined {
   const [inService, text] = [meta.get("in-service-at-ms"), meta.get("data-dates")];
   if (inService === undefined) return undefined;
-  return text === undefined ? { sinceMs: Number(inService) } : (JSON.parse(text) as Dates);
+  return text === undefined ? { sinceMs: Number(inService) } : (JSON.parse(text) as ClusterDataTimestamps);
 }
 
 /**
  * Records the time of a restore; call it after `writeRestoreRecord`. Regardless of the clock, the time is later than
  * both the backup and the data that it replaces.
  */
-export function dateRestore(meta: Pick<Meta, "get" | "set">, nowMs: number): void {
-  const { backupAtMs = 0, workload } = readRestored(meta) ?? {};
-  const atMs = Math.max(nowMs, workload?.sinceMs ?? 0, backupAtMs + 1, (readDates(meta)?.sinceMs ?? 0) + 1);
-  meta.set("data-dates", JSON.stringify({ sinceMs: atMs, restore: { atMs, backupAtMs } } satisfies Dates));
+export function recordRestoreTime(meta: Pick<MetaRepository, "get" | "set">, nowMs: number): void {
+  const { backupAtMs = 0, workload } = readRestoreRecord(meta) ?? {};
+  const atMs = Math.max(
+    nowMs,
+    workload?.sinceMs ?? 0,
+    backupAtMs + 1,
+    (readClusterDataTimestamps(meta)?.sinceMs ?? 0) + 1,
+  );
+  meta.set(
+    "data-dates",
+    JSON.stringify({ sinceMs: atMs, restore: { atMs, backupAtMs } } satisfies ClusterDataTimestamps),
+  );
 }
 
-export const recordOverruling = (meta: Pick<Meta, "get" | "set">, sinceMs: number): void =>
-  meta.set("data-dates", JSON.stringify({ ...readDates(meta), sinceMs } satisfies Dates));
+export const recordUnfenceTime = (meta: Pick<MetaRepository, "get" | "set">, sinceMs: number): void =>
+  meta.set(
+    "data-dates",
+    JSON.stringify({ ...readClusterDataTimestamps(meta), sinceMs } satisfies ClusterDataTimestamps),
+  );

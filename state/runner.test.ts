@@ -2,15 +2,15 @@ import { expect, test } from "bun:test";
 
 import { err } from "../lib/core/result.ts";
 import type { OperationKind } from "./model.ts";
-import { memoryState } from "./open.ts";
-import { beginRun, closeCutOff } from "./runner.ts";
+import { createInMemoryState } from "./open.ts";
+import { beginOperation, finishInterruptedOperations } from "./runner.ts";
 
 const STEP = { id: "one", title: "the only step" };
 
 function begin(kind: OperationKind) {
-  const state = memoryState();
+  const state = createInMemoryState();
   const ports = { host: { clock: { nowMs: () => 1 } }, state, version: "1" };
-  const beginAnother = () => beginRun(ports, kind, { kind: "local" }, [STEP]);
+  const beginAnother = () => beginOperation(ports, kind, { kind: "local" }, [STEP]);
   const run = beginAnother();
   if (!run.ok) throw new Error("busy");
   return { state, again: beginAnother, run: run.value, recorded: () => state.operations.get(run.value.id) };
@@ -42,7 +42,7 @@ test.each([
   for (const kind of kinds.split(" ")) {
     const { state, recorded } = begin(kind as OperationKind);
     const operations = { ...state.operations, abandoned: () => state.operations.list() };
-    closeCutOff({ ...state, operations }, 2, { isResetting: false });
+    finishInterruptedOperations({ ...state, operations }, 2, { isResetting: false });
     expect(recorded()).toMatchObject({ kind, phase });
   }
 });

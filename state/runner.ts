@@ -13,9 +13,9 @@
 import type { Clock } from "../lib/core/ports.ts";
 import { err, ok, type Result } from "../lib/core/result.ts";
 import type { NewEvent, Operation, OperationKind, OperationStep, Requester } from "./model.ts";
-import { inTheWay } from "./model.ts";
-import type { State } from "./open.ts";
-import type { Outcome } from "./operations.ts";
+import { formatOperationBusyMessage } from "./model.ts";
+import type { NodeStateStore } from "./open.ts";
+import type { OperationOutcome } from "./operations.ts";
 
 interface InterruptionPolicy {
   /** The record that the daemon checks before k0s starts, to roll the operation back or finish it. */
@@ -26,10 +26,11 @@ interface InterruptionPolicy {
    * Decides the outcome of an operation that is still open after recovery. With `goes-on`, the code that started it
    * resumes it.
    */
-  readonly fate: (state: State, isResetting: boolean) => "goes-on" | "succeeded" | "failed";
+  readonly fate: (state: NodeStateStore, isResetting: boolean) => "goes-on" | "succeeded" | "failed";
 }
 
-const untilInService = ({ meta }: State) => (meta.get("in-service-at-ms") === undefined ? "goes-on" : "succeeded");
+const untilInService = ({ meta }: NodeStateStore) =>
+  meta.get("in-service-at-ms") === undefined ? "goes-on" : "succeeded";
 
 const INTERRUPTION_POLICIES: Readonly<Record<OperationKind, InterruptionPolicy>> = {
   install: { fate: untilInService },
@@ -58,15 +59,15 @@ const INTERRUPTION_POLICIES: Readonly<Record<OperationKind, InterruptionPolicy>>
   enroll: { fate: () => "failed" },
 };
 
-export interface RunnerPorts {
+export interface OperationRunnerPorts {
   readonly host: { readonly clock: Pick<Clock, "nowMs"> };
-  readonly state: Pick<State, "operations" | "events">;
+  readonly state: Pick<NodeStateStore, "operations" | "events">;
 }
 
 type Step = Pick<OperationStep, "id" | "title">;
 
 /** A handle with which the executing code reports an operation's steps, progress and outcome. */
-export interface Run {
+export interface OperationHandle {
   readonly id: string;
   /** Replaces the operation's list of steps once it is known. */
   readonly plan: (steps: readonly Step[]) => void;
@@ -76,20 +77,20 @@ export interface Run {
   /** Sets the progress message. `undefined` clears it. */
   readonly report: (message: string | undefined) => void;
   readonly phase: (phase: "running" | "awaiting-confirmation") => void;
-  readonly end: (outcome: Outcome, event?: NewEvent) => void;
+  readonly end: (outcome: OperationOutcome, event?: NewEvent) => void;
   readonly succeed: (event?: NewEvent) => void;
   readonly fail: (failureReason: string, event?: NewEvent) => void;
 }
 
 /** The result of requesting a background operation: either it started, or another operation is in progress. */
-export type Begun =
+export type OperationStartResult =
   | { readonly kind: "begun"; readonly operation: string; readonly ended: Promise<void> }
   | { readonly kind: "busy"; readonly operation: string; readonly message: string };
 
-export const busyWith = (running: Operation): Begun => ({
+export const operationBusyResult = (running: Operation): OperationStartResult => ({
   kind: "busy",
   operation: running.id,
-  message: inTheWay(running),
+  message: formatOperationBusyMessage(running),
 });
 
 const pending = (steps: readonly Step[]): readonly OperationStep[] =>
@@ -99,28 +100,28 @@ const pending = (steps: readonly Step[]): readonly OperationStep[] =>
  * Starts an operation and returns its handle. If another one is in progress, that one is returned as the error.
  * `version` is the Corium version.
  */
-export function beginRun(
-  ports: RunnerPorts & { readonly version: string },
+export function beginOperation(
+  ports: OperationRunnerPorts & { readonly version: string },
   kind: OperationKind,
   requester: Requester,
   steps: readonly Step[] = [],
-): Result<Run, Operation> {
+): Result<OperationHandle, Operation> {
   const { host, state, version } = ports;
   const started = state.operations.begin({ kind, requester, version, steps: pending(steps), atMs: host.clock.nowMs() });
-  return started.ok ? ok(runOf(ports, started.value.id)) : err(started.error.running);
+  return started.ok ? ok(getOperationHandle(ports, started.value.id)) : err(started.error.running);
 }
 
 /** Makes this process the owner of an operation that another process started. */
-export function takeOver(ports: RunnerPorts, id: string): Run {
+export function takeOverOperation(ports: OperationRunnerPorts, id: string): OperationHandle {
   ports.state.operations.adopt(id, ports.host.clock.nowMs());
-  return runOf(ports, id);
+  return getOperationHandle(ports, id);
 }
 
 /** Returns a handle for an open operation without changing its owner. */
-export function runOf({ host: { clock }, state }: RunnerPorts, id: string): Run {
-  const onStep: Run["onStep"] = (step, stepState) =>
+export function getOperationHandle({ host: { clock }, state }: OperationRunnerPorts, id: string): OperationHandle {
+  const onStep: OperationHandle["onStep"] = (step, stepState) =>
     state.operations.step(id, { id: step.id, title: step.title, state: stepState }, clock.nowMs());
-  const end: Run["end"] = (outcome, event) => {
+  const end: OperationHandle["end"] = (outcome, event) => {
     const atMs = clock.nowMs();
     state.operations.end(id, outcome, atMs);
     if (event !== undefined) state.events.add({ atMs, ...event });
@@ -147,20 +148,22 @@ export function runOf({ host: { clock }, state }: RunnerPorts, id: string): Run 
  * Lists the open operations whose process is gone, each with its interruption policy. A kind from a newer release has
  * no policy.
  */
-export const cutOff = (state: Pick<State, "operations">): readonly (Operation & Partial<InterruptionPolicy>)[] =>
+export const listInterruptedOperations = (
+  state: Pick<NodeStateStore, "operations">,
+): readonly (Operation & Partial<InterruptionPolicy>)[] =>
   state.operations.abandoned().map((operation) => ({ ...operation, ...INTERRUPTION_POLICIES[operation.kind] }));
 
 /** Finishes the interrupted operations that will not be resumed, so that they do not block new ones. */
-export function closeCutOff(
-  state: State,
+export function finishInterruptedOperations(
+  state: NodeStateStore,
   nowMs: number,
   {
     isResetting,
     only = () => true,
   }: { readonly isResetting: boolean; readonly only?: (operation: Operation) => boolean },
 ): void {
-  for (const { id, kind, message, fate } of cutOff(state).filter(only)) {
-    const run = runOf({ host: { clock: { nowMs: () => nowMs } }, state }, id);
+  for (const { id, kind, message, fate } of listInterruptedOperations(state).filter(only)) {
+    const run = getOperationHandle({ host: { clock: { nowMs: () => nowMs } }, state }, id);
     const outcome = fate?.(state, isResetting);
     if (outcome === "succeeded") run.succeed();
     if (outcome !== "failed") continue;
@@ -170,7 +173,7 @@ export function closeCutOff(
 }
 
 /** Wraps the state so that `listener` is called after this process finishes an operation. */
-export const onOperationEnd = (state: State, listener: () => void): State => ({
+export const withOperationEndListener = (state: NodeStateStore, listener: () => void): NodeStateStore => ({
   ...state,
   operations: {
     ...state.operations,

@@ -7,7 +7,7 @@ import { dirname } from "node:path";
 
 import type SqliteDatabase from "better-sqlite3";
 
-import { forNow } from "../lib/core/last.ts";
+import { memoizeForCurrentTick } from "../lib/core/last.ts";
 
 export type Database = SqliteDatabase.Database;
 
@@ -58,10 +58,10 @@ export function openDatabase(path: string): Database {
  * event-loop event for other connections. Inside a transaction it returns NaN, because the transaction may still roll
  * back.
  */
-export function revisionOf(database: Database): () => number {
+export function createRevisionReader(database: Database): () => number {
   const dataVersion = database.prepare<[], number>("PRAGMA data_version").pluck();
   // Cache the result, because this query takes a file lock.
-  const externalVersion = forNow(() => Number(dataVersion.get()));
+  const externalVersion = memoizeForCurrentTick(() => Number(dataVersion.get()));
   const ownChanges = database.prepare<[], number>("SELECT total_changes()").pluck();
   return () => (database.inTransaction ? Number.NaN : externalVersion() + Number(ownChanges.get()));
 }

@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { nodePaths } from "../lib/core/paths.ts";
 import type { Paths } from "../lib/core/paths.ts";
 import type { Requester } from "./model.ts";
-import type { State } from "./open.ts";
-import { openState, openWithoutBaseline } from "./open.ts";
+import type { NodeStateStore } from "./open.ts";
+import { openState, openStateWithoutBaseline } from "./open.ts";
 import { openDatabase } from "./sqlite.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -15,7 +15,7 @@ setDefaultTimeout(120_000);
 
 let directory = "";
 let paths: Paths;
-const opened: State[] = [];
+const opened: NodeStateStore[] = [];
 
 beforeEach(async () => {
   directory = await fs.mkdtemp(join(tmpdir(), "corium-state-"));
@@ -26,7 +26,7 @@ afterEach(async () => {
   await fs.rm(directory, { recursive: true, force: true });
 });
 
-function open(): State {
+function open(): NodeStateStore {
   const state = openState(paths);
   if (!state.ok) throw new Error(state.error.message);
   opened.push(state.value);
@@ -45,10 +45,10 @@ const alice: Requester = {
   fingerprint: "SHA256:x",
   address: "10.0.0.1",
 };
-const begin = (state: State, atMs = 1) =>
+const begin = (state: NodeStateStore, atMs = 1) =>
   state.operations.begin({ kind: "apply", requester: alice, version: "1.0.0", atMs });
 
-function withBaseline(state: State): void {
+function withBaseline(state: NodeStateStore): void {
   const document = state.documents.add({ text: "role: single\n", atMs: 5, requester: local, origin: "apply" });
   state.baseline.set({
     document,
@@ -78,7 +78,7 @@ test("the database has mode 0600 in a 0700 directory, and uses WAL with synchron
 describe("operations", () => {
   test("derives an operation's state from its entries", () => {
     const { operations } = open();
-    const begun = begin({ operations } as State, 10);
+    const begun = begin({ operations } as NodeStateStore, 10);
     if (!begun.ok) throw new Error("busy");
     const { id } = begun.value;
     operations.plan(id, [{ id: "a", title: "do a", state: "pending" }], 11, "hash");
@@ -250,12 +250,12 @@ describe("marker and database (invariant 3)", () => {
     await mark();
     expect(openOutcome()).toBe("no-baseline");
     // The node's operator may adopt a baseline, unless the node was reset.
-    const incomplete = openWithoutBaseline(paths);
+    const incomplete = openStateWithoutBaseline(paths);
     expect(incomplete?.baseline.get()).toBeUndefined();
     incomplete?.meta.set("held", "1");
     incomplete?.close();
     expect(openOutcome()).toBe("state-lost");
-    expect(openWithoutBaseline(paths)).toBeUndefined();
+    expect(openStateWithoutBaseline(paths)).toBeUndefined();
   });
 
   test("allows a missing marker during bootstrap, but not once the node is in service", async () => {

@@ -8,40 +8,40 @@ import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect } from "node:tls";
 import { realRandom } from "../lib/host/random.ts";
-import { mintNode } from "../lib/pki/issue.ts";
-import { mintServer } from "./support/mint-server.ts";
+import { createNodeCertificate } from "../lib/pki/issue.ts";
+import { createLegacyServerCertificate } from "./support/mint-server.ts";
 import { testNeeding } from "./runner/needs.ts";
-import { type Daemon, daemonProgram } from "./support/daemon.ts";
+import { type TestDaemon, createDaemonHarness } from "./support/daemon.ts";
 import { type FakeHost, fakeHost } from "./support/fake-host.ts";
-import { commandsOf, readGuide } from "./support/guides.ts";
-import { type Ran, runCctl } from "./support/run-cctl.ts";
-import { request } from "./fuzz/tls-client.ts";
+import { parseBlockCommands, readGuideCodeBlocks } from "./support/guides.ts";
+import { type CctlResult, runCctl } from "./support/run-cctl.ts";
+import { sendRawTlsRequests } from "./fuzz/tls-client.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const program = daemonProgram();
+const program = createDaemonHarness();
 beforeAll(() => program.build(), 120_000);
 afterAll(() => program.dispose());
 
 interface ClaimedNode {
-  readonly daemon: Daemon;
+  readonly daemon: TestDaemon;
   readonly operator: FakeHost;
-  readonly cctl: (line: string) => Promise<Ran>;
+  readonly cctl: (line: string) => Promise<CctlResult>;
 }
 
 /** Starts a daemon and enrolls it as `node1`. */
 async function startClaimedNode(stateDir?: string): Promise<ClaimedNode> {
   const daemon = await program.start(stateDir);
   const operator = fakeHost({ nowMs: Date.now() });
-  const cctl = (line: string): Promise<Ran> => runCctl(operator, line.split(" "));
+  const cctl = (line: string): Promise<CctlResult> => runCctl(operator, line.split(" "));
   await cctl("pki init");
   const proof = `--code ${daemon.enrolment().code} --fingerprint ${daemon.fingerprint}`;
   expect((await cctl(`enroll 127.0.0.1:${daemon.port} ${proof} --name node1`)).status).toBe(0);
   return { daemon, operator, cctl };
 }
 
-async function withCertificate(mint: typeof mintServer, nowMs: number): Promise<string> {
+async function withCertificate(mint: typeof createLegacyServerCertificate, nowMs: number): Promise<string> {
   const stateDir = program.newStateDir();
   const pair = await mint({ hostname: "corium", nowMs, random: realRandom });
   mkdirSync(join(stateDir, "api"), { recursive: true });
@@ -49,20 +49,24 @@ async function withCertificate(mint: typeof mintServer, nowMs: number): Promise<
   return stateDir;
 }
 
-const page = await readGuide("docs/monitoring.md");
+const page = await readGuideCodeBlocks("docs/monitoring.md");
 const findCodeBlock = (start: string): string =>
   page.find(({ text }) => text.startsWith(start))?.text ?? "no such block";
 const NEXT_YEAR_MS = Date.now() + 365 * 86_400_000;
 
 for (const [what, stateDir, name] of [
   ["a new node", async () => undefined, /^[0-9a-f]{16}\.corium\.internal$/],
-  ["a node whose clock was a year ahead", () => withCertificate(mintNode, NEXT_YEAR_MS), /\.corium\.internal$/],
-  ["a node of the first release", () => withCertificate(mintServer, Date.now()), /^corium$/],
+  [
+    "a node whose clock was a year ahead",
+    () => withCertificate(createNodeCertificate, NEXT_YEAR_MS),
+    /\.corium\.internal$/,
+  ],
+  ["a node of the first release", () => withCertificate(createLegacyServerCertificate, Date.now()), /^corium$/],
 ] as const) {
   testNeeding(["curl"], `the documented curl command verifies ${what}, and no other`, async () => {
     const { daemon, operator, cctl } = await startClaimedNode(await stateDir());
     let printed = "";
-    for (const [, ...argv] of page.filter(({ kind }) => kind === "sh").flatMap(commandsOf)) {
+    for (const [, ...argv] of page.filter(({ kind }) => kind === "sh").flatMap(parseBlockCommands)) {
       const result = await cctl(argv.join(" "));
       expect([argv, result.status, result.err]).toEqual([argv, 0, ""]);
       printed = result.out;
@@ -92,7 +96,7 @@ for (const [what, stateDir, name] of [
 }
 
 test("reports that curl cannot use an old certificate dated by a wrong clock", async () => {
-  const { daemon, cctl } = await startClaimedNode(await withCertificate(mintServer, NEXT_YEAR_MS));
+  const { daemon, cctl } = await startClaimedNode(await withCertificate(createLegacyServerCertificate, NEXT_YEAR_MS));
   const result = await cctl("pki export node1");
   expect([result.status, result.err]).toEqual([1, expect.stringContaining("was made by a wrong clock")]);
   await program.stop(daemon);
@@ -159,7 +163,7 @@ test("revocation closes the certificate's open connections before responding, an
   await program.stop(daemon, "SIGKILL");
   const again = await program.start(daemon.stateDir);
   const statusOf = async (credentials: typeof bob) =>
-    (await request({ port: again.port, credentials }, ["GET /v1/health"]))[0]?.status;
+    (await sendRawTlsRequests({ port: again.port, credentials }, ["GET /v1/health"]))[0]?.status;
   expect([await statusOf(bob), await statusOf(eve), again.fingerprint]).toEqual([401, 200, daemon.fingerprint]);
   const serial = new X509Certificate(bob.certificate).serialNumber.toLowerCase();
   expect((await again.get("/v1/ca/revoked")).body).toMatchObject({

@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from "bun:test";
 import { join } from "node:path";
-import { findSources } from "./runner/files.ts";
+import { findRepositoryFiles } from "./runner/files.ts";
 
 const root = join(import.meta.dir, "..");
 
@@ -239,7 +239,7 @@ const lineCounts = (sources: Sources): (readonly [string, number])[] =>
 
 async function readSources(): Promise<Sources> {
   const sources = new Map<string, string>();
-  for (const file of [...findSources(root, ".ts"), ...findSources(root, ".tsx")]) {
+  for (const file of [...findRepositoryFiles(root, ".ts"), ...findRepositoryFiles(root, ".tsx")]) {
     sources.set(file, await Bun.file(join(root, file)).text());
   }
   return new Map([...sources].sort(([a], [b]) => (a < b ? -1 : 1)));

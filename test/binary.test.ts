@@ -3,8 +3,8 @@ import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { compile } from "../iso/compile.ts";
-import { servedBy } from "./support/ui.ts";
+import { compileBinary } from "../iso/compile.ts";
+import { parseUiStartupOutput } from "./support/ui.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -13,7 +13,7 @@ const directory = mkdtempSync(join(tmpdir(), "corium-binary-"));
 const corium = join(directory, "corium");
 
 beforeAll(() => {
-  compile(join(import.meta.dir, "../main.ts"), corium, "1.2.3");
+  compileBinary(join(import.meta.dir, "../main.ts"), corium, "1.2.3");
   symlinkSync("corium", join(directory, "cctl"));
 }, 120_000);
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
@@ -62,7 +62,7 @@ describe("the binary", () => {
       stdout: "pipe",
     });
     try {
-      const { origin } = servedBy(new TextDecoder().decode((await ui.stdout.getReader().read()).value));
+      const { origin } = parseUiStartupOutput(new TextDecoder().decode((await ui.stdout.getReader().read()).value));
       expect(await (await fetch(`${origin}/page.js`)).text()).toContain("Load what it runs");
       expect(await (await fetch(`${origin}/page.css`)).text()).toContain("prefers-color-scheme");
     } finally {

@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { parseDocument } from "../config/load.ts";
 import { formatFinding } from "../lib/core/finding.ts";
-import { readCases } from "./support/cases.ts";
+import { readCaseTable } from "./support/cases.ts";
 
 interface Case {
   readonly name: string;
@@ -14,7 +14,7 @@ interface Case {
 }
 
 const NOW = Date.UTC(2030, 5, 1);
-const cases = readCases<Case>("config");
+const cases = readCaseTable<Case>("config");
 
 /** Returns the differences between the parser's result and the expected one. The list is empty if they match. */
 function findMismatches(testCase: Case): readonly string[] {

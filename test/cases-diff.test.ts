@@ -6,9 +6,9 @@ import { join } from "node:path";
 import type { CommandIo } from "../lib/core/command.ts";
 import { diffCommand } from "../supervisor/offline/diff.main.ts";
 import type { DiffCase } from "./support/diff-cases.ts";
-import { readCases } from "./support/cases.ts";
+import { readCaseTable } from "./support/cases.ts";
 
-const cases = readCases<DiffCase>("diff");
+const cases = readCaseTable<DiffCase>("diff");
 
 const directory = mkdtempSync(join(tmpdir(), "corium-diff-"));
 afterAll(() => rmSync(directory, { recursive: true }));

@@ -3,9 +3,9 @@ import { expect, test } from "bun:test";
 import { parse } from "yaml";
 import { parseDocument } from "../config/load.ts";
 import { addressesToRecord } from "../k0s/addresses.ts";
-import { clusterConfigViolations } from "../k0s/schema.ts";
+import { findClusterConfigViolations } from "../k0s/schema.ts";
 import { renderNode } from "../provision/parts/render.ts";
-import { readCases } from "./support/cases.ts";
+import { readCaseTable } from "./support/cases.ts";
 
 interface RenderCase {
   readonly name: string;
@@ -16,7 +16,7 @@ interface RenderCase {
   readonly argv: readonly string[];
 }
 
-const cases = readCases<RenderCase>("render");
+const cases = readCaseTable<RenderCase>("render");
 const NOW = Date.UTC(2026, 5, 1);
 
 /**
@@ -55,7 +55,7 @@ for (const testCase of cases) {
       expect(yaml11).toEqual(yaml12);
       expect(normalize(yaml12)).toEqual(normalize(testCase.k0sYaml));
       const filled = parse((text ?? "").replace(/<secret:[^>]+>/g, "xxxxxxxx")) as unknown;
-      expect(clusterConfigViolations(filled)).toEqual([]);
+      expect(findClusterConfigViolations(filled)).toEqual([]);
     }
     expect(rendered.argv.map((argv) => argv.slice(argv.indexOf("install")))).toEqual([[...testCase.argv]]);
   });

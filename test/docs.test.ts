@@ -5,21 +5,30 @@
 import { describe, expect, test } from "bun:test";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
-import { interpret } from "../cctl/command-table.ts";
+import { parseCctlCommandLine } from "../cctl/command-table.ts";
 import { parseDocument } from "../config/load.ts";
-import { blocksOf, commandsOf, pages, readGuide, root } from "./support/guides.ts";
+import {
+  parseCodeBlocks,
+  parseBlockCommands,
+  checkedDocPaths,
+  readGuideCodeBlocks,
+  repositoryRoot,
+} from "./support/guides.ts";
 
-const blocks = (await Promise.all(pages.map(readGuide))).flat();
-const script = await Bun.file(join(root, "dev")).text();
+const blocks = (await Promise.all(checkedDocPaths.map(readGuideCodeBlocks))).flat();
+const script = await Bun.file(join(repositoryRoot, "dev")).text();
 
 describe("the guides", () => {
   test("blocks are found, with their kind and the file they are saved as", () => {
-    const found = blocksOf("a.md", "x\n```yaml file=n.yaml\nrole: single\n```\n\n```sh\n# why\ncctl status a\n```\n");
+    const found = parseCodeBlocks(
+      "a.md",
+      "x\n```yaml file=n.yaml\nrole: single\n```\n\n```sh\n# why\ncctl status a\n```\n",
+    );
     expect(found.map(({ kind, file, line }) => [kind, file, line])).toEqual([
       ["yaml", "n.yaml", 2],
       ["sh", undefined, 6],
     ]);
-    expect(commandsOf(found[1] ?? blocks[0]!)).toEqual([["cctl", "status", "a"]]);
+    expect(parseBlockCommands(found[1] ?? blocks[0]!)).toEqual([["cctl", "status", "a"]]);
     expect(blocks.length).toBeGreaterThan(10);
   });
 
@@ -37,9 +46,9 @@ describe("the guides", () => {
 
   test("each command exists", () => {
     for (const block of blocks.filter(({ kind }) => kind === "sh")) {
-      for (const [program, ...argv] of commandsOf(block)) {
+      for (const [program, ...argv] of parseBlockCommands(block)) {
         const location = `${block.page}:${block.line}`;
-        if (program === "cctl") expect([location, interpret(argv).ok]).toEqual([location, true]);
+        if (program === "cctl") expect([location, parseCctlCommandLine(argv).ok]).toEqual([location, true]);
         else if (program === "./dev") expect([location, script.includes(`\n  ${argv[0]}`)]).toEqual([location, true]);
         else expect([location, program]).toEqual([location, program === "npm" ? "npm" : "corium"]);
       }
@@ -48,12 +57,13 @@ describe("the guides", () => {
 
   test("no page contains merge conflict markers", async () => {
     const unmerged: string[] = [];
-    for (const page of pages) if (/^<{7} /m.test(await Bun.file(join(root, page)).text())) unmerged.push(page);
+    for (const page of checkedDocPaths)
+      if (/^<{7} /m.test(await Bun.file(join(repositoryRoot, page)).text())) unmerged.push(page);
     expect(unmerged).toEqual([]);
   });
 
   test("every ADR has a unique number", () => {
-    const numbers = readdirSync(join(root, "docs/adr")).map((name) => name.slice(0, 4));
+    const numbers = readdirSync(join(repositoryRoot, "docs/adr")).map((name) => name.slice(0, 4));
     expect(numbers.filter((number, index) => numbers.indexOf(number) !== index)).toEqual([]);
   });
 });

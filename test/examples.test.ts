@@ -2,27 +2,27 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
 import type { Document } from "../config/document.ts";
-import { secretFilesOf } from "../config/secret-files.ts";
-import { secretFields } from "../config/secrets.ts";
+import { listReferencedSecretFiles } from "../config/secret-files.ts";
+import { listSecretFields } from "../config/secrets.ts";
 import { realRandom } from "../lib/host/random.ts";
 import type { Command, CommandIo } from "../lib/core/command.ts";
 import { diffCommand } from "../supervisor/offline/diff.main.ts";
 import { validateCommand } from "../supervisor/offline/offline.main.ts";
 import { renderCommand } from "../supervisor/offline/render.main.ts";
-import { NOT_IN_RELEASE } from "../provision/storage/plan.ts";
-import { mintAuthority } from "../lib/pki/issue.ts";
-import { fakeApi, fakeCode } from "./support/fake-api.ts";
-import { examplesFolder, readExamples } from "./support/examples.ts";
+import { UNSUPPORTED_STORAGE_SECTIONS } from "../provision/storage/plan.ts";
+import { createOperatorCa } from "../lib/pki/issue.ts";
+import { fakeApi, readFakeClaimCode } from "./support/fake-api.ts";
+import { examplesDirectory, readExampleDocuments } from "./support/examples.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const examples = readExamples();
+const examples = readExampleDocuments();
 const names = examples.map(({ name }) => name);
 
 /** Lists every file on the node that the document reads a secret from. */
 const listSecretFiles = (document: Document): readonly string[] =>
-  [...secretFields(document), { source: document.api?.operatorCAFrom }].flatMap(({ source }) =>
+  [...listSecretFields(document), { source: document.api?.operatorCAFrom }].flatMap(({ source }) =>
     [source?.file, source?.authFile].flatMap((path) => path ?? []),
   );
 
@@ -69,7 +69,7 @@ describe("docs/examples", () => {
   });
 
   test.each(names)("%s is valid, with warnings only for features that are not implemented yet", async (name) => {
-    const { status, out } = await run(validateCommand, ["--output", "json", join(examplesFolder, name)]);
+    const { status, out } = await run(validateCommand, ["--output", "json", join(examplesDirectory, name)]);
     const [report] = JSON.parse(out) as [{ valid: boolean; problems: { code: string }[] }];
     expect(report).toMatchObject({ valid: true, problems: report.problems.map(() => ({ code: "not-yet" })) });
     expect(status).toBe(0);
@@ -85,16 +85,18 @@ describe("docs/examples", () => {
       if (parsed?.document === undefined) throw new Error(`${name} is valid`);
       const { document } = parsed;
       const api = await fakeApi({ nowMs: Date.now() });
-      const { certificate } = await mintAuthority({ commonName: "ops", nowMs: Date.now(), random: realRandom });
-      const secrets = Object.fromEntries(secretFilesOf(document).map((file) => [file.name, `the secret ${file.name}`]));
-      const json = { code: fakeCode(api.fake), operatorCA: certificate, document: text, secrets };
+      const { certificate } = await createOperatorCa({ commonName: "ops", nowMs: Date.now(), random: realRandom });
+      const secrets = Object.fromEntries(
+        listReferencedSecretFiles(document).map((file) => [file.name, `the secret ${file.name}`]),
+      );
+      const json = { code: readFakeClaimCode(api.fake), operatorCA: certificate, document: text, secrets };
       expect((await api.call("POST", "/v1/enroll", { as: { kind: "unclaimed" }, json })).status).toBe(200);
       for (const path of listSecretFiles(document)) expect(api.fake.text(path)).toStartWith("the secret ");
     },
   );
 
   test.each(names)("%s renders, without a warning and without a secret", async (name) => {
-    const argv = ["--output", "json", "--address", "192.0.2.11", join(examplesFolder, name)];
+    const argv = ["--output", "json", "--address", "192.0.2.11", join(examplesDirectory, name)];
     const { status, out, err } = await run(renderCommand, argv);
     const warnings = err.split("\n").filter((line) => /: (?:warning|error): /.test(line));
     expect({
@@ -109,7 +111,7 @@ describe("docs/examples", () => {
     const { document } = examples.find((example) => example.name === name)?.parsed ?? {};
     const hasK0s = units.some((unit) => /^k0s(?:controller|worker)\.service$/.test(unit));
     expect(hasK0s).toBe(document?.role !== undefined);
-    const blocks = NOT_IN_RELEASE.filter((kind) => (document?.[kind] ?? []).length > 0);
+    const blocks = UNSUPPORTED_STORAGE_SECTIONS.filter((kind) => (document?.[kind] ?? []).length > 0);
     const mounts = [...(document?.disks ?? []), ...(document?.raid ?? []), ...(document?.luks ?? [])].filter(
       (spec) => spec.mountPoint !== undefined,
     );
@@ -117,7 +119,7 @@ describe("docs/examples", () => {
   });
 
   test.each(names)("%s has no diff against itself", async (name) => {
-    const file = join(examplesFolder, name);
+    const file = join(examplesDirectory, name);
     const { status, out } = await run(diffCommand, ["--output", "json", file, file]);
     expect(JSON.parse(out)).toEqual({ result: "unchanged", fields: [], removed: [], restarts: [] });
     expect(status).toBe(0);

@@ -2,20 +2,20 @@
 import { describe, expect, test } from "bun:test";
 import { Ajv2020 } from "ajv/dist/2020.js";
 import { parse } from "yaml";
-import { explainAll } from "../config/explain.ts";
+import { explainAllFields } from "../config/explain.ts";
 import { documentJsonSchema } from "../config/json-schema.ts";
 import { documentSchema } from "../config/schema/root.ts";
 import { testSeed } from "./support/seed.ts";
-import { growDocument } from "./fuzz/grammar.ts";
-import { readExamples } from "./support/examples.ts";
-import { readCases } from "./support/cases.ts";
+import { generateValidDocument } from "./fuzz/grammar.ts";
+import { readExampleDocuments } from "./support/examples.ts";
+import { readCaseTable } from "./support/cases.ts";
 
 interface Case {
   readonly name: string;
   readonly document: string;
   readonly valid: boolean;
 }
-const cases = readCases<Case>("config");
+const cases = readCaseTable<Case>("config");
 const schema = documentJsonSchema();
 /** In strict mode, an unknown or ineffective JSON Schema keyword is an error. */
 const ajv = new Ajv2020({ strict: true, allErrors: true, allowUnionTypes: true });
@@ -49,7 +49,7 @@ describe("the JSON Schema", () => {
   });
 
   test("describes every field, with examples that it accepts itself, and its default", () => {
-    const problems = explainAll().flatMap((field) => {
+    const problems = explainAllFields().flatMap((field) => {
       const node = nodeAt(field.pattern);
       if (node === undefined) return [`${field.pattern}: not there`];
       const accepts = ajv.compile(node);
@@ -67,9 +67,12 @@ describe("the JSON Schema", () => {
     expect(problems).toEqual([]);
   });
 
-  test.each(readExamples().map(({ name, text }) => [name, text] as const))("accepts docs/examples/%s", (_, text) => {
-    expect(errorsOf(parse(text))).toEqual([]);
-  });
+  test.each(readExampleDocuments().map(({ name, text }) => [name, text] as const))(
+    "accepts docs/examples/%s",
+    (_, text) => {
+      expect(errorsOf(parse(text))).toEqual([]);
+    },
+  );
 
   test.each([
     ["an unknown role", { role: "boss" }],
@@ -123,7 +126,7 @@ describe("the JSON Schema", () => {
     let state = testSeed(11);
     const draw = (max: number): number => (state = (state * 48_271) % 2_147_483_647) % (max + 1);
     for (let count = 0; count < 1000; count++) {
-      const { tree } = growDocument(draw);
+      const { tree } = generateValidDocument(draw);
       expect(errorsOf(JSON.parse(JSON.stringify(tree)))).toEqual([]);
     }
   }, 120_000);

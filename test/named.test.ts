@@ -6,7 +6,15 @@ import { describe, expect, test } from "bun:test";
 import { existsSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { Glob } from "bun";
-import { codeOf, pagesIn, stringsOf, wrongCommands, wrongFields, wrongPrograms, wrongRoutes } from "./support/named.ts";
+import {
+  extractMarkdownCode,
+  findDocPageMentions,
+  extractStringLiterals,
+  findUnknownCctlCommands,
+  findUnknownDocumentFields,
+  findUnknownCoriumCommands,
+  findUnknownApiRoutes,
+} from "./support/named.ts";
 
 const root = join(import.meta.dir, "..");
 
@@ -21,34 +29,44 @@ const pages = await filesOf("README.md", "docs/**/*.md");
 const examples = await filesOf("docs/examples/*.yaml");
 
 const findBadReferences = (text: string): readonly string[] => [
-  ...wrongCommands(text),
-  ...wrongFields(text),
-  ...wrongRoutes(text),
+  ...findUnknownCctlCommands(text),
+  ...findUnknownDocumentFields(text),
+  ...findUnknownApiRoutes(text),
 ];
 
 describe("commands, fields and routes that users are pointed to exist", () => {
   test("the checks find deliberate mistakes", () => {
     const code = 'say(`no time; "cctl tiem set" is needed`); // cctl nothing\nconst hint = "cctl pki init makes one";';
-    expect(stringsOf(code).flatMap(findBadReferences)).toEqual(["cctl tiem set: no command"]);
+    expect(extractStringLiterals(code).flatMap(findBadReferences)).toEqual(["cctl tiem set: no command"]);
     expect(findBadReferences("cctl clock set")).toEqual(["cctl clock set: no command"]);
     expect(findBadReferences("run cctl reset NODE --hard, or cctl -o json status a")).toEqual([
       "cctl reset NODE --hard: no flag --hard",
     ]);
     expect(findBadReferences("cluster.endpoint, cluster.adress and raid[data].devices")).toEqual(["cluster.adress"]);
     expect(findBadReferences("POST /v1/operations/ID/retry, /v1/operation")).toEqual(["/v1/operation"]);
-    expect(codeOf("cctl stops; `cctl stop`\n```sh\ncctl halt a\n```\n").flatMap(findBadReferences)).toHaveLength(2);
-    expect(wrongPrograms("corium explain FIELD\ncorium explode")).toEqual(["corium explode: no command"]);
+    expect(
+      extractMarkdownCode("cctl stops; `cctl stop`\n```sh\ncctl halt a\n```\n").flatMap(findBadReferences),
+    ).toHaveLength(2);
+    expect(findUnknownCoriumCommands("corium explain FIELD\ncorium explode")).toEqual(["corium explode: no command"]);
     expect([sources.length > 400, pages.length > 40]).toEqual([true, true]);
   });
 
   /** Each entry has a file's user-facing text, and the parts of it that are marked as code. */
   test.each([
-    ["messages", sources.map(([name, text]) => [name, stringsOf(text), stringsOf(text).flatMap(codeOf)] as const)],
-    ["pages", pages.map(([name, text]) => [name, codeOf(text), codeOf(text)] as const)],
-    ["examples", examples.map(([name, text]) => [name, [text], codeOf(text)] as const)],
+    [
+      "messages",
+      sources.map(
+        ([name, text]) =>
+          [name, extractStringLiterals(text), extractStringLiterals(text).flatMap(extractMarkdownCode)] as const,
+      ),
+    ],
+    ["pages", pages.map(([name, text]) => [name, extractMarkdownCode(text), extractMarkdownCode(text)] as const)],
+    ["examples", examples.map(([name, text]) => [name, [text], extractMarkdownCode(text)] as const)],
   ])("%s", (_, texts) => {
     const problems = texts.flatMap(([name, prose, code]) =>
-      [...prose.flatMap(findBadReferences), ...code.flatMap(wrongPrograms)].map((each) => `${name}: ${each}`),
+      [...prose.flatMap(findBadReferences), ...code.flatMap(findUnknownCoriumCommands)].map(
+        (each) => `${name}: ${each}`,
+      ),
     );
     expect(problems).toEqual([]);
   });
@@ -57,7 +75,7 @@ describe("commands, fields and routes that users are pointed to exist", () => {
 describe("referenced pages exist", () => {
   test("in the program and its comments", () => {
     const missing = sources.flatMap(([name, text]) =>
-      pagesIn(text)
+      findDocPageMentions(text)
         .filter((page) => !existsSync(join(root, page)))
         .map((page) => `${name}: ${page}`),
     );

@@ -3,23 +3,23 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import jsTokens from "js-tokens";
 import * as z from "zod";
-import { KNOWN_ARGUMENTS } from "../config/cmdline.ts";
-import { CLOUD_INIT_MERGED } from "../config/find-document.ts";
-import { explainAll } from "../config/explain.ts";
-import { metaOf } from "../config/schema/meta.ts";
+import { KNOWN_KERNEL_ARGUMENTS } from "../config/cmdline.ts";
+import { CLOUD_INIT_MERGED_CONFIG_PATH } from "../config/find-document.ts";
+import { explainAllFields } from "../config/explain.ts";
+import { getFieldMeta } from "../config/schema/meta.ts";
 import { parseDocument } from "../config/load.ts";
-import { CODES, type Code } from "../config/messages/codes.ts";
-import { getAt, isSecretPath } from "../config/path.ts";
+import { FINDING_CODES, type FindingCode } from "../config/messages/codes.ts";
+import { getValueAtPath, isSecretPath } from "../config/path.ts";
 import { documentSchema } from "../config/schema/root.ts";
-import { schemaFields } from "../config/schema/walk.ts";
+import { listSchemaFields } from "../config/schema/walk.ts";
 import { nodePaths } from "../lib/core/paths.ts";
-import { explainText } from "../supervisor/offline/explain-text.ts";
-import { classOf, SECRET_PATTERNS } from "../config/schema/table.ts";
-import { outdatedPages } from "./reference.ts";
+import { formatFieldExplanation } from "../supervisor/offline/explain-text.ts";
+import { getFieldChangeClass, SECRET_FIELD_PATTERNS } from "../config/schema/table.ts";
+import { findOutdatedReferencePages } from "./reference.ts";
 import { sampleProblems } from "./support/message-samples.ts";
 
 const root = join(import.meta.dir, "..");
-const fields = schemaFields(documentSchema);
+const fields = listSchemaFields(documentSchema);
 
 /** A minimal instance of every block, so that the parser fills in its defaults. */
 const EVERY_BLOCK = `
@@ -40,7 +40,7 @@ install: {disk: /dev/disk/by-id/f}
 `;
 
 describe("docs/reference", () => {
-  test("is up to date (bun test/reference.ts)", async () => expect(await outdatedPages()).toEqual([]));
+  test("is up to date (bun test/reference.ts)", async () => expect(await findOutdatedReferencePages()).toEqual([]));
 });
 
 describe("docs/reference/sources.md", () => {
@@ -49,16 +49,18 @@ describe("docs/reference/sources.md", () => {
   test("names each source where the code looks for it", () => {
     const page = read("reference/sources.md");
     const { config, bakedConfig } = nodePaths();
-    expect([config, CLOUD_INIT_MERGED, bakedConfig].filter((path) => !page.includes(`\`${path}\``))).toEqual([]);
+    expect(
+      [config, CLOUD_INIT_MERGED_CONFIG_PATH, bakedConfig].filter((path) => !page.includes(`\`${path}\``)),
+    ).toEqual([]);
   });
 
   test("and docs/image.md explain each kernel argument that something reads, and no other", () => {
     const pages = read("reference/sources.md") + read("image.md");
     const documented = new Set([...pages.matchAll(/`(corium\.[a-z0-9.-]+)(?==|`)/g)].map(([, name]) => name ?? ""));
-    expect(KNOWN_ARGUMENTS.filter((name) => !documented.has(name))).toEqual([]);
+    expect(KNOWN_KERNEL_ARGUMENTS.filter((name) => !documented.has(name))).toEqual([]);
     expect(
       [...documented].filter(
-        (name) => !KNOWN_ARGUMENTS.includes(name) && !/\.(?:config\.yaml|db|iso|part\.?)$/.test(name),
+        (name) => !KNOWN_KERNEL_ARGUMENTS.includes(name) && !/\.(?:config\.yaml|db|iso|part\.?)$/.test(name),
       ),
     ).toEqual([]);
   });
@@ -67,7 +69,7 @@ describe("docs/reference/sources.md", () => {
 describe("every field of the schema", () => {
   test("has a description, and an example that is valid there", () => {
     const problems = fields.flatMap(({ pattern, schema }) => {
-      const { description = "", examples = [] } = metaOf(schema);
+      const { description = "", examples = [] } = getFieldMeta(schema);
       const refused = examples.filter((example) => !z.safeParse(schema, example).success);
       return [
         ...(/^[A-Zf].*\.$/.test(description) ? [] : [`${pattern}: ${description}`]),
@@ -82,7 +84,7 @@ describe("every field of the schema", () => {
   test("with a default documents the value that the parser fills in", () => {
     const given = parseDocument(EVERY_BLOCK, { nowMs: 0 });
     const minimal = parseDocument("role: controller\n", { nowMs: 0 });
-    const problems = explainAll().flatMap(({ pattern, default: documentedDefault }) => {
+    const problems = explainAllFields().flatMap(({ pattern, default: documentedDefault }) => {
       const isGiven = valueAt(given.raw, pattern) !== undefined;
       const filled = valueAt(isGiven ? minimal.document : given.document, pattern);
       // Skip the role, which was given, and the datastore, which depends on it. A block without a default is covered by
@@ -94,11 +96,11 @@ describe("every field of the schema", () => {
         : [`${pattern}: ${JSON.stringify(documentedDefault)}, but ${JSON.stringify(filled)}`];
     });
     expect(problems).toEqual([]);
-    expect(explainAll().filter((field) => field.default !== undefined).length).toBeGreaterThan(35);
+    expect(explainAllFields().filter((field) => field.default !== undefined).length).toBeGreaterThan(35);
   });
 
   test("the examples of all blocks together are one document", () => {
-    const blocks = explainAll().filter(({ pattern }) => !/[.[]/.test(pattern));
+    const blocks = explainAllFields().filter(({ pattern }) => !/[.[]/.test(pattern));
     const example = (pattern: string): unknown => blocks.find((block) => block.pattern === pattern)?.examples[0];
     const whole = Object.fromEntries(blocks.map(({ pattern }) => [pattern, example(pattern)]));
     const { findings, document } = parseDocument(JSON.stringify({ ...whole, role: "controller+worker" }), { nowMs: 0 });
@@ -107,7 +109,7 @@ describe("every field of the schema", () => {
   });
 
   test("is explained in at most 80 columns", () => {
-    const texts = explainAll().map((field) => explainText(field));
+    const texts = explainAllFields().map((field) => formatFieldExplanation(field));
     expect(texts.flatMap((text) => text.split("\n")).filter((line) => Bun.stringWidth(line) > 80)).toEqual([]);
     expect(texts.filter((text) => !text.includes("  since ") || !text.includes("  example"))).toEqual([]);
   });
@@ -117,21 +119,23 @@ describe("every field of the schema", () => {
       ({ pattern }) =>
         !fields.some((other) => other.pattern.startsWith(`${pattern}.`) || other.pattern.startsWith(`${pattern}[]`)),
     );
-    expect(leaves.filter(({ pattern }) => classOf(pattern) === undefined).map(({ pattern }) => pattern)).toEqual([]);
-    expect(classOf("cluster.nmae")).toBeUndefined();
+    expect(
+      leaves.filter(({ pattern }) => getFieldChangeClass(pattern) === undefined).map(({ pattern }) => pattern),
+    ).toEqual([]);
+    expect(getFieldChangeClass("cluster.nmae")).toBeUndefined();
   });
 
   test("that is a secret by its name is masked", () => {
     const texts = fields.filter(({ shape, pattern }) => shape.kind === "text" && isSecretPath(pattern.split(".")));
     const names = texts.map(({ pattern }) => pattern).filter((pattern) => pattern !== "api.operatorCA");
-    expect(names.toSorted()).toEqual([...SECRET_PATTERNS].toSorted());
+    expect(names.toSorted()).toEqual([...SECRET_FIELD_PATTERNS].toSorted());
   });
 });
 
 describe("the catalogue of messages", () => {
   test("each code has a message, and each message a hint", () => {
     const given = new Set(sampleProblems.map(({ code }) => code));
-    expect(Object.keys(CODES).filter((code) => !given.has(code as Code))).toEqual([]);
+    expect(Object.keys(FINDING_CODES).filter((code) => !given.has(code as FindingCode))).toEqual([]);
     expect(sampleProblems.filter(({ hint }) => hint === undefined).map(({ message }) => message)).toEqual([]);
   });
 
@@ -162,6 +166,6 @@ const isBlock = (pattern: string): boolean => fields.some((field) => field.patte
 /** Returns the value at a pattern such as `raid[].spares`, using the first entry of each list. */
 function valueAt(document: unknown, pattern: string): unknown {
   let current = document;
-  for (const name of pattern.replaceAll("[]", ".0").split(".")) current = getAt(current, [name]);
+  for (const name of pattern.replaceAll("[]", ".0").split(".")) current = getValueAtPath(current, [name]);
   return current;
 }

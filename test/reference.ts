@@ -5,22 +5,22 @@
 import { join } from "node:path";
 import { stringify } from "yaml";
 import { API_PORT } from "../api/wire.ts";
-import { FREE_TRIES, SLOW_TRY_MS } from "../supervisor/server/enrolment.ts";
-import { LIMITS } from "../supervisor/server/listener.ts";
-import { DOCUMENT_BODY_BYTES, SMALL_BODY_BYTES } from "../supervisor/server/route.ts";
+import { CLAIM_ATTEMPTS_BEFORE_THROTTLING, THROTTLED_CLAIM_INTERVAL_MS } from "../supervisor/server/enrolment.ts";
+import { DEFAULT_LISTENER_LIMITS } from "../supervisor/server/listener.ts";
+import { MAX_DOCUMENT_BODY_BYTES, MAX_SMALL_BODY_BYTES } from "../supervisor/server/route.ts";
 import { ALL_ROUTES } from "../supervisor/server/routes/all.ts";
-import { explainAll, type Explanation } from "../config/explain.ts";
-import { CODES } from "../config/messages/codes.ts";
-import { PLANNING_CODES } from "../provision/machine/finding-codes.ts";
-import { NOT_IN_RELEASE } from "../provision/storage/plan.ts";
-import { CLASS_MEANING } from "../supervisor/offline/explain-text.ts";
-import { exampleRows } from "./support/examples.ts";
+import { explainAllFields, type FieldDocumentation } from "../config/explain.ts";
+import { FINDING_CODES } from "../config/messages/codes.ts";
+import { PLANNING_FINDING_CODES } from "../provision/machine/finding-codes.ts";
+import { UNSUPPORTED_STORAGE_SECTIONS } from "../provision/storage/plan.ts";
+import { FIELD_CLASS_DESCRIPTIONS } from "../supervisor/offline/explain-text.ts";
+import { buildExampleTableRows } from "./support/examples.ts";
 import { sampleProblems } from "./support/message-samples.ts";
 
 const referenceDirectory = join(import.meta.dir, "../docs/reference");
 const GENERATED_NOTICE = "Made by `bun test/reference.ts`; don't edit.";
 
-export function referencePages(): Readonly<Record<string, string>> {
+export function renderReferencePages(): Readonly<Record<string, string>> {
   return {
     "document.md": documentPage(),
     "findings.md": findingsPage(),
@@ -30,7 +30,7 @@ export function referencePages(): Readonly<Record<string, string>> {
 }
 
 function documentPage(): string {
-  const all = explainAll();
+  const all = explainAllFields();
   const roots = all.filter(({ pattern }) => !pattern.includes(".") && !pattern.includes("[]"));
   const sections = roots.map((root) => {
     const below = all.filter(
@@ -44,7 +44,7 @@ function documentPage(): string {
     ];
     return parts.join("\n\n");
   });
-  const classes = Object.entries(CLASS_MEANING).map(([name, meaning]) => [`\`${name}\``, meaning]);
+  const classes = Object.entries(FIELD_CLASS_DESCRIPTIONS).map(([name, meaning]) => [`\`${name}\``, meaning]);
   return `# The document
 
 Every field, with an example of each block. \`corium explain FIELD\` says the same on a terminal, and \`corium schema\`
@@ -60,17 +60,17 @@ ${sections.join("\n\n")}
 `;
 }
 
-const describeField = (field: Explanation): string =>
+const describeField = (field: FieldDocumentation): string =>
   [
     `${field.description} _${field.kind}_${field.isRequired ? ", required" : ""}.`,
     ...(field.rule === undefined ? [] : [`Rule: ${field.rule}.`]),
     `In service: ${field.class ?? "see its fields"}. Since ${field.since}.`,
   ].join(" ");
 
-const exampleOf = (root: Explanation): string =>
+const exampleOf = (root: FieldDocumentation): string =>
   `\`\`\`yaml\n${stringify({ [root.pattern]: root.examples[0] }, { lineWidth: 0 })}\`\`\``;
 
-function table(root: Explanation, rows: readonly Explanation[]): string {
+function table(root: FieldDocumentation, rows: readonly FieldDocumentation[]): string {
   const cells = rows.map((row) => [
     `\`${row.pattern.slice(root.pattern.length).replace(/^(?:\[\])?\./, "")}\``,
     row.kind,
@@ -84,12 +84,12 @@ function table(root: Explanation, rows: readonly Explanation[]): string {
 }
 
 function findingsPage(): string {
-  const codes = Object.entries(CODES).map(([code, { severity, meaning }]) => [
+  const codes = Object.entries(FINDING_CODES).map(([code, { severity, meaning }]) => [
     `[\`${code}\`](#${code})`,
     severity,
     meaning,
   ]);
-  const sections = Object.entries(CODES).map(([code, { severity, meaning }]) => {
+  const sections = Object.entries(FINDING_CODES).map(([code, { severity, meaning }]) => {
     const messages = sampleProblems
       .filter((problem) => problem.code === code)
       .map(({ message, hint }) => [message, hint ?? ""] as const);
@@ -121,7 +121,7 @@ What a node adds when it plans an installation or its first boot: the document i
 
 ${markdownTable(
   ["code", "meaning", "cure"],
-  Object.entries(PLANNING_CODES).map(([code, { meaning, cure }]) => [`\`${code}\``, meaning, cure]),
+  Object.entries(PLANNING_FINDING_CODES).map(([code, { meaning, cure }]) => [`\`${code}\``, meaning, cure]),
 )}
 `;
 }
@@ -137,10 +137,10 @@ avoids. Names, addresses, serial numbers, keys and certificates in them are made
 
 Fields one by one: [reference](../reference/document.md). ${GENERATED_NOTICE}
 
-${markdownTable(["document", "situation", "role", "blocks", "lines"], exampleRows())}
+${markdownTable(["document", "situation", "role", "blocks", "lines"], buildExampleTableRows())}
 
 An image refuses what it does not carry out with the code \`not-in-release\` ([findings](../reference/findings.md)), before
-anything is changed. For this release that is: ${NOT_IN_RELEASE.map((kind) => `\`${kind}\``).join(", ")}.
+anything is changed. For this release that is: ${UNSUPPORTED_STORAGE_SECTIONS.map((kind) => `\`${kind}\``).join(", ")}.
 `;
 }
 
@@ -152,16 +152,22 @@ function apiPage(): string {
     (route.query ?? []).map(({ name, description }) => `\`${name}\`: ${description}`).join("; "),
   ]);
   const bounds = [
-    ["request head", `${LIMITS.headMs / 1000} s, ${LIMITS.headBytes / 1024} KiB`],
+    ["request head", `${DEFAULT_LISTENER_LIMITS.headMs / 1000} s, ${DEFAULT_LISTENER_LIMITS.headBytes / 1024} KiB`],
     [
       "request body",
-      `${LIMITS.bodyMs / 1000} s; ${SMALL_BODY_BYTES / 1024} KiB, documents ${DOCUMENT_BODY_BYTES / 1024} KiB`,
+      `${DEFAULT_LISTENER_LIMITS.bodyMs / 1000} s; ${MAX_SMALL_BODY_BYTES / 1024} KiB, documents ${MAX_DOCUMENT_BODY_BYTES / 1024} KiB`,
     ],
-    ["idle connection", `${LIMITS.idleMs / 1000} s`],
-    ["reader that takes nothing", `${LIMITS.slowReaderMs / 1000} s`],
-    ["connections", `${LIMITS.connections}, of which ${LIMITS.keptForAuthenticated} are kept for operators`],
-    ["requests at once of one client", `${LIMITS.inFlightPerClient}; health always answers`],
-    ["wrong claim codes", `${FREE_TRIES}, then one try in ${SLOW_TRY_MS / 1000} s for everybody together`],
+    ["idle connection", `${DEFAULT_LISTENER_LIMITS.idleMs / 1000} s`],
+    ["reader that takes nothing", `${DEFAULT_LISTENER_LIMITS.slowReaderMs / 1000} s`],
+    [
+      "connections",
+      `${DEFAULT_LISTENER_LIMITS.connections}, of which ${DEFAULT_LISTENER_LIMITS.keptForAuthenticated} are kept for operators`,
+    ],
+    ["requests at once of one client", `${DEFAULT_LISTENER_LIMITS.inFlightPerClient}; health always answers`],
+    [
+      "wrong claim codes",
+      `${CLAIM_ATTEMPTS_BEFORE_THROTTLING}, then one try in ${THROTTLED_CLAIM_INTERVAL_MS / 1000} s for everybody together`,
+    ],
   ];
   return `# The API
 
@@ -193,9 +199,9 @@ function markdownTable(head: readonly string[], body: readonly (readonly string[
   return [line(head), line(widths.map((width) => "-".repeat(width))), ...rows.map(line)].join("\n");
 }
 
-export async function outdatedPages(): Promise<readonly string[]> {
+export async function findOutdatedReferencePages(): Promise<readonly string[]> {
   const outdated: string[] = [];
-  for (const [name, text] of Object.entries(referencePages())) {
+  for (const [name, text] of Object.entries(renderReferencePages())) {
     const file = Bun.file(join(referenceDirectory, name));
     if (!(await file.exists()) || (await file.text()) !== text) outdated.push(name);
   }
@@ -204,11 +210,12 @@ export async function outdatedPages(): Promise<readonly string[]> {
 
 if (import.meta.main) {
   if (process.argv[2] === "--check") {
-    const outdated = await outdatedPages();
+    const outdated = await findOutdatedReferencePages();
     for (const name of outdated)
       process.stderr.write(`docs/reference/${name} is out of date: run bun test/reference.ts\n`);
     process.exitCode = outdated.length > 0 ? 1 : 0;
   } else {
-    for (const [name, text] of Object.entries(referencePages())) await Bun.write(join(referenceDirectory, name), text);
+    for (const [name, text] of Object.entries(renderReferencePages()))
+      await Bun.write(join(referenceDirectory, name), text);
   }
 }

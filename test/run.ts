@@ -1,10 +1,10 @@
 /** The test runner behind `./dev test`; docs/testing.md describes it. */
 import { dirname, join } from "node:path";
 import { buildContainerImage } from "../sandbox/container/image.ts";
-import { chooseTestK0s, environmentFor, type TestK0s } from "../sandbox/container/k0s.ts";
+import { chooseTestK0s, toK0sEnvironment, type TestK0s } from "../sandbox/container/k0s.ts";
 import { buildTestImage } from "./qemu/harness/image.ts";
-import { installedDisk } from "./qemu/harness/installed.ts";
-import { type Choice, choose, USAGE } from "./runner/choose.ts";
+import { getInstalledBaseDisk } from "./qemu/harness/installed.ts";
+import { type TestSelection, parseTestSelection, TEST_RUNNER_USAGE } from "./runner/choose.ts";
 import { runTests } from "./runner/run-tests.ts";
 
 const repository = join(import.meta.dir, "..");
@@ -20,25 +20,25 @@ function print(text: string): void {
 
 async function buildVmImage(): Promise<Record<string, string>> {
   const image = await buildTestImage();
-  await installedDisk(image);
+  await getInstalledBaseDisk(image);
   return { CORIUM_VM_IMAGE: dirname(image.iso) };
 }
 
 async function main(argv: readonly string[]): Promise<number> {
   if (argv.includes("--help") || argv.includes("-h")) {
-    print(USAGE);
+    print(TEST_RUNNER_USAGE);
     return 0;
   }
-  let choice: Choice;
+  let choice: TestSelection;
   let k0s: TestK0s | undefined;
   try {
-    choice = choose(repository, argv);
+    choice = parseTestSelection(repository, argv);
     // A listing downloads nothing, but checks a k0s that was named, so that ./dev reports a wrong one early.
     const named = choice.k0s ?? (process.env["CORIUM_K0S"] || undefined);
     if (choice.k0s !== undefined || choice.files.some(({ kind }) => kind === "container"))
       k0s = chooseTestK0s({ k0s: named ?? (choice.isList ? "sim" : undefined), images: choice.images }, print);
   } catch (error) {
-    process.stderr.write(`dev test: ${(error as Error).message}\n\n${USAGE}\n`);
+    process.stderr.write(`dev test: ${(error as Error).message}\n\n${TEST_RUNNER_USAGE}\n`);
     return 2;
   }
   if (choice.isList) {
@@ -47,7 +47,7 @@ async function main(argv: readonly string[]): Promise<number> {
     return 0;
   }
   // The runner's own check of skipped cases reads these variables too.
-  if (k0s !== undefined) Object.assign(process.env, environmentFor(k0s));
+  if (k0s !== undefined) Object.assign(process.env, toK0sEnvironment(k0s));
   const stop = new AbortController();
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, () => stop.abort());
   return runTests(choice, {

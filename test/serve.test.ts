@@ -5,15 +5,15 @@ import { connect as connectTcp } from "node:net";
 import { join } from "node:path";
 
 import { nodePaths } from "../lib/core/paths.ts";
-import { temporaryName } from "../lib/core/temporary.ts";
+import { formatTemporaryFileName } from "../lib/core/temporary.ts";
 import { openState } from "../state/open.ts";
-import { type Daemon, daemonProgram, putInService } from "./support/daemon.ts";
+import { type TestDaemon, createDaemonHarness, writeBootstrappedState } from "./support/daemon.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const program = daemonProgram();
+const program = createDaemonHarness();
 const { folder, corium, newStateDir, start, stop } = program;
 beforeAll(() => program.build(), 120_000);
 afterAll(() => program.dispose());
@@ -70,7 +70,7 @@ describe("its lifecycle", () => {
   test("serves the document from the file after being killed between writing and recording it", async () => {
     const first = await start();
     await stop(first, "SIGKILL");
-    const partialFile = join(first.stateDir, temporaryName("config.yaml", first.child.pid, 1));
+    const partialFile = join(first.stateDir, formatTemporaryFileName("config.yaml", first.child.pid, 1));
     writeFileSync(partialFile, "role: sin");
     writeFileSync(join(first.stateDir, "config.yaml"), "role: single\nnode: {name: sent}\n");
     const second = await start(first.stateDir);
@@ -139,11 +139,11 @@ describe("a bootstrapped node", () => {
     const rendered = join(stateDir, "etc/k0s.yaml");
     mkdirSync(join(stateDir, "etc"), { recursive: true });
     writeFileSync(rendered, "spec: {}\n");
-    putInService(stateDir, "role: single\n", { rendered: { [rendered]: sha256Of("spec: {}\n") } });
+    writeBootstrappedState(stateDir, "role: single\n", { rendered: { [rendered]: sha256Of("spec: {}\n") } });
     return { stateDir, rendered };
   };
   /** Waits for an event. The five-minute poll would find the change too, but only after the test has timed out. */
-  const waitForEvent = async (daemon: Daemon, kind: string, path: string): Promise<string> => {
+  const waitForEvent = async (daemon: TestDaemon, kind: string, path: string): Promise<string> => {
     for (;;) {
       const response = await fetch("http://localhost/v1/events", { unix: join(daemon.stateDir, "run/api.sock") });
       const found = (await response.text()).split("\n").filter((line) => line.includes(kind) && line.includes(path));

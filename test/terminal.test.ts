@@ -4,14 +4,14 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { testNeeding } from "./runner/needs.ts";
-import { scriptedNode } from "./support/scripted-node.ts";
+import { startScriptedNode } from "./support/scripted-node.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const home = mkdtempSync(join(tmpdir(), "corium-terminal-"));
 const running = { id: "op1", kind: "drain", phase: "running", steps: [], message: "evicting" };
-const node = await scriptedNode(() => ({ body: `${JSON.stringify(running)}\n` }));
+const node = await startScriptedNode(() => ({ body: `${JSON.stringify(running)}\n` }));
 afterAll(() => {
   node.close();
   rmSync(home, { recursive: true, force: true });

@@ -6,20 +6,20 @@
 import { afterAll, beforeAll, expect } from "bun:test";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { encodeBootEnv, newBootEnv } from "../boot/bootenv.ts";
+import { encodeBootEnv, createInitialBootEnv } from "../boot/bootenv.ts";
 import { nodePaths } from "../lib/core/paths.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 import { openState } from "../state/open.ts";
-import { beginRun } from "../state/runner.ts";
-import { holdPath } from "../supervisor/node/k0s-hold.ts";
-import { type Trial, writeTrial } from "../supervisor/upgrade/records.ts";
+import { beginOperation } from "../state/runner.ts";
+import { k0sHoldFilePath } from "../supervisor/node/k0s-hold.ts";
+import { type TrialRecord, writeTrialRecord } from "../supervisor/upgrade/records.ts";
 import { testNeeding } from "./runner/needs.ts";
-import { daemonProgram, putInService } from "./support/daemon.ts";
-import { INSTALLATION } from "./support/fake-mirror.ts";
-import { NEW, OLD } from "./support/two-slots.ts";
+import { createDaemonHarness, writeBootstrappedState } from "./support/daemon.ts";
+import { MIRROR_INSTALLATION_ID } from "./support/fake-mirror.ts";
+import { NEW_RELEASE, OLD_RELEASE } from "./support/two-slots.ts";
 import { until } from "../sandbox/until.ts";
 
-const program = daemonProgram();
+const program = createDaemonHarness();
 beforeAll(program.build, 300_000);
 afterAll(program.dispose);
 
@@ -38,7 +38,7 @@ const SYSTEMCTL = `#!/bin/sh
 case "$*" in
   *show*var-lib-k0s.mount) echo look >>/run/looks; [ -e /run/disk ] && echo ActiveState=active || echo ActiveState=inactive ;;
   *show*) echo ActiveState=inactive ;;
-  *start*k0scontroller.service) [ -e ${holdPath("/var/lib/corium/run")} ] || cat ${MANIFEST} >/run/k0s-read ;;
+  *start*k0scontroller.service) [ -e ${k0sHoldFilePath("/var/lib/corium/run")} ] || cat ${MANIFEST} >/run/k0s-read ;;
 esac
 `;
 
@@ -51,27 +51,33 @@ function afterFailedTrial() {
   };
   put("/usr/local/sbin/systemctl", SYSTEMCTL);
   for (const name of ["mount", "umount"]) put(`/usr/local/sbin/${name}`, "#!/bin/sh\n");
-  put("/run/corium/esp/corium/env", encodeBootEnv({ ...newBootEnv(INSTALLATION), tried: "B" }));
+  put("/run/corium/esp/corium/env", encodeBootEnv({ ...createInitialBootEnv(MIRROR_INSTALLATION_ID), tried: "B" }));
   const partUuids = { esp: "esp", boot: "", root: "", state: "", data: "" };
-  const boot = { mode: "disk", slot: "A", installation: INSTALLATION, rootHash: OLD.digest, partUuids };
+  const boot = {
+    mode: "disk",
+    slot: "A",
+    installation: MIRROR_INSTALLATION_ID,
+    rootHash: OLD_RELEASE.digest,
+    partUuids,
+  };
   put("/var/lib/corium/run/boot.json", JSON.stringify(boot));
   put(MANIFEST, "of the new release");
-  putInService(at("/var/lib/corium"), DOCUMENT, {
+  writeBootstrappedState(at("/var/lib/corium"), DOCUMENT, {
     rendered: { [MANIFEST]: sha256Of("of the new release") },
     also(state) {
-      const ports = { host: { clock: { nowMs: Date.now } }, state, version: OLD.version };
-      const run = beginRun(ports, "upgrade", { kind: "local" });
+      const ports = { host: { clock: { nowMs: Date.now } }, state, version: OLD_RELEASE.version };
+      const run = beginOperation(ports, "upgrade", { kind: "local" });
       if (!run.ok) throw new Error("the node is busy");
       const baseline = { ...state.baseline.get(), rendered: { [MANIFEST]: sha256Of("of the old release") } };
       const files = [{ path: MANIFEST, mode: 0o600, content: btoa("of the old release") }];
       put("/var/lib/corium/snapshot/files.json", JSON.stringify({ baseline, files }));
-      writeTrial(state, {
+      writeTrialRecord(state, {
         operation: run.value.id,
         isRollback: false,
-        from: { slot: "A", release: OLD },
-        to: { slot: "B", release: NEW },
+        from: { slot: "A", release: OLD_RELEASE },
+        to: { slot: "B", release: NEW_RELEASE },
         settleMs: 60_000,
-        before: {} as Trial["before"],
+        before: {} as TrialRecord["before"],
         snapshot: "/var/lib/corium/snapshot",
         reached: "k0s",
       });
@@ -100,7 +106,7 @@ testNeeding(
     using _ = { [Symbol.dispose]: () => daemon.kill("SIGKILL") };
     const countPolls = (): number => read("/run/looks")?.split("\n").length ?? 0;
     await until("three looks for the disk", async () => countPolls() > 3 || daemon.exitCode !== null);
-    expect([daemon.exitCode, read(holdPath("/var/lib/corium/run")), read("/run/k0s-read")]).toEqual([
+    expect([daemon.exitCode, read(k0sHoldFilePath("/var/lib/corium/run")), read("/run/k0s-read")]).toEqual([
       null,
       "/var/lib/k0s is not mounted, and holds what a trial may change\n",
       undefined,

@@ -1,14 +1,20 @@
 /** Inspects and probes WireGuard peers, and updates the endpoints whose DNS names have changed. */
 import type { Host } from "../lib/core/ports.ts";
-import { isMoved, nextAddress, parseAhosts, setEndpointArgv, staleEndpoints } from "./endpoints.ts";
-import type { InterfaceStatus } from "./model.ts";
+import {
+  hasEndpointMoved,
+  nextEndpointAddress,
+  parseAhosts,
+  setEndpointArgv,
+  findStaleEndpoints,
+} from "./endpoints.ts";
+import type { WireguardInterfaceStatus } from "./model.ts";
 import { parseWgDump } from "./parse.ts";
-import { peerIn } from "./peers.ts";
-import type { OverlayMemory, PeerProbe, WatchedOverlay } from "./watch.ts";
-import { isUnanswered, pingArgv, remembered } from "./watch.ts";
+import { findPeerStatus } from "./peers.ts";
+import type { OverlayWatchState, WireguardPeerProbe, WatchedOverlay } from "./watch.ts";
+import { hasUnansweredTraffic, pingArgv, findPeerWatchState } from "./watch.ts";
 
 /** Reads all of the kernel's WireGuard interfaces. Returns an empty list if `wg` fails. */
-export async function readInterfaces(host: Host): Promise<readonly InterfaceStatus[]> {
+export async function readWireguardInterfaces(host: Host): Promise<readonly WireguardInterfaceStatus[]> {
   const dump = await host.exec({ argv: ["wg", "show", "all", "dump"], timeoutMs: 10_000 });
   return parseWgDump(dump.exitCode === 0 ? dump.stdout : "");
 }
@@ -17,7 +23,10 @@ export async function readInterfaces(host: Host): Promise<readonly InterfaceStat
  * Pings a peer and returns whether it replied, in about ten seconds at most. Returns undefined if the result is
  * inconclusive, as when small packets get no reply either.
  */
-export async function ask(host: Host, { kind, target, overlay, bytes }: PeerProbe): Promise<boolean | undefined> {
+export async function runPeerProbe(
+  host: Host,
+  { kind, target, overlay, bytes }: WireguardPeerProbe,
+): Promise<boolean | undefined> {
   const isAnswered = async (argv: readonly string[]): Promise<boolean | undefined> => {
     const result = await host.exec({ argv, timeoutMs: 10_000 });
     return result.exitCode === null ? undefined : result.exitCode === 0;
@@ -34,22 +43,22 @@ export async function ask(host: Host, { kind, target, overlay, bytes }: PeerProb
  * Updates the endpoint of each silent peer whose DNS name now has another address, and returns a message for each move.
  * It leaves the netdev alone, because changing that would drop all sessions. Call it about every 30 seconds.
  */
-export async function refreshEndpoints(
+export async function refreshPeerEndpoints(
   host: Host,
   specs: readonly Pick<WatchedOverlay, "name" | "peers">[],
-  interfaces: readonly InterfaceStatus[],
-  memory: OverlayMemory = [],
+  interfaces: readonly WireguardInterfaceStatus[],
+  memory: OverlayWatchState = [],
 ): Promise<readonly string[]> {
   const moves: string[] = [];
-  for (const stale of staleEndpoints(specs, interfaces, host.clock.nowMs() / 1000)) {
-    const status = peerIn(interfaces, stale.name, stale.publicKey);
+  for (const stale of findStaleEndpoints(specs, interfaces, host.clock.nowMs() / 1000)) {
+    const status = findPeerStatus(interfaces, stale.name, stale.publicKey);
     const resolved = await host.exec({ argv: ["getent", "ahosts", stale.host], timeoutMs: 10_000 });
     const addresses = resolved.exitCode === 0 ? parseAhosts(resolved.stdout) : [];
-    const next = nextAddress(stale.address, addresses);
+    const next = nextEndpointAddress(stale.address, addresses);
     if (next === undefined || status === undefined) continue;
-    const hasMoved = isMoved(stale.address, addresses);
+    const hasMoved = hasEndpointMoved(stale.address, addresses);
     // An idle peer is left alone. One that does not respond is tried at its next address.
-    if (!hasMoved && !isUnanswered(remembered(memory, stale.name, stale.publicKey), status)) continue;
+    if (!hasMoved && !hasUnansweredTraffic(findPeerWatchState(memory, stale.name, stale.publicKey), status)) continue;
     const set = await host.exec({ argv: setEndpointArgv(stale, next), timeoutMs: 10_000 });
     if (set.exitCode === 0 && hasMoved)
       moves.push(`overlay ${stale.name}: peer ${stale.host} moved from ${stale.address} to ${next}`);

@@ -1,9 +1,9 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { fakeHost } from "../test/support/fake-host.ts";
-import { nextAddress, parseAhosts, splitEndpoint } from "./endpoints.ts";
-import type { OverlayMemory } from "./watch.ts";
-import { readInterfaces, refreshEndpoints } from "./ask-peers.ts";
+import { nextEndpointAddress, parseAhosts, splitEndpoint } from "./endpoints.ts";
+import type { OverlayWatchState } from "./watch.ts";
+import { readWireguardInterfaces, refreshPeerEndpoints } from "./ask-peers.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -30,10 +30,10 @@ function machine(options: { endpoint: string; ageSeconds: number; resolved: read
     },
   });
 }
-const refresh = async (host: ReturnType<typeof machine>, endpoint: string, memory: OverlayMemory = []) =>
-  refreshEndpoints(host, [spec(endpoint)], await readInterfaces(host), memory);
+const refresh = async (host: ReturnType<typeof machine>, endpoint: string, memory: OverlayWatchState = []) =>
+  refreshPeerEndpoints(host, [spec(endpoint)], await readWireguardInterfaces(host), memory);
 /** The watch state of a peer that lost its session and has been sent more data since. */
-const unanswered: OverlayMemory = [{ overlay: "wg0", publicKey: key, sentAtLoss: 0 }];
+const unanswered: OverlayWatchState = [{ overlay: "wg0", publicKey: key, sentAtLoss: 0 }];
 const commands = (host: ReturnType<typeof machine>): string[] =>
   host.calls.filter((call) => /^exec (wg set|getent)/.test(call)).map((call) => call.slice(5));
 
@@ -70,13 +70,13 @@ describe("refreshPeerEndpoints", () => {
     const host = machine({ endpoint: "192.0.2.1:51820", ageSeconds: 900, resolved: ["192.0.2.1", "2001:db8::1"] });
     expect(await refresh(host, "hub.example.net:51820", unanswered)).toEqual([]);
     expect(commands(host).at(-1)).toBe(`wg set wg0 peer ${key} endpoint [2001:db8::1]:51820`);
-    expect(nextAddress("2001:db8:0::1", ["192.0.2.1", "2001:db8::1"])).toBe("192.0.2.1");
+    expect(nextEndpointAddress("2001:db8:0::1", ["192.0.2.1", "2001:db8::1"])).toBe("192.0.2.1");
   });
 });
 
 test("an idle peer keeps its current address", async () => {
   const host = machine({ endpoint: "192.0.2.1:51820", ageSeconds: 900, resolved: ["192.0.2.1", "2001:db8::1"] });
-  const idle: OverlayMemory = [{ overlay: "wg0", publicKey: key, sentAtLoss: 1 }];
+  const idle: OverlayWatchState = [{ overlay: "wg0", publicKey: key, sentAtLoss: 1 }];
   expect(await refresh(host, "hub.example.net:51820", idle)).toEqual([]);
   expect(commands(host)).toEqual(["getent ahosts hub.example.net"]);
 });

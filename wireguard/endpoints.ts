@@ -4,13 +4,13 @@
  */
 import type { WireguardSpec } from "../config/document.ts";
 import { parseIp } from "../config/ip.ts";
-import type { InterfaceStatus } from "./model.ts";
+import type { WireguardInterfaceStatus } from "./model.ts";
 
 /**
  * The age at which a handshake counts as stale. WireGuard attempts a new one every 120 s, and a session ends after 180
  * s.
  */
-export const staleAfterSeconds = 150;
+export const STALE_HANDSHAKE_SECONDS = 150;
 
 export interface StaleEndpoint {
   readonly name: string;
@@ -33,9 +33,9 @@ export function splitEndpoint(endpoint: string): { readonly host: string; readon
  * Finds the peers with a DNS name whose last handshake is too old. Peers whose name never resolved are left out,
  * because networkd retries those.
  */
-export function staleEndpoints(
+export function findStaleEndpoints(
   specs: readonly Pick<WireguardSpec, "name" | "peers">[],
-  interfaces: readonly InterfaceStatus[],
+  interfaces: readonly WireguardInterfaceStatus[],
   nowSeconds: number,
 ): readonly StaleEndpoint[] {
   return specs.flatMap(({ name, peers }) =>
@@ -44,7 +44,7 @@ export function staleEndpoints(
       const wanted = splitEndpoint(endpoint ?? "");
       const current = splitEndpoint(status?.endpoint ?? "");
       if (wanted === undefined || current === undefined || parseIp(wanted.host) !== undefined) return [];
-      if (nowSeconds - (status?.latestHandshake ?? 0) < staleAfterSeconds) return [];
+      if (nowSeconds - (status?.latestHandshake ?? 0) < STALE_HANDSHAKE_SECONDS) return [];
       return [{ name, publicKey, ...wanted, address: current.host }];
     }),
   );
@@ -56,11 +56,11 @@ const addressKey = (text: string): string => {
 };
 
 /** Returns true if the name no longer resolves to the current address. An empty DNS result does not count as a move. */
-export const isMoved = (current: string, resolved: readonly string[]): boolean =>
+export const hasEndpointMoved = (current: string, resolved: readonly string[]): boolean =>
   resolved.length > 0 && !resolved.some((address) => addressKey(address) === addressKey(current));
 
 /** Returns the next address to try, cycling through the resolved ones, or undefined if there is no other. */
-export function nextAddress(current: string, resolved: readonly string[]): string | undefined {
+export function nextEndpointAddress(current: string, resolved: readonly string[]): string | undefined {
   const at = resolved.findIndex((address) => addressKey(address) === addressKey(current));
   const next = resolved[(at + 1) % Math.max(resolved.length, 1)];
   return next === undefined || addressKey(next) === addressKey(current) ? undefined : next;

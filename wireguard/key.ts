@@ -1,7 +1,7 @@
 import { createPrivateKey, createPublicKey } from "node:crypto";
 
 /** Turns 32 random bytes into a base64 private key, clamped as `wg genkey` does (RFC 7748, section 5). */
-export function privateKeyFrom(random: Uint8Array): string {
+export function wireguardPrivateKeyFromBytes(random: Uint8Array): string {
   const key = Uint8Array.from(random.subarray(0, 32));
   key[0] = (key[0] ?? 0) & 248;
   key[31] = ((key[31] ?? 0) & 127) | 64;
@@ -15,13 +15,13 @@ const pkcs8Prefix = Buffer.from("302e020100300506032b656e04220420", "hex");
  * Derives the public key as `wg pubkey` does, without passing the private key to another process. Returns undefined for
  * an invalid key.
  */
-export function publicKeyOf(privateKey: string): string | undefined {
+export function deriveWireguardPublicKey(privateKey: string): string | undefined {
   const text = privateKey.trim();
-  if (!isKey(text)) return undefined;
+  if (!isWireguardKey(text)) return undefined;
   const der = Buffer.concat([pkcs8Prefix, Buffer.from(text, "base64")]);
   const key = createPublicKey(createPrivateKey({ key: der, format: "der", type: "pkcs8" }));
   return key.export({ format: "der", type: "spki" }).subarray(-32).toString("base64");
 }
 
 /** Returns true if the text is the base64 encoding of 32 bytes. */
-export const isKey = (text: string): boolean => /^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/.test(text);
+export const isWireguardKey = (text: string): boolean => /^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/.test(text);

@@ -2,7 +2,7 @@ import type { RenderedFile } from "../lib/core/rendered.ts";
 import type { StepBase } from "../lib/core/step.ts";
 
 /** A file that holds a single WireGuard key. */
-export interface KeyFile {
+export interface WireguardKeyFile {
   readonly path: string;
   /** The document field that supplies the key. Absent if the node generates the key, which then never leaves it. */
   readonly field?: string;
@@ -13,7 +13,7 @@ export interface KeyFile {
 export interface WireguardKeyStep extends StepBase {
   readonly kind: "wireguard:key";
   /** The private key first, then the peers' preshared keys. */
-  readonly keys: readonly KeyFile[];
+  readonly keys: readonly WireguardKeyFile[];
 }
 
 export interface WireguardInterfaceStep extends StepBase {
@@ -31,7 +31,7 @@ export interface WireguardInterfaceStep extends StepBase {
 export type WireguardStep = WireguardKeyStep | WireguardInterfaceStep;
 
 /** One peer from `wg show all dump`, without its preshared key. */
-export interface PeerStatus {
+export interface WireguardPeerStatus {
   readonly publicKey: string;
   readonly endpoint?: string;
   readonly allowedIPs: readonly string[];
@@ -42,15 +42,15 @@ export interface PeerStatus {
 }
 
 /** One interface from `wg show all dump`, without its private key. */
-export interface InterfaceStatus {
+export interface WireguardInterfaceStatus {
   readonly name: string;
   readonly publicKey?: string;
   readonly listenPort?: number;
-  readonly peers: readonly PeerStatus[];
+  readonly peers: readonly WireguardPeerStatus[];
 }
 
 /** The fields of `networkctl status --json` that show whether an interface is up. */
-export interface LinkStatus {
+export interface NetworkctlLinkStatus {
   readonly isUp: boolean;
   readonly isConfigured: boolean;
   readonly mtu: number;

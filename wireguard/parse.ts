@@ -1,13 +1,13 @@
 import { z } from "zod";
-import type { InterfaceStatus, LinkStatus, PeerStatus } from "./model.ts";
+import type { WireguardInterfaceStatus, NetworkctlLinkStatus, WireguardPeerStatus } from "./model.ts";
 import { parseJson } from "../lib/core/json.ts";
 
 /**
  * Parses `wg show all dump`. The second field of an interface is its private key and the third field of a peer is its
  * preshared key. Neither is returned.
  */
-export function parseWgDump(stdout: string): readonly InterfaceStatus[] {
-  const interfaces = new Map<string, { head: Omit<InterfaceStatus, "peers">; peers: PeerStatus[] }>();
+export function parseWgDump(stdout: string): readonly WireguardInterfaceStatus[] {
+  const interfaces = new Map<string, { head: Omit<WireguardInterfaceStatus, "peers">; peers: WireguardPeerStatus[] }>();
   for (const row of stdout.split("\n")) {
     const fields = row.split("\t");
     const [name = ""] = fields;
@@ -38,7 +38,7 @@ export function parseWgDump(stdout: string): readonly InterfaceStatus[] {
  * Returns true if an interface in `wg show all dump` uses these keys, or if the dump does not show otherwise. `shared`
  * holds the preshared keys by peer public key. No key from the dump is returned.
  */
-export function runsWithKeys(
+export function interfaceUsesKeys(
   stdout: string,
   name: string,
   { publicKey, shared }: { readonly publicKey?: string; readonly shared: ReadonlyMap<string, string> },
@@ -73,7 +73,7 @@ const link = z.looseObject({
 });
 
 /** Parses `networkctl --json=short status NAME`. Returns undefined if there is no such link. */
-export function parseNetworkctl(stdout: string): LinkStatus | undefined {
+export function parseNetworkctl(stdout: string): NetworkctlLinkStatus | undefined {
   const parsed = link.safeParse(parseJson(stdout));
   if (!parsed.success) return undefined;
   const { AdministrativeState, FlagsString, MTU, Addresses } = parsed.data;

@@ -1,6 +1,6 @@
 /** Plans the changes that give a running overlay the peers in its netdev file without disturbing the other peers. */
-import { maskCidr } from "../config/ip.ts";
-import type { PeerStatus } from "./model.ts";
+import { clearCidrHostBits } from "../config/ip.ts";
+import type { WireguardPeerStatus } from "./model.ts";
 
 export interface NetdevPeer {
   readonly publicKey: string;
@@ -17,7 +17,7 @@ export function parseNetdevPeers(netdev: string): readonly NetdevPeer[] {
     const values = (key: string): string[] => section.match(new RegExp(`(?<=^${key}=).*\\S`, "gm")) ?? [];
     return {
       publicKey: values("PublicKey")[0] ?? "",
-      ranges: values("AllowedIPs").flatMap((line) => line.split(/[, ]+/).map(maskCidr)),
+      ranges: values("AllowedIPs").flatMap((line) => line.split(/[, ]+/).map(clearCidrHostBits)),
       endpoint: values("Endpoint")[0],
       keepalive: values("PersistentKeepalive")[0] ?? "0",
       keyPath: values("PresharedKeyFile")[0],
@@ -25,16 +25,22 @@ export function parseNetdevPeers(netdev: string): readonly NetdevPeer[] {
   });
 }
 
-export const withKey = <P extends { readonly publicKey: string }>(peers: readonly P[], key: string): P | undefined =>
-  peers.find(({ publicKey }) => publicKey === key);
+export const findPeerByKey = <P extends { readonly publicKey: string }>(
+  peers: readonly P[],
+  key: string,
+): P | undefined => peers.find(({ publicKey }) => publicKey === key);
 
-const sorted = (ranges: readonly string[]): string => ranges.map(maskCidr).toSorted().join(",");
+const sorted = (ranges: readonly string[]): string => ranges.map(clearCidrHostBits).toSorted().join(",");
 
 /**
  * Returns the arguments for `wg set NAME peer KEY`, except the endpoint. Unchanged allowed IPs are not set again,
  * because the kernel removes them all before adding the new ones.
  */
-export function peerSettings(peer: NetdevPeer, old: NetdevPeer | undefined, running: PeerStatus | undefined): string[] {
+export function peerSettingArgs(
+  peer: NetdevPeer,
+  old: NetdevPeer | undefined,
+  running: WireguardPeerStatus | undefined,
+): string[] {
   const isNew = running === undefined;
   return [
     ...(isNew && peer.keyPath !== undefined ? ["preshared-key", peer.keyPath] : []),
@@ -48,7 +54,7 @@ export function peerSettings(peer: NetdevPeer, old: NetdevPeer | undefined, runn
  * show dev NAME`. Only `proto static` routes, like networkd's and these, are removed. Those of the kernel and the CNI
  * stay.
  */
-export function routeChanges(
+export function planPeerRouteChanges(
   name: string,
   family: 4 | 6,
   routeOutput: string,
@@ -56,7 +62,7 @@ export function routeChanges(
 ): string[][] {
   const routes = (routeOutput.match(/^(?:[\da-f]*[.:]|default ).*/gm) ?? []).map((line) => {
     const [to = ""] = line.replace(/^default/, family === 4 ? "0.0.0.0/0" : "::/0").split(" ");
-    const range = maskCidr(to.includes("/") ? to : `${to}/${family === 4 ? 32 : 128}`);
+    const range = clearCidrHostBits(to.includes("/") ? to : `${to}/${family === 4 ? 32 : 128}`);
     return { range, isOurs: line.includes(" proto static") && !line.includes(" via ") };
   });
   const wanted = peers.flatMap(({ ranges }) => ranges).filter((range) => range.includes(":") === (family === 6));

@@ -1,14 +1,14 @@
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { PeerStatus } from "./model.ts";
+import type { WireguardPeerStatus } from "./model.ts";
 import { parseWgDump } from "./parse.ts";
 import type { PeerHistory, PeerState } from "./peers.ts";
-import { isTroubled, judgePeer, peerName, probeTarget } from "./peers.ts";
+import { isPeerProblemState, diagnosePeer, formatPeerLabel, mtuProbeTarget } from "./peers.ts";
 
 const key = "STD2rTn0C9aHb+DNkcYnXFbNPo2gHX9/sCGGnafboTE=";
 const now = 1_800_000_000;
-const status = (more: Partial<PeerStatus> = {}): PeerStatus => ({
+const status = (more: Partial<WireguardPeerStatus> = {}): WireguardPeerStatus => ({
   publicKey: key,
   allowedIPs: ["10.10.0.2/32"],
   receivedBytes: 0,
@@ -16,8 +16,8 @@ const status = (more: Partial<PeerStatus> = {}): PeerStatus => ({
   ...more,
 });
 const at = (ageSeconds: number) => ({ latestHandshake: now - ageSeconds, receivedBytes: 9, sentBytes: 900 });
-const evaluate = (seen: PeerStatus | undefined, history: PeerHistory = {}, endpoint?: string) =>
-  judgePeer({}, { publicKey: key, ...(endpoint === undefined ? {} : { endpoint }) }, seen, history, now);
+const evaluate = (seen: WireguardPeerStatus | undefined, history: PeerHistory = {}, endpoint?: string) =>
+  diagnosePeer({}, { publicKey: key, ...(endpoint === undefined ? {} : { endpoint }) }, seen, history, now);
 
 describe("diagnosing a peer's state", () => {
   const cases: readonly (readonly [why: string, PeerState, RegExp, ReturnType<typeof evaluate>])[] = [
@@ -81,7 +81,7 @@ describe("diagnosing a peer's state", () => {
       "a peer with this node's own key is missing, and the cause says so",
       "missing",
       /its public key is this node's own/,
-      judgePeer({ ownKey: key }, { publicKey: key }, undefined, {}, now),
+      diagnosePeer({ ownKey: key }, { publicKey: key }, undefined, {}, now),
     ],
     ["a peer removed from the interface is missing", "missing", /the interface does not have it/, evaluate(undefined)],
   ];
@@ -94,7 +94,7 @@ describe("diagnosing a peer's state", () => {
 
   test("a peer that may be quiet needs no attention, but one that should respond does", () => {
     const quiet = new Set<PeerState>(["up", "idle", "waiting", "unknown"]);
-    for (const [, state] of cases) expect(isTroubled(state)).toBe(!quiet.has(state));
+    for (const [, state] of cases) expect(isPeerProblemState(state)).toBe(!quiet.has(state));
   });
 });
 
@@ -102,19 +102,23 @@ test("a captured peer is up right after its handshake and stale an hour later", 
   const [found] = parseWgDump(readFileSync(join(import.meta.dir, "testdata/wg-show-all-dump-up.txt"), "utf8"));
   const [peer] = found?.peers ?? [];
   if (peer?.latestHandshake === undefined) throw new Error("no handshake in the sample");
-  expect(judgePeer({}, { publicKey: key }, peer, {}, peer.latestHandshake + 5).state).toBe("up");
-  expect(judgePeer({}, { publicKey: key }, peer, { sentAtLoss: 0 }, peer.latestHandshake + 3600).state).toBe("stale");
+  expect(diagnosePeer({}, { publicKey: key }, peer, {}, peer.latestHandshake + 5).state).toBe("up");
+  expect(diagnosePeer({}, { publicKey: key }, peer, { sentAtLoss: 0 }, peer.latestHandshake + 3600).state).toBe(
+    "stale",
+  );
 });
 
 test("a full-size probe goes to an address that belongs to this peer alone", () => {
   const overlay = { address: ["10.10.0.1/24", "fd10::1/64"] };
-  expect(probeTarget(overlay, { allowedIPs: ["10.244.1.0/24", "192.0.2.7/32", "10.10.0.2/32"] })).toBe("10.10.0.2");
-  expect(probeTarget(overlay, { allowedIPs: ["fd10::2/128"] })).toBe("fd10::2");
-  expect(probeTarget(overlay, { allowedIPs: ["192.0.2.7/32"] })).toBe("192.0.2.7");
-  expect(probeTarget(overlay, { allowedIPs: ["10.10.0.0/24", "0.0.0.0/0"] })).toBeUndefined();
+  expect(mtuProbeTarget(overlay, { allowedIPs: ["10.244.1.0/24", "192.0.2.7/32", "10.10.0.2/32"] })).toBe("10.10.0.2");
+  expect(mtuProbeTarget(overlay, { allowedIPs: ["fd10::2/128"] })).toBe("fd10::2");
+  expect(mtuProbeTarget(overlay, { allowedIPs: ["192.0.2.7/32"] })).toBe("192.0.2.7");
+  expect(mtuProbeTarget(overlay, { allowedIPs: ["10.10.0.0/24", "0.0.0.0/0"] })).toBeUndefined();
 });
 
 test("a peer is labelled with the start of its key and its endpoint", () => {
-  expect(peerName({ publicKey: key, endpoint: "hub.example.net:51820" })).toBe("STD2rTn0… (hub.example.net:51820)");
-  expect(peerName({ publicKey: key })).toBe("STD2rTn0…");
+  expect(formatPeerLabel({ publicKey: key, endpoint: "hub.example.net:51820" })).toBe(
+    "STD2rTn0… (hub.example.net:51820)",
+  );
+  expect(formatPeerLabel({ publicKey: key })).toBe("STD2rTn0…");
 });

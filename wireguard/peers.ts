@@ -5,14 +5,14 @@
 import type { WireguardPeer, WireguardSpec } from "../config/document.ts";
 import { parseCidr } from "../config/ip.ts";
 import { splitEndpoint } from "./endpoints.ts";
-import type { InterfaceStatus, PeerStatus } from "./model.ts";
+import type { WireguardInterfaceStatus, WireguardPeerStatus } from "./model.ts";
 
 /**
  * A WireGuard session ends after this long (REJECT_AFTER_TIME). A peer with data to send starts a new one before that.
  */
 const SESSION_SECONDS = 180;
 /** The MTU of a WireGuard interface that sets none. */
-export const DEFAULT_MTU = 1420;
+export const WIREGUARD_DEFAULT_MTU = 1420;
 
 /**
  * - `up`: heard within a session's life. `narrow`: that too, but packets of the full size do not get through.
@@ -43,7 +43,7 @@ export interface PeerHistory {
   readonly takesFullSize?: boolean;
 }
 
-export interface PeerVerdict {
+export interface PeerDiagnosis {
   readonly state: PeerState;
   /** In words; absent where there is nothing to explain. */
   readonly cause?: string;
@@ -59,25 +59,25 @@ const PROBLEM_STATES = new Set<PeerState>([
   "stale",
   "missing",
 ]);
-export const isTroubled = (state: PeerState): boolean => PROBLEM_STATES.has(state);
+export const isPeerProblemState = (state: PeerState): boolean => PROBLEM_STATES.has(state);
 
-export const peerIn = (
-  interfaces: readonly InterfaceStatus[],
+export const findPeerStatus = (
+  interfaces: readonly WireguardInterfaceStatus[],
   name: string,
   publicKey: string,
-): PeerStatus | undefined =>
+): WireguardPeerStatus | undefined =>
   interfaces.find((each) => each.name === name)?.peers.find((peer) => peer.publicKey === publicKey);
 
-export const hasSession = (status: PeerStatus | undefined, nowSeconds: number): boolean =>
+export const hasLiveSession = (status: WireguardPeerStatus | undefined, nowSeconds: number): boolean =>
   status?.latestHandshake !== undefined && nowSeconds - status.latestHandshake < SESSION_SECONDS;
 
-export function judgePeer(
+export function diagnosePeer(
   { mtu, ownKey }: Pick<WireguardSpec, "mtu"> & { readonly ownKey?: string | undefined },
   peer: Pick<WireguardPeer, "endpoint" | "publicKey">,
-  status: PeerStatus | undefined,
+  status: WireguardPeerStatus | undefined,
   history: PeerHistory,
   nowSeconds: number,
-): PeerVerdict {
+): PeerDiagnosis {
   if (status === undefined) {
     // The kernel silently ignores a peer that has the interface's own key.
     const cause =
@@ -86,9 +86,9 @@ export function judgePeer(
         : "the interface does not have it: the netdev was changed, or wg was used by hand";
     return { state: "missing", cause };
   }
-  if (hasSession(status, nowSeconds)) {
+  if (hasLiveSession(status, nowSeconds)) {
     if (history.takesFullSize !== false) return { state: "up" };
-    const cause = `packets of ${mtu ?? DEFAULT_MTU} bytes do not get through, small ones do: a link on the way carries less; a smaller mtu for the overlay on both sides`;
+    const cause = `packets of ${mtu ?? WIREGUARD_DEFAULT_MTU} bytes do not get through, small ones do: a link on the way carries less; a smaller mtu for the overlay on both sides`;
     return { state: "narrow", cause };
   }
   if (status.latestHandshake === undefined) return diagnoseWithoutHandshake(peer, status, history);
@@ -103,9 +103,9 @@ export function judgePeer(
 
 function diagnoseWithoutHandshake(
   { endpoint }: Pick<WireguardPeer, "endpoint">,
-  status: PeerStatus,
+  status: WireguardPeerStatus,
   history: PeerHistory,
-): PeerVerdict {
+): PeerDiagnosis {
   if (status.receivedBytes > 0) {
     const cause = "it calls, but no handshake is completed: the preshared keys differ, or what is sent to it is lost";
     return { state: "unfinished", cause };
@@ -132,7 +132,7 @@ function pingSuffix({ answersPing }: PeerHistory): string {
  * Returns an address for probing a peer with full-size packets: a single-host entry of its allowed IPs, preferably in
  * the overlay's own network.
  */
-export function probeTarget(
+export function mtuProbeTarget(
   { address }: Pick<WireguardSpec, "address">,
   { allowedIPs }: Pick<WireguardPeer, "allowedIPs">,
 ): string | undefined {
@@ -150,5 +150,5 @@ export function probeTarget(
 }
 
 /** Returns a short label for a peer: the start of its public key, and its endpoint if it has one. */
-export const peerName = ({ publicKey, endpoint }: Pick<WireguardPeer, "publicKey" | "endpoint">): string =>
+export const formatPeerLabel = ({ publicKey, endpoint }: Pick<WireguardPeer, "publicKey" | "endpoint">): string =>
   `${publicKey.slice(0, 8)}…${endpoint === undefined ? "" : ` (${endpoint})`}`;

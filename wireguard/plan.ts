@@ -1,7 +1,7 @@
 import type { Document, WireguardSpec } from "../config/document.ts";
 import type { Finding } from "../lib/core/finding.ts";
 import type { WireguardInterfaceStep, WireguardKeyStep, WireguardStep } from "./model.ts";
-import { keyFiles, netdevPath, renderInterface, sharedKeyPaths } from "./render.ts";
+import { listOverlayKeyFiles, overlayNetdevPath, renderOverlayInterface, presharedKeyPathsByPeer } from "./render.ts";
 
 /**
  * Plans the first-boot steps for each overlay: its keys, then its interface. provision/first-boot/lint.ts checks which
@@ -19,7 +19,7 @@ const keyStep = (spec: WireguardSpec): WireguardKeyStep => ({
   kind: "wireguard:key",
   id: `wireguard:${spec.name}:key`,
   title: spec.generateKey ? `make or keep the key of overlay ${spec.name}` : `write the keys of overlay ${spec.name}`,
-  keys: keyFiles(spec),
+  keys: listOverlayKeyFiles(spec),
 });
 
 const interfaceStep = (spec: WireguardSpec, document: Pick<Document, "role">): WireguardInterfaceStep => ({
@@ -28,9 +28,9 @@ const interfaceStep = (spec: WireguardSpec, document: Pick<Document, "role">): W
   title: `bring up overlay ${spec.name} with ${spec.peers.length} ${spec.peers.length === 1 ? "peer" : "peers"}`,
   name: spec.name,
   addresses: spec.address,
-  netdevPath: netdevPath(spec.name),
-  sharedKeyPaths: sharedKeyPaths(spec),
-  files: renderInterface(spec, document.role),
+  netdevPath: overlayNetdevPath(spec.name),
+  sharedKeyPaths: presharedKeyPathsByPeer(spec),
+  files: renderOverlayInterface(spec, document.role),
   ...(spec.mtu === undefined ? {} : { mtu: spec.mtu }),
 });
 

@@ -1,7 +1,7 @@
 import type { Document, Role, WireguardPeer, WireguardSpec } from "../config/document.ts";
-import { maskCidr } from "../config/ip.ts";
-import { type RenderedFile, secretFieldOf } from "../lib/core/rendered.ts";
-import type { KeyFile } from "./model.ts";
+import { clearCidrHostBits } from "../config/ip.ts";
+import { type RenderedFile, findSecretPlaceholderField } from "../lib/core/rendered.ts";
+import type { WireguardKeyFile } from "./model.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
 import { type AppError, fail } from "../lib/core/app-error.ts";
 import { ok, type Result } from "../lib/core/result.ts";
@@ -13,25 +13,30 @@ const NETWORKD_DIRECTORY = "/etc/systemd/network";
  * The owner of netdev and key files. networkd reads them as the user systemd-network and, if only root can read one
  * (0600), drops the interface without any unit failing. So that group may read them, and nobody else.
  */
-export const owner = { user: "root", group: "systemd-network" } as const;
-export const keyFolder = { path: `${NETWORKD_DIRECTORY}/corium-keys`, mode: 0o750, owner } as const;
-export const keyMode = 0o640;
+export const NETWORKD_FILE_OWNER = { user: "root", group: "systemd-network" } as const;
+export const WIREGUARD_KEY_DIRECTORY = {
+  path: `${NETWORKD_DIRECTORY}/corium-keys`,
+  mode: 0o750,
+  owner: NETWORKD_FILE_OWNER,
+} as const;
+export const WIREGUARD_KEY_MODE = 0o640;
 
-export const netdevPath = (name: string): string => `${NETWORKD_DIRECTORY}/50-corium-${name}.netdev`;
+export const overlayNetdevPath = (name: string): string => `${NETWORKD_DIRECTORY}/50-corium-${name}.netdev`;
 
 /** Returns the overlay's name for one of Corium's netdev files, or undefined for any other path. */
-export const overlayOf = (path: string): string | undefined => /(?:^|\/)50-corium-(.+)\.netdev$/.exec(path)?.[1];
+export const overlayNameOfNetdevPath = (path: string): string | undefined =>
+  /(?:^|\/)50-corium-(.+)\.netdev$/.exec(path)?.[1];
 
-export function keyFiles(spec: WireguardSpec): readonly KeyFile[] {
+export function listOverlayKeyFiles(spec: WireguardSpec): readonly WireguardKeyFile[] {
   const field = `wireguard[${spec.name}].privateKey`;
-  const base = { path: privateKeyPath(spec.name), madeMark: madeMarkPath(spec.name) };
-  const own: KeyFile =
+  const base = { path: overlayPrivateKeyPath(spec.name), madeMark: generatedKeyMarkerPath(spec.name) };
+  const own: WireguardKeyFile =
     spec.privateKey !== undefined
       ? { ...base, field }
       : spec.privateKeyFrom !== undefined
         ? { ...base, field: `${field}From` }
         : base;
-  const shared = spec.peers.flatMap((peer, at): KeyFile[] => {
+  const shared = spec.peers.flatMap((peer, at): WireguardKeyFile[] => {
     const base = `wireguard[${spec.name}].peers[${at}].presharedKey`;
     if (peer.presharedKey !== undefined) return [{ path: sharedKeyPath(spec.name, peer), field: base }];
     if (peer.presharedKeyFrom !== undefined) return [{ path: sharedKeyPath(spec.name, peer), field: `${base}From` }];
@@ -40,13 +45,13 @@ export function keyFiles(spec: WireguardSpec): readonly KeyFile[] {
   return [own, ...shared];
 }
 
-export const privateKeyPath = (name: string): string => `${keyFolder.path}/${name}.key`;
+export const overlayPrivateKeyPath = (name: string): string => `${WIREGUARD_KEY_DIRECTORY.path}/${name}.key`;
 
 /**
  * Returns the path of an empty marker file that exists while the overlay's private key is one that this node generated,
  * and not one from an earlier document.
  */
-export const madeMarkPath = (name: string): string => `${keyFolder.path}/${name}.made`;
+export const generatedKeyMarkerPath = (name: string): string => `${WIREGUARD_KEY_DIRECTORY.path}/${name}.made`;
 
 /**
  * The file is named after the peer's key and not its list position, so that reordering peers does not rewrite the
@@ -54,24 +59,29 @@ export const madeMarkPath = (name: string): string => `${keyFolder.path}/${name}
  */
 function sharedKeyPath(name: string, peer: WireguardPeer): string {
   const digest = sha256Of(peer.publicKey).slice(0, 12);
-  return `${keyFolder.path}/${name}-${digest}.psk`;
+  return `${WIREGUARD_KEY_DIRECTORY.path}/${name}-${digest}.psk`;
 }
 
 /** Maps each WireGuard key field of the document to the path of its key file. */
-export const keyPathsOf = ({ wireguard }: Pick<Document, "wireguard">): ReadonlyMap<string | undefined, string> =>
-  new Map(wireguard.flatMap(keyFiles).map(({ field, path }) => [field, path]));
+export const overlayKeyPathsByField = ({
+  wireguard,
+}: Pick<Document, "wireguard">): ReadonlyMap<string | undefined, string> =>
+  new Map(wireguard.flatMap(listOverlayKeyFiles).map(({ field, path }) => [field, path]));
 
 /** Returns the overlay's name for a private or preshared key file, or undefined for any other path. */
-export const overlayOfKey = (path: string): string | undefined =>
+export const overlayNameOfKeyPath = (path: string): string | undefined =>
   /\/([^/]+)(?:-[\da-f]{12}\.psk|\.key)$/.exec(path)?.[1];
 
 /** Returns the document field whose secret belongs in a rendered key file, or undefined for any other file. */
-export const keyFieldOf = (file: RenderedFile): string | undefined =>
-  file.path.startsWith(`${keyFolder.path}/`) ? secretFieldOf(file) : undefined;
+export const overlayKeyFieldOf = (file: RenderedFile): string | undefined =>
+  file.path.startsWith(`${WIREGUARD_KEY_DIRECTORY.path}/`) ? findSecretPlaceholderField(file) : undefined;
 
 /** Replaces the placeholder in a key file with its key. Any other file is returned unchanged. */
-export function fillKey(file: RenderedFile, secrets: ReadonlyMap<string, Secret>): Result<RenderedFile, AppError> {
-  const field = keyFieldOf(file);
+export function fillOverlayKey(
+  file: RenderedFile,
+  secrets: ReadonlyMap<string, Secret>,
+): Result<RenderedFile, AppError> {
+  const field = overlayKeyFieldOf(file);
   if (field === undefined) return ok(file);
   const key = secrets.get(field)?.reveal().trim();
   return key === undefined
@@ -85,24 +95,31 @@ export function fillKey(file: RenderedFile, secrets: ReadonlyMap<string, Secret>
  */
 export function renderWireguard(document: Pick<Document, "role" | "wireguard">): readonly RenderedFile[] {
   return document.wireguard.flatMap((spec) => [
-    ...keyFiles(spec).flatMap(({ path, field }): RenderedFile[] =>
-      field === undefined ? [] : [{ path, mode: keyMode, owner, content: `<secret:${field}>\n` }],
+    ...listOverlayKeyFiles(spec).flatMap(({ path, field }): RenderedFile[] =>
+      field === undefined
+        ? []
+        : [{ path, mode: WIREGUARD_KEY_MODE, owner: NETWORKD_FILE_OWNER, content: `<secret:${field}>\n` }],
     ),
-    ...renderInterface(spec, document.role),
+    ...renderOverlayInterface(spec, document.role),
   ]);
 }
 
 /** Maps the public key of each peer that has a preshared key to the path of that key's file. */
-export const sharedKeyPaths = ({ name, peers }: WireguardSpec): ReadonlyMap<string, string> =>
+export const presharedKeyPathsByPeer = ({ name, peers }: WireguardSpec): ReadonlyMap<string, string> =>
   new Map(
     peers
       .filter(({ presharedKey, presharedKeyFrom }) => presharedKey !== undefined || presharedKeyFrom !== undefined)
       .map((peer) => [peer.publicKey, sharedKeyPath(name, peer)]),
   );
 
-export function renderInterface(spec: WireguardSpec, role: Role | undefined): readonly RenderedFile[] {
+export function renderOverlayInterface(spec: WireguardSpec, role: Role | undefined): readonly RenderedFile[] {
   return [
-    { path: netdevPath(spec.name), mode: keyMode, owner, content: renderNetdev(spec) },
+    {
+      path: overlayNetdevPath(spec.name),
+      mode: WIREGUARD_KEY_MODE,
+      owner: NETWORKD_FILE_OWNER,
+      content: renderNetdev(spec),
+    },
     { path: `${NETWORKD_DIRECTORY}/50-corium-${spec.name}.network`, mode: 0o644, content: renderNetwork(spec) },
     ...(role === undefined ? [] : [renderDropIn(spec, role)]),
   ];
@@ -113,7 +130,7 @@ function renderNetdev(spec: WireguardSpec): string {
     ["[NetDev]", `Name=${spec.name}`, "Kind=wireguard", ...line("MTUBytes", spec.mtu)],
     [
       "[WireGuard]",
-      `PrivateKeyFile=${privateKeyPath(spec.name)}`,
+      `PrivateKeyFile=${overlayPrivateKeyPath(spec.name)}`,
       ...line("ListenPort", spec.listenPort),
       // Without this, networkd sets up the peers but adds no routes to their allowed IPs.
       "RouteTable=main",
@@ -124,7 +141,7 @@ function renderNetdev(spec: WireguardSpec): string {
       ...(peer.presharedKey === undefined && peer.presharedKeyFrom === undefined
         ? []
         : [`PresharedKeyFile=${sharedKeyPath(spec.name, peer)}`]),
-      ...[...new Set(peer.allowedIPs.map(maskCidr))].map((range) => `AllowedIPs=${range}`),
+      ...[...new Set(peer.allowedIPs.map(clearCidrHostBits))].map((range) => `AllowedIPs=${range}`),
       ...line("Endpoint", peer.endpoint),
       ...line("PersistentKeepalive", peer.persistentKeepalive),
     ]),

@@ -1,12 +1,12 @@
 import { parseCidr } from "../config/ip.ts";
-import type { InterfaceStatus, LinkStatus, PeerStatus } from "./model.ts";
-import type { PeerVerdict } from "./peers.ts";
-import { judgePeer, peerIn } from "./peers.ts";
-import type { OverlayMemory, WatchedOverlay } from "./watch.ts";
-import { remembered } from "./watch.ts";
+import type { WireguardInterfaceStatus, NetworkctlLinkStatus, WireguardPeerStatus } from "./model.ts";
+import type { PeerDiagnosis } from "./peers.ts";
+import { diagnosePeer, findPeerStatus } from "./peers.ts";
+import type { OverlayWatchState, WatchedOverlay } from "./watch.ts";
+import { findPeerWatchState } from "./watch.ts";
 
 /** A WireGuard peer as the node's status reports it, in `NodeAnswer.overlay[].peers[]`. */
-export interface PeerReport extends PeerVerdict {
+export interface PeerReport extends PeerDiagnosis {
   readonly publicKey: string;
   readonly endpoint?: string;
   /** ISO 8601. */
@@ -29,7 +29,7 @@ export interface OverlayReport {
  * Returns true if the link is up and has all the wanted addresses, which is what k0s needs. It says nothing about
  * whether peers respond.
  */
-export function isLinkUp(wanted: readonly string[], link: LinkStatus | undefined): boolean {
+export function isLinkUpWithAddresses(wanted: readonly string[], link: NetworkctlLinkStatus | undefined): boolean {
   if (link === undefined || !link.isUp || !link.isConfigured) return false;
   return wanted.every((address) => link.addresses.some((other) => isSameCidr(address, other)));
 }
@@ -40,12 +40,12 @@ function isSameCidr(a: string, b: string): boolean {
   return left.ip.family === right.ip.family && left.ip.value === right.ip.value && left.prefix === right.prefix;
 }
 
-export interface OverlaySeen {
-  readonly link: LinkStatus | undefined;
+export interface OverlayObservation {
+  readonly link: NetworkctlLinkStatus | undefined;
   /** The interface's status, or undefined if the interface does not exist. */
-  readonly status: InterfaceStatus | undefined;
+  readonly status: WireguardInterfaceStatus | undefined;
   readonly keptKey: string | undefined;
-  readonly memory: OverlayMemory;
+  readonly memory: OverlayWatchState;
   readonly nowSeconds: number;
 }
 
@@ -53,19 +53,19 @@ export interface OverlaySeen {
  * Builds an overlay's status report. It lists the document's peers in order, followed by any that were added to the
  * interface by other means.
  */
-export function reportOverlay(wanted: WatchedOverlay, observation: OverlaySeen): OverlayReport {
+export function buildOverlayReport(wanted: WatchedOverlay, observation: OverlayObservation): OverlayReport {
   const { link, status, keptKey, memory, nowSeconds } = observation;
   const publicKey = status?.publicKey ?? keptKey;
   const declared =
     status === undefined
       ? []
       : wanted.peers.map((peer) => {
-          const found = peerIn([status], wanted.name, peer.publicKey);
-          const history = remembered(memory, wanted.name, peer.publicKey);
+          const found = findPeerStatus([status], wanted.name, peer.publicKey);
+          const history = findPeerWatchState(memory, wanted.name, peer.publicKey);
           return reportPeer(
             peer.publicKey,
             found,
-            judgePeer({ ...wanted, ownKey: publicKey }, peer, found, history, nowSeconds),
+            diagnosePeer({ ...wanted, ownKey: publicKey }, peer, found, history, nowSeconds),
           );
         });
   const undeclared = (status?.peers ?? [])
@@ -73,7 +73,7 @@ export function reportOverlay(wanted: WatchedOverlay, observation: OverlaySeen):
     .map((found) => reportPeer(found.publicKey, found, { state: "unknown", cause: "the document does not have it" }));
   return {
     name: wanted.name,
-    up: isLinkUp(wanted.address, link),
+    up: isLinkUpWithAddresses(wanted.address, link),
     addresses: wanted.address,
     ...(publicKey === undefined ? {} : { publicKey }),
     ...(status?.listenPort === undefined ? {} : { listenPort: status.listenPort }),
@@ -81,7 +81,7 @@ export function reportOverlay(wanted: WatchedOverlay, observation: OverlaySeen):
   };
 }
 
-function reportPeer(publicKey: string, status: PeerStatus | undefined, diagnosis: PeerVerdict): PeerReport {
+function reportPeer(publicKey: string, status: WireguardPeerStatus | undefined, diagnosis: PeerDiagnosis): PeerReport {
   const handshake = status?.latestHandshake;
   return {
     publicKey,

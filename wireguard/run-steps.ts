@@ -3,20 +3,26 @@ import { fail } from "../lib/core/app-error.ts";
 import type { Host } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
-import type { Executors, StepContext, StepState } from "../lib/core/step.ts";
-import { isKey, privateKeyFrom, publicKeyOf } from "./key.ts";
-import type { KeyFile, LinkStatus, WireguardInterfaceStep, WireguardKeyStep, WireguardStep } from "./model.ts";
-import { parseNetworkctl, runsWithKeys } from "./parse.ts";
-import { keyFolder, keyMode, owner, privateKeyPath } from "./render.ts";
+import type { StepExecutorsByKind, StepContext, StepState } from "../lib/core/step.ts";
+import { isWireguardKey, wireguardPrivateKeyFromBytes, deriveWireguardPublicKey } from "./key.ts";
+import type {
+  WireguardKeyFile,
+  NetworkctlLinkStatus,
+  WireguardInterfaceStep,
+  WireguardKeyStep,
+  WireguardStep,
+} from "./model.ts";
+import { parseNetworkctl, interfaceUsesKeys } from "./parse.ts";
+import { WIREGUARD_KEY_DIRECTORY, WIREGUARD_KEY_MODE, NETWORKD_FILE_OWNER, overlayPrivateKeyPath } from "./render.ts";
 import type { OverlayReport } from "./report.ts";
-import { isLinkUp, reportOverlay } from "./report.ts";
-import type { OverlayMemory, WatchedOverlay } from "./watch.ts";
-import { readInterfaces } from "./ask-peers.ts";
-import { checkFiles, findUnwritten, writeFiles } from "../lib/files/write.ts";
+import { isLinkUpWithAddresses, buildOverlayReport } from "./report.ts";
+import type { OverlayWatchState, WatchedOverlay } from "./watch.ts";
+import { readWireguardInterfaces } from "./ask-peers.ts";
+import { checkFilesUpToDate, findOutdatedFiles, writeFiles } from "../lib/files/write.ts";
 
 const upTimeoutMs = 30_000;
 
-export const wireguardExecutors: Executors<WireguardStep> = {
+export const wireguardExecutors: StepExecutorsByKind<WireguardStep> = {
   "wireguard:key": {
     argv: () => [],
     check: (step, context) => checkKeys(step, context),
@@ -36,26 +42,26 @@ export const wireguardExecutors: Executors<WireguardStep> = {
  * Reads the current state of the document's overlays. The public key is reported even while an interface is down.
  * `memory` holds what the watch has learned about the peers.
  */
-export async function readOverlay(
+export async function readOverlayReports(
   host: Host,
   wanted: readonly WatchedOverlay[],
-  memory: OverlayMemory = [],
+  memory: OverlayWatchState = [],
 ): Promise<readonly OverlayReport[]> {
   if (wanted.length === 0) return [];
-  const interfaces = await readInterfaces(host);
+  const interfaces = await readWireguardInterfaces(host);
   const nowSeconds = host.clock.nowMs() / 1000;
   return Promise.all(
     wanted.map(async (each) => {
       const status = interfaces.find((found) => found.name === each.name);
-      const kept = await host.files.readText(privateKeyPath(each.name));
-      const keptKey = kept.ok ? publicKeyOf(kept.value) : undefined;
-      const link = await readLink(host, each.name);
-      return reportOverlay(each, { link, status, keptKey, memory, nowSeconds });
+      const kept = await host.files.readText(overlayPrivateKeyPath(each.name));
+      const keptKey = kept.ok ? deriveWireguardPublicKey(kept.value) : undefined;
+      const link = await readNetworkctlLink(host, each.name);
+      return buildOverlayReport(each, { link, status, keptKey, memory, nowSeconds });
     }),
   );
 }
 
-export async function readLink(host: Host, name: string): Promise<LinkStatus | undefined> {
+export async function readNetworkctlLink(host: Host, name: string): Promise<NetworkctlLinkStatus | undefined> {
   const result = await host.exec({ argv: ["networkctl", "--json=short", "status", name], timeoutMs: 10_000 });
   return result.exitCode === 0 ? parseNetworkctl(result.stdout) : undefined;
 }
@@ -77,13 +83,13 @@ async function checkKeys(step: WireguardKeyStep, context: StepContext): Promise<
  * Returns true if the node generated this key. A generated key is never replaced, because the peers' documents hold its
  * public key. A key from a document does not count.
  */
-async function isGeneratedKey({ madeMark }: KeyFile, text: string, { host }: StepContext): Promise<boolean> {
+async function isGeneratedKey({ madeMark }: WireguardKeyFile, text: string, { host }: StepContext): Promise<boolean> {
   const mark = madeMark === undefined ? undefined : await host.files.stat(madeMark);
-  return mark?.ok === true && mark.value !== null && isKey(text.trim());
+  return mark?.ok === true && mark.value !== null && isWireguardKey(text.trim());
 }
 
 /** Returns the expected content of a key file, or undefined if any key that this node generated is acceptable. */
-function wantedKey({ field }: KeyFile, { secrets }: StepContext): Result<string | undefined, AppError> {
+function wantedKey({ field }: WireguardKeyFile, { secrets }: StepContext): Result<string | undefined, AppError> {
   if (field === undefined) return ok(undefined);
   const secret = secrets.get(field);
   if (secret === undefined) return fail("secret-missing", `${field} is not resolved yet`);
@@ -92,7 +98,10 @@ function wantedKey({ field }: KeyFile, { secrets }: StepContext): Result<string 
 
 async function writeKeys(step: WireguardKeyStep, context: StepContext): Promise<Result<void, AppError>> {
   const { host } = context;
-  const created = await host.files.mkdir(keyFolder.path, { mode: keyFolder.mode, owner });
+  const created = await host.files.mkdir(WIREGUARD_KEY_DIRECTORY.path, {
+    mode: WIREGUARD_KEY_DIRECTORY.mode,
+    owner: NETWORKD_FILE_OWNER,
+  });
   if (!created.ok) return created;
   for (const key of step.keys) {
     const wanted = wantedKey(key, context);
@@ -105,46 +114,47 @@ async function writeKeys(step: WireguardKeyStep, context: StepContext): Promise<
       const removed = await host.files.remove(key.madeMark);
       if (!removed.ok) return removed;
     }
-    const content = wanted.value ?? `${privateKeyFrom(host.random.bytes(32))}\n`;
-    const written = await host.files.write(key.path, content, { mode: keyMode, owner });
+    const content = wanted.value ?? `${wireguardPrivateKeyFromBytes(host.random.bytes(32))}\n`;
+    const written = await host.files.write(key.path, content, { mode: WIREGUARD_KEY_MODE, owner: NETWORKD_FILE_OWNER });
     if (!written.ok) return written;
     if (isFromDocument || key.madeMark === undefined) continue;
-    const marked = await host.files.write(key.madeMark, "", { mode: keyMode, owner });
+    const marked = await host.files.write(key.madeMark, "", { mode: WIREGUARD_KEY_MODE, owner: NETWORKD_FILE_OWNER });
     if (!marked.ok) return marked;
   }
   return ok(undefined);
 }
 
 async function checkInterface(step: WireguardInterfaceStep, host: Host): Promise<Result<StepState, AppError>> {
-  const written = await checkFiles(host, step.files);
+  const written = await checkFilesUpToDate(host, step.files);
   if (!written.ok || written.value === "todo") return written;
-  const link = await readLink(host, step.name);
-  const isRight = isLinkUp(step.addresses, link) && hasMtu(step, link) && (await usesKeysOnDisk(step, host));
+  const link = await readNetworkctlLink(host, step.name);
+  const isRight =
+    isLinkUpWithAddresses(step.addresses, link) && hasMtu(step, link) && (await usesKeysOnDisk(step, host));
   return ok(isRight ? "done" : "todo");
 }
 
-const hasMtu = ({ mtu }: WireguardInterfaceStep, link: LinkStatus | undefined): boolean =>
+const hasMtu = ({ mtu }: WireguardInterfaceStep, link: NetworkctlLinkStatus | undefined): boolean =>
   mtu === undefined || link?.mtu === mtu;
 
 /** Checks that the interface uses the keys in its files. networkd reads them only when it creates the interface. */
 async function usesKeysOnDisk({ name, sharedKeyPaths }: WireguardInterfaceStep, host: Host): Promise<boolean> {
   const dump = await host.exec({ argv: ["wg", "show", "all", "dump"], timeoutMs: 10_000 });
   if (dump.exitCode !== 0) return true;
-  const own = await host.files.readText(privateKeyPath(name));
-  const publicKey = own.ok ? publicKeyOf(own.value) : undefined;
+  const own = await host.files.readText(overlayPrivateKeyPath(name));
+  const publicKey = own.ok ? deriveWireguardPublicKey(own.value) : undefined;
   const shared = new Map<string, string>();
   for (const [peer, path] of sharedKeyPaths) {
     const text = await host.files.readText(path);
     if (text.ok) shared.set(peer, text.value.trim());
   }
-  return runsWithKeys(dump.stdout, name, { shared, ...(publicKey === undefined ? {} : { publicKey }) });
+  return interfaceUsesKeys(dump.stdout, name, { shared, ...(publicKey === undefined ? {} : { publicKey }) });
 }
 
 async function bringUp(step: WireguardInterfaceStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
   // Only changed files are written, because rewriting a netdev, even unchanged, makes networkd drop all sessions.
-  const unwritten = await findUnwritten(host, step.files);
+  const unwritten = await findOutdatedFiles(host, step.files);
   if (!unwritten.ok) return unwritten;
-  const before = await readLink(host, step.name);
+  const before = await readNetworkctlLink(host, step.name);
   // networkd does not change the MTU of an existing interface, nor its keys while the netdev is unchanged.
   const hasKeys = before === undefined || (await usesKeysOnDisk(step, host));
   const changed = step.files.filter(
@@ -172,7 +182,7 @@ async function waitUntilUp(
   report: StepContext["report"],
 ): Promise<Result<void, AppError>> {
   const until = host.clock.monotonicMs() + upTimeoutMs;
-  while (!isLinkUp(step.addresses, await readLink(host, step.name))) {
+  while (!isLinkUpWithAddresses(step.addresses, await readNetworkctlLink(host, step.name))) {
     if (host.clock.monotonicMs() > until) {
       const tail = await host.systemd.journalTail("systemd-networkd.service", 5);
       return fail("overlay-down", `overlay ${step.name} did not come up within ${upTimeoutMs / 1000} s`, {

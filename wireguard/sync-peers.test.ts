@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { fakeHost } from "../test/support/fake-host.ts";
-import { netdevPath, privateKeyPath } from "./render.ts";
-import { peersNotice } from "./sync-peers.ts";
+import { overlayNetdevPath, overlayPrivateKeyPath } from "./render.ts";
+import { wireguardPeersNotice } from "./sync-peers.ts";
 
 const [OLD, NEW, PEER] = ["A", "B", "C"].map((letter) => `${letter.repeat(42)}A=`);
 
@@ -9,13 +9,15 @@ test("makes networkd reread the netdev after a key change while a peer's name is
   const dump = `wg0\t${OLD}\t${OLD}\t51820\toff\nwg0\t${PEER}\t(none)\t(none)\t10.9.0.2/32\t0\t0\t0\toff\n`;
   const netdev = `[WireGuardPeer]\nPublicKey=${PEER}\nAllowedIPs=10.9.0.2/32\nEndpoint=hub.example.net:51820\n`;
   const host = fakeHost({
-    files: { [netdevPath("wg0")]: netdev },
+    files: { [overlayNetdevPath("wg0")]: netdev },
     programs: { wg: () => dump, ip: () => "", touch: () => "", systemctl: () => "" },
   });
-  const key = { path: privateKeyPath("wg0"), old: OLD, next: NEW };
-  expect(await peersNotice.after([key], { host, reason: "apply", warn: () => undefined })).toMatchObject({ ok: true });
+  const key = { path: overlayPrivateKeyPath("wg0"), old: OLD, next: NEW };
+  expect(await wireguardPeersNotice.after([key], { host, reason: "apply", warn: () => undefined })).toMatchObject({
+    ok: true,
+  });
   expect(host.calls.slice(-2)).toEqual([
-    `exec touch ${netdevPath("wg0")}`,
+    `exec touch ${overlayNetdevPath("wg0")}`,
     "exec systemctl reload systemd-networkd.service",
   ]);
 });
@@ -35,12 +37,12 @@ test.each([
     const dump = `wg0\t${OLD}\t${OLD}\t51820\toff\n${line(PEER)}${line(NEW)}`;
     const next = `[WireGuardPeer]\nPublicKey=${PEER}\nEndpoint=hub.example.net:51820\n`;
     const host = fakeHost({
-      files: { [netdevPath("wg0")]: next },
+      files: { [overlayNetdevPath("wg0")]: next },
       programs: { wg: () => dump, ip: () => "", touch: () => "", systemctl: () => "", journalctl: () => journal },
     });
     await host.clock.sleep(1_000_000);
-    const netdev = { path: netdevPath("wg0"), old: `${next}[WireGuardPeer]\nPublicKey=${NEW}\n`, next };
-    await peersNotice.after([netdev], { host, reason: "apply", warn: () => undefined });
+    const netdev = { path: overlayNetdevPath("wg0"), old: `${next}[WireGuardPeer]\nPublicKey=${NEW}\n`, next };
+    await wireguardPeersNotice.after([netdev], { host, reason: "apply", warn: () => undefined });
     expect(host.calls).toContain(`exec wg set wg0 peer ${NEW} remove`);
     expect(host.calls.includes("exec systemctl reload systemd-networkd.service")).toBe(isReloaded);
   },

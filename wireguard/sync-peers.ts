@@ -4,15 +4,21 @@
  */
 import { parseIp } from "../config/ip.ts";
 import { type AppError, fail } from "../lib/core/app-error.ts";
-import type { ChangedFile, Notice, NoticeContext } from "../lib/core/notice.ts";
+import type { ChangedFile, FileChangeHooks, FileChangeContext } from "../lib/core/notice.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import { parseAhosts, splitEndpoint } from "./endpoints.ts";
-import { publicKeyOf } from "./key.ts";
-import { parseWgDump, runsWithKeys } from "./parse.ts";
-import { type NetdevPeer, parseNetdevPeers, peerSettings, routeChanges, withKey } from "./peer-changes.ts";
-import { netdevPath, overlayOf, overlayOfKey, privateKeyPath } from "./render.ts";
-import { readLink } from "./run-steps.ts";
+import { deriveWireguardPublicKey } from "./key.ts";
+import { parseWgDump, interfaceUsesKeys } from "./parse.ts";
+import {
+  type NetdevPeer,
+  parseNetdevPeers,
+  peerSettingArgs,
+  planPeerRouteChanges,
+  findPeerByKey,
+} from "./peer-changes.ts";
+import { overlayNetdevPath, overlayNameOfNetdevPath, overlayNameOfKeyPath, overlayPrivateKeyPath } from "./render.ts";
+import { readNetworkctlLink } from "./run-steps.ts";
 
 const NETWORKD = "systemd-networkd.service";
 const RELOAD = ["systemctl", "reload", NETWORKD];
@@ -23,12 +29,14 @@ const SETTLE_MS = 30_000;
  */
 const RESOLVE_RETRY_WINDOW_MS = 180_000;
 
-export const peersNotice: Notice = {
+export const wireguardPeersNotice: FileChangeHooks = {
   async after(files, context) {
     const { host, reason } = context;
     // On the first boot, run-steps.ts creates or deletes the whole interface instead.
     if (reason === "first-boot") return ok(undefined);
-    const names = new Set(files.flatMap(({ path }) => overlayOf(path) ?? overlayOfKey(path) ?? []));
+    const names = new Set(
+      files.flatMap(({ path }) => overlayNameOfNetdevPath(path) ?? overlayNameOfKeyPath(path) ?? []),
+    );
     if (reason === "recovery" && !(await waitForNetworkd(host, names))) return ok(undefined);
     for (const name of names) {
       const synced = await syncOverlay(context, name, files);
@@ -47,20 +55,20 @@ async function waitForNetworkd(host: Host, names: ReadonlySet<string>): Promise<
   if (status.ok && status.value.activeState === "inactive") return false;
   const untilMs = host.clock.monotonicMs() + SETTLE_MS;
   for (const name of names) {
-    while (host.clock.monotonicMs() < untilMs && (await readLink(host, name))?.isConfigured !== true)
+    while (host.clock.monotonicMs() < untilMs && (await readNetworkctlLink(host, name))?.isConfigured !== true)
       await host.clock.sleep(500);
   }
   return true;
 }
 
 async function syncOverlay(
-  context: NoticeContext,
+  context: FileChangeContext,
   name: string,
   files: readonly ChangedFile[],
 ): Promise<Result<void, AppError>> {
   const { host } = context;
-  const change = files.find(({ path }) => path === netdevPath(name));
-  const netdev = await host.files.readText(netdevPath(name));
+  const change = files.find(({ path }) => path === overlayNetdevPath(name));
+  const netdev = await host.files.readText(overlayNetdevPath(name));
   if (!netdev.ok) return netdev.error.code === "ENOENT" ? ok(undefined) : netdev;
   const wanted = parseNetdevPeers(netdev.value);
   // If the netdev already had its new content, it does not show what the interface was last given.
@@ -69,9 +77,11 @@ async function syncOverlay(
   if (!dump.ok) return dump;
   const commands = await planSyncCommands(context, { name, wanted, old, dump: dump.value });
   if (!commands.ok) return commands;
-  const publicKey = publicKeyOf(files.find(({ path }) => path === privateKeyPath(name))?.next ?? "");
-  const isRekeyed = publicKey !== undefined && !runsWithKeys(dump.value, name, { publicKey, shared: new Map() });
-  const rekey = isRekeyed ? [["wg", "set", name, "private-key", privateKeyPath(name)]] : [];
+  const publicKey = deriveWireguardPublicKey(
+    files.find(({ path }) => path === overlayPrivateKeyPath(name))?.next ?? "",
+  );
+  const isRekeyed = publicKey !== undefined && !interfaceUsesKeys(dump.value, name, { publicKey, shared: new Map() });
+  const rekey = isRekeyed ? [["wg", "set", name, "private-key", overlayPrivateKeyPath(name)]] : [];
   for (const argv of [...rekey, ...commands.value]) {
     const done = await run(host, argv);
     if (!done.ok) return done;
@@ -89,7 +99,7 @@ interface OverlaySyncInput {
 
 /** Returns the commands that bring the overlay in line with its files, without changing anything. */
 async function planSyncCommands(
-  { host, reason, warn }: NoticeContext,
+  { host, reason, warn }: FileChangeContext,
   { name, wanted, old, dump }: OverlaySyncInput,
 ): Promise<Result<readonly string[][], AppError>> {
   const running = parseWgDump(dump).find((each) => each.name === name)?.peers;
@@ -98,16 +108,16 @@ async function planSyncCommands(
   const commands: string[][] = [];
   // networkd retries a name until it resolves, and then resets all peers to the netdev that it last read.
   let isUnresolved =
-    running.some((peer) => peer.endpoint === undefined && hasDnsName(withKey(old, peer.publicKey)?.endpoint)) ||
+    running.some((peer) => peer.endpoint === undefined && hasDnsName(findPeerByKey(old, peer.publicKey)?.endpoint)) ||
     ([...old, ...wanted].some((peer) => hasDnsName(peer.endpoint)) && (await mayStillResolve(host, name)));
   for (const peer of wanted) {
     const { publicKey } = peer;
-    const [before, found] = [withKey(old, publicKey), withKey(running, publicKey)];
+    const [before, found] = [findPeerByKey(old, publicKey), findPeerByKey(running, publicKey)];
     const key = peer.keyPath === undefined ? ok("(none)") : await host.files.readText(peer.keyPath);
     if (!key.ok) return key;
     // The peer is removed and added again, because a session outlives its preshared key by minutes, long enough to
     // confirm a wrong key.
-    const isRekeyed = !runsWithKeys(dump, name, { shared: new Map([[publicKey, key.value.trim()]]) });
+    const isRekeyed = !interfaceUsesKeys(dump, name, { shared: new Map([[publicKey, key.value.trim()]]) });
     if (isRekeyed) commands.push(set(publicKey, "remove"));
     let endpoint = isRekeyed ? found?.endpoint : undefined;
     // A peer whose configured endpoint is unchanged keeps the address that it has roamed to.
@@ -124,21 +134,21 @@ async function planSyncCommands(
       }
       isUnresolved ||= endpoint === undefined;
     }
-    const words = peerSettings(peer, before, isRekeyed ? undefined : found);
+    const words = peerSettingArgs(peer, before, isRekeyed ? undefined : found);
     if (endpoint !== undefined) words.push("endpoint", endpoint);
     if (words.length > 0) commands.push(set(publicKey, ...words));
   }
   for (const { publicKey } of running)
-    if (withKey(wanted, publicKey) === undefined) commands.push(set(publicKey, "remove"));
+    if (findPeerByKey(wanted, publicKey) === undefined) commands.push(set(publicKey, "remove"));
   for (const family of [4, 6] as const) {
     const routeOutput = await run(host, ["ip", `-${family}`, "route", "show", "dev", name]);
     if (!routeOutput.ok) return routeOutput;
-    commands.push(...routeChanges(name, family, routeOutput.value, wanted));
+    commands.push(...planPeerRouteChanges(name, family, routeOutput.value, wanted));
   }
   if (!isUnresolved) return ok(commands);
   warn(`a peer's name does not resolve, so networkd reads overlay ${name} anew: every peer shakes hands again`);
   // networkd checks only the netdev's modification time, and would keep the old keys if only the key files changed.
-  return ok([...commands, ["touch", netdevPath(name)], RELOAD]);
+  return ok([...commands, ["touch", overlayNetdevPath(name)], RELOAD]);
 }
 
 /**

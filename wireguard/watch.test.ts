@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import type { PeerStatus } from "./model.ts";
-import type { OverlayMemory, PeerProbe, WatchedOverlay } from "./watch.ts";
-import { decide, isUnanswered, pingArgv, withAnswer } from "./watch.ts";
+import type { WireguardPeerStatus } from "./model.ts";
+import type { OverlayWatchState, WireguardPeerProbe, WatchedOverlay } from "./watch.ts";
+import { updateOverlayWatch, hasUnansweredTraffic, pingArgv, withProbeResult } from "./watch.ts";
 
 const key = "STD2rTn0C9aHb+DNkcYnXFbNPo2gHX9/sCGGnafboTE=";
 const start = 1_800_000_000;
@@ -21,14 +21,14 @@ interface Observation {
 /** Runs the watch over a series of observations. `answer` supplies the result of each probe. */
 function runWatch(
   observations: readonly Observation[],
-  answer: (probe: PeerProbe) => boolean | undefined = () => undefined,
+  answer: (probe: WireguardPeerProbe) => boolean | undefined = () => undefined,
   specs: readonly WatchedOverlay[] = [spec],
 ) {
-  let memory: OverlayMemory = [];
+  let memory: OverlayWatchState = [];
   const events: string[] = [];
   const probes: string[] = [];
   for (const { atSeconds, heardAt, sent = 148 } of observations) {
-    const peer: PeerStatus = {
+    const peer: WireguardPeerStatus = {
       publicKey: key,
       endpoint: "192.0.2.1:51820",
       allowedIPs: ["10.10.0.2/32"],
@@ -36,12 +36,12 @@ function runWatch(
       receivedBytes: heardAt === undefined ? 0 : 92,
       sentBytes: sent,
     };
-    const update = decide(memory, specs, [{ name: "wg0", peers: [peer] }], start + atSeconds);
+    const update = updateOverlayWatch(memory, specs, [{ name: "wg0", peers: [peer] }], start + atSeconds);
     memory = update.memory;
     events.push(...update.events.map(({ severity, message }) => `${atSeconds} ${severity}: ${message}`));
     for (const probe of update.probes) {
       probes.push(`${atSeconds} ${probe.kind} ${probe.target} ${probe.bytes}`);
-      memory = withAnswer(memory, probe, answer(probe), start + atSeconds);
+      memory = withProbeResult(memory, probe, answer(probe), start + atSeconds);
     }
   }
   return { memory, events, probes };
@@ -102,7 +102,7 @@ describe("peer events", () => {
   });
 
   test("no events are emitted before the interface exists", () => {
-    expect(decide([], [spec], [], start)).toEqual({ memory: [], probes: [], events: [] });
+    expect(updateOverlayWatch([], [spec], [], start)).toEqual({ memory: [], probes: [], events: [] });
   });
 });
 
@@ -122,7 +122,7 @@ describe("peer probes", () => {
         peers: peers.map((peer) => ({ ...peer, latestHandshake: start, receivedBytes: 1, sentBytes: 1 })),
       },
     ];
-    expect(decide([], [{ ...spec, peers }], interfaces, start).probes).toHaveLength(4);
+    expect(updateOverlayWatch([], [{ ...spec, peers }], interfaces, start).probes).toHaveLength(4);
   });
 
   test("are inconclusive about large packets if small ones get no reply either", () => {
@@ -142,10 +142,10 @@ describe("peer probes", () => {
 });
 
 test("only unanswered traffic is a reason to try another address", () => {
-  const peer: PeerStatus = { publicKey: key, allowedIPs: [], receivedBytes: 0, sentBytes: 500 };
-  expect(isUnanswered({}, peer)).toBe(true);
-  expect(isUnanswered({}, { ...peer, sentBytes: 0 })).toBe(false);
+  const peer: WireguardPeerStatus = { publicKey: key, allowedIPs: [], receivedBytes: 0, sentBytes: 500 };
+  expect(hasUnansweredTraffic({}, peer)).toBe(true);
+  expect(hasUnansweredTraffic({}, { ...peer, sentBytes: 0 })).toBe(false);
   const heard = { ...peer, latestHandshake: start };
-  expect(isUnanswered({ sentAtLoss: 500 }, heard)).toBe(false);
-  expect(isUnanswered({ sentAtLoss: 400 }, heard)).toBe(true);
+  expect(hasUnansweredTraffic({ sentAtLoss: 500 }, heard)).toBe(false);
+  expect(hasUnansweredTraffic({ sentAtLoss: 400 }, heard)).toBe(true);
 });

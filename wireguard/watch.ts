@@ -1,13 +1,21 @@
 /** Pure logic that turns successive polls of WireGuard peers into probes to send and events to emit. */
 import type { WireguardSpec } from "../config/document.ts";
 import { splitEndpoint } from "./endpoints.ts";
-import type { InterfaceStatus, PeerStatus } from "./model.ts";
+import type { WireguardInterfaceStatus, WireguardPeerStatus } from "./model.ts";
 import type { PeerHistory, PeerState } from "./peers.ts";
-import { DEFAULT_MTU, hasSession, isTroubled, judgePeer, peerIn, peerName, probeTarget } from "./peers.ts";
+import {
+  WIREGUARD_DEFAULT_MTU,
+  hasLiveSession,
+  isPeerProblemState,
+  diagnosePeer,
+  findPeerStatus,
+  formatPeerLabel,
+  mtuProbeTarget,
+} from "./peers.ts";
 
 export type WatchedOverlay = Pick<WireguardSpec, "name" | "address" | "mtu" | "peers">;
 
-export interface PeerMemory extends PeerHistory {
+export interface PeerWatchState extends PeerHistory {
   readonly overlay: string;
   readonly publicKey: string;
   /** The peer's state at the last poll. A problem is reported only when two consecutive polls agree. */
@@ -19,10 +27,10 @@ export interface PeerMemory extends PeerHistory {
 }
 
 /** The state of the WireGuard watch for all peers. It survives daemon restarts but not reboots. */
-export type OverlayMemory = readonly PeerMemory[];
+export type OverlayWatchState = readonly PeerWatchState[];
 
 /** A request to ping a peer with two packets: small ones (`ping`) or ones of the overlay's full MTU (`size`). */
-export interface PeerProbe {
+export interface WireguardPeerProbe {
   readonly kind: "ping" | "size";
   readonly overlay: string;
   readonly publicKey: string;
@@ -48,29 +56,34 @@ const MAX_PROBES_PER_POLL = 4;
  * Processes one poll of the WireGuard interfaces, and returns the new watch state, the probes that are due and the
  * events to emit.
  */
-export function decide(
-  memory: OverlayMemory,
+export function updateOverlayWatch(
+  memory: OverlayWatchState,
   specs: readonly WatchedOverlay[],
-  interfaces: readonly InterfaceStatus[],
+  interfaces: readonly WireguardInterfaceStatus[],
   nowSeconds: number,
-): { readonly memory: OverlayMemory; readonly probes: readonly PeerProbe[]; readonly events: readonly OverlayEvent[] } {
+): {
+  readonly memory: OverlayWatchState;
+  readonly probes: readonly WireguardPeerProbe[];
+  readonly events: readonly OverlayEvent[];
+} {
   const events: OverlayEvent[] = [];
-  const probes: PeerProbe[] = [];
+  const probes: WireguardPeerProbe[] = [];
   const peers = specs
     // Skip an interface that does not exist yet or that networkd has dropped, because nothing is known about its peers.
     .filter(({ name }) => interfaces.some((each) => each.name === name))
     .flatMap((spec) => spec.peers.map((peer) => ({ spec, peer })));
-  const next = peers.map(({ spec, peer }): PeerMemory => {
-    const status = peerIn(interfaces, spec.name, peer.publicKey);
-    const before = remembered(memory, spec.name, peer.publicKey);
+  const next = peers.map(({ spec, peer }): PeerWatchState => {
+    const status = findPeerStatus(interfaces, spec.name, peer.publicKey);
+    const before = findPeerWatchState(memory, spec.name, peer.publicKey);
     const now = dropStaleFacts(before, status, nowSeconds);
     const ownKey = interfaces.find(({ name }) => name === spec.name)?.publicKey;
-    const { state, cause } = judgePeer({ ...spec, ownKey }, peer, status, now, nowSeconds);
+    const { state, cause } = diagnosePeer({ ...spec, ownKey }, peer, status, now, nowSeconds);
     const probe = dueProbe(spec, peer, status, { ...now, seen: state }, nowSeconds);
     if (probe !== undefined) probes.push(probe);
-    const shouldReport = state !== before.told && (state === "up" || (isTroubled(state) && state === before.seen));
+    const shouldReport =
+      state !== before.told && (state === "up" || (isPeerProblemState(state) && state === before.seen));
     if (shouldReport) {
-      const what = `overlay ${spec.name}: peer ${peerName(peer)}`;
+      const what = `overlay ${spec.name}: peer ${formatPeerLabel(peer)}`;
       events.push({
         kind: "overlay-peer",
         severity: state === "up" ? "info" : "warning",
@@ -83,12 +96,12 @@ export function decide(
 }
 
 /** Records the result of a probe in the watch state. Pass undefined for an inconclusive result. */
-export function withAnswer(
-  memory: OverlayMemory,
-  probe: PeerProbe,
+export function withProbeResult(
+  memory: OverlayWatchState,
+  probe: WireguardPeerProbe,
   didReply: boolean | undefined,
   nowSeconds: number,
-): OverlayMemory {
+): OverlayWatchState {
   return memory.map((peer) => {
     if (peer.overlay !== probe.overlay || peer.publicKey !== probe.publicKey) return peer;
     if (probe.kind === "ping") {
@@ -99,20 +112,24 @@ export function withAnswer(
   });
 }
 
-export const remembered = (memory: OverlayMemory, overlay: string, publicKey: string): PeerMemory =>
+export const findPeerWatchState = (memory: OverlayWatchState, overlay: string, publicKey: string): PeerWatchState =>
   memory.find((peer) => peer.overlay === overlay && peer.publicKey === publicKey) ?? { overlay, publicKey };
 
 /** Returns true if data is sent to the peer without a response. Only then are its other addresses tried. */
-export function isUnanswered({ sentAtLoss }: PeerHistory, status: PeerStatus): boolean {
+export function hasUnansweredTraffic({ sentAtLoss }: PeerHistory, status: WireguardPeerStatus): boolean {
   return status.latestHandshake === undefined
     ? status.sentBytes > 0
     : status.sentBytes > (sentAtLoss ?? status.sentBytes);
 }
 
 /** Drops the probe results that no longer apply once a session has started or ended. */
-function dropStaleFacts(before: PeerMemory, status: PeerStatus | undefined, nowSeconds: number): PeerMemory {
+function dropStaleFacts(
+  before: PeerWatchState,
+  status: WireguardPeerStatus | undefined,
+  nowSeconds: number,
+): PeerWatchState {
   if (status === undefined) return before;
-  if (hasSession(status, nowSeconds)) {
+  if (hasLiveSession(status, nowSeconds)) {
     const { sentAtLoss: _, answersPing: __, pingedAt: ___, ...rest } = before;
     return rest;
   }
@@ -125,11 +142,11 @@ const UNRESPONSIVE_STATES = new Set<PeerState>(["silent", "unreachable", "stale"
 function dueProbe(
   spec: WatchedOverlay,
   peer: WatchedOverlay["peers"][number],
-  status: PeerStatus | undefined,
-  { seen, pingedAt, sizedAt }: PeerMemory,
+  status: WireguardPeerStatus | undefined,
+  { seen, pingedAt, sizedAt }: PeerWatchState,
   nowSeconds: number,
-): PeerProbe | undefined {
-  const base = { overlay: spec.name, publicKey: peer.publicKey, bytes: spec.mtu ?? DEFAULT_MTU };
+): WireguardPeerProbe | undefined {
+  const base = { overlay: spec.name, publicKey: peer.publicKey, bytes: spec.mtu ?? WIREGUARD_DEFAULT_MTU };
   const isDue = (at: number | undefined, intervalSeconds: number): boolean =>
     at === undefined || nowSeconds - at >= intervalSeconds;
   if (seen !== undefined && UNRESPONSIVE_STATES.has(seen)) {
@@ -139,7 +156,7 @@ function dueProbe(
       : undefined;
   }
   if (seen !== "up" && seen !== "narrow") return undefined;
-  const target = probeTarget(spec, peer);
+  const target = mtuProbeTarget(spec, peer);
   const intervalSeconds = seen === "narrow" ? NARROW_PROBE_INTERVAL_SECONDS : MTU_PROBE_INTERVAL_SECONDS;
   return target !== undefined && isDue(sizedAt, intervalSeconds) ? { ...base, kind: "size", target } : undefined;
 }

@@ -10,8 +10,8 @@ import { Secret } from "../lib/core/secret.ts";
 import type { StepContext } from "../lib/core/step.ts";
 import type { FakeHost } from "../test/support/fake-host.ts";
 import { fakeHost } from "../test/support/fake-host.ts";
-import { readOverlay, wireguardExecutors } from "./run-steps.ts";
-import { isKey, privateKeyFrom, publicKeyOf } from "./key.ts";
+import { readOverlayReports, wireguardExecutors } from "./run-steps.ts";
+import { isWireguardKey, wireguardPrivateKeyFromBytes, deriveWireguardPublicKey } from "./key.ts";
 import type { WireguardInterfaceStep, WireguardKeyStep } from "./model.ts";
 import { parseNetworkctl, parseWgDump } from "./parse.ts";
 import { planWireguard } from "./plan.ts";
@@ -65,7 +65,7 @@ function machine(): FakeHost {
       networkctl: ({ argv }, fake) => {
         if (argv[1] === "reload" && !isUp) {
           isUp = fake.text("/etc/systemd/network/50-corium-wg0.netdev") !== undefined;
-          own = publicKeyOf(fake.text(privateKey) ?? "") ?? "(none)";
+          own = deriveWireguardPublicKey(fake.text(privateKey) ?? "") ?? "(none)";
           shared = fake.text(sharedKey)?.trim() ?? "(none)";
         }
         if (argv[1] === "delete") isUp = false;
@@ -94,26 +94,26 @@ describe("keys", () => {
     const wg = Bun.which("wg");
     if (wg === null) process.stderr.write("skipped: wg is not on this machine\n");
     // This is Alice's key pair from RFC 7748, section 6.1.
-    expect(publicKeyOf("dwdtCnMYpX08FsFyUbJmRd9ML4frwJkqsXf7pR25LCo=")).toBe(
+    expect(deriveWireguardPublicKey("dwdtCnMYpX08FsFyUbJmRd9ML4frwJkqsXf7pR25LCo=")).toBe(
       "hSDwCYkwp1R0i33ctD73Wg2/Og0mOBr066SpjqqbTmo=",
     );
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 32, maxLength: 32 }), (bytes) => {
-        const key = privateKeyFrom(bytes);
-        expect(isKey(key)).toBe(true);
+        const key = wireguardPrivateKeyFromBytes(bytes);
+        expect(isWireguardKey(key)).toBe(true);
         if (wg === null) return;
         const real = Bun.spawnSync([wg, "pubkey"], { stdin: Buffer.from(key) })
           .stdout.toString()
           .trim();
-        expect(publicKeyOf(key)).toBe(real);
+        expect(deriveWireguardPublicKey(key)).toBe(real);
       }),
       { numRuns: 20 },
     );
   });
 
   test("an invalid private key gives undefined and does not throw", () => {
-    fc.assert(fc.property(fc.string(), (text) => void publicKeyOf(text)));
-    expect(publicKeyOf("")).toBeUndefined();
+    fc.assert(fc.property(fc.string(), (text) => void deriveWireguardPublicKey(text)));
+    expect(deriveWireguardPublicKey("")).toBeUndefined();
   });
 
   test("a generated key is created once, persisted, and readable only by root and networkd", async () => {
@@ -334,14 +334,16 @@ describe("status", () => {
     const [key, up] = stepsOf(wg0);
     value(await wireguardExecutors["wireguard:key"].run(key, context(host)));
     value(await wireguardExecutors["wireguard:interface"].run(up, context(host)));
-    const [report] = await readOverlay(host, [wg0]);
+    const [report] = await readOverlayReports(host, [wg0]);
     expect(report).toMatchObject({ name: "wg0", up: true, peers: [{ lastHandshake: "2026-11-30T00:11:18.000Z" }] });
     expect(report?.peers[0]).toMatchObject({ receivedBytes: 124, sentBytes: 180 });
     host.programs.set("wg", () => ({ exitCode: 1 }));
     host.programs.set("networkctl", () => ({ exitCode: 1 }));
-    const [down] = await readOverlay(host, [wg0]);
+    const [down] = await readOverlayReports(host, [wg0]);
     expect(down).toMatchObject({ up: false, peers: [] });
-    expect(down?.publicKey).toBe(publicKeyOf(host.text("/etc/systemd/network/corium-keys/wg0.key") ?? "") ?? "none");
+    expect(down?.publicKey).toBe(
+      deriveWireguardPublicKey(host.text("/etc/systemd/network/corium-keys/wg0.key") ?? "") ?? "none",
+    );
   });
 });
 

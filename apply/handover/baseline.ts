@@ -4,19 +4,19 @@
 import type { Document } from "../../config/document.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Baseline } from "../../state/model.ts";
-import type { State } from "../../state/open.ts";
-import { nodeFingerprintKey } from "../fingerprint-key.ts";
-import { inputHash } from "../input-hash.ts";
-import { stackFolder } from "./model.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { ensureFingerprintKey } from "../fingerprint-key.ts";
+import { hashRenderInputs } from "../input-hash.ts";
+import { stackDirectory } from "./model.ts";
 
-export function baselineWithout(
+export function baselineAfterHandover(
   { baseline, document }: { readonly baseline: Baseline; readonly document: Document },
   stack: string,
-  { host, state }: { readonly host: Host; readonly state: Pick<State, "meta"> },
+  { host, state }: { readonly host: Host; readonly state: Pick<NodeStateStore, "meta"> },
 ): Baseline {
-  const fingerprintKey = nodeFingerprintKey(state.meta, host.random);
-  const remaining = Object.entries(baseline.rendered).filter(([path]) => !path.startsWith(`${stackFolder(stack)}/`));
+  const fingerprintKey = ensureFingerprintKey(state.meta, host.random);
+  const remaining = Object.entries(baseline.rendered).filter(([path]) => !path.startsWith(`${stackDirectory(stack)}/`));
   const secrets = baseline.secretFingerprints;
-  const hash = inputHash({ ...baseline, document, secrets, fingerprintKey, isHandedOver: true });
+  const hash = hashRenderInputs({ ...baseline, document, secrets, fingerprintKey, isHandedOver: true });
   return { ...baseline, rendered: Object.fromEntries(remaining), inputHash: hash };
 }

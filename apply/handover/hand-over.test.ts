@@ -2,9 +2,9 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../../test/support/fake-k0s.ts";
-import { type GateService, gateService, removeServices } from "../../test/support/gate-service.ts";
-import { beginHandover, recoverHandover } from "./hand-over.ts";
-import { type HandoverDependencies, lookAtHandover, type PlannedHandover, planHandover } from "./look.ts";
+import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/gate-service.ts";
+import { startHandover, recoverHandover } from "./hand-over.ts";
+import { type HandoverDependencies, refreshHandoverCondition, type HandoverPlanResult, planHandover } from "./look.ts";
 
 const CNI = `manifests: [{name: cni, files: [{name: a.yaml, content: "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"}]}]
 `;
@@ -15,7 +15,7 @@ const AUTOMATIC = text("mode: automatic, stack: cni, application: {name: cni, na
 const FILE = "/var/lib/k0s/manifests/cni/a.yaml";
 const KEPT = "/var/lib/k0s/handed-over/cni/a.yaml";
 const requester = { kind: "local" } as const;
-afterEach(removeServices);
+afterEach(cleanUpApplyTestNodes);
 
 const setArgoApplication = (k0s: FakeK0s, sync = "Synced", health = "Healthy"): void => {
   const status = { sync: { status: sync }, health: { status: health } };
@@ -26,26 +26,26 @@ const setArgoApplication = (k0s: FakeK0s, sync = "Synced", health = "Healthy"): 
   });
 };
 
-async function handOver(dependencies: HandoverDependencies): Promise<PlannedHandover> {
+async function handOver(dependencies: HandoverDependencies): Promise<HandoverPlanResult> {
   const planned = await planHandover(dependencies);
   if (planned.kind !== "planned") return planned;
-  const started = beginHandover(dependencies, planned.plan, requester);
+  const started = startHandover(dependencies, planned.plan, requester);
   if (started.kind === "begun") await started.ended;
   return planned;
 }
 
-const stackLocation = ({ fake }: GateService): "in" | "out" | "neither" =>
+const stackLocation = ({ fake }: ApplyTestNode): "in" | "out" | "neither" =>
   fake.text(FILE) !== undefined && fake.text(KEPT) === undefined
     ? "in"
     : fake.text(FILE) === undefined && fake.text(KEPT) !== undefined
       ? "out"
       : "neither";
-const k0sUnit = ({ fake }: GateService) => fake.unitTable.get("k0scontroller.service");
-const listServiceAndRenameCalls = ({ fake }: GateService): readonly string[] =>
+const k0sUnit = ({ fake }: ApplyTestNode) => fake.unitTable.get("k0scontroller.service");
+const listServiceAndRenameCalls = ({ fake }: ApplyTestNode): readonly string[] =>
   fake.calls.filter((call) => /^systemd\.(?:stop|start|restart)|^files\.rename/.test(call));
 
 test("stops k0s, moves the directory, starts k0s and records the new baseline", async () => {
-  const node = gateService(MANUAL);
+  const node = createApplyTestNode(MANUAL);
   const recorded = node.state().baseline.get();
   if (recorded === undefined) throw new Error("no baseline");
   const before = { ...recorded, rendered: { [FILE]: "1", "/etc/k0s/k0s.yaml": "2" } };
@@ -75,14 +75,14 @@ describe("refuses without stopping k0s", () => {
     ["there is no network.handover", `role: single\nnode: {name: n1}\n`, "no-handover"],
     ["the handover is disabled", text("mode: disabled, stack: cni"), "handover-disabled"],
   ])("%s", async (_, document, reason) => {
-    const node = gateService(document);
+    const node = createApplyTestNode(document);
     expect(await handOver(node.dependencies)).toMatchObject({ kind: "refused", status: 409, reason });
     expect([node.fake.calls, node.state().operations.list()]).toEqual([[], []]);
   });
 
   test("in automatic mode until the Application is Synced and Healthy, and reports its state", async () => {
     const k0s = fakeK0s({ slowness: 0 });
-    const node = gateService(AUTOMATIC, k0s);
+    const node = createApplyTestNode(AUTOMATIC, k0s);
     expect(await handOver(node.dependencies)).toMatchObject({ reason: "not-synced" });
     setArgoApplication(k0s, "OutOfSync");
     const refused = await handOver(node.dependencies);
@@ -96,24 +96,24 @@ describe("refuses without stopping k0s", () => {
   test("a dry run leaves a Failed condition unchanged, so it triggers no retry", async () => {
     const k0s = fakeK0s({ slowness: 0 });
     setArgoApplication(k0s);
-    const node = gateService(AUTOMATIC, k0s);
+    const node = createApplyTestNode(AUTOMATIC, k0s);
     node.state().handover.set({ status: "False", reason: "Failed", message: "it failed", atMs: 1 });
     expect(await planHandover(node.dependencies)).toMatchObject({ kind: "planned" });
     expect(node.state().handover.condition()?.reason).toBe("Failed");
   });
 
   test("when the controllers of the cluster cannot be listed", async () => {
-    const node = gateService(text("mode: manual, stack: cni", "controller"));
+    const node = createApplyTestNode(text("mode: manual, stack: cni", "controller"));
     const unit = k0sUnit(node);
     if (unit !== undefined) unit.activeState = "failed";
     expect(await handOver(node.dependencies)).toMatchObject({ kind: "refused", status: 503 });
   });
 
   test("when another document was applied after planning", async () => {
-    const node = gateService(MANUAL);
+    const node = createApplyTestNode(MANUAL);
     const planned = await planHandover(node.dependencies);
     if (planned.kind !== "planned") throw new Error("refused");
-    const started = beginHandover(node.dependencies, { ...planned.plan, document: 99 }, requester);
+    const started = startHandover(node.dependencies, { ...planned.plan, document: 99 }, requester);
     expect(started.kind).toBe("changed");
     expect([listServiceAndRenameCalls(node), stackLocation(node), node.state().operations.running()]).toEqual([
       [],
@@ -125,7 +125,7 @@ describe("refuses without stopping k0s", () => {
 
 test("moves the stack back, starts k0s and reports its last log message if k0s fails without the stack", async () => {
   const k0s = fakeK0s({ slowness: 0 });
-  const node = gateService(MANUAL, k0s);
+  const node = createApplyTestNode(MANUAL, k0s);
   const unit = k0sUnit(node);
   if (unit === undefined) throw new Error("no unit");
   // This k0s runs only while the stack is in place.
@@ -147,7 +147,7 @@ test("moves the stack back, starts k0s and reports its last log message if k0s f
 });
 
 test("moves nothing if k0s does not stop", async () => {
-  const node = gateService(MANUAL);
+  const node = createApplyTestNode(MANUAL);
   const unit = k0sUnit(node);
   if (unit === undefined) throw new Error("no unit");
   unit.onStop = () => Object.assign(unit, { activeState: "deactivating", mainPid: 9 });
@@ -159,16 +159,16 @@ test("moves nothing if k0s does not stop", async () => {
 
 describe("interrupted at any host call", () => {
   const interruptions = [
-    ["power lost before the call", "before", (node: GateService) => node.fake.boot()],
-    ["power lost after the call", "after", (node: GateService) => node.fake.boot()],
-    ["the process killed while k0s keeps its state", "after", (node: GateService) => node.fake.respawn()],
+    ["power lost before the call", "before", (node: ApplyTestNode) => node.fake.boot()],
+    ["power lost after the call", "after", (node: ApplyTestNode) => node.fake.boot()],
+    ["the process killed while k0s keeps its state", "after", (node: ApplyTestNode) => node.fake.respawn()],
   ] as const;
   test.each(interruptions)(
     "%s: the stack is either handed over or in place, and k0s runs",
     async (_, when, revive) => {
       const finalLocations = new Set<string>();
       for (let at = 1; ; at += 1) {
-        const node = gateService(MANUAL);
+        const node = createApplyTestNode(MANUAL);
         node.fake.dieAt(at, when);
         let hasCompleted = true;
         await handOver(node.dependencies).catch((error: unknown) => {
@@ -205,7 +205,7 @@ describe("interrupted at any host call", () => {
 });
 
 test("recovery waits until the disk with k0s's data is mounted", async () => {
-  const node = gateService(`${MANUAL}disks: [{name: data, device: {serial: A1}, mountPoint: /var/lib/k0s}]\n`);
+  const node = createApplyTestNode(`${MANUAL}disks: [{name: data, device: {serial: A1}, mountPoint: /var/lib/k0s}]\n`);
   node.fake.unitTable.set("var-lib-k0s.mount", { ...k0sUnitOf(node), activeState: "inactive" });
   const started = node.state().operations.begin({ kind: "handover", requester, version: "1", atMs: 1 });
   if (!started.ok) throw new Error("busy");
@@ -218,7 +218,7 @@ test("recovery waits until the disk with k0s's data is mounted", async () => {
   expect(node.state().operations.list()[0]?.phase).toBe("failed");
 });
 
-function k0sUnitOf(node: GateService) {
+function k0sUnitOf(node: ApplyTestNode) {
   const unit = k0sUnit(node);
   if (unit === undefined) throw new Error("no unit");
   return unit;
@@ -226,8 +226,8 @@ function k0sUnitOf(node: GateService) {
 
 describe("the handover condition", () => {
   const refreshWith = async (document: string, k0s = fakeK0s({ slowness: 0 })) => {
-    const node = gateService(document, k0s);
-    await lookAtHandover(node.dependencies);
+    const node = createApplyTestNode(document, k0s);
+    await refreshHandoverCondition(node.dependencies);
     return node;
   };
 
@@ -251,10 +251,10 @@ describe("the handover condition", () => {
         .filter(({ kind }) => kind === "handover").length;
     const eventCount = events();
     await node.fake.clock.sleep(60_000);
-    await lookAtHandover(node.dependencies);
+    await refreshHandoverCondition(node.dependencies);
     expect([node.state().handover.condition()?.atMs, events()]).toEqual([atMs, eventCount]);
     setArgoApplication(k0s);
-    await lookAtHandover(node.dependencies);
+    await refreshHandoverCondition(node.dependencies);
     expect(node.state().handover.condition()).toMatchObject({ status: "True", reason: "Synced" });
     expect(events()).toBe(eventCount + 1);
   });
@@ -264,11 +264,11 @@ describe("the handover condition", () => {
     setArgoApplication(k0s);
     const node = await refreshWith(AUTOMATIC, k0s);
     k0s.kubectlFails = { exitCode: null, timedOut: true };
-    await lookAtHandover(node.dependencies);
+    await refreshHandoverCondition(node.dependencies);
     expect(node.state().handover.condition()?.status).toBe("True");
     delete k0s.kubectlFails;
     setArgoApplication(k0s, "OutOfSync");
-    await lookAtHandover(node.dependencies);
+    await refreshHandoverCondition(node.dependencies);
     expect(node.state().handover.condition()).toMatchObject({ status: "False", reason: "NotSynced" });
   });
 

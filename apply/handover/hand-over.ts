@@ -6,18 +6,25 @@
  */
 import { type AppError, appError, fail, formatError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { mountPointsOf } from "../../config/mount-points.ts";
-import { waitForMembers } from "../../k0s/cluster/ask.ts";
-import { publishHandover } from "../../k0s/cluster/handover-record.ts";
-import { waitForHelm } from "../../k0s/charts/ask.ts";
-import { isUp, service, waitUntilReady } from "../../k0s/service/control.ts";
+import { listMountPoints } from "../../config/mount-points.ts";
+import { waitForEtcdMembers } from "../../k0s/cluster/ask.ts";
+import { publishHandoverRecord } from "../../k0s/cluster/handover-record.ts";
+import { waitForHelmIdle } from "../../k0s/charts/ask.ts";
+import { isUnitActiveOrStarting, k0sServiceName, waitUntilK0sReady } from "../../k0s/service/control.ts";
 import type { Requester } from "../../state/model.ts";
-import { type Begun, beginRun, busyWith, cutOff, type Run, takeOver } from "../../state/runner.ts";
-import { missingMount, NOT_MOUNTED } from "../undo/undo.ts";
-import { recordTogether } from "../transaction.ts";
-import { baselineWithout } from "./baseline.ts";
-import { type HandoverDependencies, type HandoverPlan, nodeOf, whereIs } from "./look.ts";
-import { keptFolder, stackFolder } from "./model.ts";
+import {
+  type OperationStartResult,
+  beginOperation,
+  operationBusyResult,
+  listInterruptedOperations,
+  type OperationHandle,
+  takeOverOperation,
+} from "../../state/runner.ts";
+import { findMissingMount, NOT_MOUNTED_CODE } from "../undo/undo.ts";
+import { runStateTransaction } from "../transaction.ts";
+import { baselineAfterHandover } from "./baseline.ts";
+import { type HandoverDependencies, type HandoverPlan, readRecordedNode, findStackLocation } from "./look.ts";
+import { handedOverStackDirectory, stackDirectory } from "./model.ts";
 
 const UNIT = "k0scontroller";
 const STEPS = {
@@ -30,20 +37,20 @@ const STEPS = {
 export const HANDOVER_STEPS = Object.values(STEPS);
 
 /** The result of starting a handover. `changed` means that the node has changed since the plan was made. */
-export type BegunHandover = Begun | { readonly kind: "changed"; readonly operation: string };
+export type HandoverStartResult = OperationStartResult | { readonly kind: "changed"; readonly operation: string };
 
 /**
  * Starts the handover operation. The operation itself records the intent: after an interruption, `recoverHandover`
  * checks where the directory is.
  */
-export function beginHandover(
+export function startHandover(
   dependencies: HandoverDependencies,
   plan: HandoverPlan,
   requester: Requester,
-): BegunHandover {
+): HandoverStartResult {
   const { state } = dependencies;
-  const begun = beginRun(dependencies, "handover", requester, HANDOVER_STEPS);
-  if (!begun.ok) return busyWith(begun.error);
+  const begun = beginOperation(dependencies, "handover", requester, HANDOVER_STEPS);
+  if (!begun.ok) return operationBusyResult(begun.error);
   const run = begun.value;
   // The plan is rechecked here because only a running operation keeps others from changing the node.
   if (state.baseline.get()?.document.id !== plan.document || state.handover.done() !== undefined) {
@@ -54,7 +61,7 @@ export function beginHandover(
 }
 
 interface HandoverContext extends HandoverDependencies {
-  readonly run: Run;
+  readonly run: OperationHandle;
 }
 
 async function executeHandover(handover: HandoverContext, plan: HandoverPlan): Promise<void> {
@@ -62,7 +69,7 @@ async function executeHandover(handover: HandoverContext, plan: HandoverPlan): P
   const done = await runHandoverSteps(handover, plan);
   if (done.ok) {
     // If publishing fails, the daemon's watch retries it.
-    if (plan.controlPlane !== undefined) await publishHandover(host, plan.stack);
+    if (plan.controlPlane !== undefined) await publishHandoverRecord(host, plan.stack);
     const message = `${plan.stack} was handed over to GitOps; its files are kept in ${plan.to}`;
     return run.succeed({ kind: "handed-over", severity: "info", message });
   }
@@ -97,13 +104,13 @@ async function runHandoverSteps(handover: HandoverContext, plan: HandoverPlan): 
 
 async function stopK0s(handover: HandoverContext): Promise<Result<void, AppError>> {
   const { host } = handover;
-  await waitForHelm({ host, report: handover.run.report });
-  const stopped = await host.systemd.stop(service(UNIT));
+  await waitForHelmIdle({ host, report: handover.run.report });
+  const stopped = await host.systemd.stop(k0sServiceName(UNIT));
   if (!stopped.ok) return stopped;
-  const status = await host.systemd.status(service(UNIT));
+  const status = await host.systemd.status(k0sServiceName(UNIT));
   if (!status.ok) return status;
   const { activeState, mainPid } = status.value;
-  return isUp(status.value) || mainPid !== 0
+  return isUnitActiveOrStarting(status.value) || mainPid !== 0
     ? fail("not-stopped", `${UNIT} was told to stop and is ${activeState}`, {
         hint: `cctl logs NODE --unit ${UNIT} says why`,
       })
@@ -113,12 +120,12 @@ async function stopK0s(handover: HandoverContext): Promise<Result<void, AppError
 async function startK0s(handover: HandoverContext, { controlPlane }: HandoverPlan): Promise<Result<void, AppError>> {
   const { host, timeoutMs } = handover;
   const context = { host, report: handover.run.report };
-  const status = await host.systemd.status(service(UNIT));
-  if (status.ok && status.value.activeState === "failed") await host.systemd.resetFailed(service(UNIT));
-  const started = await host.systemd.start(service(UNIT));
+  const status = await host.systemd.status(k0sServiceName(UNIT));
+  if (status.ok && status.value.activeState === "failed") await host.systemd.resetFailed(k0sServiceName(UNIT));
+  const started = await host.systemd.start(k0sServiceName(UNIT));
   if (!started.ok) return started;
-  const ready = await waitUntilReady(context, { unit: UNIT, ...(timeoutMs === undefined ? {} : { timeoutMs }) });
-  return ready.ok && controlPlane !== undefined ? waitForMembers(context, controlPlane.members) : ready;
+  const ready = await waitUntilK0sReady(context, { unit: UNIT, ...(timeoutMs === undefined ? {} : { timeoutMs }) });
+  return ready.ok && controlPlane !== undefined ? waitForEtcdMembers(context, controlPlane.members) : ready;
 }
 
 /** Records the finished handover and the new baseline in one transaction. */
@@ -126,12 +133,12 @@ function recordHandover(
   { host, state, parse }: HandoverDependencies,
   { stack, to }: Pick<HandoverPlan, "stack" | "to">,
 ): Result<void, AppError> {
-  const node = nodeOf({ state, parse });
+  const node = readRecordedNode({ state, parse });
   if (node === undefined) return fail("state", "the recorded document of this node can't be read by this release");
   const atMs = host.clock.nowMs();
-  return recordTogether(state, () => {
+  return runStateTransaction(state, () => {
     state.handover.finish({ stack, keptAt: to, atMs });
-    state.baseline.set(baselineWithout(node, stack, { host, state }));
+    state.baseline.set(baselineAfterHandover(node, stack, { host, state }));
   });
 }
 
@@ -145,7 +152,7 @@ async function rollBackHandover(
 ): Promise<Result<"was-out" | "was-in", AppError>> {
   const { host } = handover;
   const { report } = handover.run;
-  const location = await whereIs(host, plan.from, plan.to);
+  const location = await findStackLocation(host, plan.from, plan.to);
   if (!location.ok) return location;
   if (location.value === "out") {
     report("putting the stack back");
@@ -165,23 +172,23 @@ async function rollBackHandover(
  */
 export async function recoverHandover(dependencies: HandoverDependencies): Promise<Result<void, AppError>> {
   const { host, state } = dependencies;
-  const interrupted = cutOff(state).find(({ settledBy }) => settledBy === "stack-folder");
-  const node = nodeOf(dependencies);
+  const interrupted = listInterruptedOperations(state).find(({ settledBy }) => settledBy === "stack-folder");
+  const node = readRecordedNode(dependencies);
   const stack = state.handover.done()?.stack ?? (node?.wish?.mode === "disabled" ? undefined : node?.wish?.stack);
   if (interrupted === undefined || node === undefined || stack === undefined) return ok(undefined);
-  const [from, to] = [stackFolder(stack), keptFolder(stack)];
-  const missing = await missingMount(host, [from], mountPointsOf(node.document));
+  const [from, to] = [stackDirectory(stack), handedOverStackDirectory(stack)];
+  const missing = await findMissingMount(host, [from], listMountPoints(node.document));
   if (!missing.ok) return missing;
   if (missing.value !== undefined) {
     return fail(
-      NOT_MOUNTED,
+      NOT_MOUNTED_CODE,
       `the hand-over ${interrupted.id} was cut off, and what k0s reads is on ${missing.value}, which is not mounted`,
       {
         hint: "it is looked at, and k0s started, as soon as it is",
       },
     );
   }
-  const location = await whereIs(host, from, to);
+  const location = await findStackLocation(host, from, to);
   if (!location.ok) return location;
   const wasMoved = location.value === "out";
   const recorded = wasMoved ? recordHandover(dependencies, { stack, to }) : ok(undefined);
@@ -189,9 +196,9 @@ export async function recoverHandover(dependencies: HandoverDependencies): Promi
   const outcome = wasMoved ? "it had been done, and is recorded now" : "nothing had been changed";
   const message = `the hand-over ${interrupted.id} was cut off; ${outcome}`;
   const event = { kind: "handover-recovered", severity: "warning", message } as const;
-  const run = takeOver(dependencies, interrupted.id);
+  const run = takeOverOperation(dependencies, interrupted.id);
   if (wasMoved) run.succeed(event);
   else run.fail(`the node or its program stopped in the middle; ${outcome}`, event);
   // The daemon may have died between stopping and starting k0s.
-  return host.systemd.start(service(UNIT), { noBlock: true });
+  return host.systemd.start(k0sServiceName(UNIT), { noBlock: true });
 }

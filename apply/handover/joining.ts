@@ -4,24 +4,27 @@
  */
 import { ok } from "../../lib/core/result.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import type { NodePorts } from "../../provision/first-boot/steps.ts";
-import type { State } from "../../state/open.ts";
-import { whereIs } from "./look.ts";
-import { keptFolder, stackFolder } from "./model.ts";
+import type { NodeStepDependencies } from "../../provision/first-boot/steps.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { findStackLocation } from "./look.ts";
+import { handedOverStackDirectory, stackDirectory } from "./model.ts";
 
-export function joiningHandover(host: Host, { handover }: Pick<State, "handover">): NodePorts["handover"] {
+export function createJoinHandoverPorts(
+  host: Host,
+  { handover }: Pick<NodeStateStore, "handover">,
+): NodeStepDependencies["handover"] {
   return {
     record(stack) {
       const atMs = host.clock.nowMs();
-      handover.finish({ stack, keptAt: keptFolder(stack), atMs });
+      handover.finish({ stack, keptAt: handedOverStackDirectory(stack), atMs });
       const message = `the cluster had handed ${stack} over before this controller joined`;
       handover.set({ status: "True", reason: "HandedOver", message, atMs });
     },
     async setStackAside() {
       const stack = handover.done()?.stack;
       if (stack === undefined) return ok(undefined);
-      const [from, to] = [stackFolder(stack), keptFolder(stack)];
-      const location = await whereIs(host, from, to);
+      const [from, to] = [stackDirectory(stack), handedOverStackDirectory(stack)];
+      const location = await findStackLocation(host, from, to);
       if (!location.ok) return location;
       if (location.value === "out" || location.value === "neither") return ok(undefined);
       // An earlier attempt at this first boot may have moved its own copy there.
@@ -30,7 +33,7 @@ export function joiningHandover(host: Host, { handover }: Pick<State, "handover"
     },
     isSetAside(path) {
       const stack = handover.done()?.stack;
-      return stack !== undefined && path.startsWith(`${stackFolder(stack)}/`);
+      return stack !== undefined && path.startsWith(`${stackDirectory(stack)}/`);
     },
   };
 }

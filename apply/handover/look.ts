@@ -3,21 +3,21 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { Document } from "../../config/document.ts";
-import { ANY_TIME } from "../../config/load.ts";
+import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
 import { readControlPlane } from "../../k0s/cluster/ask.ts";
 import type { ControlPlane } from "../../k0s/cluster/model.ts";
-import { readObject } from "../../k0s/objects/ask.ts";
-import type { Baseline, HandoverDone } from "../../state/model.ts";
-import { mayBeSeveral, ownOf } from "../cluster-content.ts";
+import { readClusterObject } from "../../k0s/objects/ask.ts";
+import type { Baseline, CompletedHandover } from "../../state/model.ts";
+import { canHaveMultipleControllers, controllerIdentityOf } from "../cluster-content.ts";
 import type { ApplyDependencies } from "../service/model.ts";
 import {
-  judgeApplication,
-  keptFolder,
-  modeCondition,
-  stackFolder,
-  type Condition,
-  type Wish,
-  wishOf,
+  evaluateArgoApplication,
+  handedOverStackDirectory,
+  handoverConditionForMode,
+  stackDirectory,
+  type HandoverConditionState,
+  type HandoverSettings,
+  handoverSettingsOf,
 } from "./model.ts";
 
 export type HandoverDependencies = Pick<ApplyDependencies, "host" | "state" | "version" | "parse" | "timeoutMs">;
@@ -29,22 +29,29 @@ const QUERY_TIMEOUT_MS = 20_000;
 export interface RecordedNode {
   readonly baseline: Baseline;
   readonly document: Document;
-  readonly wish: Wish | undefined;
+  readonly wish: HandoverSettings | undefined;
 }
 
-export function nodeOf({ state, parse }: Pick<HandoverDependencies, "state" | "parse">): RecordedNode | undefined {
+export function readRecordedNode({
+  state,
+  parse,
+}: Pick<HandoverDependencies, "state" | "parse">): RecordedNode | undefined {
   const baseline = state.baseline.get();
-  const document = baseline && parse(baseline.document.text, ANY_TIME).document;
-  return baseline === undefined || document === undefined ? undefined : { baseline, document, wish: wishOf(document) };
+  const document = baseline && parse(baseline.document.text, ALREADY_APPLIED_TIME).document;
+  return baseline === undefined || document === undefined
+    ? undefined
+    : { baseline, document, wish: handoverSettingsOf(document) };
 }
 
 /**
  * Evaluates and stores the handover condition. Only automatic mode queries the cluster. Returns undefined if this node
  * has nothing to hand over.
  */
-export async function lookAtHandover(dependencies: HandoverDependencies): Promise<Condition | undefined> {
+export async function refreshHandoverCondition(
+  dependencies: HandoverDependencies,
+): Promise<HandoverConditionState | undefined> {
   const { host, state } = dependencies;
-  const node = nodeOf(dependencies);
+  const node = readRecordedNode(dependencies);
   if (node?.wish === undefined || state.handover.done() !== undefined) return state.handover.condition();
   const condition = await readCondition(host, node, node.wish);
   const before = state.handover.condition();
@@ -66,17 +73,22 @@ export async function lookAtHandover(dependencies: HandoverDependencies): Promis
 /**
  * Returns true if an automatic handover has failed. It is not retried automatically, because each attempt stops k0s.
  */
-export const isGivenUp = (dependencies: HandoverDependencies): boolean =>
-  dependencies.state.handover.condition()?.reason === "Failed" && nodeOf(dependencies)?.wish?.mode === "automatic";
+export const hasAutomaticHandoverFailed = (dependencies: HandoverDependencies): boolean =>
+  dependencies.state.handover.condition()?.reason === "Failed" &&
+  readRecordedNode(dependencies)?.wish?.mode === "automatic";
 
-async function readCondition(host: Host, { baseline, document }: RecordedNode, settings: Wish): Promise<Condition> {
-  if (settings.mode !== "automatic") return modeCondition(settings.mode);
-  const condition = judgeApplication(
+async function readCondition(
+  host: Host,
+  { baseline, document }: RecordedNode,
+  settings: HandoverSettings,
+): Promise<HandoverConditionState> {
+  if (settings.mode !== "automatic") return handoverConditionForMode(settings.mode);
+  const condition = evaluateArgoApplication(
     settings.application,
-    await readObject(host, settings.application, QUERY_TIMEOUT_MS),
+    await readClusterObject(host, settings.application, QUERY_TIMEOUT_MS),
   );
-  if (condition.status !== "True" || !mayBeSeveral(document)) return condition;
-  const controlPlaneResult = await readControlPlane(host, ownOf(baseline));
+  if (condition.status !== "True" || !canHaveMultipleControllers(document)) return condition;
+  const controlPlaneResult = await readControlPlane(host, controllerIdentityOf(baseline));
   if (!controlPlaneResult.ok) return { status: "False", reason: "NoAnswer", message: controlPlaneResult.error.message };
   const { members } = controlPlaneResult.value;
   if (members.length < 2) return condition;
@@ -97,12 +109,12 @@ export interface HandoverPlan {
   readonly controlPlane?: ControlPlane;
 }
 
-export type PlannedHandover =
+export type HandoverPlanResult =
   | { readonly kind: "planned"; readonly plan: HandoverPlan }
-  | { readonly kind: "done"; readonly done: HandoverDone; readonly controlPlane?: ControlPlane }
+  | { readonly kind: "done"; readonly done: CompletedHandover; readonly controlPlane?: ControlPlane }
   | { readonly kind: "refused"; readonly status: 409 | 503; readonly reason: string; readonly error: string };
 
-const refused = (status: 409 | 503, reason: string, error: string): PlannedHandover => ({
+const refused = (status: 409 | 503, reason: string, error: string): HandoverPlanResult => ({
   kind: "refused",
   status,
   reason,
@@ -115,13 +127,13 @@ const refused = (status: 409 | 503, reason: string, error: string): PlannedHando
  */
 export async function planHandover(
   dependencies: HandoverDependencies,
-  knownCondition?: Condition,
-): Promise<PlannedHandover> {
+  knownCondition?: HandoverConditionState,
+): Promise<HandoverPlanResult> {
   const { host, state } = dependencies;
-  const node = nodeOf(dependencies);
+  const node = readRecordedNode(dependencies);
   if (node === undefined) return refused(409, "not-in-service", "this node is in no cluster yet");
-  const controlPlaneResult = mayBeSeveral(node.document)
-    ? await readControlPlane(host, ownOf(node.baseline))
+  const controlPlaneResult = canHaveMultipleControllers(node.document)
+    ? await readControlPlane(host, controllerIdentityOf(node.baseline))
     : undefined;
   const controlPlane = controlPlaneResult?.ok === true ? { controlPlane: controlPlaneResult.value } : {};
   const done = state.handover.done();
@@ -154,8 +166,8 @@ export async function planHandover(
       return refused(409, "not-synced", `${message}; with network.handover.mode manual it is yours to decide`);
     }
   }
-  const [from, to] = [stackFolder(wish.stack), keptFolder(wish.stack)];
-  const location = await whereIs(host, from, to);
+  const [from, to] = [stackDirectory(wish.stack), handedOverStackDirectory(wish.stack)];
+  const location = await findStackLocation(host, from, to);
   if (!location.ok) return refused(503, location.error.code, location.error.message);
   if (location.value === "both") {
     const error = `${to} is there already, and the files of ${wish.stack} would be kept there: move it away`;
@@ -168,9 +180,13 @@ export async function planHandover(
 /**
  * Where a stack's directory exists: "in" k0s's manifests directory, moved "out" of it, in both places or in neither.
  */
-export type Place = "in" | "out" | "both" | "neither";
+export type StackLocation = "in" | "out" | "both" | "neither";
 
-export async function whereIs(host: Host, from: string, to: string): Promise<Result<Place, AppError>> {
+export async function findStackLocation(
+  host: Host,
+  from: string,
+  to: string,
+): Promise<Result<StackLocation, AppError>> {
   const inside = await host.files.stat(from);
   if (!inside.ok) return inside;
   const outside = await host.files.stat(to);

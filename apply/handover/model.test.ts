@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { parseObject } from "../../k0s/objects/parse.ts";
-import { judgeApplication } from "./model.ts";
+import { parseObjectLookup } from "../../k0s/objects/parse.ts";
+import { evaluateArgoApplication } from "./model.ts";
 
 const ref = { resource: "applications.argoproj.io", namespace: "argocd", name: "cni" };
 const conditionFromKubectl = (more: {
@@ -8,7 +8,11 @@ const conditionFromKubectl = (more: {
   stdout?: string;
   stderr?: string;
   timedOut?: boolean;
-}) => judgeApplication(ref, parseObject(ref, { exitCode: 1, stdout: "", stderr: "", timedOut: false, ...more }));
+}) =>
+  evaluateArgoApplication(
+    ref,
+    parseObjectLookup(ref, { exitCode: 1, stdout: "", stderr: "", timedOut: false, ...more }),
+  );
 const application = (
   sync: string,
   health: string,

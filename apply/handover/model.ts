@@ -4,19 +4,19 @@
  */
 import type { Document } from "../../config/document.ts";
 import { isMap, valueAt } from "../../k0s/merge.ts";
-import type { FoundObject, ObjectRef } from "../../k0s/objects/parse.ts";
+import type { ObjectLookupResult, KubernetesObjectRef } from "../../k0s/objects/parse.ts";
 import { K0S_DATA, K0S_MANIFESTS } from "../../k0s/paths.ts";
 import type { HandoverCondition } from "../../state/model.ts";
 
-export type Condition = Pick<HandoverCondition, "status" | "reason" | "message">;
+export type HandoverConditionState = Pick<HandoverCondition, "status" | "reason" | "message">;
 
 /** The handover settings from a document's `network.handover`. */
-export type Wish =
+export type HandoverSettings =
   | { readonly mode: "disabled" }
   | { readonly mode: "manual"; readonly stack: string }
-  | { readonly mode: "automatic"; readonly stack: string; readonly application: ObjectRef };
+  | { readonly mode: "automatic"; readonly stack: string; readonly application: KubernetesObjectRef };
 
-export function wishOf({ network: { handover } }: Document): Wish | undefined {
+export function handoverSettingsOf({ network: { handover } }: Document): HandoverSettings | undefined {
   if (handover === undefined) return undefined;
   const { mode, stack, application } = handover;
   // Validation has already refused a document that lacks a stack or application required by its mode.
@@ -26,14 +26,14 @@ export function wishOf({ network: { handover } }: Document): Wish | undefined {
 }
 
 /** Returns the directory from which k0s reads a stack's manifests. */
-export const stackFolder = (stack: string): string => `${K0S_MANIFESTS}/${stack}`;
+export const stackDirectory = (stack: string): string => `${K0S_MANIFESTS}/${stack}`;
 /**
  * Returns the directory where a stack is kept after its handover. It is on the same filesystem as k0s's manifests, so
  * one atomic rename moves the stack.
  */
-export const keptFolder = (stack: string): string => `${K0S_DATA}/handed-over/${stack}`;
+export const handedOverStackDirectory = (stack: string): string => `${K0S_DATA}/handed-over/${stack}`;
 
-export const modeCondition = (mode: "disabled" | "manual"): Condition =>
+export const handoverConditionForMode = (mode: "disabled" | "manual"): HandoverConditionState =>
   mode === "disabled"
     ? { status: "False", reason: "Disabled", message: "network.handover.mode is disabled" }
     : {
@@ -53,9 +53,16 @@ const MAX_STATUS_LENGTH = 60;
  * Derives the handover condition from the Argo CD Application. A missing Argo CD or Application is not an error,
  * because every cluster starts that way.
  */
-export function judgeApplication({ namespace, name }: ObjectRef, found: FoundObject): Condition {
+export function evaluateArgoApplication(
+  { namespace, name }: KubernetesObjectRef,
+  found: ObjectLookupResult,
+): HandoverConditionState {
   const label = `Application ${namespace}/${name}`;
-  const notReady = (reason: Condition["reason"], message: string): Condition => ({ status: "False", reason, message });
+  const notReady = (reason: HandoverConditionState["reason"], message: string): HandoverConditionState => ({
+    status: "False",
+    reason,
+    message,
+  });
   switch (found.is) {
     case "no-such-kind":
       return notReady("WaitingForArgoCD", "Argo CD is not installed in this cluster yet");

@@ -2,19 +2,19 @@
  * The steps of an address change beyond writing files: waiting until the cluster sees the new address, and updating
  * etcd.
  */
-import { readOwnMember, setPeerAddress } from "../../k0s/cluster/peer-url.ts";
-import { askNodeAddresses } from "../../k0s/membership/ask.ts";
-import { waitFor, type Waiting } from "../../k0s/service/control.ts";
+import { readOwnEtcdMember, setEtcdPeerAddress } from "../../k0s/cluster/peer-url.ts";
+import { queryNodeAddresses } from "../../k0s/membership/ask.ts";
+import { waitForCondition, type WaitContext } from "../../k0s/service/control.ts";
 import type { Document } from "../../config/document.ts";
 import type { RecordedAddresses } from "../../lib/core/addresses.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { isSameAddress } from "../../provision/machine/addresses.ts";
-import type { State } from "../../state/open.ts";
-import { mayBeSeveral } from "../cluster-content.ts";
-import type { Made } from "../undo/model.ts";
-import { notAlone } from "./look.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { canHaveMultipleControllers } from "../cluster-content.ts";
+import type { UnrecordedChange } from "../undo/model.ts";
+import { failWithOtherControllers } from "./look.ts";
 
 const NEW_ADDRESS_TIMEOUT_MS = 5 * 60_000;
 
@@ -22,22 +22,22 @@ const NEW_ADDRESS_TIMEOUT_MS = 5 * 60_000;
  * Checks that etcd has no other members and waits until the Node object has the new address. Runs after the restart and
  * before the change can be confirmed.
  */
-export async function waitForArrival(
-  context: Waiting,
+export async function waitForNewNodeAddress(
+  context: WaitContext,
   { document, hostname, to }: { readonly document: Document; readonly hostname: string; readonly to: string },
 ): Promise<Result<void, AppError>> {
   const { host } = context;
-  if (mayBeSeveral(document)) {
-    const own = await readOwnMember(host);
+  if (canHaveMultipleControllers(document)) {
+    const own = await readOwnEtcdMember(host);
     if (!own.ok) return own;
-    if (own.value.count > 1) return notAlone(`etcd has ${own.value.count} members`);
+    if (own.value.count > 1) return failWithOtherControllers(`etcd has ${own.value.count} members`);
   }
   if (document.role === "controller") return ok(undefined);
-  return waitFor(context, {
+  return waitForCondition(context, {
     what: `its Node to have ${to}`,
     timeoutMs: NEW_ADDRESS_TIMEOUT_MS,
     probe: async () => {
-      const found = await askNodeAddresses(host, hostname.toLowerCase());
+      const found = await queryNodeAddresses(host, hostname.toLowerCase());
       if (!found.ok) return ok(found.error.message);
       const hasNewAddress = found.value.some((address) => isSameAddress(address, to));
       return ok(hasNewAddress ? undefined : `it has ${found.value.join(", ") || "no address"}`);
@@ -49,10 +49,10 @@ export async function waitForArrival(
  * Records the address change's event and any pending etcd update. Call this inside the transaction that records the new
  * baseline.
  */
-export function noteMove(
-  { meta, events }: Pick<State, "meta" | "events">,
+export function recordAddressMove(
+  { meta, events }: Pick<NodeStateStore, "meta" | "events">,
   before: RecordedAddresses,
-  { addresses: { nodeIp, peerAddress }, hasPeerAddress }: NonNullable<Made["moved"]>,
+  { addresses: { nodeIp, peerAddress }, hasPeerAddress }: NonNullable<UnrecordedChange["moved"]>,
   atMs: number,
 ): void {
   if (hasPeerAddress && peerAddress !== undefined) meta.set("peer-address-due", peerAddress);
@@ -65,10 +65,13 @@ export function noteMove(
  * recorded, so a rollback never has to touch it. The operation calls this, and a watch retries if that failed or was
  * interrupted.
  */
-export async function tellEtcd(host: Host, { meta }: Pick<State, "meta">): Promise<Result<void, AppError>> {
+export async function updateEtcdPeerUrl(
+  host: Host,
+  { meta }: Pick<NodeStateStore, "meta">,
+): Promise<Result<void, AppError>> {
   const address = meta.get("peer-address-due");
   if (address === undefined) return ok(undefined);
-  const updated = await setPeerAddress(host, address);
+  const updated = await setEtcdPeerAddress(host, address);
   if (updated.ok && meta.get("peer-address-due") === address) meta.remove("peer-address-due");
   return updated;
 }

@@ -2,44 +2,53 @@
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { K0S_CONFIG } from "../../k0s/paths.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
-import { gateService, removeServices } from "../../test/support/gate-service.ts";
-import { linksAt, makeMovable, NEW, OLD } from "../../test/support/moving-node.ts";
-import { goOnWaiting } from "../operation.ts";
+import { createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/gate-service.ts";
+import {
+  linksYamlForAddress,
+  prepareAddressChange,
+  NEW_NODE_ADDRESS,
+  OLD_NODE_ADDRESS,
+} from "../../test/support/moving-node.ts";
+import { resumeConfirmationWaits } from "../operation.ts";
 import type { ApplyOutcome } from "../service/model.ts";
-import { serveApply } from "../service/serve.ts";
-import { resumeApply } from "../waiting.ts";
+import { handleApplyRequest } from "../service/serve.ts";
+import { confirmOrCancelApply } from "../waiting.ts";
 
 setDefaultTimeout(60_000);
-afterEach(removeServices);
+afterEach(cleanUpApplyTestNodes);
 
 const SINGLE = "role: single";
 const LONE_CONTROLLER = "role: controller+worker";
 const JOIN = "join: {tokenFrom: {file: /etc/corium/secrets/token}}";
 const WORKER = `role: worker\n${JOIN}`;
 const LEASE = "192.0.2.50";
-const BOTH = `links: [{match: eno1, addresses: [${OLD}/24, ${NEW}/24], gateway: 192.0.2.1}]`;
+const BOTH = `links: [{match: eno1, addresses: [${OLD_NODE_ADDRESS}/24, ${NEW_NODE_ADDRESS}/24], gateway: 192.0.2.1}]`;
 
 /** Creates a node that can be moved. Pass null as `address` if k0s chose the address itself. */
-function createMovableNode(head: string, links = linksAt(OLD), address: string | null = OLD) {
+function createMovableNode(
+  head: string,
+  links = linksYamlForAddress(OLD_NODE_ADDRESS),
+  address: string | null = OLD_NODE_ADDRESS,
+) {
   const textWith = (fields: string): string =>
     `${head}\n${head.includes("node:") ? "" : "node: {name: n1}\n"}${fields}\n`;
   const k0s = fakeK0s({ slowness: 0 });
-  const service = gateService(textWith(links), k0s);
+  const service = createApplyTestNode(textWith(links), k0s);
   const { fake } = service;
-  const moving = makeMovable(fake, k0s, service.state(), address ?? undefined);
+  const moving = prepareAddressChange(fake, k0s, service.state(), address ?? undefined);
   fake.put("/proc/meminfo", "MemTotal: 4000000 kB\n");
   fake.put("/proc/stat", "cpu0 1\n");
   const holdFor = () => new Promise<void>(() => undefined);
   let dependencies = { ...service.dependencies, holdFor };
   const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false, confirmWithinMs: 60_000 } as const;
-  const move = (next = linksAt(NEW), more: object = {}) =>
-    serveApply(dependencies, { ...request, text: textWith(next), move: {}, ...more });
+  const move = (next = linksYamlForAddress(NEW_NODE_ADDRESS), more: object = {}) =>
+    handleApplyRequest(dependencies, { ...request, text: textWith(next), move: {}, ...more });
   const tell = (outcome: ApplyOutcome, word: "confirm" | "take-back" = "confirm") => {
     expect(outcome).toMatchObject({ answer: { status: "awaiting-confirmation" } });
     const id = outcome.kind === "answer" ? (outcome.answer.operation ?? "") : "";
-    return resumeApply(dependencies, id, { word, teller: { connection: 2, isOfNewCa: false } });
+    return confirmOrCancelApply(dependencies, id, { word, teller: { connection: 2, isOfNewCa: false } });
   };
-  const restartDaemon = () => goOnWaiting((dependencies = { ...service.reopen(), holdFor }));
+  const restartDaemon = () => resumeConfirmationWaits((dependencies = { ...service.reopen(), holdFor }));
   const etc = () => fake.paths("/etc").map((path) => [path, fake.text(path)] as const);
   const naming = (wanted: string) =>
     etc().flatMap(([path, text]) => (text?.includes(wanted) ? path.split("/").slice(-1) : []));
@@ -61,12 +70,17 @@ describe.each([
 ])("%s", (_, head, files) => {
   test("replaces the old address everywhere and emits an event", async () => {
     const one = createMovableNode(head);
-    expect(await one.tell(await one.move())).toMatchObject({ answer: { move: { from: OLD, to: NEW } } });
+    expect(await one.tell(await one.move())).toMatchObject({
+      answer: { move: { from: OLD_NODE_ADDRESS, to: NEW_NODE_ADDRESS } },
+    });
     const everywhere = ["config.yaml", "40-corium-eno1.network", "50-corium-address.conf", ...files];
-    expect([one.naming(OLD), one.naming(NEW).toSorted()]).toEqual([[], everywhere.toSorted()]);
-    expect([one.recorded()?.nodeIp, one.node.address]).toEqual([NEW, NEW]);
-    expect(one.etcd.peerUrl).toBe(`https://${head === LONE_CONTROLLER ? NEW : OLD}:2380`);
-    const message = `the cluster knows this node by ${NEW} now, in the place of ${OLD}`;
+    expect([one.naming(OLD_NODE_ADDRESS), one.naming(NEW_NODE_ADDRESS).toSorted()]).toEqual([
+      [],
+      everywhere.toSorted(),
+    ]);
+    expect([one.recorded()?.nodeIp, one.node.address]).toEqual([NEW_NODE_ADDRESS, NEW_NODE_ADDRESS]);
+    expect(one.etcd.peerUrl).toBe(`https://${head === LONE_CONTROLLER ? NEW_NODE_ADDRESS : OLD_NODE_ADDRESS}:2380`);
+    const message = `the cluster knows this node by ${NEW_NODE_ADDRESS} now, in the place of ${OLD_NODE_ADDRESS}`;
     expect(one.service.state().events.last()).toContainEqual(expect.objectContaining({ kind: "moved", message }));
     expect(await one.move()).toMatchObject({ answer: { status: "unchanged" } });
   });
@@ -75,39 +89,50 @@ describe.each([
     const one = createMovableNode(head);
     const before = one.etc();
     const outcome = await one.move();
-    expect([one.node.address, one.recorded()?.nodeIp]).toEqual([NEW, OLD]);
+    expect([one.node.address, one.recorded()?.nodeIp]).toEqual([NEW_NODE_ADDRESS, OLD_NODE_ADDRESS]);
     await one.tell(outcome, "take-back");
     expect(one.etc()).toEqual(before);
-    expect([one.node.address, one.recorded()?.nodeIp, one.etcd.peerUrl]).toEqual([OLD, OLD, `https://${OLD}:2380`]);
+    expect([one.node.address, one.recorded()?.nodeIp, one.etcd.peerUrl]).toEqual([
+      OLD_NODE_ADDRESS,
+      OLD_NODE_ADDRESS,
+      `https://${OLD_NODE_ADDRESS}:2380`,
+    ]);
   });
 });
 
 test("a plain apply refuses a new address and suggests cctl cluster move, which needs confirmation", async () => {
   const { move } = createMovableNode(SINGLE);
-  expect(errorOf(await move(linksAt(NEW), { move: undefined }))).toMatch(/known-address.*cctl cluster move/);
-  expect(errorOf(await move(BOTH, { move: { address: NEW }, confirmWithinMs: undefined }))).toContain("needs-conf");
+  expect(errorOf(await move(linksYamlForAddress(NEW_NODE_ADDRESS), { move: undefined }))).toMatch(
+    /known-address.*cctl cluster move/,
+  );
+  expect(errorOf(await move(BOTH, { move: { address: NEW_NODE_ADDRESS }, confirmWithinMs: undefined }))).toContain(
+    "needs-conf",
+  );
 });
 
 test("moves between two existing addresses without a document change", async () => {
   const one = createMovableNode(SINGLE, BOTH);
-  await one.tell(await one.move(BOTH, { move: { address: NEW } }));
+  await one.tell(await one.move(BOTH, { move: { address: NEW_NODE_ADDRESS } }));
   expect(await one.move(BOTH)).toMatchObject({ answer: { status: "unchanged" } });
-  expect(one.recorded()?.nodeIp).toBe(NEW);
-  expect(await one.move(linksAt(NEW), { move: undefined })).toMatchObject({ kind: "answer" });
+  expect(one.recorded()?.nodeIp).toBe(NEW_NODE_ADDRESS);
+  expect(await one.move(linksYamlForAddress(NEW_NODE_ADDRESS), { move: undefined })).toMatchObject({ kind: "answer" });
 });
 
 test("records an address for a node whose address k0s chose, and a rollback removes it", async () => {
   const one = createMovableNode(SINGLE, "", null);
   const before = one.etc();
   const outcome = await one.move();
-  expect(outcome).toMatchObject({ answer: { move: { from: LEASE, to: NEW } } });
+  expect(outcome).toMatchObject({ answer: { move: { from: LEASE, to: NEW_NODE_ADDRESS } } });
   await one.tell(outcome, "take-back");
   expect([one.etc(), one.recorded()]).toEqual([before, {}]);
 });
 
 test("keeps k0s arguments that were added by hand", async () => {
   const one = createMovableNode(SINGLE);
-  one.fake.put(one.unitPath, one.fake.text(one.unitPath)?.replace(OLD, String.raw`${OLD}\x20--v=4 --debug=true`) ?? "");
+  one.fake.put(
+    one.unitPath,
+    one.fake.text(one.unitPath)?.replace(OLD_NODE_ADDRESS, String.raw`${OLD_NODE_ADDRESS}\x20--v=4 --debug=true`) ?? "",
+  );
   await one.move();
   expect(one.fake.text(one.unitPath)).toMatch(/--debug=true .*--node-ip=192\.0\.2\.11\\x20--v=4 /);
 });
@@ -117,36 +142,46 @@ test("a restarted daemon records the move and updates etcd", async () => {
   const outcome = await one.move();
   await one.restartDaemon();
   await one.tell(outcome);
-  expect([one.recorded()?.peerAddress, one.etcd.peerUrl]).toEqual([NEW, `https://${NEW}:2380`]);
+  expect([one.recorded()?.peerAddress, one.etcd.peerUrl]).toEqual([
+    NEW_NODE_ADDRESS,
+    `https://${NEW_NODE_ADDRESS}:2380`,
+  ]);
 });
 
 test.each([
-  ["k0s does not come up", (one: ReturnType<typeof createMovableNode>) => (one.k0s.poison = NEW), "again and again"],
+  [
+    "k0s does not come up",
+    (one: ReturnType<typeof createMovableNode>) => (one.k0s.poison = NEW_NODE_ADDRESS),
+    "again and again",
+  ],
   [
     "the Node keeps the old address",
     (one: ReturnType<typeof createMovableNode>) => (one.node.isStuck = true),
-    `it has ${OLD}`,
+    `it has ${OLD_NODE_ADDRESS}`,
   ],
 ])("rolls back automatically when %s", async (_, breakNode, expectedText) => {
   const one = createMovableNode(SINGLE);
   breakNode(one);
   expect(errorOf(await one.move())).toMatch(new RegExp(`taken back.*${expectedText}`));
-  expect(one.naming(NEW)).toEqual([]);
+  expect(one.naming(NEW_NODE_ADDRESS)).toEqual([]);
 });
 
 test("keeps the move but fails the operation if etcd cannot be updated", async () => {
   const one = createMovableNode(LONE_CONTROLLER);
   one.etcd.refuses = "update";
   expect(await one.tell(await one.move())).toMatchObject({ body: { reason: "etcd-untold" } });
-  expect([one.recorded()?.peerAddress, one.service.state().meta.get("peer-address-due")]).toEqual([NEW, NEW]);
+  expect([one.recorded()?.peerAddress, one.service.state().meta.get("peer-address-due")]).toEqual([
+    NEW_NODE_ADDRESS,
+    NEW_NODE_ADDRESS,
+  ]);
 });
 
 describe("a node whose DHCP lease has changed", () => {
   async function createNodeWithChangedLease(head: string) {
     const one = createMovableNode(head, "");
-    one.network.lease = `${NEW}/24`;
+    one.network.lease = `${NEW_NODE_ADDRESS}/24`;
     await one.fake.systemd.stop(one.unit);
-    await one.fake.systemd.start(`corium-address@${OLD}.service`);
+    await one.fake.systemd.start(`corium-address@${OLD_NODE_ADDRESS}.service`);
     return one;
   }
 
@@ -158,15 +193,15 @@ describe("a node whose DHCP lease has changed", () => {
       answer: { consequences: expect.arrayContaining([expect.stringContaining("is leased")]) },
     });
     await one.tell(outcome);
-    expect([one.naming(OLD), one.etcd.peerUrl]).toEqual([[], `https://${NEW}:2380`]);
-    expect(one.fake.unitTable.get(`corium-address@${OLD}.service`)?.activeState).toBe("inactive");
+    expect([one.naming(OLD_NODE_ADDRESS), one.etcd.peerUrl]).toEqual([[], `https://${NEW_NODE_ADDRESS}:2380`]);
+    expect(one.fake.unitTable.get(`corium-address@${OLD_NODE_ADDRESS}.service`)?.activeState).toBe("inactive");
   });
 
   test("rolls back without waiting for k0s if the first controller turns out to have peers", async () => {
     const one = await createNodeWithChangedLease(LONE_CONTROLLER);
     one.k0s.controlPlane.members = ["n1", "n2"];
     expect(errorOf(await one.move(""))).toMatch(/taken back.*etcd has 2 members/);
-    expect(one.fake.text(K0S_CONFIG)).not.toContain(NEW);
+    expect(one.fake.text(K0S_CONFIG)).not.toContain(NEW_NODE_ADDRESS);
     const k0sCalls = one.fake.calls.filter((call) => /^systemd\.(?:start|stop|restart) k0s/.test(call));
     expect(k0sCalls.slice(1).map((call) => call.split(/[. ]/)[1])).toEqual(["restart", "stop", "start"]);
   });
@@ -204,15 +239,15 @@ test.each<readonly [string, Refusal]>([
   ],
   ["etcd could not be told", { head: LONE_CONTROLLER, prepare: ({ etcd }) => (etcd.refuses = "list") }],
   [
-    `workers know this controller by ${OLD} alone: w1`,
+    `workers know this controller by ${OLD_NODE_ADDRESS} alone: w1`,
     { head: LONE_CONTROLLER, prepare: (one) => (one.workers = ["w1"]) },
   ],
-  ["is cluster.endpoint", { head: `${LONE_CONTROLLER}\ncluster: {endpoint: ${OLD}}` }],
+  ["is cluster.endpoint", { head: `${LONE_CONTROLLER}\ncluster: {endpoint: ${OLD_NODE_ADDRESS}}` }],
   ["shares an address", { head: `${LONE_CONTROLLER}\n${HA}` }],
   ["of its overlay", { head: `${SINGLE}\n${OVERLAY}` }],
-  ["sets spec.api.address", { head: `${SINGLE}\nk0s: {patch: {spec: {api: {address: ${OLD}}}}}` }],
-  [`answers for ${NEW} already`, { prepare: ({ network }) => (network.routers = [NEW]) }],
-  [`do not give the node ${OLD}`, { address: OLD }],
+  ["sets spec.api.address", { head: `${SINGLE}\nk0s: {patch: {spec: {api: {address: ${OLD_NODE_ADDRESS}}}}}` }],
+  [`answers for ${NEW_NODE_ADDRESS} already`, { prepare: ({ network }) => (network.routers = [NEW_NODE_ADDRESS]) }],
+  [`do not give the node ${OLD_NODE_ADDRESS}`, { address: OLD_NODE_ADDRESS }],
   ["do not say which address", { links: "links: [{match: eno1}, {match: eno2, dhcp4: true}]" }],
   ["of another family", { links: 'links: [{match: eno1, addresses: ["2001:db8::1/64"]}]' }],
   [
@@ -223,7 +258,7 @@ test.each<readonly [string, Refusal]>([
       prepare: leaseAmongPods,
     },
   ],
-  [`the node keeps ${OLD}`, { links: BOTH }],
+  [`the node keeps ${OLD_NODE_ADDRESS}`, { links: BOTH }],
 ])("refuses and changes nothing: %s", async (expectedText, { head = SINGLE, links, address, prepare }) => {
   const one = createMovableNode(head);
   await prepare?.(one);
@@ -234,7 +269,7 @@ test.each<readonly [string, Refusal]>([
 test("allows the move if workers connect by DNS name, and the plan says to update the name", async () => {
   const one = createMovableNode(`${LONE_CONTROLLER}\ncluster: {endpoint: k8s.example.net}`);
   one.workers = ["w1"];
-  const planned = await one.move(linksAt(NEW), { isDryRun: true });
-  expect(JSON.stringify(planned)).toContain(`k8s.example.net has to lead to ${NEW}`);
-  expect(one.naming(NEW)).toEqual([]);
+  const planned = await one.move(linksYamlForAddress(NEW_NODE_ADDRESS), { isDryRun: true });
+  expect(JSON.stringify(planned)).toContain(`k8s.example.net has to lead to ${NEW_NODE_ADDRESS}`);
+  expect(one.naming(NEW_NODE_ADDRESS)).toEqual([]);
 });

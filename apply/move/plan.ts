@@ -2,26 +2,31 @@
 import type { Document } from "../../config/document.ts";
 import { parseIp } from "../../config/ip.ts";
 import type { FieldChange } from "../../api/wire.ts";
-import { isDualStack, overlayAddress } from "../../k0s/addresses.ts";
+import { isDualStack, overlayNodeAddress } from "../../k0s/addresses.ts";
 import { valueAt } from "../../k0s/merge.ts";
 import type { RecordedAddresses } from "../../lib/core/addresses.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import {
-  addressesAt,
-  familyOf,
+  deriveNodeAddresses,
+  getIpFamily,
   isSameAddress,
   rangesOverlap,
-  recordAddresses,
+  selectNodeAddresses,
 } from "../../provision/machine/addresses.ts";
-import { globalAddresses, type LinkAddress, type Network, siteLinks } from "../../provision/machine/facts.ts";
-import { foreseeNetwork } from "../../provision/network/foresee.ts";
-import { chosenByK0s } from "../../provision/network/lint.ts";
-import { isSame } from "../canonical.ts";
-import { mayBeSeveral } from "../cluster-content.ts";
+import {
+  listGlobalAddresses,
+  type LinkAddress,
+  type NetworkState,
+  listUplinks,
+} from "../../provision/machine/facts.ts";
+import { predictNetworkState } from "../../provision/network/foresee.ts";
+import { findAddressChosenByK0s } from "../../provision/network/lint.ts";
+import { isSameJson } from "../canonical.ts";
+import { canHaveMultipleControllers } from "../cluster-content.ts";
 
-export interface Move {
+export interface AddressMove {
   /** The address by which the cluster knows the node: the recorded one, or else the one that k0s would choose now. */
   readonly from: string | undefined;
   readonly to: string;
@@ -36,11 +41,11 @@ export interface Move {
   readonly unit?: { readonly old: string; readonly file: RenderedFile };
 }
 
-export interface MoveInput {
+export interface AddressMoveInput {
   readonly running: Document;
   readonly proposal: Document;
   readonly recorded: RecordedAddresses;
-  readonly network: Network;
+  readonly network: NetworkState;
   /**
    * The target address. Defaults to the recorded address if the node keeps it, and otherwise to the one a first boot
    * would choose.
@@ -48,30 +53,31 @@ export interface MoveInput {
   readonly address?: string | undefined;
 }
 
-export const CANNOT_MOVE = "cannot-move";
-export const BY_RESTORE = "make a backup, reset the node, and restore onto it with --config";
-export const BY_JOINING = "reset it, which keeps its data disks, and let it join at the new address";
+export const CANNOT_MOVE_CODE = "cannot-move";
+export const MOVE_BY_RESTORE_HINT = "make a backup, reset the node, and restore onto it with --config";
+export const MOVE_BY_REJOIN_HINT = "reset it, which keeps its data disks, and let it join at the new address";
 
-const refuseMove = (message: string, hint: string): Result<never, AppError> => fail(CANNOT_MOVE, message, { hint });
+const refuseMove = (message: string, hint: string): Result<never, AppError> =>
+  fail(CANNOT_MOVE_CODE, message, { hint });
 
 const findAddress = (addresses: readonly LinkAddress[], wanted: string | undefined): LinkAddress | undefined =>
   addresses.find(({ address }) => wanted !== undefined && isSameAddress(address, wanted));
 
-export const isOnMachine = ({ links }: Network, wanted: string | undefined): boolean =>
+export const hasLocalAddress = ({ links }: NetworkState, wanted: string | undefined): boolean =>
   links.some(({ addresses }) => findAddress(addresses, wanted) !== undefined);
 
 /** Plans the move of a node to another IP address. Returns undefined if the recorded addresses would not change. */
-export function planMove(input: MoveInput): Result<Move | undefined, AppError> {
+export function planAddressMove(input: AddressMoveInput): Result<AddressMove | undefined, AppError> {
   const { running, proposal, recorded, network } = input;
   const refusal = checkDocumentAllowsMove(running);
   if (refusal !== undefined) return refusal;
-  const predicted = foreseeNetwork(proposal, withoutStaticAddresses(running, network));
-  const candidates = siteLinks(proposal, predicted).flatMap((link) => globalAddresses(link));
+  const predicted = predictNetworkState(proposal, withoutStaticAddresses(running, network));
+  const candidates = listUplinks(proposal, predicted).flatMap((link) => listGlobalAddresses(link));
   const wanted =
     input.address ??
     findAddress(candidates, recorded.nodeIp)?.address ??
-    recordAddresses(proposal, predicted).nodeIp ??
-    chosenByK0s(predicted);
+    selectNodeAddresses(proposal, predicted).nodeIp ??
+    findAddressChosenByK0s(predicted);
   const target = findAddress(candidates, wanted);
   if (target === undefined) {
     const available = candidates.map(({ address }) => address).join(", ") || "none that is known beforehand";
@@ -81,11 +87,18 @@ export function planMove(input: MoveInput): Result<Move | undefined, AppError> {
     );
   }
   const to = target.address;
-  const addresses = addressesAt(proposal, predicted, to);
-  if (isSame(addresses, recorded)) return ok(undefined);
-  const from = recorded.nodeIp ?? chosenByK0s(network);
-  const isHeld = Object.values(recorded).some((address) => !isOnMachine(network, address));
-  const move = { from, to, addresses, isHeld, isLeased: target.isDynamic, hasPeerAddress: mayBeSeveral(running) };
+  const addresses = deriveNodeAddresses(proposal, predicted, to);
+  if (isSameJson(addresses, recorded)) return ok(undefined);
+  const from = recorded.nodeIp ?? findAddressChosenByK0s(network);
+  const isHeld = Object.values(recorded).some((address) => !hasLocalAddress(network, address));
+  const move = {
+    from,
+    to,
+    addresses,
+    isHeld,
+    isLeased: target.isDynamic,
+    hasPeerAddress: canHaveMultipleControllers(running),
+  };
   return checkTargetAddress(running, move) ?? ok(move);
 }
 
@@ -93,14 +106,14 @@ export function planMove(input: MoveInput): Result<Move | undefined, AppError> {
  * Removes the running document's static addresses from the network, because they survive only if the proposal lists
  * them again.
  */
-function withoutStaticAddresses({ links: entries = [] }: Document, { links, routes }: Network): Network {
+function withoutStaticAddresses({ links: entries = [] }: Document, { links, routes }: NetworkState): NetworkState {
   const fixed = entries.flatMap(({ addresses }) => addresses.map((cidr) => cidr.split("/")[0] ?? cidr));
   const stays = ({ address }: LinkAddress): boolean => !fixed.some((one) => isSameAddress(one, address));
   return { links: links.map((link) => ({ ...link, addresses: link.addresses.filter(stays) })), routes };
 }
 
 function checkDocumentAllowsMove(document: Document): Result<never, AppError> | undefined {
-  const overlay = overlayAddress(document);
+  const overlay = overlayNodeAddress(document);
   if (overlay !== undefined) {
     return refuseMove(
       `the cluster knows this node by ${overlay} of its overlay, which stays`,
@@ -110,7 +123,7 @@ function checkDocumentAllowsMove(document: Document): Result<never, AppError> | 
   if (document.ha.enabled && document.role !== "worker") {
     return refuseMove(
       "this controller shares an address, which lives beside its own",
-      `${BY_JOINING}; if it is alone, ${BY_RESTORE}`,
+      `${MOVE_BY_REJOIN_HINT}; if it is alone, ${MOVE_BY_RESTORE_HINT}`,
     );
   }
   const patched = ["spec.api.address", "spec.storage.etcd.peerAddress"].find(
@@ -120,23 +133,29 @@ function checkDocumentAllowsMove(document: Document): Result<never, AppError> | 
   return refuseMove(`k0s.patch sets ${patched}, which would not follow`, "take it out first: cctl apply --own-patch");
 }
 
-function checkTargetAddress(document: Document, { from, to, addresses }: Move): Result<never, AppError> | undefined {
-  if (from !== undefined && familyOf(from) !== familyOf(to)) {
-    return refuseMove(`${to} is of another family than ${from}`, `name an IPv${familyOf(from)} address with --address`);
+function checkTargetAddress(
+  document: Document,
+  { from, to, addresses }: AddressMove,
+): Result<never, AppError> | undefined {
+  if (from !== undefined && getIpFamily(from) !== getIpFamily(to)) {
+    return refuseMove(
+      `${to} is of another family than ${from}`,
+      `name an IPv${getIpFamily(from)} address with --address`,
+    );
   }
   if (isDualStack(document) && addresses.secondNodeIp === undefined) {
     return refuseMove(`the link of ${to} has no address of the other family, which the kubelet needs`, "give it one");
   }
   const range = (["podCIDR", "serviceCIDR"] as const).find((field) => rangesOverlap(document.network[field], to));
   if (range !== undefined) return refuseMove(`${to} lies in network.${range}`, "choose an address outside it");
-  const endpoint = endpointOf(document);
+  const endpoint = controllerEndpointOf(document);
   const isEndpoint = from !== undefined && parseIp(endpoint ?? "") !== undefined && isSameAddress(endpoint ?? "", from);
   if (!isEndpoint || isSameAddress(from, to)) return undefined;
-  return refuseMove(`${from} is cluster.endpoint, which can't change`, BY_RESTORE);
+  return refuseMove(`${from} is cluster.endpoint, which can't change`, MOVE_BY_RESTORE_HINT);
 }
 
 /** Returns the endpoint that workers and kubeconfigs use for a controller, or undefined if they use its own address. */
-export function endpointOf({ role, cluster, k0s }: Document): string | undefined {
+export function controllerEndpointOf({ role, cluster, k0s }: Document): string | undefined {
   if (role === "worker") return undefined;
   const patched = valueAt(k0s.patch, ["spec", "api", "externalAddress"]);
   return typeof patched === "string" && patched !== "" ? patched : cluster.endpoint;
@@ -146,15 +165,15 @@ export function endpointOf({ role, cluster, k0s }: Document): string | undefined
  * Represents the move as a guarded change to `address`. No document has that field, but the change makes the apply wait
  * for confirmation.
  */
-export const addressChange = ({ from, to }: Move): FieldChange => ({
+export const addressMoveToFieldChange = ({ from, to }: AddressMove): FieldChange => ({
   path: "address",
   class: "guarded",
   ...(from === undefined || isSameAddress(from, to) ? {} : { old: from }),
   new: to,
 });
 
-export function describeMove(document: Document, { to, isLeased }: Move): readonly string[] {
-  const endpoint = endpointOf(document);
+export function describeAddressMove(document: Document, { to, isLeased }: AddressMove): readonly string[] {
+  const endpoint = controllerEndpointOf(document);
   const controllerNote =
     endpoint === undefined
       ? "kubeconfigs, join tokens and workers that name another address lead nowhere: `cctl kubeconfig` makes a new one"

@@ -2,41 +2,41 @@
  * Updates the baseline's k0s version after the image changed without a trial boot, by a renewal or from the boot menu.
  * A trial boot records the version itself.
  */
-import { k0sStep, ownReleaseSchema, RELEASE_FILE } from "../../lib/bundle/model.ts";
-import { ANY_TIME } from "../../config/load.ts";
-import { readVersion } from "../../k0s/service/control.ts";
+import { k0sMinorDistance, imageReleaseSchema, RELEASE_METADATA_FILE } from "../../lib/bundle/model.ts";
+import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
+import { readK0sVersion } from "../../k0s/service/control.ts";
 import { parseJson } from "../../lib/core/json.ts";
-import { nodeFingerprintKey } from "../fingerprint-key.ts";
-import { inputHash } from "../input-hash.ts";
-import { plainK0s } from "../same-meaning.ts";
+import { ensureFingerprintKey } from "../fingerprint-key.ts";
+import { hashRenderInputs } from "../input-hash.ts";
+import { normalizeK0sVersion } from "../same-meaning.ts";
 import type { ApplyDependencies } from "../service/model.ts";
-import { recordTogether } from "../transaction.ts";
+import { runStateTransaction } from "../transaction.ts";
 
 /**
  * Records the image's k0s version in the baseline at daemon start. If that fails, the difference stays pending and the
  * next start retries. An older minor version chosen in the boot menu also stays pending, because the baseline tells
  * which k0s has written the datastore.
  */
-export async function followK0s({ host, state, parse }: ApplyDependencies): Promise<void> {
+export async function recordChangedK0sVersion({ host, state, parse }: ApplyDependencies): Promise<void> {
   const recorded = state.baseline.get()?.k0sVersion;
   if (recorded === undefined || state.operations.running() !== undefined) return;
   // Checking the image's release file first spares a normal boot from running the large k0s binary.
-  const text = await host.files.readText(RELEASE_FILE);
-  const image = text.ok ? ownReleaseSchema.safeParse(parseJson(text.value)).data : undefined;
-  if (image === undefined || plainK0s(image.k0sVersion) === plainK0s(recorded)) return;
-  if (k0sStep({ k0sVersion: recorded }, image) < 0) return;
-  const version = await readVersion(host);
+  const text = await host.files.readText(RELEASE_METADATA_FILE);
+  const image = text.ok ? imageReleaseSchema.safeParse(parseJson(text.value)).data : undefined;
+  if (image === undefined || normalizeK0sVersion(image.k0sVersion) === normalizeK0sVersion(recorded)) return;
+  if (k0sMinorDistance({ k0sVersion: recorded }, image) < 0) return;
+  const version = await readK0sVersion(host);
   const baseline = state.baseline.get();
   if (!version.ok || baseline === undefined || version.value === recorded) return;
-  const { document } = parse(baseline.document.text, ANY_TIME);
+  const { document } = parse(baseline.document.text, ALREADY_APPLIED_TIME);
   if (document === undefined) return;
   const next = { ...baseline, k0sVersion: version.value, atMs: host.clock.nowMs() };
-  recordTogether(state, () => {
-    const hash = inputHash({
+  runStateTransaction(state, () => {
+    const hash = hashRenderInputs({
       ...next,
       document,
       secrets: baseline.secretFingerprints,
-      fingerprintKey: nodeFingerprintKey(state.meta, host.random),
+      fingerprintKey: ensureFingerprintKey(state.meta, host.random),
       isHandedOver: state.handover.done() !== undefined,
     });
     state.baseline.set({ ...next, inputHash: hash });

@@ -2,21 +2,21 @@
  * Types and pure planning for a re-render: on its first boot, a release with a new render version rewrites the files
  * for the same document.
  */
-import type { UnitCommand } from "../../k0s/model.ts";
-import { parseUnit } from "../../k0s/parse.ts";
-import { doesAllOf, withCommand } from "../../k0s/unit.ts";
+import type { K0sUnitCommand } from "../../k0s/model.ts";
+import { parseK0sUnitCommand } from "../../k0s/parse.ts";
+import { includesAllArguments, replaceUnitCommand } from "../../k0s/unit.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import type { Operation, RenderedDigests } from "../../state/model.ts";
-import { partOf } from "../../provision/parts/table.ts";
+import { findPartForPath } from "../../provision/parts/table.ts";
 
-export const RENDER_STEPS = [
+export const RERENDER_STEPS = [
   { id: "render:check", title: "render anew, and check it" },
   { id: "render:write", title: "write what changed" },
   { id: "render:record", title: "record what the node runs" },
 ] as const;
 
 /** The operation and render version of the last completed re-render. Stored next to the baseline. */
-export interface RenderRecord {
+export interface RerenderRecord {
   readonly operation: string;
   readonly renderVersion: number;
 }
@@ -25,10 +25,10 @@ export interface RenderRecord {
  * Returns the value that a re-render stores in its undo record instead of a document hash, because its document is
  * already the baseline's.
  */
-export const renderMark = (operation: string): string => `render:${operation}`;
+export const rerenderMarker = (operation: string): string => `render:${operation}`;
 
-export function parseRenderRecord(text: string | undefined): RenderRecord | undefined {
-  return text === undefined ? undefined : (JSON.parse(text) as RenderRecord);
+export function parseRerenderRecord(text: string | undefined): RerenderRecord | undefined {
+  return text === undefined ? undefined : (JSON.parse(text) as RerenderRecord);
 }
 
 /**
@@ -36,7 +36,7 @@ export function parseRenderRecord(text: string | undefined): RenderRecord | unde
  * release writes files in its own format but records them under the render version that it found. `operations` is
  * ordered newest first.
  */
-export function wasAppliedByAnother(operations: readonly Operation[], version: string): boolean {
+export function wasLastAppliedByOtherRelease(operations: readonly Operation[], version: string): boolean {
   const last = operations.find(({ kind, phase }) => phase === "succeeded" && (kind === "apply" || kind === "render"));
   return last?.kind === "apply" && last.version !== version;
 }
@@ -48,11 +48,11 @@ export interface RerenderPlan {
    * The files that are read only at boot or are no longer rendered. They stay untouched and are reported as pending.
    */
   readonly left: readonly string[];
-  readonly unit?: UnitChange;
+  readonly unit?: K0sUnitChange;
 }
 
 /** The rewritten k0s unit file, for a release that starts k0s with different arguments. */
-export interface UnitChange {
+export interface K0sUnitChange {
   readonly file: RenderedFile;
   /**
    * The digest of the existing unit file. Absent if an operator added arguments by hand, so that the file is saved as a
@@ -72,7 +72,7 @@ export function planRerender(
 ): RerenderPlan {
   const changed = filled.filter(({ path, content }) => recorded[path] !== digest(content));
   const paths = new Set(filled.map(({ path }) => path));
-  const isRerendered = ({ path }: RenderedFile): boolean => partOf(path)?.isRerendered === true;
+  const isRerendered = ({ path }: RenderedFile): boolean => findPartForPath(path)?.isRerendered === true;
   return {
     write: changed.filter(isRerendered),
     left: [
@@ -87,13 +87,13 @@ export function planRerender(
  * whatever was added by hand, or if it no longer starts k0s. `k0s install --force` is avoided because it briefly
  * removes the unit, and systemd, which has k0s waiting for this daemon, would then try to start a missing unit.
  */
-export function planUnit(
+export function planK0sUnitChange(
   found: Pick<RenderedFile, "path" | "content">,
-  wanted: UnitCommand,
+  wanted: K0sUnitCommand,
   digest: (content: string) => string,
-): UnitChange | undefined {
-  const command = parseUnit(found.content);
-  if (!command.ok || doesAllOf(command.value, wanted)) return undefined;
-  const file = { path: found.path, mode: 0o644, content: withCommand(found.content, wanted) };
-  return doesAllOf(wanted, command.value) ? { file, recorded: digest(found.content) } : { file };
+): K0sUnitChange | undefined {
+  const command = parseK0sUnitCommand(found.content);
+  if (!command.ok || includesAllArguments(command.value, wanted)) return undefined;
+  const file = { path: found.path, mode: 0o644, content: replaceUnitCommand(found.content, wanted) };
+  return includesAllArguments(wanted, command.value) ? { file, recorded: digest(found.content) } : { file };
 }

@@ -1,20 +1,20 @@
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { parseDocument } from "../../config/load.ts";
-import { installArgv } from "../../k0s/argv.ts";
-import { parseUnit } from "../../k0s/parse.ts";
-import { isSameCommand, wantedCommand } from "../../k0s/unit.ts";
+import { k0sInstallArgv } from "../../k0s/argv.ts";
+import { parseK0sUnitCommand } from "../../k0s/parse.ts";
+import { isSameUnitCommand, unitCommandFromInstallArgv } from "../../k0s/unit.ts";
 import type { Baseline } from "../../state/model.ts";
 import type { FakeHost } from "../../test/support/fake-host.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
-import { type GateService, gateService, removeServices } from "../../test/support/gate-service.ts";
-import { recoverApplies } from "../recover.ts";
+import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/gate-service.ts";
+import { recoverInterruptedApplies } from "../recover.ts";
 import { RENDER_VERSION } from "../render-version.ts";
-import { rerender } from "./rerender.ts";
+import { rerenderIfNeeded } from "./rerender.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
-afterEach(removeServices);
+afterEach(cleanUpApplyTestNodes);
 
 const CONFIG = "/etc/k0s/k0s.yaml";
 const SITE = "/var/lib/k0s/manifests/site/ns.yaml";
@@ -34,18 +34,18 @@ const unitWith = (flags: string): string =>
 const OLD_FLAGS = "--config=/etc/k0s/k0s.yaml";
 const OLD_UNIT = unitWith(OLD_FLAGS);
 
-interface UpgradedNode extends GateService {
+interface UpgradedNode extends ApplyTestNode {
   /** The file contents as this release renders them. */
   readonly now: ReadonlyMap<string, string>;
-  readonly run: () => ReturnType<typeof rerender>;
+  readonly run: () => ReturnType<typeof rerenderIfNeeded>;
 }
 
 /** Returns true if the k0s unit has the command that this release wants. */
-function hasCurrentCommand(node: Pick<GateService, "fake" | "state">): boolean {
+function hasCurrentCommand(node: Pick<ApplyTestNode, "fake" | "state">): boolean {
   const { document } = parseDocument(baselineOf(node).document.text, { nowMs: 0 });
-  const argv = document === undefined ? null : installArgv(document, {});
-  const found = parseUnit(node.fake.text(UNIT) ?? "");
-  return found.ok && argv !== null && isSameCommand(found.value, wantedCommand(argv));
+  const argv = document === undefined ? null : k0sInstallArgv(document, {});
+  const found = parseK0sUnitCommand(node.fake.text(UNIT) ?? "");
+  return found.ok && argv !== null && isSameUnitCommand(found.value, unitCommandFromInstallArgv(argv));
 }
 
 /**
@@ -53,7 +53,7 @@ function hasCurrentCommand(node: Pick<GateService, "fake" | "state">): boolean {
  * yet.
  */
 function createUpgradedNode(changed: readonly string[], document = DOCUMENT): UpgradedNode {
-  const node = gateService(document);
+  const node = createApplyTestNode(document);
   const now = new Map(changed.map((path) => [path, node.fake.text(path) ?? ""]));
   const baseline = baselineOf(node);
   const rendered: Record<string, string> = { ...baseline.rendered };
@@ -66,10 +66,10 @@ function createUpgradedNode(changed: readonly string[], document = DOCUMENT): Up
   const k0s = node.fake.unitTable.get("k0scontroller.service");
   if (k0s !== undefined) k0s.activeState = "inactive";
   node.fake.sync();
-  return { ...node, now, run: () => rerender({ ...node.dependencies, state: node.state() }) };
+  return { ...node, now, run: () => rerenderIfNeeded({ ...node.dependencies, state: node.state() }) };
 }
 
-const baselineOf = (node: Pick<GateService, "state">): Baseline => {
+const baselineOf = (node: Pick<ApplyTestNode, "state">): Baseline => {
   const baseline = node.state().baseline.get();
   if (baseline === undefined) throw new Error("no baseline");
   return baseline;
@@ -80,7 +80,7 @@ function putPersistent(fake: FakeHost, path: string, content: string): void {
   if (path.startsWith("/etc/")) fake.put(`/var/lib/corium${path}`, content);
 }
 
-const operations = (node: GateService): readonly string[] =>
+const operations = (node: ApplyTestNode): readonly string[] =>
   node
     .state()
     .operations.list()
@@ -165,7 +165,7 @@ test("does not re-render until an interrupted apply is rolled back", async () =>
   expect(await node.run()).toBeUndefined();
   expect([node.fake.text(CONFIG), node.fake.text(UNIT), operations(node)]).toEqual([OLD, OLD_UNIT, []]);
   node.fake.put("/var/lib/corium/undo/cut/0", OLD);
-  expect((await recoverApplies(node.dependencies)).ok).toBe(true);
+  expect((await recoverInterruptedApplies(node.dependencies)).ok).toBe(true);
   expect(await node.run()).toBe("succeeded");
   expect(hasCurrentCommand(node)).toBe(true);
 });
@@ -177,7 +177,7 @@ test("restores the files if the database write fails", async () => {
     throw new Error("database or disk is full");
   };
   const failing = { ...state, baseline: { ...state.baseline, set: full } };
-  expect(await rerender({ ...node.dependencies, state: failing })).toBe("failed");
+  expect(await rerenderIfNeeded({ ...node.dependencies, state: failing })).toBe("failed");
   expect([node.fake.text(CONFIG), node.fake.text(SITE)]).toEqual([OLD, OLD]);
   expect(node.state().operations.list()[0]?.failureReason).toContain("disk is full");
 });
@@ -193,9 +193,9 @@ test("writes k0s.yaml but leaves boot-time files, reports them and does not retr
 });
 
 test("does nothing for the same or an older render version, or while k0s is running", async () => {
-  const same = gateService(DOCUMENT);
-  expect(await rerender(same.dependencies)).toBeUndefined();
-  expect(await rerender({ ...same.dependencies, renderVersion: RENDER_VERSION - 1 })).toBeUndefined();
+  const same = createApplyTestNode(DOCUMENT);
+  expect(await rerenderIfNeeded(same.dependencies)).toBeUndefined();
+  expect(await rerenderIfNeeded({ ...same.dependencies, renderVersion: RENDER_VERSION - 1 })).toBeUndefined();
   expect(same.fake.calls).toEqual([]);
   const running = createUpgradedNode([CONFIG]);
   const k0s = running.fake.unitTable.get("k0scontroller.service");
@@ -263,7 +263,7 @@ describe("a power loss", () => {
     const k0s = node.fake.unitTable.get("k0scontroller.service");
     if (k0s !== undefined) k0s.activeState = "inactive";
     const again = node.reopen();
-    expect((await recoverApplies(again)).ok).toBe(true);
+    expect((await recoverInterruptedApplies(again)).ok).toBe(true);
     const between = baselineOf(node);
     const matchesBaseline = [CONFIG, SITE, TIMER].map(
       (path) => sha256Of(node.fake.text(path) ?? "") === between.rendered[path],
@@ -272,7 +272,7 @@ describe("a power loss", () => {
     const unit = isNew ? hasCurrentCommand(node) : node.fake.text(UNIT) === OLD_UNIT;
     expect([call, when, matchesBaseline, unit]).toEqual([call, when, [true, true, true], true]);
     expect(node.state().operations.running()).toBeUndefined();
-    await rerender({ ...again, state: node.state() });
+    await rerenderIfNeeded({ ...again, state: node.state() });
     for (const path of [CONFIG, SITE, TIMER]) expect([call, node.fake.text(path)]).toEqual([call, node.now.get(path)]);
     expect([call, hasCurrentCommand(node)]).toEqual([call, true]);
     expect(baselineOf(node).renderVersion).toBe(RENDER_VERSION);

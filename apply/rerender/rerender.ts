@@ -4,45 +4,51 @@
  * the rewrite atomic across a power loss.
  */
 import type { Document } from "../../config/document.ts";
-import { ANY_TIME } from "../../config/load.ts";
-import { inlineSecrets } from "../../config/secrets.ts";
-import { mountPointsOf } from "../../config/mount-points.ts";
-import { validateConfig } from "../../k0s/run-steps.ts";
-import { unitOf } from "../../k0s/argv.ts";
-import type { UnitCommand } from "../../k0s/model.ts";
-import { K0S_CONFIG, unitFile } from "../../k0s/paths.ts";
-import { isUp, readVersion, service } from "../../k0s/service/control.ts";
+import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
+import { collectInlineSecrets } from "../../config/secrets.ts";
+import { listMountPoints } from "../../config/mount-points.ts";
+import { validateK0sConfig } from "../../k0s/run-steps.ts";
+import { k0sUnitNameOf } from "../../k0s/argv.ts";
+import type { K0sUnitCommand } from "../../k0s/model.ts";
+import { K0S_CONFIG, k0sUnitFilePath } from "../../k0s/paths.ts";
+import { isUnitActiveOrStarting, readK0sVersion, k0sServiceName } from "../../k0s/service/control.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { Baseline, NewEvent } from "../../state/model.ts";
-import { beginRun, type Run } from "../../state/runner.ts";
-import { findHandEdits, keepHandEdits } from "../keep-hand-edits.ts";
-import { withStoredSecrets } from "../apply-document.ts";
-import { expectedNode } from "../expected.ts";
-import { nodeFingerprintKey } from "../fingerprint-key.ts";
-import { inputHash } from "../input-hash.ts";
+import { beginOperation, type OperationHandle } from "../../state/runner.ts";
+import { findHandEdits, saveHandEdits } from "../keep-hand-edits.ts";
+import { withStoredVrrpPassword } from "../apply-document.ts";
+import { renderExpectedNode } from "../expected.ts";
+import { ensureFingerprintKey } from "../fingerprint-key.ts";
+import { hashRenderInputs } from "../input-hash.ts";
 import type { FileChange } from "../plan.ts";
 import { RENDER_VERSION } from "../render-version.ts";
 import type { ApplyDependencies } from "../service/model.ts";
-import { recordTogether } from "../transaction.ts";
-import { closeRecord, missingMount, readRecords, restoreFiles, takeSnapshot } from "../undo/undo.ts";
+import { runStateTransaction } from "../transaction.ts";
+import {
+  closeUndoRecord,
+  findMissingMount,
+  readUndoRecords,
+  restoreUndoSnapshot,
+  takeUndoSnapshot,
+} from "../undo/undo.ts";
 import type { UndoRecord } from "../undo/model.ts";
 import {
-  parseRenderRecord,
+  parseRerenderRecord,
   planRerender,
-  planUnit,
-  RENDER_STEPS,
-  renderMark,
-  type RenderRecord,
+  planK0sUnitChange,
+  RERENDER_STEPS,
+  rerenderMarker,
+  type RerenderRecord,
   type RerenderPlan,
-  type UnitChange,
-  wasAppliedByAnother,
+  type K0sUnitChange,
+  wasLastAppliedByOtherRelease,
 } from "./model.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import type { NoticeContext, Reason } from "../../lib/core/notice.ts";
-import { changeParts, fillFiles } from "../../provision/parts/change.ts";
-import { secretFieldOf } from "../../lib/core/rendered.ts";
+import type { FileChangeContext, FileChangeReason } from "../../lib/core/notice.ts";
+import { applyPartFiles, fillSecretPlaceholders } from "../../provision/parts/change.ts";
+import { findSecretPlaceholderField } from "../../lib/core/rendered.ts";
 import { withStoredPasswords } from "../passwords.ts";
 
 export interface RerenderDependencies extends ApplyDependencies {
@@ -58,27 +64,29 @@ const MOUNT_POLL_MS = 1_000;
  * Re-renders the node's files if this release renders them differently. Returns undefined if there is nothing to do. If
  * k0s is already running, the work is left for the next boot.
  */
-export async function rerender(dependencies: RerenderDependencies): Promise<"succeeded" | "failed" | undefined> {
+export async function rerenderIfNeeded(
+  dependencies: RerenderDependencies,
+): Promise<"succeeded" | "failed" | undefined> {
   const { host, state, version } = dependencies;
   const renderVersion = dependencies.renderVersion ?? RENDER_VERSION;
   const baseline = state.baseline.get();
   if (baseline === undefined || renderVersion < baseline.renderVersion) return undefined;
   const isDone =
     renderVersion === baseline.renderVersion ||
-    parseRenderRecord(state.meta.get("rendered"))?.renderVersion === renderVersion;
-  if (isDone && !wasAppliedByAnother(state.operations.list(), version)) return undefined;
-  const { document } = dependencies.parse(baseline.document.text, ANY_TIME);
+    parseRerenderRecord(state.meta.get("rendered"))?.renderVersion === renderVersion;
+  if (isDone && !wasLastAppliedByOtherRelease(state.operations.list(), version)) return undefined;
+  const { document } = dependencies.parse(baseline.document.text, ALREADY_APPLIED_TIME);
   if (document === undefined) return undefined;
-  const k0s = await host.systemd.status(service(unitOf(document)));
-  if (!k0s.ok || isUp(k0s.value)) return undefined;
+  const k0s = await host.systemd.status(k0sServiceName(k0sUnitNameOf(document)));
+  if (!k0s.ok || isUnitActiveOrStarting(k0s.value)) return undefined;
   // Wait for any unfinished rollback, which would otherwise overwrite the new files with older ones.
-  const records = await readRecords(host, dependencies.paths.stateDir);
+  const records = await readUndoRecords(host, dependencies.paths.stateDir);
   if (records.ok && records.value.some((record) => record.state === "open")) return undefined;
   if (isDone) {
     const planned = await prepareRerender({ dependencies, baseline, document });
     if (!planned.ok || planned.value.write.length === 0) return undefined;
   }
-  const started = beginRun(dependencies, "render", { kind: "document" }, RENDER_STEPS);
+  const started = beginOperation(dependencies, "render", { kind: "document" }, RERENDER_STEPS);
   if (!started.ok) return undefined;
   const run = started.value;
   const done = await executeRerender({ dependencies, run, baseline, document, renderVersion, isDone });
@@ -95,9 +103,9 @@ export async function rerender(dependencies: RerenderDependencies): Promise<"suc
  * Re-renders during a release's trial boot, whatever its render version. The release's k0s must accept k0s.yaml, and
  * its version is recorded. An error fails the trial boot.
  */
-export async function renderOnTrial(
+export async function rerenderOnTrialBoot(
   dependencies: RerenderDependencies,
-  run: Run,
+  run: OperationHandle,
   { baseline, document }: Pick<RerenderContext, "baseline" | "document">,
 ): Promise<Result<void, AppError>> {
   const { host, state } = dependencies;
@@ -109,8 +117,8 @@ export async function renderOnTrial(
   if (document.role === "worker") return ok(undefined);
   const config = await host.files.readText(K0S_CONFIG);
   if (!config.ok) return config;
-  const secrets = await withStoredSecrets(host, inlineSecrets(document));
-  return secrets.ok ? validateConfig(host, config.value, secrets.value) : secrets;
+  const secrets = await withStoredVrrpPassword(host, collectInlineSecrets(document));
+  return secrets.ok ? validateK0sConfig(host, config.value, secrets.value) : secrets;
 }
 
 function renderedEvent(left: readonly string[]): NewEvent {
@@ -124,7 +132,7 @@ function renderedEvent(left: readonly string[]): NewEvent {
 
 interface RerenderContext {
   readonly dependencies: RerenderDependencies;
-  readonly run: Run;
+  readonly run: OperationHandle;
   readonly baseline: Baseline;
   readonly document: Document;
   readonly renderVersion: number;
@@ -139,37 +147,37 @@ interface RerenderContext {
 async function executeRerender(context: RerenderContext): Promise<Result<readonly string[], AppError>> {
   const { dependencies, run, baseline } = context;
   const { host, paths } = dependencies;
-  const planned = await run.step(RENDER_STEPS[0], () => prepareRerender(context));
+  const planned = await run.step(RERENDER_STEPS[0], () => prepareRerender(context));
   if (!planned.ok) return planned;
   const { left } = planned.value;
   // An apply never changes the k0s unit, so any difference after the first re-render is a manual edit.
   const unit = context.isDone ? undefined : planned.value.unit;
   const write = [...planned.value.write, ...(unit === undefined ? [] : [unit.file])];
-  const written = await run.step(RENDER_STEPS[1], async () => {
+  const written = await run.step(RERENDER_STEPS[1], async () => {
     const digests = { ...baseline.rendered, ...(unit === undefined ? {} : { [unit.file.path]: unit.recorded }) };
     const replaced = write.map(({ path, content }) => ({ path, recorded: digests[path], content }));
-    const kept = await keepHandEdits(host, paths.stateDir, await findHandEdits(host, paths.stateDir, replaced));
+    const kept = await saveHandEdits(host, paths.stateDir, await findHandEdits(host, paths.stateDir, replaced));
     if (!kept.ok) return kept;
-    const record = await takeSnapshot(host, {
+    const record = await takeUndoSnapshot(host, {
       stateDir: paths.stateDir,
       operation: run.id,
       plan: {
         files: write.map((file): FileChange => ({ action: "write", path: file.path, file, diff: "" })),
       },
       restarts: [],
-      documentSha256: renderMark(run.id),
+      documentSha256: rerenderMarker(run.id),
     });
     if (!record.ok) return record;
-    const all = await changeParts(noticeContextOf(context, "re-render"), write);
+    const all = await applyPartFiles(noticeContextOf(context, "re-render"), write);
     return all.ok ? record : rollBackRerender(context, record.value, all.error);
   });
   if (!written.ok) return written;
-  const recorded = await run.step(RENDER_STEPS[2], async () => {
+  const recorded = await run.step(RERENDER_STEPS[2], async () => {
     // The files are rendered for this release's k0s. If its version cannot be read, the recorded version is kept.
-    const version = await readVersion(host);
+    const version = await readK0sVersion(host);
     const done = recordRerender(context, planned.value, version.ok ? version.value : baseline.k0sVersion);
     return done.ok
-      ? closeRecord(host, paths.stateDir, written.value, "applied")
+      ? closeUndoRecord(host, paths.stateDir, written.value, "applied")
       : rollBackRerender(context, written.value, done.error);
   });
   return recorded.ok ? ok(left) : recorded;
@@ -185,22 +193,22 @@ async function prepareRerender({
   document,
 }: Pick<RerenderContext, "dependencies" | "baseline" | "document">): Promise<Result<RerenderPlan, AppError>> {
   const { host, state } = dependencies;
-  const secrets = await withStoredSecrets(host, inlineSecrets(document));
+  const secrets = await withStoredVrrpPassword(host, collectInlineSecrets(document));
   if (!secrets.ok) return secrets;
   const handedOver = state.handover.done()?.stack;
-  const expected = expectedNode({ document, node: baseline, owned: state.owned.list(), handedOver });
+  const expected = renderExpectedNode({ document, node: baseline, owned: state.owned.list(), handedOver });
   const files = [...expected.files.values()];
-  const keyFiles = files.filter((file) => secretFieldOf(file) !== undefined);
+  const keyFiles = files.filter((file) => findSecretPlaceholderField(file) !== undefined);
   const untouched = new Set(keyFiles.map(({ path }) => path));
   const others = files.filter(({ path }) => !untouched.has(path));
-  const filled = fillFiles(others, await withStoredPasswords(host, document, secrets.value));
+  const filled = fillSecretPlaceholders(others, await withStoredPasswords(host, document, secrets.value));
   if (!filled.ok) return filled;
   const known = Object.entries(baseline.rendered).filter(([path]) => !untouched.has(path));
   const plan = planRerender(filled.value, Object.fromEntries(known), sha256Of);
   const config = plan.write.find(({ path }) => path === K0S_CONFIG);
-  const valid = config === undefined ? ok(undefined) : await validateConfig(host, config.content, secrets.value);
+  const valid = config === undefined ? ok(undefined) : await validateK0sConfig(host, config.content, secrets.value);
   if (!valid.ok) return valid;
-  const unit = await changedUnit(host, unitFile(unitOf(document)), expected.k0s);
+  const unit = await changedUnit(host, k0sUnitFilePath(k0sUnitNameOf(document)), expected.k0s);
   if (!unit.ok) return unit;
   return waitForMounts(dependencies, document, { ...plan, ...(unit.value === undefined ? {} : { unit: unit.value }) });
 }
@@ -208,13 +216,13 @@ async function prepareRerender({
 async function changedUnit(
   host: Host,
   path: string,
-  wanted: UnitCommand | undefined,
-): Promise<Result<UnitChange | undefined, AppError>> {
+  wanted: K0sUnitCommand | undefined,
+): Promise<Result<K0sUnitChange | undefined, AppError>> {
   const found = wanted === undefined ? undefined : await host.files.readText(path);
   if (found === undefined || wanted === undefined) return ok(undefined);
   // A missing unit is left alone: k0s does not start, and the node's status reports why.
   if (!found.ok) return found.error.code === "ENOENT" ? ok(undefined) : found;
-  return ok(planUnit({ path, content: found.value }, wanted, sha256Of));
+  return ok(planK0sUnitChange({ path, content: found.value }, wanted, sha256Of));
 }
 
 /**
@@ -229,7 +237,7 @@ async function waitForMounts(
   const until = host.clock.monotonicMs() + MOUNT_WAIT_MS;
   for (;;) {
     const paths = plan.write.map(({ path }) => path);
-    const missing = await missingMount(host, paths, mountPointsOf(document));
+    const missing = await findMissingMount(host, paths, listMountPoints(document));
     if (!missing.ok) return missing;
     if (missing.value === undefined) return ok(plan);
     if (host.clock.monotonicMs() >= until) {
@@ -245,7 +253,10 @@ async function waitForMounts(
   }
 }
 
-const noticeContextOf = ({ dependencies: { host, state } }: RerenderContext, reason: Reason): NoticeContext => ({
+const noticeContextOf = (
+  { dependencies: { host, state } }: RerenderContext,
+  reason: FileChangeReason,
+): FileChangeContext => ({
   host,
   reason,
   warn: (message) => state.events.add({ atMs: host.clock.nowMs(), kind: "rendered", severity: "warning", message }),
@@ -257,8 +268,8 @@ async function rollBackRerender(
   error: AppError,
 ): Promise<Result<never, AppError>> {
   const { host, paths } = context.dependencies;
-  const restored = await restoreFiles(noticeContextOf(context, "recovery"), paths.stateDir, record);
-  if (restored.ok) await closeRecord(host, paths.stateDir, record, "undone");
+  const restored = await restoreUndoSnapshot(noticeContextOf(context, "recovery"), paths.stateDir, record);
+  if (restored.ok) await closeUndoRecord(host, paths.stateDir, record, "undone");
   return { ok: false, error };
 }
 
@@ -275,12 +286,12 @@ function recordRerender(
   const recorded = left.length === 0 ? renderVersion : baseline.renderVersion;
   const digests = new Map(Object.entries(baseline.rendered));
   for (const { path, content } of write) digests.set(path, sha256Of(content));
-  const hash = inputHash({
+  const hash = hashRenderInputs({
     ...baseline,
     document,
     secrets: baseline.secretFingerprints,
     k0sVersion,
-    fingerprintKey: nodeFingerprintKey(state.meta, host.random),
+    fingerprintKey: ensureFingerprintKey(state.meta, host.random),
     isHandedOver: state.handover.done() !== undefined,
     renderVersion: recorded,
   });
@@ -292,8 +303,8 @@ function recordRerender(
     inputHash: hash,
     atMs: host.clock.nowMs(),
   };
-  return recordTogether(state, () => {
+  return runStateTransaction(state, () => {
     state.baseline.set(next);
-    state.meta.set("rendered", JSON.stringify({ operation: run.id, renderVersion } satisfies RenderRecord));
+    state.meta.set("rendered", JSON.stringify({ operation: run.id, renderVersion } satisfies RerenderRecord));
   });
 }

@@ -1,17 +1,17 @@
 /** Tests that applies keep working when the clock jumps by years. */
 import { afterEach, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { realRandom } from "../../lib/host/random.ts";
-import { mintAuthority } from "../../lib/pki/issue.ts";
+import { createOperatorCa } from "../../lib/pki/issue.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
-import { type GateService, gateService, removeServices } from "../../test/support/gate-service.ts";
-import { recoverApplies } from "../recover.ts";
-import { serveApply } from "./serve.ts";
+import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/gate-service.ts";
+import { recoverInterruptedApplies } from "../recover.ts";
+import { handleApplyRequest } from "./serve.ts";
 import type { ApplyOutcome, ApplyRequest } from "./model.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(60_000);
-afterEach(removeServices);
+afterEach(cleanUpApplyTestNodes);
 
 const YEAR_MS = 365 * 86_400_000;
 /** The initial time of the fake host's clock. */
@@ -22,20 +22,20 @@ const withCa = (pem: string, more = ""): string =>
 const expiredCaFinding = (severity: "error" | "warning") =>
   expect.arrayContaining([expect.objectContaining({ severity, code: "expired", path: "api.operatorCA" })]);
 const BACKUP = "backup: {enabled: true, keep: 3}\n";
-const post = (node: GateService, document: string, more: Partial<ApplyRequest> = {}): Promise<ApplyOutcome> =>
-  serveApply(node.dependencies, { text: document, requester, ownPatch: false, isDryRun: false, ...more });
+const post = (node: ApplyTestNode, document: string, more: Partial<ApplyRequest> = {}): Promise<ApplyOutcome> =>
+  handleApplyRequest(node.dependencies, { text: document, requester, ownPatch: false, isDryRun: false, ...more });
 
 let first: string;
 let other: string;
 beforeAll(async () => {
   const mint = async (commonName: string): Promise<string> =>
-    (await mintAuthority({ commonName, nowMs: NOW, random: realRandom })).certificate;
+    (await createOperatorCa({ commonName, nowMs: NOW, random: realRandom })).certificate;
   [first, other] = await Promise.all([mint("first"), mint("other")]);
 });
 
 describe("the document's operator CA has expired or is not valid yet", () => {
   test.each([11, -5])("%p years from now: an apply that keeps the CA succeeds with a warning", async (years) => {
-    const node = gateService(withCa(first));
+    const node = createApplyTestNode(withCa(first));
     node.fake.setNow(NOW + years * YEAR_MS);
     const outcome = await post(node, withCa(first, BACKUP));
     expect(outcome).toMatchObject({
@@ -49,7 +49,7 @@ describe("the document's operator CA has expired or is not valid yet", () => {
   });
 
   test("a new CA that has expired is refused", async () => {
-    const node = gateService(withCa(first));
+    const node = createApplyTestNode(withCa(first));
     node.fake.setNow(NOW + 11 * YEAR_MS);
     expect(await post(node, withCa(other, BACKUP), { confirmWithinMs: 60_000 })).toMatchObject({
       status: 400,
@@ -59,7 +59,7 @@ describe("the document's operator CA has expired or is not valid yet", () => {
   });
 
   test("other problems in the document are still errors", async () => {
-    const node = gateService(withCa(first));
+    const node = createApplyTestNode(withCa(first));
     node.fake.setNow(NOW + 11 * YEAR_MS);
     const outcome = await post(node, withCa(first, "backup: {enabled: true, keep: -1}\n"));
     expect(outcome).toMatchObject({
@@ -70,7 +70,7 @@ describe("the document's operator CA has expired or is not valid yet", () => {
 });
 
 test("after the clock goes back, a recorded but interrupted apply is recovered as succeeded", async () => {
-  const node = gateService("role: single\nnode: {name: n1}\n", fakeK0s({ slowness: 0 }));
+  const node = createApplyTestNode("role: single\nnode: {name: n1}\n", fakeK0s({ slowness: 0 }));
   const document = (keep: number): string => `role: single\nnode: {name: n1}\nbackup: {enabled: true, keep: ${keep}}\n`;
   for (const keep of [1, 2, 3, 4])
     expect(await post(node, document(keep))).toMatchObject({ answer: { status: "reconciled" } });
@@ -82,17 +82,17 @@ test("after the clock goes back, a recorded but interrupted apply is recovered a
   };
   const dying = { ...node.dependencies, state: { ...state, operations: { ...state.operations, step } } };
   const request = { text: document(5), requester, ownPatch: false, isDryRun: false };
-  await expect(serveApply(dying, request)).rejects.toThrow(MachineDied);
+  await expect(handleApplyRequest(dying, request)).rejects.toThrow(MachineDied);
   const again = node.reopen();
   const [operation] = again.state.operations.list();
-  expect((await recoverApplies(again)).ok).toBe(true);
+  expect((await recoverInterruptedApplies(again)).ok).toBe(true);
   expect(again.state.operations.get(operation?.id ?? "")).toMatchObject({ phase: "succeeded" });
   expect(node.fake.text("/etc/corium/config.yaml")).toBe(document(5));
   expect(node.fake.paths("/var/lib/corium/undo/").some((path) => path.includes(operation?.id ?? ""))).toBe(true);
 });
 
 test("after the clock goes back, the newly saved manual edit is not pruned as the oldest copy", async () => {
-  const node = gateService("role: single\nnode: {name: n1}\n", fakeK0s({ slowness: 0 }));
+  const node = createApplyTestNode("role: single\nnode: {name: n1}\n", fakeK0s({ slowness: 0 }));
   for (let count = 0; count < 25; count += 1)
     node.fake.put(`/var/lib/corium/by-hand/old.${count}`, "old", { mode: 0o600 });
   node.fake.setNow(NOW - 3 * YEAR_MS);

@@ -5,10 +5,10 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../../test/support/fake-k0s.ts";
-import { type GateService, gateService, removeServices } from "../../test/support/gate-service.ts";
-import { recoverApplies } from "../recover.ts";
-import { resumeApply } from "../waiting.ts";
-import { serveApply } from "./serve.ts";
+import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/gate-service.ts";
+import { recoverInterruptedApplies } from "../recover.ts";
+import { confirmOrCancelApply } from "../waiting.ts";
+import { handleApplyRequest } from "./serve.ts";
 import type { ApplyOutcome } from "./model.ts";
 
 const BEFORE = "role: controller\nnode: {name: n1}\ncluster: {name: shop, endpoint: api.example.com}\n";
@@ -16,27 +16,27 @@ const ADDON = `${BEFORE}addons:\n  - {name: ingress, chart: "oci://r.example.com
 const TIMER = `${BEFORE}upgrades: {automatic: download}\n`;
 const requester = { kind: "local" } as const;
 const teller = { connection: 1, isOfNewCa: false } as const;
-afterEach(removeServices);
+afterEach(cleanUpApplyTestNodes);
 
-function createThreeControllerCluster(k0s: FakeK0s = fakeK0s({ slowness: 0 })): { one: GateService; k0s: FakeK0s } {
+function createThreeControllerCluster(k0s: FakeK0s = fakeK0s({ slowness: 0 })): { one: ApplyTestNode; k0s: FakeK0s } {
   k0s.controlPlane = { members: ["n1", "n2", "n3"], leader: "n3" };
-  const one = gateService(BEFORE, k0s);
+  const one = createApplyTestNode(BEFORE, k0s);
   Object.assign(one.dependencies, { holdFor: () => new Promise(() => undefined) });
   return { one, k0s };
 }
 
 const post = (
-  one: GateService,
+  one: ApplyTestNode,
   document: string,
   more: { isDryRun?: boolean; isCoordinated?: boolean } = {},
 ): Promise<ApplyOutcome> =>
-  serveApply(one.dependencies, { text: document, requester, ownPatch: false, isDryRun: false, ...more });
+  handleApplyRequest(one.dependencies, { text: document, requester, ownPatch: false, isDryRun: false, ...more });
 
-const restarts = (one: GateService): number =>
+const restarts = (one: ApplyTestNode): number =>
   one.fake.calls.filter((call) => call.startsWith("systemd.restart")).length;
 const operationOf = (outcome: ApplyOutcome): string =>
   (outcome.kind === "answer" ? outcome.answer.operation : undefined) ?? "";
-const hasNewAddon = (one: GateService): boolean => one.fake.text("/etc/k0s/k0s.yaml")?.includes("ingress") === true;
+const hasNewAddon = (one: ApplyTestNode): boolean => one.fake.text("/etc/k0s/k0s.yaml")?.includes("ingress") === true;
 
 describe("a change to add-ons on only one controller", () => {
   test.each([true, false])(
@@ -94,12 +94,12 @@ describe("a coordinated apply", () => {
     // Another apply is refused in the meantime.
     expect(await post(one, TIMER)).toMatchObject({ status: 409, body: { reason: "busy", operation: id } });
 
-    const done = await resumeApply(one.dependencies, id, { word: "confirm", teller });
+    const done = await confirmOrCancelApply(one.dependencies, id, { word: "confirm", teller });
     expect(done).toMatchObject({ answer: { status: "reconciled", controlPlane: { leader: "n3" } } });
     expect(restarts(one)).toBe(1);
     expect(one.state().baseline.get()?.document.text).toBe(ADDON);
     expect(one.state().operations.get(id)?.phase).toBe("succeeded");
-    expect(await resumeApply(one.dependencies, id, { word: "confirm", teller })).toMatchObject({
+    expect(await confirmOrCancelApply(one.dependencies, id, { word: "confirm", teller })).toMatchObject({
       status: 409,
       body: { reason: "not-waiting" },
     });
@@ -114,7 +114,7 @@ describe("a coordinated apply", () => {
     const content = "{apiVersion: v1, kind: Namespace, metadata: {name: a}}";
     const document = `${BEFORE}manifests: [{name: site, files: [{name: a.yaml, content: "${content}"}]}]\n`;
     const id = operationOf(await post(one, document, { isCoordinated: true }));
-    expect(await resumeApply(one.dependencies, id, { word: "confirm", teller })).toMatchObject({
+    expect(await confirmOrCancelApply(one.dependencies, id, { word: "confirm", teller })).toMatchObject({
       answer: { status: "reconciled" },
     });
     const { steps = [] } = one.state().operations.get(id) ?? {};
@@ -125,7 +125,7 @@ describe("a coordinated apply", () => {
     const { one } = createThreeControllerCluster();
     const before = one.fake.text("/etc/k0s/k0s.yaml");
     const id = operationOf(await post(one, ADDON, { isCoordinated: true }));
-    expect(await resumeApply(one.dependencies, id, { word: "take-back", teller })).toMatchObject({
+    expect(await confirmOrCancelApply(one.dependencies, id, { word: "take-back", teller })).toMatchObject({
       body: { reason: "taken-back" },
     });
     expect(one.fake.text("/etc/k0s/k0s.yaml")).toBe(before ?? "");
@@ -137,7 +137,7 @@ describe("a coordinated apply", () => {
     const id = operationOf(await post(one, ADDON, { isCoordinated: true }));
     const unit = one.fake.unitTable.get("k0scontroller.service");
     if (unit !== undefined) unit.mainPid = 77;
-    await resumeApply(one.dependencies, id, { word: "take-back", teller });
+    await confirmOrCancelApply(one.dependencies, id, { word: "take-back", teller });
     expect([hasNewAddon(one), restarts(one)]).toEqual([false, 1]);
   });
 
@@ -155,7 +155,7 @@ describe("a coordinated apply", () => {
   test("rolls back and reports it if k0s does not come back", async () => {
     const { one } = createThreeControllerCluster(fakeK0s({ slowness: 0, poison: "ingress" }));
     const id = operationOf(await post(one, ADDON, { isCoordinated: true }));
-    expect(await resumeApply(one.dependencies, id, { word: "confirm", teller })).toMatchObject({
+    expect(await confirmOrCancelApply(one.dependencies, id, { word: "confirm", teller })).toMatchObject({
       status: 409,
       body: { reason: "rolled-back" },
     });
@@ -166,7 +166,7 @@ describe("a coordinated apply", () => {
     const { one, k0s } = createThreeControllerCluster();
     const id = operationOf(await post(one, ADDON, { isCoordinated: true }));
     k0s.controlPlane = { members: ["n2", "n3"] };
-    const done = await resumeApply(one.dependencies, id, { word: "confirm", teller });
+    const done = await confirmOrCancelApply(one.dependencies, id, { word: "confirm", teller });
     expect(done).toMatchObject({ status: 409, body: { error: expect.stringContaining("n1 not there") } });
     expect(hasNewAddon(one)).toBe(false);
   });
@@ -178,7 +178,7 @@ describe("a coordinated apply", () => {
       await post(one, ADDON, { isCoordinated: true })
         .then(async (written) => {
           const id = operationOf(written);
-          if (id !== "") await resumeApply(one.dependencies, id, { word: "confirm", teller });
+          if (id !== "") await confirmOrCancelApply(one.dependencies, id, { word: "confirm", teller });
           hasCompleted = true;
         })
         .catch((error: unknown) => {
@@ -187,7 +187,7 @@ describe("a coordinated apply", () => {
       if (hasCompleted) break;
       one.fake.boot();
       const dependencies = one.reopen();
-      expect((await recoverApplies(dependencies)).ok).toBe(true);
+      expect((await recoverInterruptedApplies(dependencies)).ok).toBe(true);
       const isApplied = one.state().baseline.get()?.document.text === ADDON;
       expect(hasNewAddon(one)).toBe(isApplied);
       expect(one.fake.text("/etc/corium/config.yaml")).toBe(isApplied ? ADDON : BEFORE);
@@ -199,7 +199,7 @@ describe("a coordinated apply", () => {
 test("a coordinated apply drops an add-on once the controller's own API shows it uninstalled", async () => {
   const k0s = fakeK0s({ slowness: 0 });
   k0s.controlPlane = { members: ["n1", "n2", "n3"], leader: "n3" };
-  const one = gateService(ADDON, k0s);
+  const one = createApplyTestNode(ADDON, k0s);
   Object.assign(one.dependencies, { holdFor: () => new Promise(() => undefined) });
   expect(await post(one, BEFORE, { isCoordinated: true })).toMatchObject({
     status: 409,
@@ -208,9 +208,11 @@ test("a coordinated apply drops an add-on once the controller's own API shows it
   k0s.uninstalled.add("ingress");
   const written = await post(one, BEFORE, { isCoordinated: true });
   expect(written).toMatchObject({ answer: { status: "written" } });
-  expect(await resumeApply(one.dependencies, operationOf(written), { word: "confirm", teller })).toMatchObject({
-    kind: "answer",
-  });
+  expect(await confirmOrCancelApply(one.dependencies, operationOf(written), { word: "confirm", teller })).toMatchObject(
+    {
+      kind: "answer",
+    },
+  );
   expect(hasNewAddon(one)).toBe(false);
 });
 
@@ -224,7 +226,7 @@ describe("an add-on that Helm cannot install", () => {
   ])("fails the apply of the last controller only (last: %p)", async (isLast, outcome) => {
     const { one } = createThreeControllerCluster(k0sWithFailingChart());
     const id = operationOf(await post(one, ADDON, { isCoordinated: true }));
-    const done = await resumeApply(one.dependencies, id, { word: "confirm", teller: { ...teller, isLast } });
+    const done = await confirmOrCancelApply(one.dependencies, id, { word: "confirm", teller: { ...teller, isLast } });
     expect(done).toMatchObject(outcome);
     expect(one.state().baseline.get()?.document.text).toBe(ADDON);
   });
@@ -233,14 +235,14 @@ describe("an add-on that Helm cannot install", () => {
     const ha = "ha: {enabled: true, virtualIP: 192.0.2.100/24, interface: eth0, authPass: secret12}\n";
     const k0s = k0sWithFailingChart();
     k0s.controlPlane = { members: ["n1"], leader: "n1" };
-    expect(await post(gateService(BEFORE + ha, k0s), ADDON + ha)).toMatchObject(FAILED);
+    expect(await post(createApplyTestNode(BEFORE + ha, k0s), ADDON + ha)).toMatchObject(FAILED);
   });
 });
 
 test("the last controller waits until Helm has installed the add-on", async () => {
   const { one } = createThreeControllerCluster();
   const id = operationOf(await post(one, ADDON, { isCoordinated: true }));
-  await resumeApply(one.dependencies, id, { word: "confirm", teller: { ...teller, isLast: true } });
+  await confirmOrCancelApply(one.dependencies, id, { word: "confirm", teller: { ...teller, isLast: true } });
   const { phase, steps = [] } = one.state().operations.get(id) ?? {};
   expect([phase, steps.at(-1)]).toMatchObject(["succeeded", { id: "apply:charts", state: "done" }]);
 });

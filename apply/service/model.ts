@@ -4,15 +4,15 @@ import type { Document } from "../../config/document.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import { type Baseline, inTheWay, type Operation, type Requester } from "../../state/model.ts";
-import type { State } from "../../state/open.ts";
+import { type Baseline, formatOperationBusyMessage, type Operation, type Requester } from "../../state/model.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 import type { ApplyPlan } from "../plan.ts";
-import type { NewCa } from "../undo/model.ts";
+import type { PendingOperatorCa } from "../undo/model.ts";
 
 export interface ApplyDependencies {
   readonly host: Host;
   readonly paths: Pick<Paths, "stateDir" | "config">;
-  readonly state: State;
+  readonly state: NodeStateStore;
   /** The version of the running Corium release. */
   readonly version: string;
   readonly parse: (
@@ -59,27 +59,27 @@ export interface ApplyRequest {
   readonly requester: Requester;
 }
 
-export interface Refused {
+export interface ApplyRefusal {
   readonly kind: "refused";
   readonly status: 400 | 409 | 503;
   readonly body: ErrorBody;
 }
 
-export type ApplyOutcome = { readonly kind: "answer"; readonly answer: ApplyAnswer } | Refused;
+export type ApplyOutcome = { readonly kind: "answer"; readonly answer: ApplyAnswer } | ApplyRefusal;
 
-export const refused = (
+export const applyRefusal = (
   status: 400 | 409 | 503,
   reason: string,
   error: string,
   extraFields: Partial<ErrorBody> = {},
-): Refused => ({
+): ApplyRefusal => ({
   kind: "refused",
   status,
   body: { error, reason, ...extraFields },
 });
 
-export const busy = (running: Pick<Operation, "id" | "kind" | "phase">): Refused =>
-  refused(409, "busy", inTheWay(running), { operation: running.id });
+export const busyApplyRefusal = (running: Pick<Operation, "id" | "kind" | "phase">): ApplyRefusal =>
+  applyRefusal(409, "busy", formatOperationBusyMessage(running), { operation: running.id });
 
 /** An apply request that passed all checks, together with its plan. */
 export interface PlannedApply extends ApplyRequest {
@@ -88,5 +88,5 @@ export interface PlannedApply extends ApplyRequest {
   readonly plan: ApplyPlan;
   readonly answer: ApplyAnswer;
   /** The operator CA that the node trusts once the change is confirmed. */
-  readonly newCa?: NewCa;
+  readonly newCa?: PendingOperatorCa;
 }

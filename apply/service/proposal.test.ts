@@ -1,9 +1,9 @@
 /** Tests documents that an earlier release accepted and this release would refuse. */
 import { afterEach, expect, test } from "bun:test";
-import { gateService, removeServices } from "../../test/support/gate-service.ts";
-import { serveApply } from "./serve.ts";
+import { createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/gate-service.ts";
+import { handleApplyRequest } from "./serve.ts";
 
-afterEach(removeServices);
+afterEach(cleanUpApplyTestNodes);
 
 const stack = (name: string, data = "1"): string =>
   `  - {name: ${name}, files: [{name: a.yaml, content: "{apiVersion: v1, kind: ConfigMap, metadata: {name: c}, data: {k: '${data}'}}"}]}\n`;
@@ -12,9 +12,9 @@ const document = (...stacks: readonly string[]): string =>
   `role: single\nnode: {name: n1}\nmanifests:\n${stacks.join("")}`;
 
 test("warns about an existing object without a namespace, but refuses a new or changed one", async () => {
-  const one = gateService(document(stack("old")));
+  const one = createApplyTestNode(document(stack("old")));
   const apply = (text: string) =>
-    serveApply(one.dependencies, {
+    handleApplyRequest(one.dependencies, {
       text,
       requester: { kind: "local" },
       ownPatch: false,
@@ -32,7 +32,7 @@ test("warns about an existing object without a namespace, but refuses a new or c
 
 const CONTROLLER = "role: controller\nnode: {name: n1}\n";
 const plan = (running: string, proposed: string) =>
-  serveApply(gateService(CONTROLLER + running).dependencies, {
+  handleApplyRequest(createApplyTestNode(CONTROLLER + running).dependencies, {
     text: `${CONTROLLER}${proposed}manifests:\n${other}`,
     requester: { kind: "local" },
     ownPatch: false,

@@ -1,10 +1,10 @@
 /** Parses the document of an apply on a node that already runs one. */
 import type { Document } from "../../config/document.ts";
-import { ANY_TIME } from "../../config/load.ts";
+import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
 import type { Finding } from "../../lib/core/finding.ts";
-import { isSame } from "../canonical.ts";
+import { isSameJson } from "../canonical.ts";
 
-export interface Parsed {
+export interface ParsedProposal {
   readonly findings: readonly Finding[];
   /** Present if the only problems are in fields that the node already runs with. */
   readonly document?: Document;
@@ -14,14 +14,14 @@ export interface Parsed {
  * Parses a proposed document and downgrades errors in unchanged fields to warnings. A certificate that has expired or
  * is not valid yet, or a value that only a newer release rejects, must not block unrelated changes.
  */
-export function readProposal<Text>(
-  parse: (text: Text, nowMs: number) => Parsed,
+export function parseProposal<Text>(
+  parse: (text: Text, nowMs: number) => ParsedProposal,
   text: Text,
   { running, nowMs }: { readonly running: Document; readonly nowMs: number },
-): Parsed {
+): ParsedProposal {
   const parsed = parse(text, nowMs);
   if (parsed.document !== undefined) return parsed;
-  const { document: proposal } = parse(text, ANY_TIME);
+  const { document: proposal } = parse(text, ALREADY_APPLIED_TIME);
   if (proposal === undefined) return parsed;
   const findings = parsed.findings.map((finding): Finding =>
     isUnchangedField(finding.path, proposal, running) ? { ...finding, severity: "warning" } : finding,
@@ -36,7 +36,7 @@ export function readProposal<Text>(
 function isUnchangedField(path: string, proposal: Document, running: Document): boolean {
   const [found] = valuesAt(proposal, path, "here");
   const earlier = valuesAt(running, path, "anywhere");
-  if (found !== undefined) return earlier.some((value) => isSame(value, found));
+  if (found !== undefined) return earlier.some((value) => isSameJson(value, found));
   const entry = path.slice(0, path.lastIndexOf("]") + 1);
   if (entry === "") return earlier.every((value) => value === undefined);
   return entry !== path && isUnchangedField(entry, proposal, running);

@@ -1,12 +1,12 @@
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../../test/support/fake-k0s.ts";
-import { type GateService, gateService, removeServices } from "../../test/support/gate-service.ts";
+import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/gate-service.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
 import type { Operation } from "../../state/model.ts";
-import { findHandEdits, keepHandEdits } from "../keep-hand-edits.ts";
-import { recoverApplies } from "../recover.ts";
-import { serveApply } from "./serve.ts";
+import { findHandEdits, saveHandEdits } from "../keep-hand-edits.ts";
+import { recoverInterruptedApplies } from "../recover.ts";
+import { handleApplyRequest } from "./serve.ts";
 import type { ApplyOutcome } from "./model.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -17,16 +17,16 @@ const ADDON = `${BEFORE}addons:\n  - {name: ingress, chart: "oci://r.example.com
 const RENAMED = ADDON.replace("n1", "n2");
 
 const requester = { kind: "local" } as const;
-afterEach(removeServices);
+afterEach(cleanUpApplyTestNodes);
 
-const service = (k0s?: FakeK0s): GateService => gateService(BEFORE, k0s);
+const service = (k0s?: FakeK0s): ApplyTestNode => createApplyTestNode(BEFORE, k0s);
 
 const post = (
-  node: GateService,
+  node: ApplyTestNode,
   document: string,
   more: { isDryRun?: boolean; ownPatch?: boolean } = {},
 ): Promise<ApplyOutcome> =>
-  serveApply(node.dependencies, { text: document, requester, ownPatch: false, isDryRun: false, ...more });
+  handleApplyRequest(node.dependencies, { text: document, requester, ownPatch: false, isDryRun: false, ...more });
 
 test("an add-on is planned, applied as one operation, and then reported unchanged", async () => {
   const node = service();
@@ -135,7 +135,7 @@ test("a manual edit is either in place or saved after a power loss at any host c
     }
     node.fake.boot();
     const again = node.reopen();
-    expect((await recoverApplies(again)).ok).toBe(true);
+    expect((await recoverInterruptedApplies(again)).ok).toBe(true);
     const copies = node.fake.paths("/var/lib/corium/by-hand").map((path) => node.fake.text(path));
     const isApplied = node.state().baseline.get()?.document.text === ADDON;
     expect([call, isApplied ? copies.includes(byHand) : node.fake.text(config) === byHand]).toEqual([call, true]);
@@ -152,7 +152,7 @@ test("limits the number of saved edits and saves the same edit only once", async
     if (first === undefined) throw new Error("not found");
     await node.fake.clock.sleep(1);
     for (const again of [first, first])
-      expect((await keepHandEdits(node.fake, "/var/lib/corium", [again])).ok).toBe(true);
+      expect((await saveHandEdits(node.fake, "/var/lib/corium", [again])).ok).toBe(true);
   }
   const names = node.fake.paths("/var/lib/corium/by-hand");
   expect(names).toHaveLength(20);
@@ -232,7 +232,7 @@ test("after a power loss at any host call, the operation ends and agrees with th
     node.fake.boot();
     const dependencies = node.reopen();
     const [begun] = dependencies.state.operations.list();
-    const recovered = await recoverApplies(dependencies);
+    const recovered = await recoverInterruptedApplies(dependencies);
     expect(recovered.ok).toBe(true);
     const text = node.state().baseline.get()?.document.text;
     const isApplied = text === ADDON;
@@ -263,7 +263,7 @@ test("marks the operation as failed if the daemon died while waiting for Helm", 
   const died = await post(node, ADDON).catch((error: unknown) => error);
   expect(died).toBeInstanceOf(MachineDied);
   node.fake.boot();
-  expect((await recoverApplies(node.reopen())).ok).toBe(true);
+  expect((await recoverInterruptedApplies(node.reopen())).ok).toBe(true);
   const [operation] = node.state().operations.list();
   expect([operation?.phase, reportsApplied(operation)]).toEqual(["failed", true]);
   expect(operation?.failureReason).toContain("helm");
@@ -274,7 +274,7 @@ describe("an add-on that was dropped from the document", () => {
 
   test("is refused with a kubectl command until its Chart object is gone, also in a dry run", async () => {
     const k0s = fakeK0s({ slowness: 0 });
-    const node = gateService(WITH_ADDON, k0s);
+    const node = createApplyTestNode(WITH_ADDON, k0s);
     for (const isDryRun of [true, false]) {
       const refused = await post(node, BEFORE, { isDryRun });
       expect(refused).toMatchObject({ status: 409, body: { refused: { removed: [{ path: "addons[ingress]" }] } } });
@@ -308,7 +308,7 @@ describe("an add-on that was dropped from the document", () => {
     ],
   ])("is refused as not known to be uninstalled when %s", async (_, kubectlFails) => {
     const k0s = fakeK0s({ slowness: 0 });
-    const node = gateService(WITH_ADDON, k0s);
+    const node = createApplyTestNode(WITH_ADDON, k0s);
     Object.assign(k0s, { kubectlFails });
     const refused = await post(node, BEFORE);
     expect(refused).toMatchObject({ status: 409, body: { reason: "immutable" } });
@@ -318,7 +318,7 @@ describe("an add-on that was dropped from the document", () => {
 
   test("from one namespace and added to another is refused with a hint until the old release is gone", async () => {
     const k0s = fakeK0s({ slowness: 0 });
-    const node = gateService(WITH_ADDON, k0s);
+    const node = createApplyTestNode(WITH_ADDON, k0s);
     const moved = WITH_ADDON.replace('ingress"}', 'ingress", namespace: edge}');
     const refused = await post(node, moved);
     expect(refused).toMatchObject({ status: 409, body: { reason: "immutable" } });
@@ -335,7 +335,7 @@ describe("an add-on that was dropped from the document", () => {
   });
 
   test("is the only reason for a dry run to query the cluster", async () => {
-    const node = gateService(WITH_ADDON);
+    const node = createApplyTestNode(WITH_ADDON);
     await post(node, WITH_ADDON.replace('ingress"', 'ingress", version: 2.0.0'), { isDryRun: true });
     expect(node.fake.calls.filter((call) => call.startsWith("exec"))).toEqual([]);
   });
@@ -344,8 +344,8 @@ describe("an add-on that was dropped from the document", () => {
 describe("a stack that was handed over", () => {
   const CNI = `manifests: [{name: cni, files: [{name: a.yaml, content: "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"}]}]\n`;
   const WITH_HANDOVER = `${BEFORE}network: {cni: custom, handover: {mode: manual, stack: cni}}\n${CNI}`;
-  const handedOver = (): GateService => {
-    const node = gateService(WITH_HANDOVER);
+  const handedOver = (): ApplyTestNode => {
+    const node = createApplyTestNode(WITH_HANDOVER);
     node.state().handover.finish({ stack: "cni", keptAt: "/var/lib/k0s/handed-over/cni", atMs: 1 });
     node.fake.drop("/var/lib/k0s/manifests/cni/a.yaml");
     node.fake.sync();

@@ -1,73 +1,84 @@
 /** Handles POST /v1/config on a bootstrapped node: checks the request and runs the apply if it is accepted. */
-import { parseKeptIndex } from "../../lib/bundle/index-model.ts";
+import { parseCachedReleaseIndex } from "../../lib/bundle/index-model.ts";
 import type { ApplyAnswer } from "../../api/wire.ts";
 import type { Document } from "../../config/document.ts";
-import { ANY_TIME } from "../../config/load.ts";
+import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { readControlPlane } from "../../k0s/cluster/ask.ts";
 import type { ControlPlane } from "../../k0s/cluster/model.ts";
-import { checkAuthority } from "../../lib/pki/authority.ts";
-import { checkParts } from "../../provision/parts/change.ts";
+import { validateNewOperatorCa } from "../../lib/pki/authority.ts";
+import { checkPartsAgainstMachine } from "../../provision/parts/change.ts";
 import { readOperatorCa } from "../../provision/first-boot/read-operator-ca.ts";
-import { changesContent, mayBeSeveral, ownOf } from "../cluster-content.ts";
-import { nodeFingerprintKey } from "../fingerprint-key.ts";
-import { objectionToPeers } from "../ha.ts";
-import { findNewSecrets } from "../new-secrets.ts";
-import { lintLeftBehind } from "../k0s-version.ts";
-import { refuseLinks } from "../links.ts";
-import { lookAtMove } from "../move/look.ts";
-import { CANNOT_MOVE } from "../move/plan.ts";
-import { planOnNode, withHandEdits } from "../plan-live.ts";
-import { runOperation } from "../operation.ts";
+import { changesClusterContent, canHaveMultipleControllers, controllerIdentityOf } from "../cluster-content.ts";
+import { ensureFingerprintKey } from "../fingerprint-key.ts";
+import { checkUnicastPeersChange } from "../ha.ts";
+import { findSecretChanges } from "../new-secrets.ts";
+import { lintOutdatedK0sVersion } from "../k0s-version.ts";
+import { checkLinkChanges } from "../links.ts";
+import { prepareAddressMove } from "../move/look.ts";
+import { CANNOT_MOVE_CODE } from "../move/plan.ts";
+import { planApplyOnNode, addHandEditsToPlan } from "../plan-live.ts";
+import { runApplyOperation } from "../operation.ts";
 import type { ApplyPlan } from "../plan.ts";
-import { refusalOf } from "../refusal.ts";
-import type { NewCa } from "../undo/model.ts";
-import { untilItWaits } from "../waiting.ts";
-import { readProposal } from "./proposal.ts";
+import { findPlanRefusal } from "../refusal.ts";
+import type { PendingOperatorCa } from "../undo/model.ts";
+import { runApplyUntilWaiting } from "../waiting.ts";
+import { parseProposal } from "./proposal.ts";
 import {
   type ApplyDependencies,
-  busy,
-  type Refused,
-  refused,
+  busyApplyRefusal,
+  type ApplyRefusal,
+  applyRefusal,
   type ApplyOutcome,
   type ApplyRequest,
   type PlannedApply,
 } from "./model.ts";
-import { lintNewPeers } from "../overlay.ts";
+import { lintNewOverlayPeers } from "../overlay.ts";
 
 /** Handles one apply request, from the document's text to the response. A dry run or a refusal leaves no trace. */
-export async function serveApply(dependencies: ApplyDependencies, request: ApplyRequest): Promise<ApplyOutcome> {
+export async function handleApplyRequest(
+  dependencies: ApplyDependencies,
+  request: ApplyRequest,
+): Promise<ApplyOutcome> {
   const { host, state } = dependencies;
   const baseline = state.baseline.get();
   if (baseline === undefined) {
-    return refused(409, "no-baseline", "the node has no record of what it runs, so nothing can be compared with it");
+    return applyRefusal(
+      409,
+      "no-baseline",
+      "the node has no record of what it runs, so nothing can be compared with it",
+    );
   }
   // Expiry dates are ignored for the baseline: the node runs it even if a certificate has expired since.
-  const recorded = dependencies.parse(baseline.document.text, ANY_TIME);
+  const recorded = dependencies.parse(baseline.document.text, ALREADY_APPLIED_TIME);
   const running = recorded.document;
   if (running === undefined) {
     const error =
       "what the node runs was recorded from a document that is not valid for this release, so nothing can be compared with it; see problems; start the release that took it, and apply one there that is valid for both";
-    return refused(503, "baseline-unreadable", error, { problems: recorded.findings });
+    return applyRefusal(503, "baseline-unreadable", error, { problems: recorded.findings });
   }
   const nowMs = host.clock.nowMs();
-  const { findings, document: proposal } = readProposal(dependencies.parse, request.text, { running, nowMs });
+  const { findings, document: proposal } = parseProposal(dependencies.parse, request.text, { running, nowMs });
   if (proposal === undefined) {
-    return refused(400, "invalid-document", "the document is not valid, and nothing was changed; see problems", {
+    return applyRefusal(400, "invalid-document", "the document is not valid, and nothing was changed; see problems", {
       problems: findings,
     });
   }
-  const fingerprintKey = nodeFingerprintKey(state.meta, host.random);
-  const secrets = await findNewSecrets(host, { ...request, running, proposal, baseline, fingerprintKey });
-  if (!secrets.ok) return refused(400, secrets.error.code, `nothing was changed: ${formatError(secrets.error)}`);
-  const moveResult = request.move && (await lookAtMove(host, baseline, { running, proposal, ...request.move }));
+  const fingerprintKey = ensureFingerprintKey(state.meta, host.random);
+  const secrets = await findSecretChanges(host, { ...request, running, proposal, baseline, fingerprintKey });
+  if (!secrets.ok) return applyRefusal(400, secrets.error.code, `nothing was changed: ${formatError(secrets.error)}`);
+  const moveResult = request.move && (await prepareAddressMove(host, baseline, { running, proposal, ...request.move }));
   if (moveResult?.ok === false) {
     const { code } = moveResult.error;
-    return refused(code === CANNOT_MOVE ? 409 : 503, code, `nothing was changed: ${formatError(moveResult.error)}`);
+    return applyRefusal(
+      code === CANNOT_MOVE_CODE ? 409 : 503,
+      code,
+      `nothing was changed: ${formatError(moveResult.error)}`,
+    );
   }
   const move = moveResult?.value;
-  const basePlan = await planOnNode(dependencies, baseline, {
+  const basePlan = await planApplyOnNode(dependencies, baseline, {
     running,
     proposal,
     newSecrets: secrets.value.taken,
@@ -76,26 +87,30 @@ export async function serveApply(dependencies: ApplyDependencies, request: Apply
     isConfirmed: request.confirmWithinMs !== undefined,
   });
   const handedOver = state.handover.done()?.stack;
-  const index = () => parseKeptIndex(state.meta.get("index"));
-  const planRefusal = refusalOf(basePlan, { ...request, index, ...(handedOver === undefined ? {} : { handedOver }) });
+  const index = () => parseCachedReleaseIndex(state.meta.get("index"));
+  const planRefusal = findPlanRefusal(basePlan, {
+    ...request,
+    index,
+    ...(handedOver === undefined ? {} : { handedOver }),
+  });
   if (planRefusal !== undefined) return planRefusal;
   if (request.move !== undefined && move === undefined && basePlan.diff.result !== "unchanged") {
     const error = `with this document the node keeps ${baseline.addresses.nodeIp}: give it with \`cctl apply\`, or name another of its addresses with --address; nothing was changed`;
-    return refused(409, CANNOT_MOVE, error);
+    return applyRefusal(409, CANNOT_MOVE_CODE, error);
   }
-  const linksRefusal = await refuseLinks(host, running, proposal, move?.addresses ?? baseline.addresses);
+  const linksRefusal = await checkLinkChanges(host, running, proposal, move?.addresses ?? baseline.addresses);
   if (linksRefusal !== undefined) return linksRefusal;
-  const problems = await lintNewPeers(host, running, proposal, request.isDryRun);
+  const problems = await lintNewOverlayPeers(host, running, proposal, request.isDryRun);
   if (problems.length > 0) {
-    return refused(
+    return applyRefusal(
       400,
       "invalid-document",
       "these peers would cut the node off, and nothing was changed; see problems",
       { problems },
     );
   }
-  const peersProblem = objectionToPeers(running, proposal, baseline.addresses);
-  if (peersProblem !== undefined) return refused(409, "ha-peers", `${peersProblem}; nothing was changed`);
+  const peersProblem = checkUnicastPeersChange(running, proposal, baseline.addresses);
+  if (peersProblem !== undefined) return applyRefusal(409, "ha-peers", `${peersProblem}; nothing was changed`);
   const isCoordinated = request.isCoordinated === true;
   const coordination = await checkControllerCoordination(dependencies, {
     ...request,
@@ -105,31 +120,31 @@ export async function serveApply(dependencies: ApplyDependencies, request: Apply
   });
   if (coordination.kind === "refused") return coordination;
   const { controlPlane } = coordination;
-  const plan = await withHandEdits(dependencies, basePlan, { baseline, text: request.text });
+  const plan = await addHandEditsToPlan(dependencies, basePlan, { baseline, text: request.text });
   const { unicastSourceIp } = baseline.addresses;
   const answer = {
     ...buildApplyResponse(plan, proposal, [
       ...findings,
       ...secrets.value.warnings,
-      ...lintLeftBehind(proposal, baseline.k0sVersion),
+      ...lintOutdatedK0sVersion(proposal, baseline.k0sVersion),
     ]),
     ...(controlPlane === undefined ? {} : { controlPlane }),
     ...(move === undefined ? {} : { move: { to: move.to, ...(move.from === undefined ? {} : { from: move.from }) } }),
     ...(request.isInTurn === true && unicastSourceIp !== undefined ? { unicastSourceIp } : {}),
   };
   if (request.isDryRun && plan.diff.result !== "unchanged") {
-    const partsCheck = await checkParts(
+    const partsCheck = await checkPartsAgainstMachine(
       host,
       plan.files.flatMap(({ action, file }) => (action === "write" ? [file] : [])),
     );
     if (!partsCheck.ok)
-      return refused(400, partsCheck.error.code, `nothing was changed: ${formatError(partsCheck.error)}`);
+      return applyRefusal(400, partsCheck.error.code, `nothing was changed: ${formatError(partsCheck.error)}`);
     return { kind: "answer", answer: { ...answer, status: "planned" } };
   }
   if (plan.diff.result === "unchanged") {
     // While an apply awaits confirmation, the baseline is not what the node runs.
     const open = request.isDryRun ? undefined : state.operations.running();
-    if (open?.phase === "awaiting-confirmation") return busy(open);
+    if (open?.phase === "awaiting-confirmation") return busyApplyRefusal(open);
     return { kind: "answer", answer: { ...answer, status: "unchanged" } };
   }
   const newCa = await readNewCa(dependencies, proposal, plan);
@@ -137,12 +152,15 @@ export async function serveApply(dependencies: ApplyDependencies, request: Apply
   const planned: PlannedApply = { ...request, baseline, proposal, plan, answer, ...newCa };
   if (request.confirmWithinMs !== undefined) {
     const waiting = { ...answer, status: "awaiting-confirmation" } as const;
-    return untilItWaits(state, { answer: waiting, run: (hold) => runOperation(dependencies, planned, hold) });
+    return runApplyUntilWaiting(state, {
+      answer: waiting,
+      run: (hold) => runApplyOperation(dependencies, planned, hold),
+    });
   }
-  if (!isCoordinated) return runOperation(dependencies, planned);
-  return untilItWaits(state, {
+  if (!isCoordinated) return runApplyOperation(dependencies, planned);
+  return runApplyUntilWaiting(state, {
     answer: { ...answer, status: "written" },
-    run: async (hold) => withCurrentLeader(dependencies, await runOperation(dependencies, planned, hold)),
+    run: async (hold) => withCurrentLeader(dependencies, await runApplyOperation(dependencies, planned, hold)),
   });
 }
 
@@ -151,7 +169,7 @@ async function withCurrentLeader({ host, state }: ApplyDependencies, outcome: Ap
   if (outcome.kind === "refused") return outcome;
   const { controlPlane: _old, ...answer } = outcome.answer;
   const baseline = state.baseline.get();
-  const now = baseline === undefined ? undefined : await readControlPlane(host, ownOf(baseline));
+  const now = baseline === undefined ? undefined : await readControlPlane(host, controllerIdentityOf(baseline));
   return { kind: "answer", answer: { ...answer, ...(now?.ok === true ? { controlPlane: now.value } : {}) } };
 }
 
@@ -160,24 +178,24 @@ async function readNewCa(
   { host, state }: ApplyDependencies,
   proposal: Document,
   { diff }: ApplyPlan,
-): Promise<{ readonly newCa?: NewCa } | Refused> {
+): Promise<{ readonly newCa?: PendingOperatorCa } | ApplyRefusal> {
   if (!diff.fields.some(({ path }) => path.startsWith("api.operatorCA"))) return {};
   const pem = await readOperatorCa(host, proposal);
-  if (!pem.ok) return refused(503, pem.error.code, `nothing was changed: ${formatError(pem.error)}`);
+  if (!pem.ok) return applyRefusal(503, pem.error.code, `nothing was changed: ${formatError(pem.error)}`);
   if (pem.value === undefined) return {};
-  const checked = checkAuthority(pem.value, host.clock.nowMs());
-  if (!checked.ok) return refused(400, checked.error.code, `nothing was changed: ${formatError(checked.error)}`);
+  const checked = validateNewOperatorCa(pem.value, host.clock.nowMs());
+  if (!checked.ok) return applyRefusal(400, checked.error.code, `nothing was changed: ${formatError(checked.error)}`);
   const claim = state.claim.get();
   if (claim === undefined) {
     const error =
       "nobody has claimed this node, and a document can't do that once it is in service; nothing was changed";
-    return refused(409, "unclaimed", error);
+    return applyRefusal(409, "unclaimed", error);
   }
   const { pem: operatorCA, fingerprint } = checked.value;
   return fingerprint === claim.fingerprint ? {} : { newCa: { operatorCA, fingerprint } };
 }
 
-type CoordinationCheck = { readonly kind: "several"; readonly controlPlane?: ControlPlane } | Refused;
+type CoordinationCheck = { readonly kind: "several"; readonly controlPlane?: ControlPlane } | ApplyRefusal;
 
 /**
  * Refuses a change that must be made on all controllers when it was sent to only one. The k0s leader applies its own
@@ -188,13 +206,14 @@ async function checkControllerCoordination(
   { host, state }: Pick<ApplyDependencies, "host" | "state">,
   { proposal, baseline, plan, isCoordinated = false, isInTurn = false, rotate = {} }: Omit<PlannedApply, "answer">,
 ): Promise<CoordinationCheck> {
-  const isUncoordinatedContentChange = !isCoordinated && changesContent(plan.diff.fields, state.handover.done()?.stack);
+  const isUncoordinatedContentChange =
+    !isCoordinated && changesClusterContent(plan.diff.fields, state.handover.done()?.stack);
   const isVrrpPasswordChange =
     !("ha.authPass" in rotate) && plan.newSecrets?.some(({ field }) => field.startsWith("ha.")) === true;
   const isMultiNode = isCoordinated || isInTurn;
-  if (!mayBeSeveral(proposal) || !(isMultiNode || isUncoordinatedContentChange || isVrrpPasswordChange))
+  if (!canHaveMultipleControllers(proposal) || !(isMultiNode || isUncoordinatedContentChange || isVrrpPasswordChange))
     return { kind: "several" };
-  const found = await readControlPlane(host, ownOf(baseline));
+  const found = await readControlPlane(host, controllerIdentityOf(baseline));
   if (!(isUncoordinatedContentChange || isVrrpPasswordChange) || (found.ok && found.value.members.length < 2)) {
     return { kind: "several", ...(found.ok && isMultiNode ? { controlPlane: found.value } : {}) };
   }
@@ -203,10 +222,10 @@ async function checkControllerCoordination(
     : `this may be one of several controllers (it can't be asked: ${found.error.message})`;
   if (isVrrpPasswordChange) {
     const error = `${situation}, and with another VRRP password than the others it would hold the shared address beside them: give it to all of them with \`cctl cluster password N1 N2 N3 --file FILE\``;
-    return refused(409, "coordinated", error);
+    return applyRefusal(409, "coordinated", error);
   }
   const error = `${situation}, and k0s's leader applies its own add-ons and manifests: a change on one alone is undone at the next election; give it to all of them with \`cctl apply N1 N2 N3 --file FILE\``;
-  return refused(409, "coordinated", error);
+  return applyRefusal(409, "coordinated", error);
 }
 
 const buildApplyResponse = (plan: ApplyPlan, proposal: Document, findings: readonly Finding[]): ApplyAnswer => ({

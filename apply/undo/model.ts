@@ -3,12 +3,12 @@
  * ones.
  */
 import type { ChartState } from "../../k0s/charts/parse.ts";
-import type { ObjectId } from "../../k0s/objects/wanted.ts";
+import type { KubernetesObjectId } from "../../k0s/objects/wanted.ts";
 import type { K0sUnit } from "../../k0s/paths.ts";
-import type { Baseline, Claim, Requester } from "../../state/model.ts";
+import type { Baseline, NodeClaim, Requester } from "../../state/model.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 
-export interface KeptFile {
+export interface UndoFileEntry {
   readonly path: string;
   /** The previous file's mode and owner and the path of its saved copy, or null if the file did not exist. */
   readonly before: (Pick<RenderedFile, "mode" | "owner"> & { readonly copy: string }) | null;
@@ -17,7 +17,7 @@ export interface KeptFile {
 }
 
 /** A change whose files are in place, with the data needed to record it and to wait for Helm. */
-export interface Made extends Pick<Baseline, "rendered" | "inputHash" | "secretFingerprints"> {
+export interface UnrecordedChange extends Pick<Baseline, "rendered" | "inputHash" | "secretFingerprints"> {
   /** The document's text as submitted. */
   readonly text: string;
   /** For an address change, the new addresses to record and whether etcd's peer URL must be updated. */
@@ -26,18 +26,18 @@ export interface Made extends Pick<Baseline, "rendered" | "inputHash" | "secretF
 }
 
 /** A new operator CA. One of its operators must confirm the change, after which the node trusts this CA. */
-export type NewCa = Pick<Claim, "operatorCA" | "fingerprint">;
+export type PendingOperatorCa = Pick<NodeClaim, "operatorCA" | "fingerprint">;
 
 /**
  * An applied change that rolls back unless it is confirmed. It holds enough data for a restarted daemon to resume the
  * wait.
  */
-export interface Awaited extends Made {
+export interface UnconfirmedChange extends UnrecordedChange {
   readonly requester: Requester;
   readonly bootId: string;
   /** The confirmation deadline, on the monotonic clock of the boot `bootId`. */
   readonly untilMs: number;
-  readonly newCa?: NewCa;
+  readonly newCa?: PendingOperatorCa;
   /** If set, the first connection with a certificate from the new CA confirms the change. */
   readonly isByConnection?: true;
 }
@@ -53,14 +53,14 @@ export interface UndoRecord {
    * baseline was recorded.
    */
   readonly state: "open" | "applied" | "undone";
-  readonly files: readonly KeptFile[];
+  readonly files: readonly UndoFileEntry[];
   /** The directories that the apply created. */
   readonly newFolders: readonly string[];
   /**
    * The new directories that are manifest stacks, with the objects that k0s creates from them. Absent in records from
    * older releases.
    */
-  readonly newStacks?: readonly { readonly folder: string; readonly objects: readonly ObjectId[] }[];
+  readonly newStacks?: readonly { readonly folder: string; readonly objects: readonly KubernetesObjectId[] }[];
   readonly restarts: readonly K0sUnit[];
   /**
    * Set if k0s was waiting for a missing address. It will wait again with the old files, so a rollback does not wait
@@ -87,19 +87,19 @@ export interface UndoRecord {
    */
   readonly baselineId?: number;
   /** Present while the change awaits confirmation. It holds secrets, as the saved copies do. */
-  readonly awaited?: Awaited;
+  readonly awaited?: UnconfirmedChange;
 }
 
-export const undoFolder = (stateDir: string): string => `${stateDir}/undo`;
+export const undoDirectory = (stateDir: string): string => `${stateDir}/undo`;
 
-export const recordPath = (stateDir: string, operation: string): string =>
-  `${undoFolder(stateDir)}/${operation}/record.json`;
+export const undoRecordPath = (stateDir: string, operation: string): string =>
+  `${undoDirectory(stateDir)}/${operation}/record.json`;
 
 /**
  * Parses an undo record, or returns undefined if it is damaged. Only Corium writes records, and it does so atomically,
  * so an unreadable one has been tampered with.
  */
-export function parseRecord(text: string): UndoRecord | undefined {
+export function parseUndoRecord(text: string): UndoRecord | undefined {
   try {
     const value = JSON.parse(text) as Partial<UndoRecord>;
     return typeof value.operation === "string" && Array.isArray(value.files) ? (value as UndoRecord) : undefined;

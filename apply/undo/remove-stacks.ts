@@ -3,8 +3,8 @@
  * and a stopped k0s does so after its next start. The empty directory therefore stays until the objects are gone.
  */
 import type { Host } from "../../lib/core/ports.ts";
-import { findObjects } from "../../k0s/objects/ask.ts";
-import { readRecords } from "./undo.ts";
+import { findClusterObjects } from "../../k0s/objects/ask.ts";
+import { readUndoRecords } from "./undo.ts";
 
 /**
  * How long a stack must have no objects before its directory is removed. Objects that k0s had started to create may
@@ -16,12 +16,12 @@ const GRACE_PERIOD_MS = 60_000;
  * Removes the empty directories of rolled-back stacks once their objects are gone. `seen` maps each directory to the
  * monotonic time since which it has had no objects.
  */
-export async function tidyUndone(
+export async function removeRolledBackStacks(
   host: Host,
   stateDir: string,
   { seen, isBusy }: { readonly seen: Map<string, number>; readonly isBusy: () => boolean },
 ): Promise<void> {
-  const records = await readRecords(host, stateDir);
+  const records = await readUndoRecords(host, stateDir);
   for (const { state, newStacks = [] } of records.ok ? records.value : []) {
     if (state !== "undone") continue;
     for (const { folder, objects } of newStacks) {
@@ -31,7 +31,7 @@ export async function tidyUndone(
         seen.delete(folder);
         continue;
       }
-      const found = await findObjects(host, objects);
+      const found = await findClusterObjects(host, objects);
       if (!found.ok || found.value.found.length > 0) {
         seen.delete(folder);
         continue;

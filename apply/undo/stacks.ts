@@ -2,25 +2,25 @@
  * Identifies the manifest stacks that an apply adds, because rolling them back involves cluster objects as well as
  * files.
  */
-import { objectsIn } from "../../k0s/objects/wanted.ts";
+import { parseManifestObjects } from "../../k0s/objects/wanted.ts";
 import { K0S_MANIFESTS } from "../../k0s/paths.ts";
 import type { FileChange } from "../plan.ts";
 import type { UndoRecord } from "./model.ts";
 
-export const isStack = (directory: string): boolean => directory.startsWith(`${K0S_MANIFESTS}/`);
+export const isStackDirectory = (directory: string): boolean => directory.startsWith(`${K0S_MANIFESTS}/`);
 
 /**
  * Lists each new stack directory with its objects. Only the objects' identities are kept, because their content may be
  * secret.
  */
-export const newStacks = (
+export const describeNewStacks = (
   directories: readonly string[],
   files: readonly FileChange[],
 ): NonNullable<UndoRecord["newStacks"]> =>
-  directories.filter(isStack).map((folder) => {
+  directories.filter(isStackDirectory).map((folder) => {
     const texts = files.flatMap((each) =>
       each.action === "write" && each.path.startsWith(`${folder}/`) ? [each.file.content] : [],
     );
-    const objects = texts.flatMap(objectsIn).map(({ whole: _whole, ...id }) => id);
+    const objects = texts.flatMap(parseManifestObjects).map(({ whole: _whole, ...id }) => id);
     return { folder, objects };
   });

@@ -7,17 +7,24 @@ import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import type { K0sUnit } from "../../k0s/paths.ts";
-import { service } from "../../k0s/service/control.ts";
-import { escapePath } from "../../lib/core/unit-escape.ts";
-import { keepHandEdits } from "../keep-hand-edits.ts";
+import { k0sServiceName } from "../../k0s/service/control.ts";
+import { escapeSystemdPath } from "../../lib/core/unit-escape.ts";
+import { saveHandEdits } from "../keep-hand-edits.ts";
 import type { ApplyPlan, FileChange } from "../plan.ts";
-import { type Awaited, type KeptFile, parseRecord, recordPath, undoFolder, type UndoRecord } from "./model.ts";
+import {
+  type UnconfirmedChange,
+  type UndoFileEntry,
+  parseUndoRecord,
+  undoRecordPath,
+  undoDirectory,
+  type UndoRecord,
+} from "./model.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { isStack, newStacks } from "./stacks.ts";
-import type { WantedFile } from "../../lib/files/write.ts";
-import type { NoticeContext } from "../../lib/core/notice.ts";
-import { changeParts } from "../../provision/parts/change.ts";
-import { timersIn } from "../../provision/parts/timers.ts";
+import { isStackDirectory, describeNewStacks } from "./stacks.ts";
+import type { DesiredFile } from "../../lib/files/write.ts";
+import type { FileChangeContext } from "../../lib/core/notice.ts";
+import { applyPartFiles } from "../../provision/parts/change.ts";
+import { listTimerUnits } from "../../provision/parts/timers.ts";
 
 /** How many records of finished operations are kept. An open record is never removed. */
 const MAX_CLOSED_RECORDS = 3;
@@ -34,7 +41,7 @@ interface SnapshotInput {
   readonly baselineId?: number;
 }
 
-async function saveFileCopy(host: Host, change: FileChange, copy: string): Promise<Result<KeptFile, AppError>> {
+async function saveFileCopy(host: Host, change: FileChange, copy: string): Promise<Result<UndoFileEntry, AppError>> {
   const { path } = change;
   const after = change.action === "write" ? { after: sha256Of(change.file.content) } : {};
   const stat = await host.files.stat(path, { noFollow: true });
@@ -54,13 +61,13 @@ const parentDirectory = (path: string): string => path.slice(0, path.lastIndexOf
  * Copies the files that an apply will replace and writes the undo record. An unreadable file fails here, before
  * anything is changed.
  */
-export async function takeSnapshot(host: Host, input: SnapshotInput): Promise<Result<UndoRecord, AppError>> {
+export async function takeUndoSnapshot(host: Host, input: SnapshotInput): Promise<Result<UndoRecord, AppError>> {
   const { stateDir, operation, plan } = input;
-  const files: KeptFile[] = [];
+  const files: UndoFileEntry[] = [];
   const newFolders = new Set<string>();
   for (const [index, change] of plan.files.entries()) {
     const { path } = change;
-    const kept = await saveFileCopy(host, change, `${undoFolder(stateDir)}/${operation}/${index}`);
+    const kept = await saveFileCopy(host, change, `${undoDirectory(stateDir)}/${operation}/${index}`);
     if (!kept.ok) return err(appError("snapshot", `${path} can't be kept for an undo`, { cause: kept.error }));
     files.push(kept.value);
     if (kept.value.before !== null) continue;
@@ -68,7 +75,7 @@ export async function takeSnapshot(host: Host, input: SnapshotInput): Promise<Re
     if (!directory.ok) return directory;
     if (directory.value === null) newFolders.add(parentDirectory(path));
   }
-  const existing = await readRecords(host, stateDir);
+  const existing = await readUndoRecords(host, stateDir);
   if (!existing.ok) return existing;
   const writtenFiles = files.filter(({ after }) => after !== undefined);
   const record: UndoRecord = {
@@ -78,11 +85,14 @@ export async function takeSnapshot(host: Host, input: SnapshotInput): Promise<Re
     state: "open",
     files,
     newFolders: [...newFolders],
-    newStacks: newStacks([...newFolders], plan.files),
+    newStacks: describeNewStacks([...newFolders], plan.files),
     restarts: input.restarts,
     ...(plan.move?.isHeld === true ? { wasHeld: true } : {}),
-    timers: { gone: timersIn(files.filter(({ after }) => after === undefined)), wanted: timersIn(writtenFiles) },
-    knownTimers: timersIn(writtenFiles.filter(({ before }) => before !== null)),
+    timers: {
+      gone: listTimerUnits(files.filter(({ after }) => after === undefined)),
+      wanted: listTimerUnits(writtenFiles),
+    },
+    knownTimers: listTimerUnits(writtenFiles.filter(({ before }) => before !== null)),
     documentSha256: input.documentSha256,
     ...(input.sourceSha256 === undefined ? {} : { sourceSha256: input.sourceSha256 }),
     ...(input.baselineId === undefined ? {} : { baselineId: input.baselineId }),
@@ -94,22 +104,22 @@ export async function takeSnapshot(host: Host, input: SnapshotInput): Promise<Re
 const orderOf = ({ order = 0 }: UndoRecord): number => order;
 
 const writeRecord = (host: Host, stateDir: string, record: UndoRecord): Promise<Result<void, AppError>> =>
-  host.files.write(recordPath(stateDir, record.operation), `${JSON.stringify(record)}\n`, { mode: PRIVATE_MODE });
+  host.files.write(undoRecordPath(stateDir, record.operation), `${JSON.stringify(record)}\n`, { mode: PRIVATE_MODE });
 
 /**
  * Rewrites an undo record. With `awaited`, a restarted daemon keeps waiting for confirmation. Without it, the daemon
  * rolls the change back.
  */
-export const markAwaited = (
+export const setUndoRecordConfirmation = (
   host: Host,
   stateDir: string,
   { awaited: _before, ...record }: UndoRecord,
-  awaited?: Awaited,
+  awaited?: UnconfirmedChange,
 ): Promise<Result<void, AppError>> =>
   writeRecord(host, stateDir, { ...record, ...(awaited === undefined ? {} : { awaited }) });
 
 /** Marks an undo record as applied or undone, and removes all but the newest closed records. */
-export async function closeRecord(
+export async function closeUndoRecord(
   host: Host,
   stateDir: string,
   { awaited: _over, ...record }: UndoRecord,
@@ -117,34 +127,34 @@ export async function closeRecord(
 ): Promise<Result<void, AppError>> {
   const written = await writeRecord(host, stateDir, { ...record, state });
   if (!written.ok) return written;
-  const records = await readRecords(host, stateDir);
+  const records = await readUndoRecords(host, stateDir);
   if (!records.ok) return records;
   const closedRecords = records.value
     .filter((other) => other.state !== "open")
     .toSorted((a, b) => orderOf(b) - orderOf(a) || b.atMs - a.atMs);
   for (const old of closedRecords.slice(MAX_CLOSED_RECORDS)) {
-    const removed = await host.files.remove(`${undoFolder(stateDir)}/${old.operation}`, { recursive: true });
+    const removed = await host.files.remove(`${undoDirectory(stateDir)}/${old.operation}`, { recursive: true });
     if (!removed.ok) return removed;
   }
   return ok(undefined);
 }
 
 /** Reads all undo records. A directory without a record is skipped, because its apply replaced nothing. */
-export async function readRecords(host: Host, stateDir: string): Promise<Result<readonly UndoRecord[], AppError>> {
-  const names = await host.files.list(undoFolder(stateDir));
+export async function readUndoRecords(host: Host, stateDir: string): Promise<Result<readonly UndoRecord[], AppError>> {
+  const names = await host.files.list(undoDirectory(stateDir));
   if (!names.ok) return names.error.code === "ENOENT" ? ok([]) : names;
   const records: UndoRecord[] = [];
   for (const name of names.value) {
-    const text = await host.files.readText(recordPath(stateDir, name));
+    const text = await host.files.readText(undoRecordPath(stateDir, name));
     if (!text.ok && text.error.code === "ENOENT") continue;
     if (!text.ok) return text;
-    const record = parseRecord(text.value);
+    const record = parseUndoRecord(text.value);
     if (record === undefined) {
       return fail(
         "undo-record",
-        `${recordPath(stateDir, name)} is damaged: what the apply ${name} replaced can't be put back`,
+        `${undoRecordPath(stateDir, name)} is damaged: what the apply ${name} replaced can't be put back`,
         {
-          hint: `copies of it are beside that file; move the folder ${undoFolder(stateDir)}/${name} away once they are where they belong`,
+          hint: `copies of it are beside that file; move the folder ${undoDirectory(stateDir)}/${name} away once they are where they belong`,
         },
       );
     }
@@ -154,15 +164,15 @@ export async function readRecords(host: Host, stateDir: string): Promise<Result<
 }
 
 /** Restores every file in an undo record. It is safe to run again after an interruption at any point. */
-export async function restoreFiles(
-  context: NoticeContext,
+export async function restoreUndoSnapshot(
+  context: FileChangeContext,
   stateDir: string,
   record: UndoRecord,
 ): Promise<Result<void, AppError>> {
   const { host } = context;
   const edited = await saveEditsSinceApply(host, stateDir, record);
   if (!edited.ok) return edited;
-  const files: WantedFile[] = [];
+  const files: DesiredFile[] = [];
   for (const { path, before } of record.files) {
     if (before === null) {
       files.push({ path });
@@ -172,10 +182,10 @@ export async function restoreFiles(
     if (!content.ok) return content;
     files.push({ ...before, path, content: content.value });
   }
-  const changed = await changeParts(context, files);
+  const changed = await applyPartFiles(context, files);
   if (!changed.ok) return changed;
   // k0s deletes a stack's objects only while its directory exists, so remove-stacks.ts removes those directories later.
-  for (const directory of record.newFolders.filter((each) => !isStack(each))) {
+  for (const directory of record.newFolders.filter((each) => !isStackDirectory(each))) {
     const removed = await host.files.remove(directory, { recursive: true });
     if (!removed.ok) return removed;
   }
@@ -198,7 +208,7 @@ async function saveEditsSinceApply(
     if (old?.ok === false) return old;
     if (old === undefined || digest !== sha256Of(old.value)) edits.push({ path });
   }
-  return keepHandEdits(host, stateDir, edits);
+  return saveHandEdits(host, stateDir, edits);
 }
 
 /**
@@ -208,21 +218,21 @@ const RESTORE_LIMIT_MS = 10 * 60_000;
 const RESTORE_RETRY_INTERVAL_MS = 10_000;
 
 /** Calls `restoreUndoSnapshot` and retries for up to ten minutes, reporting each retry. */
-export async function restoreInTime(
+export async function restoreUndoSnapshotWithRetry(
   { host, report }: { readonly host: Host; readonly report: (message: string) => void },
   stateDir: string,
   record: UndoRecord,
 ): Promise<Result<void, AppError>> {
   const untilMs = host.clock.monotonicMs() + RESTORE_LIMIT_MS;
   for (;;) {
-    const restored = await restoreFiles({ host, reason: "undo", warn: report }, stateDir, record);
+    const restored = await restoreUndoSnapshot({ host, reason: "undo", warn: report }, stateDir, record);
     if (restored.ok || host.clock.monotonicMs() >= untilMs) return restored;
     report(`the files can't be put back yet, and it is tried again: ${restored.error.message}`);
     await host.clock.sleep(RESTORE_RETRY_INTERVAL_MS);
   }
 }
 
-export interface Recovery {
+export interface ApplyRecovery {
   readonly operation: string;
   /** How the operation that a crash or power loss interrupted was resolved. */
   readonly outcome: "undone" | "finished";
@@ -230,10 +240,10 @@ export interface Recovery {
   readonly wasAwaited: boolean;
 }
 
-export interface RecoverPorts {
+export interface UndoRecoveryPorts {
   readonly host: Host;
   readonly stateDir: string;
-  readonly warn?: NoticeContext["warn"];
+  readonly warn?: FileChangeContext["warn"];
   /**
    * Returns true if the baseline already holds the document with this hash, and no longer the one with ID `baselineId`.
    */
@@ -251,18 +261,20 @@ export interface RecoverPorts {
  * changed. Run this at each start before k0s is up, and before each apply. k0s is restarted only if it is already
  * running.
  */
-export async function recoverApply(ports: RecoverPorts): Promise<Result<readonly Recovery[], AppError>> {
+export async function recoverOpenUndoRecords(
+  ports: UndoRecoveryPorts,
+): Promise<Result<readonly ApplyRecovery[], AppError>> {
   const { host, stateDir } = ports;
-  const records = await readRecords(host, stateDir);
+  const records = await readUndoRecords(host, stateDir);
   if (!records.ok) return records;
-  const recoveries: Recovery[] = [];
+  const recoveries: ApplyRecovery[] = [];
   for (const record of records.value) {
     if (record.state !== "open") continue;
     const isRecorded = ports.isRecorded(record.documentSha256, record.baselineId);
     if (!isRecorded && ports.isAwaited(record)) continue;
     const missing = isRecorded
       ? ok(undefined)
-      : await missingMount(
+      : await findMissingMount(
           host,
           record.files.map(({ path }) => path),
           ports.mountPoints,
@@ -270,7 +282,7 @@ export async function recoverApply(ports: RecoverPorts): Promise<Result<readonly
     if (!missing.ok) return missing;
     if (missing.value !== undefined) {
       return fail(
-        NOT_MOUNTED,
+        NOT_MOUNTED_CODE,
         `the apply ${record.operation} was cut off, and some of what it replaced is on ${missing.value}, which is not mounted`,
         { hint: "everything is put back, and k0s started, as soon as it is" },
       );
@@ -280,7 +292,7 @@ export async function recoverApply(ports: RecoverPorts): Promise<Result<readonly
       const what = isRecorded ? "is recorded and can't be finished" : "was cut off and can't be undone";
       return err(appError("undo", `the apply ${record.operation} ${what}`, { cause: done.error }));
     }
-    const closed = await closeRecord(host, stateDir, record, isRecorded ? "applied" : "undone");
+    const closed = await closeUndoRecord(host, stateDir, record, isRecorded ? "applied" : "undone");
     if (!closed.ok) return closed;
     recoveries.push({
       operation: record.operation,
@@ -291,21 +303,21 @@ export async function recoverApply(ports: RecoverPorts): Promise<Result<readonly
   return ok(recoveries);
 }
 
-export const NOT_MOUNTED = "not-mounted";
+export const NOT_MOUNTED_CODE = "not-mounted";
 
 /**
  * Returns the first mount point under which one of the paths lies and that is not mounted. Data disks may be mounted
  * long after boot, or never. A file restored into an empty mount point would be hidden by the mount, which still holds
  * what the apply wrote.
  */
-export async function missingMount(
+export async function findMissingMount(
   host: Host,
   paths: readonly string[],
   mountPoints: readonly string[],
 ): Promise<Result<string | undefined, AppError>> {
   for (const mountPoint of mountPoints) {
     if (!paths.some((path) => path.startsWith(`${mountPoint}/`))) continue;
-    const status = await host.systemd.status(`${escapePath(mountPoint)}.mount`);
+    const status = await host.systemd.status(`${escapeSystemdPath(mountPoint)}.mount`);
     if (!status.ok) return status;
     if (status.value.activeState !== "active") return ok(mountPoint);
   }
@@ -313,24 +325,26 @@ export async function missingMount(
 }
 
 async function rollBackRecord(
-  { host, stateDir, warn = () => {} }: RecoverPorts,
+  { host, stateDir, warn = () => {} }: UndoRecoveryPorts,
   record: UndoRecord,
 ): Promise<Result<void, AppError>> {
-  const restored = await restoreFiles({ host, reason: "recovery", warn }, stateDir, record);
+  const restored = await restoreUndoSnapshot({ host, reason: "recovery", warn }, stateDir, record);
   if (!restored.ok) return restored;
   for (const unit of record.restarts) {
-    const status = await host.systemd.status(service(unit));
+    const status = await host.systemd.status(k0sServiceName(unit));
     if (!status.ok) return status;
     // If k0s is not inactive, only the daemon died, and k0s may be running with the files that were just rolled back.
     if (status.value.activeState === "inactive") continue;
-    const restarted = await (record.wasHeld ? holdAgain(host, unit) : host.systemd.restart(service(unit)));
+    const restarted = await (record.wasHeld
+      ? restartK0sWithoutWaiting(host, unit)
+      : host.systemd.restart(k0sServiceName(unit)));
     if (!restarted.ok) return restarted;
   }
   return ok(undefined);
 }
 
 /** Restarts k0s without waiting for it to come up, because it starts only when its address is back. */
-export async function holdAgain({ systemd }: Host, unit: K0sUnit): Promise<Result<void, AppError>> {
-  const stopped = await systemd.stop(service(unit));
-  return stopped.ok ? systemd.start(service(unit), { noBlock: true }) : stopped;
+export async function restartK0sWithoutWaiting({ systemd }: Host, unit: K0sUnit): Promise<Result<void, AppError>> {
+  const stopped = await systemd.stop(k0sServiceName(unit));
+  return stopped.ok ? systemd.start(k0sServiceName(unit), { noBlock: true }) : stopped;
 }

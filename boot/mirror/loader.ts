@@ -7,13 +7,14 @@ import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import { BOOT_ENV_PATH } from "../bootenv.ts";
 import type { BootEnv } from "../bootenv.ts";
-import { must, readEnv, withEsp, writeEnv } from "../esp.ts";
-import type { Runner } from "../esp.ts";
-import { PARTITIONS } from "../layout.ts";
-import { BOOT_CODE_BYTES } from "../loader.ts";
+import { runBootCommand, readEspBootEnv, withMountedEsp, writeEspBootEnv } from "../esp.ts";
+import type { BootHost } from "../esp.ts";
+import { SYSTEM_PARTITIONS } from "../layout.ts";
+import { MBR_BOOT_CODE_BYTES } from "../loader.ts";
 import type { MirrorDisk } from "./model.ts";
 
-const partitionNumber = (role: "bios" | "esp"): number => PARTITIONS.find((each) => each.role === role)?.number ?? 0;
+const partitionNumber = (role: "bios" | "esp"): number =>
+  SYSTEM_PARTITIONS.find((each) => each.role === role)?.number ?? 0;
 const partitionPath = (disk: MirrorDisk, role: "bios" | "esp"): string =>
   disk.partitions.get(partitionNumber(role)) ?? "";
 
@@ -26,7 +27,11 @@ const [ENV_DIRECTORY = "", ENV_NAME = ""] = BOOT_ENV_PATH.split("/");
  * written. While files other than the boot environment are being written, the target has no environment. After a power
  * loss at that point, neither GRUB nor a later copy uses anything from that disk.
  */
-export async function copyLoader(host: Runner, from: MirrorDisk, to: MirrorDisk): Promise<Result<boolean, AppError>> {
+export async function syncBootloader(
+  host: BootHost,
+  from: MirrorDisk,
+  to: MirrorDisk,
+): Promise<Result<boolean, AppError>> {
   if (!(await isLoaderEqual(host, from, to))) {
     // The boot code goes last: a BIOS that finds none tries the other disk, but one that finds it hangs in GRUB if the
     // rest is missing.
@@ -36,18 +41,18 @@ export async function copyLoader(host: Runner, from: MirrorDisk, to: MirrorDisk)
     }
   }
   // The boot environment is written last, and in place.
-  const sourceEnv = await readEnv(host, partitionPath(from, "esp"));
+  const sourceEnv = await readEspBootEnv(host, partitionPath(from, "esp"));
   if (!sourceEnv.ok) return sourceEnv;
-  const targetEnv = await readEnv(host, partitionPath(to, "esp"));
+  const targetEnv = await readEspBootEnv(host, partitionPath(to, "esp"));
   if (targetEnv.ok && isSameBootEnv(targetEnv.value, sourceEnv.value)) return ok(false);
-  const written = await writeEnv(host, partitionPath(to, "esp"), sourceEnv.value);
+  const written = await writeEspBootEnv(host, partitionPath(to, "esp"), sourceEnv.value);
   return written.ok ? ok(true) : written;
 }
 
 /** Returns true if `syncBootloader` would have nothing to write. */
-export async function isBootEqual(host: Runner, from: MirrorDisk, to: MirrorDisk): Promise<boolean> {
-  const sourceEnv = await readEnv(host, partitionPath(from, "esp"));
-  const targetEnv = await readEnv(host, partitionPath(to, "esp"));
+export async function isBootloaderInSync(host: BootHost, from: MirrorDisk, to: MirrorDisk): Promise<boolean> {
+  const sourceEnv = await readEspBootEnv(host, partitionPath(from, "esp"));
+  const targetEnv = await readEspBootEnv(host, partitionPath(to, "esp"));
   return (
     sourceEnv.ok && targetEnv.ok && isSameBootEnv(sourceEnv.value, targetEnv.value) && isLoaderEqual(host, from, to)
   );
@@ -56,54 +61,54 @@ export async function isBootEqual(host: Runner, from: MirrorDisk, to: MirrorDisk
 const isSameBootEnv = (a: BootEnv, b: BootEnv): boolean => JSON.stringify(a) === JSON.stringify(b);
 
 /** Compares everything except the boot environment. An ESP that cannot be mounted counts as different. */
-async function isLoaderEqual(host: Runner, from: MirrorDisk, to: MirrorDisk): Promise<boolean> {
-  if (!(await haveSameBytes(host, from.path, to.path, BOOT_CODE_BYTES))) return false;
+async function isLoaderEqual(host: BootHost, from: MirrorDisk, to: MirrorDisk): Promise<boolean> {
+  if (!(await haveSameBytes(host, from.path, to.path, MBR_BOOT_CODE_BYTES))) return false;
   if (!(await haveSameBytes(host, partitionPath(from, "bios"), partitionPath(to, "bios")))) return false;
   const argv = ["diff", "--recursive", "--brief", `--exclude=${ENV_NAME}`, SOURCE_MOUNT, TARGET_MOUNT];
   const compare = async (): Promise<Result<boolean, AppError>> =>
     ok((await host.exec({ argv, timeoutMs: 60_000 })).exitCode === 0);
-  const equal = await withEsp(
+  const equal = await withMountedEsp(
     host,
     partitionPath(from, "esp"),
     "ro",
-    () => withEsp(host, partitionPath(to, "esp"), "ro", compare, TARGET_MOUNT),
+    () => withMountedEsp(host, partitionPath(to, "esp"), "ro", compare, TARGET_MOUNT),
     SOURCE_MOUNT,
   );
   return equal.ok && equal.value;
 }
 
-async function haveSameBytes(host: Runner, from: string, to: string, bytes?: number): Promise<boolean> {
+async function haveSameBytes(host: BootHost, from: string, to: string, bytes?: number): Promise<boolean> {
   const limit = bytes === undefined ? [] : [`--bytes=${bytes}`];
   return (await host.exec({ argv: ["cmp", "--silent", ...limit, from, to], timeoutMs: 60_000 })).exitCode === 0;
 }
 
 /** Reformats the ESP, which guarantees that its old contents are gone, including the boot environment. */
-const formatEsp = (host: Runner, _from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> => {
+const formatEsp = (host: BootHost, _from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> => {
   const path = partitionPath(to, "esp");
   const argv = ["mkfs.vfat", "-F", "32", "-S", String(to.sectorBytes), "-i", to.espPartUuid.slice(0, 8)];
-  return must(host, [...argv, "-n", "CORIUM-ESP", path], `the ESP ${path} can't be made`);
+  return runBootCommand(host, [...argv, "-n", "CORIUM-ESP", path], `the ESP ${path} can't be made`);
 };
 
-const copyCoreImage = (host: Runner, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> =>
+const copyCoreImage = (host: BootHost, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> =>
   copyBytes(host, partitionPath(from, "bios"), partitionPath(to, "bios"), ["bs=64K"]);
 
-const copyBootCode = (host: Runner, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> =>
-  copyBytes(host, from.path, to.path, [`bs=${BOOT_CODE_BYTES}`, "count=1"]);
+const copyBootCode = (host: BootHost, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> =>
+  copyBytes(host, from.path, to.path, [`bs=${MBR_BOOT_CODE_BYTES}`, "count=1"]);
 
 const copyBytes = (
-  host: Runner,
+  host: BootHost,
   from: string,
   to: string,
   size: readonly string[],
 ): Promise<Result<void, AppError>> => {
   const argv = ["dd", `if=${from}`, `of=${to}`, ...size, "conv=notrunc,fsync", "status=none"];
-  return must(host, argv, `the boot loader can't be written to ${to}`);
+  return runBootCommand(host, argv, `the boot loader can't be written to ${to}`);
 };
 
-function copyEspFiles(host: Runner, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> {
+function copyEspFiles(host: BootHost, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> {
   const fill = async (): Promise<Result<void, AppError>> => {
     // Plain mkdir avoids a chmod, which FAT refuses for modes that it does not support.
-    const created = await must(
+    const created = await runBootCommand(
       host,
       ["mkdir", "-p", `${TARGET_MOUNT}/${ENV_DIRECTORY}`],
       `the ESP of ${to.path} can't be filled`,
@@ -125,16 +130,16 @@ function copyEspFiles(host: Runner, from: MirrorDisk, to: MirrorDisk): Promise<R
         `${SOURCE_MOUNT}/${entry}`,
         `${TARGET_MOUNT}/${entry}`,
       ];
-      const copied = await must(host, argv, `the ESP of ${to.path} can't be filled`);
+      const copied = await runBootCommand(host, argv, `the ESP of ${to.path} can't be filled`);
       if (!copied.ok) return copied;
     }
-    return must(host, ["sync", "--file-system", TARGET_MOUNT], `the ESP of ${to.path} can't be written`);
+    return runBootCommand(host, ["sync", "--file-system", TARGET_MOUNT], `the ESP of ${to.path} can't be written`);
   };
-  return withEsp(
+  return withMountedEsp(
     host,
     partitionPath(from, "esp"),
     "ro",
-    () => withEsp(host, partitionPath(to, "esp"), "rw", fill, TARGET_MOUNT),
+    () => withMountedEsp(host, partitionPath(to, "esp"), "rw", fill, TARGET_MOUNT),
     SOURCE_MOUNT,
   );
 }

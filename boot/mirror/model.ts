@@ -5,12 +5,12 @@ import type { MirroredRole } from "../uuids.ts";
  * The state of a RAID member. `joining` means that data is being copied onto it. `gone` means that its device has
  * disappeared, which an idle array does not notice by itself. `faulty` means that it failed and the kernel ejected it.
  */
-export type MemberState = "in-sync" | "joining" | "gone" | "faulty";
+export type MirrorMemberState = "in-sync" | "joining" | "gone" | "faulty";
 
 export interface MirrorMember {
   /** The kernel name of the partition, such as `vda5`. */
   readonly kernelName: string;
-  readonly state: MemberState;
+  readonly state: MirrorMemberState;
 }
 
 export interface MirrorArray {
@@ -35,10 +35,10 @@ export interface MirrorDisk {
   readonly lacking: readonly MirroredRole[];
 }
 
-export interface Mirror {
+export interface SystemMirror {
   readonly arrays: readonly MirrorArray[];
   readonly disks: readonly MirrorDisk[];
 }
 
 /** The number of disks in a complete system mirror. */
-export const MIRROR_WIDTH = 2;
+export const MIRROR_DISK_COUNT = 2;

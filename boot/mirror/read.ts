@@ -1,12 +1,12 @@
 /** Reads the state of the running system's RAID 1 mirror. */
-import { readTree } from "../../disks/read-inventory.ts";
+import { readBlockDeviceTree } from "../../disks/read-inventory.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import type { Runner } from "../esp.ts";
+import type { BootHost } from "../esp.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import type { Mirror, MirrorArray, MirrorMember } from "./model.ts";
-import { buildMirror, memberState, roleOfArray } from "./parse.ts";
+import type { SystemMirror, MirrorArray, MirrorMember } from "./model.ts";
+import { buildSystemMirror, parseMirrorMemberState, findSystemArrayRole } from "./parse.ts";
 
 /** Reads the system arrays from sysfs alone, which is cheap enough to poll every few seconds. */
 export async function readMirrorArrays(
@@ -17,7 +17,7 @@ export async function readMirrorArrays(
   const arrays: MirrorArray[] = [];
   for (const name of names.ok ? names.value.filter((each) => /^md\d+$/.test(each)) : []) {
     const uuid = await host.files.readText(`/sys/block/${name}/md/uuid`);
-    const role = uuid.ok ? roleOfArray(installation, uuid.value) : undefined;
+    const role = uuid.ok ? findSystemArrayRole(installation, uuid.value) : undefined;
     if (role === undefined) continue;
     const state = await host.files.readText(`/sys/block/${name}/md/array_state`);
     const isAutoReadOnly = state.ok && state.value.trim() === "read-auto";
@@ -33,13 +33,14 @@ async function readMembers(host: Pick<Host, "files">, array: string): Promise<re
     const kernelName = entry.slice("dev-".length);
     const state = await host.files.readText(`/sys/block/${array}/md/${entry}/state`);
     const node = await host.files.stat(`/sys/class/block/${kernelName}`);
-    if (state.ok) members.push({ kernelName, state: memberState(state.value, !node.ok || node.value !== null) });
+    if (state.ok)
+      members.push({ kernelName, state: parseMirrorMemberState(state.value, !node.ok || node.value !== null) });
   }
   return members;
 }
 
-export async function readMirror(host: Runner, installation: string): Promise<Result<Mirror, AppError>> {
+export async function readSystemMirror(host: BootHost, installation: string): Promise<Result<SystemMirror, AppError>> {
   const arrays = await readMirrorArrays(host, installation);
-  const tree = await readTree(host);
-  return tree.ok ? ok(buildMirror(arrays, tree.value)) : tree;
+  const tree = await readBlockDeviceTree(host);
+  return tree.ok ? ok(buildSystemMirror(arrays, tree.value)) : tree;
 }

@@ -4,12 +4,12 @@
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { appError } from "../../lib/core/app-error.ts";
-import type { Runner } from "../esp.ts";
-import type { Mirror, MirrorArray, MirrorDisk } from "./model.ts";
-import { MIRROR_WIDTH } from "./model.ts";
-import { numberOf, ranAlone, roleOfArray } from "./parse.ts";
+import type { BootHost } from "../esp.ts";
+import type { SystemMirror, MirrorArray, MirrorDisk } from "./model.ts";
+import { MIRROR_DISK_COUNT } from "./model.ts";
+import { partitionNumberForRole, hasRunWithoutPeer, findSystemArrayRole } from "./parse.ts";
 
-export interface Rejoined {
+export interface MirrorRejoinResult {
   /** The partitions that were added back to their arrays. */
   readonly added: readonly string[];
   readonly problems: readonly AppError[];
@@ -18,7 +18,11 @@ export interface Rejoined {
 const timeoutMs = 60_000;
 
 /** Removes members whose device is gone, and re-adds partitions whose superblock names the same array. */
-export async function rejoin(host: Runner, mirror: Mirror, installation: string): Promise<Rejoined> {
+export async function rejoinMirrorMembers(
+  host: BootHost,
+  mirror: SystemMirror,
+  installation: string,
+): Promise<MirrorRejoinResult> {
   const added: string[] = [];
   const problems: AppError[] = [];
   for (const array of mirror.arrays) {
@@ -27,9 +31,9 @@ export async function rejoin(host: Runner, mirror: Mirror, installation: string)
       await host.exec({ argv: ["mdadm", array.path, "--fail", "detached", "--remove", "detached"], timeoutMs });
     }
     if (array.members.some(({ state }) => state === "joining")) await makeWritable(host, array);
-    if (array.members.filter(({ state }) => state !== "gone").length >= MIRROR_WIDTH) continue;
+    if (array.members.filter(({ state }) => state !== "gone").length >= MIRROR_DISK_COUNT) continue;
     for (const disk of mirror.disks.filter(({ lacking }) => lacking.includes(array.role))) {
-      const path = disk.partitions.get(numberOf(array.role));
+      const path = disk.partitions.get(partitionNumberForRole(array.role));
       const outcome = path === undefined ? undefined : await readdMember(host, array, disk, path, installation);
       if (typeof outcome === "string") added.push(outcome);
       else if (outcome !== undefined) problems.push(outcome);
@@ -42,12 +46,12 @@ export async function rejoin(host: Runner, mirror: Mirror, installation: string)
  * Takes an array out of auto-read-only mode. Root and boot slots are never written to, so their rebuild would otherwise
  * never start.
  */
-async function makeWritable(host: Runner, { path, isAutoReadOnly }: MirrorArray): Promise<void> {
+async function makeWritable(host: BootHost, { path, isAutoReadOnly }: MirrorArray): Promise<void> {
   if (isAutoReadOnly) await host.exec({ argv: ["mdadm", "--readwrite", path], timeoutMs });
 }
 
 async function readdMember(
-  host: Runner,
+  host: BootHost,
   array: MirrorArray,
   disk: MirrorDisk,
   path: string,
@@ -56,10 +60,11 @@ async function readdMember(
   const exported = await host.exec({ argv: ["mdadm", "--examine", "--export", path], timeoutMs });
   const uuid = /^MD_UUID=(\S+)$/m.exec(exported.stdout)?.[1];
   // The disk is empty or belongs to another installation. Using it requires an operator to run `cctl disk replace`.
-  if (exported.exitCode !== 0 || uuid === undefined || roleOfArray(installation, uuid) !== array.role) return undefined;
+  if (exported.exitCode !== 0 || uuid === undefined || findSystemArrayRole(installation, uuid) !== array.role)
+    return undefined;
   const examined = await host.exec({ argv: ["mdadm", "--examine", path], timeoutMs });
   if (examined.exitCode !== 0) return undefined;
-  if (ranAlone(examined.stdout)) {
+  if (hasRunWithoutPeer(examined.stdout)) {
     return appError(
       "mirror-parted",
       `${path} on ${disk.path} went on alone while this system did, and is left as it is`,

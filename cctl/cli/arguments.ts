@@ -15,7 +15,7 @@ export interface FlagSpec {
   readonly isRepeatable?: true;
 }
 
-export interface Arguments {
+export interface ParsedArguments {
   readonly positionals: readonly string[];
   /** Flag values by long name. A flag without a value maps to `""`, and a repeatable flag maps to its last value. */
   readonly flags: ReadonlyMap<string, string>;
@@ -23,13 +23,13 @@ export interface Arguments {
   readonly repeated?: ReadonlyMap<string, readonly string[]>;
 }
 
-export const NO_SUCH_FLAG = "no such flag: ";
+export const UNKNOWN_FLAG_PREFIX = "no such flag: ";
 
 /**
  * Splits argv into positionals and flags. An error holds only the reason; the caller adds the usage hint. If two flags
  * share a short letter, the first spec wins.
  */
-export function parseArguments(argv: readonly string[], specs: readonly FlagSpec[]): Result<Arguments, string> {
+export function parseArguments(argv: readonly string[], specs: readonly FlagSpec[]): Result<ParsedArguments, string> {
   const positionals: string[] = [];
   const flags = new Map<string, string>();
   const repeated = new Map<string, readonly string[]>();
@@ -75,7 +75,7 @@ interface ParsedFlag {
 function parseLongFlag(word: string, specs: readonly FlagSpec[]): Result<readonly ParsedFlag[], string> {
   const [given = "", ...value] = word.split("=");
   const spec = specs.find(({ name }) => given === `--${name}`);
-  if (spec === undefined) return err(`${NO_SUCH_FLAG}${given}`);
+  if (spec === undefined) return err(`${UNKNOWN_FLAG_PREFIX}${given}`);
   return ok([{ spec, given, ...(value.length === 0 ? {} : { attached: value.join("=") }) }]);
 }
 
@@ -86,11 +86,11 @@ function parseLongFlag(word: string, specs: readonly FlagSpec[]): Result<readonl
 function parseShortFlags(word: string, specs: readonly FlagSpec[]): Result<readonly ParsedFlag[], string> {
   const [whole = ""] = word.split("=");
   // `-file x` is `--file` with a missing dash, so it must not be read as `-f ile`.
-  if (specs.some(({ name }) => whole === `-${name}`)) return err(`${NO_SUCH_FLAG}${whole}`);
+  if (specs.some(({ name }) => whole === `-${name}`)) return err(`${UNKNOWN_FLAG_PREFIX}${whole}`);
   const flags: ParsedFlag[] = [];
   for (let at = 1; at < word.length; at += 1) {
     const spec = specs.find(({ short }) => short === word[at]);
-    if (spec === undefined) return err(`${NO_SUCH_FLAG}${whole}`);
+    if (spec === undefined) return err(`${UNKNOWN_FLAG_PREFIX}${whole}`);
     const flag = { spec, given: `-${word[at]}` };
     const rest = word.slice(at + 1);
     if (rest.startsWith("=")) return ok([...flags, { ...flag, attached: rest.slice(1) }]);

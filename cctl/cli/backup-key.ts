@@ -2,14 +2,14 @@
  * Manages the operator's backup key: an age key file in the cctl store, in the format that `age-keygen` writes and `age
  * -i` reads.
  */
-import { makeIdentity } from "../../lib/archive/age.ts";
+import { generateAgeIdentity } from "../../lib/archive/age.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import type { Context } from "./context.ts";
+import type { CctlContext } from "./context.ts";
 
 /** Reads the backup key from `file` if one is given, otherwise from the cctl store. */
-export async function readBackupKey({ store, files }: Context, file?: string): Promise<Result<Secret, AppError>> {
+export async function readBackupKey({ store, files }: CctlContext, file?: string): Promise<Result<Secret, AppError>> {
   if (file !== undefined) {
     const text = await files.readText(file, { maxBytes: 64 * 1024 });
     return text.ok ? ok(new Secret(file, text.value)) : text;
@@ -23,12 +23,12 @@ export async function readBackupKey({ store, files }: Context, file?: string): P
 }
 
 /** Returns the backup key from the cctl store, and creates it on first use. */
-export async function ownBackupKey(context: Context): Promise<Result<Secret, AppError>> {
+export async function readOrCreateBackupKey(context: CctlContext): Promise<Result<Secret, AppError>> {
   const { store, io } = context;
   const existing = await store.readKey("backupKey");
   if (!existing.ok) return existing;
   if (existing.value !== undefined) return ok(existing.value);
-  const written = await store.write("backupKey", (await makeIdentity()).reveal(), { isNew: true });
+  const written = await store.write("backupKey", (await generateAgeIdentity()).reveal(), { isNew: true });
   if (written.ok) {
     io.err(`made your key to backups: ${store.path("backupKey")}\n`);
     io.err("KEEP A COPY OF IT AWAY FROM THIS MACHINE. Without it no backup can be opened, by anybody.\n");

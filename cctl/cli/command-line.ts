@@ -2,16 +2,16 @@
  * Resolves a command line to a command or a help text, or to a usage error with a suggestion. This module has no side
  * effects.
  */
-import { nearest } from "../../config/names.ts";
+import { findClosestWord } from "../../config/names.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { type Arguments, type FlagSpec, NO_SUCH_FLAG, parseArguments } from "./arguments.ts";
-import { type Output, type Usage, globalFlags, operandRange } from "./context.ts";
-import { commandHelp, listing, overview } from "./help.ts";
+import { type ParsedArguments, type FlagSpec, UNKNOWN_FLAG_PREFIX, parseArguments } from "./arguments.ts";
+import { type OutputFormat, type CommandUsage, globalFlags, operandCountRange } from "./context.ts";
+import { formatCommandHelp, formatCommandList, formatHelpOverview } from "./help.ts";
 
-export type Meaning<C> =
+export type ParsedCommandLine<C> =
   | { readonly help: string; readonly isAsked: boolean }
-  | { readonly command: C; readonly given: Arguments; readonly output: Output };
+  | { readonly command: C; readonly given: ParsedArguments; readonly output: OutputFormat };
 
 /** Maps command names from other tools to the cctl equivalent, for suggestions. */
 const foreignCommandNames: ReadonlyMap<string, string> = new Map([
@@ -48,15 +48,17 @@ const foreignFlagNames: ReadonlyMap<string, string> = new Map([
  * Parses argv against `commands`. The `others` appear only in help and suggestions, because they parse their own
  * arguments.
  */
-export function readCommandLine<C extends Usage>(
+export function parseCommandLine<C extends CommandUsage>(
   argv: readonly string[],
   commands: readonly C[],
-  others: readonly Usage[],
-): Result<Meaning<C>, AppError> {
-  const { meant, specs } = flagsFor(argv, commands);
+  others: readonly CommandUsage[],
+): Result<ParsedCommandLine<C>, AppError> {
+  const { meant, specs } = resolveFlagSpecs(argv, commands);
   const parsed = parseArguments(argv, specs);
   if (!parsed.ok) {
-    const flag = parsed.error.startsWith(NO_SUCH_FLAG) ? parsed.error.slice(NO_SUCH_FLAG.length) : undefined;
+    const flag = parsed.error.startsWith(UNKNOWN_FLAG_PREFIX)
+      ? parsed.error.slice(UNKNOWN_FLAG_PREFIX.length)
+      : undefined;
     return fail("usage", parsed.error, { hint: flag === undefined ? helpCommandFor(meant) : flagHint(flag, meant) });
   }
   const { flags, repeated } = parsed.value;
@@ -64,16 +66,16 @@ export function readCommandLine<C extends Usage>(
   const isAsked = isHelp || flags.has("help");
   const positionals = flags.has("version") ? ["version"] : parsed.value.positionals.slice(isHelp ? 1 : 0);
   const all = [...commands, ...others];
-  if (positionals.length === 0) return ok({ help: overview(all), isAsked });
-  if (isHelp && positionals.join(" ") === "all") return ok({ help: listing(all), isAsked });
-  const command = commandOf(positionals, commands);
+  if (positionals.length === 0) return ok({ help: formatHelpOverview(all), isAsked });
+  if (isHelp && positionals.join(" ") === "all") return ok({ help: formatCommandList(all), isAsked });
+  const command = findCommand(positionals, commands);
   const family = commands.filter(({ words }) => words.length > 1 && words[0] === positionals[0]);
   if (command === undefined) {
     return isAsked && family.length > 0
-      ? ok({ help: listing(family), isAsked })
+      ? ok({ help: formatCommandList(family), isAsked })
       : unknownCommandError(positionals, all, family);
   }
-  if (isAsked) return ok({ help: commandHelp(command, command.words.length === 1 ? family : []), isAsked });
+  if (isAsked) return ok({ help: formatCommandHelp(command, command.words.length === 1 ? family : []), isAsked });
   const operands = positionals.slice(command.words.length);
   const given = { positionals: operands, flags, ...(repeated === undefined ? {} : { repeated }) };
   const output = checkUsage(command, given, family);
@@ -81,7 +83,10 @@ export function readCommandLine<C extends Usage>(
 }
 
 /** Finds the matching command with the most words, so `backup key` wins over `backup`. */
-export const commandOf = <C extends Usage>(positionals: readonly string[], commands: readonly C[]): C | undefined =>
+export const findCommand = <C extends CommandUsage>(
+  positionals: readonly string[],
+  commands: readonly C[],
+): C | undefined =>
   commands
     .filter(({ words }) => words.every((word, at) => positionals[at] === word))
     .toSorted((a, b) => b.words.length - a.words.length)[0];
@@ -90,19 +95,19 @@ export const commandOf = <C extends Usage>(positionals: readonly string[], comma
  * Returns the flag specs of the command named in argv. A short flag depends on the command: `-f` is `--follow` for logs
  * and `--file` for apply.
  */
-export function flagsFor(
+export function resolveFlagSpecs(
   argv: readonly string[],
-  commands: readonly Usage[],
-): { readonly meant?: Usage; readonly specs: readonly FlagSpec[] } {
+  commands: readonly CommandUsage[],
+): { readonly meant?: CommandUsage; readonly specs: readonly FlagSpec[] } {
   const all = [...globalFlags, ...commands.flatMap(({ flags }) => flags)];
-  const positionOf = ({ words }: Usage): number => argv.indexOf(words[0] ?? "");
+  const positionOf = ({ words }: CommandUsage): number => argv.indexOf(words[0] ?? "");
   const named = commands
     .filter(({ words }) => words.every((word) => argv.includes(word)))
     .toSorted((a, b) => positionOf(a) - positionOf(b) || b.words.length - a.words.length)
     .map((meant) => ({ meant, specs: [...meant.flags, ...globalFlags, ...all.map(withoutShortName)] }));
   const matching = named.find(({ meant, specs }) => {
     const parsed = parseArguments(argv, specs);
-    return parsed.ok && commandOf(parsed.value.positionals, [meant]) !== undefined;
+    return parsed.ok && findCommand(parsed.value.positionals, [meant]) !== undefined;
   });
   return matching ?? named[0] ?? { specs: all };
 }
@@ -112,33 +117,33 @@ function withoutShortName(flag: FlagSpec): FlagSpec {
   return long;
 }
 
-const nameOf = ({ words }: Usage): string => words.join(" ");
-const helpCommandFor = (command?: Usage): string =>
+const nameOf = ({ words }: CommandUsage): string => words.join(" ");
+const helpCommandFor = (command?: CommandUsage): string =>
   command === undefined ? "cctl --help" : `cctl ${nameOf(command)} --help`;
 const didYouMean = (meant: readonly string[]): string => `did you mean ${meant.join(" or ")}?`;
 
-function flagHint(flag: string, command: Usage | undefined): string {
+function flagHint(flag: string, command: CommandUsage | undefined): string {
   const name = flag.replace(/^-+/, "");
   if (command?.operands.includes("ADDR") === true && ["n", "node", "nodes"].includes(name)) {
     return `the node follows the command: cctl ${nameOf(command)} ${command.operands}`;
   }
   const known = [...globalFlags, ...(command?.flags ?? [])].map((each) => each.name);
   const foreign = known.find((each) => each === foreignFlagNames.get(name));
-  const near = foreign ?? (name.length > 1 ? nearest(name, known) : undefined);
+  const near = foreign ?? (name.length > 1 ? findClosestWord(name, known) : undefined);
   return near === undefined ? helpCommandFor(command) : didYouMean([`--${near}`]);
 }
 
-function suggestSubcommand(word: string | undefined, family: readonly Usage[], at = 1): string | undefined {
+function suggestSubcommand(word: string | undefined, family: readonly CommandUsage[], at = 1): string | undefined {
   const verbs = family.map(({ words }) => words[at] ?? "");
   const near =
-    word === undefined ? undefined : nearest(word === "ls" ? "list" : word === "rm" ? "remove" : word, verbs);
+    word === undefined ? undefined : findClosestWord(word === "ls" ? "list" : word === "rm" ? "remove" : word, verbs);
   return near === undefined ? undefined : didYouMean([`${family[0]?.words.slice(0, at).join(" ")} ${near}`]);
 }
 
 function unknownCommandError(
   positionals: readonly string[],
-  all: readonly Usage[],
-  family: readonly Usage[],
+  all: readonly CommandUsage[],
+  family: readonly CommandUsage[],
 ): Result<never, AppError> {
   const [first = "", second] = positionals;
   if (family.length === 0) {
@@ -154,24 +159,28 @@ function unknownCommandError(
   return fail("usage", `no command '${known} ${verb}'`, { hint: suggestSubcommand(verb, meant, at) ?? needs });
 }
 
-function suggestCommands([first = "", ...rest]: readonly string[], all: readonly Usage[]): readonly string[] {
+function suggestCommands([first = "", ...rest]: readonly string[], all: readonly CommandUsage[]): readonly string[] {
   const names = all.map(nameOf);
   const firsts = all.map(({ words }) => words[0] ?? "");
   // The command may come after another word, as in `get events n1` or `n1 status`.
-  const later = commandOf(rest, all);
+  const later = findCommand(rest, all);
   if (later !== undefined) return [nameOf(later)];
   const foreign = foreignCommandNames.get(first);
   if (foreign !== undefined) return [foreign];
   const subcommandMatches = all.filter(({ words }) => words[1] === first).map(nameOf);
   if (subcommandMatches.length > 0) return subcommandMatches;
-  const near = nearest(first, [...firsts, "help"]);
+  const near = findClosestWord(first, [...firsts, "help"]);
   if (near === undefined) return [];
   return [names.find((name) => name === `${near} ${rest[0]}`) ?? near];
 }
 
-function checkUsage(command: Usage, given: Arguments, family: readonly Usage[]): Result<Output, AppError> {
+function checkUsage(
+  command: CommandUsage,
+  given: ParsedArguments,
+  family: readonly CommandUsage[],
+): Result<OutputFormat, AppError> {
   const name = nameOf(command);
-  const { min, max } = operandRange(command.operands);
+  const { min, max } = operandCountRange(command.operands);
   const count = given.positionals.length;
   const document = given.positionals.find((operand) => /\.ya?ml$/.test(operand));
   const takesFile = command.flags.some((flag) => flag.name === "file") && !/FILE|NAME/.test(command.operands);

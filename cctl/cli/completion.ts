@@ -4,15 +4,15 @@
  * node.
  */
 import { type FlagSpec, parseArguments } from "./arguments.ts";
-import { commandOf, flagsFor } from "./command-line.ts";
-import { COMPLETE, type Usage, type Values, globalFlags } from "./context.ts";
-import { type PinnedNode, eachOnce, isName } from "../store/pins.ts";
-import type { Store } from "../store/store.ts";
+import { findCommand, resolveFlagSpecs } from "./command-line.ts";
+import { COMPLETION_SUBCOMMAND, type CommandUsage, type CompletionValues, globalFlags } from "./context.ts";
+import { type PinnedNode, listCurrentPins, isValidLocalNodeName } from "../store/pins.ts";
+import type { CctlStore } from "../store/store.ts";
 
 /** Printed instead of candidates to tell the shell to complete file names. */
 const COMPLETE_FILES = ":files";
 
-export const scripts: ReadonlyMap<string, string> = new Map([
+export const completionScripts: ReadonlyMap<string, string> = new Map([
   [
     "bash",
     `_cctl() {
@@ -30,7 +30,7 @@ export const scripts: ReadonlyMap<string, string> = new Map([
       found=\${found%%$'\\t'*}
       COMPREPLY+=("\${found#"$before"}")
     fi
-  done < <(cctl ${COMPLETE} "\${words[@]:1}" 2>/dev/null)
+  done < <(cctl ${COMPLETION_SUBCOMMAND} "\${words[@]:1}" 2>/dev/null)
 }
 complete -F _cctl cctl
 `,
@@ -40,7 +40,7 @@ complete -F _cctl cctl
     `#compdef cctl
 _cctl() {
   local -a found
-  found=(\${(f)"$(cctl ${COMPLETE} "\${(@Q)words[2,CURRENT]}" 2>/dev/null)"})
+  found=(\${(f)"$(cctl ${COMPLETION_SUBCOMMAND} "\${(@Q)words[2,CURRENT]}" 2>/dev/null)"})
   if [[ $found[1] == ${COMPLETE_FILES} ]]; then
     compset -P '--*='
     _files
@@ -57,7 +57,7 @@ if [[ $funcstack[1] == _cctl ]]; then _cctl "$@"; else compdef _cctl cctl; fi
     "fish",
     `function __cctl_complete
     set -l word (commandline -ct)
-    set -l found (cctl ${COMPLETE} (commandline -opc)[2..] "$word" 2>/dev/null)
+    set -l found (cctl ${COMPLETION_SUBCOMMAND} (commandline -opc)[2..] "$word" 2>/dev/null)
     if test "$found[1]" = ${COMPLETE_FILES}
         __fish_complete_path "$word"
     else
@@ -74,14 +74,14 @@ type Completions = readonly Candidate[] | typeof COMPLETE_FILES;
 
 interface CompletionSources {
   readonly nodes: readonly PinnedNode[];
-  readonly values: Values;
+  readonly values: CompletionValues;
 }
 
 /** Checks that a word needs no quoting, because the shell inserts a candidate into the command line as is. */
 const isShellSafe = (word: string): boolean => /^[\w.:@[\]-]+$/.test(word);
 
 /** Returns the value of `--dir` in the words typed so far, which selects the cctl store. */
-export function dirIn(typed: readonly string[]): string | undefined {
+export function findDirFlagValue(typed: readonly string[]): string | undefined {
   const before = typed.slice(0, -1);
   const attached = before.find((word) => word.startsWith("--dir="))?.slice("--dir=".length);
   return before.includes("--dir") ? before[before.indexOf("--dir") + 1] : attached;
@@ -91,16 +91,16 @@ export function dirIn(typed: readonly string[]): string | undefined {
  * Returns one completion candidate per line, with an optional description after a tab. The last element of `typed` is
  * the word under the cursor.
  */
-export async function complete(
+export async function completeWords(
   typed: readonly string[],
-  commands: readonly Usage[],
-  store: Store | undefined,
+  commands: readonly CommandUsage[],
+  store: CctlStore | undefined,
 ): Promise<string> {
   const [before, word] = [typed.slice(0, -1), typed.at(-1) ?? ""];
   const pins = await store?.nodes();
-  const values = (await flagsFor(before, commands).meant?.values?.(store)) ?? {};
+  const values = (await resolveFlagSpecs(before, commands).meant?.values?.(store)) ?? {};
   const offer = findCompletions(before, word, commands, {
-    nodes: pins?.ok === true ? eachOnce(pins.value) : [],
+    nodes: pins?.ok === true ? listCurrentPins(pins.value) : [],
     values,
   });
   if (offer === COMPLETE_FILES) return `${COMPLETE_FILES}\n`;
@@ -113,10 +113,10 @@ export async function complete(
 function findCompletions(
   before: readonly string[],
   word: string,
-  commands: readonly Usage[],
+  commands: readonly CommandUsage[],
   known: CompletionSources,
 ): Completions {
-  const { meant, specs } = flagsFor(before, commands);
+  const { meant, specs } = resolveFlagSpecs(before, commands);
   const flagOf = (text = ""): FlagSpec | undefined =>
     specs.find(({ name, short }) => text === `--${name}` || (short !== undefined && text === `-${short}`));
   const pendingValueName = flagOf(before.at(-1))?.value;
@@ -136,7 +136,7 @@ function findCompletions(
   const positionals = parsed.value.positionals.slice(isHelp ? 1 : 0);
   const next = nextWords(positionals, commands);
   if (positionals.length === 0) return [...next, isHelp ? ["all", "a line of each"] : ["help", "what a command does"]];
-  const command = commandOf(positionals, commands);
+  const command = findCommand(positionals, commands);
   if (command === undefined || isHelp) return next;
   const operands = positionals.slice(command.words.length);
   const offers = operandsAt(command, operands.length).map((operand) => completionsForValue(operand, known));
@@ -147,7 +147,7 @@ function findCompletions(
   return offers.includes(COMPLETE_FILES) && !found.some(([text]) => text.startsWith(word)) ? COMPLETE_FILES : found;
 }
 
-function nextWords(positionals: readonly string[], commands: readonly Usage[]): readonly Candidate[] {
+function nextWords(positionals: readonly string[], commands: readonly CommandUsage[]): readonly Candidate[] {
   const at = positionals.length;
   const matching = commands.filter(
     ({ words }) => words.length > at && positionals.every((word, position) => words[position] === word),
@@ -163,7 +163,7 @@ function nextWords(positionals: readonly string[], commands: readonly Usage[]): 
  * Returns the operand placeholders that are valid at a position. After the first value of `ADDR…`, the operands that
  * follow it are valid too.
  */
-function operandsAt({ operands }: Usage, at: number): readonly string[] {
+function operandsAt({ operands }: CommandUsage, at: number): readonly string[] {
   const all = operands.split(" ");
   const many = all.findIndex((operand) => operand.includes("…"));
   return (many !== -1 && at > many ? all.slice(many) : all.slice(at, at + 1)).map((operand) =>
@@ -177,7 +177,9 @@ function completionsForValue(value: string, { nodes, values }: CompletionSources
   if (own !== undefined) return own.filter(isShellSafe).map((word) => [word]);
   if (/^(ADDR|PEER|OLD|NEW|CONTROLLER)$/.test(value)) {
     const plain = nodes.filter(({ address }) => isShellSafe(address));
-    return plain.map(({ name, address }) => (name !== undefined && isName(name) ? [name, address] : [address]));
+    return plain.map(({ name, address }) =>
+      name !== undefined && isValidLocalNodeName(name) ? [name, address] : [address],
+    );
   }
   if (/FILE|FOLDER/.test(value)) return COMPLETE_FILES;
   return /^[a-z]+(\|[a-z]+)+$/.test(value) ? value.split("|").map((choice) => [choice]) : [];

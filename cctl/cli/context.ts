@@ -3,26 +3,26 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { CommandIo } from "../../lib/core/command.ts";
 import type { Clock, Files, LargeFiles, Random } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
-import type { Arguments, FlagSpec } from "./arguments.ts";
-import type { Paint } from "../output/printable.ts";
-import type { Store } from "../store/store.ts";
+import type { ParsedArguments, FlagSpec } from "./arguments.ts";
+import type { Colorizer } from "../output/printable.ts";
+import type { CctlStore } from "../store/store.ts";
 
 /** The hidden subcommand that shell completion scripts call to get candidates. */
-export const COMPLETE = "__complete";
+export const COMPLETION_SUBCOMMAND = "__complete";
 
-export type Output = "text" | "json" | "yaml";
+export type OutputFormat = "text" | "json" | "yaml";
 
-export interface Context {
+export interface CctlContext {
   readonly io: CommandIo;
   readonly files: Files;
   readonly largeFiles: LargeFiles;
   readonly clock: Clock;
   readonly random: Random;
-  readonly store: Store;
-  readonly output: Output;
+  readonly store: CctlStore;
+  readonly output: OutputFormat;
   /** True with `--yes`, which answers confirmation prompts in advance. */
   readonly isAgreed: boolean;
-  readonly paint: Paint;
+  readonly paint: Colorizer;
 }
 
 /** The exit codes of cctl. Scripts depend on them; see docs/cctl.md. */
@@ -37,7 +37,7 @@ export const exitStatus = {
 } as const;
 
 /** The description of a command that help and shell completion use. */
-export interface Usage {
+export interface CommandUsage {
   /** The words that name the command, such as `["pki", "init"]`. */
   readonly words: readonly string[];
   /** The operands as shown in help, such as `ADDR [ID]`. Brackets mark optional operands. */
@@ -45,14 +45,14 @@ export interface Usage {
   readonly summary: string;
   readonly flags: readonly FlagSpec[];
   /** Returns completion candidates for the operands and flag values specific to this command. */
-  readonly values?: (store: Store | undefined) => Values | Promise<Values>;
+  readonly values?: (store: CctlStore | undefined) => CompletionValues | Promise<CompletionValues>;
 }
 
 /** Completion candidates, keyed by the value's placeholder in the help text. */
-export type Values = Readonly<Record<string, readonly string[]>>;
+export type CompletionValues = Readonly<Record<string, readonly string[]>>;
 
-export interface CctlCommand extends Usage {
-  readonly run: (context: Context, args: Arguments) => Promise<Result<number, AppError>>;
+export interface CctlCommand extends CommandUsage {
+  readonly run: (context: CctlContext, args: ParsedArguments) => Promise<Result<number, AppError>>;
 }
 
 export const globalFlags: readonly FlagSpec[] = [
@@ -64,13 +64,13 @@ export const globalFlags: readonly FlagSpec[] = [
 ];
 
 /** Returns the minimum and maximum number of operands that a command takes. */
-export function operandRange(operands: string): { readonly min: number; readonly max: number } {
+export function operandCountRange(operands: string): { readonly min: number; readonly max: number } {
   const all = operands.split(" ").filter((word) => word !== "");
   const min = all.filter((word) => !word.startsWith("[")).length;
   return { min, max: all.some((word) => word.includes("…")) ? Number.POSITIVE_INFINITY : all.length };
 }
 
-export function statusOf(error: AppError): number {
+export function exitStatusForError(error: AppError): number {
   switch (error.code) {
     case "usage":
       return exitStatus.usage;

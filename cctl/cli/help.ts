@@ -1,6 +1,6 @@
 /** Formats the output of `cctl --help`, `cctl help all` and `cctl COMMAND --help`. */
 import type { FlagSpec } from "./arguments.ts";
-import { type Usage, globalFlags } from "./context.ts";
+import { type CommandUsage, globalFlags } from "./context.ts";
 
 /** The commands that bring a first node into service, in the order the operator runs them. */
 const firstSteps: readonly (readonly [string, string])[] = [
@@ -26,7 +26,7 @@ const groups: readonly (readonly [string, string])[] = [
 
 const ADDR_EXPLANATION = "ADDR is what a node is called here, or its address.";
 
-function groupCommands(commands: readonly Usage[]): readonly (readonly [string, readonly Usage[]])[] {
+function groupCommands(commands: readonly CommandUsage[]): readonly (readonly [string, readonly CommandUsage[]])[] {
   const named = groups.map(
     ([title, firsts]) =>
       [title, firsts.split(" ").flatMap((first) => commands.filter(({ words }) => words[0] === first))] as const,
@@ -36,7 +36,7 @@ function groupCommands(commands: readonly Usage[]): readonly (readonly [string, 
 }
 
 /** Formats the top-level help, which fits on one screen. */
-export function overview(commands: readonly Usage[]): string {
+export function formatHelpOverview(commands: readonly CommandUsage[]): string {
   const rows = groupCommands(commands).map(
     ([title, members]) => [title, [...new Set(members.map(({ words }) => words[0]))].join(" ")] as const,
   );
@@ -50,14 +50,14 @@ export function overview(commands: readonly Usage[]): string {
 }
 
 /** Formats one line per command, under section titles if the commands belong to several groups. */
-export function listing(commands: readonly Usage[]): string {
+export function formatCommandList(commands: readonly CommandUsage[]): string {
   const all = groupCommands(commands);
   const parts = all.map(([title, members]) => `${all.length > 1 ? `${title}:\n` : ""}${commandLines(members)}`);
   return paragraphs("usage: cctl COMMAND", ...parts, flagLines(globalFlags));
 }
 
 /** Formats the help of one command, including its subcommands. */
-export function commandHelp(command: Usage, subcommands: readonly Usage[]): string {
+export function formatCommandHelp(command: CommandUsage, subcommands: readonly CommandUsage[]): string {
   const { operands, summary, flags } = command;
   const more = flags.length === 0 ? "" : " [FLAG…]";
   return paragraphs(
@@ -71,9 +71,9 @@ export function commandHelp(command: Usage, subcommands: readonly Usage[]): stri
 
 const paragraphs = (...texts: readonly string[]): string => `${texts.filter((text) => text !== "").join("\n\n")}\n`;
 
-const usageOf = ({ words, operands }: Usage): string => `${words.join(" ")} ${operands}`.trim();
+const usageOf = ({ words, operands }: CommandUsage): string => `${words.join(" ")} ${operands}`.trim();
 
-const commandLines = (commands: readonly Usage[]): string =>
+const commandLines = (commands: readonly CommandUsage[]): string =>
   columns(commands.map((command) => [usageOf(command), command.summary]));
 
 const flagLines = (flags: readonly FlagSpec[]): string =>

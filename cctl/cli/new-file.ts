@@ -2,13 +2,13 @@
 import { dirname } from "node:path";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import type { Context } from "./context.ts";
+import type { CctlContext } from "./context.ts";
 
 /**
  * Fails unless the file's parent directory exists. Writing would create the directory, so a typo in it would put the
  * file somewhere unexpected.
  */
-export async function needFolderOf({ files }: Context, file: string): Promise<Result<void, AppError>> {
+export async function requireParentDirectory({ files }: CctlContext, file: string): Promise<Result<void, AppError>> {
   if (file.endsWith("/")) return fail("usage", `--file needs the name of a file, and ${file} is that of a folder`);
   const directory = dirname(file);
   if (directory === ".") return ok(undefined);

@@ -1,17 +1,20 @@
 /** Prompts the operator for confirmation before a change. Scripts confirm in advance with `--yes`. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import type { Context } from "../cli/context.ts";
-import { isYes } from "./fingerprint.ts";
-import { printable } from "../output/printable.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { isYesReply } from "./fingerprint.ts";
+import { escapeControlChars } from "../output/printable.ts";
 
 /** Asks a yes/no question, and returns an error unless the operator answers yes or passed `--yes`. */
-export async function agree({ io, isAgreed }: Context, question: string): Promise<Result<void, AppError>> {
+export async function confirmWithOperator(
+  { io, isAgreed }: CctlContext,
+  question: string,
+): Promise<Result<void, AppError>> {
   if (isAgreed) return ok(undefined);
   if (io.ask === undefined) {
     return fail("declined", "nobody is here to agree, so nothing was changed", { hint: "--yes agrees beforehand" });
   }
-  return isYes(await io.ask(`${printable(question)}? [y/N] `))
+  return isYesReply(await io.ask(`${escapeControlChars(question)}? [y/N] `))
     ? ok(undefined)
     : fail("declined", "nothing was changed");
 }

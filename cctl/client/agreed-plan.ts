@@ -4,13 +4,13 @@
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { agree } from "./agree.ts";
-import { printAnswer } from "./answers.ts";
-import type { Arguments, FlagSpec } from "../cli/arguments.ts";
-import { clientFor } from "./client.ts";
-import { type Context, exitStatus } from "../cli/context.ts";
+import { confirmWithOperator } from "./agree.ts";
+import { printResponse } from "./answers.ts";
+import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
+import { createNodeClient } from "./client.ts";
+import { type CctlContext, exitStatus } from "../cli/context.ts";
 import { followOperation } from "./follow.ts";
-import { printable } from "../output/printable.ts";
+import { escapeControlChars } from "../output/printable.ts";
 
 interface Plan {
   readonly steps: readonly { readonly title: string }[];
@@ -28,35 +28,35 @@ interface PlanRequest<P> {
   readonly head: (plan: P) => readonly string[];
 }
 
-export const planFlags: readonly FlagSpec[] = [
+export const confirmedPlanFlags: readonly FlagSpec[] = [
   { name: "dry-run", help: "show the plan and stop" },
   { name: "plan", value: "ID", help: "only if the plan still is the one that a dry run showed with this id" },
 ];
 
-export async function runAgreedPlan<P extends Plan>(
-  context: Context,
-  { positionals, flags }: Arguments,
+export async function confirmAndRunPlan<P extends Plan>(
+  context: CctlContext,
+  { positionals, flags }: ParsedArguments,
   { path, body, question, head }: PlanRequest<P>,
 ): Promise<Result<number, AppError>> {
   const formatPlan = (plan: P): string =>
     [...head(plan), ...plan.steps.map(({ title }) => `- ${title}`), ...plan.consequences, `plan ${plan.confirmation}`]
-      .map((line) => `${printable(line)}\n`)
+      .map((line) => `${escapeControlChars(line)}\n`)
       .join("");
-  const client = await clientFor(context, positionals[0] ?? "");
+  const client = await createNodeClient(context, positionals[0] ?? "");
   if (!client.ok) return client;
   const planned = await client.value.post(`${path}?dryRun=true`, body);
   if (!planned.ok) return planned;
   if (flags.has("dry-run")) {
-    printAnswer(context, planned.value, formatPlan);
+    printResponse(context, planned.value, formatPlan);
     return ok(exitStatus.done);
   }
   const plan = planned.value.json as P;
   (context.output === "text" ? context.io.out : context.io.err)(formatPlan(plan));
-  const agreed = await agree(context, `${question} ${client.value.label}`);
+  const agreed = await confirmWithOperator(context, `${question} ${client.value.label}`);
   if (!agreed.ok) return agreed;
   const started = await client.value.post(path, { ...body, confirmation: flags.get("plan") ?? plan.confirmation });
   if (!started.ok) return started;
-  printAnswer(context, started.value, () => "");
+  printResponse(context, started.value, () => "");
   const followed = await followOperation(context, client.value, (started.value.json as P).operation ?? "");
   if (!followed.ok) return followed;
   if (context.output === "text") context.io.out("done\n");

@@ -4,29 +4,29 @@
  */
 import { X509Certificate } from "node:crypto";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
-import { capped } from "../../lib/archive/stream.ts";
+import { limitStreamSize } from "../../lib/archive/stream.ts";
 import type { ByteStream } from "../../lib/core/byte-stream.ts";
 import { type Finding, formatFinding } from "../../lib/core/finding.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import { version } from "../../lib/core/version.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import type { ErrorBody } from "../../api/wire.ts";
-import { formatAddress } from "../../lib/core/node-address.ts";
-import { type HttpCall, openConnection } from "../../lib/client/connection.ts";
+import { formatNodeAddress } from "../../lib/core/node-address.ts";
+import { type NodeHttpRequest, openNodeConnection } from "../../lib/client/connection.ts";
 import { streamResponse } from "../../lib/client/stream-response.ts";
-import type { Context } from "../cli/context.ts";
-import { jsonPrintable, printable } from "../output/printable.ts";
-import { catchingUp } from "./send-revocations.ts";
-import { answerWithOwnName, lineWithOwnName } from "./own-name.ts";
-import { labelOf, notKnown, typedAs } from "../store/pins.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { escapeControlCharsInJson, escapeControlChars } from "../output/printable.ts";
+import { createRevocationSyncHook } from "./send-revocations.ts";
+import { insertNodeNameInResponse, insertNodeNameInJsonLine } from "./own-name.ts";
+import { formatNodeLabel, unknownNodeError, nodeNameOrAddress } from "../store/pins.ts";
 
 export const connectTimeoutMs = 10_000;
 /** This timeout is long because an apply responds only after k0s is back up or the old files are restored. */
-export const answerTimeoutMs = 1_800_000;
+export const responseTimeoutMs = 1_800_000;
 
 const expiryWarningMs = 14 * 86_400_000;
 
-export interface ApiAnswer {
+export interface ApiResponse {
   readonly status: number;
   readonly headers: ReadonlyMap<string, string>;
   /** The response body exactly as received. */
@@ -35,21 +35,21 @@ export interface ApiAnswer {
   readonly json: unknown;
 }
 
-export interface Client {
+export interface NodeClient {
   /** The node's display label: its name, if known, and its address. */
   readonly label: string;
   /** The argument that selects this node on the command line: its name, or else its address. */
   readonly name: string;
   /** The fingerprint of the operator's client certificate, which the node records as the requester of an operation. */
   readonly own: string | undefined;
-  readonly get: (path: string) => Promise<Result<ApiAnswer, AppError>>;
+  readonly get: (path: string) => Promise<Result<ApiResponse, AppError>>;
   readonly post: (
     path: string,
     body: unknown,
     headers?: Readonly<Record<string, string>>,
-  ) => Promise<Result<ApiAnswer, AppError>>;
+  ) => Promise<Result<ApiResponse, AppError>>;
   /** Uploads raw bytes. Send a few MiB at a time, because sending data does not reset the idle timeout. */
-  readonly put: (path: string, bytes: Uint8Array) => Promise<Result<ApiAnswer, AppError>>;
+  readonly put: (path: string, bytes: Uint8Array) => Promise<Result<ApiResponse, AppError>>;
   /** Downloads a file as a stream. */
   readonly download: (path: string, limitBytes: number) => ByteStream;
   /** Streams an NDJSON response line by line. The node counts as unreachable after `idleTimeoutMs` without a line. */
@@ -57,7 +57,7 @@ export interface Client {
     path: string,
     onLine: (line: string) => void,
     idleTimeoutMs?: number,
-  ) => Promise<Result<ApiAnswer, AppError>>;
+  ) => Promise<Result<ApiResponse, AppError>>;
 }
 
 /**
@@ -65,29 +65,33 @@ export interface Client {
  * `isUpgrading`, the version skew check is skipped, because the version is about to change, and a 503 response to a GET
  * counts as unreachable, because the node is booting.
  */
-export async function clientFor(
-  context: Context,
+export async function createNodeClient(
+  context: CctlContext,
   node: string,
   { isUpgrading = false } = {},
-): Promise<Result<Client, AppError>> {
+): Promise<Result<NodeClient, AppError>> {
   const target = await context.store.resolve(node);
   if (!target.ok) return target;
   const { pinned } = target.value;
-  const formattedAddress = formatAddress(target.value.address);
+  const formattedAddress = formatNodeAddress(target.value.address);
   if (pinned === undefined) {
     const known = await context.store.nodes();
     const hint = `cctl enroll ${node}; if it was claimed with this CA already: cctl trust ${node}`;
-    return known.ok ? err(notKnown(known.value, node, `${formattedAddress} was not enrolled from here`, hint)) : known;
+    return known.ok
+      ? err(unknownNodeError(known.value, node, `${formattedAddress} was not enrolled from here`, hint))
+      : known;
   }
-  const label = labelOf(pinned);
-  const name = typedAs(pinned);
+  const label = formatNodeLabel(pinned);
+  const name = nodeNameOrAddress(pinned);
   const credentials = await readCredentials(context);
   if (!credentials.ok) return credentials;
-  const catchUp = catchingUp(context, pinned, (quiet) => clientFor(quiet, node, { isUpgrading: true }));
-  const call = async (request: HttpCall): Promise<Result<ApiAnswer, AppError>> => {
+  const catchUp = createRevocationSyncHook(context, pinned, (quiet) =>
+    createNodeClient(quiet, node, { isUpgrading: true }),
+  );
+  const call = async (request: NodeHttpRequest): Promise<Result<ApiResponse, AppError>> => {
     const caughtUp = await catchUp(request.path);
     if (!caughtUp.ok) return caughtUp;
-    const opened = await openConnection({
+    const opened = await openNodeConnection({
       address: target.value.address,
       label,
       fingerprint: pinned.fingerprint,
@@ -102,7 +106,7 @@ export async function clientFor(
     const isBooting = isUpgrading && request.method === "GET" && response.value.status === 503;
     return !parsed.ok && isBooting ? { ok: false, error: { ...parsed.error, code: "unreachable" } } : parsed;
   };
-  const get: Client["get"] = (path) => call({ method: "GET", path, idleTimeoutMs: 60_000 });
+  const get: NodeClient["get"] = (path) => call({ method: "GET", path, idleTimeoutMs: 60_000 });
   return ok({
     label,
     name,
@@ -114,19 +118,23 @@ export async function clientFor(
         path,
         headers: { "Content-Type": "application/octet-stream" },
         body,
-        idleTimeoutMs: answerTimeoutMs,
+        idleTimeoutMs: responseTimeoutMs,
       }),
     download(path, limitBytes) {
       // The long timeout allows for the node having to fetch the file first.
       const body = streamResponse((onStream) =>
-        call({ method: "GET", path, onStream, idleTimeoutMs: answerTimeoutMs }),
+        call({ method: "GET", path, onStream, idleTimeoutMs: responseTimeoutMs }),
       );
-      return capped(body, limitBytes, appError("protocol", `the file that ${label} sends is larger than it may be`));
+      return limitStreamSize(
+        body,
+        limitBytes,
+        appError("protocol", `the file that ${label} sends is larger than it may be`),
+      );
     },
-    stream(path, onLine, idleTimeoutMs = answerTimeoutMs) {
+    stream(path, onLine, idleTimeoutMs = responseTimeoutMs) {
       // Journal lines are shown unmodified.
       const isVerbatim = context.output !== "text" || path.startsWith("/v1/logs");
-      const named = (line: string): void => onLine(lineWithOwnName(line, name));
+      const named = (line: string): void => onLine(insertNodeNameInJsonLine(line, name));
       return call({ method: "GET", path, onLine: isVerbatim ? onLine : named, idleTimeoutMs });
     },
     async post(path, body, headers = {}) {
@@ -134,11 +142,11 @@ export async function clientFor(
         // A node of an incompatible version could misread a write, so check its version first with a harmless read.
         const health = await get("/v1/health");
         if (!health.ok) return health;
-        const { skewOf } = await import("./skew.ts");
+        const { findVersionSkewError: skewOf } = await import("./skew.ts");
         const skew = skewOf(version, health.value.headers.get("corium-version"));
         if (skew !== undefined) return { ok: false, error: skew };
       }
-      return call({ method: "POST", path, headers, body: JSON.stringify(body), idleTimeoutMs: answerTimeoutMs });
+      return call({ method: "POST", path, headers, body: JSON.stringify(body), idleTimeoutMs: responseTimeoutMs });
     },
   });
 }
@@ -151,16 +159,16 @@ function withAddressChangeHint(error: AppError): AppError {
 }
 
 /** Explains that Ctrl-C does not cancel a write request that was already sent. */
-function explainInterruptedWrite(error: AppError, { method, path }: HttpCall, name: string): AppError {
+function explainInterruptedWrite(error: AppError, { method, path }: NodeHttpRequest, name: string): AppError {
   if (error.code !== "interrupted" || method === "GET" || path.includes("dryRun=true")) return error;
   return appError("interrupted", `no longer waiting; if ${name} has got the request, it goes on with it`, {
     hint: `cctl status ${name}`,
   });
 }
 
-type Credentials = NonNullable<Parameters<typeof openConnection>[0]["credentials"]>;
+type Credentials = NonNullable<Parameters<typeof openNodeConnection>[0]["credentials"]>;
 
-async function readCredentials(context: Context): Promise<Result<Credentials, AppError>> {
+async function readCredentials(context: CctlContext): Promise<Result<Credentials, AppError>> {
   const { store } = context;
   const certificate = await store.readText("certificate");
   if (!certificate.ok) return certificate;
@@ -179,7 +187,7 @@ async function readCredentials(context: Context): Promise<Result<Credentials, Ap
  * Checks the client certificate's expiry locally, because a node that rejects an expired certificate looks like a dead
  * node.
  */
-function checkCertificateExpiry(context: Context, pem: string): Result<void, AppError> {
+function checkCertificateExpiry(context: CctlContext, pem: string): Result<void, AppError> {
   let expiresAtMs: number;
   try {
     expiresAtMs = Date.parse(new X509Certificate(pem).validTo);
@@ -201,10 +209,10 @@ function checkCertificateExpiry(context: Context, pem: string): Result<void, App
 }
 
 function parseResponse(
-  context: Context,
+  context: CctlContext,
   nodeName: string,
   response: { status: number; headers: ReadonlyMap<string, string>; body: string },
-): Result<ApiAnswer, AppError> {
+): Result<ApiResponse, AppError> {
   let json: unknown;
   try {
     json = response.body === "" ? undefined : JSON.parse(response.body);
@@ -213,10 +221,11 @@ function parseResponse(
       return fail("protocol", `${nodeName} answered something that is no JSON`);
     }
   }
-  const named = response.body.includes("cctl ") ? answerWithOwnName(json, nodeName) : json;
+  const named = response.body.includes("cctl ") ? insertNodeNameInResponse(json, nodeName) : json;
   if (response.status < 300) return ok({ ...response, json: context.output === "text" ? named : json });
-  if (context.output === "json" && response.body !== "") context.io.out(`${jsonPrintable(response.body.trimEnd())}\n`);
-  const error = refusal(nodeName, response.status, named);
+  if (context.output === "json" && response.body !== "")
+    context.io.out(`${escapeControlCharsInJson(response.body.trimEnd())}\n`);
+  const error = errorFromResponse(nodeName, response.status, named);
   const reason = typeof json === "object" && json !== null && "reason" in json ? json.reason : undefined;
   if (reason !== "certificate-expired" && reason !== "ca-expired") return { ok: false, error };
   // The certificate is valid by the local clock, or the request would not have been sent. So one of the two clocks is
@@ -227,22 +236,22 @@ function parseResponse(
 }
 
 /** Converts an error response to an AppError with the node's name, its message, each refused change and any hints. */
-export function refusal(nodeName: string, status: number, json: unknown): AppError {
+export function errorFromResponse(nodeName: string, status: number, json: unknown): AppError {
   const body: Partial<ErrorBody> = typeof json === "object" && json !== null ? json : {};
   const code = status === 401 || status === 403 ? "not-authorised" : (body.reason ?? `http-${status}`);
   const problems = (body.problems ?? []).map((finding: Finding) => formatFinding(finding));
   const fields = (body.refused?.fields ?? []).map(
     ({ path, old, new: wanted, class: kind, hint }) =>
-      `${printable(path)}: ${formatFieldValue(old)} → ${formatFieldValue(wanted)} (${kind})${hint === undefined ? "" : `\n  hint: ${printable(hint)}`}`,
+      `${escapeControlChars(path)}: ${formatFieldValue(old)} → ${formatFieldValue(wanted)} (${kind})${hint === undefined ? "" : `\n  hint: ${escapeControlChars(hint)}`}`,
   );
   const removed = (body.refused?.removed ?? []).map(
-    ({ path, hint }) => `${printable(path)}: is gone\n  hint: ${printable(hint)}`,
+    ({ path, hint }) => `${escapeControlChars(path)}: is gone\n  hint: ${escapeControlChars(hint)}`,
   );
   const differing = (body.differences ?? []).map(({ message, diff = "" }) =>
-    [message, ...diff.split("\n").filter((line) => line !== "")].map((line) => printable(line)).join("\n    "),
+    [message, ...diff.split("\n").filter((line) => line !== "")].map((line) => escapeControlChars(line)).join("\n    "),
   );
   const details = [...problems, ...fields, ...removed, ...differing].flatMap((text) => text.split("\n"));
-  if (body.operation !== undefined) details.push(`operation: ${printable(body.operation)}`);
+  if (body.operation !== undefined) details.push(`operation: ${escapeControlChars(body.operation)}`);
   return appError(
     code,
     `${nodeName}: ${indentMessage(body.error ?? `it answers ${status}, and gives no reason`)}`,
@@ -252,7 +261,7 @@ export function refusal(nodeName: string, status: number, json: unknown): AppErr
 
 /** Indents the continuation lines of a node's message, which may span several lines (such as the end of a journal). */
 function indentMessage(text: string): string {
-  return printable(text, "line-feeds").replaceAll("\n", "\n  ");
+  return escapeControlChars(text, "line-feeds").replaceAll("\n", "\n  ");
 }
 
 function formatFieldValue(value: unknown): string {

@@ -2,14 +2,20 @@
 import type { ApplyAnswer, OperationsAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { type Operation, isOver } from "../../state/model.ts";
-import { printAnswer, printValue } from "./answers.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import { type Client, clientFor } from "./client.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
-import { isYes } from "./fingerprint.ts";
-import { type Answered, judge, lostForMs, retryEveryMs, runConfirm } from "./follow.ts";
-import { printable } from "../output/printable.ts";
+import { type Operation, isOperationFinished } from "../../state/model.ts";
+import { printResponse, printJsonOrYaml } from "./answers.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { type NodeClient, createNodeClient } from "./client.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { isYesReply } from "./fingerprint.ts";
+import {
+  type WriteOutcome,
+  operationToResult,
+  reconnectTimeoutMs,
+  reconnectIntervalMs,
+  sendConfirmWithProgress,
+} from "./follow.ts";
+import { escapeControlChars } from "../output/printable.ts";
 
 export const confirmCommands: readonly CctlCommand[] = [
   {
@@ -31,12 +37,12 @@ export const confirmCommands: readonly CctlCommand[] = [
 const pathOf = (id: string, verb: "confirm" | "cancel"): string => `/v1/operations/${encodeURIComponent(id)}/${verb}`;
 
 interface PendingChange {
-  readonly client: Client;
+  readonly client: NodeClient;
   readonly id: string;
 }
 
 /** Returns the ID of the operation awaiting confirmation, or undefined if there is none. A node has at most one. */
-async function findPendingOperationId(client: Client): Promise<Result<string | undefined, AppError>> {
+async function findPendingOperationId(client: NodeClient): Promise<Result<string | undefined, AppError>> {
   const answer = await client.get("/v1/operations");
   if (!answer.ok) return answer;
   const { operations } = answer.value.json as OperationsAnswer;
@@ -44,11 +50,11 @@ async function findPendingOperationId(client: Client): Promise<Result<string | u
 }
 
 async function findPendingChange(
-  context: Context,
-  { positionals }: Arguments,
+  context: CctlContext,
+  { positionals }: ParsedArguments,
 ): Promise<Result<PendingChange, AppError>> {
   const [node = "", operationId] = positionals;
-  const client = await clientFor(context, node);
+  const client = await createNodeClient(context, node);
   if (!client.ok) return client;
   if (operationId !== undefined) return ok({ client: client.value, id: operationId });
   const pending = await findPendingOperationId(client.value);
@@ -62,35 +68,39 @@ async function findPendingChange(
  * Fails if a change is awaiting confirmation. A plan compares against the recorded document, but the node is running
  * the pending one. Reporting `unchanged` would mislead an operator who applies the old document to get it back.
  */
-export async function refuseWhileWaiting(client: Client): Promise<Result<void, AppError>> {
+export async function refuseIfChangePending(client: NodeClient): Promise<Result<void, AppError>> {
   const pending = await findPendingOperationId(client);
   if (!pending.ok) return pending;
   const id = pending.value;
   if (id === undefined) return ok(undefined);
-  return fail("busy", `${client.label} runs a change that waits to be confirmed, operation ${printable(id)}`, {
-    hint: `cctl cancel ${client.name} ${printable(id)} takes it back, cctl confirm ${client.name} ${printable(id)} keeps it`,
+  return fail("busy", `${client.label} runs a change that waits to be confirmed, operation ${escapeControlChars(id)}`, {
+    hint: `cctl cancel ${client.name} ${escapeControlChars(id)} takes it back, cctl confirm ${client.name} ${escapeControlChars(id)} keeps it`,
   });
 }
 
-async function confirm(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function confirm(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const pending = await findPendingChange(context, args);
-  return pending.ok ? keep(context, pending.value) : pending;
+  return pending.ok ? confirmPendingChange(context, pending.value) : pending;
 }
 
 /**
  * Confirms a pending change. Every request opens a new connection, so success proves that the node is reachable after
  * the change.
  */
-export async function keep(context: Context, { client, id }: PendingChange): Promise<Result<number, AppError>> {
-  const confirmed = await runConfirm(context, client, id, () => client.post(pathOf(id, "confirm"), {}));
+export async function confirmPendingChange(
+  context: CctlContext,
+  { client, id }: PendingChange,
+): Promise<Result<number, AppError>> {
+  const confirmed = await sendConfirmWithProgress(context, client, id, () => client.post(pathOf(id, "confirm"), {}));
   if (!confirmed.ok) return confirmed;
   const answer = confirmed.value;
   if (context.output !== "text") {
-    printValue(context, answer ?? { operation: id });
+    printJsonOrYaml(context, answer ?? { operation: id });
     return ok(exitStatus.done);
   }
   const restarted = answer?.restarted ?? [];
-  const restartSummary = restarted.length === 0 ? "nothing restarted" : `restarted ${printable(restarted.join(", "))}`;
+  const restartSummary =
+    restarted.length === 0 ? "nothing restarted" : `restarted ${escapeControlChars(restarted.join(", "))}`;
   context.io.out(`kept: ${restartSummary}\n`);
   if (isApiOff(answer)) context.io.out(`the API of ${client.label} is off now: only its console is left\n`);
   return ok(exitStatus.done);
@@ -99,7 +109,7 @@ export async function keep(context: Context, { client, id }: PendingChange): Pro
 const isApiOff = (answer: ApplyAnswer | undefined): boolean =>
   answer?.fields.some(({ path, new: wanted }) => path === "api.enabled" && wanted === false) === true;
 
-async function cancel(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function cancel(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const pending = await findPendingChange(context, args);
   if (!pending.ok) return pending;
   const { client, id } = pending.value;
@@ -108,17 +118,20 @@ async function cancel(context: Context, args: Arguments): Promise<Result<number,
     if (ask === undefined) {
       return fail("declined", "nobody is here to agree, so nothing was done", { hint: "--yes agrees beforehand" });
     }
-    if (!isYes(await ask(`take back operation ${printable(id)} of ${client.label}? [y/N] `))) {
+    if (!isYesReply(await ask(`take back operation ${escapeControlChars(id)} of ${client.label}? [y/N] `))) {
       return fail("declined", "nothing was done");
     }
   }
-  return takeBack(context, pending.value);
+  return rollBackPendingChange(context, pending.value);
 }
 
-export async function takeBack(context: Context, { client, id }: PendingChange): Promise<Result<number, AppError>> {
+export async function rollBackPendingChange(
+  context: CctlContext,
+  { client, id }: PendingChange,
+): Promise<Result<number, AppError>> {
   const answer = await client.post(pathOf(id, "cancel"), {});
   if (!answer.ok) return answer;
-  printAnswer(context, answer.value, () => "taken back: everything is as before\n");
+  printResponse(context, answer.value, () => "taken back: everything is as before\n");
   return ok(exitStatus.done);
 }
 
@@ -126,17 +139,17 @@ export async function takeBack(context: Context, { client, id }: PendingChange):
  * Handles an apply that awaits confirmation. Prints how to confirm it and, on a terminal, prompts the operator once the
  * node has responded over a new connection. `within` is the confirmation timeout as requested.
  */
-export async function askToKeep(
-  context: Context,
+export async function promptToKeepChange(
+  context: CctlContext,
   pending: PendingChange & { readonly node: string; readonly answer: ApplyAnswer; readonly within: string },
 ): Promise<Result<number, AppError>> {
   const { client, id, node, answer, within } = pending;
   const isNewCa = answer.fields.some(({ path }) => path.startsWith("api.operatorCA"));
   const dirFlag = isNewCa ? " --dir FOLDER" : "";
-  const confirmCommand = `cctl${dirFlag} confirm ${node} ${printable(id)}`;
+  const confirmCommand = `cctl${dirFlag} confirm ${node} ${escapeControlChars(id)}`;
   const print = context.output === "text" ? context.io.out : context.io.err;
   print(
-    `made on ${client.label}; in ${printable(within)} it is taken back, unless it is confirmed: ${confirmCommand}\n`,
+    `made on ${client.label}; in ${escapeControlChars(within)} it is taken back, unless it is confirmed: ${confirmCommand}\n`,
   );
   if (isNewCa) print("FOLDER is a store with the new CA and a certificate of it: the old ones can't confirm it\n");
   const { ask } = context.io;
@@ -157,34 +170,34 @@ export async function askToKeep(
       hint,
     });
   }
-  if (isYes(await ask(`${client.label} answers over a new connection. Keep the change? [y/N] `))) {
-    return keep(context, pending);
+  if (isYesReply(await ask(`${client.label} answers over a new connection. Keep the change? [y/N] `))) {
+    return confirmPendingChange(context, pending);
   }
   if (context.io.signal.aborted) return interruptedError;
-  const rolledBack = await takeBack(context, pending);
+  const rolledBack = await rollBackPendingChange(context, pending);
   return rolledBack.ok ? fail("declined", "the change was not kept") : rolledBack;
 }
 
 /** Polls an apply whose response was lost, until its operation awaits confirmation or has finished. */
-export async function settledOperation(
-  context: Context,
-  client: Client,
+export async function waitUntilPendingOrFinished(
+  context: CctlContext,
+  client: NodeClient,
   id: string,
 ): Promise<Result<Operation, AppError>> {
-  const untilMs = context.clock.monotonicMs() + lostForMs;
+  const untilMs = context.clock.monotonicMs() + reconnectTimeoutMs;
   for (;;) {
     const answer = await client.get(`/v1/operations/${encodeURIComponent(id)}`);
     if (!answer.ok && (answer.error.code !== "unreachable" || context.clock.monotonicMs() > untilMs)) return answer;
     const operation = answer.ok ? (answer.value.json as Operation) : undefined;
     if (operation?.phase === "awaiting-confirmation") return ok(operation);
-    if (operation !== undefined && isOver(operation.phase)) return judge(operation);
-    await context.clock.sleep(retryEveryMs, context.io.signal);
+    if (operation !== undefined && isOperationFinished(operation.phase)) return operationToResult(operation);
+    await context.clock.sleep(reconnectIntervalMs, context.io.signal);
     if (context.io.signal.aborted) return fail("interrupted", `no longer watching; operation ${id} goes on`);
   }
 }
 
-export function waitingIn(
-  outcome: Answered,
+export function pendingChangeFromOutcome(
+  outcome: WriteOutcome,
   plan: ApplyAnswer,
 ): { readonly id: string; readonly answer: ApplyAnswer } | undefined {
   const status = "awaiting-confirmation";

@@ -1,41 +1,41 @@
 /** Has the operator compare a node's fingerprint with the one on its console before cctl sends it anything. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { formatAddress } from "../../lib/core/node-address.ts";
+import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import { connectTimeoutMs } from "./client.ts";
-import { openConnection } from "../../lib/client/connection.ts";
-import type { Context } from "../cli/context.ts";
-import type { Target } from "../store/pins.ts";
-import { printable } from "../output/printable.ts";
+import { openNodeConnection } from "../../lib/client/connection.ts";
+import type { CctlContext } from "../cli/context.ts";
+import type { ResolvedNode } from "../store/pins.ts";
+import { escapeControlChars } from "../output/printable.ts";
 
 /**
  * Returns the node's fingerprint, prompting the operator to verify it if necessary. No data is sent over the
  * connection. A fingerprint in `known` identifies a trusted node at any address, so it needs no prompt.
  */
-export async function learnFingerprint(
-  context: Context,
-  { address, pinned }: Target,
+export async function obtainVerifiedFingerprint(
+  context: CctlContext,
+  { address, pinned }: ResolvedNode,
   expected: string | undefined,
   known: readonly string[] = [],
 ): Promise<Result<string, AppError>> {
   if (expected !== undefined) return ok(expected);
   const { ask } = context.io;
   if (ask === undefined && known.length === 0) return noTerminalError();
-  const opened = await openConnection({ address, timeoutMs: connectTimeoutMs, signal: context.io.signal });
+  const opened = await openNodeConnection({ address, timeoutMs: connectTimeoutMs, signal: context.io.signal });
   if (!opened.ok) return opened;
   opened.value.close();
   const { fingerprint } = opened.value;
   if (known.includes(fingerprint)) return ok(fingerprint);
   if (ask === undefined) return noTerminalError();
-  context.io.err(`${formatAddress(address)} shows the fingerprint\n\n  ${fingerprint}\n\n`);
+  context.io.err(`${formatNodeAddress(address)} shows the fingerprint\n\n  ${fingerprint}\n\n`);
   if (pinned !== undefined && pinned.fingerprint !== fingerprint) {
-    const previousName = printable(pinned.name ?? "the node at this address");
+    const previousName = escapeControlChars(pinned.name ?? "the node at this address");
     context.io.err(
       `That is ANOTHER one than ${previousName} had: it was reset or reinstalled, or somebody else answers.\n`,
     );
   }
   const answer = await ask("Does its console show the same? [y/N] ");
-  if (isYes(answer)) return ok(fingerprint);
+  if (isYesReply(answer)) return ok(fingerprint);
   return fail("wrong-peer", "the fingerprint was not confirmed, so nothing was sent", {
     hint: "if it differs, somebody else answers at this address",
   });
@@ -46,4 +46,4 @@ const noTerminalError = (): Result<never, AppError> =>
     hint: "give --fingerprint SHA256:… as the node's console shows it",
   });
 
-export const isYes = (answer: string | undefined): boolean => /^y(es)?$/i.test(answer?.trim() ?? "");
+export const isYesReply = (answer: string | undefined): boolean => /^y(es)?$/i.test(answer?.trim() ?? "");

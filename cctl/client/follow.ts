@@ -1,23 +1,23 @@
 /** Follows an operation until it finishes, across API restarts and node reboots. */
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { type Operation, isOver } from "../../state/model.ts";
+import { type Operation, isOperationFinished } from "../../state/model.ts";
 import type { ApplyAnswer, OperationsAnswer } from "../../api/wire.ts";
-import type { ApiAnswer, Client } from "./client.ts";
-import type { Context } from "../cli/context.ts";
-import { printable } from "../output/printable.ts";
-import { lostForMs, retryEveryMs, silentForMs } from "./read-stream.ts";
+import type { ApiResponse, NodeClient } from "./client.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { reconnectTimeoutMs, reconnectIntervalMs, streamIdleTimeoutMs } from "./read-stream.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
-export { lostForMs, retryEveryMs };
+export { reconnectTimeoutMs, reconnectIntervalMs };
 
 /** Follows an operation until it finishes. Returns an error with the reason if it failed or was rolled back. */
 export async function followOperation(
-  context: Context,
-  client: Client,
+  context: CctlContext,
+  client: NodeClient,
   id: string,
 ): Promise<Result<Operation, AppError>> {
-  return followAs(context, client, id, {
+  return followOperationUntilGone(context, client, id, {
     name: `operation ${id}`,
     hint: `cctl operations ${client.name} ${id} --follow`,
   });
@@ -27,9 +27,9 @@ export async function followOperation(
  * Follows an operation that may disappear before it finishes. Following stops early when the `gone` callback returns a
  * value.
  */
-export async function followAs<Gone = never>(
-  context: Context,
-  client: Client,
+export async function followOperationUntilGone<Gone = never>(
+  context: CctlContext,
+  client: NodeClient,
   id: string,
   options: {
     /** The operation's name in messages. */
@@ -39,7 +39,7 @@ export async function followAs<Gone = never>(
     readonly gone?: (last: Operation | undefined, streamed: Result<unknown, AppError>) => Gone | undefined;
   },
 ): Promise<Result<Operation | Gone, AppError>> {
-  const show = progress(context);
+  const show = createProgressLine(context);
   let last: Operation | undefined;
   let lostAtMs: number | undefined;
   const path = `/v1/operations/${encodeURIComponent(id)}?follow=true&heartbeat=true`;
@@ -50,12 +50,12 @@ export async function followAs<Gone = never>(
       if (operation === undefined) hasHeartbeats = true;
       else [last, hasLines] = [operation, true];
       lostAtMs = undefined;
-      show(describe(last));
+      show(formatOperationProgress(last));
     };
-    const streamed = await client.stream(path, onLine, silentForMs);
-    if (last !== undefined && isOver(last.phase)) {
+    const streamed = await client.stream(path, onLine, streamIdleTimeoutMs);
+    if (last !== undefined && isOperationFinished(last.phase)) {
       show(undefined);
-      return judge(last);
+      return operationToResult(last);
     }
     const gone = options.gone?.(last, streamed);
     if (gone !== undefined) {
@@ -68,14 +68,18 @@ export async function followAs<Gone = never>(
     }
     const nowMs = context.clock.monotonicMs();
     lostAtMs ??= nowMs;
-    if (!streamed.ok && nowMs - lostAtMs > lostForMs) {
+    if (!streamed.ok && nowMs - lostAtMs > reconnectTimeoutMs) {
       show(undefined);
       return fail("unreachable", `${options.name} can't be followed any more`, { cause: streamed.error });
     }
     // Nodes of the first release send no heartbeat and are silent during a long step, so reconnect without reporting
     // them as unreachable.
-    show(streamed.ok || (hasLines && !hasHeartbeats) ? describe(last) : `waiting for ${client.label} to answer again`);
-    await context.clock.sleep(retryEveryMs, context.io.signal);
+    show(
+      streamed.ok || (hasLines && !hasHeartbeats)
+        ? formatOperationProgress(last)
+        : `waiting for ${client.label} to answer again`,
+    );
+    await context.clock.sleep(reconnectIntervalMs, context.io.signal);
     if (context.io.signal.aborted) {
       show(undefined);
       const { hint } = options;
@@ -84,26 +88,26 @@ export async function followAs<Gone = never>(
   }
 }
 
-export type Answered =
-  | { readonly kind: "answer"; readonly answer: ApiAnswer }
+export type WriteOutcome =
+  | { readonly kind: "answer"; readonly answer: ApiResponse }
   /** The response was lost, so the outcome comes from the operation record. That operation has not failed. */
   | { readonly kind: "operation"; readonly operation: Operation };
 
 /** Sends a write request that responds only on completion, and shows the running operation's progress meanwhile. */
-export async function runWrite(
-  context: Context,
-  client: Client,
+export async function sendWriteWithProgress(
+  context: CctlContext,
+  client: NodeClient,
   {
     kind,
     write,
     follow = followOperation,
   }: {
     readonly kind: Operation["kind"];
-    readonly write: () => Promise<Result<ApiAnswer, AppError>>;
+    readonly write: () => Promise<Result<ApiResponse, AppError>>;
     /** Follows the operation until it has an outcome, if the response was lost. */
     readonly follow?: typeof followOperation;
   },
-): Promise<Result<Answered, AppError>> {
+): Promise<Result<WriteOutcome, AppError>> {
   const before = await listOperations(client);
   if (!before.ok) return before;
   const stop = new AbortController();
@@ -133,11 +137,11 @@ export async function runWrite(
  * Confirms a pending operation and shows its progress until the API responds. Returns undefined if the response was
  * lost but the operation succeeded.
  */
-export async function runConfirm(
-  context: Context,
-  client: Client,
+export async function sendConfirmWithProgress(
+  context: CctlContext,
+  client: NodeClient,
   id: string,
-  confirm: () => Promise<Result<ApiAnswer, AppError>>,
+  confirm: () => Promise<Result<ApiResponse, AppError>>,
 ): Promise<Result<ApplyAnswer | undefined, AppError>> {
   const stop = new AbortController();
   const progressDone = showRunningOperation(context, client, "apply", stop.signal);
@@ -150,23 +154,23 @@ export async function runConfirm(
   return followed.ok ? ok(undefined) : followed;
 }
 
-export async function listOperations(client: Client): Promise<Result<readonly Operation[], AppError>> {
+export async function listOperations(client: NodeClient): Promise<Result<readonly Operation[], AppError>> {
   const answer = await client.get("/v1/operations");
   return answer.ok ? ok((answer.value.json as OperationsAnswer).operations) : answer;
 }
 
-const interruptedError = (client: Client, kind: Operation["kind"]): Result<never, AppError> =>
+const interruptedError = (client: NodeClient, kind: Operation["kind"]): Result<never, AppError> =>
   fail("interrupted", `no longer watching; if ${client.label} has begun the ${kind} it goes on`, {
     hint: `cctl operations ${client.name} shows it, and cctl operations ${client.name} ID --follow goes on watching`,
   });
 
 /** Lists a node's operations after a lost response, and retries because the node may be unreachable for a while. */
 async function listOperationsWithRetry(
-  context: Context,
-  client: Client,
+  context: CctlContext,
+  client: NodeClient,
 ): Promise<Result<readonly Operation[], AppError>> {
-  const untilMs = context.clock.monotonicMs() + lostForMs;
-  const show = progress(context);
+  const untilMs = context.clock.monotonicMs() + reconnectTimeoutMs;
+  const show = createProgressLine(context);
   for (;;) {
     const listed = await listOperations(client);
     const isLost = !listed.ok && listed.error.code === "unreachable";
@@ -175,7 +179,7 @@ async function listOperationsWithRetry(
       return listed;
     }
     show(`the answer was lost; waiting for ${client.label} to say what came of it`);
-    await context.clock.sleep(retryEveryMs, context.io.signal);
+    await context.clock.sleep(reconnectIntervalMs, context.io.signal);
   }
 }
 
@@ -184,20 +188,22 @@ async function listOperationsWithRetry(
  * reports them.
  */
 async function showRunningOperation(
-  context: Context,
-  client: Client,
+  context: CctlContext,
+  client: NodeClient,
   kind: Operation["kind"],
   signal: AbortSignal,
 ): Promise<void> {
   if (!isInteractive(context)) return;
-  const show = progress(context);
+  const show = createProgressLine(context);
   for (;;) {
-    await context.clock.sleep(retryEveryMs, signal);
+    await context.clock.sleep(reconnectIntervalMs, signal);
     if (signal.aborted) break;
     const operations = await listOperations(client);
     if (!operations.ok) continue;
-    const running = operations.value.find((operation) => operation.kind === kind && !isOver(operation.phase));
-    if (running !== undefined) show(describe(running));
+    const running = operations.value.find(
+      (operation) => operation.kind === kind && !isOperationFinished(operation.phase),
+    );
+    if (running !== undefined) show(formatOperationProgress(running));
   }
   show(undefined);
 }
@@ -207,7 +213,7 @@ export function parseOperation(line: string): Operation | undefined {
   return typeof value === "object" && value !== null && "phase" in value ? (value as Operation) : undefined;
 }
 
-export function judge(operation: Operation): Result<Operation, AppError> {
+export function operationToResult(operation: Operation): Result<Operation, AppError> {
   if (operation.phase === "succeeded") return ok(operation);
   const outcome = operation.phase === "rolled-back" ? "failed and was undone" : operation.phase;
   const error = appError(
@@ -217,7 +223,7 @@ export function judge(operation: Operation): Result<Operation, AppError> {
   return { ok: false, error };
 }
 
-export function describe(operation: Operation | undefined): string {
+export function formatOperationProgress(operation: Operation | undefined): string {
   if (operation === undefined) return "waiting for the operation";
   const done = operation.steps.filter(({ state }) => state === "done" || state === "skipped").length;
   const running = operation.steps.find(({ state }) => state === "running");
@@ -226,16 +232,18 @@ export function describe(operation: Operation | undefined): string {
   return `${operation.kind}${count}: ${activity}`;
 }
 
-const isInteractive = (context: Context): boolean => context.io.ask !== undefined && context.output === "text";
+const isInteractive = (context: CctlContext): boolean => context.io.ask !== undefined && context.output === "text";
 
 /** Returns a function that redraws a single progress line, on a terminal only. Passing undefined clears the line. */
-export function progress(context: Context): (text: string | undefined) => void {
+export function createProgressLine(context: CctlContext): (text: string | undefined) => void {
   if (!isInteractive(context)) return () => undefined;
   const startedAtMs = context.clock.monotonicMs();
   return (text) => {
     const seconds = Math.round((context.clock.monotonicMs() - startedAtMs) / 1000);
     const line =
-      text === undefined ? "" : printable(`${seconds}s  ${text}`).slice(0, Math.max(20, context.io.columns - 1));
+      text === undefined
+        ? ""
+        : escapeControlChars(`${seconds}s  ${text}`).slice(0, Math.max(20, context.io.columns - 1));
     context.io.err(`\r\u001b[K${line}`);
   };
 }

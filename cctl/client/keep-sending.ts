@@ -2,23 +2,23 @@
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import type { Client } from "./client.ts";
-import type { Context } from "../cli/context.ts";
-import { lostForMs, progress, retryEveryMs } from "./follow.ts";
+import type { NodeClient } from "./client.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { reconnectTimeoutMs, createProgressLine, reconnectIntervalMs } from "./follow.ts";
 
-export type OnTaken = (bytes: number, leftBytes: number) => void;
+export type UploadProgressCallback = (bytes: number, leftBytes: number) => void;
 
 /**
  * Calls `send` until the upload completes; `send` must query the node for the missing data and upload only that.
  * Returns the number of bytes the node accepted.
  */
-export async function keepSending(
-  context: Context,
-  client: Client,
-  send: (onProgress: OnTaken) => Promise<Result<void, AppError>>,
+export async function uploadWithResume(
+  context: CctlContext,
+  client: NodeClient,
+  send: (onProgress: UploadProgressCallback) => Promise<Result<void, AppError>>,
 ): Promise<Result<number, AppError>> {
   const { clock, io } = context;
-  const show = progress(context);
+  const show = createProgressLine(context);
   let sentBytes = 0;
   let lastProgressAtMs = clock.monotonicMs();
   for (;;) {
@@ -27,10 +27,11 @@ export async function keepSending(
       lastProgressAtMs = clock.monotonicMs();
       show(`sending to ${client.label}: ${formatSize(sentBytes)} of ${formatSize(sentBytes + remainingBytes)}`);
     });
-    const isLost = !sent.ok && sent.error.code === "unreachable" && clock.monotonicMs() - lastProgressAtMs <= lostForMs;
+    const isLost =
+      !sent.ok && sent.error.code === "unreachable" && clock.monotonicMs() - lastProgressAtMs <= reconnectTimeoutMs;
     if (isLost) {
       show(`waiting for ${client.label} to answer again`);
-      await clock.sleep(retryEveryMs, io.signal);
+      await clock.sleep(reconnectIntervalMs, io.signal);
       if (!io.signal.aborted) continue;
     }
     show(undefined);

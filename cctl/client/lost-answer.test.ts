@@ -3,15 +3,15 @@ import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
 import type { Operation } from "../../state/model.ts";
 import { runCctl } from "../../test/support/run-cctl.ts";
 import {
-  applying,
-  type Enrolled,
-  enrollScripted,
-  operation,
-  paths,
-  plan,
-  requesterWith,
+  scriptSuccessfulApply,
+  type EnrolledScriptedNode,
+  enrollScriptedNode,
+  sampleApplyOperation,
+  listReceivedRequests,
+  sampleApplyPlan,
+  sampleOperatorRequester,
 } from "../../test/support/scripted-apply.ts";
-import type { Received, Scripted, ScriptedNode } from "../../test/support/scripted-node.ts";
+import type { ReceivedRequest, ScriptedResponse, ScriptedNode } from "../../test/support/scripted-node.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -19,8 +19,8 @@ setDefaultTimeout(120_000);
 let node: ScriptedNode | undefined;
 afterEach(() => node?.close());
 
-async function enrollNode(respond: (request: Received) => Scripted): Promise<Enrolled> {
-  const enrollment = await enrollScripted(respond);
+async function enrollNode(respond: (request: ReceivedRequest) => ScriptedResponse): Promise<EnrolledScriptedNode> {
+  const enrollment = await enrollScriptedNode(respond);
   node = enrollment.node;
   return enrollment;
 }
@@ -28,8 +28,9 @@ async function enrollNode(respond: (request: Received) => Scripted): Promise<Enr
 test("reports success when the response is lost but the operation succeeded", async () => {
   let isApplied = false;
   const { host } = await enrollNode((request) => {
-    if (request.path === "/v1/operations") return { body: { operations: isApplied ? [operation("running")] : [] } };
-    if (request.path !== "/v1/config") return applying([operation("succeeded")])(request);
+    if (request.path === "/v1/operations")
+      return { body: { operations: isApplied ? [sampleApplyOperation("running")] : [] } };
+    if (request.path !== "/v1/config") return scriptSuccessfulApply([sampleApplyOperation("succeeded")])(request);
     isApplied = true;
     return { body: "", breaksOff: true };
   });
@@ -42,11 +43,11 @@ test("reports success when the response is lost but the operation succeeded", as
 test("does not mistake another operator's apply for its own after a lost response", async () => {
   let isLost = false;
   let phase: Operation["phase"] = "succeeded";
-  const otherOperator = requesterWith("SHA256:another");
+  const otherOperator = sampleOperatorRequester("SHA256:another");
   const { host, node: peer } = await enrollNode((request) => {
-    const theirs = operation(phase, { id: "theirs", requester: otherOperator });
+    const theirs = sampleApplyOperation(phase, { id: "theirs", requester: otherOperator });
     if (request.path === "/v1/operations") return { body: { operations: isLost ? [theirs] : [] } };
-    if (request.path !== "/v1/config") return applying([theirs])(request);
+    if (request.path !== "/v1/config") return scriptSuccessfulApply([theirs])(request);
     isLost = true;
     return { body: "", breaksOff: true };
   });
@@ -59,7 +60,7 @@ test("does not mistake another operator's apply for its own after a lost respons
     answers: ["y", "y"],
   });
   expect(kept.status).toBe(3);
-  expect(paths(peer).filter((line) => line.endsWith("/confirm"))).toEqual([]);
+  expect(listReceivedRequests(peer).filter((line) => line.endsWith("/confirm"))).toEqual([]);
 });
 
 test("keeps querying for the outcome while the node is temporarily unreachable", async () => {
@@ -74,8 +75,9 @@ test("keeps querying for the outcome while the node is temporarily unreachable",
       failuresLeft -= 1;
       return { body: "", breaksOff: true };
     }
-    if (request.path === "/v1/operations") return { body: { operations: isApplied ? [operation("running")] : [] } };
-    return applying([operation("succeeded")])(request);
+    if (request.path === "/v1/operations")
+      return { body: { operations: isApplied ? [sampleApplyOperation("running")] : [] } };
+    return scriptSuccessfulApply([sampleApplyOperation("succeeded")])(request);
   });
   const result = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"]);
   expect([result.status, result.err, failuresLeft]).toEqual([
@@ -87,7 +89,7 @@ test("keeps querying for the outcome while the node is temporarily unreachable",
 
 test("fails when the response is lost and no operation was started", async () => {
   const { host } = await enrollNode((request) =>
-    request.path === "/v1/config" ? { body: "", breaksOff: true } : applying([])(request),
+    request.path === "/v1/config" ? { body: "", breaksOff: true } : scriptSuccessfulApply([])(request),
   );
   expect((await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"])).status).toBe(3);
 });
@@ -95,15 +97,17 @@ test("fails when the response is lost and no operation was started", async () =>
 test("can still confirm a change whose response was lost during the k0s restart", async () => {
   let isChangeApplied = false;
   const { host, node: peer } = await enrollNode((request) => {
-    const running = operation(isChangeApplied ? "awaiting-confirmation" : "running");
+    const running = sampleApplyOperation(isChangeApplied ? "awaiting-confirmation" : "running");
     if (request.path === "/v1/operations") return { body: { operations: isChangeApplied ? [running] : [] } };
     if (request.path === "/v1/operations/op1") return { body: running };
-    if (request.path.endsWith("/confirm")) return { body: plan };
-    if (request.path !== "/v1/config") return applying([])(request);
+    if (request.path.endsWith("/confirm")) return { body: sampleApplyPlan };
+    if (request.path !== "/v1/config") return scriptSuccessfulApply([])(request);
     isChangeApplied = true;
     return { body: "", breaksOff: true };
   });
   const argv = ["apply", "node1", "-f", "/n.yaml", "--confirm-within", "2m"];
   expect((await runCctl(host, argv, { answers: ["y", "y"] })).status).toBe(0);
-  expect(paths(peer).findLast((line) => line.startsWith("POST"))).toBe("POST /v1/operations/op1/confirm");
+  expect(listReceivedRequests(peer).findLast((line) => line.startsWith("POST"))).toBe(
+    "POST /v1/operations/op1/confirm",
+  );
 });

@@ -1,18 +1,24 @@
 /** Chooses a node's local name after its fingerprint has been verified. A name never makes a fingerprint trusted. */
-import { openConnection } from "../../lib/client/connection.ts";
+import { openNodeConnection } from "../../lib/client/connection.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
-import { formatAddress } from "../../lib/core/node-address.ts";
+import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import type { Result } from "../../lib/core/result.ts";
-import type { Context } from "../cli/context.ts";
-import { NAME_WANTED, type PinnedNode, type Target, isCalled, isName } from "../store/pins.ts";
-import { printable } from "../output/printable.ts";
+import type { CctlContext } from "../cli/context.ts";
+import {
+  LOCAL_NODE_NAME_RULE,
+  type PinnedNode,
+  type ResolvedNode,
+  nodeHasName,
+  isValidLocalNodeName,
+} from "../store/pins.ts";
+import { escapeControlChars } from "../output/printable.ts";
 
 const PROBE_TIMEOUT_MS = 3_000;
 
-export interface Newcomer {
+export interface NodeToPin {
   /** The node as the operator typed it: an address, or the name it had before. */
   readonly typed: string;
-  readonly target: Target;
+  readonly target: ResolvedNode;
   readonly fingerprint: string;
   /** The value of `--name`. */
   readonly chosen: string | undefined;
@@ -24,15 +30,18 @@ export interface Newcomer {
  * Pins the node's fingerprint in the cctl store and returns its local name. Reports on standard error any entry or name
  * that this replaces.
  */
-export async function pinWithName(context: Context, node: Newcomer): Promise<Result<string | undefined, AppError>> {
+export async function pinAndNameNode(
+  context: CctlContext,
+  node: NodeToPin,
+): Promise<Result<string | undefined, AppError>> {
   const { store, clock } = context;
   const { fingerprint, target } = node;
   const known = await store.nodes();
   if (!known.ok) return known;
-  const address = formatAddress(target.address);
+  const address = formatNodeAddress(target.address);
   const previousPin = target.pinned;
   const chosen =
-    node.chosen ?? (previousPin !== undefined && isCalled(previousPin, node.typed) ? previousPin.name : undefined);
+    node.chosen ?? (previousPin !== undefined && nodeHasName(previousPin, node.typed) ? previousPin.name : undefined);
   const sameNodePins = known.value.filter((each) => each.fingerprint === fingerprint);
   const desiredName = chosen ?? node.suggested ?? (sameNodePins.length > 0 ? undefined : previousPin?.name);
   const nameHolders = known.value.filter(
@@ -47,7 +56,7 @@ export async function pinWithName(context: Context, node: Newcomer): Promise<Res
   const pinned = await store.pin({ address, fingerprint, ...(name === undefined ? {} : { name }) }, clock);
   if (!pinned.ok) return pinned;
 
-  const note = (text: string): void => context.io.err(`cctl: note: ${printable(text)}\n`);
+  const note = (text: string): void => context.io.err(`cctl: note: ${escapeControlChars(text)}\n`);
   if (previousPin?.name !== undefined && previousPin.fingerprint !== fingerprint) {
     note(
       previousPin.name === pinned.value
@@ -62,8 +71,10 @@ export async function pinWithName(context: Context, node: Newcomer): Promise<Res
       note(`it is known at ${other} too; if it has left that address: cctl forget ${other}`);
   }
   // The first release accepted any name, so this only warns about a name that `cctl rename` would refuse.
-  if (node.chosen !== undefined && !isName(node.chosen)) {
-    note(`'${node.chosen}' is hard to use as a name: wanted ${NAME_WANTED}; cctl rename ${address} NAME gives it one`);
+  if (node.chosen !== undefined && !isValidLocalNodeName(node.chosen)) {
+    note(
+      `'${node.chosen}' is hard to use as a name: wanted ${LOCAL_NODE_NAME_RULE}; cctl rename ${address} NAME gives it one`,
+    );
   }
   if (liveHolder !== undefined) {
     note(
@@ -83,13 +94,13 @@ export async function pinWithName(context: Context, node: Newcomer): Promise<Res
  * Returns the first node that still presents its pinned fingerprint. Such a node was not reinstalled; it merely shares
  * a host name with the new one.
  */
-async function findLiveNode({ store, io }: Context, nodes: readonly PinnedNode[]): Promise<PinnedNode | undefined> {
+async function findLiveNode({ store, io }: CctlContext, nodes: readonly PinnedNode[]): Promise<PinnedNode | undefined> {
   for (const node of nodes) {
     const target = await store.resolve(node.address);
     if (!target.ok) continue;
     const { fingerprint } = node;
     const options = { address: target.value.address, fingerprint, timeoutMs: PROBE_TIMEOUT_MS, signal: io.signal };
-    const opened = await openConnection(options);
+    const opened = await openNodeConnection(options);
     if (opened.ok) opened.value.close();
     if (opened.ok || io.signal.aborted) return node;
   }

@@ -1,8 +1,8 @@
 /** Tests that messages name a node only once, and that suggested commands can be pasted as they are. */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { knowingOne } from "../../test/support/one-node.ts";
-import { answerWithOwnName, withOwnName } from "./own-name.ts";
-import { saidOf } from "../store/pins.ts";
+import { setUpCctlWithScriptedNode } from "../../test/support/one-node.ts";
+import { insertNodeNameInResponse, insertNodeName } from "./own-name.ts";
+import { stripNodeNameFromError } from "../store/pins.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -21,7 +21,7 @@ test("replaces NODE with the node's name in hints, but not in JSON, YAML or jour
     level: "info",
     message: WITH_PLACEHOLDER,
   };
-  using site = await knowingOne(({ path }) => {
+  using site = await setUpCctlWithScriptedNode(({ path }) => {
     if (path.startsWith("/v1/health"))
       return { body: { status: "ok", verdict: "degraded", problems: [WITH_PLACEHOLDER] } };
     return path === "/v1/disks" ? { status: 409, body: { error: WITH_PLACEHOLDER } } : { body: line };
@@ -33,12 +33,14 @@ test("replaces NODE with the node's name in hints, but not in JSON, YAML or jour
 });
 
 test("does not insert the name into a document or into a command meant for another node", () => {
-  expect(answerWithOwnName({ document: `# ${WITH_PLACEHOLDER}`, plan: { hint: WITH_PLACEHOLDER } }, "n1")).toEqual({
+  expect(
+    insertNodeNameInResponse({ document: `# ${WITH_PLACEHOLDER}`, plan: { hint: WITH_PLACEHOLDER } }, "n1"),
+  ).toEqual({
     document: `# ${WITH_PLACEHOLDER}`,
     plan: { hint: WITH_NAME },
   });
   const other = "`cctl free-member CONTROLLER`, restart k0s on that controller (`cctl restart NODE k0scontroller`)";
-  expect(withOwnName(`${other}, and \`cctl retry\` here`, "n1")).toBe(`${other}, and \`cctl retry n1\` here`);
+  expect(insertNodeName(`${other}, and \`cctl retry\` here`, "n1")).toBe(`${other}, and \`cctl retry n1\` here`);
 });
 
 test.each([
@@ -48,7 +50,7 @@ test.each([
   ["apply (a:1)", "apply op1 failed", "apply op1 failed"],
   ["n1 (a:1)", "n10: not for you", "n10: not for you"],
 ])("removes the repeated node name: label %s, message %s", (label, message, expected) => {
-  expect(saidOf(label, { code: "x", message }).message).toBe(expected);
+  expect(stripNodeNameFromError(label, { code: "x", message }).message).toBe(expected);
 });
 
 test.each([
@@ -57,7 +59,7 @@ test.each([
 ])("ca rotate asks for a document only if the node has none: %j", async (configFields, hint) => {
   const config = { state: "unconfigured", ...configFields };
   const body = { operations: [], bootstrapped: false, management: { claimedBy: "x" }, health: { checks: [] }, config };
-  using site = await knowingOne(() => ({ body }));
+  using site = await setUpCctlWithScriptedNode(() => ({ body }));
   await site.cctl("--dir /new pki init");
   expect((await site.cctl("ca rotate --to /new -y")).err).toContain(hint);
 });

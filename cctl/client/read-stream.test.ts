@@ -1,14 +1,14 @@
 /** Tests the stream reader against the real API routes, over a connection that each test can drop at any line. */
 import { describe, expect, test } from "bun:test";
 import { createApi } from "../../supervisor/server/app.ts";
-import { localCaller } from "../../supervisor/server/caller.ts";
+import { createLocalCaller } from "../../supervisor/server/caller.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
-import { asked } from "../../test/support/asked.ts";
+import { createRequestHead } from "../../test/support/asked.ts";
 import { fakeApi } from "../../test/support/fake-api.ts";
 import { fakeJournal } from "../../test/support/fake-journal.ts";
-import type { Client } from "./client.ts";
-import { readStream, silentForMs, type StreamOrder } from "./read-stream.ts";
+import type { NodeClient } from "./client.ts";
+import { readResumableStream, streamIdleTimeoutMs, type StreamRequest } from "./read-stream.ts";
 
 const OK_RESPONSE = ok({ status: 200, headers: new Map<string, string>(), body: "", json: undefined });
 
@@ -20,12 +20,12 @@ async function createFlakyNode(dropAfterLines: number, onDrop: () => void = () =
   const journal = fakeJournal();
   const api = await fakeApi({ programs: { journalctl: journal.journalctl } });
   const stop = new AbortController();
-  const caller = localCaller("local");
-  const stream: Client["stream"] = async (path, onLine) => {
+  const caller = createLocalCaller("local");
+  const stream: NodeClient["stream"] = async (path, onLine) => {
     const gone = new AbortController();
     const unread = () => Promise.reject(new Error("no body"));
     const wire = { caller, recheck: () => caller, address: "", connection: 1, readBody: unread, readBytes: unread };
-    const { body } = await createApi(api.services).handle(asked("GET", path), {
+    const { body } = await createApi(api.services).handle(createRequestHead("GET", path), {
       ...wire,
       signal: () => gone.signal,
     });
@@ -42,13 +42,13 @@ async function createFlakyNode(dropAfterLines: number, onDrop: () => void = () =
     return OK_RESPONSE;
   };
   /** Reads until the stream ends or `maxLines` lines have arrived. */
-  async function read(request: Omit<StreamOrder, "onLine">, maxLines = Infinity): Promise<readonly string[]> {
+  async function read(request: Omit<StreamRequest, "onLine">, maxLines = Infinity): Promise<readonly string[]> {
     const messages: string[] = [];
     const onLine = (line: string): void => {
       if (messages.push((JSON.parse(line) as { message: string }).message) === maxLines) stop.abort();
     };
     const reading = { client: { label: "n1", stream }, clock: api.fake.clock, signal: stop.signal };
-    const result = await readStream(reading, { ...request, onLine });
+    const result = await readResumableStream(reading, { ...request, onLine });
     expect(result.ok ? "done" : result.error.code).toBe(maxLines === Infinity ? "done" : "interrupted");
     return messages;
   }
@@ -95,7 +95,7 @@ describe.each(["/v1/logs", "/v1/events"] as const)("%s", (path) => {
     for (const query of ["", "&heartbeat=true"]) {
       const gone = new AbortController();
       const following = call("GET", `${path}?follow=true${query}`, { signal: gone.signal });
-      const untilMs = fake.clock.monotonicMs() + silentForMs;
+      const untilMs = fake.clock.monotonicMs() + streamIdleTimeoutMs;
       while (fake.clock.monotonicMs() < untilMs) await Bun.sleep(1);
       gone.abort();
       const marks = (await following).text.match(/"mark"/g) ?? [];
@@ -117,17 +117,17 @@ test("following the current boot across a reboot includes the last lines of the 
 describe("unreachable or older nodes", () => {
   async function readFromScriptedNode(
     respond: (path: string, count: number) => readonly string[] | string,
-    request: Partial<StreamOrder>,
+    request: Partial<StreamRequest>,
   ) {
     const events: string[] = [];
     let count = 0;
-    const stream: Client["stream"] = async (path, onLine) => {
+    const stream: NodeClient["stream"] = async (path, onLine) => {
       const lines = respond(path, (count += 1));
       if (typeof lines === "string") return fail(lines, lines);
       lines.forEach((line) => onLine(line));
       return OK_RESPONSE;
     };
-    const result = await readStream(
+    const result = await readResumableStream(
       { client: { label: "n1", stream }, clock: (await fakeApi()).fake.clock, signal: new AbortController().signal },
       {
         path: "/v1/logs",

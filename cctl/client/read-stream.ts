@@ -7,23 +7,23 @@ import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Clock } from "../../lib/core/ports.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import type { Client } from "./client.ts";
-import { saidOf } from "../store/pins.ts";
+import type { NodeClient } from "./client.ts";
+import { stripNodeNameFromError } from "../store/pins.ts";
 
 /** How long cctl waits for an unreachable node to come back. This covers a reboot with slow firmware checks. */
-export const lostForMs = 900_000;
+export const reconnectTimeoutMs = 900_000;
 /** How long to wait for an unreachable node when not following. This covers an API restart, but not a reboot. */
 const NON_FOLLOW_RECONNECT_TIMEOUT_MS = 10_000;
-export const retryEveryMs = 2_000;
+export const reconnectIntervalMs = 2_000;
 /** A restarted API is back almost at once, so the first retries come sooner. */
 const FIRST_RETRY_MS = 250;
 /**
  * How long a stream may be silent before the node counts as unreachable. A node sends a heartbeat every 5 s, except
  * while it waits up to 20 s for its journal.
  */
-export const silentForMs = 30_000;
+export const streamIdleTimeoutMs = 30_000;
 
-export interface StreamOrder {
+export interface StreamRequest {
   readonly path: "/v1/logs" | "/v1/events" | "/v1/audit";
   /** The route's query parameters, without `follow` and `heartbeat`. */
   readonly query: Readonly<Record<string, string>>;
@@ -35,7 +35,7 @@ export interface StreamOrder {
 }
 
 interface ReaderContext {
-  readonly client: Pick<Client, "stream" | "label">;
+  readonly client: Pick<NodeClient, "stream" | "label">;
   readonly clock: Pick<Clock, "sleep" | "monotonicMs">;
   /** The signal that the client was created with. Aborting it ends the read with the code `interrupted`. */
   readonly signal: AbortSignal;
@@ -51,7 +51,10 @@ const PERMANENT_ERROR_CODES = ["not-authorised", "wrong-peer", "protocol", "inva
  * Reads a log, event or audit stream, and reconnects where it left off. Fails at once if the first connection fails;
  * only a node that has responded is waited for.
  */
-export async function readStream(reader: ReaderContext, request: StreamOrder): Promise<Result<void, AppError>> {
+export async function readResumableStream(
+  reader: ReaderContext,
+  request: StreamRequest,
+): Promise<Result<void, AppError>> {
   const { client, clock, signal } = reader;
   const progress: Progress = { isCaughtUp: false };
   let isLost = false;
@@ -73,7 +76,7 @@ export async function readStream(reader: ReaderContext, request: StreamOrder): P
       continue;
     }
     if (part.kind === "closed" && request.isFollowing) {
-      await clock.sleep(retryEveryMs, signal);
+      await clock.sleep(reconnectIntervalMs, signal);
       continue;
     }
     const error =
@@ -85,13 +88,13 @@ export async function readStream(reader: ReaderContext, request: StreamOrder): P
     const stalledMs = clock.monotonicMs() - stalledSinceMs;
     if (!request.isFollowing && stalledMs > NON_FOLLOW_RECONNECT_TIMEOUT_MS)
       return err(incompleteOutputError("unreachable", error));
-    if (stalledMs > lostForMs) {
-      const cause = saidOf(client.label, error);
-      return fail("unreachable", `${client.label} has not answered for ${lostForMs / 60_000} min`, { cause });
+    if (stalledMs > reconnectTimeoutMs) {
+      const cause = stripNodeNameFromError(client.label, error);
+      return fail("unreachable", `${client.label} has not answered for ${reconnectTimeoutMs / 60_000} min`, { cause });
     }
     if (!isLost) request.onContact?.(error);
     isLost = true;
-    await clock.sleep(Math.min(retryEveryMs, FIRST_RETRY_MS + stalledMs / 4), signal);
+    await clock.sleep(Math.min(reconnectIntervalMs, FIRST_RETRY_MS + stalledMs / 4), signal);
   }
 }
 
@@ -118,7 +121,7 @@ type ConnectionOutcome =
 
 async function readOneConnection(
   client: ReaderContext["client"],
-  request: StreamOrder,
+  request: StreamRequest,
   progress: Progress,
   onActivity: (hasAdvanced: boolean) => void,
 ): Promise<ConnectionOutcome> {
@@ -135,7 +138,11 @@ async function readOneConnection(
     if (mark === undefined) request.onLine(line);
     else last = mark;
   };
-  const response = await client.stream(pathOf(request, buildResumeQuery(request, progress)), onLine, silentForMs);
+  const response = await client.stream(
+    pathOf(request, buildResumeQuery(request, progress)),
+    onLine,
+    streamIdleTimeoutMs,
+  );
   if (last === "end") return { kind: "ended" };
   if (!response.ok) return { kind: last === undefined ? "unanswered" : "cut", error: response.error };
   return last === undefined ? { kind: "unmarked", lines: unmarked } : { kind: "closed" };
@@ -145,7 +152,7 @@ async function readOneConnection(
  * Builds the query for the next connection. `since` and `lines` only select the start; after that, the last position
  * replaces them.
  */
-function buildResumeQuery({ query }: StreamOrder, { after, isCaughtUp }: Progress): StreamOrder["query"] {
+function buildResumeQuery({ query }: StreamRequest, { after, isCaughtUp }: Progress): StreamRequest["query"] {
   const { since: _since, lines: _lines, limit: _limit, ...filters } = query;
   return {
     ...(after === undefined ? query : { ...filters, after }),
@@ -154,13 +161,13 @@ function buildResumeQuery({ query }: StreamOrder, { after, isCaughtUp }: Progres
   };
 }
 
-const pathOf = ({ path }: StreamOrder, query: StreamOrder["query"]): string =>
+const pathOf = ({ path }: StreamRequest, query: StreamRequest["query"]): string =>
   `${path}?${new URLSearchParams(query).toString()}`;
 
 /** Reads from a first-release node, which can be followed only for as long as one connection lasts. */
 async function readFromFirstReleaseNode(
   client: ReaderContext["client"],
-  request: StreamOrder,
+  request: StreamRequest,
   { lines }: { readonly lines: readonly string[] },
 ): Promise<Result<void, AppError>> {
   const unsupportedParam = Object.keys(request.query).find((name) => !FIRST_RELEASE_QUERY_PARAMS.includes(name));

@@ -2,8 +2,13 @@
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { fakeHost, type FakeHost } from "../../test/support/fake-host.ts";
 import { runCctl } from "../../test/support/run-cctl.ts";
-import { enrollScripted, paths, plan } from "../../test/support/scripted-apply.ts";
-import { type Received, type Scripted, type ScriptedNode, scriptedNode } from "../../test/support/scripted-node.ts";
+import { enrollScriptedNode, listReceivedRequests, sampleApplyPlan } from "../../test/support/scripted-apply.ts";
+import {
+  type ReceivedRequest,
+  type ScriptedResponse,
+  type ScriptedNode,
+  startScriptedNode,
+} from "../../test/support/scripted-node.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -12,7 +17,7 @@ const document = `role: controller
 cluster: { name: harbour, endpoint: 10.0.0.10 }
 ha: { enabled: true, virtualIP: 10.0.0.10/24, authPassFrom: { file: /etc/corium/secrets/vrrp } }
 `;
-const unknownField: Scripted = {
+const unknownField: ScriptedResponse = {
   status: 400,
   body: {
     error: "the body is not what this route takes; see problems",
@@ -31,10 +36,10 @@ describe("enroll", () => {
   const claimed = { body: { enrolled: true, operatorCA: "SHA256:x" } };
 
   async function setUpUnclaimedNode(
-    respond: (request: Received) => Scripted,
+    respond: (request: ReceivedRequest) => ScriptedResponse,
     files: Readonly<Record<string, string>> = {},
   ) {
-    const peer = (node = await scriptedNode(respond));
+    const peer = (node = await startScriptedNode(respond));
     const host = fakeHost({ nowMs: Date.now(), files: { "/site/n.yaml": document, ...files } });
     await runCctl(host, ["pki", "init"]);
     const argv = ["enroll", peer.address, "--config", "/site/n.yaml", "--code", "C", "--fingerprint", peer.fingerprint];
@@ -71,7 +76,8 @@ describe("enroll", () => {
   });
 
   test("claims an older node without secrets, unless one was passed with --secret", async () => {
-    const olderRelease = ({ body }: Received): Scripted => (body.includes('"secrets"') ? unknownField : claimed);
+    const olderRelease = ({ body }: ReceivedRequest): ScriptedResponse =>
+      body.includes('"secrets"') ? unknownField : claimed;
     const { peer, host, argv } = await setUpUnclaimedNode(olderRelease, { "/site/secrets/vrrp": "harbour1" });
     const result = await runCctl(host, [...argv, "--yes"]);
     expect([result.status, secretsOf(peer)]).toEqual([0, [{ vrrp: "harbour1" }, undefined]]);
@@ -102,8 +108,8 @@ describe("enroll", () => {
 });
 
 describe("apply", () => {
-  const enrollNode = async (respond: (request: Received) => Scripted): Promise<FakeHost> => {
-    const enrollment = await enrollScripted(respond);
+  const enrollNode = async (respond: (request: ReceivedRequest) => ScriptedResponse): Promise<FakeHost> => {
+    const enrollment = await enrollScriptedNode(respond);
     node = enrollment.node;
     enrollment.host.put("/site/n.yaml", document);
     enrollment.host.put("/site/secrets/vrrp", "harbour1");
@@ -112,9 +118,9 @@ describe("apply", () => {
   const nodeMissingSecrets = (missing: readonly string[]) =>
     (({ path }) => {
       if (path === "/v1/operations") return { body: { operations: [] } };
-      if (path === "/v1/config?dryRun=true") return { body: { ...plan, missingSecrets: missing } };
-      return { body: { ...plan, status: "applied", secrets: ["vrrp"] } };
-    }) satisfies (request: Received) => Scripted;
+      if (path === "/v1/config?dryRun=true") return { body: { ...sampleApplyPlan, missingSecrets: missing } };
+      return { body: { ...sampleApplyPlan, status: "applied", secrets: ["vrrp"] } };
+    }) satisfies (request: ReceivedRequest) => ScriptedResponse;
 
   test("after confirmation, sends missing secrets with a second dry run and with the document", async () => {
     const host = await enrollNode(nodeMissingSecrets(["vrrp"]));
@@ -149,16 +155,18 @@ describe("apply", () => {
     const host = await enrollNode(nodeMissingSecrets([]));
     const argv = ["apply", "node1", "--secret", "vrrp=/site/secrets/vrrp", "--secret", "b=/site/secrets/vrrp"];
     expect((await runCctl(host, argv, { answers: ["n"] })).status).toBe(1);
-    expect(node && paths(node)).not.toContain("POST /v1/config");
+    expect(node && listReceivedRequests(node)).not.toContain("POST /v1/config");
     const result = await runCctl(host, argv, { answers: ["y"] });
     expect(result.out).toBe("taken: vrrp, b; the node goes on with it\n");
     expect(node && bodies(node, "/v1/config")).toEqual([{ secrets: { vrrp: "harbour1", b: "harbour1" } }]);
   });
 
   test("reports that an older node does not support secrets before asking for confirmation", async () => {
-    const host = await enrollNode(({ body }) => (body.includes('"secrets"') ? unknownField : { body: plan }));
+    const host = await enrollNode(({ body }) =>
+      body.includes('"secrets"') ? unknownField : { body: sampleApplyPlan },
+    );
     const result = await runCctl(host, ["apply", "node1", "-f", "/site/n.yaml", "--secret", "vrrp=/site/secrets/vrrp"]);
     expect(result.err).toContain("runs a release that takes no secrets");
-    expect(node && paths(node)).not.toContain("POST /v1/config");
+    expect(node && listReceivedRequests(node)).not.toContain("POST /v1/config");
   });
 });

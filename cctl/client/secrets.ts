@@ -4,47 +4,47 @@
  */
 import { join } from "node:path";
 import {
-  BESIDE_DOCUMENT,
+  SECRETS_SUBDIRECTORY_NAME,
   isSecretName,
   MAX_SECRET_BYTES,
-  NAME_WORDS,
-  secretPath,
-  secretProblem,
+  SECRET_NAME_RULE_TEXT,
+  secretFilePath,
+  validateSecretFile,
 } from "../../config/secret-files.ts";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { ErrorBody } from "../../api/wire.ts";
-import type { Arguments, FlagSpec } from "../cli/arguments.ts";
-import type { Context } from "../cli/context.ts";
+import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
+import type { CctlContext } from "../cli/context.ts";
 import type { DocumentFile } from "../cli/document-file.ts";
-import { isYes } from "./fingerprint.ts";
+import { isYesReply } from "./fingerprint.ts";
 
-export type Secrets = Readonly<Record<string, string>>;
+export type SecretsByName = Readonly<Record<string, string>>;
 
 export const secretFlag: FlagSpec = {
   name: "secret",
   value: "NAME=FILE",
-  help: `the content of FILE becomes ${secretPath("NAME")} on the node; once for each secret`,
+  help: `the content of FILE becomes ${secretFilePath("NAME")} on the node; once for each secret`,
   isRepeatable: true,
 };
 
 /** Reads the files passed as `--secret NAME=FILE`. If `document` is given, it must reference each secret. */
-export async function givenSecrets(
-  context: Context,
-  args: Arguments,
+export async function readSecretFlags(
+  context: CctlContext,
+  args: ParsedArguments,
   document?: DocumentFile,
-): Promise<Result<Secrets, AppError>> {
+): Promise<Result<SecretsByName, AppError>> {
   const secrets = new Map<string, string>();
   for (const value of args.repeated?.get("secret") ?? []) {
     const equals = value.indexOf("=");
     const name = value.slice(0, Math.max(equals, 0));
     // The error must not echo the value, because it may be the secret itself.
     if (equals === -1) return fail("usage", "--secret wants NAME=FILE: a name, and a file that holds the secret");
-    if (!isSecretName(name)) return fail("usage", `--secret NAME=FILE: NAME is ${NAME_WORDS}`);
+    if (!isSecretName(name)) return fail("usage", `--secret NAME=FILE: NAME is ${SECRET_NAME_RULE_TEXT}`);
     if (secrets.has(name)) return fail("usage", `--secret ${name} is given twice`);
     const unreferenced = document === undefined ? undefined : unreferencedSecretError(name, document);
     if (unreferenced !== undefined) return { ok: false, error: unreferenced };
-    const text = await readSecret(context, name, value.slice(equals + 1), `--secret ${name}=FILE`);
+    const text = await readSecretFileToSend(context, name, value.slice(equals + 1), `--secret ${name}=FILE`);
     if (!text.ok) return text;
     secrets.set(name, text.value);
   }
@@ -56,15 +56,15 @@ export async function givenSecrets(
  * manifest may reference it.
  */
 function unreferencedSecretError(name: string, { text, secretFiles }: DocumentFile): AppError | undefined {
-  if (secretFiles.some((file) => file.name === name) || text.includes(secretPath(name))) return undefined;
+  if (secretFiles.some((file) => file.name === name) || text.includes(secretFilePath(name))) return undefined;
   const names = secretFiles.map((file) => file.name).join(", ");
-  return appError("usage", `the document does not name ${secretPath(name)}, so --secret ${name} would do nothing`, {
+  return appError("usage", `the document does not name ${secretFilePath(name)}, so --secret ${name} would do nothing`, {
     hint: names === "" ? "it names no file there" : `it names ${names}`,
   });
 }
 
-export async function readSecret(
-  { files }: Context,
+export async function readSecretFileToSend(
+  { files }: CctlContext,
   name: string,
   file: string,
   label: string,
@@ -80,7 +80,7 @@ export async function readSecret(
     return fail("secret", `${label}: ${reason}; nothing was sent`, { hint: "FILE holds the secret, and is not it" });
   }
   if (read.value.includes("\uFFFD")) return fail("secret", `${label}: the file is not text; nothing was sent`);
-  const problem = secretProblem(name, read.value);
+  const problem = validateSecretFile(name, read.value);
   return problem === undefined
     ? ok(read.value)
     : { ok: false, error: { ...problem, message: `${problem.message}; nothing was sent` } };
@@ -90,12 +90,12 @@ export async function readSecret(
  * Collects the secrets to send with a claim. `isAskedFor` is true if any was passed with `--secret`; the claim must
  * then not go ahead without them.
  */
-export async function newNodeSecrets(
-  context: Context,
-  args: Arguments,
+export async function collectEnrollmentSecrets(
+  context: CctlContext,
+  args: ParsedArguments,
   document: DocumentFile | undefined,
-): Promise<Result<{ readonly all: Secrets; readonly isAskedFor: boolean }, AppError>> {
-  const explicit = await givenSecrets(context, args, document);
+): Promise<Result<{ readonly all: SecretsByName; readonly isAskedFor: boolean }, AppError>> {
+  const explicit = await readSecretFlags(context, args, document);
   if (!explicit.ok) return explicit;
   const isAskedFor = Object.keys(explicit.value).length > 0;
   if (document === undefined) return ok({ all: explicit.value, isAskedFor });
@@ -104,7 +104,7 @@ export async function newNodeSecrets(
     ({ name, field }) => !Object.hasOwn(explicit.value, name) && !field.startsWith("api."),
   );
   const names = required.map(({ name }) => name);
-  const adjacent = await secretsBeside(context, document, names);
+  const adjacent = await collectSecretsNextToDocument(context, document, names);
   return adjacent.ok ? ok({ all: { ...explicit.value, ...adjacent.value }, isAskedFor }) : adjacent;
 }
 
@@ -112,11 +112,11 @@ export async function newNodeSecrets(
  * Reads the named secrets from `secrets/` next to the document, if the operator agrees to send them. Warns about those
  * that are not there.
  */
-export async function secretsBeside(
-  context: Context,
+export async function collectSecretsNextToDocument(
+  context: CctlContext,
   document: DocumentFile,
   names: readonly string[],
-): Promise<Result<Secrets, AppError>> {
+): Promise<Result<SecretsByName, AppError>> {
   const { io, files, isAgreed } = context;
   const found: string[] = [];
   for (const name of names) {
@@ -125,12 +125,12 @@ export async function secretsBeside(
     if (stats?.ok === true && stats.value !== null) found.push(name);
     else {
       io.err(
-        `cctl: warning: the document wants ${secretPath(name)}, which is not on the node\n  hint: --secret ${name}=FILE gives it, or ${BESIDE_DOCUMENT}/${name} beside the document\n`,
+        `cctl: warning: the document wants ${secretFilePath(name)}, which is not on the node\n  hint: --secret ${name}=FILE gives it, or ${SECRETS_SUBDIRECTORY_NAME}/${name} beside the document\n`,
       );
     }
   }
   if (found.length === 0) return ok({});
-  const pathList = found.map((name) => `${BESIDE_DOCUMENT}/${name}`).join(", ");
+  const pathList = found.map((name) => `${SECRETS_SUBDIRECTORY_NAME}/${name}`).join(", ");
   if (!isAgreed) {
     if (io.ask === undefined) {
       io.err(
@@ -138,15 +138,15 @@ export async function secretsBeside(
       );
       return ok({});
     }
-    if (!isYes(await io.ask(`The document wants ${pathList}, found beside it. Send along? [y/N] `))) return ok({});
+    if (!isYesReply(await io.ask(`The document wants ${pathList}, found beside it. Send along? [y/N] `))) return ok({});
   }
   const secrets: Record<string, string> = {};
   for (const name of found) {
-    const text = await readSecret(
+    const text = await readSecretFileToSend(
       context,
       name,
       adjacentSecretPath(document.folder ?? "", name),
-      `${BESIDE_DOCUMENT}/${name}`,
+      `${SECRETS_SUBDIRECTORY_NAME}/${name}`,
     );
     if (!text.ok) return text;
     secrets[name] = text.value;
@@ -154,14 +154,15 @@ export async function secretsBeside(
   return ok(secrets);
 }
 
-const adjacentSecretPath = (directory: string, name: string): string => join(directory, BESIDE_DOCUMENT, name);
+const adjacentSecretPath = (directory: string, name: string): string =>
+  join(directory, SECRETS_SUBDIRECTORY_NAME, name);
 
 /** Detects the error response of an older release that does not know the `secrets` request field. */
-export const takesNoSecrets = ({ reason, problems = [] }: Partial<ErrorBody>): boolean =>
+export const isSecretsUnsupportedResponse = ({ reason, problems = [] }: Partial<ErrorBody>): boolean =>
   reason === "invalid-body" &&
   problems.some(({ code, message }) => code === "unrecognized_keys" && message.includes('"secrets"'));
 
-export const tooOldForSecrets = (nodeLabel: string): AppError =>
+export const secretsUnsupportedError = (nodeLabel: string): AppError =>
   appError("old-node", `${nodeLabel} runs a release that takes no secrets`, {
     hint: "nothing was changed; install a newer one on it, or write the secret into the document (token instead of tokenFrom)",
   });
@@ -170,7 +171,7 @@ export const tooOldForSecrets = (nodeLabel: string): AppError =>
  * Replaces an older node's "unrecognized key" error for `secrets` with a clearer one. Other errors are returned
  * unchanged.
  */
-export const asTooOld = (error: AppError, nodeLabel: string): AppError =>
+export const explainIfSecretsUnsupported = (error: AppError, nodeLabel: string): AppError =>
   error.code === "invalid-body" && (error.details ?? []).some((line) => line.includes('unrecognized key: "secrets"'))
-    ? tooOldForSecrets(nodeLabel)
+    ? secretsUnsupportedError(nodeLabel)
     : error;

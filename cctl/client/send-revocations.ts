@@ -2,14 +2,20 @@
  * Delivers certificate revocations that a node missed while it was unreachable, before any other request that an admin
  * of this cctl store makes to it.
  */
-import { REVOKE_PATH, type RevokeAnswer, type RevokeBody } from "../../api/revocation.ts";
-import { type AppError, fail, inOneLine } from "../../lib/core/app-error.ts";
+import { REVOKE_CERTIFICATES_ROUTE, type RevokeAnswer, type RevokeCertificatesBody } from "../../api/revocation.ts";
+import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import type { Context } from "../cli/context.ts";
-import { printable } from "../output/printable.ts";
-import { labelOf, type PinnedNode, saidOf } from "../store/pins.ts";
-import { readLedger, updateLedger } from "../store/revocation-ledger.ts";
-import { type Entry, revokedIn, unheardBy, whoseText, withHeard } from "../store/revocation-model.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { formatNodeLabel, type PinnedNode, stripNodeNameFromError } from "../store/pins.ts";
+import { readCertificateLedger, updateCertificateLedger } from "../store/revocation-ledger.ts";
+import {
+  type CertificateLedgerEntry,
+  listRevokedCertificates,
+  revocationsMissedByNode,
+  formatCertificateHolders,
+  withRevocationsDelivered,
+} from "../store/revocation-model.ts";
 
 interface PostClient {
   readonly post: (path: string, body: unknown) => Promise<Result<{ readonly json: unknown }, AppError>>;
@@ -19,18 +25,18 @@ interface PostClient {
  * Creates a client that skips the version skew check, so that no node misses a revocation for being too old or too new
  * for this cctl.
  */
-export type Reach = (context: Context) => Promise<Result<PostClient, AppError>>;
+export type RevocationClientFactory = (context: CctlContext) => Promise<Result<PostClient, AppError>>;
 
 /** Sends revoked certificates to a node. Prints nothing and does not update the cctl store. */
-export async function tell(
-  context: Context,
-  connect: Reach,
-  entries: readonly Entry[],
+export async function sendRevocations(
+  context: CctlContext,
+  connect: RevocationClientFactory,
+  entries: readonly CertificateLedgerEntry[],
 ): Promise<Result<RevokeAnswer, AppError>> {
   const client = await connect({ ...context, output: "text", io: { ...context.io, err: () => undefined } });
   if (!client.ok) return client;
-  const body: RevokeBody = { certificates: entries.map(({ issuer, serial }) => ({ issuer, serial })) };
-  const response = await client.value.post(REVOKE_PATH, body);
+  const body: RevokeCertificatesBody = { certificates: entries.map(({ issuer, serial }) => ({ issuer, serial })) };
+  const response = await client.value.post(REVOKE_CERTIFICATES_ROUTE, body);
   if (response.ok) return ok(response.value.json as RevokeAnswer);
   if (response.error.code !== "http-404") return response;
   return fail("too-old", "its release takes no revocations", {
@@ -46,14 +52,14 @@ const ERRORS_REPORTED_BY_NEXT_REQUEST = ["not-authorised", "wrong-peer"];
  * unreachable, the hook's error replaces the request's, so the user does not wait for two timeouts. Other failures are
  * only warnings.
  */
-export function catchingUp(
-  context: Context,
+export function createRevocationSyncHook(
+  context: CctlContext,
   node: PinnedNode,
-  connect: Reach,
+  connect: RevocationClientFactory,
 ): (path: string) => Promise<Result<void, AppError>> {
   let once: Promise<Result<void, AppError>> | undefined;
   return async (path) => {
-    if (path === REVOKE_PATH) return ok(undefined);
+    if (path === REVOKE_CERTIFICATES_ROUTE) return ok(undefined);
     const result = await (once ??= sendMissedRevocations(context, node, connect));
     if (!result.ok) once = undefined;
     return result;
@@ -61,28 +67,34 @@ export function catchingUp(
 }
 
 async function sendMissedRevocations(
-  context: Context,
+  context: CctlContext,
   node: PinnedNode,
-  connect: Reach,
+  connect: RevocationClientFactory,
 ): Promise<Result<void, AppError>> {
   const report = (text: string): Result<void, AppError> => {
-    context.io.err(`cctl: ${printable(text)}\n`);
+    context.io.err(`cctl: ${escapeControlChars(text)}\n`);
     return ok(undefined);
   };
-  const ledger = await readLedger(context.store);
-  if (!ledger.ok) return report(`warning: ${inOneLine(ledger.error)}`);
-  const missed = unheardBy(ledger.value, node.fingerprint);
+  const ledger = await readCertificateLedger(context.store);
+  if (!ledger.ok) return report(`warning: ${formatErrorOnOneLine(ledger.error)}`);
+  const missed = revocationsMissedByNode(ledger.value, node.fingerprint);
   if (missed.length === 0) return ok(undefined);
-  const [label, holders, all] = [node.name ?? node.address, whoseText(missed), revokedIn(ledger.value)];
-  const sent = await tell(context, connect, all);
+  const [label, holders, all] = [
+    node.name ?? node.address,
+    formatCertificateHolders(missed),
+    listRevokedCertificates(ledger.value),
+  ];
+  const sent = await sendRevocations(context, connect, all);
   if (!sent.ok) {
     if (["unreachable", "interrupted"].includes(sent.error.code)) return sent;
     if (ERRORS_REPORTED_BY_NEXT_REQUEST.includes(sent.error.code)) return ok(undefined);
-    const reason = inOneLine(saidOf(labelOf(node), sent.error));
+    const reason = formatErrorOnOneLine(stripNodeNameFromError(formatNodeLabel(node), sent.error));
     return report(`warning: ${label} has not heard that these are revoked: ${holders}; ${reason}`);
   }
   if (sent.value.added > 0) report(`${label} has now heard that these are revoked: ${holders}`);
   if (!sent.value.kept) return ok(undefined);
-  const recorded = await updateLedger(context, (now) => withHeard(now, all, [node.fingerprint]));
-  return recorded.ok ? recorded : report(`warning: ${inOneLine(recorded.error)}`);
+  const recorded = await updateCertificateLedger(context, (now) =>
+    withRevocationsDelivered(now, all, [node.fingerprint]),
+  );
+  return recorded.ok ? recorded : report(`warning: ${formatErrorOnOneLine(recorded.error)}`);
 }

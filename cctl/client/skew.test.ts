@@ -1,9 +1,11 @@
 import { expect, test } from "bun:test";
-import { skewOf } from "./skew.ts";
+import { findVersionSkewError } from "./skew.ts";
 
 test("the skew error names both versions and the cctl version to use", () => {
-  expect(skewOf("1.4.0", "1.6.0")?.message).toBe("this cctl is 1.4.0, the node runs 1.6.0: too far apart to change it");
-  expect(skewOf("1.4.0", "1.6.0")?.hint).toContain("use a cctl of 1.6");
+  expect(findVersionSkewError("1.4.0", "1.6.0")?.message).toBe(
+    "this cctl is 1.4.0, the node runs 1.6.0: too far apart to change it",
+  );
+  expect(findVersionSkewError("1.4.0", "1.6.0")?.hint).toContain("use a cctl of 1.6");
 });
 
 test.each([
@@ -17,5 +19,5 @@ test.each([
   ["1.4.0", undefined, true],
   ["1.4.0", "\u001b[2J", true],
 ] as const)("cctl %s may change a node of version %j: %p", (own, node, isAllowed) => {
-  expect(skewOf(own, node) === undefined).toBe(isAllowed);
+  expect(findVersionSkewError(own, node) === undefined).toBe(isAllowed);
 });

@@ -5,7 +5,7 @@ import { type AppError, appError } from "../../lib/core/app-error.ts";
  * Returns an error unless cctl and the node have the same major version and are at most one minor version apart, as
  * writes require. Development builds (with a prerelease part) and unparsable versions are allowed.
  */
-export function skewOf(own: string, node: string | undefined): AppError | undefined {
+export function findVersionSkewError(own: string, node: string | undefined): AppError | undefined {
   const mine = semver.parse(own);
   const theirs = semver.parse(node ?? "");
   if (mine === null || theirs === null) return undefined;

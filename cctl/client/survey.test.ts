@@ -2,11 +2,11 @@ import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
 import { type Socket, createServer } from "node:net";
 import { realLargeFiles } from "../../lib/host/large-files.ts";
 import { realRandom } from "../../lib/host/random.ts";
-import { enrollScripted } from "../../test/support/scripted-apply.ts";
-import type { Context } from "../cli/context.ts";
-import { plain } from "../output/printable.ts";
-import { openStore } from "../store/store.ts";
-import { survey } from "./survey.ts";
+import { enrollScriptedNode } from "../../test/support/scripted-apply.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { noColor } from "../output/printable.ts";
+import { openCctlStore } from "../store/store.ts";
+import { queryNodeStatuses } from "./survey.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -31,12 +31,12 @@ async function silentPair(): Promise<readonly string[]> {
 }
 
 test("queries all known nodes in parallel, lists each once and prints nothing", async () => {
-  const { host, node } = await enrollScripted(
+  const { host, node } = await enrollScriptedNode(
     () => ({ body: { hostname: "node1" } }),
     () => ({}),
   );
   cleanups.push(() => node.close());
-  const store = openStore(host.files, "/home/ann/.corium");
+  const store = openCctlStore(host.files, "/home/ann/.corium");
   const [first = "", second = ""] = await silentPair();
   const fingerprint = (letter: string): string => `SHA256:${letter.repeat(43)}`;
   await store.pin({ address: "127.0.0.1:1", fingerprint: fingerprint("A"), name: "node10" }, host.clock);
@@ -45,7 +45,7 @@ test("queries all known nodes in parallel, lists each once and prints nothing", 
   const printed: string[] = [];
   const print = (text: string): void => void printed.push(text);
   const { signal } = new AbortController();
-  const context: Context = {
+  const context: CctlContext = {
     io: { out: print, err: print, readStdin: async () => "", env: {}, isTerminal: false, columns: 80, signal },
     files: host.files,
     largeFiles: realLargeFiles,
@@ -54,9 +54,9 @@ test("queries all known nodes in parallel, lists each once and prints nothing", 
     store,
     output: "json",
     isAgreed: false,
-    paint: plain,
+    paint: noColor,
   };
-  const results = await survey(context);
+  const results = await queryNodeStatuses(context);
   if (!results.ok) throw new Error(results.error.message);
   const summaries = results.value.map(({ name, status }) => [
     name,
@@ -69,7 +69,7 @@ test("queries all known nodes in parallel, lists each once and prints nothing", 
   ]);
   expect(printed).toEqual([]);
 
-  const late = await survey(context, { names: ["node2"], withinMs: 50 });
+  const late = await queryNodeStatuses(context, { names: ["node2"], withinMs: 50 });
   expect(late).toMatchObject({
     value: [{ status: { error: { code: "unreachable", message: expect.stringMatching(/in time$/) } } }],
   });

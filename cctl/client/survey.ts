@@ -4,21 +4,21 @@
 import type { NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { type ApiAnswer, clientFor } from "./client.ts";
-import type { Context } from "../cli/context.ts";
-import { type PinnedNode, eachOnce } from "../store/pins.ts";
+import { type ApiResponse, createNodeClient } from "./client.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { type PinnedNode, listCurrentPins } from "../store/pins.ts";
 
-export interface Sighting {
+export interface NodeStatusResult {
   /** The node's local name, or else its address. */
   readonly name: string;
   /** The node's entry in the cctl store. Absent if the store does not know the node. */
   readonly pinned?: PinnedNode;
-  readonly status: Result<{ readonly node: NodeAnswer; readonly answer: ApiAnswer }, AppError>;
+  readonly status: Result<{ readonly node: NodeAnswer; readonly answer: ApiResponse }, AppError>;
   /** With `--output json`, the error body to print for a node that refused the request. */
   readonly refusal?: string;
 }
 
-export interface SurveyOptions {
+export interface StatusQueryOptions {
   /** The node names or addresses to query. Defaults to all nodes in the cctl store. */
   readonly names?: readonly string[];
   /** A node that takes longer than this counts as unreachable. Defaults to the usual request timeouts. */
@@ -28,17 +28,17 @@ export interface SurveyOptions {
    */
   readonly onWarning?: (text: string) => void;
   /** Receives each result in order, as soon as it and all earlier ones are available. */
-  readonly onSighting?: (nodeResult: Sighting, at: number, count: number) => void;
+  readonly onSighting?: (nodeResult: NodeStatusResult, at: number, count: number) => void;
 }
 
 /**
  * Returns the results in the order of `names`, or sorted by name when querying all known nodes. Fails only if the cctl
  * store cannot be read.
  */
-export async function survey(
-  context: Context,
-  { names = [], withinMs, onWarning, onSighting }: SurveyOptions = {},
-): Promise<Result<readonly Sighting[], AppError>> {
+export async function queryNodeStatuses(
+  context: CctlContext,
+  { names = [], withinMs, onWarning, onSighting }: StatusQueryOptions = {},
+): Promise<Result<readonly NodeStatusResult[], AppError>> {
   const known = await context.store.nodes();
   if (!known.ok) return known;
   const warnings = new Set<string>();
@@ -46,7 +46,7 @@ export async function survey(
     if (!warnings.has(text)) onWarning?.(text);
     warnings.add(text);
   };
-  const targets = names.length > 0 ? names : eachOnce(known.value).map(({ address }) => address);
+  const targets = names.length > 0 ? names : listCurrentPins(known.value).map(({ address }) => address);
   const queries = targets.map(async (text) => {
     let refusal = "";
     const io = { ...context.io, out: (line: string) => void (refusal += line), err: warn };
@@ -60,7 +60,11 @@ export async function survey(
   return ok(await Promise.all(queries));
 }
 
-async function queryNodeStatus(context: Context, text: string, withinMs: number | undefined): Promise<Sighting> {
+async function queryNodeStatus(
+  context: CctlContext,
+  text: string,
+  withinMs: number | undefined,
+): Promise<NodeStatusResult> {
   const target = await context.store.resolve(text);
   if (!target.ok) return { name: text, status: target };
   const { pinned } = target.value;
@@ -68,7 +72,7 @@ async function queryNodeStatus(context: Context, text: string, withinMs: number 
   const identity = { name, ...(pinned === undefined ? {} : { pinned }) };
   const { io } = context;
   const signal = withinMs === undefined ? io.signal : AbortSignal.any([io.signal, AbortSignal.timeout(withinMs)]);
-  const client = await clientFor({ ...context, io: { ...io, signal } }, text);
+  const client = await createNodeClient({ ...context, io: { ...io, signal } }, text);
   if (!client.ok) return { ...identity, status: client };
   const response = await client.value.get("/v1/node");
   if (response.ok)

@@ -1,23 +1,23 @@
 /** Checks systemd unit names typed on the command line, and suggests the intended one after a typo. */
-import { nearest } from "../../config/names.ts";
+import { findClosestWord } from "../../config/names.ts";
 import type { ServiceAnswer, ServicesAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import type { Client } from "./client.ts";
+import type { NodeClient } from "./client.ts";
 
 export const K0S_UNITS = ["k0scontroller", "k0sworker"];
 /** The log sources that `cctl logs` accepts on every node, besides the k0s units. */
-export const OTHER_LOGS = ["corium-apid", "corium-bootstrap", "kernel", "boot"];
+export const NON_K0S_LOG_SOURCES = ["corium-apid", "corium-bootstrap", "kernel", "boot"];
 
 const withoutServiceSuffix = (unit: string): string => unit.replace(/\.service$/, "");
 
-async function fetchServices(client: Client): Promise<Result<readonly ServiceAnswer[], AppError>> {
+async function fetchServices(client: NodeClient): Promise<Result<readonly ServiceAnswer[], AppError>> {
   const response = await client.get("/v1/services");
   return response.ok ? ok((response.value.json as ServicesAnswer).services) : response;
 }
 
 /** Fails if the node would refuse to restart the unit, with the same exit status that the refusal would cause. */
-export async function checkRestartable(client: Client, unit: string): Promise<Result<void, AppError>> {
+export async function checkUnitRestartable(client: NodeClient, unit: string): Promise<Result<void, AppError>> {
   const services = await fetchServices(client);
   if (!services.ok) return services;
   const found = services.value.find((each) => withoutServiceSuffix(each.unit) === withoutServiceSuffix(unit));
@@ -28,11 +28,11 @@ export async function checkRestartable(client: Client, unit: string): Promise<Re
     : fail("not-authorised", `${unit} can't be restarted on ${client.label}; only k0s can`, { hint });
 }
 
-function restartHint({ name }: Client, unit: string, services: readonly ServiceAnswer[]): string {
+function restartHint({ name }: NodeClient, unit: string, services: readonly ServiceAnswer[]): string {
   const restartable = services
     .filter(({ isRestartable }) => isRestartable)
     .map((each) => withoutServiceSuffix(each.unit));
-  const near = nearest(withoutServiceSuffix(unit), restartable);
+  const near = findClosestWord(withoutServiceSuffix(unit), restartable);
   if (near !== undefined) return `did you mean ${near}?`;
   const [own] = restartable;
   return own === undefined
@@ -41,10 +41,10 @@ function restartHint({ name }: Client, unit: string, services: readonly ServiceA
 }
 
 /** Adds a "did you mean" hint to a node's error about an unknown log unit. */
-export async function withNearLog(client: Client, unit: string, error: AppError): Promise<AppError> {
+export async function withLogUnitSuggestion(client: NodeClient, unit: string, error: AppError): Promise<AppError> {
   const services = await fetchServices(client);
   const own = services.ok ? services.value.map((each) => withoutServiceSuffix(each.unit)) : [];
-  const near = nearest(withoutServiceSuffix(unit), [...own, ...OTHER_LOGS]);
+  const near = findClosestWord(withoutServiceSuffix(unit), [...own, ...NON_K0S_LOG_SOURCES]);
   return near === undefined || near === withoutServiceSuffix(unit)
     ? error
     : { ...error, hint: `did you mean ${near}?` };

@@ -3,38 +3,48 @@
  * writes the files everywhere, and only after that restarts k0s one node at a time, the leader last. A failure midway
  * reports the state of each node.
  */
-import { blocksOf } from "../../config/with-blocks.ts";
+import { extractSharedBlocks } from "../../config/with-blocks.ts";
 import { type AppError, appError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { ApplyAnswer, ApplyBody, NodeAnswer } from "../../api/wire.ts";
-import { agree } from "../client/agree.ts";
-import { printValue } from "../client/answers.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import { type Client, clientFor } from "../client/client.ts";
-import { type Context, exitStatus } from "../cli/context.ts";
-import { type DocumentFile, readDocument } from "../cli/document-file.ts";
-import { refuseWhileWaiting } from "../client/confirm.ts";
-import { runConfirm } from "../client/follow.ts";
-import { saidOf } from "../store/pins.ts";
-import { printable } from "../output/printable.ts";
-import { planText } from "../output/plan.ts";
-import { type Controller, checkMembers, checkRoles, isLeader, leaderLast, leaderOf } from "./controllers.ts";
+import { confirmWithOperator } from "../client/agree.ts";
+import { printJsonOrYaml } from "../client/answers.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { type NodeClient, createNodeClient } from "../client/client.ts";
+import { type CctlContext, exitStatus } from "../cli/context.ts";
+import { type DocumentFile, readValidatedDocument } from "../cli/document-file.ts";
+import { refuseIfChangePending } from "../client/confirm.ts";
+import { sendConfirmWithProgress } from "../client/follow.ts";
+import { stripNodeNameFromError } from "../store/pins.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { formatApplyPlan } from "../output/plan.ts";
+import {
+  type ListedController,
+  checkAllControllersListed,
+  checkControllerRoles,
+  isLeaderHostname,
+  orderLeaderLast,
+  findLeaderName,
+} from "./controllers.ts";
 
-interface PlannedController extends Controller {
-  readonly client: Client;
+interface PlannedController extends ListedController {
+  readonly client: NodeClient;
   readonly plan: ApplyAnswer;
 }
 
-export async function applyToSeveral(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+export async function applyToControllers(
+  context: CctlContext,
+  args: ParsedArguments,
+): Promise<Result<number, AppError>> {
   const { flags, positionals } = args;
   const file = flags.get("file");
   if (file === undefined || ["previous", "if-match", "confirm-within", "secret"].some((flag) => flags.has(flag))) {
     const excludedFlags = "none of --previous, --if-match, --confirm-within and --secret";
     return fail("usage", `apply of several controllers takes --file FILE, and ${excludedFlags}`);
   }
-  const document = await readDocument(context, file, "node in service");
+  const document = await readValidatedDocument(context, file, "node in service");
   if (!document.ok) return document;
-  const blocks = blocksOf(document.value.text);
+  const blocks = extractSharedBlocks(document.value.text);
   if (!blocks.ok) return blocks;
   const body: ApplyBody = {
     blocks: blocks.value,
@@ -44,13 +54,13 @@ export async function applyToSeveral(context: Context, args: Arguments): Promise
   const planned = await planAll(context, { addresses: positionals, body, document: document.value });
   if (!planned.ok) return planned;
   const nodes = planned.value;
-  const changed = leaderLast(
+  const changed = orderLeaderLast(
     nodes.filter(({ plan }) => plan.status !== "unchanged"),
-    leaderOf(nodes),
+    findLeaderName(nodes),
   );
   if (!flags.has("dry-run") && changed.length === 0) {
     for (const { client } of nodes) {
-      const noPendingChange = await refuseWhileWaiting(client);
+      const noPendingChange = await refuseIfChangePending(client);
       if (!noPendingChange.ok) return noPendingChange;
     }
   }
@@ -60,8 +70,8 @@ export async function applyToSeveral(context: Context, args: Arguments): Promise
   }
   if (context.output === "text") context.io.out(formatPlans(context, nodes));
   else if (context.io.ask !== undefined && !context.isAgreed) context.io.err(formatPlans(context, nodes));
-  const names = changed.map(({ hostname }) => printable(hostname)).join(", ");
-  const agreed = await agree(context, `Apply this to ${names}`);
+  const names = changed.map(({ hostname }) => escapeControlChars(hostname)).join(", ");
+  const agreed = await confirmWithOperator(context, `Apply this to ${names}`);
   if (!agreed.ok) return agreed;
   const written = await writeAll(changed, body);
   if (!written.ok) return written;
@@ -70,29 +80,29 @@ export async function applyToSeveral(context: Context, args: Arguments): Promise
 
 /** Dry-runs the change on every controller, so that any refusal comes before the first node is changed. */
 async function planAll(
-  context: Context,
+  context: CctlContext,
   {
     addresses,
     body,
     document,
   }: { readonly addresses: readonly string[]; readonly body: ApplyBody; readonly document: DocumentFile },
 ): Promise<Result<readonly PlannedController[], AppError>> {
-  const clients: Client[] = [];
+  const clients: NodeClient[] = [];
   for (const address of addresses) {
-    const client = await clientFor(context, address);
+    const client = await createNodeClient(context, address);
     if (!client.ok) return client;
     if (clients.some(({ label }) => label === client.value.label)) {
       return fail("usage", `${client.value.label} is named twice`);
     }
     clients.push(client.value);
   }
-  const found: { readonly label: string; readonly client: Client; readonly node: NodeAnswer }[] = [];
+  const found: { readonly label: string; readonly client: NodeClient; readonly node: NodeAnswer }[] = [];
   for (const client of clients) {
     const answer = await client.get("/v1/node");
     if (!answer.ok) return queryFailedError(client, answer.error);
     found.push({ label: client.label, client, node: answer.value.json as NodeAnswer });
   }
-  const roles = checkRoles(found, document.cluster);
+  const roles = checkControllerRoles(found, document.cluster);
   if (!roles.ok) return roles;
 
   const nodes: PlannedController[] = [];
@@ -122,17 +132,17 @@ async function planAll(
       details: refusals,
     });
   }
-  const members = checkMembers(nodes);
+  const members = checkAllControllersListed(nodes);
   return members.ok ? ok(nodes) : members;
 }
 
-const queryFailedError = (client: Client, cause: AppError): Result<never, AppError> =>
+const queryFailedError = (client: NodeClient, cause: AppError): Result<never, AppError> =>
   fail(cause.code, `${client.label} can't be asked; nothing was changed on any node`, {
-    cause: saidOf(client.label, cause),
+    cause: stripNodeNameFromError(client.label, cause),
   });
 
 /** Formats the plans. Identical plans are shown once, with the names of all nodes that share them. */
-function formatPlans(context: Context, nodes: readonly PlannedController[]): string {
+function formatPlans(context: CctlContext, nodes: readonly PlannedController[]): string {
   const groups = new Map<string, PlannedController[]>();
   for (const node of nodes) {
     const { status, fields, restarted, files, consequences, warnings } = node.plan;
@@ -142,21 +152,21 @@ function formatPlans(context: Context, nodes: readonly PlannedController[]): str
   const texts = [...groups.values()].map((group) => {
     const [first] = group;
     const names = group.map(({ label }) => label).join(", ");
-    return first === undefined ? "" : planText(first.plan, names, context.paint);
+    return first === undefined ? "" : formatApplyPlan(first.plan, names, context.paint);
   });
   const changed = nodes.filter(({ plan }) => plan.status !== "unchanged");
-  const leader = leaderOf(nodes);
-  const order = leaderLast(changed, leader).map(
-    ({ hostname }) => `${printable(hostname)}${isLeader(hostname, leader) ? " (leads)" : ""}`,
+  const leader = findLeaderName(nodes);
+  const order = orderLeaderLast(changed, leader).map(
+    ({ hostname }) => `${escapeControlChars(hostname)}${isLeaderHostname(hostname, leader) ? " (leads)" : ""}`,
   );
   const last = changed.length === 0 ? [] : [`written on all, then one at a time: ${order.join(", ")}\n`];
   return [...texts, ...last].join("");
 }
 
-function printPlans(context: Context, nodes: readonly PlannedController[]): void {
+function printPlans(context: CctlContext, nodes: readonly PlannedController[]): void {
   if (context.output === "text") context.io.out(formatPlans(context, nodes));
   else
-    printValue(
+    printJsonOrYaml(
       context,
       nodes.map(({ label, plan }) => ({ node: label, answer: plan })),
     );
@@ -212,7 +222,7 @@ async function rollBackStaged(written: readonly StagedChange[]): Promise<readonl
     lines.push(
       answer.ok
         ? `${node.label}: as before, k0s was not restarted`
-        : `${node.label}: has the new files, which its k0s has not read; it puts them back within the hour (${saidOf(node.label, answer.error).message})`,
+        : `${node.label}: has the new files, which its k0s has not read; it puts them back within the hour (${stripNodeNameFromError(node.label, answer.error).message})`,
     );
   }
   return lines;
@@ -225,7 +235,7 @@ const APPLIED_BUT_FAILED_MESSAGES: Readonly<Record<string, string>> = {
 };
 
 async function restartAll(
-  context: Context,
+  context: CctlContext,
   nodes: readonly PlannedController[],
   written: readonly StagedChange[],
 ): Promise<Result<number, AppError>> {
@@ -236,19 +246,19 @@ async function restartAll(
    */
   let refused: AppError | undefined;
   let remaining = written;
-  let leader = leaderOf(nodes);
+  let leader = findLeaderName(nodes);
   for (;;) {
     // The order is recomputed after each restart, because a new leader may have been elected.
-    const [next] = leaderLast(
+    const [next] = orderLeaderLast(
       remaining.map((one) => ({ ...one, hostname: one.node.hostname })),
       leader,
     );
     if (next === undefined) break;
     const { node, operation } = next;
     remaining = remaining.filter((one) => one.operation !== operation || one.node !== node);
-    if (context.output === "text") context.io.err(`${printable(node.label)}: k0s restarts\n`);
+    if (context.output === "text") context.io.err(`${escapeControlChars(node.label)}: k0s restarts\n`);
     const path = `/v1/operations/${encodeURIComponent(operation)}/confirm${remaining.length === 0 ? "?last=true" : ""}`;
-    const answer = await runConfirm(context, node.client, operation, () => node.client.post(path, {}));
+    const answer = await sendConfirmWithProgress(context, node.client, operation, () => node.client.post(path, {}));
     if (!answer.ok && Object.hasOwn(APPLIED_BUT_FAILED_MESSAGES, answer.error.code)) {
       refused = answer.error;
       done.push({ node, answer: { ...node.plan, status: "reconciled", operation } });
@@ -265,7 +275,7 @@ async function restartAll(
     });
   }
   if (context.output !== "text") {
-    printValue(
+    printJsonOrYaml(
       context,
       nodes.map((node) => ({ node: node.label, answer: done.find((one) => one.node === node)?.answer ?? node.plan })),
     );
@@ -273,8 +283,10 @@ async function restartAll(
   }
   for (const { node, answer } of done) {
     const restarted =
-      answer.restarted.length === 0 ? "nothing restarted" : `restarted ${printable(answer.restarted.join(", "))}`;
-    context.io.out(`${printable(node.label)}: applied, ${printable(restarted)}\n`);
+      answer.restarted.length === 0
+        ? "nothing restarted"
+        : `restarted ${escapeControlChars(answer.restarted.join(", "))}`;
+    context.io.out(`${escapeControlChars(node.label)}: applied, ${escapeControlChars(restarted)}\n`);
   }
   return ok(exitStatus.done);
 }
@@ -307,7 +319,7 @@ async function rollBackRestAndFail({
   ];
   const isSplit = done.length > 0 || nodes.some(({ plan }) => plan.status === "unchanged");
   return fail(error.code, `${node.label} did not come back with it; the others were not restarted`, {
-    cause: saidOf(node.label, error),
+    cause: stripNodeNameFromError(node.label, error),
     details: states,
     hint: isSplit
       ? "until all have the same, what the cluster runs depends on who leads: correct the file and apply it to all again, or apply to all what they had before"

@@ -1,16 +1,25 @@
 import { describe, expect, test } from "bun:test";
 import type { NodeAnswer } from "../../api/wire.ts";
-import { type Controller, checkMembers, checkRoles, leaderLast, leaderOf } from "./controllers.ts";
+import {
+  type ListedController,
+  checkAllControllersListed,
+  checkControllerRoles,
+  orderLeaderLast,
+  findLeaderName,
+} from "./controllers.ts";
 
 const MEMBERS = ["n1", "n2", "n3"];
-const controller = (hostname: string, more: Partial<Controller["controlPlane"] & object> = {}): Controller => ({
+const controller = (
+  hostname: string,
+  more: Partial<ListedController["controlPlane"] & object> = {},
+): ListedController => ({
   label: hostname,
   hostname,
   controlPlane: { members: MEMBERS, self: hostname, leader: "n2", ...more },
 });
-const controllerWithoutK0s = (hostname: string): Controller => ({ label: hostname, hostname });
-const memberErrorCode = (nodes: readonly Controller[]): string | undefined => {
-  const checked = checkMembers(nodes);
+const controllerWithoutK0s = (hostname: string): ListedController => ({ label: hostname, hostname });
+const memberErrorCode = (nodes: readonly ListedController[]): string | undefined => {
+  const checked = checkAllControllersListed(nodes);
   return checked.ok ? undefined : checked.error.code;
 };
 
@@ -34,7 +43,7 @@ describe("checkMembers", () => {
   });
 
   test("refuses an incomplete list and names the missing controller", () => {
-    const checked = checkMembers([controller("n1"), controller("n3")]);
+    const checked = checkAllControllersListed([controller("n1"), controller("n3")]);
     expect(checked).toMatchObject({
       error: { code: "not-all", message: expect.stringContaining("n2 of this cluster's") },
     });
@@ -42,7 +51,7 @@ describe("checkMembers", () => {
 
   test("refuses a controller that is listed twice under different names", () => {
     const twice = [...MEMBERS.map((name) => controller(name)), { ...controller("n2"), label: "192.0.2.2" }];
-    const checked = checkMembers(twice);
+    const checked = checkAllControllersListed(twice);
     expect(checked).toMatchObject({
       error: { code: "usage", message: "n2 and 192.0.2.2 are the same controller, n2" },
     });
@@ -59,7 +68,7 @@ describe("checkMembers", () => {
 });
 
 describe("checkRoles", () => {
-  const node = (role: NodeAnswer["role"], cluster = "shop"): Parameters<typeof checkRoles>[0][number] => ({
+  const node = (role: NodeAnswer["role"], cluster = "shop"): Parameters<typeof checkControllerRoles>[0][number] => ({
     label: "x",
     node: { hostname: "x", cluster, ...(role === undefined ? {} : { role }) },
   });
@@ -77,7 +86,7 @@ describe("checkRoles", () => {
     ["accepts controllers of the file's cluster", [node("controller"), node("controller+worker")], "shop", undefined],
     ["accepts a file with only add-ons", [node("controller"), node("controller")], undefined, undefined],
   ] as const)("%s", (_, nodes, cluster, code) => {
-    const checked = checkRoles(nodes, cluster);
+    const checked = checkControllerRoles(nodes, cluster);
     expect(checked.ok ? undefined : checked.error.code).toBe(code);
   });
 });
@@ -85,12 +94,12 @@ describe("checkRoles", () => {
 describe("restart order", () => {
   test("keeps the given order with the leader last, matching its lower-case Kubernetes name", () => {
     const nodes = ["n1", "N2", "n3"].map((name) => controller(name));
-    expect(leaderLast(nodes, leaderOf(nodes)).map(({ hostname }) => hostname)).toEqual(["n1", "n3", "N2"]);
+    expect(orderLeaderLast(nodes, findLeaderName(nodes)).map(({ hostname }) => hostname)).toEqual(["n1", "n3", "N2"]);
   });
 
   test("keeps the given order when there is no leader", () => {
     const nodes = MEMBERS.map(controllerWithoutK0s);
-    expect(leaderOf(nodes)).toBeUndefined();
-    expect(leaderLast(nodes, undefined)).toEqual(nodes);
+    expect(findLeaderName(nodes)).toBeUndefined();
+    expect(orderLeaderLast(nodes, undefined)).toEqual(nodes);
   });
 });

@@ -3,7 +3,7 @@ import type { ControlPlaneAnswer, NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 
-export interface Controller {
+export interface ListedController {
   /** The node's display label. */
   readonly label: string;
   readonly hostname: string;
@@ -15,7 +15,7 @@ export interface Controller {
  * Checks, before any dry run, that all nodes are controllers of the same cluster. `cluster` is the cluster name in the
  * document file, if it has one.
  */
-export function checkRoles(
+export function checkControllerRoles(
   nodes: readonly { readonly label: string; readonly node: Pick<NodeAnswer, "role" | "cluster" | "hostname"> }[],
   cluster: string | undefined,
 ): Result<void, AppError> {
@@ -45,7 +45,7 @@ export function checkRoles(
  * Checks that the nodes are exactly the cluster's controllers. A controller that was left out would revert the change
  * as soon as it became the leader.
  */
-export function checkMembers(nodes: readonly Controller[]): Result<void, AppError> {
+export function checkAllControllersListed(nodes: readonly ListedController[]): Result<void, AppError> {
   // A node whose k0s is down is identified by its host name, which is its etcd member name unless a patch overrides
   // that.
   const memberNames = nodes.map(({ hostname, controlPlane }) => controlPlane?.self ?? hostname);
@@ -89,19 +89,20 @@ export function checkMembers(nodes: readonly Controller[]): Result<void, AppErro
   return ok(undefined);
 }
 
-export const leaderOf = (nodes: readonly Controller[]): string | undefined =>
+export const findLeaderName = (nodes: readonly ListedController[]): string | undefined =>
   nodes.find(({ controlPlane }) => controlPlane?.leader !== undefined)?.controlPlane?.leader;
 
 /** Compares in lower case, because Kubernetes names are always lower case. */
-export const isLeader = (hostname: string, leader: string | undefined): boolean => hostname.toLowerCase() === leader;
+export const isLeaderHostname = (hostname: string, leader: string | undefined): boolean =>
+  hostname.toLowerCase() === leader;
 
 /** Keeps the given order but moves the leader to the end, so that the next leader already has the new content. */
-export function leaderLast<T extends { readonly hostname: string }>(
+export function orderLeaderLast<T extends { readonly hostname: string }>(
   nodes: readonly T[],
   leader: string | undefined,
 ): readonly T[] {
   return [
-    ...nodes.filter(({ hostname }) => !isLeader(hostname, leader)),
-    ...nodes.filter(({ hostname }) => isLeader(hostname, leader)),
+    ...nodes.filter(({ hostname }) => !isLeaderHostname(hostname, leader)),
+    ...nodes.filter(({ hostname }) => isLeaderHostname(hostname, leader)),
   ];
 }

@@ -5,23 +5,30 @@
 import type { ConfigAnswer, NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
-import { agree } from "../client/agree.ts";
-import { type Client, clientFor } from "../client/client.ts";
-import { refuseWhileWaiting } from "../client/confirm.ts";
-import type { Context } from "../cli/context.ts";
-import { forgetHint, type KnownNode, knownNodes, labelsOf, NONE_KNOWN, saidOf } from "../store/pins.ts";
-import { printable } from "../output/printable.ts";
-import { awaitsDocument } from "../output/status.ts";
+import { confirmWithOperator } from "../client/agree.ts";
+import { type NodeClient, createNodeClient } from "../client/client.ts";
+import { refuseIfChangePending } from "../client/confirm.ts";
+import type { CctlContext } from "../cli/context.ts";
+import {
+  formatForgetNodeHint,
+  type KnownNode,
+  groupPinsByNode,
+  joinNodeLabels,
+  NO_KNOWN_NODES_ERROR,
+  stripNodeNameFromError,
+} from "../store/pins.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { isAwaitingDocument } from "../output/status.ts";
 
 /** Resolves node names and removes duplicates. With no names, returns all nodes in the cctl store. */
-export async function nodesOf(
-  context: Context,
+export async function resolveTargetNodes(
+  context: CctlContext,
   names: readonly string[],
 ): Promise<Result<readonly KnownNode[], AppError>> {
   if (names.length === 0) {
     const pins = await context.store.nodes();
     if (!pins.ok) return pins;
-    return pins.value.length > 0 ? ok(knownNodes(pins.value)) : err(NONE_KNOWN);
+    return pins.value.length > 0 ? ok(groupPinsByNode(pins.value)) : err(NO_KNOWN_NODES_ERROR);
   }
   const nodes = new Map<string, KnownNode>();
   for (const name of names) {
@@ -30,9 +37,9 @@ export async function nodesOf(
     const { pinned } = target.value;
     if (pinned === undefined) {
       // This call is made only to get the client's error message for an unknown node.
-      const client = await clientFor(context, name);
+      const client = await createNodeClient(context, name);
       if (!client.ok) return client;
-    } else for (const node of knownNodes([pinned])) nodes.set(node.fingerprint, node);
+    } else for (const node of groupPinsByNode([pinned])) nodes.set(node.fingerprint, node);
   }
   return ok([...nodes.values()]);
 }
@@ -41,7 +48,7 @@ export async function nodesOf(
  * Runs `work` against each of a node's addresses until the node itself responds. If none works, returns the first
  * address's error.
  */
-export async function atSomeAddress<T>(
+export async function tryEachNodeAddress<T>(
   { addresses: [first = "", ...others] }: KnownNode,
   work: (address: string) => Promise<Result<T, AppError>>,
 ): Promise<Result<T, AppError>> {
@@ -55,17 +62,19 @@ export async function atSomeAddress<T>(
   return result;
 }
 
-export interface Asked<T> {
+export interface NodeQueryResults<T> {
   readonly there: readonly { readonly node: KnownNode; readonly found: T }[];
   readonly away: readonly { readonly node: KnownNode; readonly error: AppError }[];
 }
 
 /** Queries all nodes in parallel. Fails if any node refuses, or if none is reachable. */
-export async function askEach<T>(
+export async function queryEachNode<T>(
   nodes: readonly KnownNode[],
   query: (address: string) => Promise<Result<T, AppError>>,
-): Promise<Result<Asked<T>, AppError>> {
-  const results = await Promise.all(nodes.map(async (node) => ({ node, answer: await atSomeAddress(node, query) })));
+): Promise<Result<NodeQueryResults<T>, AppError>> {
+  const results = await Promise.all(
+    nodes.map(async (node) => ({ node, answer: await tryEachNodeAddress(node, query) })),
+  );
   const there = results.flatMap(({ node, answer }) => (answer.ok ? { node, found: answer.value } : []));
   const away = results.flatMap(({ node, answer }) => (answer.ok ? [] : { node, error: answer.error }));
   const refused = away.find(({ error }) => error.code !== "unreachable") ?? (there.length === 0 ? away[0] : undefined);
@@ -75,7 +84,7 @@ export async function askEach<T>(
   const [reason, cause] =
     error.code === "unreachable"
       ? ["none of the nodes answers", error]
-      : [`${node.label} is in the way`, saidOf(node.label, error)];
+      : [`${node.label} is in the way`, stripNodeNameFromError(node.label, error)];
   return fail(error.code, `nothing was changed on any node; ${reason}`, { cause });
 }
 
@@ -83,13 +92,13 @@ export async function askEach<T>(
  * Fetches the document that a change starts from. Fails unless the node is in service and has no change awaiting
  * confirmation.
  */
-export async function runningDocument(client: Client): Promise<Result<ConfigAnswer, AppError>> {
-  const noPendingChange = await refuseWhileWaiting(client);
+export async function fetchRunningDocument(client: NodeClient): Promise<Result<ConfigAnswer, AppError>> {
+  const noPendingChange = await refuseIfChangePending(client);
   const status = noPendingChange.ok ? await client.get("/v1/node") : noPendingChange;
   if (!status.ok) return status;
   const node = status.value.json as NodeAnswer;
   if (!node.bootstrapped) {
-    const nextStep = awaitsDocument(node)
+    const nextStep = isAwaitingDocument(node)
       ? `give it its document first: cctl apply ${client.name} --file FILE`
       : `its first boot has to end first: cctl status ${client.name} says how far it is`;
     return fail("not-in-service", `${client.label} is not in service yet`, {
@@ -110,17 +119,18 @@ export interface NodeChange {
  * Prompts once, then changes the nodes in order. Stops at the first failure and reports each node's state. `question`
  * receives the labels of the nodes that would change.
  */
-export async function changeEach(
-  context: Context,
-  { changes, away }: { readonly changes: readonly NodeChange[]; readonly away: Asked<unknown>["away"] },
+export async function confirmAndChangeEachNode(
+  context: CctlContext,
+  { changes, away }: { readonly changes: readonly NodeChange[]; readonly away: NodeQueryResults<unknown>["away"] },
   question: (labels: string) => string,
 ): Promise<Result<void, AppError>> {
   for (const { node, error } of away) {
-    const reason = saidOf(node.label, error).message;
-    context.io.err(`cctl: warning: ${printable(node.label)} is left out: ${printable(reason)}\n`);
+    const reason = stripNodeNameFromError(node.label, error).message;
+    context.io.err(`cctl: warning: ${escapeControlChars(node.label)} is left out: ${escapeControlChars(reason)}\n`);
   }
   const pending = changes.filter(({ make }) => make !== undefined);
-  const agreed = pending.length === 0 ? ok(undefined) : await agree(context, question(labelsOf(pending)));
+  const agreed =
+    pending.length === 0 ? ok(undefined) : await confirmWithOperator(context, question(joinNodeLabels(pending)));
   if (!agreed.ok) return agreed;
   for (const [at, { node, make }] of changes.entries()) {
     const result = (await make?.()) ?? ok(undefined);
@@ -129,7 +139,7 @@ export async function changeEach(
     const stateOf = (other: NodeChange, index: number): string =>
       index < at || other.make === undefined ? "has it" : index === at ? "failed" : "as before";
     return fail(result.error.code, `stopped at ${node.label}`, {
-      cause: saidOf(node.label, result.error),
+      cause: stripNodeNameFromError(node.label, result.error),
       details: [
         ...changes.map((other, index) => `${other.node.label}: ${stateOf(other, index)}`),
         ...away.map((other) => `${other.node.label}: away`),
@@ -144,9 +154,12 @@ export async function changeEach(
  * Returns an error that lists the unreachable nodes, if any. A command calls this last, after changing all reachable
  * nodes.
  */
-export function unlessAway({ away }: Pick<Asked<unknown>, "away">, consequence: string): Result<void, AppError> {
+export function failIfNodesUnreachable(
+  { away }: Pick<NodeQueryResults<unknown>, "away">,
+  consequence: string,
+): Result<void, AppError> {
   if (away.length === 0) return ok(undefined);
-  return fail("unreachable", `away, and ${consequence}: ${labelsOf(away)}`, {
-    hint: `give the same command again when they are back; ${forgetHint(away)}`,
+  return fail("unreachable", `away, and ${consequence}: ${joinNodeLabels(away)}`, {
+    hint: `give the same command again when they are back; ${formatForgetNodeHint(away)}`,
   });
 }

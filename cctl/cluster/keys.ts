@@ -3,30 +3,37 @@
  * complete a new handshake.
  */
 import type { WireguardSpec } from "../../config/document.ts";
-import { withField } from "../../config/with-field.ts";
+import { withDocumentField } from "../../config/with-field.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { privateKeyFrom, publicKeyOf } from "../../wireguard/key.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import type { CctlCommand, Context } from "../cli/context.ts";
-import { chooseOverlay, noPeer, overlayFlag } from "./overlay-peers.ts";
-import { fileFlag, newSecretOf, secretTurn } from "./shared.ts";
-import { type Care, type Member, openMembers, takeTurns, type Turn, TURN_FLAGS } from "./turns.ts";
+import { wireguardPrivateKeyFromBytes, deriveWireguardPublicKey } from "../../wireguard/key.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import type { CctlCommand, CctlContext } from "../cli/context.ts";
+import { selectOverlayFromFlags, peerNotFoundError, overlayFlag } from "./overlay-peers.ts";
+import { createFileFlag, readNewSecretFromFileFlag, buildSecretRotationStep } from "./shared.ts";
+import {
+  type RolloutHooks,
+  type RolloutNode,
+  loadRolloutNodes,
+  runRollout,
+  type RolloutStep,
+  ROLLOUT_FLAGS,
+} from "./turns.ts";
 
-export const keyCommands: readonly CctlCommand[] = [
+export const overlayKeyCommands: readonly CctlCommand[] = [
   {
     words: ["cluster", "private-key"],
     operands: "ADDR…",
     summary: "rotate the overlay key of the first node; the others are its peers, and get the public half",
-    flags: [fileFlag("holds the new key; not for a node that makes its own"), overlayFlag, ...TURN_FLAGS],
+    flags: [createFileFlag("holds the new key; not for a node that makes its own"), overlayFlag, ...ROLLOUT_FLAGS],
     run: changePrivateKey,
   },
   {
     words: ["cluster", "preshared-key"],
     operands: "ADDR PEER",
     summary: "rotate the preshared key of two nodes of an overlay",
-    flags: [fileFlag("holds the new key"), overlayFlag, ...TURN_FLAGS],
+    flags: [createFileFlag("holds the new key"), overlayFlag, ...ROLLOUT_FLAGS],
     run: changePresharedKey,
   },
 ];
@@ -39,7 +46,7 @@ const POLL_INTERVAL_MS = 5_000;
 
 /** One WireGuard interface on one node. */
 interface OverlayInterface {
-  readonly member: Member;
+  readonly member: RolloutNode;
   readonly spec: WireguardSpec;
   /** The interface's index in the document's `wireguard` list. */
   readonly at: number;
@@ -54,7 +61,7 @@ interface PeerLink extends OverlayInterface {
 
 const overlayStatusOf = (node: NodeAnswer, { name }: WireguardSpec) => node.overlay.find((one) => one.name === name);
 
-const interfacesOf = (member: Member): readonly OverlayInterface[] =>
+const interfacesOf = (member: RolloutNode): readonly OverlayInterface[] =>
   member.document.wireguard.map((spec, at) => ({
     member,
     spec,
@@ -63,8 +70,8 @@ const interfacesOf = (member: Member): readonly OverlayInterface[] =>
   }));
 
 /** Selects the overlay interface of the first node on the command line. The interface must be up. */
-function selectInterface(member: Member, args: Arguments): Result<OverlayInterface, AppError> {
-  const chosen = chooseOverlay(member, args);
+function selectInterface(member: RolloutNode, args: ParsedArguments): Result<OverlayInterface, AppError> {
+  const chosen = selectOverlayFromFlags(member, args);
   if (!chosen.ok) return chosen;
   const { spec } = chosen.value;
   const publicKey = overlayStatusOf(member.node, spec)?.publicKey;
@@ -73,18 +80,18 @@ function selectInterface(member: Member, args: Arguments): Result<OverlayInterfa
 }
 
 /** Finds the node's interface that has one of these public keys as a peer. */
-function findPeerLink(member: Member, keys: readonly (string | undefined)[]): Result<PeerLink, AppError> {
+function findPeerLink(member: RolloutNode, keys: readonly (string | undefined)[]): Result<PeerLink, AppError> {
   for (const end of interfacesOf(member)) {
     const peerAt = end.spec.peers.findIndex(({ publicKey }) => keys.includes(publicKey));
     const peer = overlayStatusOf(member.node, end.spec)?.peers.find(({ publicKey }) => keys.includes(publicKey));
     if (peerAt !== -1) return ok({ ...end, peerAt, wasUp: peer?.state === "up" || peer?.state === "narrow" });
   }
-  return noPeer(member, keys[0]);
+  return peerNotFoundError(member, keys[0]);
 }
 
 /** Polls the node's overlay status until `find` returns a value or the handshake timeout passes. */
 async function pollOverlayStatus<T>(
-  { clock, io }: Context,
+  { clock, io }: CctlContext,
   { member, spec }: OverlayInterface,
   find: (report: ReturnType<typeof overlayStatusOf>) => T | undefined,
 ): Promise<T | undefined> {
@@ -101,7 +108,11 @@ async function pollOverlayStatus<T>(
  * Returns rollout hooks that verify the new key by waiting for handshakes. The change removes and re-adds the peer on
  * each link, so any handshake other than the last recorded one used the new key.
  */
-function keyRotationHooks(context: Context, links: readonly PeerLink[], peerKey: () => string | undefined): Care {
+function keyRotationHooks(
+  context: CctlContext,
+  links: readonly PeerLink[],
+  peerKey: () => string | undefined,
+): RolloutHooks {
   const unproven = links.filter(({ wasUp }) => !wasUp).map(({ member }) => member.label);
   return {
     notes: [
@@ -124,8 +135,8 @@ function keyRotationHooks(context: Context, links: readonly PeerLink[], peerKey:
   };
 }
 
-async function changePrivateKey(context: Context, args: Arguments): Promise<Result<number, AppError>> {
-  const members = await openMembers(context, args.positionals);
+async function changePrivateKey(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const members = await loadRolloutNodes(context, args.positionals);
   if (!members.ok) return members;
   const [member, ...peers] = members.value;
   const end = member === undefined ? fail("usage", "name the node") : selectInterface(member, args);
@@ -148,15 +159,15 @@ async function changePrivateKey(context: Context, args: Arguments): Promise<Resu
   }
   const steps = [own.value.turn];
   // If the node has yet to generate its key, the dry run uses a random placeholder key.
-  const planned = publicKey ?? publicKeyOf(privateKeyFrom(context.random.bytes(32)));
+  const planned = publicKey ?? deriveWireguardPublicKey(wireguardPrivateKeyFromBytes(context.random.bytes(32)));
   for (const { member: peer, at, peerAt } of links) {
-    const bodyWith = (key: string | undefined): Result<Turn["body"], AppError> => {
-      const text = withField(peer.text, ["wireguard", at, "peers", peerAt, "publicKey"], key);
+    const bodyWith = (key: string | undefined): Result<RolloutStep["body"], AppError> => {
+      const text = withDocumentField(peer.text, ["wireguard", at, "peers", peerAt, "publicKey"], key);
       return text.ok ? ok({ document: text.value }) : text;
     };
     const body = bodyWith(planned);
     if (!body.ok) return body;
-    const lateBody = async (): Promise<Result<Turn["body"], AppError>> => {
+    const lateBody = async (): Promise<Result<RolloutStep["body"], AppError>> => {
       const isNew = (key: string | undefined): boolean => key !== end.value.publicKey;
       publicKey ??= await pollOverlayStatus(context, end.value, (now) =>
         isNew(now?.publicKey) ? now?.publicKey : undefined,
@@ -168,7 +179,7 @@ async function changePrivateKey(context: Context, args: Arguments): Promise<Resu
   const hooks = keyRotationHooks(context, links, () => publicKey);
   const generatedKeyNotes =
     publicKey === undefined ? ["the node makes its key in its turn: the public key above stands in for it"] : [];
-  return takeTurns(context, args, steps, { ...hooks, notes: [...generatedKeyNotes, ...hooks.notes] });
+  return runRollout(context, args, steps, { ...hooks, notes: [...generatedKeyNotes, ...hooks.notes] });
 }
 
 /**
@@ -176,29 +187,29 @@ async function changePrivateKey(context: Context, args: Arguments): Promise<Resu
  * is not known in advance.
  */
 async function buildPrivateKeyStep(
-  context: Context,
-  args: Arguments,
+  context: CctlContext,
+  args: ParsedArguments,
   { member, spec, at }: OverlayInterface,
-): Promise<Result<{ readonly turn: Turn; readonly publicKey: string | undefined }, AppError>> {
+): Promise<Result<{ readonly turn: RolloutStep; readonly publicKey: string | undefined }, AppError>> {
   const field = `wireguard[${spec.name}].privateKey`;
   if (spec.generateKey) {
     if (args.flags.has("file")) return fail("usage", `${member.label} makes its key itself: leave --file out`);
     return ok({ turn: { member, body: { document: member.text, rotate: { [field]: null } } }, publicKey: undefined });
   }
-  const key = await newSecretOf(context, args);
+  const key = await readNewSecretFromFileFlag(context, args);
   if (!key.ok) return key;
-  const publicKey = publicKeyOf(key.value);
+  const publicKey = deriveWireguardPublicKey(key.value);
   if (publicKey === undefined)
     return fail("secret", "--file FILE holds no key, as `wg genkey` prints it; nothing was sent");
   const isInline = spec.privateKey !== undefined;
-  const turn = secretTurn(member, key.value, [{ field, path: ["wireguard", at, "privateKey"], isInline }]);
+  const turn = buildSecretRotationStep(member, key.value, [{ field, path: ["wireguard", at, "privateKey"], isInline }]);
   return turn.ok ? ok({ turn: turn.value, publicKey }) : turn;
 }
 
-async function changePresharedKey(context: Context, args: Arguments): Promise<Result<number, AppError>> {
-  const key = await newSecretOf(context, args);
+async function changePresharedKey(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const key = await readNewSecretFromFileFlag(context, args);
   if (!key.ok) return key;
-  const members = await openMembers(context, args.positionals);
+  const members = await loadRolloutNodes(context, args.positionals);
   if (!members.ok) return members;
   const [first, second] = members.value;
   if (first === undefined || second === undefined) return fail("usage", "name the two nodes that share it");
@@ -208,15 +219,15 @@ async function changePresharedKey(context: Context, args: Arguments): Promise<Re
   if (!reverseLink.ok) return reverseLink;
   const forwardLink = findPeerLink(first, [reverseLink.value.publicKey]);
   if (!forwardLink.ok) return forwardLink;
-  const steps: Turn[] = [];
+  const steps: RolloutStep[] = [];
   for (const { member, spec, at, peerAt } of [forwardLink.value, reverseLink.value]) {
     const isInline = spec.peers[peerAt]?.presharedKey !== undefined;
     const path = ["wireguard", at, "peers", peerAt, "presharedKey"];
     const field = `wireguard[${spec.name}].peers[${peerAt}].presharedKey`;
-    const turn = secretTurn(member, key.value, [{ field, path, isInline }]);
+    const turn = buildSecretRotationStep(member, key.value, [{ field, path, isInline }]);
     if (!turn.ok) return turn;
     steps.push(turn.value);
   }
   const hooks = keyRotationHooks(context, [reverseLink.value], () => end.value.publicKey);
-  return takeTurns(context, args, steps, hooks);
+  return runRollout(context, args, steps, hooks);
 }

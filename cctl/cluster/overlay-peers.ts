@@ -1,20 +1,20 @@
 /** Implements `cctl peer`, which adds, removes or changes the endpoint of a WireGuard peer on each listed node. */
-import { isSame } from "../../apply/canonical.ts";
+import { isSameJson } from "../../apply/canonical.ts";
 import type { WireguardSpec } from "../../config/document.ts";
-import type { Path } from "../../config/path.ts";
-import { isKey32 } from "../../config/schema/wireguard.ts";
-import { withField } from "../../config/with-field.ts";
+import type { DocumentPath } from "../../config/path.ts";
+import { isWireguardKey } from "../../config/schema/wireguard.ts";
+import { withDocumentField } from "../../config/with-field.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import type { Arguments, FlagSpec } from "../cli/arguments.ts";
-import type { CctlCommand, Context } from "../cli/context.ts";
-import { type Member, openMembers, takeTurns, type Turn, TURN_FLAGS } from "./turns.ts";
+import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
+import type { CctlCommand, CctlContext } from "../cli/context.ts";
+import { type RolloutNode, loadRolloutNodes, runRollout, type RolloutStep, ROLLOUT_FLAGS } from "./turns.ts";
 
 export const overlayFlag: FlagSpec = { name: "overlay", value: "NAME", help: "which one, where a node has several" };
 const keyFlag: FlagSpec = { name: "key", value: "KEY", help: "the peer's public key" };
 const endpointFlag: FlagSpec = { name: "endpoint", value: "HOST:PORT", help: "where it is called" };
 
-export const peerCommands: readonly CctlCommand[] = [
+export const overlayPeerCommands: readonly CctlCommand[] = [
   {
     words: ["peer", "add"],
     operands: "ADDR…",
@@ -25,7 +25,7 @@ export const peerCommands: readonly CctlCommand[] = [
       endpointFlag,
       { name: "keepalive", value: "SECONDS", help: "for a node behind NAT" },
       overlayFlag,
-      ...TURN_FLAGS,
+      ...ROLLOUT_FLAGS,
     ],
     run: addPeer,
   },
@@ -33,12 +33,14 @@ export const peerCommands: readonly CctlCommand[] = [
     words: ["peer", "endpoint"],
     operands: "ADDR…",
     summary: "have these nodes call a peer of their overlay at another endpoint",
-    flags: [keyFlag, endpointFlag, overlayFlag, ...TURN_FLAGS],
+    flags: [keyFlag, endpointFlag, overlayFlag, ...ROLLOUT_FLAGS],
     async run(context, args) {
       const endpoint = args.flags.get("endpoint");
       if (endpoint === undefined) return fail("usage", "peer endpoint needs --endpoint HOST:PORT");
       return changePeer(context, args, ({ member, key, path }) =>
-        path === undefined ? noPeer(member, key) : withField(member.text, [...path, "endpoint"], endpoint),
+        path === undefined
+          ? peerNotFoundError(member, key)
+          : withDocumentField(member.text, [...path, "endpoint"], endpoint),
       );
     },
   },
@@ -46,10 +48,10 @@ export const peerCommands: readonly CctlCommand[] = [
     words: ["peer", "remove"],
     operands: "ADDR…",
     summary: "take a peer out of the overlay of these nodes",
-    flags: [keyFlag, overlayFlag, ...TURN_FLAGS],
+    flags: [keyFlag, overlayFlag, ...ROLLOUT_FLAGS],
     run: (context, args) =>
       changePeer(context, args, ({ member, key, path }) =>
-        path === undefined ? noPeer(member, key) : withField(member.text, path, undefined),
+        path === undefined ? peerNotFoundError(member, key) : withDocumentField(member.text, path, undefined),
       ),
   },
 ];
@@ -60,7 +62,10 @@ interface SelectedOverlay {
   readonly at: number;
 }
 
-export function chooseOverlay({ document, label }: Member, { flags }: Arguments): Result<SelectedOverlay, AppError> {
+export function selectOverlayFromFlags(
+  { document, label }: RolloutNode,
+  { flags }: ParsedArguments,
+): Result<SelectedOverlay, AppError> {
   const name = flags.get("overlay");
   const all = document.wireguard.map((spec, at) => ({ spec, at }));
   const [chosen, ...more] = all.filter(({ spec }) => name === undefined || spec.name === name);
@@ -72,30 +77,30 @@ export function chooseOverlay({ document, label }: Member, { flags }: Arguments)
   );
 }
 
-export const noPeer = ({ label }: Member, key: string | undefined): Result<never, AppError> =>
+export const peerNotFoundError = ({ label }: RolloutNode, key: string | undefined): Result<never, AppError> =>
   fail("no-peer", `${label} has no peer with the key ${key}; nothing was changed on any node`);
 
 interface PeerLocation extends SelectedOverlay {
-  readonly member: Member;
+  readonly member: RolloutNode;
   readonly key: string;
   /** The peer's path in the document. Undefined if the node does not have this peer. */
-  readonly path: Path | undefined;
+  readonly path: DocumentPath | undefined;
 }
 
 /** Rolls out a peer change. `edit` returns each node's new document, which that node then validates. */
 async function changePeer(
-  context: Context,
-  args: Arguments,
+  context: CctlContext,
+  args: ParsedArguments,
   edit: (location: PeerLocation) => Result<string, AppError>,
 ): Promise<Result<number, AppError>> {
   const key = args.flags.get("key") ?? "";
-  if (!isKey32(key))
+  if (!isWireguardKey(key))
     return fail("usage", "--key takes the peer's public key, as `cctl status` or `wg pubkey` prints it");
-  const members = await openMembers(context, args.positionals);
+  const members = await loadRolloutNodes(context, args.positionals);
   if (!members.ok) return members;
-  const steps: Turn[] = [];
+  const steps: RolloutStep[] = [];
   for (const member of members.value) {
-    const overlay = chooseOverlay(member, args);
+    const overlay = selectOverlayFromFlags(member, args);
     if (!overlay.ok) return overlay;
     const peerAt = overlay.value.spec.peers.findIndex(({ publicKey }) => publicKey === key);
     const path = peerAt === -1 ? undefined : ["wireguard", overlay.value.at, "peers", peerAt];
@@ -103,10 +108,10 @@ async function changePeer(
     if (!text.ok) return text;
     steps.push({ member, body: { document: text.value } });
   }
-  return takeTurns(context, args, steps, { notes: [] });
+  return runRollout(context, args, steps, { notes: [] });
 }
 
-async function addPeer(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function addPeer(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const allowedIPs = args.repeated?.get("allowed-ip") ?? [];
   if (allowedIPs.length === 0) return fail("usage", "peer add needs --allowed-ip CIDR");
   const [endpoint, keepalive] = [args.flags.get("endpoint"), args.flags.get("keepalive")];
@@ -115,10 +120,10 @@ async function addPeer(context: Context, args: Arguments): Promise<Result<number
     const peer = { publicKey: key, endpoint, allowedIPs, persistentKeepalive };
     const known = peers.find(({ publicKey }) => publicKey === key);
     const list = ["wireguard", at, "peers"];
-    if (peers.length === 0) return withField(member.text, list, [peer]);
-    if (known === undefined) return withField(member.text, [...list, peers.length], peer);
+    if (peers.length === 0) return withDocumentField(member.text, list, [peer]);
+    if (known === undefined) return withDocumentField(member.text, [...list, peers.length], peer);
     // An identical peer is accepted, so that rerunning an interrupted command resumes it.
-    if (isSame(known, peer)) return ok(member.text);
+    if (isSameJson(known, peer)) return ok(member.text);
     return fail(
       "peer-exists",
       `${member.label} has that peer already, with other fields; nothing was changed on any node`,

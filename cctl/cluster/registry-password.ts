@@ -2,13 +2,13 @@
 import type { LoginAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import type { CctlCommand, Context } from "../cli/context.ts";
-import { printable } from "../output/printable.ts";
-import { fileFlag, newSecretOf, secretTurn } from "./shared.ts";
-import { type Member, openMembers, takeTurns, type Turn, TURN_FLAGS } from "./turns.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import type { CctlCommand, CctlContext } from "../cli/context.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { createFileFlag, readNewSecretFromFileFlag, buildSecretRotationStep } from "./shared.ts";
+import { type RolloutNode, loadRolloutNodes, runRollout, type RolloutStep, ROLLOUT_FLAGS } from "./turns.ts";
 
-export const registryCommand: CctlCommand = {
+export const registryPasswordCommand: CctlCommand = {
   words: ["cluster", "registry-password"],
   operands: "ADDR…",
   summary: "rotate the password of a registry, on these nodes",
@@ -19,20 +19,20 @@ export const registryCommand: CctlCommand = {
       help: "as in registries; each of those that share one file",
       isRepeatable: true,
     },
-    fileFlag("holds the new password"),
-    ...TURN_FLAGS,
+    createFileFlag("holds the new password"),
+    ...ROLLOUT_FLAGS,
   ],
   run: changePassword,
 };
 
-async function changePassword(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function changePassword(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const hosts = args.repeated?.get("registry") ?? [];
   if (hosts.length === 0) return fail("usage", "--registry HOST is needed");
-  const password = await newSecretOf(context, args);
+  const password = await readNewSecretFromFileFlag(context, args);
   if (!password.ok) return password;
-  const members = await openMembers(context, args.positionals);
+  const members = await loadRolloutNodes(context, args.positionals);
   if (!members.ok) return members;
-  const steps: Turn[] = [];
+  const steps: RolloutStep[] = [];
   for (const member of members.value) {
     const { registries = [] } = member.document;
     const fields = [];
@@ -43,11 +43,11 @@ async function changePassword(context: Context, args: Arguments): Promise<Result
       const isInline = registries[at]?.password !== undefined;
       fields.push({ field: `registries[${host}].password`, path: ["registries", at, "password"], isInline });
     }
-    const turn = secretTurn(member, password.value, fields);
+    const turn = buildSecretRotationStep(member, password.value, fields);
     if (!turn.ok) return turn;
     steps.push(turn.value);
   }
-  return takeTurns(context, args, steps, {
+  return runRollout(context, args, steps, {
     notes: ["each node then tries the new password, so the registry must take it already"],
     prove: () => tryLogins(context, members.value, hosts),
   });
@@ -58,8 +58,8 @@ async function changePassword(context: Context, args: Arguments): Promise<Result
  * never reach the registry itself.
  */
 async function tryLogins(
-  { io, output }: Context,
-  members: readonly Member[],
+  { io, output }: CctlContext,
+  members: readonly RolloutNode[],
   hosts: readonly string[],
 ): Promise<Result<void, AppError>> {
   for (const { client, label } of members) {
@@ -74,8 +74,10 @@ async function tryLogins(
         });
       }
       if (login.verdict === "unknown")
-        io.err(`cctl: warning: ${printable(`${label} could not try the new password at ${host}: ${login.why}`)}\n`);
-      else if (output === "text") io.err(`${printable(`${label}: ${host} takes the new password`)}\n`);
+        io.err(
+          `cctl: warning: ${escapeControlChars(`${label} could not try the new password at ${host}: ${login.why}`)}\n`,
+        );
+      else if (output === "text") io.err(`${escapeControlChars(`${label}: ${host} takes the new password`)}\n`);
     }
   }
   return ok(undefined);

@@ -2,33 +2,33 @@
  * Implements `cctl cluster replace`. It removes a dead node from the cluster, creates a join token, joins the new node
  * and updates the VRRP peers.
  */
-import { ANY_TIME, parseDocument } from "../../config/load.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
 import type { ApplyAnswer, JoinTokenAnswer, NodeAnswer, RemoveNodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { isSameAddress } from "../../provision/machine/addresses.ts";
-import { isOver } from "../../state/model.ts";
-import { agree } from "../client/agree.ts";
-import { printValue } from "../client/answers.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import { type Client, clientFor } from "../client/client.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
-import { type DocumentFile, readDocument } from "../cli/document-file.ts";
-import { followOperation, listOperations, lostForMs, retryEveryMs } from "../client/follow.ts";
-import { saidOf } from "../store/pins.ts";
-import { printable } from "../output/printable.ts";
-import { givenSecrets, secretFlag, type Secrets } from "../client/secrets.ts";
-import { checkRoles } from "./controllers.ts";
-import { openControllers } from "./restarts.ts";
-import { fileFlag, givePeers } from "./shared.ts";
-import { type Member, openMembers, TURN_FLAGS } from "./turns.ts";
+import { isOperationFinished } from "../../state/model.ts";
+import { confirmWithOperator } from "../client/agree.ts";
+import { printJsonOrYaml } from "../client/answers.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { type NodeClient, createNodeClient } from "../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { type DocumentFile, readValidatedDocument } from "../cli/document-file.ts";
+import { followOperation, listOperations, reconnectTimeoutMs, reconnectIntervalMs } from "../client/follow.ts";
+import { stripNodeNameFromError } from "../store/pins.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { readSecretFlags, secretFlag, type SecretsByName } from "../client/secrets.ts";
+import { checkControllerRoles } from "./controllers.ts";
+import { loadClusterControllers } from "./restarts.ts";
+import { createFileFlag, rollOutUnicastPeers } from "./shared.ts";
+import { type RolloutNode, loadRolloutNodes, ROLLOUT_FLAGS } from "./turns.ts";
 
-export const replaceCommand: CctlCommand = {
+export const clusterReplaceCommand: CctlCommand = {
   words: ["cluster", "replace"],
   operands: "OLD NEW",
   summary: "take the dead controller or worker of the name OLD out of its cluster, and let the claimed node NEW join",
   flags: [
-    fileFlag("the document of NEW, with join.tokenFrom"),
+    createFileFlag("the document of NEW, with join.tokenFrom"),
     {
       name: "via",
       value: "ADDR",
@@ -36,17 +36,17 @@ export const replaceCommand: CctlCommand = {
       isRepeatable: true,
     },
     secretFlag,
-    ...TURN_FLAGS,
+    ...ROLLOUT_FLAGS,
   ],
   run: replaceNode,
 };
 
 interface Replacement {
   readonly old: string;
-  readonly client: Client;
-  readonly via: Member;
+  readonly client: NodeClient;
+  readonly via: RolloutNode;
   readonly document: DocumentFile;
-  readonly secrets: Secrets;
+  readonly secrets: SecretsByName;
   /** The name of the secret from which the document reads its join token. */
   readonly tokenName: string;
   readonly role: "controller" | "worker";
@@ -55,31 +55,34 @@ interface Replacement {
   readonly steps: readonly string[];
 }
 
-async function replaceNode(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function replaceNode(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const planned = await planReplacement(context, args);
   if (!planned.ok) return planned;
   const { old, client, steps, hasPeers } = planned.value;
   const isDryRun = args.flags.has("dry-run");
-  const text = `plan\n${steps.map((step) => `  ${printable(step)}\n`).join("")}`;
+  const text = `plan\n${steps.map((step) => `  ${escapeControlChars(step)}\n`).join("")}`;
   if (context.output === "text") context.io.out(text);
   else if (!isDryRun && !context.isAgreed) context.io.err(text);
   if (!isDryRun) {
-    const agreed = await agree(context, `Replace ${old}, which must never start again as it is, by ${client.label}`);
+    const agreed = await confirmWithOperator(
+      context,
+      `Replace ${old}, which must never start again as it is, by ${client.label}`,
+    );
     const joined = agreed.ok ? await removeOldAndJoinNew(context, planned.value) : agreed;
     if (!joined.ok) return joined;
     if (context.output === "text") context.io.out(`${client.label} is in service\n`);
     if (hasPeers) return updateUnicastPeers(context, args);
   }
-  if (context.output !== "text") printValue(context, { steps, status: isDryRun ? "planned" : "replaced" });
+  if (context.output !== "text") printJsonOrYaml(context, { steps, status: isDryRun ? "planned" : "replaced" });
   return ok(exitStatus.done);
 }
 
 /** Runs every check that could refuse the replacement, before the old node is removed. */
-async function planReplacement(context: Context, args: Arguments): Promise<Result<Replacement, AppError>> {
+async function planReplacement(context: CctlContext, args: ParsedArguments): Promise<Result<Replacement, AppError>> {
   const [old = "", next = ""] = args.positionals;
   const [file, addresses] = [args.flags.get("file"), args.repeated?.get("via") ?? []];
   if (file === undefined || addresses.length === 0) return fail("usage", "replace needs --file FILE and --via ADDR");
-  const document = await readDocument(context, file, "new node");
+  const document = await readValidatedDocument(context, file, "new node");
   if (!document.ok) return document;
   const tokenName = document.value.secretFiles.find(({ field }) => field.startsWith("join.token"))?.name;
   if (tokenName === undefined) {
@@ -87,15 +90,15 @@ async function planReplacement(context: Context, args: Arguments): Promise<Resul
       hint: "join: { tokenFrom: { file: /etc/corium/secrets/join-token } }",
     });
   }
-  const secrets = await givenSecrets(context, args, document.value);
+  const secrets = await readSecretFlags(context, args, document.value);
   if (!secrets.ok) return secrets;
-  const members = await openMembers(context, addresses);
+  const members = await loadRolloutNodes(context, addresses);
   if (!members.ok) return members;
-  const roles = checkRoles(members.value, document.value.cluster);
+  const roles = checkControllerRoles(members.value, document.value.cluster);
   if (!roles.ok) return roles;
   const [via] = members.value;
   if (via === undefined) throw new Error("no controller was opened");
-  const client = await clientFor(context, next);
+  const client = await createNodeClient(context, next);
   if (!client.ok) return client;
   const role = await checkNewNode(client.value, document.value, [tokenName, ...Object.keys(secrets.value)]);
   if (!role.ok) return role;
@@ -112,7 +115,10 @@ async function planReplacement(context: Context, args: Arguments): Promise<Resul
       `all controllers get other unicast peers: name each of ${controllers.join(", ")} with --via`,
     );
   }
-  if (hasPeers && parseDocument(document.value.text, { nowMs: ANY_TIME }).document?.ha.unicastPeers.length === 0) {
+  if (
+    hasPeers &&
+    parseDocument(document.value.text, { nowMs: ALREADY_APPLIED_TIME }).document?.ha.unicastPeers.length === 0
+  ) {
     return fail("no-peers", `the controllers talk by unicast, and ${file} names none of them in ha.unicastPeers`, {
       hint: "a node that has joined without can't be given peers, and holds the shared address beside the others",
     });
@@ -133,7 +139,7 @@ async function planReplacement(context: Context, args: Arguments): Promise<Resul
  * secrets that will be sent with the document.
  */
 async function checkNewNode(
-  client: Client,
+  client: NodeClient,
   { text }: DocumentFile,
   suppliedSecrets: readonly string[],
 ): Promise<Result<Replacement["role"], AppError>> {
@@ -153,13 +159,13 @@ async function checkNewNode(
   return fail("secret", `${client.label} lacks the secrets ${missing.join(", ")}`, { hint: "--secret NAME=FILE" });
 }
 
-async function removeOldAndJoinNew(context: Context, replacement: Replacement): Promise<Result<unknown, AppError>> {
+async function removeOldAndJoinNew(context: CctlContext, replacement: Replacement): Promise<Result<unknown, AppError>> {
   const { old, client, via, document, secrets, tokenName, role } = replacement;
   const removed = await via.client.post("/v1/lifecycle/remove-node", { node: old });
   if (!removed.ok) return removed;
   const partialFailure = (cause: AppError): Result<never, AppError> =>
     fail(cause.code, `${old} is out of the cluster, but ${client.label} is not in service`, {
-      cause: saidOf(client.label, cause),
+      cause: stripNodeNameFromError(client.label, cause),
       hint: "the same command goes on from here",
     });
   const [minted, before] = [await via.client.post("/v1/join-token", { role }), await listOperations(client)];
@@ -170,7 +176,7 @@ async function removeOldAndJoinNew(context: Context, replacement: Replacement): 
     document: document.text,
     secrets: { ...secrets, [tokenName]: token },
   });
-  const finishedIds = before.value.filter(({ phase }) => isOver(phase)).map(({ id }) => id);
+  const finishedIds = before.value.filter(({ phase }) => isOperationFinished(phase)).map(({ id }) => id);
   const joined = applied.ok ? await followBootstrap(context, client, finishedIds) : applied;
   return joined.ok ? joined : partialFailure(joined.error);
 }
@@ -180,19 +186,19 @@ async function removeOldAndJoinNew(context: Context, replacement: Replacement): 
  * before the node got its document.
  */
 async function followBootstrap(
-  context: Context,
-  client: Client,
+  context: CctlContext,
+  client: NodeClient,
   finishedIds: readonly string[],
 ): Promise<Result<unknown, AppError>> {
   const { clock, io } = context;
-  const untilMs = clock.monotonicMs() + lostForMs;
+  const untilMs = clock.monotonicMs() + reconnectTimeoutMs;
   while (clock.monotonicMs() < untilMs && !io.signal.aborted) {
     const listed = await listOperations(client);
     const bootstrap = listed.ok
       ? listed.value.find(({ kind, id }) => kind === "bootstrap" && !finishedIds.includes(id))
       : undefined;
     if (bootstrap !== undefined) return followOperation(context, client, bootstrap.id);
-    await clock.sleep(retryEveryMs, io.signal);
+    await clock.sleep(reconnectIntervalMs, io.signal);
   }
   return fail("no-bootstrap", "it was not seen to begin its bootstrap", { hint: `cctl status ${client.name}` });
 }
@@ -201,13 +207,16 @@ async function followBootstrap(
  * Updates the controllers' unicast peers. This runs after the join, because with three controllers running again each
  * restart keeps quorum.
  */
-async function updateUnicastPeers(context: Context, args: Arguments): Promise<Result<number, AppError>> {
-  const members = await openControllers(context, [...(args.repeated?.get("via") ?? []), args.positionals[1] ?? ""]);
+async function updateUnicastPeers(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const members = await loadClusterControllers(context, [
+    ...(args.repeated?.get("via") ?? []),
+    args.positionals[1] ?? "",
+  ]);
   const all = members.ok ? members.value : [];
   const add = all.flatMap(({ unicastSourceIp }) => unicastSourceIp ?? []);
   const listed = all.flatMap(({ document }) => document.ha.unicastPeers);
   const remove = listed.filter((peer) => !add.some((own) => isSameAddress(own, peer)));
-  const result = members.ok ? await givePeers(context, args, all, { add, remove }) : members;
+  const result = members.ok ? await rollOutUnicastPeers(context, args, all, { add, remove }) : members;
   if (result.ok) return result;
   return fail(result.error.code, "the new controller is in service, but the others do not have it as a peer", {
     cause: result.error,

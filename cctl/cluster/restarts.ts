@@ -5,38 +5,38 @@
 import type { AnnounceAnswer, NodeAnswer } from "../../api/wire.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import type { Context } from "../cli/context.ts";
-import { checkMembers, checkRoles } from "./controllers.ts";
-import { type Care, type Member, openMembers, planTurn } from "./turns.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { checkAllControllersListed, checkControllerRoles } from "./controllers.ts";
+import { type RolloutHooks, type RolloutNode, loadRolloutNodes, dryRunRolloutStep } from "./turns.ts";
 
 const ANNOUNCE_EVERY_MS = 1_000;
 
-export interface ControllerMember extends Member {
+export interface RolloutController extends RolloutNode {
   readonly unicastSourceIp: string | undefined;
 }
 
 /**
  * Loads the listed nodes, and fails unless they are exactly the controllers of one cluster, or one single-node cluster.
  */
-export async function openControllers(
-  context: Context,
+export async function loadClusterControllers(
+  context: CctlContext,
   addresses: readonly string[],
-): Promise<Result<readonly ControllerMember[], AppError>> {
-  const members = await openMembers(context, addresses);
+): Promise<Result<readonly RolloutController[], AppError>> {
+  const members = await loadRolloutNodes(context, addresses);
   if (!members.ok) return members;
   const isSingle = members.value.length === 1 && members.value[0]?.node.role === "single";
-  const roles = isSingle ? ok(undefined) : checkRoles(members.value, undefined);
+  const roles = isSingle ? ok(undefined) : checkControllerRoles(members.value, undefined);
   if (!roles.ok) return roles;
   const found = [];
   for (const member of members.value) {
-    const plan = await planTurn({ member, body: { document: member.text } });
+    const plan = await dryRunRolloutStep({ member, body: { document: member.text } });
     if (!plan.ok) return plan;
     const { controlPlane, unicastSourceIp } = plan.value;
     found.push({ ...member, hostname: member.node.hostname, unicastSourceIp, ...(controlPlane && { controlPlane }) });
   }
   // Without etcd there are no other controllers and no member list to check.
   const isAlone = isSingle || (found.length === 1 && found[0]?.document.storage.type !== "etcd");
-  const all = isAlone ? ok(undefined) : checkMembers(found);
+  const all = isAlone ? ok(undefined) : checkAllControllersListed(found);
   return all.ok ? ok(found) : all;
 }
 
@@ -44,7 +44,7 @@ export async function openControllers(
  * Returns rollout hooks for restarting controllers. The holder of the virtual IP goes last, so that the address moves
  * only once.
  */
-export function restartCare(all: readonly Member[]): Care {
+export function controllerRestartHooks(all: readonly RolloutNode[]): RolloutHooks {
   return {
     notes: all.length === 2 ? ["etcd needs both of two controllers: the cluster has no API during each restart"] : [],
     before: ({ client, node }) => client.post("/v1/upgrade/spare", { controller: node.hostname }),
@@ -62,7 +62,7 @@ export function restartCare(all: readonly Member[]): Care {
  * Asks a controller to announce the virtual IP on the network. Returns true only if it holds the address and announced
  * it.
  */
-export async function askToAnnounce({ client }: Member): Promise<boolean> {
+export async function requestVipAnnouncement({ client }: RolloutNode): Promise<boolean> {
   const response = await client.post("/v1/lifecycle/announce", {});
   return response.ok && (response.value.json as AnnounceAnswer).announced;
 }
@@ -73,8 +73,8 @@ export async function askToAnnounce({ client }: Member): Promise<boolean> {
  * API server is up. A controller that is already updated is preferred as the announcer, because it will not restart
  * again.
  */
-export function announcing<M>(
-  { clock }: Pick<Context, "clock">,
+export function createVipAnnounceHook<M>(
+  { clock }: Pick<CctlContext, "clock">,
   all: readonly M[],
   requestAnnouncement: (member: M) => Promise<boolean>,
 ) {

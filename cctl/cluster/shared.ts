@@ -3,43 +3,49 @@
  * VRRP password.
  */
 import { parseIp } from "../../config/ip.ts";
-import type { Path } from "../../config/path.ts";
-import { withField } from "../../config/with-field.ts";
+import type { DocumentPath } from "../../config/path.ts";
+import { withDocumentField } from "../../config/with-field.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import type { Arguments, FlagSpec } from "../cli/arguments.ts";
-import type { CctlCommand, Context } from "../cli/context.ts";
-import { readSecret } from "../client/secrets.ts";
-import { announcing, askToAnnounce, type ControllerMember, openControllers, restartCare } from "./restarts.ts";
-import { type Member, takeTurns, type Turn, TURN_FLAGS } from "./turns.ts";
+import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
+import type { CctlCommand, CctlContext } from "../cli/context.ts";
+import { readSecretFileToSend } from "../client/secrets.ts";
+import {
+  createVipAnnounceHook,
+  requestVipAnnouncement,
+  type RolloutController,
+  loadClusterControllers,
+  controllerRestartHooks,
+} from "./restarts.ts";
+import { type RolloutNode, runRollout, type RolloutStep, ROLLOUT_FLAGS } from "./turns.ts";
 
 const listFlags = (value: string): readonly FlagSpec[] => [
   { name: "add", value, help: "one more; may be repeated", isRepeatable: true },
   { name: "remove", value, help: "one less; may be repeated", isRepeatable: true },
 ];
 
-export const fileFlag = (help: string): FlagSpec => ({ name: "file", short: "f", value: "FILE", help });
+export const createFileFlag = (help: string): FlagSpec => ({ name: "file", short: "f", value: "FILE", help });
 
-export const sharedCommands: readonly CctlCommand[] = [
+export const controllerSettingCommands: readonly CctlCommand[] = [
   {
     words: ["cluster", "names"],
     operands: "ADDR…",
     summary: "change the names in the API server's certificate, on all controllers",
-    flags: [...listFlags("NAME"), ...TURN_FLAGS],
+    flags: [...listFlags("NAME"), ...ROLLOUT_FLAGS],
     run: changeNames,
   },
   {
     words: ["cluster", "peers"],
     operands: "ADDR…",
     summary: "change the unicast peers of the shared address, on all controllers",
-    flags: [...listFlags("IP"), ...TURN_FLAGS],
+    flags: [...listFlags("IP"), ...ROLLOUT_FLAGS],
     run: changePeers,
   },
   {
     words: ["cluster", "password"],
     operands: "ADDR…",
     summary: "rotate the VRRP password, on all controllers",
-    flags: [fileFlag("holds the new password"), ...TURN_FLAGS],
+    flags: [createFileFlag("holds the new password"), ...ROLLOUT_FLAGS],
     run: changePassword,
   },
 ];
@@ -58,7 +64,7 @@ function normalizeEntry(entry: string): string {
 const containsEntry = (list: readonly string[], entry: string): boolean =>
   list.map(normalizeEntry).includes(normalizeEntry(entry));
 
-function parseListChange({ repeated }: Arguments): Result<ListChange, AppError> {
+function parseListChange({ repeated }: ParsedArguments): Result<ListChange, AppError> {
   const [add, remove] = [repeated?.get("add") ?? [], repeated?.get("remove") ?? []];
   if (add.length + remove.length === 0) return fail("usage", "say what changes: --add, --remove, or both");
   const both = add.find((entry) => containsEntry(remove, entry));
@@ -66,49 +72,49 @@ function parseListChange({ repeated }: Arguments): Result<ListChange, AppError> 
 }
 
 function buildListSteps(
-  members: readonly ControllerMember[],
-  path: Path,
-  changeOf: (member: ControllerMember) => ListChange & { readonly list: readonly string[] },
-): Result<readonly Turn[], AppError> {
-  const steps: Turn[] = [];
+  members: readonly RolloutController[],
+  path: DocumentPath,
+  changeOf: (member: RolloutController) => ListChange & { readonly list: readonly string[] },
+): Result<readonly RolloutStep[], AppError> {
+  const steps: RolloutStep[] = [];
   for (const member of members) {
     const { list, add, remove } = changeOf(member);
     const next = list.filter((entry) => !containsEntry(remove, entry));
     for (const entry of add) if (!containsEntry(next, entry)) next.push(entry);
-    const text = withField(member.text, path, next);
+    const text = withDocumentField(member.text, path, next);
     if (!text.ok) return text;
     steps.push({ member, body: { document: text.value } });
   }
   return ok(steps);
 }
 
-async function changeNames(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function changeNames(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const change = parseListChange(args);
   if (!change.ok) return change;
-  const members = await openControllers(context, args.positionals);
+  const members = await loadClusterControllers(context, args.positionals);
   if (!members.ok) return members;
   const steps = buildListSteps(members.value, ["cluster", "subjectAltNames"], ({ document }) => ({
     ...change.value,
     list: document.cluster.subjectAltNames,
   }));
-  return steps.ok ? takeTurns(context, args, steps.value, restartCare(members.value)) : steps;
+  return steps.ok ? runRollout(context, args, steps.value, controllerRestartHooks(members.value)) : steps;
 }
 
-async function changePeers(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function changePeers(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const change = parseListChange(args);
   if (!change.ok) return change;
   const members = await loadVipControllers(context, args);
-  return members.ok ? givePeers(context, args, members.value, change.value) : members;
+  return members.ok ? rollOutUnicastPeers(context, args, members.value, change.value) : members;
 }
 
 /** Adds and removes VRRP unicast peers on all controllers. A controller is never added as its own peer. */
-export async function givePeers(
-  context: Context,
-  args: Pick<Arguments, "flags">,
-  members: readonly ControllerMember[],
+export async function rollOutUnicastPeers(
+  context: CctlContext,
+  args: Pick<ParsedArguments, "flags">,
+  members: readonly RolloutController[],
   { add, remove }: ListChange,
 ): Promise<Result<number, AppError>> {
-  const ownAddressOf = ({ unicastSourceIp }: ControllerMember): string[] => (unicastSourceIp ? [unicastSourceIp] : []);
+  const ownAddressOf = ({ unicastSourceIp }: RolloutController): string[] => (unicastSourceIp ? [unicastSourceIp] : []);
   const activeController = members.find((member) => remove.some((entry) => containsEntry(ownAddressOf(member), entry)));
   if (activeController !== undefined) {
     return fail(
@@ -124,14 +130,14 @@ export async function givePeers(
     remove,
     list: member.document.ha.unicastPeers,
   }));
-  return steps.ok ? takeTurns(context, args, steps.value, restartCare(members)) : steps;
+  return steps.ok ? runRollout(context, args, steps.value, controllerRestartHooks(members)) : steps;
 }
 
 async function loadVipControllers(
-  context: Context,
-  args: Arguments,
-): Promise<Result<readonly ControllerMember[], AppError>> {
-  const members = await openControllers(context, args.positionals);
+  context: CctlContext,
+  args: ParsedArguments,
+): Promise<Result<readonly RolloutController[], AppError>> {
+  const members = await loadClusterControllers(context, args.positionals);
   const withoutHa = members.ok ? members.value.find(({ document }) => !document.ha.enabled) : undefined;
   return withoutHa === undefined
     ? members
@@ -139,17 +145,20 @@ async function loadVipControllers(
 }
 
 /** Reads the new secret from the file named by `--file`. */
-export async function newSecretOf(context: Context, { flags }: Arguments): Promise<Result<string, AppError>> {
+export async function readNewSecretFromFileFlag(
+  context: CctlContext,
+  { flags }: ParsedArguments,
+): Promise<Result<string, AppError>> {
   const file = flags.get("file");
   if (file === undefined) return fail("usage", "--file FILE is needed, which holds the new secret");
-  const text = await readSecret(context, "new", file, "--file FILE");
+  const text = await readSecretFileToSend(context, "new", file, "--file FILE");
   return text.ok ? ok(text.value.trim()) : text;
 }
 
 interface SecretField {
   /** The field's name in a rotation request, such as `ha.authPass`. */
   readonly field: string;
-  readonly path: Path;
+  readonly path: DocumentPath;
   readonly isInline: boolean;
 }
 
@@ -157,35 +166,41 @@ interface SecretField {
  * Builds the rollout step that rotates a secret on one node. An inline secret is replaced in the document; a secret
  * kept in a file is written by the node.
  */
-export function secretTurn(member: Member, secret: string, fields: readonly SecretField[]): Result<Turn, AppError> {
+export function buildSecretRotationStep(
+  member: RolloutNode,
+  secret: string,
+  fields: readonly SecretField[],
+): Result<RolloutStep, AppError> {
   let document = member.text;
   for (const { path } of fields.filter(({ isInline }) => isInline)) {
-    const text = withField(document, path, secret);
+    const text = withDocumentField(document, path, secret);
     if (!text.ok) return text;
     document = text.value;
   }
   return ok({ member, body: { document, rotate: Object.fromEntries(fields.map(({ field }) => [field, secret])) } });
 }
 
-async function changePassword(context: Context, args: Arguments): Promise<Result<number, AppError>> {
-  const password = await newSecretOf(context, args);
+async function changePassword(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const password = await readNewSecretFromFileFlag(context, args);
   if (!password.ok) return password;
   const members = await loadVipControllers(context, args);
   if (!members.ok) return members;
-  const steps: Turn[] = [];
+  const steps: RolloutStep[] = [];
   for (const member of members.value) {
     const isInline = member.document.ha.authPass !== undefined;
-    const turn = secretTurn(member, password.value, [{ field: "ha.authPass", path: ["ha", "authPass"], isInline }]);
+    const turn = buildSecretRotationStep(member, password.value, [
+      { field: "ha.authPass", path: ["ha", "authPass"], isInline },
+    ]);
     if (!turn.ok) return turn;
     steps.push(turn.value);
   }
-  const hooks = restartCare(members.value);
+  const hooks = controllerRestartHooks(members.value);
   const twoHoldersNote =
     "until the last has it two controllers hold the shared address; connections to it may break and be made anew";
   const notes = [...hooks.notes, ...(steps.length > 1 ? [twoHoldersNote] : [])];
-  return takeTurns(context, args, steps, {
+  return runRollout(context, args, steps, {
     ...hooks,
     notes,
-    during: announcing<Member>(context, members.value, askToAnnounce),
+    during: createVipAnnounceHook<RolloutNode>(context, members.value, requestVipAnnouncement),
   });
 }

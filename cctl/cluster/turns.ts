@@ -2,24 +2,24 @@
  * Rolls out one change to several nodes, one at a time. Each node applies it pending confirmation, and none is
  * confirmed until all have it. So all nodes roll back if one fails, and they do so on their own if cctl dies.
  */
-import { ANY_TIME, parseDocument } from "../../config/load.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
 import type { Document } from "../../config/document.ts";
 import type { ApplyAnswer, ApplyBody, ConfigAnswer, NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { agree } from "../client/agree.ts";
-import { waitingIn } from "../client/confirm.ts";
-import { printValue } from "../client/answers.ts";
-import type { Arguments, FlagSpec } from "../cli/arguments.ts";
-import { type Client, clientFor } from "../client/client.ts";
-import { refuseWhileWaiting, settledOperation } from "../client/confirm.ts";
-import { type Context, exitStatus } from "../cli/context.ts";
-import { listOperations, runConfirm, runWrite } from "../client/follow.ts";
-import { saidOf } from "../store/pins.ts";
-import { printable } from "../output/printable.ts";
-import { planText } from "../output/plan.ts";
+import { confirmWithOperator } from "../client/agree.ts";
+import { pendingChangeFromOutcome } from "../client/confirm.ts";
+import { printJsonOrYaml } from "../client/answers.ts";
+import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
+import { type NodeClient, createNodeClient } from "../client/client.ts";
+import { refuseIfChangePending, waitUntilPendingOrFinished } from "../client/confirm.ts";
+import { type CctlContext, exitStatus } from "../cli/context.ts";
+import { listOperations, sendConfirmWithProgress, sendWriteWithProgress } from "../client/follow.ts";
+import { stripNodeNameFromError } from "../store/pins.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { formatApplyPlan } from "../output/plan.ts";
 
-export const TURN_FLAGS: readonly FlagSpec[] = [
+export const ROLLOUT_FLAGS: readonly FlagSpec[] = [
   { name: "dry-run", help: "show the plan and stop" },
   {
     name: "confirm-within",
@@ -28,8 +28,8 @@ export const TURN_FLAGS: readonly FlagSpec[] = [
   },
 ];
 
-export interface Member {
-  readonly client: Client;
+export interface RolloutNode {
+  readonly client: NodeClient;
   readonly label: string;
   readonly node: NodeAnswer;
   readonly text: string;
@@ -37,38 +37,38 @@ export interface Member {
   readonly etag: string;
 }
 
-export interface Turn {
-  readonly member: Member;
+export interface RolloutStep {
+  readonly member: RolloutNode;
   readonly body: Pick<ApplyBody, "document" | "rotate">;
   /**
    * Builds the request body at the time of the step, if it depends on the results of earlier steps. `body` is then used
    * only for the dry run.
    */
-  readonly lateBody?: () => Promise<Result<Turn["body"], AppError>>;
+  readonly lateBody?: () => Promise<Result<RolloutStep["body"], AppError>>;
 }
 
 /** Hooks that customize a rollout for one kind of change. They apply both when rolling out and when rolling back. */
-export interface Care {
+export interface RolloutHooks {
   /** Notes that are printed with the plan. */
   readonly notes: readonly string[];
   /** Chooses the next node. The default is the first remaining one. */
-  readonly next?: (remaining: readonly Member[]) => Promise<Member | undefined>;
+  readonly next?: (remaining: readonly RolloutNode[]) => Promise<RolloutNode | undefined>;
   /** Runs before each node is changed, but not during a rollback. An error prevents that node's change. */
-  readonly before?: (member: Member) => Promise<Result<unknown, AppError>>;
+  readonly before?: (member: RolloutNode) => Promise<Result<unknown, AppError>>;
   /** Wraps the change or rollback of one node. `remaining` lists the nodes that are still to come. */
-  readonly during?: <T>(member: Member, remaining: readonly Member[], work: () => Promise<T>) => Promise<T>;
+  readonly during?: <T>(member: RolloutNode, remaining: readonly RolloutNode[], work: () => Promise<T>) => Promise<T>;
   /** Verifies the change once all nodes have it. An error rolls the change back. */
   readonly prove?: () => Promise<Result<unknown, AppError>>;
 }
 
 /** Fetches each node's current status and running document. */
-export async function openMembers(
-  context: Context,
+export async function loadRolloutNodes(
+  context: CctlContext,
   addresses: readonly string[],
-): Promise<Result<readonly Member[], AppError>> {
-  const members: Member[] = [];
+): Promise<Result<readonly RolloutNode[], AppError>> {
+  const members: RolloutNode[] = [];
   for (const address of addresses) {
-    const opened = await clientFor(context, address);
+    const opened = await createNodeClient(context, address);
     if (!opened.ok) return opened;
     const client = opened.value;
     const { label } = client;
@@ -78,10 +78,10 @@ export async function openMembers(
     const node = status.value.json as NodeAnswer;
     if (members.some((other) => other.node.hostname === node.hostname)) return fail("usage", `${label} is named twice`);
     if (!node.bootstrapped) return fail("not-in-service", `${label} is not in service yet`);
-    const noPendingChange = await refuseWhileWaiting(client);
+    const noPendingChange = await refuseIfChangePending(client);
     if (!noPendingChange.ok) return noPendingChange;
     const { document: text, etag } = config.value.json as ConfigAnswer;
-    const { document } = parseDocument(text, { nowMs: ANY_TIME });
+    const { document } = parseDocument(text, { nowMs: ALREADY_APPLIED_TIME });
     if (document === undefined) {
       return fail("document", `the document of ${label} can't be read here; nothing was changed on any node`, {
         hint: "this takes the role admin, and a client of a release no older than the node",
@@ -93,9 +93,14 @@ export async function openMembers(
 }
 
 const nothingChangedError = (label: string, what: string, cause: AppError): Result<never, AppError> =>
-  fail(cause.code, `${label} ${what}; nothing was changed on any node`, { cause: saidOf(label, cause) });
+  fail(cause.code, `${label} ${what}; nothing was changed on any node`, {
+    cause: stripNodeNameFromError(label, cause),
+  });
 
-export async function planTurn({ member, body }: Turn, confirmWithin?: string): Promise<Result<ApplyAnswer, AppError>> {
+export async function dryRunRolloutStep(
+  { member, body }: RolloutStep,
+  confirmWithin?: string,
+): Promise<Result<ApplyAnswer, AppError>> {
   const request = { ...body, inTurn: true, ...(confirmWithin === undefined ? {} : { confirmWithin }) };
   const response = await member.client.post("/v1/config?dryRun=true", request);
   return response.ok
@@ -103,40 +108,43 @@ export async function planTurn({ member, body }: Turn, confirmWithin?: string): 
     : nothingChangedError(member.label, "does not take it", response.error);
 }
 
-interface PlannedStep extends Turn {
+interface PlannedStep extends RolloutStep {
   readonly plan: ApplyAnswer;
 }
 
 interface PendingStep {
-  readonly member: Member;
+  readonly member: RolloutNode;
   readonly id: string;
 }
 
 /** Plans a rollout, prompts for confirmation and executes it. A node that already has the change is skipped. */
-export async function takeTurns(
-  context: Context,
-  { flags }: Pick<Arguments, "flags">,
-  steps: readonly Turn[],
-  hooks: Care,
+export async function runRollout(
+  context: CctlContext,
+  { flags }: Pick<ParsedArguments, "flags">,
+  steps: readonly RolloutStep[],
+  hooks: RolloutHooks,
 ): Promise<Result<number, AppError>> {
   const within = flags.get("confirm-within") ?? "30m";
   const all: PlannedStep[] = [];
   for (const step of steps) {
-    const plan = await planTurn(step, within);
+    const plan = await dryRunRolloutStep(step, within);
     if (!plan.ok) return plan;
     all.push({ ...step, plan: plan.value });
   }
   const changed = all.filter(({ plan }) => plan.status !== "unchanged");
   const notes = [...hooks.notes, `one after another; unless all have it within ${within}, all go back`];
   const text = [
-    ...all.map(({ member, plan }) => planText(plan, member.label, context.paint)),
-    ...(changed.length === 0 ? [] : notes.map((note) => `${printable(note)}\n`)),
+    ...all.map(({ member, plan }) => formatApplyPlan(plan, member.label, context.paint)),
+    ...(changed.length === 0 ? [] : notes.map((note) => `${escapeControlChars(note)}\n`)),
   ].join("");
   const shouldExecute = !flags.has("dry-run") && changed.length > 0;
   if (context.output === "text") context.io.out(text);
   else if (shouldExecute && context.io.ask !== undefined && !context.isAgreed) context.io.err(text);
   if (shouldExecute) {
-    const agreed = await agree(context, `Change ${changed.map(({ member }) => member.node.hostname).join(", ")}`);
+    const agreed = await confirmWithOperator(
+      context,
+      `Change ${changed.map(({ member }) => member.node.hostname).join(", ")}`,
+    );
     const result = agreed.ok ? await executeRollout(context, changed, hooks, within) : agreed;
     if (!result.ok) return result;
     if (context.output === "text") {
@@ -148,15 +156,15 @@ export async function takeTurns(
       node: member.label,
       answer: shouldExecute && plan.status === "planned" ? { ...plan, status: "reconciled" } : plan,
     }));
-    printValue(context, answers);
+    printJsonOrYaml(context, answers);
   }
   return ok(exitStatus.done);
 }
 
 /** Runs `work` for one node at a time, in the order that the hooks choose, until it returns false. */
-async function forEachInHookOrder<T extends { readonly member: Member }>(
+async function forEachInHookOrder<T extends { readonly member: RolloutNode }>(
   all: readonly T[],
-  { next, during = (_member, _left, work) => work() }: Care,
+  { next, during = (_member, _left, work) => work() }: RolloutHooks,
   work: (one: T) => Promise<boolean>,
 ): Promise<void> {
   let remaining = all;
@@ -171,13 +179,13 @@ async function forEachInHookOrder<T extends { readonly member: Member }>(
 }
 
 async function executeRollout(
-  context: Context,
+  context: CctlContext,
   steps: readonly PlannedStep[],
-  hooks: Care,
+  hooks: RolloutHooks,
   within: string,
 ): Promise<Result<void, AppError>> {
   const pending: PendingStep[] = [];
-  let failed: { readonly member?: Member; readonly error: AppError } | undefined;
+  let failed: { readonly member?: RolloutNode; readonly error: AppError } | undefined;
   await forEachInHookOrder(steps, hooks, async (step) => {
     const { member } = step;
     const ready = (await hooks.before?.(member)) ?? ok(undefined);
@@ -204,12 +212,12 @@ async function executeRollout(
       one.member,
       rolledBack.ok
         ? "as before again"
-        : `goes back by itself within ${within} (${saidOf(one.member.label, rolledBack.error).message})`,
+        : `goes back by itself within ${within} (${stripNodeNameFromError(one.member.label, rolledBack.error).message})`,
     );
     return true;
   });
   return fail(error.code, `${member === undefined ? "it does not work" : `${member.label} failed`}, so none keeps it`, {
-    cause: member === undefined ? error : saidOf(member.label, error),
+    cause: member === undefined ? error : stripNodeNameFromError(member.label, error),
     details: [...states].map(([{ label }, state]) => `${label}: ${state}`),
   });
 }
@@ -217,13 +225,13 @@ async function executeRollout(
 const pathOf = ({ id }: PendingStep, verb: "confirm" | "cancel"): string =>
   `/v1/operations/${encodeURIComponent(id)}/${verb}`;
 
-function reportProgress({ io, output }: Context, { label }: Member, what: string): void {
-  if (output === "text") io.err(`${printable(label)}: ${what}\n`);
+function reportProgress({ io, output }: CctlContext, { label }: RolloutNode, what: string): void {
+  if (output === "text") io.err(`${escapeControlChars(label)}: ${what}\n`);
 }
 
 /** Applies a step on its node, and returns the ID of the operation that now awaits confirmation. */
 async function applyStep(
-  context: Context,
+  context: CctlContext,
   step: PlannedStep,
   confirmWithin: string,
 ): Promise<Result<string, AppError>> {
@@ -234,9 +242,13 @@ async function applyStep(
   reportProgress(context, member, plan.restarted.length === 0 ? "changes" : "k0s restarts");
   const write = () =>
     client.post("/v1/config", { ...body.value, inTurn: true, confirmWithin }, { "If-Match": member.etag });
-  const result = await runWrite(context, client, { kind: "apply", write, follow: settledOperation });
+  const result = await sendWriteWithProgress(context, client, {
+    kind: "apply",
+    write,
+    follow: waitUntilPendingOrFinished,
+  });
   if (!result.ok) return result;
-  const id = waitingIn(result.value, plan)?.id;
+  const id = pendingChangeFromOutcome(result.value, plan)?.id;
   return id === undefined ? fail("protocol", "it does not wait to be confirmed") : ok(id);
 }
 
@@ -245,7 +257,7 @@ async function applyStep(
  */
 async function findRolledBackNode(
   pending: readonly PendingStep[],
-): Promise<{ member: Member; error: AppError } | undefined> {
+): Promise<{ member: RolloutNode; error: AppError } | undefined> {
   for (const { member, id } of pending) {
     const listed = await listOperations(member.client);
     if (!listed.ok) return { member, error: listed.error };
@@ -261,12 +273,14 @@ async function findRolledBackNode(
  * Confirms the change on all nodes. After the first confirmation a rollback is impossible, so one failure does not stop
  * the rest.
  */
-async function confirmAll(context: Context, pending: readonly PendingStep[]): Promise<Result<void, AppError>> {
+async function confirmAll(context: CctlContext, pending: readonly PendingStep[]): Promise<Result<void, AppError>> {
   const details: string[] = [];
   for (const one of pending) {
     const { client, label } = one.member;
-    const confirmed = await runConfirm(context, client, one.id, () => client.post(pathOf(one, "confirm"), {}));
-    if (!confirmed.ok) details.push(`${label}: ${saidOf(label, confirmed.error).message}`);
+    const confirmed = await sendConfirmWithProgress(context, client, one.id, () =>
+      client.post(pathOf(one, "confirm"), {}),
+    );
+    if (!confirmed.ok) details.push(`${label}: ${stripNodeNameFromError(label, confirmed.error).message}`);
   }
   if (details.length === 0) return ok(undefined);
   return fail("not-all", "these could not be confirmed and go back, while the others keep it", {

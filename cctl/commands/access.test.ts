@@ -1,15 +1,20 @@
 import { realRandom } from "../../lib/host/random.ts";
-import { mintAuthority } from "../../lib/pki/issue.ts";
+import { createOperatorCa } from "../../lib/pki/issue.ts";
 import { afterEach, describe, expect, test } from "bun:test";
 import { parse } from "yaml";
 import { parseDocument } from "../../config/load.ts";
 import { type FakeHost, fakeHost } from "../../test/support/fake-host.ts";
-import { joinToken } from "../../test/support/first-boot.ts";
-import { type Ran, runCctl } from "../../test/support/run-cctl.ts";
-import { type Received, type Scripted, type ScriptedNode, scriptedNode } from "../../test/support/scripted-node.ts";
+import { createFakeJoinToken } from "../../test/support/first-boot.ts";
+import { type CctlResult, runCctl } from "../../test/support/run-cctl.ts";
+import {
+  type ReceivedRequest,
+  type ScriptedResponse,
+  type ScriptedNode,
+  startScriptedNode,
+} from "../../test/support/scripted-node.ts";
 
-const { certificate } = await mintAuthority({ commonName: "kubernetes", nowMs: Date.now(), random: realRandom });
-const TOKEN = joinToken("kubelet-bootstrap", certificate);
+const { certificate } = await createOperatorCa({ commonName: "kubernetes", nowMs: Date.now(), random: realRandom });
+const TOKEN = createFakeJoinToken("kubelet-bootstrap", certificate);
 const CONFIG = "apiVersion: v1\nkind: Config\nusers: []\n";
 
 let node: ScriptedNode | undefined;
@@ -17,7 +22,7 @@ afterEach(() => node?.close());
 
 const fakeController =
   (document: string) =>
-  (request: Received): Scripted => {
+  (request: ReceivedRequest): ScriptedResponse => {
     if (request.path === "/v1/health") return { body: { status: "ok" } };
     if (request.path === "/v1/config") return { body: { document, sha256: "", at: "", etag: "" } };
     if (request.path.startsWith("/v1/kubeconfig")) {
@@ -35,8 +40,8 @@ const defaultDocument =
 
 async function enrollController(
   document = defaultDocument,
-): Promise<{ host: FakeHost; cctl: (line: string) => Promise<Ran> }> {
-  node = await scriptedNode(fakeController(document));
+): Promise<{ host: FakeHost; cctl: (line: string) => Promise<CctlResult> }> {
+  node = await startScriptedNode(fakeController(document));
   const host = fakeHost({ nowMs: Date.now() });
   await runCctl(host, ["pki", "init"]);
   const { address, fingerprint } = node;

@@ -4,18 +4,18 @@
  */
 import { stringify } from "yaml";
 import type { Document } from "../../config/document.ts";
-import { ANY_TIME } from "../../config/load.ts";
+import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
 import { isDualStack } from "../../k0s/addresses.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Finding, formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { checkDocument } from "../../supervisor/offline/check-document.ts";
+import { checkDocumentOffline } from "../../supervisor/offline/check-document.ts";
 import type { ConfigAnswer, JoinTokenAnswer, JoinTokenBody, KubeconfigAnswer } from "../../api/wire.ts";
-import { printAnswer } from "../client/answers.ts";
-import type { Arguments, FlagSpec } from "../cli/arguments.ts";
-import { type ApiAnswer, type Client, clientFor } from "../client/client.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
-import { printable } from "../output/printable.ts";
+import { printResponse } from "../client/answers.ts";
+import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
+import { type ApiResponse, type NodeClient, createNodeClient } from "../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { escapeControlChars } from "../output/printable.ts";
 
 const fileFlags: readonly FlagSpec[] = [
   {
@@ -32,7 +32,7 @@ const expiryFlag: FlagSpec = {
   help: "how long the token lets anybody in, 1m to 24h; default 1h",
 };
 
-export const accessCommands: readonly CctlCommand[] = [
+export const clusterCredentialCommands: readonly CctlCommand[] = [
   {
     words: ["kubeconfig"],
     operands: "ADDR",
@@ -72,7 +72,7 @@ export const accessCommands: readonly CctlCommand[] = [
   },
 ];
 
-async function kubeconfig(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function kubeconfig(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const connected = await checkOutputFileAndConnect(context, args);
   if (!connected.ok) return connected;
   const server = args.flags.get("server");
@@ -80,11 +80,11 @@ async function kubeconfig(context: Context, args: Arguments): Promise<Result<num
   const answer = await connected.value.get(`/v1/kubeconfig${query}`);
   if (!answer.ok) return answer;
   const { kubeconfig: text, warnings } = answer.value.json as KubeconfigAnswer;
-  for (const warning of warnings) context.io.err(`cctl: warning: ${printable(warning)}\n`);
+  for (const warning of warnings) context.io.err(`cctl: warning: ${escapeControlChars(warning)}\n`);
   return writeCredential(context, args, { text, answer: answer.value });
 }
 
-async function joinToken(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function joinToken(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const role = args.flags.get("role") ?? "worker";
   if (role !== "worker" && role !== "controller") {
     return fail("usage", `'${role}' is no role of a token: wanted worker or controller`);
@@ -94,11 +94,11 @@ async function joinToken(context: Context, args: Arguments): Promise<Result<numb
   const answer = await createJoinToken(connected.value, args, role);
   if (!answer.ok) return answer;
   const { token, id, expiresAt } = answer.value.json as JoinTokenAnswer;
-  context.io.err(`token ${printable(id)} lets a ${role} in until ${printable(expiresAt)}\n`);
+  context.io.err(`token ${escapeControlChars(id)} lets a ${role} in until ${escapeControlChars(expiresAt)}\n`);
   return writeCredential(context, args, { text: `${token}\n`, answer: answer.value });
 }
 
-async function workerConfig(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function workerConfig(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const labels = parseLabels(args.flags.get("label"));
   if (!labels.ok) return labels;
   const connected = await checkOutputFileAndConnect(context, args);
@@ -108,7 +108,7 @@ async function workerConfig(context: Context, args: Arguments): Promise<Result<n
   if (!config.ok) return config;
   const nowMs = context.clock.nowMs();
   const running = (config.value.json as ConfigAnswer).document;
-  const { document } = checkDocument(running, { file: client.label, nowMs: ANY_TIME });
+  const { document } = checkDocumentOffline(running, { file: client.label, nowMs: ALREADY_APPLIED_TIME });
   if (document === undefined) return fail("document", `the document of ${client.label} can't be read by this cctl`);
   const name = args.flags.get("name");
   const workerSettings = { labels: labels.value, ...(name === undefined ? {} : { name }) };
@@ -122,7 +122,7 @@ async function workerConfig(context: Context, args: Arguments): Promise<Result<n
   const minted = await createJoinToken(client, args, "worker");
   if (!minted.ok) return minted;
   const { token, expiresAt } = minted.value.json as JoinTokenAnswer;
-  const header = `# A worker of cluster ${document.cluster.name}. Its token lets anybody in until ${printable(expiresAt)}: keep it to yourself.\n`;
+  const header = `# A worker of cluster ${document.cluster.name}. Its token lets anybody in until ${escapeControlChars(expiresAt)}: keep it to yourself.\n`;
   const text =
     header + stringify(buildWorkerDocument(document, { ...workerSettings, join: { token } }), { lineWidth: 0 });
   const checked = validateWorkerDocument(text, nowMs);
@@ -138,7 +138,7 @@ async function workerConfig(context: Context, args: Arguments): Promise<Result<n
 
 /** Validates the worker's document. Returns its warnings, or an error with all findings. */
 function validateWorkerDocument(text: string, nowMs: number): Result<readonly Finding[], AppError> {
-  const { document, findings } = checkDocument(text, { file: "the worker's document", nowMs });
+  const { document, findings } = checkDocumentOffline(text, { file: "the worker's document", nowMs });
   if (document !== undefined && !hasErrors(findings)) return ok(findings);
   return fail("document", "the worker's document is not valid, so it was not written", {
     details: findings.flatMap((finding) => formatFinding(finding).split("\n")),
@@ -151,7 +151,7 @@ function buildWorkerDocument(
   workerSettings: { readonly join: object; readonly name?: string; readonly labels: Readonly<Record<string, string>> },
 ): unknown {
   const { cluster, network } = document;
-  const defaults = checkDocument("role: controller\n", { file: "", nowMs: 0 }).document?.network;
+  const defaults = checkDocumentOffline("role: controller\n", { file: "", nowMs: 0 }).document?.network;
   const ranges = (["podCIDR", "serviceCIDR", "cni"] as const).filter((key) => network[key] !== defaults?.[key]);
   const hasLabels = Object.keys(workerSettings.labels).length > 0;
   return {
@@ -182,24 +182,27 @@ function parseLabels(text: string | undefined): Result<Readonly<Record<string, s
 }
 
 async function createJoinToken(
-  client: Client,
-  args: Arguments,
+  client: NodeClient,
+  args: ParsedArguments,
   role: JoinTokenBody["role"],
-): Promise<Result<ApiAnswer, AppError>> {
+): Promise<Result<ApiResponse, AppError>> {
   const requestedExpiry = args.flags.get("expiry");
   const body: JoinTokenBody = { role, ...(requestedExpiry === undefined ? {} : { expiry: requestedExpiry }) };
   return client.post("/v1/join-token", body);
 }
 
-const outputFileOf = ({ flags }: Arguments): string | undefined => flags.get("output-file") ?? flags.get("to");
+const outputFileOf = ({ flags }: ParsedArguments): string | undefined => flags.get("output-file") ?? flags.get("to");
 
 /** Checks the output file before any credential is created, then returns the node's client. */
-async function checkOutputFileAndConnect(context: Context, args: Arguments): Promise<Result<Client, AppError>> {
+async function checkOutputFileAndConnect(
+  context: CctlContext,
+  args: ParsedArguments,
+): Promise<Result<NodeClient, AppError>> {
   const file = outputFileOf(args);
   const existing = file === undefined ? ok(null) : await context.files.stat(file);
   if (!existing.ok) return existing;
   if (existing.value !== null && !args.flags.has("force")) return fileExistsError(file ?? "");
-  return clientFor(context, args.positionals[0] ?? "");
+  return createNodeClient(context, args.positionals[0] ?? "");
 }
 
 const fileExistsError = (file: string): Result<never, AppError> =>
@@ -210,14 +213,14 @@ const fileExistsError = (file: string): Result<never, AppError> =>
  * is printed in every format.
  */
 async function writeCredential(
-  context: Context,
-  args: Arguments,
-  { text, answer }: { readonly text: string; readonly answer?: ApiAnswer },
+  context: CctlContext,
+  args: ParsedArguments,
+  { text, answer }: { readonly text: string; readonly answer?: ApiResponse },
 ): Promise<Result<number, AppError>> {
   const file = outputFileOf(args);
   if (file === undefined) {
-    if (answer === undefined) context.io.out(printable(text, "line-feeds"));
-    else printAnswer(context, answer, () => printable(text, "line-feeds"));
+    if (answer === undefined) context.io.out(escapeControlChars(text, "line-feeds"));
+    else printResponse(context, answer, () => escapeControlChars(text, "line-feeds"));
     return ok(exitStatus.done);
   }
   const shouldOverwrite = args.flags.has("force");

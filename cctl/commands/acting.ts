@@ -2,14 +2,14 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { CordonAnswer, FreeMemberAnswer, OperationsAnswer, ReplaceAnswer } from "../../api/wire.ts";
-import { agree } from "../client/agree.ts";
-import type { Arguments, FlagSpec } from "../cli/arguments.ts";
-import { printAnswer } from "../client/answers.ts";
-import { type Client, clientFor } from "../client/client.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
+import { confirmWithOperator } from "../client/agree.ts";
+import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
+import { printResponse } from "../client/answers.ts";
+import { type NodeClient, createNodeClient } from "../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { followOperation } from "../client/follow.ts";
-import { jsonPrintable, printable } from "../output/printable.ts";
-import { checkRestartable, K0S_UNITS } from "../client/units.ts";
+import { escapeControlCharsInJson, escapeControlChars } from "../output/printable.ts";
+import { checkUnitRestartable, K0S_UNITS } from "../client/units.ts";
 
 const nodeFlag: FlagSpec = {
   name: "node",
@@ -17,7 +17,7 @@ const nodeFlag: FlagSpec = {
   help: "as Kubernetes calls it; default the controller itself, where it takes pods",
 };
 
-export const actingCommands: readonly CctlCommand[] = [
+export const nodeActionCommands: readonly CctlCommand[] = [
   {
     words: ["restart"],
     operands: "ADDR [UNIT]",
@@ -89,7 +89,7 @@ export const actingCommands: readonly CctlCommand[] = [
   },
 ];
 
-async function restart(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function restart(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const [node = "", operand] = args.positionals;
   const unit = args.flags.get("unit") ?? operand ?? "";
   if (unit === "") {
@@ -98,71 +98,71 @@ async function restart(context: Context, args: Arguments): Promise<Result<number
   }
   if (operand !== undefined && operand !== unit)
     return fail("usage", `restart takes one UNIT, got ${operand} and ${unit}`);
-  const client = await clientFor(context, node);
+  const client = await createNodeClient(context, node);
   if (!client.ok) return client;
   // Check the unit first, so the operator is not prompted for a restart that would be refused. A script gets the node's
   // own refusal.
   const willPrompt = !context.isAgreed && context.io.ask !== undefined;
-  const restartable = willPrompt ? await checkRestartable(client.value, unit) : ok(undefined);
+  const restartable = willPrompt ? await checkUnitRestartable(client.value, unit) : ok(undefined);
   if (!restartable.ok) return restartable;
   const path = `/v1/services/${encodeURIComponent(unit)}/restart`;
   const result = await confirmAndPost(context, client.value, path, `restart ${unit} on`);
   if (result.ok || context.output !== "text" || !["unknown-unit", "not-authorised"].includes(result.error.code))
     return result;
-  const check = await checkRestartable(client.value, unit);
+  const check = await checkUnitRestartable(client.value, unit);
   return check.ok || check.error.hint === undefined ? result : err({ hint: check.error.hint, ...result.error });
 }
 
-const nodeBody = (args: Arguments): object => {
+const nodeBody = (args: ParsedArguments): object => {
   const node = args.flags.get("node");
   return node === undefined ? {} : { node };
 };
 
 /** Cordons or uncordons a node without a prompt, because this disrupts no running workload. */
-async function cordon(context: Context, args: Arguments, isUndo: boolean): Promise<Result<number, AppError>> {
-  const client = await clientFor(context, args.positionals[0] ?? "");
+async function cordon(context: CctlContext, args: ParsedArguments, isUndo: boolean): Promise<Result<number, AppError>> {
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
   const response = await client.value.post(`/v1/lifecycle/cordon${isUndo ? "?undo=true" : ""}`, nodeBody(args));
   if (!response.ok) return response;
-  printAnswer<CordonAnswer>(context, response.value, ({ node, cordoned, changed }) => {
+  printResponse<CordonAnswer>(context, response.value, ({ node, cordoned, changed }) => {
     const stateText = cordoned ? "cordoned" : "open to new pods";
-    return `${printable(node)} is ${stateText}${changed ? "" : ", as it was"}\n`;
+    return `${escapeControlChars(node)} is ${stateText}${changed ? "" : ", as it was"}\n`;
   });
   return ok(exitStatus.done);
 }
 
 /** Removes half-joined etcd members without a prompt, because a working member is never removed. */
-async function freeMember(context: Context, args: Arguments): Promise<Result<number, AppError>> {
-  const client = await clientFor(context, args.positionals[0] ?? "");
+async function freeMember(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
   const response = await client.value.post("/v1/lifecycle/free-member", {});
   if (!response.ok) return response;
-  printAnswer<FreeMemberAnswer>(context, response.value, ({ freed }) =>
+  printResponse<FreeMemberAnswer>(context, response.value, ({ freed }) =>
     freed.length === 0
       ? "etcd has no member that is not through with joining\n"
-      : `etcd has let go of ${printable(freed.join(", "))}, which joins anew by itself\n`,
+      : `etcd has let go of ${escapeControlChars(freed.join(", "))}, which joins anew by itself\n`,
   );
   return ok(exitStatus.done);
 }
 
-async function drain(context: Context, args: Arguments): Promise<Result<number, AppError>> {
-  const client = await clientFor(context, args.positionals[0] ?? "");
+async function drain(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
-  const agreed = await agree(
+  const agreed = await confirmWithOperator(
     context,
     `drain ${args.flags.get("node") ?? "the node itself"} through ${client.value.label}`,
   );
   if (!agreed.ok) return agreed;
   const response = await client.value.post("/v1/lifecycle/drain", nodeBody(args));
   if (!response.ok) return response;
-  if (context.output === "json") context.io.out(`${jsonPrintable(response.value.body.trimEnd())}\n`);
+  if (context.output === "json") context.io.out(`${escapeControlCharsInJson(response.value.body.trimEnd())}\n`);
   const operation = operationIdOf(response.value.json);
   return operation === undefined
     ? printOutcome(context, "asked for")
     : followToCompletion(context, client.value, operation);
 }
 
-async function retry(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function retry(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const node = args.positionals[0] ?? "";
   const id = args.positionals[1] ?? (await findNewestFailedOperation(context, node));
   if (typeof id !== "string") return id;
@@ -176,8 +176,11 @@ async function retry(context: Context, args: Arguments): Promise<Result<number, 
   );
 }
 
-async function findNewestFailedOperation(context: Context, node: string): Promise<string | Result<number, AppError>> {
-  const client = await clientFor(context, node);
+async function findNewestFailedOperation(
+  context: CctlContext,
+  node: string,
+): Promise<string | Result<number, AppError>> {
+  const client = await createNodeClient(context, node);
   if (!client.ok) return client;
   const response = await client.value.get("/v1/operations");
   if (!response.ok) return response;
@@ -192,14 +195,14 @@ async function findNewestFailedOperation(context: Context, node: string): Promis
 /**
  * Replaces a disk of an array. The plan is shown first, because it lists the data that would be lost on the new disk.
  */
-async function replaceDisk(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function replaceDisk(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const [node = "", array] = args.positionals;
   const { flags } = args;
   const [old, replacement] = [flags.get("old"), flags.get("new")];
   if (old === undefined || replacement === undefined) {
     return fail("usage", "disk replace needs --old and --new", { hint: "cctl disk replace --help" });
   }
-  const client = await clientFor(context, node);
+  const client = await createNodeClient(context, node);
   if (!client.ok) return client;
   const body = { array, old, new: replacement, ...(flags.has("wipe") ? { wipe: true } : {}) };
   const planned = await client.value.post("/v1/disks/replace?dryRun=true", body);
@@ -207,18 +210,18 @@ async function replaceDisk(context: Context, args: Arguments): Promise<Result<nu
   const { steps, warnings } = planned.value.json as ReplaceAnswer;
   const isText = context.output === "text";
   if (isText) {
-    for (const { message } of warnings) context.io.out(`warning: ${printable(message)}\n`);
-    for (const { title } of steps) context.io.out(`- ${printable(title)}\n`);
+    for (const { message } of warnings) context.io.out(`warning: ${escapeControlChars(message)}\n`);
+    for (const { title } of steps) context.io.out(`- ${escapeControlChars(title)}\n`);
   }
   if (flags.has("dry-run")) {
-    if (!isText) context.io.out(`${jsonPrintable(planned.value.body.trimEnd())}\n`);
+    if (!isText) context.io.out(`${escapeControlCharsInJson(planned.value.body.trimEnd())}\n`);
     return ok(exitStatus.done);
   }
-  const agreed = await agree(context, `replace the disk on ${client.value.label}`);
+  const agreed = await confirmWithOperator(context, `replace the disk on ${client.value.label}`);
   if (!agreed.ok) return agreed;
   const response = await client.value.post("/v1/disks/replace", body);
   if (!response.ok) return response;
-  if (!isText) context.io.out(`${jsonPrintable(response.value.body.trimEnd())}\n`);
+  if (!isText) context.io.out(`${escapeControlCharsInJson(response.value.body.trimEnd())}\n`);
   const operation = operationIdOf(response.value.json);
   return operation === undefined
     ? printOutcome(context, "asked for")
@@ -226,39 +229,43 @@ async function replaceDisk(context: Context, args: Arguments): Promise<Result<nu
 }
 
 async function runAction(
-  context: Context,
-  args: Arguments,
+  context: CctlContext,
+  args: ParsedArguments,
   path: string,
   question: string,
 ): Promise<Result<number, AppError>> {
-  const client = await clientFor(context, args.positionals[0] ?? "");
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
   return client.ok ? confirmAndPost(context, client.value, path, question) : client;
 }
 
 async function confirmAndPost(
-  context: Context,
-  client: Client,
+  context: CctlContext,
+  client: NodeClient,
   path: string,
   question: string,
 ): Promise<Result<number, AppError>> {
-  const agreed = await agree(context, `${question} ${client.label}`);
+  const agreed = await confirmWithOperator(context, `${question} ${client.label}`);
   if (!agreed.ok) return agreed;
   const response = await client.post(path, {});
   if (!response.ok) return response;
   if (context.output === "json" && response.value.body !== "")
-    context.io.out(`${jsonPrintable(response.value.body.trimEnd())}\n`);
+    context.io.out(`${escapeControlCharsInJson(response.value.body.trimEnd())}\n`);
   const operation = operationIdOf(response.value.json);
   return operation === undefined || path.startsWith("/v1/lifecycle/")
     ? printOutcome(context, "asked for")
     : followToCompletion(context, client, operation);
 }
 
-async function followToCompletion(context: Context, client: Client, id: string): Promise<Result<number, AppError>> {
+async function followToCompletion(
+  context: CctlContext,
+  client: NodeClient,
+  id: string,
+): Promise<Result<number, AppError>> {
   const followed = await followOperation(context, client, id);
   return followed.ok ? printOutcome(context, "done") : followed;
 }
 
-function printOutcome(context: Context, word: string): Result<number, AppError> {
+function printOutcome(context: CctlContext, word: string): Result<number, AppError> {
   if (context.output === "text") context.io.out(`${word}\n`);
   return ok(exitStatus.done);
 }

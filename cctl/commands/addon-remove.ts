@@ -1,16 +1,16 @@
 /** Implements `cctl addon remove`, which uninstalls an add-on after showing what happens to its volumes. */
 import type { RemoveAddonAnswer } from "../../api/cluster.ts";
-import { planFlags, runAgreedPlan } from "../client/agreed-plan.ts";
+import { confirmedPlanFlags, confirmAndRunPlan } from "../client/agreed-plan.ts";
 import type { CctlCommand } from "../cli/context.ts";
 
 export const addonRemoveCommand: CctlCommand = {
   words: ["addon", "remove"],
   operands: "ADDR NAME",
   summary: "through a controller: uninstall an add-on, so that it may leave the document; names its volumes, and asks",
-  flags: planFlags,
+  flags: confirmedPlanFlags,
   async run(context, args) {
     const name = args.positionals[1] ?? "";
-    return runAgreedPlan<RemoveAddonAnswer>(context, args, {
+    return confirmAndRunPlan<RemoveAddonAnswer>(context, args, {
       path: `/v1/addons/${encodeURIComponent(name)}/remove`,
       body: {},
       question: `uninstall add-on ${name} through`,

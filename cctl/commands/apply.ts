@@ -5,20 +5,32 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { ApplyAnswer, ApplyBody, ConfigStatusAnswer, PreviousAnswer } from "../../api/wire.ts";
-import { agree } from "../client/agree.ts";
-import { printAnswer, printValue } from "../client/answers.ts";
-import type { Arguments, FlagSpec } from "../cli/arguments.ts";
-import { type ApiAnswer, type Client, clientFor } from "../client/client.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
-import { readDocument } from "../cli/document-file.ts";
-import { askToKeep, refuseWhileWaiting, settledOperation } from "../client/confirm.ts";
-import { followOperation, runWrite } from "../client/follow.ts";
-import { jsonPrintable } from "../output/printable.ts";
-import { asTooOld, givenSecrets, secretFlag, type Secrets, secretsBeside } from "../client/secrets.ts";
-import { applyToSeveral } from "../cluster/apply.ts";
-import { operationText } from "../output/lists.ts";
-import { appliedText, configStatusText, guardedPaths, planText, secretsLeftOut } from "../output/plan.ts";
-import { waitingIn } from "../client/confirm.ts";
+import { confirmWithOperator } from "../client/agree.ts";
+import { printResponse, printJsonOrYaml } from "../client/answers.ts";
+import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
+import { type ApiResponse, type NodeClient, createNodeClient } from "../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { readValidatedDocument } from "../cli/document-file.ts";
+import { promptToKeepChange, refuseIfChangePending, waitUntilPendingOrFinished } from "../client/confirm.ts";
+import { followOperation, sendWriteWithProgress } from "../client/follow.ts";
+import { escapeControlCharsInJson } from "../output/printable.ts";
+import {
+  explainIfSecretsUnsupported,
+  readSecretFlags,
+  secretFlag,
+  type SecretsByName,
+  collectSecretsNextToDocument,
+} from "../client/secrets.ts";
+import { applyToControllers } from "../cluster/apply.ts";
+import { formatOperationDetails } from "../output/lists.ts";
+import {
+  formatApplyResult,
+  formatConfigStatus,
+  listGuardedFieldPaths,
+  formatApplyPlan,
+  findChangedSecretWarnings,
+} from "../output/plan.ts";
+import { pendingChangeFromOutcome } from "../client/confirm.ts";
 
 const ownPatchFlag: FlagSpec = {
   name: "own-patch",
@@ -43,7 +55,7 @@ export const applyCommands: readonly CctlCommand[] = [
       secretFlag,
       ownPatchFlag,
     ],
-    run: (context, args) => (args.positionals.length > 1 ? applyToSeveral(context, args) : apply(context, args)),
+    run: (context, args) => (args.positionals.length > 1 ? applyToControllers(context, args) : apply(context, args)),
   },
   {
     words: ["diff"],
@@ -54,16 +66,16 @@ export const applyCommands: readonly CctlCommand[] = [
   },
 ];
 
-async function apply(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function apply(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const file = args.flags.get("file");
   const isPrevious = args.flags.has("previous");
   if (file === undefined && !isPrevious && args.flags.has("secret")) return applySecrets(context, args);
   if ((file === undefined) !== isPrevious) return fail("usage", "apply needs either --file FILE or --previous");
-  const localDocument = file === undefined ? undefined : await readDocument(context, file, "node in service");
+  const localDocument = file === undefined ? undefined : await readValidatedDocument(context, file, "node in service");
   if (localDocument !== undefined && !localDocument.ok) return localDocument;
-  const explicit = await givenSecrets(context, args, localDocument?.value);
+  const explicit = await readSecretFlags(context, args, localDocument?.value);
   if (!explicit.ok) return explicit;
-  const client = await clientFor(context, args.positionals[0] ?? "");
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
   const text = localDocument === undefined ? await fetchPreviousDocument(client.value) : ok(localDocument.value.text);
   if (!text.ok) return text;
@@ -75,15 +87,15 @@ async function apply(context: Context, args: Arguments): Promise<Result<number, 
   };
   const { label } = client.value;
   // In a dry run the node plans as if it had the secrets, but does not store them.
-  const withSecrets = (secrets: Secrets): ApplyBody =>
+  const withSecrets = (secrets: SecretsByName): ApplyBody =>
     Object.keys(secrets).length === 0 ? body : { ...body, secrets };
-  const planWith = (secrets: Secrets) => client.value.post("/v1/config?dryRun=true", withSecrets(secrets));
+  const planWith = (secrets: SecretsByName) => client.value.post("/v1/config?dryRun=true", withSecrets(secrets));
   const firstPlan = await planWith(explicit.value);
-  if (!firstPlan.ok) return { ok: false, error: asTooOld(firstPlan.error, label) };
+  if (!firstPlan.ok) return { ok: false, error: explainIfSecretsUnsupported(firstPlan.error, label) };
   const { status, missingSecrets = [] } = firstPlan.value.json as ApplyAnswer;
   const isDryRun = args.flags.has("dry-run");
   if (!isDryRun && status === "unchanged") {
-    const noPendingChange = await refuseWhileWaiting(client.value);
+    const noPendingChange = await refuseIfChangePending(client.value);
     if (!noPendingChange.ok) return noPendingChange;
   }
   // Only secrets that the local document references are sent, so a node cannot request any other file.
@@ -91,18 +103,20 @@ async function apply(context: Context, args: Arguments): Promise<Result<number, 
     .map(({ name }) => name)
     .filter((name) => missingSecrets.includes(name) && !Object.hasOwn(explicit.value, name));
   const adjacentSecrets =
-    localDocument === undefined || isDryRun ? ok({}) : await secretsBeside(context, localDocument.value, missing);
+    localDocument === undefined || isDryRun
+      ? ok({})
+      : await collectSecretsNextToDocument(context, localDocument.value, missing);
   if (!adjacentSecrets.ok) return adjacentSecrets;
-  const secrets: Secrets = { ...explicit.value, ...adjacentSecrets.value };
+  const secrets: SecretsByName = { ...explicit.value, ...adjacentSecrets.value };
   const names = Object.keys(secrets);
   const planned = Object.keys(adjacentSecrets.value).length === 0 ? firstPlan : await planWith(secrets);
   if (!planned.ok) return planned;
   const plan = planned.value.json as ApplyAnswer;
   if (isDryRun || (plan.status === "unchanged" && names.length === 0)) {
-    printAnswer<ApplyAnswer>(context, planned.value, (answer) => planText(answer, label, context.paint));
+    printResponse<ApplyAnswer>(context, planned.value, (answer) => formatApplyPlan(answer, label, context.paint));
     return ok(exitStatus.done);
   }
-  const guarded = guardedPaths(plan);
+  const guarded = listGuardedFieldPaths(plan);
   if (guarded.length > 0 && confirmWithin === undefined) {
     const hint =
       "--confirm-within 2m: the node takes it back unless you confirm it in that time, over a new connection";
@@ -112,23 +126,23 @@ async function apply(context: Context, args: Arguments): Promise<Result<number, 
   }
   // With JSON or YAML output, standard output must hold only the apply's response, so the plan goes to stderr for the
   // prompt.
-  if (context.output === "text") context.io.out(planText(plan, label, context.paint));
+  if (context.output === "text") context.io.out(formatApplyPlan(plan, label, context.paint));
   else if (context.io.ask !== undefined && !context.isAgreed) {
-    context.io.err(planText(plan, label, context.paint));
+    context.io.err(formatApplyPlan(plan, label, context.paint));
   }
   const secretsNote = names.length === 0 ? "" : `, with the secrets ${names.join(", ")},`;
-  const agreed = await agree(context, `Apply this${secretsNote} to ${label}`);
+  const agreed = await confirmWithOperator(context, `Apply this${secretsNote} to ${label}`);
   if (!agreed.ok) return agreed;
   const etag = quoteEtag(args.flags.get("if-match")) ?? planned.value.headers.get("etag") ?? plan.etag;
   const headers: Readonly<Record<string, string>> = etag === undefined ? {} : { "If-Match": etag };
   const write = () => client.value.post("/v1/config", withSecrets(secrets), headers);
-  const follow = confirmWithin === undefined ? followOperation : settledOperation;
-  const result = await runWrite(context, client.value, { kind: "apply", write, follow });
+  const follow = confirmWithin === undefined ? followOperation : waitUntilPendingOrFinished;
+  const result = await sendWriteWithProgress(context, client.value, { kind: "apply", write, follow });
   if (!result.ok) return result;
-  const pending = waitingIn(result.value, plan);
+  const pending = pendingChangeFromOutcome(result.value, plan);
   if (pending !== undefined && confirmWithin !== undefined) {
-    if (context.output !== "text") printValue(context, pending.answer);
-    return askToKeep(context, {
+    if (context.output !== "text") printJsonOrYaml(context, pending.answer);
+    return promptToKeepChange(context, {
       client: client.value,
       node: args.positionals[0] ?? "",
       within: confirmWithin,
@@ -139,7 +153,9 @@ async function apply(context: Context, args: Arguments): Promise<Result<number, 
   const { operation } = result.value;
   context.io.err("cctl: the answer was lost on the way; the operation has succeeded\n");
   context.io.out(
-    context.output === "text" ? operationText(operation) : `${jsonPrintable(JSON.stringify(operation))}\n`,
+    context.output === "text"
+      ? formatOperationDetails(operation)
+      : `${escapeControlCharsInJson(JSON.stringify(operation))}\n`,
   );
   return ok(exitStatus.done);
 }
@@ -149,12 +165,12 @@ const quoteEtag = (etag: string | undefined): string | undefined =>
   etag === undefined || etag === "*" || etag.includes('"') ? etag : `"${etag}"`;
 
 /** Sends secrets without a document, for the document that the node already has. */
-async function applySecrets(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function applySecrets(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const other = ["if-match", "confirm-within", "own-patch"].find((flag) => args.flags.has(flag));
   if (other !== undefined) return fail("usage", `--${other} is of a document: give --file FILE too`);
-  const secrets = await givenSecrets(context, args);
+  const secrets = await readSecretFlags(context, args);
   if (!secrets.ok) return secrets;
-  const client = await clientFor(context, args.positionals[0] ?? "");
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
   const { label } = client.value;
   const names = Object.keys(secrets.value).join(", ");
@@ -162,44 +178,44 @@ async function applySecrets(context: Context, args: Arguments): Promise<Result<n
     context.io.out(`${label} would get: ${names}\n`);
     return ok(exitStatus.done);
   }
-  const agreed = await agree(context, `Give ${names} to ${label}`);
+  const agreed = await confirmWithOperator(context, `Give ${names} to ${label}`);
   if (!agreed.ok) return agreed;
   const body: ApplyBody = { secrets: secrets.value };
   const result = await client.value.post("/v1/config", body);
-  if (!result.ok) return { ok: false, error: asTooOld(result.error, label) };
-  printAnswer<ApplyAnswer>(context, result.value, ({ status }) =>
+  if (!result.ok) return { ok: false, error: explainIfSecretsUnsupported(result.error, label) };
+  printResponse<ApplyAnswer>(context, result.value, ({ status }) =>
     status === "applied" ? `taken: ${names}; the node goes on with it\n` : `taken: ${names}\n`,
   );
   return ok(exitStatus.done);
 }
 
-async function fetchPreviousDocument(client: Client): Promise<Result<string, AppError>> {
+async function fetchPreviousDocument(client: NodeClient): Promise<Result<string, AppError>> {
   const answer = await client.get("/v1/config/previous");
   return answer.ok ? ok((answer.value.json as PreviousAnswer).document) : answer;
 }
 
 async function followAndPrintResult(
-  context: Context,
-  client: Client,
-  result: ApiAnswer,
+  context: CctlContext,
+  client: NodeClient,
+  result: ApiResponse,
 ): Promise<Result<number, AppError>> {
   const { operation } = result.json as ApplyAnswer;
   const outcome = operation === undefined ? undefined : await followOperation(context, client, operation);
   if (outcome !== undefined && !outcome.ok) return outcome;
-  printAnswer(context, result, appliedText);
+  printResponse(context, result, formatApplyResult);
   return ok(exitStatus.done);
 }
 
-async function diff(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function diff(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const file = args.flags.get("file");
-  const document = file === undefined ? undefined : await readDocument(context, file, "node in service");
+  const document = file === undefined ? undefined : await readValidatedDocument(context, file, "node in service");
   if (document !== undefined && !document.ok) return document;
-  const client = await clientFor(context, args.positionals[0] ?? "");
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
   if (document === undefined) {
     const status = await client.value.get("/v1/config/status");
     if (!status.ok) return status;
-    printAnswer<ConfigStatusAnswer>(context, status.value, (answer) => configStatusText(answer, context.paint));
+    printResponse<ConfigStatusAnswer>(context, status.value, (answer) => formatConfigStatus(answer, context.paint));
     const isInSync = (status.value.json as ConfigStatusAnswer).state === "in-sync";
     return ok(isInSync ? exitStatus.done : exitStatus.notWished);
   }
@@ -209,8 +225,10 @@ async function diff(context: Context, args: Arguments): Promise<Result<number, A
   };
   const planned = await client.value.post("/v1/config?dryRun=true", body);
   if (!planned.ok) return planned;
-  printAnswer<ApplyAnswer>(context, planned.value, (answer) => planText(answer, client.value.label, context.paint));
+  printResponse<ApplyAnswer>(context, planned.value, (answer) =>
+    formatApplyPlan(answer, client.value.label, context.paint),
+  );
   const plan = planned.value.json as ApplyAnswer;
-  const isSame = plan.status === "unchanged" && secretsLeftOut(plan).length === 0;
+  const isSame = plan.status === "unchanged" && findChangedSecretWarnings(plan).length === 0;
   return ok(isSame ? exitStatus.done : exitStatus.notWished);
 }

@@ -5,12 +5,12 @@
 import type { ArrayStartAnswer, StoppedArraysAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { agree } from "../client/agree.ts";
-import { printAnswer, printValue } from "../client/answers.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import { clientFor } from "../client/client.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
-import { printable } from "../output/printable.ts";
+import { confirmWithOperator } from "../client/agree.ts";
+import { printResponse, printJsonOrYaml } from "../client/answers.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { createNodeClient } from "../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { escapeControlChars } from "../output/printable.ts";
 
 export const arrayStartCommand: CctlCommand = {
   words: ["array", "start"],
@@ -20,11 +20,14 @@ export const arrayStartCommand: CctlCommand = {
   run: startArray,
 };
 
-const formatLines = (lines: readonly string[]): string => lines.map((line) => `${printable(line)}\n`).join("");
+const formatLines = (lines: readonly string[]): string => lines.map((line) => `${escapeControlChars(line)}\n`).join("");
 
-async function startArray(context: Context, { positionals, flags }: Arguments): Promise<Result<number, AppError>> {
+async function startArray(
+  context: CctlContext,
+  { positionals, flags }: ParsedArguments,
+): Promise<Result<number, AppError>> {
   const [node = "", name = ""] = positionals;
-  const client = await clientFor(context, node);
+  const client = await createNodeClient(context, node);
   if (!client.ok) return client;
   const stopped = await client.value.get("/v1/arrays/stopped");
   if (!stopped.ok) return stopped;
@@ -36,15 +39,15 @@ async function startArray(context: Context, { positionals, flags }: Arguments): 
   (context.output === "text" ? context.io.out : context.io.err)(formatLines(array.explanation));
   if (array.start === "impossible") return fail("too-few-members", `array ${name} can't be started`);
   if (flags.has("dry-run")) {
-    if (context.output !== "text") printValue(context, array);
+    if (context.output !== "text") printJsonOrYaml(context, array);
     return ok(exitStatus.done);
   }
-  const agreed = await agree(context, `start array ${name} on ${client.value.label}`);
+  const agreed = await confirmWithOperator(context, `start array ${name} on ${client.value.label}`);
   if (!agreed.ok) return agreed;
   const { confirmation } = array;
   const response = await client.value.post(`/v1/arrays/${encodeURIComponent(name)}/start`, { confirmation });
   if (!response.ok) return response;
   const { message, next, problems } = response.value.json as ArrayStartAnswer;
-  printAnswer(context, response.value, () => formatLines([message, next, ...problems.map((text) => `but: ${text}`)]));
+  printResponse(context, response.value, () => formatLines([message, next, ...problems.map((text) => `but: ${text}`)]));
   return ok(problems.length === 0 ? exitStatus.done : exitStatus.failed);
 }

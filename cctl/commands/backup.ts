@@ -2,27 +2,27 @@
  * Implements the `cctl backup` commands. A backup is created and encrypted on the node, and decrypted only on the
  * operator's machine.
  */
-import { recipientsOf } from "../../lib/archive/age.ts";
-import { openBackup } from "../../lib/archive/archive.ts";
+import { deriveAgeRecipients } from "../../lib/archive/age.ts";
+import { decryptAndValidateBackup } from "../../lib/archive/archive.ts";
 import { MAX_BACKUP_BYTES } from "../../lib/archive/model.ts";
-import { parseName } from "../../lib/archive/names.ts";
-import { tap } from "../../lib/archive/stream.ts";
-import { isRecipient } from "../../config/age-key.ts";
+import { parseBackupFileName } from "../../lib/archive/names.ts";
+import { tapStream } from "../../lib/archive/stream.ts";
+import { isAgeRecipient } from "../../config/age-key.ts";
 import type { BackupBegun, BackupBody, BackupsAnswer } from "../../api/backup.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
-import { claimedRole } from "../../lib/pki/verify.ts";
-import { printAnswer, printValue } from "../client/answers.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import { ownBackupKey, readBackupKey } from "../cli/backup-key.ts";
-import { type Client, clientFor } from "../client/client.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
+import { readUnverifiedRole } from "../../lib/pki/verify.ts";
+import { printResponse, printJsonOrYaml } from "../client/answers.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { readOrCreateBackupKey, readBackupKey } from "../cli/backup-key.ts";
+import { type NodeClient, createNodeClient } from "../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { followOperation } from "../client/follow.ts";
-import { needFolderOf } from "../cli/new-file.ts";
-import { printable } from "../output/printable.ts";
-import { backupsText, manifestText } from "../output/backup.ts";
+import { requireParentDirectory } from "../cli/new-file.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { formatBackupList, formatBackupManifest } from "../output/backup.ts";
 
 type CommandResult = Promise<Result<number, AppError>>;
 
@@ -94,17 +94,21 @@ export const backupCommands: readonly CctlCommand[] = [
   },
 ];
 
-async function printKey(context: Context): CommandResult {
-  const key = await ownBackupKey(context);
-  const recipients = key.ok ? await recipientsOf(key.value) : key;
+async function printKey(context: CctlContext): CommandResult {
+  const key = await readOrCreateBackupKey(context);
+  const recipients = key.ok ? await deriveAgeRecipients(key.value) : key;
   if (!recipients.ok) return recipients;
   if (context.output === "text") context.io.out(`${recipients.value.join("\n")}\n`);
-  else printValue(context, { recipients: recipients.value });
+  else printJsonOrYaml(context, { recipients: recipients.value });
   return ok(exitStatus.done);
 }
 
 /** Creates a backup on the node, waits for it to finish and returns its name. */
-async function createBackup(context: Context, client: Client, body: BackupBody): Promise<Result<string, AppError>> {
+async function createBackup(
+  context: CctlContext,
+  client: NodeClient,
+  body: BackupBody,
+): Promise<Result<string, AppError>> {
   const response = await client.post("/v1/backup", body);
   if (!response.ok) return response;
   const { operation, name } = response.value.json as BackupBegun;
@@ -112,57 +116,57 @@ async function createBackup(context: Context, client: Client, body: BackupBody):
   return finished.ok ? ok(name) : finished;
 }
 
-async function runScheduled(context: Context, { positionals: [node = ""] }: Arguments): CommandResult {
-  const client = await clientFor(context, node);
+async function runScheduled(context: CctlContext, { positionals: [node = ""] }: ParsedArguments): CommandResult {
+  const client = await createNodeClient(context, node);
   const name = client.ok ? await createBackup(context, client.value, { scheduled: true }) : client;
   if (!name.ok) return name;
-  if (context.output === "text") context.io.out(`${printable(name.value)} is stored, and was read back\n`);
-  else printValue(context, { name: name.value });
+  if (context.output === "text") context.io.out(`${escapeControlChars(name.value)} is stored, and was read back\n`);
+  else printJsonOrYaml(context, { name: name.value });
   return ok(exitStatus.done);
 }
 
 async function createAndFetch(
-  context: Context,
-  { positionals: [node = ""], flags, repeated }: Arguments,
+  context: CctlContext,
+  { positionals: [node = ""], flags, repeated }: ParsedArguments,
 ): CommandResult {
   const others = repeated?.get("recipient") ?? [];
   // The error does not echo the value, because it may be a private key.
-  if (!others.every(isRecipient))
+  if (!others.every(isAgeRecipient))
     return fail("usage", "--recipient takes a public key, as `cctl backup key` prints it");
   const file = flags.get("file");
   const available = file === undefined ? ok(undefined) : await refuseExistingFile(context, file);
   if (!available.ok) return available;
-  const client = await clientFor(context, node);
+  const client = await createNodeClient(context, node);
   if (!client.ok) return client;
   // The node would also refuse a non-admin, but only after cctl had already created a backup key.
   const certificate = await context.store.readText("certificate");
   if (!certificate.ok) return certificate;
-  if (certificate.value === undefined || claimedRole(certificate.value) !== "admin")
+  if (certificate.value === undefined || readUnverifiedRole(certificate.value) !== "admin")
     return fail("not-authorised", "a backup needs the role admin, which your certificate does not have");
-  const key = await ownBackupKey(context);
+  const key = await readOrCreateBackupKey(context);
   if (!key.ok) return key;
-  const ownRecipients = await recipientsOf(key.value);
+  const ownRecipients = await deriveAgeRecipients(key.value);
   if (!ownRecipients.ok) return ownRecipients;
   const name = await createBackup(context, client.value, { recipients: [...ownRecipients.value, ...others] });
   const saved = name.ok ? await downloadBackup(context, client.value, name.value, file) : name;
   return saved.ok ? verifyBackup(context, saved.value, key.value) : saved;
 }
 
-async function listBackups(context: Context, { positionals: [node = ""] }: Arguments): CommandResult {
-  const client = await clientFor(context, node);
+async function listBackups(context: CctlContext, { positionals: [node = ""] }: ParsedArguments): CommandResult {
+  const client = await createNodeClient(context, node);
   const response = client.ok ? await client.value.get("/v1/backup") : client;
   if (!response.ok) return response;
-  printAnswer(context, response.value, backupsText);
+  printResponse(context, response.value, formatBackupList);
   return ok((response.value.json as BackupsAnswer).problems.length === 0 ? exitStatus.done : exitStatus.failed);
 }
 
-async function findNewestBackup(client: Client, sender: string | undefined): Promise<Result<string, AppError>> {
+async function findNewestBackup(client: NodeClient, sender: string | undefined): Promise<Result<string, AppError>> {
   const response = await client.get("/v1/backup");
   if (!response.ok) return response;
   const { backups, problems } = response.value.json as BackupsAnswer;
   const found = backups.find((each) => each.sender === sender);
   if (found !== undefined) return ok(found.name);
-  const senders = [...new Set(backups.flatMap((each) => each.sender ?? []))].map((name) => printable(name));
+  const senders = [...new Set(backups.flatMap((each) => each.sender ?? []))].map((name) => escapeControlChars(name));
   return fail("no-backup", `${client.label} has no backup of ${sender ?? "its own"}`, {
     details: problems,
     ...(senders.length === 0 ? {} : { hint: `it keeps some for other nodes: give --sender ${senders.join(" or ")}` }),
@@ -173,12 +177,12 @@ async function findNewestBackup(client: Client, sender: string | undefined): Pro
  * Downloads a stored backup, and verifies it if a key is available. A machine that only collects backups needs no key.
  */
 async function fetchStored(
-  context: Context,
-  { positionals: [node = "", requestedName], flags }: Arguments,
+  context: CctlContext,
+  { positionals: [node = "", requestedName], flags }: ParsedArguments,
 ): CommandResult {
   const key = await readBackupKey(context, flags.get("key"));
   if (!key.ok && flags.has("key")) return key;
-  const client = await clientFor(context, node);
+  const client = await createNodeClient(context, node);
   if (!client.ok) return client;
   const sender = flags.get("sender");
   const name = requestedName === undefined ? await findNewestBackup(client.value, sender) : ok(requestedName);
@@ -187,12 +191,12 @@ async function fetchStored(
   if (key.ok) return verifyBackup(context, saved.value, key.value);
   context.io.err(`cctl: warning: it was not checked: ${key.error.message}\n`);
   if (context.output === "text") context.io.out(`${saved.value}\n`);
-  else printValue(context, { file: saved.value });
+  else printJsonOrYaml(context, { file: saved.value });
   return ok(exitStatus.done);
 }
 
-async function refuseExistingFile(context: Context, file: string): Promise<Result<void, AppError>> {
-  const directory = await needFolderOf(context, file);
+async function refuseExistingFile(context: CctlContext, file: string): Promise<Result<void, AppError>> {
+  const directory = await requireParentDirectory(context, file);
   if (!directory.ok) return directory;
   const existing = await context.files.stat(file, { noFollow: true });
   if (!existing.ok) return existing;
@@ -203,14 +207,14 @@ async function refuseExistingFile(context: Context, file: string): Promise<Resul
 
 /** Downloads a backup and returns the path of the local file. */
 async function downloadBackup(
-  context: Context,
-  client: Client,
+  context: CctlContext,
+  client: NodeClient,
   name: string,
   outputFile?: string,
   sender?: string,
 ): Promise<Result<string, AppError>> {
   // The name comes from the node and becomes a local path, so it must be validated.
-  if (parseName(name) === undefined) return fail("no-backup", `'${name}' is not the name of a backup`);
+  if (parseBackupFileName(name) === undefined) return fail("no-backup", `'${name}' is not the name of a backup`);
   const file = outputFile ?? name;
   const available = await refuseExistingFile(context, file);
   if (!available.ok) return available;
@@ -222,13 +226,14 @@ async function downloadBackup(
   return written.error.code === "unreachable" ? { ok: false, error: { ...written.error, hint } } : written;
 }
 
-async function verifyBackup(context: Context, file: string, key: Secret): CommandResult {
+async function verifyBackup(context: CctlContext, file: string, key: Secret): CommandResult {
   let sizeBytes = 0;
-  const chunks = tap(context.files.readChunks(file), ({ length }) => (sizeBytes += length));
-  const opened = await openBackup({ name: file, chunks }, key);
+  const chunks = tapStream(context.files.readChunks(file), ({ length }) => (sizeBytes += length));
+  const opened = await decryptAndValidateBackup({ name: file, chunks }, key);
   if (!opened.ok) return opened;
   const { manifest } = opened.value;
-  if (context.output !== "text") printValue(context, { file, sizeBytes, manifest });
-  else context.io.out(`${printable(file)} (${formatSize(sizeBytes)}) is good\n${manifestText(manifest)}`);
+  if (context.output !== "text") printJsonOrYaml(context, { file, sizeBytes, manifest });
+  else
+    context.io.out(`${escapeControlChars(file)} (${formatSize(sizeBytes)}) is good\n${formatBackupManifest(manifest)}`);
   return ok(exitStatus.done);
 }

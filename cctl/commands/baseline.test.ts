@@ -1,7 +1,12 @@
 import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
 import { type FakeHost, fakeHost } from "../../test/support/fake-host.ts";
 import { runCctl } from "../../test/support/run-cctl.ts";
-import { type Received, type Scripted, type ScriptedNode, scriptedNode } from "../../test/support/scripted-node.ts";
+import {
+  type ReceivedRequest,
+  type ScriptedResponse,
+  type ScriptedNode,
+  startScriptedNode,
+} from "../../test/support/scripted-node.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -9,8 +14,10 @@ setDefaultTimeout(120_000);
 let node: ScriptedNode | undefined;
 afterEach(() => node?.close());
 
-async function enrollNode(respond: (request: Received) => Scripted): Promise<{ host: FakeHost; node: ScriptedNode }> {
-  node = await scriptedNode(respond);
+async function enrollNode(
+  respond: (request: ReceivedRequest) => ScriptedResponse,
+): Promise<{ host: FakeHost; node: ScriptedNode }> {
+  node = await startScriptedNode(respond);
   const host = fakeHost({ nowMs: Date.now(), files: { "node.yaml": "role: single\n" } });
   await runCctl(host, ["pki", "init"]);
   const pin = `nodes:\n  ${node.address}:\n    fingerprint: ${node.fingerprint}\n    name: node1\n`;

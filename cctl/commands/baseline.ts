@@ -5,12 +5,12 @@
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import type { AdoptAnswer, AdoptBody } from "../../api/wire.ts";
-import { printAnswer } from "../client/answers.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import { clientFor } from "../client/client.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
-import { readDocument } from "../cli/document-file.ts";
+import type { AdoptAnswer, AdoptBaselineBody } from "../../api/wire.ts";
+import { printResponse } from "../client/answers.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { createNodeClient } from "../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { readValidatedDocument } from "../cli/document-file.ts";
 
 export const baselineCommand: CctlCommand = {
   words: ["baseline", "adopt"],
@@ -23,18 +23,18 @@ export const baselineCommand: CctlCommand = {
   run: adoptBaseline,
 };
 
-async function adoptBaseline(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function adoptBaseline(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const file = args.flags.get("file");
   if (file === undefined) return fail("usage", "baseline adopt needs --file FILE");
-  const document = await readDocument(context, file, "node in service");
+  const document = await readValidatedDocument(context, file, "node in service");
   if (!document.ok) return document;
-  const client = await clientFor(context, args.positionals[0] ?? "");
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
-  const body: AdoptBody = { document: document.value.text };
+  const body: AdoptBaselineBody = { document: document.value.text };
   const isDryRun = args.flags.has("dry-run");
   const response = await client.value.post(`/v1/baseline${isDryRun ? "?dryRun=true" : ""}`, body);
   if (!response.ok) return response;
-  printAnswer<AdoptAnswer>(context, response.value, ({ status }) =>
+  printResponse<AdoptAnswer>(context, response.value, ({ status }) =>
     status === "planned" ? "the node runs this document\n" : "recorded: the node runs this document\n",
   );
   return ok(exitStatus.done);

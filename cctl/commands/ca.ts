@@ -7,19 +7,26 @@ import type { ApplyAnswer, ApplyBody, CaNonceAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { Operation } from "../../state/model.ts";
-import { signProof } from "../../lib/pki/proof.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import { printValue } from "../client/answers.ts";
-import { type ApiAnswer, type Client, clientFor } from "../client/client.ts";
-import { refuseWhileWaiting } from "../client/confirm.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
-import { judge } from "../client/follow.ts";
-import { type KnownNode, namedFirst, saidOf } from "../store/pins.ts";
-import { printable } from "../output/printable.ts";
-import { askEach, changeEach, type NodeChange, nodesOf, runningDocument, unlessAway } from "../cluster/each-node.ts";
-import { openStore, type Store } from "../store/store.ts";
+import { signCaRotationProof } from "../../lib/pki/proof.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { printJsonOrYaml } from "../client/answers.ts";
+import { type ApiResponse, type NodeClient, createNodeClient } from "../client/client.ts";
+import { refuseIfChangePending } from "../client/confirm.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { operationToResult } from "../client/follow.ts";
+import { type KnownNode, sortNamedPinsFirst, stripNodeNameFromError } from "../store/pins.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import {
+  queryEachNode,
+  confirmAndChangeEachNode,
+  type NodeChange,
+  resolveTargetNodes,
+  fetchRunningDocument,
+  failIfNodesUnreachable,
+} from "../cluster/each-node.ts";
+import { openCctlStore, type CctlStore } from "../store/store.ts";
 
-export const caCommand: CctlCommand = {
+export const caRotateCommand: CctlCommand = {
   words: ["ca", "rotate"],
   operands: "[ADDR…]",
   summary: "have these nodes, or all known here, obey another operator CA; the old one's certificates end with it",
@@ -28,14 +35,14 @@ export const caCommand: CctlCommand = {
 };
 
 interface NewCa {
-  readonly store: Store;
+  readonly store: CctlStore;
   readonly operatorCA: string;
   readonly certificate: string;
   readonly privateKey: string;
 }
 
-async function readNewCa(context: Context, directory: string): Promise<Result<NewCa, AppError>> {
-  const store = openStore(context.files, directory);
+async function readNewCa(context: CctlContext, directory: string): Promise<Result<NewCa, AppError>> {
+  const store = openCctlStore(context.files, directory);
   const operatorCA = await store.readText("ca");
   if (!operatorCA.ok) return operatorCA;
   const certificate = await store.readText("certificate");
@@ -51,27 +58,29 @@ async function readNewCa(context: Context, directory: string): Promise<Result<Ne
   return ok({ store, operatorCA: ca, certificate: own, privateKey: key.value.reveal() });
 }
 
-async function rotateCa(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function rotateCa(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const directory = args.flags.get("to");
   if (directory === undefined) return fail("usage", "ca rotate needs --to FOLDER, the store of the new CA");
   const newCa = await readNewCa(context, directory);
   if (!newCa.ok) return newCa;
-  const nodes = await nodesOf(context, args.positionals);
+  const nodes = await resolveTargetNodes(context, args.positionals);
   if (!nodes.ok) return nodes;
   // A node that already has the new CA rejects the old one. That is expected, so those errors are kept out of the
   // output.
   const refusals: string[] = [];
   const bufferedContext = { ...context, io: { ...context.io, out: (text: string) => void refusals.push(text) } };
-  const queried = await askEach(nodes.value, (address) => checkRotationState(bufferedContext, newCa.value, address));
+  const queried = await queryEachNode(nodes.value, (address) =>
+    checkRotationState(bufferedContext, newCa.value, address),
+  );
   if (!queried.ok) {
     if (nodes.value.length === 1) context.io.out(refusals[0] ?? "");
     return queried;
   }
   const isText = context.output === "text";
-  const responses = new Map<KnownNode, ApiAnswer>();
+  const responses = new Map<KnownNode, ApiResponse>();
   const changes = queried.value.there.map(({ node, found: { address, isDone } }): NodeChange => {
     const report = (when: string): void => {
-      if (isText) context.io.out(`${printable(node.label)} obeys the CA of ${directory} ${when}\n`);
+      if (isText) context.io.out(`${escapeControlChars(node.label)} obeys the CA of ${directory} ${when}\n`);
     };
     if (isDone) report("already");
     const make = async (): Promise<Result<unknown, AppError>> => {
@@ -87,11 +96,11 @@ async function rotateCa(context: Context, args: Arguments): Promise<Result<numbe
   });
   const question = (labels: string): string =>
     `Have ${labels} obey the CA of ${directory}, and no certificate of the old one`;
-  const changed = await changeEach(context, { changes, away: queried.value.away }, question);
+  const changed = await confirmAndChangeEachNode(context, { changes, away: queried.value.away }, question);
   const pinned = changed.ok ? await copyPinsToNewStore(context, newCa.value, nodes.value) : changed;
   if (!pinned.ok) return pinned;
   if (!isText) printRotated(context, args.positionals.length === 1, changes, responses);
-  const allReached = unlessAway(queried.value, "still under the old CA, whose store you need for them");
+  const allReached = failIfNodesUnreachable(queried.value, "still under the old CA, whose store you need for them");
   if (!allReached.ok) return allReached;
   if (isText) context.io.out(`Next: ${["cctl --dir", directory, "status", ...args.positionals].join(" ")}\n`);
   return ok(exitStatus.done);
@@ -99,21 +108,21 @@ async function rotateCa(context: Context, args: Arguments): Promise<Result<numbe
 
 /** Prints the results as JSON or YAML. If exactly one node was named, prints only its response. */
 function printRotated(
-  context: Context,
+  context: CctlContext,
   isSingleNode: boolean,
   changes: readonly NodeChange[],
-  responses: ReadonlyMap<KnownNode, ApiAnswer>,
+  responses: ReadonlyMap<KnownNode, ApiResponse>,
 ): void {
   const rows = changes.map(({ node }) => ({
     node: node.label,
     answer: responses.get(node)?.json ?? { status: "unchanged" },
   }));
-  printValue(context, isSingleNode ? rows[0]?.answer : rows);
+  printJsonOrYaml(context, isSingleNode ? rows[0]?.answer : rows);
 }
 
 /** Copies the nodes' pinned fingerprints and names to the new CA's store. */
 async function copyPinsToNewStore(
-  context: Context,
+  context: CctlContext,
   newCa: NewCa,
   nodes: readonly KnownNode[],
 ): Promise<Result<void, AppError>> {
@@ -121,7 +130,7 @@ async function copyPinsToNewStore(
   if (!pins.ok) return pins;
   const selected = pins.value.filter(({ address }) => nodes.some(({ addresses }) => addresses.includes(address)));
   // Named entries are pinned last, because a name moves to the most recently pinned address.
-  for (const pin of namedFirst(selected).toReversed()) {
+  for (const pin of sortNamedPinsFirst(selected).toReversed()) {
     const pinned = await newCa.store.pin(pin, context.clock);
     if (!pinned.ok) return pinned;
   }
@@ -129,7 +138,7 @@ async function copyPinsToNewStore(
 }
 
 /** Returns a context that uses the new CA's certificate but resolves nodes from the current store. */
-const withNewCaCredentials = (context: Context, { store }: NewCa): Context => ({
+const withNewCaCredentials = (context: CctlContext, { store }: NewCa): CctlContext => ({
   ...context,
   store: { ...store, resolve: context.store.resolve },
 });
@@ -139,51 +148,53 @@ const withNewCaCredentials = (context: Context, { store }: NewCa): Context => ({
  * is confirmed by this check's connection.
  */
 async function checkRotationState(
-  context: Context,
+  context: CctlContext,
   newCa: NewCa,
   address: string,
 ): Promise<Result<{ readonly address: string; readonly isDone: boolean }, AppError>> {
-  const oldCaClient = await clientFor(context, address);
+  const oldCaClient = await createNodeClient(context, address);
   const planned = oldCaClient.ok ? await dryRunRotation(oldCaClient.value, newCa) : oldCaClient;
   if (planned.ok) return ok({ address, isDone: false });
   if (!["not-authorised", "busy"].includes(planned.error.code)) return planned;
-  const newCaClient = await clientFor(withNewCaCredentials(context, newCa), address);
-  return newCaClient.ok && (await refuseWhileWaiting(newCaClient.value)).ok ? ok({ address, isDone: true }) : planned;
+  const newCaClient = await createNodeClient(withNewCaCredentials(context, newCa), address);
+  return newCaClient.ok && (await refuseIfChangePending(newCaClient.value)).ok
+    ? ok({ address, isDone: true })
+    : planned;
 }
 
 /** Dry-runs the same apply that the rotation will perform. */
-async function dryRunRotation(client: Client, { operatorCA }: NewCa): Promise<Result<unknown, AppError>> {
-  const own = await runningDocument(client);
+async function dryRunRotation(client: NodeClient, { operatorCA }: NewCa): Promise<Result<unknown, AppError>> {
+  const own = await fetchRunningDocument(client);
   if (!own.ok) return own;
   const text = withOperatorCa(own.value.document, operatorCA);
   return text.ok ? client.post("/v1/config?dryRun=true", { document: text.value } satisfies ApplyBody) : text;
 }
 
-async function rotateOne(context: Context, newCa: NewCa, address: string): Promise<Result<ApiAnswer, AppError>> {
-  const client = await clientFor(context, address);
+async function rotateOne(context: CctlContext, newCa: NewCa, address: string): Promise<Result<ApiResponse, AppError>> {
+  const client = await createNodeClient(context, address);
   if (!client.ok) return client;
   const challenge = await client.value.get("/v1/ca/rotate");
   if (!challenge.ok) return challenge;
-  const proof = signProof((challenge.value.json as CaNonceAnswer).nonce, newCa);
+  const proof = signCaRotationProof((challenge.value.json as CaNonceAnswer).nonce, newCa);
   const result = await client.value.post("/v1/ca/rotate", { operatorCA: newCa.operatorCA, proof });
   if (!result.ok) return result;
   const { operation = "" } = result.value.json as ApplyAnswer;
   const confirmed = await confirmWithNewCa(withNewCaCredentials(context, newCa), address, operation);
   if (confirmed.ok) return result;
   return fail(confirmed.error.code, `${client.value.label} could not be reached with the new CA`, {
-    cause: saidOf(client.value.label, confirmed.error),
+    cause: stripNodeNameFromError(client.value.label, confirmed.error),
     hint: `it obeys the old one again within ten minutes; cctl cancel ${client.value.name} undoes it at once`,
   });
 }
 
 /** Connects with the new CA's certificate, which confirms the rotation, and checks that the operation succeeded. */
 async function confirmWithNewCa(
-  context: Context,
+  context: CctlContext,
   address: string,
   operation: string,
 ): Promise<Result<Operation, AppError>> {
-  const client = await clientFor(context, address);
+  const client = await createNodeClient(context, address);
   if (!client.ok) return client;
   const answer = await client.value.get(`/v1/operations/${encodeURIComponent(operation)}`);
-  return answer.ok ? judge(answer.value.json as Operation) : answer;
+  return answer.ok ? operationToResult(answer.value.json as Operation) : answer;
 }

@@ -1,15 +1,15 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { type Ran, type RunOptions, runCctl } from "../../test/support/run-cctl.ts";
-import { type Scripted, type ScriptedNode, scriptedNode } from "../../test/support/scripted-node.ts";
+import { type CctlResult, type CctlRunOptions, runCctl } from "../../test/support/run-cctl.ts";
+import { type ScriptedResponse, type ScriptedNode, startScriptedNode } from "../../test/support/scripted-node.ts";
 
 let node: ScriptedNode | undefined;
 afterEach(() => node?.close());
 
-type Cctl = (line: string, options?: RunOptions) => Promise<Ran>;
+type Cctl = (line: string, options?: CctlRunOptions) => Promise<CctlResult>;
 
-async function enrollNode(respond: (path: string) => Scripted): Promise<Cctl> {
-  node = await scriptedNode(({ path }) => (path === "/v1/health" ? { body: { status: "ok" } } : respond(path)));
+async function enrollNode(respond: (path: string) => ScriptedResponse): Promise<Cctl> {
+  node = await startScriptedNode(({ path }) => (path === "/v1/health" ? { body: { status: "ok" } } : respond(path)));
   const host = fakeHost({ nowMs: Date.now() });
   await runCctl(host, ["pki", "init"]);
   const { address, fingerprint } = node;

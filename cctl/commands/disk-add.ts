@@ -4,9 +4,9 @@
  */
 import type { AddStorageAnswer } from "../../api/arrays.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import { planFlags, runAgreedPlan } from "../client/agreed-plan.ts";
+import { confirmedPlanFlags, confirmAndRunPlan } from "../client/agreed-plan.ts";
 import type { CctlCommand } from "../cli/context.ts";
-import { readDocument } from "../cli/document-file.ts";
+import { readValidatedDocument } from "../cli/document-file.ts";
 
 export const diskAddCommand: CctlCommand = {
   words: ["disk", "add"],
@@ -14,15 +14,15 @@ export const diskAddCommand: CctlCommand = {
   summary: "give a node in service the new disks, arrays and volumes of its document; shows each disk, and asks",
   flags: [
     { name: "file", short: "f", value: "FILE", help: "its document with the new entries; - is standard input" },
-    ...planFlags,
+    ...confirmedPlanFlags,
     { name: "wipe-own", help: "what a Corium made on the new disks may be lost too, where their entry says wipe" },
   ],
   async run(context, args) {
     const file = args.flags.get("file");
     if (file === undefined) return fail("usage", "disk add needs --file FILE");
-    const document = await readDocument(context, file, "node in service");
+    const document = await readValidatedDocument(context, file, "node in service");
     if (!document.ok) return document;
-    return runAgreedPlan<AddStorageAnswer>(context, args, {
+    return confirmAndRunPlan<AddStorageAnswer>(context, args, {
       path: "/v1/disks/add",
       body: { document: document.value.text, ...(args.flags.has("wipe-own") ? { wipeOwn: true } : {}) },
       question: "add this storage to",

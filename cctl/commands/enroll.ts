@@ -5,19 +5,24 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { EnrollAnswer, EnrollBody } from "../../api/wire.ts";
-import { type NodeAddress, formatAddress, isFingerprint } from "../../lib/core/node-address.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import { type ApiAnswer, answerTimeoutMs, connectTimeoutMs, refusal } from "../client/client.ts";
-import { type HttpAnswer, openConnection } from "../../lib/client/connection.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
-import { readDocument } from "../cli/document-file.ts";
-import { printAnswer } from "../client/answers.ts";
-import { isYes, learnFingerprint } from "../client/fingerprint.ts";
-import { pinWithName } from "../client/naming.ts";
-import { typedAs } from "../store/pins.ts";
-import { jsonPrintable, printable } from "../output/printable.ts";
-import { tellClaimed } from "./revocation/revoke.ts";
-import { newNodeSecrets, secretFlag, takesNoSecrets, tooOldForSecrets } from "../client/secrets.ts";
+import { type NodeAddress, formatNodeAddress, isFingerprint } from "../../lib/core/node-address.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { type ApiResponse, responseTimeoutMs, connectTimeoutMs, errorFromResponse } from "../client/client.ts";
+import { type NodeHttpResponse, openNodeConnection } from "../../lib/client/connection.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { readValidatedDocument } from "../cli/document-file.ts";
+import { printResponse } from "../client/answers.ts";
+import { isYesReply, obtainVerifiedFingerprint } from "../client/fingerprint.ts";
+import { pinAndNameNode } from "../client/naming.ts";
+import { nodeNameOrAddress } from "../store/pins.ts";
+import { escapeControlCharsInJson, escapeControlChars } from "../output/printable.ts";
+import { sendRevocationsAfterClaim } from "./revocation/revoke.ts";
+import {
+  collectEnrollmentSecrets,
+  secretFlag,
+  isSecretsUnsupportedResponse,
+  secretsUnsupportedError,
+} from "../client/secrets.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
 export const enrollCommand: CctlCommand = {
@@ -41,7 +46,7 @@ export const enrollCommand: CctlCommand = {
   run: enroll,
 };
 
-async function enroll(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function enroll(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const [typed = ""] = args.positionals;
   const target = await context.store.resolve(typed);
   if (!target.ok) return target;
@@ -53,9 +58,9 @@ async function enroll(context: Context, args: Arguments): Promise<Result<number,
   }
   if (args.flags.has("config") && args.flags.has("file")) return fail("usage", "--file and --config are one flag");
   const file = args.flags.get("file") ?? args.flags.get("config");
-  const document = file === undefined ? undefined : await readDocument(context, file, "new node");
+  const document = file === undefined ? undefined : await readValidatedDocument(context, file, "new node");
   if (document !== undefined && !document.ok) return document;
-  const secrets = await newNodeSecrets(context, args, document?.value);
+  const secrets = await collectEnrollmentSecrets(context, args, document?.value);
   if (!secrets.ok) return secrets;
   const expectedFingerprint = args.flags.get("fingerprint");
   if (expectedFingerprint !== undefined && !isFingerprint(expectedFingerprint)) {
@@ -64,7 +69,7 @@ async function enroll(context: Context, args: Arguments): Promise<Result<number,
 
   const agreed = await confirmWipeOwn(context, args);
   if (!agreed.ok) return agreed;
-  const fingerprint = await learnFingerprint(context, target.value, expectedFingerprint);
+  const fingerprint = await obtainVerifiedFingerprint(context, target.value, expectedFingerprint);
   if (!fingerprint.ok) return fingerprint;
   const code = await readPairingCode(context, args);
   if (!code.ok) return code;
@@ -85,9 +90,9 @@ async function enroll(context: Context, args: Arguments): Promise<Result<number,
     isPatchAcknowledged ? { ...body, acknowledge: true } : body,
   );
   if (!response.ok) return response;
-  const formattedAddress = formatAddress(address);
-  if (response.value.status === 400 && takesNoSecrets(parseJson(response.value.body) ?? {})) {
-    const unsupported = tooOldForSecrets(formattedAddress);
+  const formattedAddress = formatNodeAddress(address);
+  if (response.value.status === 400 && isSecretsUnsupportedResponse(parseJson(response.value.body) ?? {})) {
+    const unsupported = secretsUnsupportedError(formattedAddress);
     if (secrets.value.isAskedFor) return { ok: false, error: unsupported };
     context.io.err(`cctl: warning: ${unsupported.message}; it is claimed without ${names.join(", ")}\n`);
     const { secrets: _, ...bodyWithoutSecrets } = body;
@@ -107,12 +112,15 @@ async function enroll(context: Context, args: Arguments): Promise<Result<number,
     if (!response.ok) return response;
   }
   if (response.value.status !== 200) {
-    if (context.output === "json") context.io.out(`${jsonPrintable(response.value.body.trimEnd())}\n`);
-    return { ok: false, error: refusal(formattedAddress, response.value.status, parseJson(response.value.body)) };
+    if (context.output === "json") context.io.out(`${escapeControlCharsInJson(response.value.body.trimEnd())}\n`);
+    return {
+      ok: false,
+      error: errorFromResponse(formattedAddress, response.value.status, parseJson(response.value.body)),
+    };
   }
   const pin = { address: formattedAddress, fingerprint: fingerprint.value };
   const nameOptions = { chosen: args.flags.get("name"), suggested: document?.value.name };
-  const pinned = await pinWithName(context, {
+  const pinned = await pinAndNameNode(context, {
     typed,
     target: target.value,
     fingerprint: pin.fingerprint,
@@ -120,14 +128,18 @@ async function enroll(context: Context, args: Arguments): Promise<Result<number,
   });
   if (!pinned.ok) return pinned;
   const claimed = { ...pin, ...(pinned.value !== undefined && { name: pinned.value }) };
-  await tellClaimed(context, claimed);
-  const result: ApiAnswer = { ...response.value, json: parseJson(response.value.body) };
-  printAnswer<EnrollAnswer>(context, result, ({ operation }) => {
-    const node = typedAs(claimed);
+  await sendRevocationsAfterClaim(context, claimed);
+  const result: ApiResponse = { ...response.value, json: parseJson(response.value.body) };
+  printResponse<EnrollAnswer>(context, result, ({ operation }) => {
+    const node = nodeNameOrAddress(claimed);
     const next =
-      operation === undefined ? `cctl status ${node}` : `cctl operations ${node} ${printable(operation)} --follow`;
+      operation === undefined
+        ? `cctl status ${node}`
+        : `cctl operations ${node} ${escapeControlChars(operation)} --follow`;
     const sent =
-      file === undefined ? "" : `it has taken the document of ${file === "-" ? "standard input" : printable(file)}\n`;
+      file === undefined
+        ? ""
+        : `it has taken the document of ${file === "-" ? "standard input" : escapeControlChars(file)}\n`;
     return `${formattedAddress} is yours; it is known by ${fingerprint.value}\n${sent}Next: ${next}\n`;
   });
   return ok(exitStatus.done);
@@ -137,7 +149,10 @@ async function enroll(context: Context, args: Arguments): Promise<Result<number,
  * Returns the pairing code from `--code` or a prompt. It may be absent if the node's document sets `api.insecure`; a
  * node that needs one reports that.
  */
-async function readPairingCode(context: Context, args: Arguments): Promise<Result<string | undefined, AppError>> {
+async function readPairingCode(
+  context: CctlContext,
+  args: ParsedArguments,
+): Promise<Result<string | undefined, AppError>> {
   const code = args.flags.get("code");
   if (code !== undefined) return ok(code);
   if (context.io.ask === undefined) return ok(undefined);
@@ -148,13 +163,13 @@ async function readPairingCode(context: Context, args: Arguments): Promise<Resul
 
 /** Sends the enrollment request over a new connection that is pinned to the verified fingerprint. */
 async function postEnrollment(
-  context: Context,
+  context: CctlContext,
   address: NodeAddress,
   fingerprint: string,
   body: EnrollBody,
-): Promise<Result<HttpAnswer, AppError>> {
+): Promise<Result<NodeHttpResponse, AppError>> {
   const options = { address, fingerprint, timeoutMs: connectTimeoutMs, signal: context.io.signal };
-  const opened = await openConnection(options);
+  const opened = await openNodeConnection(options);
   if (!opened.ok) return opened;
   return opened.value.call({
     method: "POST",
@@ -162,25 +177,25 @@ async function postEnrollment(
     // A machine without a clock battery does not know the time, so cctl sends its own.
     headers: { "Corium-Time": new Date(context.clock.nowMs()).toISOString() },
     body: JSON.stringify(body),
-    idleTimeoutMs: answerTimeoutMs,
+    idleTimeoutMs: responseTimeoutMs,
   });
 }
 
-async function confirmBootstrap(context: Context, response: HttpAnswer): Promise<Result<void, AppError>> {
-  const { message } = refusal("the node", response.status, parseJson(response.body));
+async function confirmBootstrap(context: CctlContext, response: NodeHttpResponse): Promise<Result<void, AppError>> {
+  const { message } = errorFromResponse("the node", response.status, parseJson(response.body));
   if (context.isAgreed) return ok(undefined);
   if (context.io.ask === undefined) {
-    return fail("would-bootstrap", printable(message), { hint: "--yes claims it all the same" });
+    return fail("would-bootstrap", escapeControlChars(message), { hint: "--yes claims it all the same" });
   }
-  context.io.err(`${printable(message)}\n`);
-  const confirmed = isYes(await context.io.ask("Claim it, and let it become that? [y/N] "));
+  context.io.err(`${escapeControlChars(message)}\n`);
+  const confirmed = isYesReply(await context.io.ask("Claim it, and let it become that? [y/N] "));
   return confirmed ? ok(undefined) : fail("declined", "not claimed");
 }
 
 /**
  * Confirms `--wipe-own`. The data loss is irreversible, so the operator must type a word instead of pressing one key.
  */
-async function confirmWipeOwn(context: Context, args: Arguments): Promise<Result<void, AppError>> {
+async function confirmWipeOwn(context: CctlContext, args: ParsedArguments): Promise<Result<void, AppError>> {
   if (!args.flags.has("wipe-own") || context.isAgreed) return ok(undefined);
   if (context.io.ask === undefined) {
     return fail("declined", "nobody is here to agree to --wipe-own, so nothing was sent", { hint: "--yes agrees" });
@@ -191,7 +206,7 @@ async function confirmWipeOwn(context: Context, args: Arguments): Promise<Result
   return answer?.trim() === "wipe-own" ? ok(undefined) : fail("declined", "nothing was sent");
 }
 
-function reasonOf(response: HttpAnswer): unknown {
+function reasonOf(response: NodeHttpResponse): unknown {
   const body = parseJson(response.body);
   return typeof body === "object" && body !== null && "reason" in body ? body.reason : undefined;
 }

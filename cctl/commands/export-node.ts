@@ -4,19 +4,19 @@
  */
 import { X509Certificate } from "node:crypto";
 import { stringify } from "yaml";
-import { openConnection } from "../../lib/client/connection.ts";
+import { openNodeConnection } from "../../lib/client/connection.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { printValue } from "../client/answers.ts";
-import type { Arguments } from "../cli/arguments.ts";
+import { printJsonOrYaml } from "../client/answers.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
 import { connectTimeoutMs } from "../client/client.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
-import { printable } from "../output/printable.ts";
-import { ownEntry } from "../store/revocation-ledger.ts";
-import { askEach, nodesOf, unlessAway } from "../cluster/each-node.ts";
-import type { Store } from "../store/store.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { readOwnCertificateEntry } from "../store/revocation-ledger.ts";
+import { queryEachNode, resolveTargetNodes, failIfNodesUnreachable } from "../cluster/each-node.ts";
+import type { CctlStore } from "../store/store.ts";
 
-export const exportCommand: CctlCommand = {
+export const pkiExportCommand: CctlCommand = {
   words: ["pki", "export"],
   operands: "[ADDR…]",
   summary: "write the certificates of these nodes, or of all known here, and show how curl and Prometheus verify them",
@@ -33,13 +33,13 @@ interface ExportedNode {
   readonly file: string;
 }
 
-async function exportNodes(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function exportNodes(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const { store, io } = context;
-  const ownCertificate = await ownEntry(store);
+  const ownCertificate = await readOwnCertificateEntry(store);
   if (!ownCertificate.ok) return ownCertificate;
-  const nodes = await nodesOf(context, args.positionals);
+  const nodes = await resolveTargetNodes(context, args.positionals);
   if (!nodes.ok) return nodes;
-  const queried = await askEach(nodes.value, (address) => fetchCertificate(context, address));
+  const queried = await queryEachNode(nodes.value, (address) => fetchCertificate(context, address));
   if (!queried.ok) return queried;
   const exported: ExportedNode[] = [];
   for (const { found } of queried.value.there) {
@@ -60,9 +60,9 @@ async function exportNodes(context: Context, args: Arguments): Promise<Result<nu
   if (context.output === "text") {
     const files = exported.map(({ file, serverName }) => `# ${file} names ${serverName}\n`).join("");
     const yaml = stringify(prometheus, { lineWidth: 0 });
-    io.out(printable(`${files}\n# curl\n${curl.join("\n")}\n\n# Prometheus\n${yaml}`, "line-feeds"));
-  } else printValue(context, { nodes: exported.map((node, at) => ({ ...node, curl: curl[at] })), prometheus });
-  const allReached = unlessAway(queried.value, "left out");
+    io.out(escapeControlChars(`${files}\n# curl\n${curl.join("\n")}\n\n# Prometheus\n${yaml}`, "line-feeds"));
+  } else printJsonOrYaml(context, { nodes: exported.map((node, at) => ({ ...node, curl: curl[at] })), prometheus });
+  const allReached = failIfNodesUnreachable(queried.value, "left out");
   return allReached.ok ? ok(exitStatus.done) : allReached;
 }
 
@@ -71,7 +71,7 @@ async function exportNodes(context: Context, args: Arguments): Promise<Result<nu
  * fingerprint.
  */
 async function fetchCertificate(
-  { store, io, clock }: Context,
+  { store, io, clock }: CctlContext,
   at: string,
 ): Promise<Result<Omit<ExportedNode, "file"> & { readonly pem: string }, AppError>> {
   const [target, pins] = [await store.resolve(at), await store.nodes()];
@@ -80,7 +80,7 @@ async function fetchCertificate(
   const { address, pinned } = target.value;
   if (pinned === undefined) return fail("not-enrolled", `${at} was not enrolled from here`);
   const { fingerprint, name } = pinned;
-  const opened = await openConnection({ address, fingerprint, timeoutMs: connectTimeoutMs, signal: io.signal });
+  const opened = await openNodeConnection({ address, fingerprint, timeoutMs: connectTimeoutMs, signal: io.signal });
   if (!opened.ok) return opened;
   opened.value.close();
   const certificate = new X509Certificate(opened.value.certificate);
@@ -102,14 +102,14 @@ const sanitizeName = (text: string): string => text.replace(/^\.|[^\w.-]/g, "_")
 
 const shellQuote = (word: string): string => (/^[\w./:-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
 
-function curlLine(store: Store, { file, address, serverName }: ExportedNode): string {
+function curlLine(store: CctlStore, { file, address, serverName }: ExportedNode): string {
   const identity = ["--cert", store.path("certificate"), "--key", store.path("key")];
   const destination = ["--connect-to", `::${address}`, `https://${serverName}/metrics`];
   return ["curl", "--cacert", file, ...identity, ...destination].map(shellQuote).join(" ");
 }
 
 /** Builds one Prometheus scrape job per node, because a job has only one trusted certificate and one server name. */
-const scrapeJob = (store: Store, { node, file, address, serverName }: ExportedNode): object => ({
+const scrapeJob = (store: CctlStore, { node, file, address, serverName }: ExportedNode): object => ({
   job_name: `corium-${node}`,
   scheme: "https",
   tls_config: {

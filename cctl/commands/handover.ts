@@ -5,20 +5,25 @@
 import type { HandoverAnswer, NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { agree } from "../client/agree.ts";
-import { printValue } from "../client/answers.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import { type Client, clientFor } from "../client/client.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
+import { confirmWithOperator } from "../client/agree.ts";
+import { printJsonOrYaml } from "../client/answers.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { type NodeClient, createNodeClient } from "../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { followOperation } from "../client/follow.ts";
-import { saidOf } from "../store/pins.ts";
-import { printable } from "../output/printable.ts";
-import { type Controller, checkMembers, leaderLast, leaderOf } from "../cluster/controllers.ts";
+import { stripNodeNameFromError } from "../store/pins.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import {
+  type ListedController,
+  checkAllControllersListed,
+  orderLeaderLast,
+  findLeaderName,
+} from "../cluster/controllers.ts";
 
 const HANDOVER_PATH = "/v1/handover";
 
-interface PlannedController extends Controller {
-  readonly client: Client;
+interface PlannedController extends ListedController {
+  readonly client: NodeClient;
   readonly answer: HandoverAnswer;
 }
 
@@ -31,32 +36,32 @@ export const handoverCommand: CctlCommand = {
   run: handover,
 };
 
-async function handover(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function handover(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const planned = await planAll(context, args.positionals);
   if (!planned.ok) return planned;
   const nodes = planned.value;
-  const pending = leaderLast(
+  const pending = orderLeaderLast(
     nodes.filter(({ answer }) => answer.status !== "unchanged"),
-    leaderOf(nodes),
+    findLeaderName(nodes),
   );
   if (context.output === "text") context.io.out(nodes.map(formatHandoverPlan).join(""));
   if (args.flags.has("dry-run") || pending.length === 0) {
     printResults(context, nodes);
     return ok(exitStatus.done);
   }
-  const names = pending.map(({ hostname }) => printable(hostname)).join(", then ");
-  const agreed = await agree(context, `Hand the CNI over on ${names}`);
+  const names = pending.map(({ hostname }) => escapeControlChars(hostname)).join(", then ");
+  const agreed = await confirmWithOperator(context, `Hand the CNI over on ${names}`);
   return agreed.ok ? handOverAll(context, nodes, pending) : agreed;
 }
 
 /** Dry-runs the handover on every node, so that any refusal comes before k0s is stopped anywhere. */
 async function planAll(
-  context: Context,
+  context: CctlContext,
   addresses: readonly string[],
 ): Promise<Result<readonly PlannedController[], AppError>> {
   const nodes: PlannedController[] = [];
   for (const address of addresses) {
-    const client = await clientFor(context, address);
+    const client = await createNodeClient(context, address);
     if (!client.ok) return client;
     const { label } = client.value;
     if (nodes.some((node) => node.label === label)) return fail("usage", `${label} is named twice`);
@@ -77,19 +82,19 @@ async function planAll(
   }
   // A single node with its own datastore has no other controllers to check.
   if (nodes.length === 1 && nodes[0]?.controlPlane === undefined) return ok(nodes);
-  const members = checkMembers(nodes);
+  const members = checkAllControllersListed(nodes);
   return members.ok ? ok(nodes) : members;
 }
 
 function formatHandoverPlan({ label, answer: { status, stack, keptAt } }: PlannedController): string {
-  const name = printable(label);
+  const name = escapeControlChars(label);
   if (status === "unchanged")
-    return `${name}: ${printable(stack)} was handed over before; kept in ${printable(keptAt)}\n`;
-  return `${name}: k0scontroller stops, the files of ${printable(stack)} move to ${printable(keptAt)}, k0scontroller starts without them\n`;
+    return `${name}: ${escapeControlChars(stack)} was handed over before; kept in ${escapeControlChars(keptAt)}\n`;
+  return `${name}: k0scontroller stops, the files of ${escapeControlChars(stack)} move to ${escapeControlChars(keptAt)}, k0scontroller starts without them\n`;
 }
 
 async function handOverAll(
-  context: Context,
+  context: CctlContext,
   nodes: readonly PlannedController[],
   pending: readonly PlannedController[],
 ): Promise<Result<number, AppError>> {
@@ -97,14 +102,14 @@ async function handOverAll(
   let remaining = pending;
   for (let next = remaining[0]; next !== undefined; next = remaining[0]) {
     const node = next;
-    if (context.output === "text") context.io.err(`${printable(node.label)}: k0s stops and starts\n`);
+    if (context.output === "text") context.io.err(`${escapeControlChars(node.label)}: k0s stops and starts\n`);
     const answer = await handOverOne(context, node);
     remaining = remaining.filter((one) => one !== node);
     if (!answer.ok)
       return partialFailure({ node, error: answer.error }, nodes, [...done, ...nodes.filter(isDone)], remaining);
     done.push({ ...node, answer: answer.value });
-    if (context.output === "text") context.io.out(`${printable(node.label)}: handed over\n`);
-    remaining = leaderLast(remaining, await queryLeader(remaining));
+    if (context.output === "text") context.io.out(`${escapeControlChars(node.label)}: handed over\n`);
+    remaining = orderLeaderLast(remaining, await queryLeader(remaining));
   }
   printResults(
     context,
@@ -115,7 +120,10 @@ async function handOverAll(
 
 const isDone = ({ answer }: PlannedController): boolean => answer.status === "unchanged";
 
-async function handOverOne(context: Context, { client }: PlannedController): Promise<Result<HandoverAnswer, AppError>> {
+async function handOverOne(
+  context: CctlContext,
+  { client }: PlannedController,
+): Promise<Result<HandoverAnswer, AppError>> {
   const started = await client.post(HANDOVER_PATH, {});
   if (!started.ok) return started;
   const answer = started.value.json as HandoverAnswer;
@@ -137,7 +145,7 @@ function partialFailure(
   remaining: readonly PlannedController[],
 ): Result<never, AppError> {
   if (nodes.length === 1) return { ok: false, error };
-  const cause = saidOf(node.label, error);
+  const cause = stripNodeNameFromError(node.label, error);
   return fail(error.code, `${node.label} could not hand over; the others were not touched`, {
     cause,
     details: [
@@ -150,9 +158,9 @@ function partialFailure(
 }
 
 /** Prints JSON or YAML output: the response itself for one node, or a list by node for several. */
-function printResults(context: Context, nodes: readonly PlannedController[]): void {
+function printResults(context: CctlContext, nodes: readonly PlannedController[]): void {
   if (context.output === "text") return;
-  printValue(
+  printJsonOrYaml(
     context,
     nodes.length === 1 ? nodes[0]?.answer : nodes.map(({ label, answer }) => ({ node: label, answer })),
   );

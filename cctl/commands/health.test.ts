@@ -1,7 +1,7 @@
 import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
 import type { HealthAnswer } from "../../api/wire.ts";
 import { runCctl } from "../../test/support/run-cctl.ts";
-import { enrollScripted } from "../../test/support/scripted-apply.ts";
+import { enrollScriptedNode } from "../../test/support/scripted-apply.ts";
 import type { ScriptedNode } from "../../test/support/scripted-node.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -12,7 +12,7 @@ afterEach(() => node?.close());
 
 test("cctl health reports unhealthy and exits 5 when k0s is down", async () => {
   let body: HealthAnswer = { status: "ok", version: "1.2.3", verdict: "healthy", problems: [] };
-  const { host, node: peer } = await enrollScripted(
+  const { host, node: peer } = await enrollScriptedNode(
     () => ({ body }),
     () => ({}),
   );

@@ -1,19 +1,19 @@
 /** Implements `cctl images`, which uploads, lists and removes a node's container image bundles. */
 import { createHash } from "node:crypto";
-import { isLabel } from "../../config/names.ts";
+import { isDnsLabel } from "../../config/names.ts";
 import type { ImagesAnswer, PushAnswer } from "../../api/images.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { type Bundle, isTar, LARGEST_IMAGES_BYTES, notTar } from "../../provision/images/model.ts";
-import { agree } from "../client/agree.ts";
-import { printAnswer, printValue } from "../client/answers.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import { type Client, clientFor } from "../client/client.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
-import { keepSending, type OnTaken } from "../client/keep-sending.ts";
-import { table } from "../output/printable.ts";
-import { SLICE_BYTES } from "../upgrade/slices.ts";
+import { type ImageBundle, hasTarMagic, MAX_IMAGE_BUNDLE_BYTES, notTarError } from "../../provision/images/model.ts";
+import { confirmWithOperator } from "../client/agree.ts";
+import { printResponse, printJsonOrYaml } from "../client/answers.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { type NodeClient, createNodeClient } from "../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { uploadWithResume, type UploadProgressCallback } from "../client/keep-sending.ts";
+import { formatAlignedTable } from "../output/printable.ts";
+import { UPLOAD_SLICE_BYTES } from "../upgrade/slices.ts";
 
 export const imagesCommands: readonly CctlCommand[] = [
   {
@@ -33,7 +33,7 @@ export const imagesCommands: readonly CctlCommand[] = [
   },
 ];
 
-interface BundleFile extends Bundle {
+interface BundleFile extends ImageBundle {
   readonly path: string;
   readonly sizeBytes: number;
 }
@@ -44,20 +44,20 @@ const bundleNameFromPath = (path: string): string =>
     .replace(/^.*\/|\.tar$/g, "")
     .replace(/[^a-z0-9]+/g, "-");
 
-async function push(context: Context, { positionals, flags }: Arguments): Promise<Result<number, AppError>> {
+async function push(context: CctlContext, { positionals, flags }: ParsedArguments): Promise<Result<number, AppError>> {
   const [node = "", path = ""] = positionals;
   const name = flags.get("name") ?? bundleNameFromPath(path);
-  if (!isLabel(name))
+  if (!isDnsLabel(name))
     return fail("usage", `'${name}' is no name for a bundle`, {
       hint: "--name NAME, of a-z, 0-9 and hyphens, at most 63",
     });
-  const client = await clientFor(context, node);
+  const client = await createNodeClient(context, node);
   if (!client.ok) return client;
   const file = await hashFile(context, name, path);
   if (!file.ok) return file;
   const { sha256, sizeBytes } = file.value;
   const last: { state?: PushAnswer["state"] } = {};
-  const sent = await keepSending(context, client.value, async (onProgress) => {
+  const sent = await uploadWithResume(context, client.value, async (onProgress) => {
     const result = await uploadRemainder(context, client.value, file.value, onProgress);
     if (result.ok) last.state = result.value;
     return result.ok ? ok(undefined) : result;
@@ -68,31 +68,35 @@ async function push(context: Context, { positionals, flags }: Arguments): Promis
     state === "waiting" ? "it waits for a document that names it under images" : "it is where k0s imports it";
   if (context.output === "text")
     context.io.out(`${client.value.label} has the bundle ${name}; ${stateText}\nsha256: ${sha256}\n`);
-  else printValue(context, { name, sha256, sizeBytes, state, sentBytes: sent.value });
+  else printJsonOrYaml(context, { name, sha256, sizeBytes, state, sentBytes: sent.value });
   return ok(exitStatus.done);
 }
 
-async function hashFile({ largeFiles }: Context, name: string, path: string): Promise<Result<BundleFile, AppError>> {
+async function hashFile(
+  { largeFiles }: CctlContext,
+  name: string,
+  path: string,
+): Promise<Result<BundleFile, AppError>> {
   const hash = createHash("sha256");
   let sizeBytes = 0;
-  for (let isAtEnd = false; !isAtEnd && sizeBytes <= LARGEST_IMAGES_BYTES;) {
-    const read = await largeFiles.readAt(path, sizeBytes, SLICE_BYTES);
+  for (let isAtEnd = false; !isAtEnd && sizeBytes <= MAX_IMAGE_BUNDLE_BYTES;) {
+    const read = await largeFiles.readAt(path, sizeBytes, UPLOAD_SLICE_BYTES);
     if (!read.ok) return fail("bundle", "the bundle can't be read", { cause: read.error });
-    if (sizeBytes === 0 && !isTar(read.value)) return notTar(path);
+    if (sizeBytes === 0 && !hasTarMagic(read.value)) return notTarError(path);
     hash.update(read.value);
     sizeBytes += read.value.length;
-    isAtEnd = read.value.length < SLICE_BYTES;
+    isAtEnd = read.value.length < UPLOAD_SLICE_BYTES;
   }
-  if (sizeBytes > LARGEST_IMAGES_BYTES)
-    return fail("bundle", `${path} is larger than ${formatSize(LARGEST_IMAGES_BYTES)}`);
+  if (sizeBytes > MAX_IMAGE_BUNDLE_BYTES)
+    return fail("bundle", `${path} is larger than ${formatSize(MAX_IMAGE_BUNDLE_BYTES)}`);
   return ok({ name, path, sizeBytes, sha256: hash.digest("hex") });
 }
 
 async function uploadRemainder(
-  context: Context,
-  client: Client,
+  context: CctlContext,
+  client: NodeClient,
   { name, path, sha256, sizeBytes }: BundleFile,
-  onProgress: OnTaken,
+  onProgress: UploadProgressCallback,
 ): Promise<Result<PushAnswer["state"], AppError>> {
   let response = await client.post(`/v1/images/${name}/offer`, { sha256, sizeBytes });
   for (let sentTo = 0; response.ok;) {
@@ -100,7 +104,7 @@ async function uploadRemainder(
     if (state !== "partial") return ok(state);
     if (!(reached >= sentTo && reached < sizeBytes))
       return fail("protocol", `${client.label} has lost what it was sent`, { hint: "send one bundle at a time" });
-    const length = Math.min(SLICE_BYTES, sizeBytes - reached);
+    const length = Math.min(UPLOAD_SLICE_BYTES, sizeBytes - reached);
     const read = await context.largeFiles.readAt(path, reached, length);
     if (!read.ok) return fail("bundle", "the bundle can't be read", { cause: read.error });
     if (read.value.length < length) return fail("bundle", `${path} has become shorter while it was sent`);
@@ -115,7 +119,7 @@ async function uploadRemainder(
 }
 
 const formatBundleTable = ({ bundles }: ImagesAnswer): string =>
-  table(
+  formatAlignedTable(
     ["NAME", "SHA256", "SIZE", "STATE", "IN DOCUMENT"],
     bundles.map((each) => [
       each.name,
@@ -126,25 +130,28 @@ const formatBundleTable = ({ bundles }: ImagesAnswer): string =>
     ]),
   );
 
-async function list(context: Context, { positionals: [node = ""] }: Arguments): Promise<Result<number, AppError>> {
-  const client = await clientFor(context, node);
+async function list(
+  context: CctlContext,
+  { positionals: [node = ""] }: ParsedArguments,
+): Promise<Result<number, AppError>> {
+  const client = await createNodeClient(context, node);
   const response = client.ok ? await client.value.get("/v1/images") : client;
   if (!response.ok) return response;
-  printAnswer<ImagesAnswer>(context, response.value, (body) =>
+  printResponse<ImagesAnswer>(context, response.value, (body) =>
     body.bundles.length === 0 ? "no image bundles\n" : formatBundleTable(body),
   );
   return ok(exitStatus.done);
 }
 
 async function remove(
-  context: Context,
-  { positionals: [node = "", name = ""] }: Arguments,
+  context: CctlContext,
+  { positionals: [node = "", name = ""] }: ParsedArguments,
 ): Promise<Result<number, AppError>> {
-  const client = await clientFor(context, node);
+  const client = await createNodeClient(context, node);
   if (!client.ok) return client;
-  const agreed = await agree(context, `remove the image bundle ${name} from ${client.value.label}`);
+  const agreed = await confirmWithOperator(context, `remove the image bundle ${name} from ${client.value.label}`);
   const response = agreed.ok ? await client.value.post(`/v1/images/${encodeURIComponent(name)}/remove`, {}) : agreed;
   if (!response.ok) return response;
-  printAnswer<ImagesAnswer>(context, response.value, (body) => `removed:\n${formatBundleTable(body)}`);
+  printResponse<ImagesAnswer>(context, response.value, (body) => `removed:\n${formatBundleTable(body)}`);
   return ok(exitStatus.done);
 }

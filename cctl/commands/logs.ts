@@ -1,17 +1,17 @@
 /** Implements the commands that stream a node's records line by line: `cctl events`, `cctl audit` and `cctl logs`. */
-import { LEVELS, levelNamed } from "../../k0s/fold-line.ts";
+import { LOG_LEVELS, parseLogLevel } from "../../k0s/fold-line.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { AuditLine, EventsLine, LogLine } from "../../api/wire.ts";
-import { printLine } from "../client/answers.ts";
-import type { Arguments, FlagSpec } from "../cli/arguments.ts";
-import { clientFor } from "../client/client.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
-import { printable } from "../output/printable.ts";
-import { readStream, type StreamOrder } from "../client/read-stream.ts";
-import { auditLine, eventLine } from "../output/lists.ts";
-import { foldedLine, rawLine } from "../output/log-line.ts";
-import { K0S_UNITS, OTHER_LOGS, withNearLog } from "../client/units.ts";
+import { printNdjsonLine } from "../client/answers.ts";
+import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
+import { createNodeClient } from "../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { readResumableStream, type StreamRequest } from "../client/read-stream.ts";
+import { formatAuditLine, formatEventLine } from "../output/lists.ts";
+import { formatCompactLogLine, formatRawLogLine } from "../output/log-line.ts";
+import { K0S_UNITS, NON_K0S_LOG_SOURCES, withLogUnitSuggestion } from "../client/units.ts";
 
 const followFlag: FlagSpec = {
   name: "follow",
@@ -30,14 +30,14 @@ export const logCommands: readonly CctlCommand[] = [
     operands: "ADDR",
     summary: "what happened on the node",
     flags: [followFlag, sinceFlag],
-    run: (context, args) => streamLines<EventsLine>(context, args, { path: "/v1/events", query: {} }, eventLine),
+    run: (context, args) => streamLines<EventsLine>(context, args, { path: "/v1/events", query: {} }, formatEventLine),
   },
   {
     words: ["audit"],
     operands: "ADDR",
     summary: "who did what",
     flags: [followFlag, sinceFlag],
-    run: (context, args) => streamLines<AuditLine>(context, args, { path: "/v1/audit", query: {} }, auditLine),
+    run: (context, args) => streamLines<AuditLine>(context, args, { path: "/v1/audit", query: {} }, formatAuditLine),
   },
   {
     words: ["logs"],
@@ -48,22 +48,24 @@ export const logCommands: readonly CctlCommand[] = [
       { name: "kernel", short: "k", help: "of the kernel" },
       { name: "boot", short: "b", help: "of this boot; without a unit, all of it" },
       { name: "previous", short: "p", help: "the same of the boot before, as after a crash" },
-      { name: "level", value: "LEVEL", help: `only this and graver: ${LEVELS.join(", ")}` },
+      { name: "level", value: "LEVEL", help: `only this and graver: ${LOG_LEVELS.join(", ")}` },
       { name: "grep", value: "PATTERN", help: "only what matches; a pattern without capitals matches any case" },
       { name: "lines", short: "n", value: "N", help: "the last N that match; without --since 200" },
       { name: "raw", help: "the lines of k0s as it wrote them" },
       sinceFlag,
       followFlag,
     ],
-    values: () => ({ LEVEL: LEVELS, UNIT: [...K0S_UNITS, ...OTHER_LOGS] }),
+    values: () => ({ LEVEL: LOG_LEVELS, UNIT: [...K0S_UNITS, ...NON_K0S_LOG_SOURCES] }),
     run: logs,
   },
 ];
 
-async function logs(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function logs(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const query = logQuery(args);
   if (!query.ok) return query;
-  const toText = args.flags.has("raw") ? rawLine : (line: LogLine) => foldedLine(line, context.paint);
+  const toText = args.flags.has("raw")
+    ? formatRawLogLine
+    : (line: LogLine) => formatCompactLogLine(line, context.paint);
   const read = await streamLines(context, args, { path: "/v1/logs", query: query.value }, toText);
   if (read.ok) return read;
   // Command lines that the first release accepted keep their exit status (`--lines 0` exits 1), so only an invalid
@@ -80,15 +82,15 @@ async function logs(context: Context, args: Arguments): Promise<Result<number, A
   };
 }
 
-function logQuery({ positionals, flags }: Arguments): Result<StreamOrder["query"], AppError> {
+function logQuery({ positionals, flags }: ParsedArguments): Result<StreamRequest["query"], AppError> {
   const named = [positionals[1], flags.get("unit"), flags.has("kernel") ? "kernel" : undefined];
   const [unit, other] = new Set(named.filter((name) => name !== undefined));
   if (other !== undefined) return fail("usage", `logs shows one unit, not both ${unit} and ${other}`);
   if (flags.has("previous") && flags.has("follow"))
     return fail("usage", "the boot before is over: it can't be followed");
   const level = flags.get("level");
-  if (level !== undefined && levelNamed(level) === undefined) {
-    return fail("usage", `'${level}' is no level: wanted one of ${LEVELS.join(", ")}`);
+  if (level !== undefined && parseLogLevel(level) === undefined) {
+    return fail("usage", `'${level}' is no level: wanted one of ${LOG_LEVELS.join(", ")}`);
   }
   const isBoot = flags.has("boot") || unit === "boot";
   const query = {
@@ -104,33 +106,34 @@ function logQuery({ positionals, flags }: Arguments): Result<StreamOrder["query"
 }
 
 async function streamLines<T>(
-  context: Context,
-  args: Arguments,
-  { path, query }: Pick<StreamOrder, "path" | "query">,
+  context: CctlContext,
+  args: ParsedArguments,
+  { path, query }: Pick<StreamRequest, "path" | "query">,
   toText: (row: T) => string,
 ): Promise<Result<number, AppError>> {
   const when = args.flags.get("since");
-  const at = when === undefined ? undefined : sinceQuery(when);
+  const at = when === undefined ? undefined : parseSinceFlag(when);
   if (when !== undefined && at === undefined) {
     return fail("usage", `'${when}' is no time: wanted 15m, 2h, or 2026-01-31T12:00:00Z`);
   }
-  const client = await clientFor(context, args.positionals[0] ?? "");
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
-  const read = await readStream(
+  const read = await readResumableStream(
     { client: client.value, clock: context.clock, signal: context.io.signal },
     {
       path,
       query: { ...query, ...(at !== undefined && { since: at }) },
       isFollowing: args.flags.has("follow"),
-      onLine: (line) => printLine<T>(context, line, toText),
+      onLine: (line) => printNdjsonLine<T>(context, line, toText),
       onContact(lost) {
         const message = lost === undefined ? `${client.value.label} answers again` : `${lost.message}; waiting for it`;
-        context.io.err(`cctl: ${printable(message)}\n`);
+        context.io.err(`cctl: ${escapeControlChars(message)}\n`);
       },
     },
   );
   if (read.ok) return ok(exitStatus.done);
-  if (read.error.code === "unknown-unit") return err(await withNearLog(client.value, query["unit"] ?? "", read.error));
+  if (read.error.code === "unknown-unit")
+    return err(await withLogUnitSuggestion(client.value, query["unit"] ?? "", read.error));
   // Ctrl-C is the normal way to stop following, so it is not an error.
   return read.error.code === "interrupted" ? ok(exitStatus.done) : read;
 }
@@ -139,7 +142,7 @@ async function streamLines<T>(
  * Converts a `--since` value to the API's form, or returns undefined if it is invalid. Relative ages pass through, to
  * be measured by the node's clock, which wrote the entries. Absolute times become ISO 8601 in UTC.
  */
-export function sinceQuery(text: string): string | undefined {
+export function parseSinceFlag(text: string): string | undefined {
   if (/^\d{1,6}[smhd]$/.test(text) || /^\d{1,15}$/.test(text)) return text;
   const at = /^\d{4}-\d{2}-\d{2}(T[\d:.]+(Z|[+-]\d{2}:\d{2}))?$/.test(text) ? Date.parse(text) : Number.NaN;
   return Number.isNaN(at) ? undefined : new Date(at).toISOString();

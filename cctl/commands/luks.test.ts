@@ -1,13 +1,20 @@
 import { afterEach, expect, test } from "bun:test";
 import { type FakeHost, fakeHost } from "../../test/support/fake-host.ts";
 import { runCctl } from "../../test/support/run-cctl.ts";
-import { type Received, type Scripted, type ScriptedNode, scriptedNode } from "../../test/support/scripted-node.ts";
+import {
+  type ReceivedRequest,
+  type ScriptedResponse,
+  type ScriptedNode,
+  startScriptedNode,
+} from "../../test/support/scripted-node.ts";
 
 let node: ScriptedNode | undefined;
 afterEach(() => node?.close());
 
-async function enrollNode(respond: (request: Received) => Scripted): Promise<{ host: FakeHost; node: ScriptedNode }> {
-  node = await scriptedNode(respond);
+async function enrollNode(
+  respond: (request: ReceivedRequest) => ScriptedResponse,
+): Promise<{ host: FakeHost; node: ScriptedNode }> {
+  node = await startScriptedNode(respond);
   const host = fakeHost({ nowMs: Date.now() });
   await runCctl(host, ["pki", "init"]);
   const pin = `nodes:\n  ${node.address}:\n    fingerprint: ${node.fingerprint}\n    name: node1\n`;
@@ -16,7 +23,7 @@ async function enrollNode(respond: (request: Received) => Scripted): Promise<{ h
 }
 
 /** Returns the node's requests without the version check that precedes each write. */
-const sentRequests = ({ requests }: ScriptedNode): readonly Received[] =>
+const sentRequests = ({ requests }: ScriptedNode): readonly ReceivedRequest[] =>
   requests.filter(({ path }) => path !== "/v1/health");
 
 const key = "aaaaaaaa-bbbbbbbb";

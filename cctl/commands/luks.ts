@@ -5,11 +5,11 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { RecoveryAnswer, UnlockAnswer } from "../../api/wire.ts";
-import { printAnswer } from "../client/answers.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import { clientFor } from "../client/client.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
-import { printable } from "../output/printable.ts";
+import { printResponse } from "../client/answers.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { createNodeClient } from "../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { escapeControlChars } from "../output/printable.ts";
 
 export const luksCommands: readonly CctlCommand[] = [
   {
@@ -28,23 +28,23 @@ export const luksCommands: readonly CctlCommand[] = [
   },
 ];
 
-const pathOf = (args: Arguments, verb: string): string =>
+const pathOf = (args: ParsedArguments, verb: string): string =>
   `/v1/luks/${encodeURIComponent(args.positionals[1] ?? "")}/${verb}`;
 
-async function createRecoveryKey(context: Context, args: Arguments): Promise<Result<number, AppError>> {
-  const client = await clientFor(context, args.positionals[0] ?? "");
+async function createRecoveryKey(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
   const body = args.flags.has("replace") ? { replace: true } : {};
   const response = await client.value.post(pathOf(args, "recovery"), body);
   if (!response.ok) return response;
-  printAnswer<RecoveryAnswer>(context, response.value, ({ recoveryKey }) => `${printable(recoveryKey)}\n`);
+  printResponse<RecoveryAnswer>(context, response.value, ({ recoveryKey }) => `${escapeControlChars(recoveryKey)}\n`);
   if (context.output === "text")
     context.io.err("Keep it away from the machine: it opens the volume, and nobody can show it again.\n");
   return ok(exitStatus.done);
 }
 
-async function unlockVolume(context: Context, args: Arguments): Promise<Result<number, AppError>> {
-  const client = await clientFor(context, args.positionals[0] ?? "");
+async function unlockVolume(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
   const name = args.positionals[1] ?? "";
   const { io } = context;
@@ -57,11 +57,11 @@ async function unlockVolume(context: Context, args: Arguments): Promise<Result<n
   if (key === "") return fail("usage", "no key was given", { hint: "type it, or pass it on standard input" });
   const response = await client.value.post(pathOf(args, "unlock"), { key });
   if (!response.ok) return response;
-  printAnswer<UnlockAnswer>(context, response.value, ({ boundAnew, problems }) =>
+  printResponse<UnlockAnswer>(context, response.value, ({ boundAnew, problems }) =>
     [
       `volume ${name} is open`,
       ...(boundAnew ? ["the TPM opens it again from the next boot on"] : []),
-      ...problems.map((text) => `but: ${printable(text)}`),
+      ...problems.map((text) => `but: ${escapeControlChars(text)}`),
     ]
       .map((line) => `${line}\n`)
       .join(""),

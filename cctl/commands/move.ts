@@ -5,23 +5,31 @@
 import { API_PORT, type ApplyAnswer, type ApplyBody, type ConfigAnswer } from "../../api/wire.ts";
 import { parseIp } from "../../config/ip.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { formatAddress, type NodeAddress, parseAddress } from "../../lib/core/node-address.ts";
+import { formatNodeAddress, type NodeAddress, parseNodeAddress } from "../../lib/core/node-address.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { isSameAddress } from "../../provision/machine/addresses.ts";
-import { isOver, type Operation } from "../../state/model.ts";
-import { agree } from "../client/agree.ts";
-import { printValue } from "../client/answers.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import { type ApiAnswer, type Client, clientFor } from "../client/client.ts";
-import { refuseWhileWaiting } from "../client/confirm.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
-import { readDocument } from "../cli/document-file.ts";
-import { describe, judge, listOperations, lostForMs, progress, retryEveryMs, runConfirm } from "../client/follow.ts";
-import { printable } from "../output/printable.ts";
-import type { Target } from "../store/pins.ts";
-import { planText } from "../output/plan.ts";
+import { isOperationFinished, type Operation } from "../../state/model.ts";
+import { confirmWithOperator } from "../client/agree.ts";
+import { printJsonOrYaml } from "../client/answers.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { type ApiResponse, type NodeClient, createNodeClient } from "../client/client.ts";
+import { refuseIfChangePending } from "../client/confirm.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { readValidatedDocument } from "../cli/document-file.ts";
+import {
+  formatOperationProgress,
+  operationToResult,
+  listOperations,
+  reconnectTimeoutMs,
+  createProgressLine,
+  reconnectIntervalMs,
+  sendConfirmWithProgress,
+} from "../client/follow.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import type { ResolvedNode } from "../store/pins.ts";
+import { formatApplyPlan } from "../output/plan.ts";
 
-export const moveCommand: CctlCommand = {
+export const clusterMoveCommand: CctlCommand = {
   words: ["cluster", "move"],
   operands: "ADDR",
   summary: "move a worker, a single node or a lone controller to another address, in service",
@@ -40,18 +48,18 @@ export const moveCommand: CctlCommand = {
 };
 
 async function move(
-  context: Context,
-  { positionals: [node = ""], flags }: Arguments,
+  context: CctlContext,
+  { positionals: [node = ""], flags }: ParsedArguments,
 ): Promise<Result<number, AppError>> {
   const [address, to] = [flags.get("address"), flags.get("to")];
   if (address !== undefined && parseIp(address) === undefined) {
     return fail("usage", `--address: '${address}' is no IP address without a prefix`);
   }
-  const named = to === undefined ? undefined : parseAddress(to, API_PORT);
+  const named = to === undefined ? undefined : parseNodeAddress(to, API_PORT);
   if (named?.ok === false) return fail("usage", `--to: ${named.error}`);
   const target = await context.store.resolve(node);
   if (!target.ok) return target;
-  const client = await clientFor(context, node);
+  const client = await createNodeClient(context, node);
   if (!client.ok) return client;
   const document = await loadDocumentText(context, client.value, flags.get("file"));
   if (!document.ok) return document;
@@ -62,33 +70,41 @@ async function move(
   const plan = planned.value.json as ApplyAnswer;
   const place = named?.value ?? addressAfterMove(target.value.address, plan);
   const isChanged = plan.status !== "unchanged";
-  const note = `it is confirmed at ${formatAddress(place)}; unless it answers there within ${confirmWithin}, the node goes back`;
-  const text = planText({ ...plan, consequences: [...plan.consequences, note] }, client.value.label, context.paint);
+  const note = `it is confirmed at ${formatNodeAddress(place)}; unless it answers there within ${confirmWithin}, the node goes back`;
+  const text = formatApplyPlan(
+    { ...plan, consequences: [...plan.consequences, note] },
+    client.value.label,
+    context.paint,
+  );
   const shouldExecute = isChanged && !flags.has("dry-run");
   if (context.output === "text") context.io.out(text);
-  else if (!shouldExecute) printValue(context, plan);
+  else if (!shouldExecute) printJsonOrYaml(context, plan);
   else if (!context.isAgreed) context.io.err(text);
   if (!shouldExecute) return ok(exitStatus.done);
-  const agreed = await agree(context, `Move ${client.value.label} to ${plan.move?.to}`);
+  const agreed = await confirmWithOperator(context, `Move ${client.value.label} to ${plan.move?.to}`);
   if (!agreed.ok) return agreed;
   const moved = await executeMove(context, { target: target.value, place, here: client.value, body, plan });
   if (!moved.ok) return moved;
   const name = await updatePinnedAddress(context, target.value, place, plan);
   if (!name.ok) return name;
-  const reached = `${name.value === undefined ? "it" : name.value} is reached at ${formatAddress(place)}`;
-  if (context.output === "text") context.io.out(`${printable(`moved to ${plan.move?.to}; ${reached}`)}\n`);
-  else printValue(context, { ...plan, status: "reconciled", operation: moved.value });
+  const reached = `${name.value === undefined ? "it" : name.value} is reached at ${formatNodeAddress(place)}`;
+  if (context.output === "text") context.io.out(`${escapeControlChars(`moved to ${plan.move?.to}; ${reached}`)}\n`);
+  else printJsonOrYaml(context, { ...plan, status: "reconciled", operation: moved.value });
   return ok(exitStatus.done);
 }
 
-async function loadDocumentText(context: Context, client: Client, file?: string): Promise<Result<string, AppError>> {
-  const noPendingChange = await refuseWhileWaiting(client);
+async function loadDocumentText(
+  context: CctlContext,
+  client: NodeClient,
+  file?: string,
+): Promise<Result<string, AppError>> {
+  const noPendingChange = await refuseIfChangePending(client);
   if (!noPendingChange.ok) return noPendingChange;
   if (file === undefined) {
     const config = await client.get("/v1/config");
     return config.ok ? ok((config.value.json as ConfigAnswer).document) : config;
   }
-  const read = await readDocument(context, file, "node in service");
+  const read = await readValidatedDocument(context, file, "node in service");
   return read.ok ? ok(read.value.text) : read;
 }
 
@@ -107,35 +123,39 @@ const addressAfterMove = (before: NodeAddress, plan: ApplyAnswer): NodeAddress =
  * it soon.
  */
 async function updatePinnedAddress(
-  { store, clock }: Context,
-  { address, pinned }: Target,
+  { store, clock }: CctlContext,
+  { address, pinned }: ResolvedNode,
   place: NodeAddress,
   plan: ApplyAnswer,
 ): Promise<Result<string | undefined, AppError>> {
-  if (pinned === undefined || formatAddress(place) === pinned.address) return ok(pinned?.name);
-  const name = await store.pin({ ...pinned, address: formatAddress(place) }, clock);
+  if (pinned === undefined || formatNodeAddress(place) === pinned.address) return ok(pinned?.name);
+  const name = await store.pin({ ...pinned, address: formatNodeAddress(place) }, clock);
   if (!name.ok || !isOldAddress(address, plan)) return name;
   const forgotten = await store.forget(pinned.address, clock);
   return forgotten.ok ? name : forgotten;
 }
 
 interface MoveRequest {
-  readonly target: Target;
+  readonly target: ResolvedNode;
   readonly place: NodeAddress;
-  readonly here: Client;
+  readonly here: NodeClient;
   readonly body: ApplyBody;
   readonly plan: ApplyAnswer;
 }
 
 /** Creates a client for an address without saving it, because the store must not change until the move is confirmed. */
-const clientAt = (context: Context, target: Target, signal = context.io.signal): Promise<Result<Client, AppError>> =>
-  clientFor(
+const clientAt = (
+  context: CctlContext,
+  target: ResolvedNode,
+  signal = context.io.signal,
+): Promise<Result<NodeClient, AppError>> =>
+  createNodeClient(
     { ...context, io: { ...context.io, signal }, store: { ...context.store, resolve: async () => ok(target) } },
-    formatAddress(target.address),
+    formatNodeAddress(target.address),
   );
 
 /** Applies the move, confirms it at the new address and returns the operation's ID. */
-async function executeMove(context: Context, request: MoveRequest): Promise<Result<string, AppError>> {
+async function executeMove(context: CctlContext, request: MoveRequest): Promise<Result<string, AppError>> {
   const { target, place, here, body, plan } = request;
   // The request's connection dies silently with the old address, so cctl does not wait for its response.
   const abandon = new AbortController();
@@ -150,7 +170,7 @@ async function executeMove(context: Context, request: MoveRequest): Promise<Resu
     requester.kind === "operator" &&
     requester.fingerprint === here.own &&
     !before.value.some((known) => known.id === id);
-  let answer: Result<ApiAnswer, AppError> | undefined;
+  let answer: Result<ApiResponse, AppError> | undefined;
   const sent = sender.value
     .post("/v1/config", body, { "If-Match": plan.etag ?? "*" })
     .then((result) => void (answer = result));
@@ -159,28 +179,28 @@ async function executeMove(context: Context, request: MoveRequest): Promise<Resu
   await sent;
   if (!id.ok) return id;
   const path = `/v1/operations/${encodeURIComponent(id.value)}/confirm`;
-  const confirmed = await runConfirm(context, there.value, id.value, () => there.value.post(path, {}));
+  const confirmed = await sendConfirmWithProgress(context, there.value, id.value, () => there.value.post(path, {}));
   if (confirmed.ok) return id;
-  const hint = `if it has moved all the same: cctl trust ${formatAddress(place)}`;
+  const hint = `if it has moved all the same: cctl trust ${formatNodeAddress(place)}`;
   return { ok: false, error: { hint, ...confirmed.error } };
 }
 
 interface MoveSearch {
-  readonly here: Client;
-  readonly there: Client;
+  readonly here: NodeClient;
+  readonly there: NodeClient;
   readonly isOwn: (operation: Operation) => boolean;
   /** Returns the response to the apply request, once it has arrived. */
-  readonly answer: () => Result<ApiAnswer, AppError> | undefined;
+  readonly answer: () => Result<ApiResponse, AppError> | undefined;
 }
 
 /**
  * Polls until the node reports at its new address that the move awaits confirmation. The old address is polled only to
  * learn of a failure.
  */
-async function waitForMovePending(context: Context, search: MoveSearch): Promise<Result<string, AppError>> {
+async function waitForMovePending(context: CctlContext, search: MoveSearch): Promise<Result<string, AppError>> {
   const { here, there, isOwn } = search;
   const { clock, io } = context;
-  const show = progress(context);
+  const show = createProgressLine(context);
   const end = <T>(result: T): T => (show(undefined), result);
   let lastContactMs = clock.monotonicMs();
   for (;;) {
@@ -193,19 +213,19 @@ async function waitForMovePending(context: Context, search: MoveSearch): Promise
     if (listed.ok && operation === undefined && answer !== undefined) {
       return end(answer.ok ? fail("protocol", "the node has not begun the move") : answer);
     }
-    if (operation !== undefined && isOver(operation.phase)) {
-      const outcome = judge(operation);
+    if (operation !== undefined && isOperationFinished(operation.phase)) {
+      const outcome = operationToResult(operation);
       if (outcome.ok)
         return end(fail("protocol", "somebody else has confirmed the move", { hint: "cctl trust NEW-ADDRESS" }));
       return end(atNew.ok ? outcome : { ok: false, error: { ...outcome.error, details: [atNew.error.message] } });
     }
     if (atNew.ok && operation?.phase === "awaiting-confirmation") return end(ok(operation.id));
     const hint = "unless it is confirmed it goes back by itself, at the latest at its next start";
-    if (!atNew.ok && clock.monotonicMs() - lastContactMs > lostForMs) {
+    if (!atNew.ok && clock.monotonicMs() - lastContactMs > reconnectTimeoutMs) {
       return end(fail("unreachable", "the node answers at neither address", { cause: atNew.error, hint }));
     }
-    show(atNew.ok ? describe(operation) : `waiting for ${there.label} to answer`);
-    await clock.sleep(retryEveryMs, io.signal);
+    show(atNew.ok ? formatOperationProgress(operation) : `waiting for ${there.label} to answer`);
+    await clock.sleep(reconnectIntervalMs, io.signal);
     if (io.signal.aborted) return end(fail("interrupted", "no longer following the node", { hint }));
   }
 }

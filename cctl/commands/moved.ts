@@ -4,13 +4,13 @@
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { agree } from "../client/agree.ts";
-import { printAnswer } from "../client/answers.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import { clientFor } from "../client/client.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
+import { confirmWithOperator } from "../client/agree.ts";
+import { printResponse } from "../client/answers.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { createNodeClient } from "../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 
-export const movedCommand: CctlCommand = {
+export const confirmHardwareMoveCommand: CctlCommand = {
   words: ["moved"],
   operands: "ADDR",
   summary: "say that a node held back on another board moved there and is no clone; it restarts",
@@ -18,17 +18,17 @@ export const movedCommand: CctlCommand = {
   run: confirmHardwareMove,
 };
 
-async function confirmHardwareMove(context: Context, args: Arguments): Promise<Result<number, AppError>> {
-  const client = await clientFor(context, args.positionals[0] ?? "");
+async function confirmHardwareMove(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
-  const agreed = await agree(
+  const agreed = await confirmWithOperator(
     context,
     `No other machine may ever run a copy of its disk. Restart ${client.value.label} as the node itself`,
   );
   if (!agreed.ok) return agreed;
   const response = await client.value.post("/v1/lifecycle/moved", {});
   if (!response.ok) return response;
-  printAnswer(
+  printResponse(
     context,
     response.value,
     () => "moved: this board is recorded; the node restarts with k0s and the overlay\n",

@@ -3,8 +3,8 @@
  */
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { type RunOptions, runCctl } from "../../test/support/run-cctl.ts";
-import { type ScriptedNode, scriptedNode } from "../../test/support/scripted-node.ts";
+import { type CctlRunOptions, runCctl } from "../../test/support/run-cctl.ts";
+import { type ScriptedNode, startScriptedNode } from "../../test/support/scripted-node.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -28,7 +28,7 @@ const statusOf = (hostname: string) => ({
 });
 
 async function startNode(hostname: string, refusal?: object): Promise<ScriptedNode> {
-  const node = await scriptedNode(({ path }) => {
+  const node = await startScriptedNode(({ path }) => {
     if (refusal !== undefined) return { status: 403, body: refusal };
     return { body: path === "/v1/node" ? statusOf(hostname) : {} };
   });
@@ -42,7 +42,7 @@ const dead: Pin = { address: "127.0.0.1:1", fingerprint: OLD_FINGERPRINT };
 
 async function cctlWithNodes(nodes: Readonly<Record<string, Pin>>) {
   const host = fakeHost({ nowMs: Date.now() });
-  const cctl = (line: string, options?: RunOptions) => runCctl(host, line.split(" "), options);
+  const cctl = (line: string, options?: CctlRunOptions) => runCctl(host, line.split(" "), options);
   await cctl("pki init");
   for (const [name, { address, fingerprint }] of Object.entries(nodes)) {
     await cctl(`trust ${address} --fingerprint ${fingerprint} --name ${name}`);
@@ -90,7 +90,7 @@ describe("status of several nodes", () => {
       health: { ...health, verdict: red },
       config: { ...config, state: red },
     };
-    const node = await scriptedNode(() => ({ body }));
+    const node = await startScriptedNode(() => ({ body }));
     started.push(node);
     const { out } = await (await cctlWithNodes({ n1: node })).cctl("status");
     expect(out.match(/\\x1b\[31m/g)).toHaveLength(4);
@@ -100,7 +100,7 @@ describe("status of several nodes", () => {
     const red = "\u001b[31m";
     const row = { seq: 1, atMs: 0, kind: "", message: "", route: "", outcome: "", requester: { kind: "local" } };
     const body = `${JSON.stringify({ ...row, severity: red, status: red, state: red, reasons: [] })}\n`;
-    const node = await scriptedNode(() => ({ body }));
+    const node = await startScriptedNode(() => ({ body }));
     started.push(node);
     const { cctl } = await cctlWithNodes({ n1: node });
     for (const verb of ["events", "audit", "diff"]) expect((await cctl(`${verb} n1`)).out).toContain("\\x1b[31m");
@@ -118,7 +118,7 @@ describe("status of several nodes", () => {
   test("--watch continues despite an unreachable node until Ctrl-C", async () => {
     const stop = new AbortController();
     let requestCount = 0;
-    const node = await scriptedNode(() => {
+    const node = await startScriptedNode(() => {
       if ((requestCount += 1) === 3) stop.abort();
       return { body: statusOf("n1") };
     });

@@ -1,16 +1,24 @@
 /** Commands that list, rename and forget the nodes in the local cctl store. They never change a node. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import { printValue } from "../client/answers.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
-import { NAME_WANTED, NONE_KNOWN, type PinnedNode, eachOnce, isName, labelOf, notKnown } from "../store/pins.ts";
-import { printable, table } from "../output/printable.ts";
-import { type Sighting, survey } from "../client/survey.ts";
+import { printJsonOrYaml } from "../client/answers.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import {
+  LOCAL_NODE_NAME_RULE,
+  NO_KNOWN_NODES_ERROR,
+  type PinnedNode,
+  listCurrentPins,
+  isValidLocalNodeName,
+  formatNodeLabel,
+  unknownNodeError,
+} from "../store/pins.ts";
+import { escapeControlChars, formatAlignedTable } from "../output/printable.ts";
+import { type NodeStatusResult, queryNodeStatuses } from "../client/survey.ts";
 
 const STATUS_TIMEOUT_MS = 5_000;
 
-export const nodeCommands: readonly CctlCommand[] = [
+export const knownNodeCommands: readonly CctlCommand[] = [
   {
     words: ["nodes"],
     operands: "",
@@ -34,16 +42,16 @@ export const nodeCommands: readonly CctlCommand[] = [
   },
 ];
 
-async function listPins(context: Context): Promise<Result<number, AppError>> {
+async function listPins(context: CctlContext): Promise<Result<number, AppError>> {
   const known = await context.store.nodes();
   if (!known.ok) return known;
-  const nodes = eachOnce(known.value);
+  const nodes = listCurrentPins(known.value);
   const rows = nodes.map(({ name = "-", address, fingerprint }) => [name, address, fingerprint]);
   return printNodeTable(context, nodes, ["NAME", "ADDRESS", "FINGERPRINT"], rows);
 }
 
-async function list(context: Context): Promise<Result<number, AppError>> {
-  const results = await survey(context, { withinMs: STATUS_TIMEOUT_MS, onWarning: context.io.err });
+async function list(context: CctlContext): Promise<Result<number, AppError>> {
+  const results = await queryNodeStatuses(context, { withinMs: STATUS_TIMEOUT_MS, onWarning: context.io.err });
   if (!results.ok) return results;
   if (context.io.signal.aborted) return fail("interrupted", "interrupted");
   const nodes = results.value.map(({ pinned, status }) => ({
@@ -53,7 +61,7 @@ async function list(context: Context): Promise<Result<number, AppError>> {
   const headers = ["NAME", "ADDRESS", "ROLE", "CLUSTER", "PHASE", "RELEASE", "CONFIG", "HEALTH"];
   const shown = printNodeTable(context, nodes, headers, results.value.map(rowOf));
   for (const { status } of context.output === "text" ? results.value : []) {
-    if (!status.ok) context.io.err(`cctl: ${printable(status.error.message, "line-feeds")}\n`);
+    if (!status.ok) context.io.err(`cctl: ${escapeControlChars(status.error.message, "line-feeds")}\n`);
   }
   return shown;
 }
@@ -68,7 +76,7 @@ const HEALTH_LABEL_BY_ERROR: ReadonlyMap<string, string> = new Map([
   ["wrong-peer", "other-fingerprint"],
 ]);
 
-function rowOf({ pinned, status }: Sighting): readonly string[] {
+function rowOf({ pinned, status }: NodeStatusResult): readonly string[] {
   const identity = [pinned?.name ?? "-", pinned?.address ?? "-"];
   if (!status.ok)
     return [...identity, "-", "-", "-", "-", "-", HEALTH_LABEL_BY_ERROR.get(status.error.code) ?? "unknown"];
@@ -77,50 +85,54 @@ function rowOf({ pinned, status }: Sighting): readonly string[] {
 }
 
 function printNodeTable(
-  context: Context,
+  context: CctlContext,
   nodes: readonly object[],
   headers: readonly string[],
   rows: readonly (readonly string[])[],
 ): Result<number, AppError> {
-  if (context.output !== "text") printValue(context, { nodes });
-  else if (rows.length > 0) context.io.out(table(headers, rows));
-  else context.io.err(`${NONE_KNOWN.message}; ${NONE_KNOWN.hint}\n`);
+  if (context.output !== "text") printJsonOrYaml(context, { nodes });
+  else if (rows.length > 0) context.io.out(formatAlignedTable(headers, rows));
+  else context.io.err(`${NO_KNOWN_NODES_ERROR.message}; ${NO_KNOWN_NODES_ERROR.hint}\n`);
   return ok(exitStatus.done);
 }
 
-async function findPinnedNode({ store }: Context, text: string): Promise<Result<PinnedNode, AppError>> {
+async function findPinnedNode({ store }: CctlContext, text: string): Promise<Result<PinnedNode, AppError>> {
   const target = await store.resolve(text);
   if (!target.ok) return target;
   if (target.value.pinned !== undefined) return ok(target.value.pinned);
   const known = await store.nodes();
-  return known.ok ? err(notKnown(known.value, text, `'${text}' is not known here`, "cctl nodes lists them")) : known;
+  return known.ok
+    ? err(unknownNodeError(known.value, text, `'${text}' is not known here`, "cctl nodes lists them"))
+    : known;
 }
 
-async function rename(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function rename(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const [text = "", name = ""] = args.positionals;
-  if (!isName(name)) {
-    return fail("usage", `'${name}' is no name: wanted ${NAME_WANTED}`);
+  if (!isValidLocalNodeName(name)) {
+    return fail("usage", `'${name}' is no name: wanted ${LOCAL_NODE_NAME_RULE}`);
   }
   const node = await findPinnedNode(context, text);
   if (!node.ok) return node;
   const { address, fingerprint } = node.value;
   const renamed = await context.store.rename(address, name, context.clock);
   if (!renamed.ok) return renamed;
-  if (context.output !== "text") printValue(context, { address, fingerprint, name });
-  else context.io.out(`${printable(labelOf(node.value))} is called ${name} now\n`);
+  if (context.output !== "text") printJsonOrYaml(context, { address, fingerprint, name });
+  else context.io.out(`${escapeControlChars(formatNodeLabel(node.value))} is called ${name} now\n`);
   return ok(exitStatus.done);
 }
 
-async function forget(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function forget(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const [text = ""] = args.positionals;
   const node = await findPinnedNode(context, text);
   if (!node.ok) return node;
   const forgotten = await context.store.forget(text, context.clock);
   if (!forgotten.ok) return forgotten;
   const { address, name, fingerprint } = node.value;
-  const nameFlag = name !== undefined && isName(name) ? ` --name ${name}` : "";
+  const nameFlag = name !== undefined && isValidLocalNodeName(name) ? ` --name ${name}` : "";
   // The undo command includes the fingerprint, so the operator does not need the node's console again.
   const undoCommand = `cctl trust ${address} --fingerprint ${fingerprint}${nameFlag}`;
-  context.io.out(`${printable(labelOf(node.value))} is forgotten\nBack: ${printable(undoCommand)}\n`);
+  context.io.out(
+    `${escapeControlChars(formatNodeLabel(node.value))} is forgotten\nBack: ${escapeControlChars(undoCommand)}\n`,
+  );
   return ok(exitStatus.done);
 }

@@ -3,7 +3,7 @@
  * node.
  */
 import type { Command, CommandIo } from "../../lib/core/command.ts";
-import type { Usage } from "../cli/context.ts";
+import type { CommandUsage } from "../cli/context.ts";
 
 const offlineLoaders: Readonly<Record<string, () => Promise<Command>>> = {
   validate: async () => (await import("../../supervisor/offline/offline.main.ts")).validateCommand,
@@ -12,7 +12,7 @@ const offlineLoaders: Readonly<Record<string, () => Promise<Command>>> = {
   explain: async () => (await import("../../supervisor/offline/offline.main.ts")).explainCommand,
 };
 
-export const offlineUsages: readonly Usage[] = [
+export const offlineCommandUsages: readonly CommandUsage[] = [
   { words: ["validate"], operands: "FILE…", summary: "check documents offline, with the node's own code", flags: [] },
   {
     words: ["render"],
@@ -27,13 +27,15 @@ export const offlineUsages: readonly Usage[] = [
     summary: "what a field of the document is",
     flags: [],
     values: async () => ({
-      FIELD: (await import("../../config/explain.ts")).explainAll().map(({ pattern }) => pattern.replaceAll("[]", "")),
+      FIELD: (await import("../../config/explain.ts"))
+        .explainAllFields()
+        .map(({ pattern }) => pattern.replaceAll("[]", "")),
     }),
   },
 ];
 
 /** Runs an offline command and returns its exit status. Returns undefined if argv names any other command. */
-export async function runOffline(argv: readonly string[], io: CommandIo): Promise<number | undefined> {
+export async function runIfOfflineCommand(argv: readonly string[], io: CommandIo): Promise<number | undefined> {
   const commandIndex = argv.findIndex((text) => Object.hasOwn(offlineLoaders, text));
   const load = commandIndex === -1 ? undefined : offlineLoaders[argv[commandIndex] ?? ""];
   const isHelp = commandIndex === 1 && argv[0] === "help";

@@ -2,13 +2,13 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { OperationsAnswer } from "../../api/wire.ts";
-import { printAnswer } from "../client/answers.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import { type Client, clientFor } from "../client/client.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
+import { printResponse } from "../client/answers.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { type NodeClient, createNodeClient } from "../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { followOperation } from "../client/follow.ts";
-import { printable } from "../output/printable.ts";
-import { operationText, operationsText } from "../output/lists.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { formatOperationDetails, formatOperationTable } from "../output/lists.ts";
 
 export const operationsCommand: CctlCommand = {
   words: ["operations"],
@@ -22,7 +22,7 @@ export const operationsCommand: CctlCommand = {
   run: operations,
 };
 
-async function operations(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function operations(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const [node = "", id] = args.positionals;
   const isFollowing = args.flags.has("follow");
   if (id === undefined && isFollowing) return fail("usage", "--follow needs the ID of an operation");
@@ -31,7 +31,7 @@ async function operations(context: Context, args: Arguments): Promise<Result<num
   const limit = page.get("limit");
   if (limit !== null && !/^0*[1-9]\d*$/.test(limit))
     return fail("usage", `'${limit}' is no limit: wanted a number from 1`);
-  const client = await clientFor(context, node);
+  const client = await createNodeClient(context, node);
   if (!client.ok) return client;
   if (id === undefined) return printOperationList(context, client.value, page);
   const followed = isFollowing ? await followOperation(context, client.value, id) : ok(undefined);
@@ -40,8 +40,8 @@ async function operations(context: Context, args: Arguments): Promise<Result<num
 }
 
 async function printOperationList(
-  context: Context,
-  client: Client,
+  context: CctlContext,
+  client: NodeClient,
   page: URLSearchParams,
 ): Promise<Result<number, AppError>> {
   const response = await client.get(`/v1/operations${page.size === 0 ? "" : `?${page.toString()}`}`);
@@ -54,14 +54,15 @@ async function printOperationList(
       hint: "ask without --limit and --after, or upgrade the node",
     });
   }
-  printAnswer(context, response.value, operationsText);
-  if (next !== undefined && context.output === "text") context.io.err(`older ones: --after ${printable(next)}\n`);
+  printResponse(context, response.value, formatOperationTable);
+  if (next !== undefined && context.output === "text")
+    context.io.err(`older ones: --after ${escapeControlChars(next)}\n`);
   return ok(exitStatus.done);
 }
 
-async function showOperation(context: Context, client: Client, id: string): Promise<Result<number, AppError>> {
+async function showOperation(context: CctlContext, client: NodeClient, id: string): Promise<Result<number, AppError>> {
   const response = await client.get(`/v1/operations/${encodeURIComponent(id)}`);
   if (!response.ok) return response;
-  printAnswer(context, response.value, operationText);
+  printResponse(context, response.value, formatOperationDetails);
   return ok(exitStatus.done);
 }

@@ -4,11 +4,11 @@
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { agree } from "../client/agree.ts";
-import { printAnswer } from "../client/answers.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import { clientFor } from "../client/client.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
+import { confirmWithOperator } from "../client/agree.ts";
+import { printResponse } from "../client/answers.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { createNodeClient } from "../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 
 export const overruleCommand: CctlCommand = {
   words: ["overrule"],
@@ -18,16 +18,20 @@ export const overruleCommand: CctlCommand = {
   run: overrule,
 };
 
-async function overrule(context: Context, args: Arguments): Promise<Result<number, AppError>> {
-  const client = await clientFor(context, args.positionals[0] ?? "");
+async function overrule(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
-  const agreed = await agree(
+  const agreed = await confirmWithOperator(
     context,
     `Unless the restored cluster is off for good there will be two. Start ${client.value.label} with its old data`,
   );
   if (!agreed.ok) return agreed;
   const response = await client.value.post("/v1/restore/overrule", {});
   if (!response.ok) return response;
-  printAnswer(context, response.value, () => "overruled: k0s starts; its cluster answers once most controllers run\n");
+  printResponse(
+    context,
+    response.value,
+    () => "overruled: k0s starts; its cluster answers once most controllers run\n",
+  );
   return ok(exitStatus.done);
 }

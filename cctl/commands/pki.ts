@@ -5,18 +5,18 @@
 import { X509Certificate } from "node:crypto";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { CLIENT_LIFETIME_MS, issueClient, mintAuthority } from "../../lib/pki/issue.ts";
+import { CLIENT_CERTIFICATE_LIFETIME_MS, issueClientCertificate, createOperatorCa } from "../../lib/pki/issue.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import type { KeyPair } from "../../lib/pki/model.ts";
 import { OPERATOR_ROLES, type OperatorRole } from "../../lib/core/operator-role.ts";
-import { printValue } from "../client/answers.ts";
-import type { Arguments, FlagSpec } from "../cli/arguments.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
-import { entryOf } from "../store/revocation-entry.ts";
-import { readLedger, updateLedger } from "../store/revocation-ledger.ts";
-import { revokedIn, withListed } from "../store/revocation-model.ts";
-import { reportOf, reportText } from "./revocation/report.ts";
-import { openStore } from "../store/store.ts";
+import { printJsonOrYaml } from "../client/answers.ts";
+import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { ledgerEntryFromPem } from "../store/revocation-entry.ts";
+import { readCertificateLedger, updateCertificateLedger } from "../store/revocation-ledger.ts";
+import { listRevokedCertificates, withCertificatesListed } from "../store/revocation-model.ts";
+import { buildCertificateReport, formatCertificateReport } from "./revocation/report.ts";
+import { openCctlStore } from "../store/store.ts";
 
 const identityFlags: readonly FlagSpec[] = [
   { name: "name", value: "NAME", help: "whom the certificate names; default $USER" },
@@ -51,7 +51,7 @@ export const pkiCommands: readonly CctlCommand[] = [
   },
 ];
 
-async function init(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function init(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const { store } = context;
   const existingCa = await store.readText("ca");
   if (!existingCa.ok) return existingCa;
@@ -64,7 +64,7 @@ async function init(context: Context, args: Arguments): Promise<Result<number, A
   if (existingCa.value !== undefined || key.value !== undefined) return refuse();
   const request = readRequest(context, args);
   if (!request.ok) return request;
-  const authority = await mintAuthority({
+  const authority = await createOperatorCa({
     commonName: "Corium operators",
     nowMs: context.clock.nowMs(),
     random: context.random,
@@ -73,7 +73,7 @@ async function init(context: Context, args: Arguments): Promise<Result<number, A
   const written = await writeAll([
     () => store.write("caKey", authority.privateKey, { isNew: true }),
     () => store.write("ca", authority.certificate),
-    () => updateLedger(context, () => ({ isWhole: true, certificates: [] })),
+    () => updateCertificateLedger(context, () => ({ isWhole: true, certificates: [] })),
   ]);
   if (!written.ok) return written.error.code === "EEXIST" ? refuse() : written;
   const issued = await issueInto(context, store, authority, request.value);
@@ -88,7 +88,7 @@ async function init(context: Context, args: Arguments): Promise<Result<number, A
   return ok(exitStatus.done);
 }
 
-async function issue(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function issue(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const { store } = context;
   const certificate = await store.readText("ca");
   if (!certificate.ok) return certificate;
@@ -115,7 +115,7 @@ async function issue(context: Context, args: Arguments): Promise<Result<number, 
     context.io.out(`certificate   ${request.value.name} (${request.value.role}), until ${issued.value}\n`);
     return ok(exitStatus.done);
   }
-  const other = openStore(context.files, directory);
+  const other = openCctlStore(context.files, directory);
   for (const file of ["certificate", "key", "ca", "caKey"] as const) {
     const found = await context.files.stat(other.path(file));
     if (!found.ok) return found;
@@ -124,16 +124,16 @@ async function issue(context: Context, args: Arguments): Promise<Result<number, 
   }
   const nodes = await store.readText("config");
   if (!nodes.ok) return nodes;
-  const ledger = await readLedger(store);
+  const ledger = await readCertificateLedger(store);
   if (!ledger.ok) return ledger;
-  const revoked = revokedIn(ledger.value);
+  const revoked = listRevokedCertificates(ledger.value);
   const copied = await writeAll([
     () => other.write("ca", authority.certificate),
     // Copy the pinned fingerprints, so the recipient never has to trust an unverified node.
     ...(nodes.value === undefined ? [] : [() => other.write("config", nodes.value ?? "")]),
     // Copy the revocations to another admin's store, so the nodes that this admin claims receive them.
     ...(request.value.role === "admin" && revoked.length > 0
-      ? [() => updateLedger({ ...context, store: other }, () => ({ isWhole: false, certificates: revoked }))]
+      ? [() => updateCertificateLedger({ ...context, store: other }, () => ({ isWhole: false, certificates: revoked }))]
       : []),
   ]);
   if (!copied.ok) return copied;
@@ -146,7 +146,7 @@ async function issue(context: Context, args: Arguments): Promise<Result<number, 
   return ok(exitStatus.done);
 }
 
-async function show(context: Context): Promise<Result<number, AppError>> {
+async function show(context: CctlContext): Promise<Result<number, AppError>> {
   const { store } = context;
   const ca = await store.readText("ca");
   if (!ca.ok) return ca;
@@ -154,9 +154,9 @@ async function show(context: Context): Promise<Result<number, AppError>> {
   if (!ownCertificate.ok) return ownCertificate;
   const nodes = await store.nodes();
   if (!nodes.ok) return nodes;
-  const ledger = await readLedger(store);
+  const ledger = await readCertificateLedger(store);
   if (!ledger.ok) return ledger;
-  const listed = reportOf(ledger.value, nodes.value, context.clock.nowMs());
+  const listed = buildCertificateReport(ledger.value, nodes.value, context.clock.nowMs());
   const report = {
     store: store.dir,
     ...(ca.value === undefined ? {} : { ca: describeCertificate(ca.value) }),
@@ -164,7 +164,7 @@ async function show(context: Context): Promise<Result<number, AppError>> {
     nodes: nodes.value,
     ...listed,
   };
-  if (context.output !== "text") printValue(context, report);
+  if (context.output !== "text") printJsonOrYaml(context, report);
   else {
     const line = (label: string, pem: string | undefined): string => {
       if (pem === undefined) return `${label.padEnd(14)}none\n`;
@@ -176,7 +176,7 @@ async function show(context: Context): Promise<Result<number, AppError>> {
     );
     context.io.out(
       `store         ${store.dir}\n${line("operator CA", ca.value)}${line("certificate", ownCertificate.value)}` +
-        `nodes         ${pins.length === 0 ? "none" : pins.join(`\n${" ".repeat(14)}`)}\n${reportText(listed)}`,
+        `nodes         ${pins.length === 0 ? "none" : pins.join(`\n${" ".repeat(14)}`)}\n${formatCertificateReport(listed)}`,
     );
   }
   return ok(exitStatus.done);
@@ -188,14 +188,14 @@ interface CertificateRequest {
   readonly lifetimeMs: number;
 }
 
-function readRequest(context: Context, args: Arguments): Result<CertificateRequest, AppError> {
+function readRequest(context: CctlContext, args: ParsedArguments): Result<CertificateRequest, AppError> {
   const name = args.flags.get("name") ?? context.io.env["USER"] ?? "operator";
   if (!/^[\w.@ -]{1,64}$/.test(name)) return fail("usage", `'${name}' is no name for a certificate`);
   const role = OPERATOR_ROLES.find((known) => known === (args.flags.get("role") ?? "admin"));
   if (role === undefined)
     return fail("usage", `'${args.flags.get("role") ?? ""}' is no role: wanted ${OPERATOR_ROLES.join(", ")}`);
   const text = args.flags.get("lifetime");
-  if (text === undefined) return ok({ name, role, lifetimeMs: CLIENT_LIFETIME_MS });
+  if (text === undefined) return ok({ name, role, lifetimeMs: CLIENT_CERTIFICATE_LIFETIME_MS });
   const lifetime = /^([1-9]\d{0,4})([dh])$/.exec(text);
   if (lifetime === null) return fail("usage", `'${text}' is no lifetime: wanted days or hours, as 90d or 12h`);
   return ok({ name, role, lifetimeMs: Number(lifetime[1]) * (lifetime[2] === "d" ? 86_400_000 : 3_600_000) });
@@ -203,22 +203,27 @@ function readRequest(context: Context, args: Arguments): Result<CertificateReque
 
 /** Issues a client certificate into a store, and returns its expiry date. */
 async function issueInto(
-  context: Context,
-  store: Context["store"],
+  context: CctlContext,
+  store: CctlContext["store"],
   authority: KeyPair,
   request: CertificateRequest,
 ): Promise<Result<string, AppError>> {
-  const pair = await issueClient({ authority, nowMs: context.clock.nowMs(), random: context.random, ...request });
+  const pair = await issueClientCertificate({
+    authority,
+    nowMs: context.clock.nowMs(),
+    random: context.random,
+    ...request,
+  });
   // Also record the certificate that is being overwritten, because an older cctl did not list it in the ledger.
   const before = await store.readText("certificate");
   if (!before.ok) return before;
   const entries = [before.value ?? "", pair.certificate].flatMap((pem) => {
-    const entry = entryOf(pem, authority.certificate);
+    const entry = ledgerEntryFromPem(pem, authority.certificate);
     return entry.ok ? entry.value : [];
   });
   const written = await writeAll([
     // Update the ledger first, because a certificate missing from it could not be revoked by name.
-    () => updateLedger(context, (ledger) => withListed(ledger, entries)),
+    () => updateCertificateLedger(context, (ledger) => withCertificatesListed(ledger, entries)),
     () => store.write("key", pair.privateKey),
     () => store.write("certificate", pair.certificate),
   ]);

@@ -2,14 +2,14 @@
 import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { DiskAnswer, HealthAnswer, ServiceAnswer } from "../../api/wire.ts";
-import { printAnswer } from "../client/answers.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import { clientFor } from "../client/client.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
-import { printable } from "../output/printable.ts";
-import { disksText, servicesText } from "../output/lists.ts";
+import { printResponse } from "../client/answers.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { createNodeClient } from "../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { formatDiskTable, formatServiceTable } from "../output/lists.ts";
 
-export const readingCommands: readonly CctlCommand[] = [
+export const inspectionCommands: readonly CctlCommand[] = [
   {
     words: ["health"],
     operands: "ADDR",
@@ -24,7 +24,7 @@ export const readingCommands: readonly CctlCommand[] = [
     flags: [],
     run: (context, args) =>
       fetchAndPrint<{ readonly services: readonly ServiceAnswer[] }>(context, args, "/v1/services", ({ services }) =>
-        servicesText(services),
+        formatServiceTable(services),
       ),
   },
   {
@@ -34,37 +34,37 @@ export const readingCommands: readonly CctlCommand[] = [
     flags: [],
     run: (context, args) =>
       fetchAndPrint<{ readonly disks: readonly DiskAnswer[] }>(context, args, "/v1/disks", ({ disks }) =>
-        disksText(disks),
+        formatDiskTable(disks),
       ),
   },
 ];
 
 async function fetchAndPrint<T>(
-  context: Context,
-  args: Arguments,
+  context: CctlContext,
+  args: ParsedArguments,
   path: string,
   toText: (body: T) => string,
 ): Promise<Result<number, AppError>> {
-  const client = await clientFor(context, args.positionals[0] ?? "");
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
   const response = await client.value.get(path);
   if (!response.ok) return response;
-  printAnswer(context, response.value, toText);
+  printResponse(context, response.value, toText);
   return ok(exitStatus.done);
 }
 
 /** Shows the node's verdict, or its status where its release has no verdict. */
-async function health(context: Context, args: Arguments): Promise<Result<number, AppError>> {
-  const client = await clientFor(context, args.positionals[0] ?? "");
+async function health(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
   const response = await client.value.get("/v1/health?verdict=true");
   if (!response.ok) return response;
   const { status: apiStatus, verdict = "healthy", problems = [] } = response.value.json as HealthAnswer;
-  printAnswer<HealthAnswer>(
+  printResponse<HealthAnswer>(
     context,
     response.value,
-    () => `${printable(verdict === "healthy" ? apiStatus : verdict)}\n`,
+    () => `${escapeControlChars(verdict === "healthy" ? apiStatus : verdict)}\n`,
   );
-  if (context.output === "text") for (const problem of problems) context.io.err(`${printable(problem)}\n`);
+  if (context.output === "text") for (const problem of problems) context.io.err(`${escapeControlChars(problem)}\n`);
   return ok(verdict === "healthy" && apiStatus !== "degraded" ? exitStatus.done : exitStatus.notWished);
 }

@@ -4,7 +4,12 @@ import type { ResetAnswer } from "../../api/wire.ts";
 import type { Operation } from "../../state/model.ts";
 import { type FakeHost, fakeHost } from "../../test/support/fake-host.ts";
 import { runCctl } from "../../test/support/run-cctl.ts";
-import { type Received, type Scripted, type ScriptedNode, scriptedNode } from "../../test/support/scripted-node.ts";
+import {
+  type ReceivedRequest,
+  type ScriptedResponse,
+  type ScriptedNode,
+  startScriptedNode,
+} from "../../test/support/scripted-node.ts";
 
 let node: ScriptedNode | undefined;
 afterEach(() => node?.close());
@@ -30,14 +35,14 @@ const operation = (more: Partial<Operation>): Operation => ({
 });
 
 async function enrollNode(lines: readonly Operation[]): Promise<{ host: FakeHost; node: ScriptedNode }> {
-  const respond = ({ path, method }: Received): Scripted => {
+  const respond = ({ path, method }: ReceivedRequest): ScriptedResponse => {
     if (path === "/v1/health" && method === "GET") return { body: { status: "ok" } };
     if (path === "/v1/lifecycle/reset?dryRun=true") return { body: plan };
     if (path === "/v1/lifecycle/reset")
       return { status: 202, body: { ...plan, status: "resetting", operation: "op1" } };
     return { body: lines.map((line) => `${JSON.stringify(line)}\n`).join("") };
   };
-  node = await scriptedNode(respond);
+  node = await startScriptedNode(respond);
   const host = fakeHost({ nowMs: Date.now() });
   await runCctl(host, ["pki", "init"]);
   const pinned = `nodes:\n  ${node.address}:\n    fingerprint: ${node.fingerprint}\n    name: node1\n`;

@@ -5,12 +5,12 @@
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { ResetAnswer, ResetBody } from "../../api/wire.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import { type Client, clientFor } from "../client/client.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
-import { followAs } from "../client/follow.ts";
-import { jsonPrintable, printable } from "../output/printable.ts";
-import { listed } from "../output/listed.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { type NodeClient, createNodeClient } from "../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { followOperationUntilGone } from "../client/follow.ts";
+import { escapeControlCharsInJson, escapeControlChars } from "../output/printable.ts";
+import { formatPlanSection } from "../output/listed.ts";
 
 export const resetCommand: CctlCommand = {
   words: ["reset"],
@@ -26,7 +26,7 @@ export const resetCommand: CctlCommand = {
   run: reset,
 };
 
-async function reset(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function reset(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const { flags } = args;
   const isDryRun = flags.has("dry-run");
   const confirmed = flags.get("confirm");
@@ -34,7 +34,7 @@ async function reset(context: Context, args: Arguments): Promise<Result<number, 
     return fail("usage", "--yes is not enough for a reset", {
       hint: "--confirm HOSTNAME names the node that is erased",
     });
-  const client = await clientFor(context, args.positionals[0] ?? "");
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
   const body: ResetBody = {
     ...(flags.has("wipe-disks") ? { wipeDisks: true } : {}),
@@ -48,20 +48,20 @@ async function reset(context: Context, args: Arguments): Promise<Result<number, 
   }
   const plan = planned.value.json as ResetAnswer;
   const isText = context.output === "text";
-  if (isText) context.io.out(formatPlan(client.value.label, plan));
+  if (isText) context.io.out(formatResetPlan(client.value.label, plan));
   if (isDryRun) {
-    if (!isText) context.io.out(`${jsonPrintable(planned.value.body.trimEnd())}\n`);
+    if (!isText) context.io.out(`${escapeControlCharsInJson(planned.value.body.trimEnd())}\n`);
     return ok(exitStatus.done);
   }
-  const typed = confirmed ?? (await context.io.ask?.(`type ${printable(plan.hostname)} to reset it: `));
+  const typed = confirmed ?? (await context.io.ask?.(`type ${escapeControlChars(plan.hostname)} to reset it: `));
   if (context.io.signal.aborted) return fail("interrupted", "nothing was done");
   if (typed === undefined)
     return fail("declined", "nobody is here to confirm, so nothing was done", { hint: "--confirm HOSTNAME confirms" });
   if (typed.trim() !== plan.hostname)
-    return fail("declined", `that is not ${printable(plan.hostname)}, so nothing was done`);
+    return fail("declined", `that is not ${escapeControlChars(plan.hostname)}, so nothing was done`);
   const response = await client.value.post("/v1/lifecycle/reset", { ...body, confirm: typed.trim() });
   if (!response.ok) return response;
-  if (!isText) context.io.out(`${jsonPrintable(response.value.body.trimEnd())}\n`);
+  if (!isText) context.io.out(`${escapeControlCharsInJson(response.value.body.trimEnd())}\n`);
   const { operation } = response.value.json as ResetAnswer;
   const followed = operation === undefined ? ok(undefined) : await followReset(context, client.value, operation);
   if (!followed.ok) return followed;
@@ -91,8 +91,8 @@ const wouldBeRefused = (error: AppError): AppError =>
  * dry runs are sent.
  */
 async function printPlanWithOverrides(
-  context: Context,
-  client: Client,
+  context: CctlContext,
+  client: NodeClient,
   requested: ResetBody,
   refusal: AppError,
 ): Promise<void> {
@@ -106,20 +106,20 @@ async function printPlanWithOverrides(
     changes.push(override[1]);
     const planned = await client.post("/v1/lifecycle/reset?dryRun=true", body);
     if (planned.ok) {
-      context.io.out(formatPlan(`${client.label}, ${changes.join(" and ")}`, planned.value.json as ResetAnswer));
+      context.io.out(formatResetPlan(`${client.label}, ${changes.join(" and ")}`, planned.value.json as ResetAnswer));
       return;
     }
     override = OVERRIDE_BY_REFUSAL.get(planned.error.code);
   }
 }
 
-export function formatPlan(label: string, { erased, kept, left, skipped }: ResetAnswer): string {
+export function formatResetPlan(label: string, { erased, kept, left, skipped }: ResetAnswer): string {
   return [
     `reset of ${label}`,
-    ...listed("erased", erased),
-    ...listed("kept", kept),
-    ...listed("left as it is", left),
-    ...listed("not done", skipped),
+    ...formatPlanSection("erased", erased),
+    ...formatPlanSection("kept", kept),
+    ...formatPlanSection("left as it is", left),
+    ...formatPlanSection("not done", skipped),
     "",
   ].join("\n");
 }
@@ -128,8 +128,8 @@ export function formatPlan(label: string, { erased, kept, left, skipped }: Reset
  * Follows a reset. The reset erases its own operation record, so it counts as successful once its last steps have
  * started.
  */
-async function followReset(context: Context, client: Client, id: string): Promise<Result<unknown, AppError>> {
-  return followAs(context, client, id, {
+async function followReset(context: CctlContext, client: NodeClient, id: string): Promise<Result<unknown, AppError>> {
+  return followOperationUntilGone(context, client, id, {
     name: `the reset of ${client.label}`,
     gone(last, streamed) {
       const isErasingFiles =

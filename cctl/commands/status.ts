@@ -2,13 +2,18 @@
 import type { NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import { printAnswer } from "../client/answers.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
-import { NONE_KNOWN } from "../store/pins.ts";
-import { printable } from "../output/printable.ts";
-import { type Sighting, survey } from "../client/survey.ts";
-import { absenceText, clusterDifferences, isAsWished, statusText } from "../output/status.ts";
+import { printResponse } from "../client/answers.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { NO_KNOWN_NODES_ERROR } from "../store/pins.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { type NodeStatusResult, queryNodeStatuses } from "../client/survey.ts";
+import {
+  formatStatusUnavailable,
+  describeControllerMismatches,
+  isHealthyAndInSync,
+  formatNodeStatus,
+} from "../output/status.ts";
 
 const watchIntervalMs = 2_000;
 
@@ -23,31 +28,34 @@ export const statusCommand: CctlCommand = {
   run: (context, args) => (args.flags.has("watch") ? watch(context, args) : showOnce(context, args)),
 };
 
-async function showOnce(context: Context, args: Arguments): Promise<Result<number, AppError>> {
-  const results = await survey(context, {
+async function showOnce(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const results = await queryNodeStatuses(context, {
     names: args.positionals,
     onWarning: context.io.err,
     onSighting: (nodeResult, at, count) => printNodeStatus(context, nodeResult, at, count),
   });
   if (!results.ok) return results;
   if (context.io.signal.aborted) return fail("interrupted", "interrupted");
-  if (results.value.length === 0) return err(NONE_KNOWN);
+  if (results.value.length === 0) return err(NO_KNOWN_NODES_ERROR);
   const differences = showDifferences(context, results.value);
   const failure = summarizeFailures(context, results.value);
   if (failure !== undefined) return err(failure);
   const isGood =
-    !args.flags.has("check") || (differences.length === 0 && reachableNodes(results.value).every(isAsWished));
+    !args.flags.has("check") || (differences.length === 0 && reachableNodes(results.value).every(isHealthyAndInSync));
   return ok(isGood ? exitStatus.done : exitStatus.notWished);
 }
 
 /** Repeats the status for as long as any node responds or may become reachable again. */
-async function watch(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function watch(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const { io, clock } = context;
   for (let round = 0; !io.signal.aborted; round += 1) {
-    const results = await survey(context, { names: args.positionals, ...(round === 0 && { onWarning: io.err }) });
+    const results = await queryNodeStatuses(context, {
+      names: args.positionals,
+      ...(round === 0 && { onWarning: io.err }),
+    });
     if (!results.ok) return results;
     if (io.signal.aborted) break;
-    if (results.value.length === 0) return err(NONE_KNOWN);
+    if (results.value.length === 0) return err(NO_KNOWN_NODES_ERROR);
     if (io.isTerminal) io.out("\u001b[H\u001b[2J");
     else if (round > 0) printSeparator(context);
     for (const [at, nodeResult] of results.value.entries())
@@ -56,7 +64,7 @@ async function watch(context: Context, args: Arguments): Promise<Result<number, 
     const failure = summarizeFailures(context, results.value);
     if (failure !== undefined) {
       if (results.value.every(({ status }) => !status.ok && status.error.code !== "unreachable")) return err(failure);
-      (context.output === "text" ? io.out : io.err)(`${printable(failure.message)}\n`);
+      (context.output === "text" ? io.out : io.err)(`${escapeControlChars(failure.message)}\n`);
     }
     await clock.sleep(watchIntervalMs, io.signal);
   }
@@ -67,30 +75,35 @@ async function watch(context: Context, args: Arguments): Promise<Result<number, 
  * Prints one node's status. If only one node was queried, its failure becomes the command's error and is not printed
  * here.
  */
-function printNodeStatus(context: Context, { name, status, refusal }: Sighting, at: number, count: number): void {
+function printNodeStatus(
+  context: CctlContext,
+  { name, status, refusal }: NodeStatusResult,
+  at: number,
+  count: number,
+): void {
   const { io, output, paint } = context;
   if (io.signal.aborted) return;
   if (at > 0 && (status.ok || output === "text")) printSeparator(context);
   if (status.ok) {
-    printAnswer<NodeAnswer>(context, status.value.answer, (node) => statusText(node, paint, name, count > 1));
-  } else if (output === "text" && count > 1) io.out(absenceText(name, status.error, paint));
+    printResponse<NodeAnswer>(context, status.value.answer, (node) => formatNodeStatus(node, paint, name, count > 1));
+  } else if (output === "text" && count > 1) io.out(formatStatusUnavailable(name, status.error, paint));
   else if (refusal !== undefined) io.out(refusal);
 }
 
-const printSeparator = ({ io, output }: Context): void => io.out({ text: "\n", yaml: "---\n", json: "" }[output]);
+const printSeparator = ({ io, output }: CctlContext): void => io.out({ text: "\n", yaml: "---\n", json: "" }[output]);
 
-const reachableNodes = (results: readonly Sighting[]): readonly NodeAnswer[] =>
+const reachableNodes = (results: readonly NodeStatusResult[]): readonly NodeAnswer[] =>
   results.flatMap(({ status }) => (status.ok ? [status.value.node] : []));
 
 /** Prints and returns the differences that appear only when the nodes are compared with each other. */
-function showDifferences(context: Context, results: readonly Sighting[]): readonly string[] {
-  const differences = clusterDifferences(reachableNodes(results));
+function showDifferences(context: CctlContext, results: readonly NodeStatusResult[]): readonly string[] {
+  const differences = describeControllerMismatches(reachableNodes(results));
   if (context.output === "text") for (const line of differences) context.io.out(`\n${line}\n`);
   return differences;
 }
 
 /** Returns an error if any node gave no status. The first such node determines the exit status. */
-function summarizeFailures({ output }: Context, results: readonly Sighting[]): AppError | undefined {
+function summarizeFailures({ output }: CctlContext, results: readonly NodeStatusResult[]): AppError | undefined {
   const failed = results.flatMap(({ name, status }) => (status.ok ? [] : [{ name, error: status.error }]));
   const [first] = failed;
   if (first === undefined || results.length === 1) return first?.error;

@@ -1,16 +1,16 @@
 /** Implements `cctl support`, which downloads one archive with the diagnostics needed to troubleshoot a node. */
-import { collect } from "../../lib/archive/stream.ts";
-import { streamFailure } from "../../lib/core/byte-stream.ts";
+import { collectStream } from "../../lib/archive/stream.ts";
+import { streamErrorToResult } from "../../lib/core/byte-stream.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { printValue } from "../client/answers.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import { clientFor } from "../client/client.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
-import { progress } from "../client/follow.ts";
-import { needFolderOf } from "../cli/new-file.ts";
-import { printable } from "../output/printable.ts";
+import { printJsonOrYaml } from "../client/answers.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { createNodeClient } from "../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { createProgressLine } from "../client/follow.ts";
+import { requireParentDirectory } from "../cli/new-file.ts";
+import { escapeControlChars } from "../output/printable.ts";
 
 /** The download limit: twice the maximum that a node puts into the archive before compression. */
 const MAX_BYTES = 64 * 1024 * 1024;
@@ -27,14 +27,14 @@ export const supportCommand: CctlCommand = {
 };
 
 async function support(
-  context: Context,
-  { positionals: [node = ""], flags }: Arguments,
+  context: CctlContext,
+  { positionals: [node = ""], flags }: ParsedArguments,
 ): Promise<Result<number, AppError>> {
   const { files, clock, io } = context;
   const time = new Date(clock.nowMs()).toISOString().replace(/[-:]|\.\d+/g, "");
   const file = flags.get("file") ?? `support-${node.replace(/[^\w.-]+/g, "_")}-${time}.tar.zst`;
   if (file === "" || file === "-") return fail("usage", "--file needs the name of a file");
-  const directory = await needFolderOf(context, file);
+  const directory = await requireParentDirectory(context, file);
   if (!directory.ok) return directory;
   const isForced = flags.has("force");
   const existsError = fail("exists", `${file} is there already`, {
@@ -46,11 +46,11 @@ async function support(
     return fail("exists", `${file} is there, and is no plain file`, { hint: "give --file the name of a new one" });
   }
   if (existing.value !== null && !isForced) return existsError;
-  const client = await clientFor(context, node);
+  const client = await createNodeClient(context, node);
   if (!client.ok) return client;
-  const show = progress(context);
+  const show = createProgressLine(context);
   show(`${client.value.label} gathers it, for two minutes at most`);
-  const bytes = await collect(client.value.download("/v1/support", MAX_BYTES)).then(ok, streamFailure);
+  const bytes = await collectStream(client.value.download("/v1/support", MAX_BYTES)).then(ok, streamErrorToResult);
   show(undefined);
   if (!bytes.ok && bytes.error.code === "http-404") {
     return fail("too-old", `${client.value.label} runs an earlier release, which makes no support archive`, {
@@ -61,9 +61,9 @@ async function support(
   const written = await files.write(file, bytes.value, { mode: 0o600, ...(!isForced && { isNew: true }) });
   if (!written.ok) return written.error.code === "EEXIST" ? existsError : written;
   const sizeBytes = bytes.value.length;
-  if (context.output !== "text") printValue(context, { file, sizeBytes });
+  if (context.output !== "text") printJsonOrYaml(context, { file, sizeBytes });
   else {
-    io.out(`${printable(file)}\n`);
+    io.out(`${escapeControlChars(file)}\n`);
     io.err(
       `${formatSize(sizeBytes)}, without secrets, with names and addresses; CONTENTS.txt in it says what could not be read\n`,
     );

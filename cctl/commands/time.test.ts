@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { runCctl } from "../../test/support/run-cctl.ts";
-import { enrollScripted } from "../../test/support/scripted-apply.ts";
-import type { Received, Scripted, ScriptedNode } from "../../test/support/scripted-node.ts";
+import { enrollScriptedNode } from "../../test/support/scripted-apply.ts";
+import type { ReceivedRequest, ScriptedResponse, ScriptedNode } from "../../test/support/scripted-node.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -9,8 +9,8 @@ setDefaultTimeout(120_000);
 let node: ScriptedNode | undefined;
 afterEach(() => node?.close());
 
-async function enrollNode(respond: (request: Received) => Scripted) {
-  const enrollment = await enrollScripted(respond);
+async function enrollNode(respond: (request: ReceivedRequest) => ScriptedResponse) {
+  const enrollment = await enrollScriptedNode(respond);
   node = enrollment.node;
   return enrollment;
 }

@@ -5,12 +5,12 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { TimeAnswer } from "../../api/wire.ts";
-import { agree } from "../client/agree.ts";
-import { printAnswer } from "../client/answers.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import { clientFor } from "../client/client.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
-import { printable } from "../output/printable.ts";
+import { confirmWithOperator } from "../client/agree.ts";
+import { printResponse } from "../client/answers.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { createNodeClient } from "../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { escapeControlChars } from "../output/printable.ts";
 
 export const timeCommands: readonly CctlCommand[] = [
   {
@@ -31,35 +31,38 @@ export const timeCommands: readonly CctlCommand[] = [
 
 const iso = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+Z$/, "Z");
 
-async function showTime(context: Context, args: Arguments): Promise<Result<number, AppError>> {
-  const client = await clientFor(context, args.positionals[0] ?? "");
+async function showTime(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
   const response = await client.value.get("/v1/time");
   if (!response.ok) return response;
-  printAnswer<TimeAnswer>(context, response.value, ({ now, synchronized }) => {
+  printResponse<TimeAnswer>(context, response.value, ({ now, synchronized }) => {
     const syncText = synchronized ? "kept by a time server" : "no time server keeps it";
-    return `node  ${printable(now).replace(/\.\d+Z$/, "Z")}, ${syncText}\nhere  ${iso(context.clock.nowMs())}\n`;
+    return `node  ${escapeControlChars(now).replace(/\.\d+Z$/, "Z")}, ${syncText}\nhere  ${iso(context.clock.nowMs())}\n`;
   });
   return ok(exitStatus.done);
 }
 
-async function setTime(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function setTime(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const [node = "", text] = args.positionals;
   const requestedMs = text === undefined ? undefined : parseZonedTime(text);
   if (text !== undefined && requestedMs === undefined) {
     return fail("usage", `'${text}' is no time: wanted 2026-01-31T12:00:00Z, or none for this machine's`);
   }
-  const client = await clientFor(context, node);
+  const client = await createNodeClient(context, node);
   if (!client.ok) return client;
   const before = await client.value.get("/v1/time");
   if (!before.ok) return before;
   const { now } = before.value.json as TimeAnswer;
   const targetTime = (): string => iso(requestedMs ?? context.clock.nowMs());
-  const agreed = await agree(context, `Set the clock of ${client.value.label} from ${now} to ${targetTime()}`);
+  const agreed = await confirmWithOperator(
+    context,
+    `Set the clock of ${client.value.label} from ${now} to ${targetTime()}`,
+  );
   if (!agreed.ok) return agreed;
   const response = await client.value.post("/v1/time", { time: targetTime() });
   if (!response.ok) return response;
-  printAnswer<TimeAnswer>(context, response.value, (set) => `its clock says ${printable(set.now)}\n`);
+  printResponse<TimeAnswer>(context, response.value, (set) => `its clock says ${escapeControlChars(set.now)}\n`);
   return ok(exitStatus.done);
 }
 

@@ -4,12 +4,12 @@
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { formatAddress, isFingerprint } from "../../lib/core/node-address.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import { type CctlCommand, type Context, exitStatus } from "../cli/context.ts";
-import { learnFingerprint } from "../client/fingerprint.ts";
-import { pinWithName } from "../client/naming.ts";
-import { isCalled, typedAs } from "../store/pins.ts";
+import { formatNodeAddress, isFingerprint } from "../../lib/core/node-address.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { obtainVerifiedFingerprint } from "../client/fingerprint.ts";
+import { pinAndNameNode } from "../client/naming.ts";
+import { nodeHasName, nodeNameOrAddress } from "../store/pins.ts";
 
 export const trustCommand: CctlCommand = {
   words: ["trust"],
@@ -22,7 +22,7 @@ export const trustCommand: CctlCommand = {
   run: trust,
 };
 
-async function trust(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function trust(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const [typed = ""] = args.positionals;
   const target = await context.store.resolve(typed);
   if (!target.ok) return target;
@@ -35,15 +35,18 @@ async function trust(context: Context, args: Arguments): Promise<Result<number, 
   const { pinned: before } = target.value;
   // If the operator typed a name, only that node's fingerprint is accepted without a prompt, so another known node
   // cannot silently take its place.
-  const candidates = before !== undefined && isCalled(before, typed) ? [before] : known.value;
+  const candidates = before !== undefined && nodeHasName(before, typed) ? [before] : known.value;
   const fingerprints = candidates.map((node) => node.fingerprint);
-  const fingerprint = await learnFingerprint(context, target.value, expectedFingerprint, fingerprints);
+  const fingerprint = await obtainVerifiedFingerprint(context, target.value, expectedFingerprint, fingerprints);
   if (!fingerprint.ok) return fingerprint;
-  const formattedAddress = formatAddress(target.value.address);
+  const formattedAddress = formatNodeAddress(target.value.address);
   const chosen = args.flags.get("name");
-  const pinned = await pinWithName(context, { typed, target: target.value, fingerprint: fingerprint.value, chosen });
+  const pinned = await pinAndNameNode(context, { typed, target: target.value, fingerprint: fingerprint.value, chosen });
   if (!pinned.ok) return pinned;
-  const displayName = typedAs({ address: formattedAddress, ...(pinned.value !== undefined && { name: pinned.value }) });
+  const displayName = nodeNameOrAddress({
+    address: formattedAddress,
+    ...(pinned.value !== undefined && { name: pinned.value }),
+  });
   context.io.out(`${formattedAddress} is known by ${fingerprint.value}\nNext: cctl status ${displayName}\n`);
   return ok(exitStatus.done);
 }

@@ -1,6 +1,6 @@
 /** Formats the rows of `cctl status` about automatic upgrades. */
 import type { AutomaticAnswer } from "../../api/automatic.ts";
-import { type Paint, printable } from "./printable.ts";
+import { type Colorizer, escapeControlChars } from "./printable.ts";
 
 const MODE_LABELS = {
   look: "only when told (external)",
@@ -8,9 +8,12 @@ const MODE_LABELS = {
   apply: "started by itself",
 } as const;
 
-const formatTime = (at: string): string => printable(at.replace(/\.\d+Z$/, "Z"));
+const formatTime = (at: string): string => escapeControlChars(at.replace(/\.\d+Z$/, "Z"));
 
-export function automaticRows(automatic: AutomaticAnswer | undefined, paint: Paint): [label: string, text: string][] {
+export function formatAutoUpgradeRows(
+  automatic: AutomaticAnswer | undefined,
+  paint: Colorizer,
+): [label: string, text: string][] {
   if (automatic === undefined) return [];
   const { duty, index, available, withheld, postponed } = automatic;
   const indexText =
@@ -20,13 +23,13 @@ export function automaticRows(automatic: AutomaticAnswer | undefined, paint: Pai
   const lines: string[] = [];
   if (available !== undefined) {
     const { version, k0sVersion, url } = available;
-    lines.push(printable(`available: ${version}, k0s ${k0sVersion}, ${url}`));
+    lines.push(escapeControlChars(`available: ${version}, k0s ${k0sVersion}, ${url}`));
   }
-  if (withheld !== undefined) lines.push(printable(`not by itself: ${withheld.reason}`));
+  if (withheld !== undefined) lines.push(escapeControlChars(`not by itself: ${withheld.reason}`));
   if (postponed !== undefined) {
     const { message, since, retryAt } = postponed;
     const when = [since && ` since ${formatTime(since)}`, retryAt && `, next try ${formatTime(retryAt)}`].join("");
-    lines.push(paint(printable(`postponed${when}: ${message}`), "yellow"));
+    lines.push(paint(escapeControlChars(`postponed${when}: ${message}`), "yellow"));
   }
   return [["upgrades", `${MODE_LABELS[duty]}, ${indexText}`], ...lines.map((line): [string, string] => ["", line])];
 }

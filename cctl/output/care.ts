@@ -1,14 +1,17 @@
 /** Formats the rows of `cctl status` about RAID scrubs, trims and disk health. */
 import type { CareAnswer, ScrubAnswer, SmartAnswer, TrimAnswer } from "../../api/care.ts";
 import { formatSize } from "../../disks/describe.ts";
-import { type Paint, printable } from "./printable.ts";
+import { type Colorizer, escapeControlChars } from "./printable.ts";
 
 type Parts = readonly (string | undefined | false)[];
 
-export function careRows(diskHealth: CareAnswer | undefined, paint: Paint): [label: string, text: string][] {
+export function formatDiskHealthRows(
+  diskHealth: CareAnswer | undefined,
+  paint: Colorizer,
+): [label: string, text: string][] {
   if (diskHealth === undefined) return [];
   const row = (label: string, parts: Parts, isNotable: boolean): [string, string] => {
-    const text = printable(parts.filter((part) => typeof part === "string").join(", "));
+    const text = escapeControlChars(parts.filter((part) => typeof part === "string").join(", "));
     return [label, isNotable ? paint(text, "yellow") : text];
   };
   return [

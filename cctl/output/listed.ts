@@ -1,5 +1,5 @@
-import { printable } from "./printable.ts";
+import { escapeControlChars } from "./printable.ts";
 
 /** Formats a titled, bulleted section of a plan. Returns no lines if the section is empty. */
-export const listed = (title: string, lines: readonly string[]): readonly string[] =>
-  lines.length === 0 ? [] : [`  ${title}:`, ...lines.map((line) => `    - ${printable(line)}`)];
+export const formatPlanSection = (title: string, lines: readonly string[]): readonly string[] =>
+  lines.length === 0 ? [] : [`  ${title}:`, ...lines.map((line) => `    - ${escapeControlChars(line)}`)];

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { Operation } from "../../state/model.ts";
-import { operationText, operationsText, servicesText } from "./lists.ts";
+import { formatOperationDetails, formatOperationTable, formatServiceTable } from "./lists.ts";
 
 const operation: Operation = {
   id: "op1",
@@ -17,7 +17,7 @@ const operation: Operation = {
 };
 
 test("an operation shows its requester, each step and why it failed", () => {
-  expect(operationText(operation)).toBe(`operation  op1
+  expect(formatOperationDetails(operation)).toBe(`operation  op1
 kind       apply
 phase      failed
 asked by   ann (admin, 10.0.0.9)
@@ -32,16 +32,16 @@ version    0.1.0
 
 test("omits a step's duration if the clock was set back during it", () => {
   const steps = [{ id: "a", title: "wait", state: "done", startedAtMs: 3_600_000, endedAtMs: 30_100 }] as const;
-  expect(operationText({ ...operation, steps })).toEndWith("\n  + wait\n");
+  expect(formatOperationDetails({ ...operation, steps })).toEndWith("\n  + wait\n");
 });
 
 test("the list has one line per operation, plus the full failure reason of the newest", () => {
   const row = "2026-01-31T12:00:00Z  apply  failed  ann (admin, 10.0.0.9)  it loops:";
   expect(
-    operationsText({ operations: [operation, { ...operation, id: "op0" }] })
+    formatOperationTable({ operations: [operation, { ...operation, id: "op0" }] })
       .split("\n")
       .slice(1),
   ).toEqual([`op1  ${row}`, "  last line\\x07", `op0  ${row}`, ""]);
-  expect(operationsText({ operations: [] })).toBe("ID  BEGAN  KIND  PHASE  ASKED BY\n");
-  expect(servicesText([])).toBe("UNIT  STATE  RESTARTS  RESTARTABLE\n");
+  expect(formatOperationTable({ operations: [] })).toBe("ID  BEGAN  KIND  PHASE  ASKED BY\n");
+  expect(formatServiceTable([])).toBe("UNIT  STATE  RESTARTS  RESTARTABLE\n");
 });

@@ -5,30 +5,30 @@
 import type { AuditLine, DiskAnswer, EventsLine, OperationsAnswer, ServiceAnswer } from "../../api/wire.ts";
 import type { Operation, Requester } from "../../state/model.ts";
 import { formatSize } from "../../disks/describe.ts";
-import { printable, table } from "./printable.ts";
+import { escapeControlChars, formatAlignedTable } from "./printable.ts";
 
-export const time = (atMs: number): string => new Date(atMs).toISOString().replace(/\.\d+Z$/, "Z");
+export const formatTimestamp = (atMs: number): string => new Date(atMs).toISOString().replace(/\.\d+Z$/, "Z");
 
-export function requesterText(requester: Requester): string {
+export function formatRequester(requester: Requester): string {
   if (requester.kind !== "operator") return requester.kind;
   // A client that is claiming the node has no certificate yet, so only its address is known.
   const who = requester.name === "" ? "somebody" : requester.name;
   return `${who} (${requester.role}, ${requester.address})`;
 }
 
-export function servicesText(services: readonly ServiceAnswer[]): string {
+export function formatServiceTable(services: readonly ServiceAnswer[]): string {
   const rows = services.map(({ unit, activeState, subState, restarts, isRestartable }) => [
     unit,
     `${activeState} (${subState})`,
     String(restarts),
     isRestartable ? "yes" : "no",
   ]);
-  return table(["UNIT", "STATE", "RESTARTS", "RESTARTABLE"], rows);
+  return formatAlignedTable(["UNIT", "STATE", "RESTARTS", "RESTARTABLE"], rows);
 }
 
 export const DISK_COLUMNS = ["DISK", "SIZE", "KIND", "MODEL", "SERIAL", "USABLE", "WHY"];
 
-export const diskCells = (disk: DiskAnswer): readonly string[] => [
+export const formatDiskCells = (disk: DiskAnswer): readonly string[] => [
   disk.path,
   formatSize(disk.sizeBytes),
   `${disk.bus} ${disk.type}`,
@@ -38,35 +38,38 @@ export const diskCells = (disk: DiskAnswer): readonly string[] => [
   disk.reason,
 ];
 
-export const disksText = (disks: readonly DiskAnswer[]): string => table(DISK_COLUMNS, disks.map(diskCells));
+export const formatDiskTable = (disks: readonly DiskAnswer[]): string =>
+  formatAlignedTable(DISK_COLUMNS, disks.map(formatDiskCells));
 
 /**
  * Formats the operations list. A failure reason can span many lines (such as one per disk), so only the newest
  * operation shows all of them; the others show the first.
  */
-export function operationsText({ operations }: OperationsAnswer): string {
+export function formatOperationTable({ operations }: OperationsAnswer): string {
   const [newest] = operations;
   const rows = operations.map((operation) => [
     operation.id,
-    time(operation.createdAtMs),
+    formatTimestamp(operation.createdAtMs),
     operation.kind,
     operation.phase,
-    requesterText(operation.requester),
+    formatRequester(operation.requester),
     (operation.failureReason ?? operation.message ?? "").split("\n", 1)[0] ?? "",
   ]);
-  const [head, first, ...others] = table(["ID", "BEGAN", "KIND", "PHASE", "ASKED BY", ""], rows).split("\n");
+  const [head, first, ...others] = formatAlignedTable(["ID", "BEGAN", "KIND", "PHASE", "ASKED BY", ""], rows).split(
+    "\n",
+  );
   const details = (newest?.failureReason ?? "").split("\n").slice(1);
-  return [head, first, ...details.map((line) => `  ${printable(line)}`), ...others].join("\n");
+  return [head, first, ...details.map((line) => `  ${escapeControlChars(line)}`), ...others].join("\n");
 }
 
-export function operationText(operation: Operation): string {
+export function formatOperationDetails(operation: Operation): string {
   const head: [string, string | undefined][] = [
     ["operation", operation.id],
     ["kind", operation.kind],
     ["phase", operation.phase],
-    ["asked by", requesterText(operation.requester)],
-    ["began", time(operation.createdAtMs)],
-    ["ended", operation.endedAtMs === undefined ? undefined : time(operation.endedAtMs)],
+    ["asked by", formatRequester(operation.requester)],
+    ["began", formatTimestamp(operation.createdAtMs)],
+    ["ended", operation.endedAtMs === undefined ? undefined : formatTimestamp(operation.endedAtMs)],
     ["doing", operation.message],
     ["failed", operation.failureReason],
     ["version", operation.version],
@@ -74,7 +77,7 @@ export function operationText(operation: Operation): string {
   const lines = head.flatMap(([label, text]) =>
     text === undefined
       ? []
-      : [`${label.padEnd(11)}${printable(text, "line-feeds").replaceAll("\n", `\n${" ".repeat(11)}`)}`],
+      : [`${label.padEnd(11)}${escapeControlChars(text, "line-feeds").replaceAll("\n", `\n${" ".repeat(11)}`)}`],
   );
   const marks = { pending: " ", running: ">", done: "+", skipped: "=", failed: "!" } as const;
   for (const step of operation.steps) {
@@ -83,15 +86,15 @@ export function operationText(operation: Operation): string {
       step.startedAtMs === undefined || step.endedAtMs === undefined || step.endedAtMs < step.startedAtMs
         ? ""
         : `  ${((step.endedAtMs - step.startedAtMs) / 1000).toFixed(1)} s`;
-    lines.push(`  ${marks[step.state]} ${printable(step.title)}${elapsed}`);
+    lines.push(`  ${marks[step.state]} ${escapeControlChars(step.title)}${elapsed}`);
   }
   return `${lines.join("\n")}\n`;
 }
 
-export function eventLine({ seq, atMs, severity, kind, message }: EventsLine): string {
-  return `${printable([seq, time(atMs), severity.padEnd(7), kind, message].join("  "))}\n`;
+export function formatEventLine({ seq, atMs, severity, kind, message }: EventsLine): string {
+  return `${escapeControlChars([seq, formatTimestamp(atMs), severity.padEnd(7), kind, message].join("  "))}\n`;
 }
 
-export function auditLine({ seq, atMs, requester, route, status, outcome }: AuditLine): string {
-  return `${printable([seq, time(atMs), status, route, requesterText(requester), outcome].join("  "))}\n`;
+export function formatAuditLine({ seq, atMs, requester, route, status, outcome }: AuditLine): string {
+  return `${escapeControlChars([seq, formatTimestamp(atMs), status, route, formatRequester(requester), outcome].join("  "))}\n`;
 }

@@ -1,7 +1,7 @@
 /** Formats a journal line as text. All values come from a node, so they must be escaped. */
 import type { LogLine } from "../../api/wire.ts";
-import { foldLine } from "../../k0s/fold-line.ts";
-import { type Paint, printable } from "./printable.ts";
+import { unwrapLogLine } from "../../k0s/fold-line.ts";
+import { type Colorizer, escapeControlChars } from "./printable.ts";
 
 /**
  * Lines are printed as they arrive, so the component column has a fixed width that fits most names, such as
@@ -9,13 +9,13 @@ import { type Paint, printable } from "./printable.ts";
  */
 const PART_WIDTH = 16;
 
-export const rawLine = ({ at, unit, message }: LogLine): string =>
-  `${printable(at)}  ${printable(unit)}  ${printable(message)}\n`;
+export const formatRawLogLine = ({ at, unit, message }: LogLine): string =>
+  `${escapeControlChars(at)}  ${escapeControlChars(unit)}  ${escapeControlChars(message)}\n`;
 
 /** Formats a log line as columns: time, component, level and message. */
-export function foldedLine(line: LogLine, paint: Paint): string {
-  const { part, level = "", text } = foldLine(line);
-  const word = printable(level).padEnd("warning".length);
+export function formatCompactLogLine(line: LogLine, paint: Colorizer): string {
+  const { part, level = "", text } = unwrapLogLine(line);
+  const word = escapeControlChars(level).padEnd("warning".length);
   const painted = level === "error" ? paint(word, "red") : level === "warning" ? paint(word, "yellow") : word;
-  return `${printable(line.at)}  ${printable(part).padEnd(PART_WIDTH)}  ${painted}  ${printable(text)}\n`;
+  return `${escapeControlChars(line.at)}  ${escapeControlChars(part).padEnd(PART_WIDTH)}  ${painted}  ${escapeControlChars(text)}\n`;
 }

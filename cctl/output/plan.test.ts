@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { plain } from "./printable.ts";
-import { planText } from "./plan.ts";
+import { noColor } from "./printable.ts";
+import { formatApplyPlan } from "./plan.ts";
 
 test("shows a changed map or list without values, and a changed scalar with both", () => {
   const fields = [
@@ -8,7 +8,7 @@ test("shows a changed map or list without values, and a changed scalar with both
     { path: "api.enabled", class: "guarded", old: true, new: false },
   ] as const;
   const rest = { files: [], restarted: [], consequences: [], warnings: [] };
-  expect(planText({ status: "planned", fields, ...rest }, "n1", plain)).toContain(
+  expect(formatApplyPlan({ status: "planned", fields, ...rest }, "n1", noColor)).toContain(
     "  ~ node.sysctls (guarded)\n  ~ api.enabled (guarded) true → false\n",
   );
 });

@@ -1,55 +1,59 @@
 /** Formats apply plans and configuration status as text. All values come from a node, so they must be escaped. */
 import type { ApplyAnswer, ConfigStatusAnswer, FieldChange } from "../../api/wire.ts";
 import { type Finding, formatFinding } from "../../lib/core/finding.ts";
-import { type Paint, printable } from "./printable.ts";
+import { type Colorizer, escapeControlChars } from "./printable.ts";
 
 /** Returns the warnings about secret files that have changed but that this apply does not pick up. */
-export const secretsLeftOut = ({ warnings }: ApplyAnswer): readonly Finding[] =>
+export const findChangedSecretWarnings = ({ warnings }: ApplyAnswer): readonly Finding[] =>
   warnings.filter(({ code }) => code === "secret-changed");
 
 const warningLines = (warnings: readonly Finding[]): readonly string[] =>
-  warnings.flatMap((warning) => formatFinding(warning).split("\n")).map((line) => `  ${printable(line)}`);
+  warnings.flatMap((warning) => formatFinding(warning).split("\n")).map((line) => `  ${escapeControlChars(line)}`);
 
-export function planText(answer: ApplyAnswer, label: string, paint: Paint): string {
+export function formatApplyPlan(answer: ApplyAnswer, label: string, paint: Colorizer): string {
   if (answer.status === "unchanged")
-    return [`${label}: unchanged, nothing to do`, ...warningLines(secretsLeftOut(answer)), ""].join("\n");
+    return [`${label}: unchanged, nothing to do`, ...warningLines(findChangedSecretWarnings(answer)), ""].join("\n");
   const lines = [`plan for ${label}`];
   for (const field of answer.fields) lines.push(fieldLine(field, paint));
   for (const file of answer.files) {
-    lines.push("", `  ${printable(file.path)}`);
+    lines.push("", `  ${escapeControlChars(file.path)}`);
     lines.push(...diffLines(file.diff, paint));
   }
   lines.push("");
-  const restarts = answer.restarted.map((unit) => printable(unit)).join(", ");
+  const restarts = answer.restarted.map((unit) => escapeControlChars(unit)).join(", ");
   lines.push(restarts === "" ? "  restarts nothing" : paint(`  restarts ${restarts}`, "yellow"));
-  for (const consequence of answer.consequences) lines.push(`  ${printable(consequence)}`);
+  for (const consequence of answer.consequences) lines.push(`  ${escapeControlChars(consequence)}`);
   const missing = answer.missingSecrets ?? [];
-  if (missing.length > 0) lines.push(`  secrets not on the node yet: ${printable(missing.join(", "))}`);
+  if (missing.length > 0) lines.push(`  secrets not on the node yet: ${escapeControlChars(missing.join(", "))}`);
   lines.push(...warningLines(answer.warnings));
   return `${lines.join("\n")}\n`;
 }
 
 /** Returns the changed fields that could lock the operator out, and therefore require `--confirm-within`. */
-export const guardedPaths = ({ fields }: ApplyAnswer): readonly string[] =>
-  fields.filter((field) => field.class === "guarded").map(({ path }) => printable(path));
+export const listGuardedFieldPaths = ({ fields }: ApplyAnswer): readonly string[] =>
+  fields.filter((field) => field.class === "guarded").map(({ path }) => escapeControlChars(path));
 
-export function appliedText(answer: ApplyAnswer): string {
+export function formatApplyResult(answer: ApplyAnswer): string {
   const restarted =
-    answer.restarted.length === 0 ? "nothing restarted" : `restarted ${printable(answer.restarted.join(", "))}`;
+    answer.restarted.length === 0
+      ? "nothing restarted"
+      : `restarted ${escapeControlChars(answer.restarted.join(", "))}`;
   const { secrets = [] } = answer;
-  const secretsLine = secrets.length === 0 ? "" : `secrets taken: ${printable(secrets.join(", "))}\n`;
+  const secretsLine = secrets.length === 0 ? "" : `secrets taken: ${escapeControlChars(secrets.join(", "))}\n`;
   if (answer.status === "applied") return `${secretsLine}taken: the node bootstraps with this document\n`;
   if (answer.status !== "unchanged") return `${secretsLine}applied: ${restarted}\n`;
   return secretsLine === "" ? "unchanged: nothing was written\n" : `${secretsLine}unchanged otherwise\n`;
 }
 
-function fieldLine({ path, class: kind, old, new: newValue }: FieldChange, paint: Paint): string {
-  const shown = printable(path);
-  if (old === undefined) return paint(`  + ${shown}`, "green") + ` (${printable(kind)})${formatScalar(newValue)}`;
-  if (newValue === undefined) return paint(`  - ${shown}`, "red") + ` (${printable(kind)})${formatScalar(old)}`;
+function fieldLine({ path, class: kind, old, new: newValue }: FieldChange, paint: Colorizer): string {
+  const shown = escapeControlChars(path);
+  if (old === undefined)
+    return paint(`  + ${shown}`, "green") + ` (${escapeControlChars(kind)})${formatScalar(newValue)}`;
+  if (newValue === undefined)
+    return paint(`  - ${shown}`, "red") + ` (${escapeControlChars(kind)})${formatScalar(old)}`;
   const values =
     formatScalar(old) + formatScalar(newValue) === "" ? "" : `${formatScalar(old)} →${formatScalar(newValue)}`;
-  return paint(`  ~ ${shown}`, "yellow") + ` (${printable(kind)})${values}`;
+  return paint(`  ~ ${shown}`, "yellow") + ` (${escapeControlChars(kind)})${values}`;
 }
 
 /** Formats only single-line scalars. Large values appear in the file diffs, and certificates are not worth reading. */
@@ -60,23 +64,25 @@ function formatScalar(fieldValue: unknown): string {
     (typeof fieldValue === "string" && fieldValue.includes("\n"))
   )
     return "";
-  return ` ${printable(String(JSON.stringify(fieldValue)))}`;
+  return ` ${escapeControlChars(String(JSON.stringify(fieldValue)))}`;
 }
 
-const diffLines = (diff: string, paint: Paint): readonly string[] =>
+const diffLines = (diff: string, paint: Colorizer): readonly string[] =>
   diff.split("\n").flatMap((line) => (line === "" ? [] : [`    ${diffLine(line, paint)}`]));
 
-function diffLine(line: string, paint: Paint): string {
-  const text = printable(line);
+function diffLine(line: string, paint: Colorizer): string {
+  const text = escapeControlChars(line);
   if (line.startsWith("+")) return paint(text, "green");
   if (line.startsWith("-")) return paint(text, "red");
   return line.startsWith("@@") ? paint(text, "dim") : text;
 }
 
-export function configStatusText(answer: ConfigStatusAnswer, paint: Paint): string {
-  const lines: string[] = [printable(answer.state)];
+export function formatConfigStatus(answer: ConfigStatusAnswer, paint: Colorizer): string {
+  const lines: string[] = [escapeControlChars(answer.state)];
   for (const { code, message, class: effect, diff = "" } of answer.reasons) {
-    lines.push(`  ${printable(code)}${effect === undefined ? "" : ` (${printable(effect)})`}: ${printable(message)}`);
+    lines.push(
+      `  ${escapeControlChars(code)}${effect === undefined ? "" : ` (${escapeControlChars(effect)})`}: ${escapeControlChars(message)}`,
+    );
     lines.push(...diffLines(diff, paint));
   }
   return `${lines.join("\n")}\n`;

@@ -8,7 +8,7 @@ import type * as width from "string-width";
  * Escapes C0 and C1 controls, DEL, and the characters that reorder or hide text. With `"line-feeds"`, line feeds and
  * tabs are kept.
  */
-export function printable(text: string, keep: "line-feeds" | "nothing" = "nothing"): string {
+export function escapeControlChars(text: string, keep: "line-feeds" | "nothing" = "nothing"): string {
   // oxlint-disable-next-line no-control-regex
   return text.replace(/[\u0000-\u001f\u007f-\u009f\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g, (character) => {
     if (keep === "line-feeds" && (character === "\n" || character === "\t")) return character;
@@ -21,7 +21,7 @@ export function printable(text: string, keep: "line-feeds" | "nothing" = "nothin
 }
 
 /** Replaces terminal control characters in JSON text with JSON escapes, which leaves its meaning unchanged. */
-export function jsonPrintable(text: string): string {
+export function escapeControlCharsInJson(text: string): string {
   // oxlint-disable-next-line no-control-regex
   const controlChars = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g;
   return text.replace(controlChars, (character) =>
@@ -31,19 +31,21 @@ export function jsonPrintable(text: string): string {
 }
 
 /** Escapes control characters in all strings and keys of a parsed JSON value. */
-export function printableValue(value: unknown): unknown {
-  if (typeof value === "string") return printable(value, "line-feeds");
-  if (Array.isArray(value)) return value.map(printableValue);
+export function escapeControlCharsDeep(value: unknown): unknown {
+  if (typeof value === "string") return escapeControlChars(value, "line-feeds");
+  if (Array.isArray(value)) return value.map(escapeControlCharsDeep);
   if (typeof value !== "object" || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, inner]) => [printable(key), printableValue(inner)]));
+  return Object.fromEntries(
+    Object.entries(value).map(([key, inner]) => [escapeControlChars(key), escapeControlCharsDeep(inner)]),
+  );
 }
 
-export type Paint = (text: string, colour: "red" | "green" | "yellow" | "dim" | "bold") => string;
+export type Colorizer = (text: string, colour: "red" | "green" | "yellow" | "dim" | "bold") => string;
 
 const codes = { red: 31, green: 32, yellow: 33, dim: 2, bold: 1 } as const;
 
-export const plain: Paint = (text) => text;
-export const coloured: Paint = (text, colour) => `\u001b[${codes[colour]}m${text}\u001b[0m`;
+export const noColor: Colorizer = (text) => text;
+export const ansiColor: Colorizer = (text, colour) => `\u001b[${codes[colour]}m${text}\u001b[0m`;
 
 /**
  * Returns the text's width in terminal columns. The library is loaded lazily, because that takes milliseconds and most
@@ -53,8 +55,8 @@ const widthOf = (text: string): number =>
   /^[ -~]*$/.test(text) ? text.length : (require("string-width") as typeof width).default(text);
 
 /** Formats a table whose columns are as wide as their widest cell. The last column is not padded. */
-export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
-  const cells = [head, ...rows.map((row) => row.map((cell) => printable(cell)))];
+export function formatAlignedTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
+  const cells = [head, ...rows.map((row) => row.map((cell) => escapeControlChars(cell)))];
   const widths = head.map((_, column) => Math.max(...cells.map((row) => widthOf(row[column] ?? ""))));
   const line = (row: readonly string[]): string =>
     row
@@ -65,7 +67,7 @@ export function table(head: readonly string[], rows: readonly (readonly string[]
 }
 
 /** Formats a number of seconds with its two largest units, such as `2h1m`. */
-export function duration(seconds: number): string {
+export function formatShortDuration(seconds: number): string {
   const parts = [Math.floor(seconds / 86400), Math.floor(seconds / 3600) % 24, Math.floor(seconds / 60) % 60];
   const [days = 0, hours = 0, minutes = 0] = parts;
   if (days > 0) return `${days}d${hours}h`;

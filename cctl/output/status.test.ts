@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { NodeAnswer } from "../../api/wire.ts";
-import { coloured, plain } from "./printable.ts";
-import { isAsWished, statusText } from "./status.ts";
+import { ansiColor, noColor } from "./printable.ts";
+import { isHealthyAndInSync, formatNodeStatus } from "./status.ts";
 
 const node: NodeAnswer = {
   hostname: "node1",
@@ -43,7 +43,7 @@ const node: NodeAnswer = {
 
 describe("status text", () => {
   test("formats a healthy node", () => {
-    expect(statusText(node, plain)).toBe(`node         node1, single, cluster shop, in-service
+    expect(formatNodeStatus(node, noColor)).toBe(`node         node1, single, cluster shop, in-service
 health       healthy, up 2h1m
 kubernetes   v1.36.4+k0s.1, k0scontroller active, node ready
 endpoint     k8s.example
@@ -68,17 +68,19 @@ overlay      wg0 up, 10.9.0.1/24, port 51820, key PUB=
     } as const;
     const check = { name: "node", ok: false, message };
     const health = { ...node.health, verdict: "degraded" } as const;
-    const text = statusText({ ...node, kubernetes: starting, health: { ...health, checks: [check] } }, plain);
+    const text = formatNodeStatus({ ...node, kubernetes: starting, health: { ...health, checks: [check] } }, noColor);
     expect(text).toContain("health       starting, up 2h1m\n             node: starting for the first time: waiting");
     expect(text).toContain("k0scontroller active, node starting\n");
     const more = { ...health, checks: [check, { name: "array data", ok: false }] };
-    expect(statusText({ ...node, kubernetes: starting, health: more }, plain)).toContain("health       degraded");
+    expect(formatNodeStatus({ ...node, kubernetes: starting, health: more }, noColor)).toContain(
+      "health       degraded",
+    );
   });
 
   test("shows why an overlay peer is silent, as far as the node knows", () => {
     const silent = { publicKey: "PEER=", endpoint: "1.2.3.4:51820", receivedBytes: 0, sentBytes: 296 } as const;
     const peers = [{ ...silent, state: "silent", cause: "no handshake ever with 1.2.3.4:51820" } as const];
-    const text = statusText({ ...node, overlay: node.overlay.map((link) => ({ ...link, peers })) }, plain);
+    const text = formatNodeStatus({ ...node, overlay: node.overlay.map((link) => ({ ...link, peers })) }, noColor);
     expect(text.slice(text.indexOf("             peer")))
       .toBe(`             peer PEER=, at 1.2.3.4:51820, no handshake yet, received 0 B, sent 296 B
                silent: no handshake ever with 1.2.3.4:51820
@@ -87,11 +89,13 @@ overlay      wg0 up, 10.9.0.1/24, port 51820, key PUB=
 
   test("labels the simulator so that it is not mistaken for Kubernetes", () => {
     const kubernetes = { version: "v1.36.4+k0s.1-sim", service: "k0scontroller", active: true, standIn: true } as const;
-    expect(statusText({ ...node, kubernetes }, plain)).toContain("active, STAND-IN for tests, not Kubernetes\n");
+    expect(formatNodeStatus({ ...node, kubernetes }, noColor)).toContain(
+      "active, STAND-IN for tests, not Kubernetes\n",
+    );
   });
 
   test("shows each problem in the row that it belongs to", () => {
-    const text = statusText(
+    const text = formatNodeStatus(
       {
         ...node,
         health: {
@@ -126,7 +130,7 @@ overlay      wg0 up, 10.9.0.1/24, port 51820, key PUB=
         ],
         operation: { id: "op1", kind: "apply", message: "waiting for k0s" },
       },
-      plain,
+      noColor,
     );
     for (const line of [
       "health       degraded, up 1s\n             state: not mounted\n",
@@ -145,23 +149,23 @@ overlay      wg0 up, 10.9.0.1/24, port 51820, key PUB=
 
   test("color adds only escape codes and does not change the text", () => {
     // oxlint-disable-next-line no-control-regex
-    expect(statusText(node, coloured).replace(/\u001b\[\d+m/g, "")).toBe(statusText(node, plain));
-    expect(statusText(node, coloured)).not.toBe(statusText(node, plain));
+    expect(formatNodeStatus(node, ansiColor).replace(/\u001b\[\d+m/g, "")).toBe(formatNodeStatus(node, noColor));
+    expect(formatNodeStatus(node, ansiColor)).not.toBe(formatNodeStatus(node, noColor));
   });
 });
 
 test("--check passes only for a node that is in service, healthy and in sync", () => {
-  expect(isAsWished(node)).toBe(true);
-  expect(isAsWished({ ...node, phase: "maintenance" })).toBe(false);
-  expect(isAsWished({ ...node, health: { ...node.health, verdict: "degraded" } })).toBe(false);
-  expect(isAsWished({ ...node, config: { state: "pending", reasons: [] } })).toBe(false);
+  expect(isHealthyAndInSync(node)).toBe(true);
+  expect(isHealthyAndInSync({ ...node, phase: "maintenance" })).toBe(false);
+  expect(isHealthyAndInSync({ ...node, health: { ...node.health, verdict: "degraded" } })).toBe(false);
+  expect(isHealthyAndInSync({ ...node, config: { state: "pending", reasons: [] } })).toBe(false);
 });
 
 test("shows the running, previous and failed releases, and escapes the failure reason", () => {
   const release = (version: string) => ({ version, digest: "0123456789abcdef", k0sVersion: "v1.36.3+k0s.2" });
   const failed = [{ ...release("1.2.0"), at: "TIME", reason: "k0s\u001b[2J looped" }];
   const upgrade = { running: release("1.1.0"), previous: release("1.0.0"), failed, snapshots: [] };
-  expect(statusText({ ...node, upgrade }, plain)).toContain(`running      1.1.0 (01234567), k0s v1.36.3+k0s.2
+  expect(formatNodeStatus({ ...node, upgrade }, noColor)).toContain(`running      1.1.0 (01234567), k0s v1.36.3+k0s.2
 previous     1.0.0 (01234567), k0s v1.36.3+k0s.2
 failed       1.2.0 (01234567), TIME: k0s\\x1b[2J looped
 `);
@@ -177,7 +181,7 @@ describe("next-step hints", () => {
     const checks = [{ name: "array data", ok: false, message }];
     const health = { verdict: "degraded", uptimeSeconds: 1, checks } as const;
     const config = { state: "drifted", reasons: ["array data is degraded with 1 of 2 members"] } as const;
-    return statusText({ ...node, health, config, storage: { arrays: [array], mounts: [] } }, plain, "n1");
+    return formatNodeStatus({ ...node, health, config, storage: { arrays: [array], mounts: [] } }, noColor, "n1");
   };
 
   test("reports a degraded array once, with the command to repair it", () => {
@@ -203,7 +207,7 @@ describe("next-step hints", () => {
   test("tells the operator to apply a document to a claimed node that has none", () => {
     const { role: _, ...rest } = node;
     const empty: NodeAnswer = { ...rest, phase: "provisioning", config: { state: "unconfigured", reasons: [] } };
-    expect(statusText(empty, plain, "n1")).toEndWith(
+    expect(formatNodeStatus(empty, noColor, "n1")).toEndWith(
       "next         it has no document yet: cctl apply n1 --file FILE\n",
     );
     const failed = { ...empty.health, checks: [{ name: "bootstrap", ok: false }] };
@@ -213,7 +217,7 @@ describe("next-step hints", () => {
       { ...empty, health: failed },
       { ...empty, config: { ...empty.config, givenRole: "single" as const } },
     ]) {
-      expect(statusText(other, plain, "n1")).not.toContain("no document");
+      expect(formatNodeStatus(other, noColor, "n1")).not.toContain("no document");
     }
   });
 });

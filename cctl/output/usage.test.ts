@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 
-import type { Paint } from "./printable.ts";
-import { usageRows } from "./usage.ts";
+import type { Colorizer } from "./printable.ts";
+import { formatResourceUsageRows } from "./usage.ts";
 
-const paint: Paint = (text) => `<${text}>`;
+const paint: Colorizer = (text) => `<${text}>`;
 
 test("highlights nearly full or nearly overheated resources, and shows no rows for an older node", () => {
   const usage = {
@@ -17,12 +17,12 @@ test("highlights nearly full or nearly overheated resources, and shows no rows f
       { sensor: "acpitz", celsius: 27.8 },
     ],
   };
-  expect(usageRows(usage, paint)).toEqual([
+  expect(formatResourceUsageRows(usage, paint)).toEqual([
     ["processor", "8 threads, 12 % busy over the last 5s, load 0.50 1.00 2.00"],
     ["memory", "8 GiB of 16 GiB free"],
     ["space", "</var 1 GiB of 32 GiB free>"],
     ["disk load", "/dev/sda 3 % busy"],
     ["temperature", "<coretemp 95 °C (critical at 100)>, acpitz 28 °C"],
   ]);
-  expect(usageRows(undefined, paint)).toEqual([]);
+  expect(formatResourceUsageRows(undefined, paint)).toEqual([]);
 });

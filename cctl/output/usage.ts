@@ -1,17 +1,20 @@
 /** Formats the rows of `cctl status` about CPU load, memory, disk space and temperatures. */
 import type { UsageAnswer } from "../../api/usage.ts";
 import { formatSize } from "../../disks/describe.ts";
-import { type Paint, duration, printable } from "./printable.ts";
+import { type Colorizer, formatShortDuration, escapeControlChars } from "./printable.ts";
 
 /** Memory and filesystems are highlighted when less than this fraction is free. */
 const LOW_FREE_FRACTION = 0.1;
 /** A sensor is highlighted when it is this close to its manufacturer's critical temperature. */
 const CRITICAL_MARGIN_CELSIUS = 10;
 
-export function usageRows(usage: UsageAnswer | undefined, paint: Paint): [label: string, text: string][] {
+export function formatResourceUsageRows(
+  usage: UsageAnswer | undefined,
+  paint: Colorizer,
+): [label: string, text: string][] {
   const { overSeconds, processor, memory, filesystems = [], disks = [], temperatures = [] } = usage ?? {};
   const mark = (text: string, isNotable: boolean): string =>
-    isNotable ? paint(printable(text), "yellow") : printable(text);
+    isNotable ? paint(escapeControlChars(text), "yellow") : escapeControlChars(text);
   const free = (what: string, available: number, size: number): string =>
     mark(`${what}${formatSize(available)} of ${formatSize(size)} free`, available < size * LOW_FREE_FRACTION);
   const percent = (value: number): string => `${Math.round(value)} % busy`;
@@ -19,9 +22,9 @@ export function usageRows(usage: UsageAnswer | undefined, paint: Paint): [label:
     [
       "processor",
       [
-        processor && printable(`${processor.count} ${processor.count === 1 ? "thread" : "threads"}`),
+        processor && escapeControlChars(`${processor.count} ${processor.count === 1 ? "thread" : "threads"}`),
         processor?.busyPercent !== undefined &&
-          `${percent(processor.busyPercent)} over the last ${duration(overSeconds ?? 0)}`,
+          `${percent(processor.busyPercent)} over the last ${formatShortDuration(overSeconds ?? 0)}`,
         processor?.load && `load ${processor.load.map((each) => each.toFixed(2)).join(" ")}`,
       ],
     ],
@@ -30,7 +33,8 @@ export function usageRows(usage: UsageAnswer | undefined, paint: Paint): [label:
     [
       "disk load",
       disks.map(
-        ({ device, busyPercent }) => busyPercent !== undefined && `${printable(device)} ${percent(busyPercent)}`,
+        ({ device, busyPercent }) =>
+          busyPercent !== undefined && `${escapeControlChars(device)} ${percent(busyPercent)}`,
       ),
     ],
     [

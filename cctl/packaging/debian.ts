@@ -1,8 +1,8 @@
 /** Builds a Debian package that contains the single-file cctl binary and its shell completions. */
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { run } from "../../iso/build/run.ts";
-import { type Build, ENTRY, SUMMARY } from "./model.ts";
+import { runBuildTool } from "../../iso/build/run.ts";
+import { type PackageBuildOptions, CCTL_ENTRY_POINT, CCTL_PACKAGE_DESCRIPTION } from "./model.ts";
 
 const COMPLETIONS = {
   bash: "usr/share/bash-completion/completions/cctl",
@@ -10,13 +10,16 @@ const COMPLETIONS = {
   fish: "usr/share/fish/vendor_completions.d/cctl.fish",
 };
 
-export interface Contents {
+export interface DebianPackageContents {
   readonly program: string;
   readonly architecture: string;
   readonly notices: string;
 }
 
-export function debianPackage({ program, architecture, notices }: Contents, build: Build): string {
+export function buildDebianPackage(
+  { program, architecture, notices }: DebianPackageContents,
+  build: PackageBuildOptions,
+): string {
   const root = join(build.work, architecture);
   const put = (path: string, content: string | Uint8Array): void => {
     mkdirSync(dirname(join(root, path)), { recursive: true });
@@ -27,7 +30,10 @@ export function debianPackage({ program, architecture, notices }: Contents, buil
   chmodSync(join(root, "usr/bin/cctl"), 0o755);
   put("usr/share/doc/cctl/copyright", notices);
   for (const [shell, path] of Object.entries(COMPLETIONS)) {
-    put(path, run([process.execPath, ENTRY, "completion", shell], { env: { CORIUM_DIR: build.work } }));
+    put(
+      path,
+      runBuildTool([process.execPath, CCTL_ENTRY_POINT, "completion", shell], { env: { CORIUM_DIR: build.work } }),
+    );
   }
   // dpkg sorts 1.0~dev before 1.0, but 1.0-dev after it.
   const version = build.version.replace("-", "~");
@@ -40,7 +46,7 @@ export function debianPackage({ program, architecture, notices }: Contents, buil
     Depends: "libc6",
     Section: "admin",
     Priority: "optional",
-    Description: SUMMARY,
+    Description: CCTL_PACKAGE_DESCRIPTION,
   };
   put(
     "DEBIAN/control",
@@ -49,8 +55,8 @@ export function debianPackage({ program, architecture, notices }: Contents, buil
       .join(""),
   );
   // Set the permissions explicitly, so that they do not depend on the umask.
-  run(["chmod", "-R", "u=rwX,go=rX", root]);
+  runBuildTool(["chmod", "-R", "u=rwX,go=rX", root]);
   const path = join(build.out, `cctl_${version}_${architecture}.deb`);
-  run(["dpkg-deb", "--root-owner-group", "-Zgzip", "-z1", "--build", root, path]);
+  runBuildTool(["dpkg-deb", "--root-owner-group", "-Zgzip", "-z1", "--build", root, path]);
   return path;
 }

@@ -13,7 +13,7 @@ const LC_CODE_SIGNATURE = 0x1d;
  * Returns a copy of the file without its signature, like `codesign --remove-signature`. Returns undefined if the file
  * is not Mach-O or the signature is not at its end.
  */
-export function withoutSignature(file: Uint8Array): Buffer | undefined {
+export function stripMachOSignature(file: Uint8Array): Buffer | undefined {
   const bytes = Buffer.from(file);
   if (bytes.length < HEADER_BYTES || bytes.readUInt32LE(0) !== MAGIC_64) return undefined;
   const end = HEADER_BYTES + bytes.readUInt32LE(COMMANDS_BYTES_AT);

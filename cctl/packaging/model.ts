@@ -1,27 +1,27 @@
 import { join } from "node:path";
 
-export const REPOSITORY = join(import.meta.dir, "../..");
+export const REPOSITORY_ROOT_DIR = join(import.meta.dir, "../..");
 
 /** The entry point of the standalone cctl, which leaves out the commands that run on a node. */
-export const ENTRY = join(REPOSITORY, "cctl/standalone.main.ts");
+export const CCTL_ENTRY_POINT = join(REPOSITORY_ROOT_DIR, "cctl/standalone.main.ts");
 
-export const SUMMARY = "The operator's client for Corium nodes";
+export const CCTL_PACKAGE_DESCRIPTION = "The operator's client for Corium nodes";
 
-export type Platform = "linux-x64" | "linux-arm64" | "darwin-x64" | "darwin-arm64";
+export type CctlPlatform = "linux-x64" | "linux-arm64" | "darwin-x64" | "darwin-arm64";
 
 /**
  * The platforms that cctl is built for, each with the npm package of its Bun runtime and its Debian architecture name.
  */
-export const PLATFORMS: Readonly<Record<Platform, { readonly runtime: string; readonly debian?: string }>> = {
+export const CCTL_PLATFORMS: Readonly<Record<CctlPlatform, { readonly runtime: string; readonly debian?: string }>> = {
   "linux-x64": { runtime: "@oven/bun-linux-x64", debian: "amd64" },
   "linux-arm64": { runtime: "@oven/bun-linux-aarch64", debian: "arm64" },
   "darwin-x64": { runtime: "@oven/bun-darwin-x64" },
   "darwin-arm64": { runtime: "@oven/bun-darwin-aarch64" },
 };
 
-export const isPlatform = (name: string): name is Platform => Object.hasOwn(PLATFORMS, name);
+export const isCctlPlatform = (name: string): name is CctlPlatform => Object.hasOwn(CCTL_PLATFORMS, name);
 
-export interface Build {
+export interface PackageBuildOptions {
   readonly version: string;
   /** The output directory for the built packages. */
   readonly out: string;

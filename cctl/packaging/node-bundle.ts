@@ -3,10 +3,10 @@
  */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { BuildError, run } from "../../iso/build/run.ts";
-import { versionOf } from "../../iso/compile.ts";
+import { BuildError, runBuildTool } from "../../iso/build/run.ts";
+import { readBuildVersion } from "../../iso/compile.ts";
 import own from "../../package.json" with { type: "json" };
-import { ENTRY, REPOSITORY } from "./model.ts";
+import { CCTL_ENTRY_POINT, REPOSITORY_ROOT_DIR } from "./model.ts";
 
 const OLDEST_NODE = own.engines.node.replace(">=", "");
 
@@ -31,9 +31,12 @@ export function writeNodeBundle(directory: string, version: string): string {
   rmSync(directory, { recursive: true, force: true });
   const metafile = join(directory, "meta.json");
   const flags = ["--target=node", "--splitting", "--minify-syntax", `--outdir=${directory}`, `--metafile=${metafile}`];
-  run([process.execPath, "build", ...flags, "--define", `CORIUM_VERSION=${JSON.stringify(version)}`, ENTRY], {
-    cwd: REPOSITORY,
-  });
+  runBuildTool(
+    [process.execPath, "build", ...flags, "--define", `CORIUM_VERSION=${JSON.stringify(version)}`, CCTL_ENTRY_POINT],
+    {
+      cwd: REPOSITORY_ROOT_DIR,
+    },
+  );
   const { inputs } = JSON.parse(readFileSync(metafile, "utf8")) as { inputs: object };
   rmSync(metafile);
   const other = readdirSync(directory).find((name) => !name.endsWith(".js"));
@@ -50,9 +53,11 @@ function collectLicenses(files: readonly string[]): string {
   const packageDirectories = new Set(files.flatMap((file) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file) ?? []));
   return [".", ...[...packageDirectories].toSorted()]
     .map((directory) => {
-      const read = (name: string): string => readFileSync(join(REPOSITORY, directory, name), "utf8").trim();
+      const read = (name: string): string => readFileSync(join(REPOSITORY_ROOT_DIR, directory, name), "utf8").trim();
       const { name, version, license } = JSON.parse(read("package.json")) as Record<string, string>;
-      const texts = readdirSync(join(REPOSITORY, directory)).filter((file) => /^(licen[cs]e|notice)/i.test(file));
+      const texts = readdirSync(join(REPOSITORY_ROOT_DIR, directory)).filter((file) =>
+        /^(licen[cs]e|notice)/i.test(file),
+      );
       return [`== ${name} ${version} (${license})`, ...texts.toSorted().map(read)].join("\n\n");
     })
     .join("\n\n\n")
@@ -60,4 +65,4 @@ function collectLicenses(files: readonly string[]): string {
 }
 
 // This supports installing from git: `bin` in package.json points to this directory.
-if (import.meta.main) writeNodeBundle(join(REPOSITORY, "out/npm"), await versionOf(false));
+if (import.meta.main) writeNodeBundle(join(REPOSITORY_ROOT_DIR, "out/npm"), await readBuildVersion(false));

@@ -1,23 +1,26 @@
 /** Packs the Node.js bundle as a tarball for `npm install -g`, with no dependencies and no install scripts. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { run } from "../../iso/build/run.ts";
+import { runBuildTool } from "../../iso/build/run.ts";
 import own from "../../package.json" with { type: "json" };
-import { type Build, SUMMARY } from "./model.ts";
+import { type PackageBuildOptions, CCTL_PACKAGE_DESCRIPTION } from "./model.ts";
 
-export function npmPackage(bundle: string, { version, out }: Build): string {
+export function buildNpmPackage(bundle: string, { version, out }: PackageBuildOptions): string {
   // The package has the repository's name, so that it and an installation from git replace each other.
   const { name, license, type, engines } = own;
   const manifest = {
     name,
     version,
     private: true,
-    description: SUMMARY,
+    description: CCTL_PACKAGE_DESCRIPTION,
     license,
     type,
     engines,
     bin: { cctl: "cctl.js" },
   };
   writeFileSync(join(bundle, "package.json"), `${JSON.stringify(manifest, undefined, 2)}\n`);
-  return join(out, run(["npm", "pack", "--loglevel=error", "--pack-destination", out], { cwd: bundle }).trim());
+  return join(
+    out,
+    runBuildTool(["npm", "pack", "--loglevel=error", "--pack-destination", out], { cwd: bundle }).trim(),
+  );
 }

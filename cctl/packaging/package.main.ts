@@ -3,15 +3,15 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { BuildError, say, sha256File } from "../../iso/build/run.ts";
-import { versionOf } from "../../iso/compile.ts";
-import { debianPackage } from "./debian.ts";
-import { type Build, isPlatform, PLATFORMS, REPOSITORY } from "./model.ts";
+import { BuildError, logBuildProgress, sha256File } from "../../iso/build/run.ts";
+import { readBuildVersion } from "../../iso/compile.ts";
+import { buildDebianPackage } from "./debian.ts";
+import { type PackageBuildOptions, isCctlPlatform, CCTL_PLATFORMS, REPOSITORY_ROOT_DIR } from "./model.ts";
 import { writeNodeBundle } from "./node-bundle.ts";
-import { npmPackage } from "./npm.ts";
-import { singleFile } from "./single-file.ts";
+import { buildNpmPackage } from "./npm.ts";
+import { buildSingleFileBinary } from "./single-file.ts";
 
-const KINDS = ["npm", ...Object.keys(PLATFORMS)];
+const KINDS = ["npm", ...Object.keys(CCTL_PLATFORMS)];
 
 const USAGE = `usage: ./dev package [--release] [--out FOLDER] [KIND…]
 
@@ -20,22 +20,22 @@ const USAGE = `usage: ./dev package [--release] [--out FOLDER] [KIND…]
   --out FOLDER   default: out/package
 `;
 
-function buildPackages(kinds: readonly string[], build: Build): void {
+function buildPackages(kinds: readonly string[], build: PackageBuildOptions): void {
   const bundle = join(build.work, "npm");
   const notices = writeNodeBundle(bundle, build.version);
   const artifacts: string[] = [];
   const recordArtifact = (path: string): string => {
-    say(path);
+    logBuildProgress(path);
     artifacts.push(path);
     return path;
   };
-  if (kinds.includes("npm")) recordArtifact(npmPackage(bundle, build));
-  for (const platform of kinds.filter(isPlatform)) {
-    const program = recordArtifact(singleFile(platform, build));
-    const { debian } = PLATFORMS[platform];
+  if (kinds.includes("npm")) recordArtifact(buildNpmPackage(bundle, build));
+  for (const platform of kinds.filter(isCctlPlatform)) {
+    const program = recordArtifact(buildSingleFileBinary(platform, build));
+    const { debian } = CCTL_PLATFORMS[platform];
     if (debian === undefined) continue;
-    if (Bun.which("dpkg-deb") === null) say(`no Debian package for ${debian}: dpkg-deb is not installed`);
-    else recordArtifact(debianPackage({ program, architecture: debian, notices }, build));
+    if (Bun.which("dpkg-deb") === null) logBuildProgress(`no Debian package for ${debian}: dpkg-deb is not installed`);
+    else recordArtifact(buildDebianPackage({ program, architecture: debian, notices }, build));
   }
   writeFileSync(join(build.out, "LICENSES"), notices);
   recordArtifact(join(build.out, "LICENSES"));
@@ -43,7 +43,7 @@ function buildPackages(kinds: readonly string[], build: Build): void {
     join(build.out, "SHA256SUMS"),
     artifacts.map((path) => `${sha256File(path)}  ${basename(path)}\n`).join(""),
   );
-  say(join(build.out, "SHA256SUMS"));
+  logBuildProgress(join(build.out, "SHA256SUMS"));
 }
 
 function readArguments(args: readonly string[]) {
@@ -72,11 +72,11 @@ async function main(args: readonly string[]): Promise<number> {
     process.stdout.write(USAGE);
     return 0;
   }
-  const out = resolve(parsed.out ?? join(REPOSITORY, "out/package"));
+  const out = resolve(parsed.out ?? join(REPOSITORY_ROOT_DIR, "out/package"));
   const work = mkdtempSync(join(tmpdir(), "corium-package-"));
   try {
     mkdirSync(out, { recursive: true });
-    buildPackages(parsed.kinds, { version: await versionOf(parsed.release === true), out, work });
+    buildPackages(parsed.kinds, { version: await readBuildVersion(parsed.release === true), out, work });
     return 0;
   } catch (error) {
     if (!(error instanceof BuildError || (error instanceof Error && "syscall" in error))) throw error;

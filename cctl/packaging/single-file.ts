@@ -1,16 +1,22 @@
 /** Builds cctl as one executable with Bun embedded. Any platform can cross-compile for any other. */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { BuildError, cached, keyOf, run } from "../../iso/build/run.ts";
-import { compile } from "../../iso/compile.ts";
-import { PATIENT_JIT_POLICY } from "../../lib/core/jit.ts";
-import { withoutSignature } from "./mach-o.ts";
-import { type Build, ENTRY, type Platform, PLATFORMS, REPOSITORY } from "./model.ts";
+import { BuildError, runCachedStage, computeCacheKey, runBuildTool } from "../../iso/build/run.ts";
+import { compileBinary } from "../../iso/compile.ts";
+import { JIT_THRESHOLD_MULTIPLIER } from "../../lib/core/jit.ts";
+import { stripMachOSignature } from "./mach-o.ts";
+import {
+  type PackageBuildOptions,
+  CCTL_ENTRY_POINT,
+  type CctlPlatform,
+  CCTL_PLATFORMS,
+  REPOSITORY_ROOT_DIR,
+} from "./model.ts";
 
-export function singleFile(platform: Platform, { version, out }: Build): string {
+export function buildSingleFileBinary(platform: CctlPlatform, { version, out }: PackageBuildOptions): string {
   const path = join(out, `cctl-${platform}`);
-  compile(ENTRY, path, version, [
-    `--compile-jit-policy=${PATIENT_JIT_POLICY}`,
+  compileBinary(CCTL_ENTRY_POINT, path, version, [
+    `--compile-jit-policy=${JIT_THRESHOLD_MULTIPLIER}`,
     `--target=bun-${platform}`,
     `--compile-executable-path=${fetchBunRuntime(platform)}`,
   ]);
@@ -24,7 +30,7 @@ export function singleFile(platform: Platform, { version, out }: Build): string 
  * one.
  */
 function unsign(path: string): void {
-  const unsigned = withoutSignature(readFileSync(path));
+  const unsigned = stripMachOSignature(readFileSync(path));
   if (unsigned === undefined) throw new BuildError(`${path} is no Mach-O file that ends with its signature`);
   writeFileSync(path, unsigned);
 }
@@ -33,13 +39,18 @@ function unsign(path: string): void {
  * Downloads the Bun runtime through npm, which uses the site's registry and verifies the download. Bun itself would use
  * the public registry.
  */
-function fetchBunRuntime(platform: Platform): string {
+function fetchBunRuntime(platform: CctlPlatform): string {
   if (platform === `${process.platform}-${process.arch}`) return process.execPath;
-  const packageSpec = `${PLATFORMS[platform].runtime}@${Bun.version}`;
-  const directory = cached(join(REPOSITORY, "out/cache"), `bun-${platform}`, keyOf(packageSpec), (path) => {
-    mkdirSync(path);
-    const archive = run(["npm", "pack", "--loglevel=error", packageSpec], { cwd: path }).trim();
-    run(["tar", "-xzf", archive, "package/bin/bun"], { cwd: path });
-  });
+  const packageSpec = `${CCTL_PLATFORMS[platform].runtime}@${Bun.version}`;
+  const directory = runCachedStage(
+    join(REPOSITORY_ROOT_DIR, "out/cache"),
+    `bun-${platform}`,
+    computeCacheKey(packageSpec),
+    (path) => {
+      mkdirSync(path);
+      const archive = runBuildTool(["npm", "pack", "--loglevel=error", packageSpec], { cwd: path }).trim();
+      runBuildTool(["tar", "-xzf", archive, "package/bin/bun"], { cwd: path });
+    },
+  );
   return join(directory, "package/bin/bun");
 }

@@ -1,9 +1,9 @@
 /** Manages the list of nodes pinned in the cctl store, and resolves a name or address to one of them. */
 import { isIP } from "node:net";
-import { nearest } from "../../config/names.ts";
+import { findClosestWord } from "../../config/names.ts";
 import { API_PORT } from "../../api/wire.ts";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
-import { type NodeAddress, formatAddress, parseAddress } from "../../lib/core/node-address.ts";
+import { type NodeAddress, formatNodeAddress, parseNodeAddress } from "../../lib/core/node-address.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 
 export interface PinnedNode {
@@ -14,28 +14,29 @@ export interface PinnedNode {
 }
 
 /** Checks that a local node name needs no shell quoting and cannot be mistaken for a flag or an IP address. */
-export const isName = (text: string): boolean => /^[A-Za-z0-9][\w.-]{0,252}$/.test(text) && isIP(text) === 0;
+export const isValidLocalNodeName = (text: string): boolean =>
+  /^[A-Za-z0-9][\w.-]{0,252}$/.test(text) && isIP(text) === 0;
 
-export const NAME_WANTED = "letters, digits, '-', '_' and '.', and no IP address";
+export const LOCAL_NODE_NAME_RULE = "letters, digits, '-', '_' and '.', and no IP address";
 
-export interface Target {
+export interface ResolvedNode {
   readonly address: NodeAddress;
   readonly pinned?: PinnedNode;
 }
 
-export const labelOf = ({ name, address }: PinnedNode): string =>
+export const formatNodeLabel = ({ name, address }: PinnedNode): string =>
   name === undefined ? address : `${name} (${address})`;
 
 /**
  * Returns the argument that selects a node in a suggested command: its name if that is valid, otherwise its address.
  */
-export const typedAs = ({ name, address }: Pick<PinnedNode, "name" | "address">): string =>
-  name !== undefined && isName(name) ? name : address;
+export const nodeNameOrAddress = ({ name, address }: Pick<PinnedNode, "name" | "address">): string =>
+  name !== undefined && isValidLocalNodeName(name) ? name : address;
 
 /**
  * Removes the node's name from the start of an error message, for use in a sentence that has already named the node.
  */
-export function saidOf(label: string, error: AppError): AppError {
+export function stripNodeNameFromError(label: string, error: AppError): AppError {
   for (const each of label.split(", ")) {
     // A node's refusal starts with its name or its address. cctl's own errors start with both.
     const prefixes = [`${each} `, ...each.split(/ \(|\)$/).map((part) => `${part}: `)];
@@ -46,19 +47,21 @@ export function saidOf(label: string, error: AppError): AppError {
   return error;
 }
 
-export const NONE_KNOWN = appError("usage", "no node is known here yet", { hint: "cctl enroll ADDR claims one" });
+export const NO_KNOWN_NODES_ERROR = appError("usage", "no node is known here yet", {
+  hint: "cctl enroll ADDR claims one",
+});
 
 /**
  * Returns the pins with this node added or updated. A name follows the fingerprint to the node's latest address. A
  * different node may still have the same name.
  */
-export function withPinned(known: readonly PinnedNode[], node: PinnedNode): readonly PinnedNode[] {
+export function withNodePinned(known: readonly PinnedNode[], node: PinnedNode): readonly PinnedNode[] {
   const own = known.filter(({ fingerprint }) => fingerprint === node.fingerprint);
   const here = own.find(({ address }) => address === node.address);
   const name = node.name ?? here?.name ?? own.find((each) => each.name !== undefined)?.name;
   // A reinstalled node's old fingerprint is gone for good, so drop it at every address.
   const replaced = known.find((each) => each.address === node.address && each.name === name && !own.includes(each));
-  const others = (replaced === undefined ? known : without(known, replaced))
+  const others = (replaced === undefined ? known : withNodeForgotten(known, replaced))
     .filter(({ address }) => address !== node.address)
     .map((each) =>
       each.fingerprint === node.fingerprint && each.name === name
@@ -69,14 +72,14 @@ export function withPinned(known: readonly PinnedNode[], node: PinnedNode): read
   return [...others, pinned].sort((a, b) => (a.address < b.address ? -1 : 1));
 }
 
-export const namedFirst = (pins: readonly PinnedNode[]): readonly PinnedNode[] =>
+export const sortNamedPinsFirst = (pins: readonly PinnedNode[]): readonly PinnedNode[] =>
   pins.toSorted((a, b) => Number(a.name === undefined) - Number(b.name === undefined));
 
 const sortNaturally = <T>(all: readonly T[], keyOf: (each: T) => string): readonly T[] =>
   all.toSorted((a, b) => keyOf(a).localeCompare(keyOf(b), "en", { numeric: true }));
 
 /** Returns the pins to display, sorted by name, without the former addresses of named nodes. */
-export const eachOnce = (known: readonly PinnedNode[]): readonly PinnedNode[] =>
+export const listCurrentPins = (known: readonly PinnedNode[]): readonly PinnedNode[] =>
   sortNaturally(
     known.filter((node) => !known.some((other) => isFormerAddress(node, other))),
     ({ name, address }) => name ?? address,
@@ -91,20 +94,22 @@ export interface KnownNode {
   readonly addresses: readonly string[];
 }
 
-export function knownNodes(known: readonly PinnedNode[]): readonly KnownNode[] {
-  const nodes = [...Map.groupBy(namedFirst(known), ({ fingerprint }) => fingerprint)].map(([fingerprint, own]) => ({
-    fingerprint,
-    label: eachOnce(own).map(labelOf).join(", "),
-    addresses: own.map(({ address }) => address),
-  }));
+export function groupPinsByNode(known: readonly PinnedNode[]): readonly KnownNode[] {
+  const nodes = [...Map.groupBy(sortNamedPinsFirst(known), ({ fingerprint }) => fingerprint)].map(
+    ([fingerprint, own]) => ({
+      fingerprint,
+      label: listCurrentPins(own).map(formatNodeLabel).join(", "),
+      addresses: own.map(({ address }) => address),
+    }),
+  );
   return sortNaturally(nodes, ({ label }) => label);
 }
 
-export const labelsOf = (rows: readonly { readonly node: KnownNode }[]): string =>
+export const joinNodeLabels = (rows: readonly { readonly node: KnownNode }[]): string =>
   rows.map(({ node }) => node.label).join(", ");
 
 /** Formats a hint to run `cctl forget` for unreachable nodes that are gone for good. */
-export function forgetHint(rows: readonly { readonly node: KnownNode }[]): string {
+export function formatForgetNodeHint(rows: readonly { readonly node: KnownNode }[]): string {
   const [first, second] = rows;
   return first === undefined || second !== undefined
     ? "cctl forget ADDR, if one is gone for good"
@@ -117,24 +122,24 @@ const isFormerAddress = (entry: PinnedNode, node: PinnedNode): boolean =>
 /** Compares in lower case, because host names are case-insensitive. */
 const isAtHost = ({ address }: PinnedNode, host: string): boolean => address === `${host.toLowerCase()}:${API_PORT}`;
 
-export const isCalled = ({ name }: PinnedNode, text: string): boolean => name?.toLowerCase() === text.toLowerCase();
+export const nodeHasName = ({ name }: PinnedNode, text: string): boolean => name?.toLowerCase() === text.toLowerCase();
 
-export function resolveIn(known: readonly PinnedNode[], text: string): Result<Target, AppError> {
+export function resolveNodeInPins(known: readonly PinnedNode[], text: string): Result<ResolvedNode, AppError> {
   const exact = known.filter(({ name }) => name === text);
   // Text that is a pinned host name keeps that meaning, and is not matched against names that differ in case.
   const isHost = known.some((node) => isAtHost(node, text));
-  const named = exact.length > 0 || isHost ? exact : known.filter((node) => isCalled(node, text));
+  const named = exact.length > 0 || isHost ? exact : known.filter((node) => nodeHasName(node, text));
   if (named.length > 1) {
     return fail("usage", `${named.length} nodes are called '${text}'`, {
       details: named.map(({ address }) => address),
       hint: "give the address; cctl rename ADDR NAME tells them apart, cctl forget ADDR forgets one that is gone",
     });
   }
-  const parsed = parseAddress(named[0]?.address ?? text, API_PORT);
+  const parsed = parseNodeAddress(named[0]?.address ?? text, API_PORT);
   if (!parsed.ok) {
     return fail("usage", parsed.error, text.includes(",") ? { hint: "several nodes have spaces between them" } : {});
   }
-  const key = formatAddress(parsed.value);
+  const key = formatNodeAddress(parsed.value);
   const pinned = known.find(({ address }) => address === key);
   return ok({ address: parsed.value, ...(pinned === undefined ? {} : { pinned }) });
 }
@@ -142,13 +147,13 @@ export function resolveIn(known: readonly PinnedNode[], text: string): Result<Ta
 /**
  * Returns the pins with one node renamed. Refuses a name that another node uses, because a name must identify one node.
  */
-export function withName(
+export function withNodeRenamed(
   known: readonly PinnedNode[],
   address: string,
   name: string | undefined,
 ): Result<readonly PinnedNode[], AppError> {
   const others = known.filter((each) => each.address !== address);
-  const holder = others.find((each) => name !== undefined && isCalled(each, name));
+  const holder = others.find((each) => name !== undefined && nodeHasName(each, name));
   if (holder !== undefined) {
     return fail("name-taken", `the node at ${holder.address} is called ${holder.name}`, {
       hint: `cctl rename ${holder.address} NAME or cctl forget ${holder.address} frees the name`,
@@ -157,7 +162,7 @@ export function withName(
   const own = known.find((each) => each.address === address)?.fingerprint;
   const host = others.find((each) => name !== undefined && isAtHost(each, name) && each.fingerprint !== own);
   if (host !== undefined) {
-    return fail("name-taken", `${name} is the address of another node, ${labelOf(host)}`, {
+    return fail("name-taken", `${name} is the address of another node, ${formatNodeLabel(host)}`, {
       hint: `if that one is gone: cctl forget ${host.address}`,
     });
   }
@@ -171,7 +176,7 @@ export function withName(
 }
 
 /** Returns the pins without this node. Removing a named entry also removes the node's former addresses. */
-export const without = (known: readonly PinnedNode[], node: PinnedNode): readonly PinnedNode[] => {
+export const withNodeForgotten = (known: readonly PinnedNode[], node: PinnedNode): readonly PinnedNode[] => {
   const remaining = known.filter(({ address }) => address !== node.address);
   const isStillNamed = remaining.some(
     ({ fingerprint, name }) => fingerprint === node.fingerprint && name !== undefined,
@@ -180,10 +185,10 @@ export const without = (known: readonly PinnedNode[], node: PinnedNode): readonl
 };
 
 /** Builds the error for text that matches no pinned node. It suggests similar names, or else gives `hint`. */
-export function notKnown(known: readonly PinnedNode[], text: string, message: string, hint: string): AppError {
-  const names = eachOnce(known).flatMap(({ name }) => name ?? []);
+export function unknownNodeError(known: readonly PinnedNode[], text: string, message: string, hint: string): AppError {
+  const names = listCurrentPins(known).flatMap(({ name }) => name ?? []);
   // Suggest all similar names, because n4 is as close to n1 as it is to n2.
-  const near = isName(text) ? names.filter((name) => nearest(text, [name]) !== undefined) : [];
+  const near = isValidLocalNodeName(text) ? names.filter((name) => findClosestWord(text, [name]) !== undefined) : [];
   if (near.length === 0) return appError("not-enrolled", message, { hint });
   return appError("not-enrolled", `no node is called '${text}' here`, {
     hint: `${near.length > 4 ? "" : `did you mean ${near.join(" or ")}? `}cctl nodes lists them`,

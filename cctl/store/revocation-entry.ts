@@ -4,17 +4,17 @@
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { parseAuthority } from "../../lib/pki/authority.ts";
-import { derOfPem } from "../../lib/pki/fingerprint.ts";
-import { readClient } from "../../lib/pki/verify.ts";
-import type { Entry } from "./revocation-model.ts";
+import { parseOperatorCa } from "../../lib/pki/authority.ts";
+import { pemCertificateToDer } from "../../lib/pki/fingerprint.ts";
+import { verifyClientCertificate } from "../../lib/pki/verify.ts";
+import type { CertificateLedgerEntry } from "./revocation-model.ts";
 
-export function entryOf(pem: string, operatorCA: string): Result<Entry, AppError> {
-  const authority = parseAuthority(operatorCA);
+export function ledgerEntryFromPem(pem: string, operatorCA: string): Result<CertificateLedgerEntry, AppError> {
+  const authority = parseOperatorCa(operatorCA);
   if (!authority.ok) return authority;
-  const der = derOfPem(pem);
+  const der = pemCertificateToDer(pem);
   if (der === undefined) return fail("certificate", "it holds no certificate in PEM");
-  const identity = readClient(der, authority.value);
+  const identity = verifyClientCertificate(der, authority.value);
   if (!identity.ok) {
     const { code, message } = identity.error;
     return fail("certificate", code === "wrong-ca" ? "it was not issued by the CA of this store" : message);

@@ -3,12 +3,12 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import { type Store, takeLock } from "./store.ts";
-import { entryOf } from "./revocation-entry.ts";
-import type { Entry, Ledger } from "./revocation-model.ts";
+import { type CctlStore, acquireLockFile } from "./store.ts";
+import { ledgerEntryFromPem } from "./revocation-entry.ts";
+import type { CertificateLedgerEntry, CertificateLedger } from "./revocation-model.ts";
 
 /** Reads the certificate ledger. A store created by an older cctl has none, which gives an empty, incomplete ledger. */
-export async function readLedger(store: Store): Promise<Result<Ledger, AppError>> {
+export async function readCertificateLedger(store: CctlStore): Promise<Result<CertificateLedger, AppError>> {
   const text = await store.readText("ledger");
   if (!text.ok) return text;
   if (text.value === undefined) return ok({ isWhole: false, certificates: [] });
@@ -20,11 +20,11 @@ export async function readLedger(store: Store): Promise<Result<Ledger, AppError>
 }
 
 /** Returns the ledger entry for this cctl store's own client certificate. */
-export async function ownEntry(store: Store): Promise<Result<Entry, AppError>> {
+export async function readOwnCertificateEntry(store: CctlStore): Promise<Result<CertificateLedgerEntry, AppError>> {
   const [ca, certificate] = [await store.readText("ca"), await store.readText("certificate")];
   if (!ca.ok) return ca;
   if (!certificate.ok) return certificate;
-  const own = entryOf(certificate.value ?? "", ca.value ?? "");
+  const own = ledgerEntryFromPem(certificate.value ?? "", ca.value ?? "");
   if (own.ok) return own;
   return fail("not-authorised", `there is no CA with a client certificate of its own in ${store.dir}`, {
     hint: "cctl pki init makes both; cctl pki issue makes a certificate from the CA that is there",
@@ -32,15 +32,15 @@ export async function ownEntry(store: Store): Promise<Result<Entry, AppError>> {
 }
 
 /** Updates the ledger under a lock, so that concurrent cctl processes do not lose each other's revocations. */
-export async function updateLedger(
-  { store, files, clock }: { readonly store: Store } & Pick<Host, "files" | "clock">,
-  change: (ledger: Ledger) => Ledger,
+export async function updateCertificateLedger(
+  { store, files, clock }: { readonly store: CctlStore } & Pick<Host, "files" | "clock">,
+  change: (ledger: CertificateLedger) => CertificateLedger,
 ): Promise<Result<void, AppError>> {
   const lock = `${store.path("ledger")}.lock`;
-  const locked = await takeLock(files, lock, clock);
+  const locked = await acquireLockFile(files, lock, clock);
   if (!locked.ok) return locked;
   try {
-    const ledger = await readLedger(store);
+    const ledger = await readCertificateLedger(store);
     return ledger.ok ? await store.write("ledger", `${JSON.stringify(change(ledger.value), undefined, 2)}\n`) : ledger;
   } finally {
     await files.remove(lock);
@@ -57,7 +57,7 @@ function isEntry(value: unknown): boolean {
   return Array.isArray(heardBy) && [issuer, serial, name, role, expires, revoked, ...heardBy].every(isText);
 }
 
-function isLedger(value: unknown): value is Ledger {
+function isLedger(value: unknown): value is CertificateLedger {
   const { isWhole, certificates } = fieldsOf(value);
   return typeof isWhole === "boolean" && Array.isArray(certificates) && certificates.every(isEntry);
 }

@@ -3,7 +3,7 @@
  * each revocation. This module has no side effects.
  */
 
-export interface Entry {
+export interface CertificateLedgerEntry {
   readonly issuer: string;
   readonly serial: string;
   /** `name`, `role` and `expires` are absent if only the serial number is known. */
@@ -19,44 +19,61 @@ export interface Entry {
   readonly heardBy?: readonly string[];
 }
 
-export interface Ledger {
+export interface CertificateLedger {
   /** True if the ledger was started together with the CA, so that it lists every certificate that cctl issued. */
   readonly isWhole: boolean;
-  readonly certificates: readonly Entry[];
+  readonly certificates: readonly CertificateLedgerEntry[];
 }
 
-export const isSameEntry = (a: Entry, b: Entry): boolean => a.serial === b.serial && a.issuer === b.issuer;
+export const isSameLedgerEntry = (a: CertificateLedgerEntry, b: CertificateLedgerEntry): boolean =>
+  a.serial === b.serial && a.issuer === b.issuer;
 
-const isAmong = (entries: readonly Entry[], entry: Entry): boolean => entries.some((one) => isSameEntry(one, entry));
+const isAmong = (entries: readonly CertificateLedgerEntry[], entry: CertificateLedgerEntry): boolean =>
+  entries.some((one) => isSameLedgerEntry(one, entry));
 
-export const revokedIn = ({ certificates }: Ledger): readonly Entry[] =>
+export const listRevokedCertificates = ({ certificates }: CertificateLedger): readonly CertificateLedgerEntry[] =>
   certificates.filter(({ revoked }) => revoked !== undefined);
 
-export const unheardBy = (ledger: Ledger, node: string): readonly Entry[] =>
-  revokedIn(ledger).filter(({ heardBy = [] }) => !heardBy.includes(node));
+export const revocationsMissedByNode = (ledger: CertificateLedger, node: string): readonly CertificateLedgerEntry[] =>
+  listRevokedCertificates(ledger).filter(({ heardBy = [] }) => !heardBy.includes(node));
 
-const mapEntries = (ledger: Ledger, entries: readonly Entry[], change: (entry: Entry) => Entry): Ledger => ({
+const mapEntries = (
+  ledger: CertificateLedger,
+  entries: readonly CertificateLedgerEntry[],
+  change: (entry: CertificateLedgerEntry) => CertificateLedgerEntry,
+): CertificateLedger => ({
   ...ledger,
   certificates: ledger.certificates.map((entry) => (isAmong(entries, entry) ? change(entry) : entry)),
 });
 
-export const withListed = (ledger: Ledger, entries: readonly Entry[]): Ledger => ({
+export const withCertificatesListed = (
+  ledger: CertificateLedger,
+  entries: readonly CertificateLedgerEntry[],
+): CertificateLedger => ({
   ...ledger,
   certificates: [...ledger.certificates, ...entries.filter((entry) => !isAmong(ledger.certificates, entry))],
 });
 
-export const withRevoked = (ledger: Ledger, entries: readonly Entry[], at: string): Ledger =>
-  mapEntries(withListed(ledger, entries), entries, (entry) => ({ ...entry, revoked: entry.revoked ?? at }));
+export const withCertificatesRevoked = (
+  ledger: CertificateLedger,
+  entries: readonly CertificateLedgerEntry[],
+  at: string,
+): CertificateLedger =>
+  mapEntries(withCertificatesListed(ledger, entries), entries, (entry) => ({ ...entry, revoked: entry.revoked ?? at }));
 
-export const withHeard = (ledger: Ledger, entries: readonly Entry[], nodes: readonly string[]): Ledger =>
+export const withRevocationsDelivered = (
+  ledger: CertificateLedger,
+  entries: readonly CertificateLedgerEntry[],
+  nodes: readonly string[],
+): CertificateLedger =>
   mapEntries(ledger, entries, (entry) => ({ ...entry, heardBy: [...new Set([...(entry.heardBy ?? []), ...nodes])] }));
 
-export const withoutHeard = (ledger: Ledger, node: string): Ledger =>
-  mapEntries(ledger, revokedIn(ledger), (entry) => ({
+export const withNodeDeliveriesCleared = (ledger: CertificateLedger, node: string): CertificateLedger =>
+  mapEntries(ledger, listRevokedCertificates(ledger), (entry) => ({
     ...entry,
     heardBy: (entry.heardBy ?? []).filter((one) => one !== node),
   }));
 
 /** Joins the names on the certificates, using the serial number for one that has no name. */
-export const whoseText = (entries: readonly Entry[]): string =>
+export const formatCertificateHolders = (entries: readonly CertificateLedgerEntry[]): string =>
   [...new Set(entries.map(({ name, serial }) => name ?? serial))].join(", ");

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import { runCctl } from "../../test/support/run-cctl.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { openStore } from "./store.ts";
+import { openCctlStore } from "./store.ts";
 
 const fingerprint = `SHA256:${"A".repeat(43)}`;
 
@@ -12,7 +12,7 @@ const { clock } = fakeHost();
 
 describe("the store", () => {
   test("pins are found by address in any spelling and by name", async () => {
-    const store = openStore(fakeHost().files, "/home/ann/.corium");
+    const store = openCctlStore(fakeHost().files, "/home/ann/.corium");
     expect((await store.pin({ address: "10.0.0.5:7443", fingerprint, name: "node1" }, clock)).ok).toBe(true);
     expect((await store.pin({ address: "[fd00::1]:7443", fingerprint }, clock)).ok).toBe(true);
     for (const text of ["node1", "10.0.0.5", "10.0.0.5:7443", "fd00::1"]) {
@@ -24,7 +24,7 @@ describe("the store", () => {
   });
 
   test("a name shared by two nodes resolves to neither", async () => {
-    const store = openStore(fakeHost().files, "/s");
+    const store = openCctlStore(fakeHost().files, "/s");
     await store.pin({ address: "10.0.0.5:7443", fingerprint, name: "node1" }, clock);
     await store.pin({ address: "10.0.0.6:7443", fingerprint: otherFingerprint, name: "node1" }, clock);
     const target = await store.resolve("node1");
@@ -36,7 +36,7 @@ describe("the store", () => {
   });
 
   test("a node pinned at a new address keeps its name and remains one node", async () => {
-    const store = openStore(fakeHost().files, "/s");
+    const store = openCctlStore(fakeHost().files, "/s");
     await store.pin({ address: "10.0.0.5:7443", fingerprint, name: "node1" }, clock);
     await store.pin({ address: "10.0.0.7:7443", fingerprint: otherFingerprint, name: "node2" }, clock);
     for (const [address, name] of [
@@ -57,7 +57,7 @@ describe("the store", () => {
 
   test("enrolling a replaced node again replaces its fingerprint", async () => {
     const host = fakeHost();
-    const store = openStore(host.files, "/s");
+    const store = openCctlStore(host.files, "/s");
     await store.pin({ address: "10.0.0.5:7443", fingerprint }, clock);
     await store.pin({ address: "10.0.0.5:7443", fingerprint: `SHA256:${"B".repeat(43)}` }, clock);
     expect(host.text("/s/config.yaml")).toBe(
@@ -67,7 +67,7 @@ describe("the store", () => {
 
   test("keys have mode 0600 in a 0700 directory, and are refused if others can read them", async () => {
     const host = fakeHost();
-    const store = openStore(host.files, "/s");
+    const store = openCctlStore(host.files, "/s");
     await store.write("key", "PRIVATE");
     expect(host.node("/s/client.key")?.mode).toBe(0o600);
     expect(host.node("/s")?.mode).toBe(0o700);
@@ -83,7 +83,7 @@ describe("the store", () => {
     async (text) => {
       const host = fakeHost();
       host.put("/s/config.yaml", text);
-      const nodes = await openStore(host.files, "/s").nodes();
+      const nodes = await openCctlStore(host.files, "/s").nodes();
       expect(!nodes.ok && nodes.error.message).toContain("/s/config.yaml can't be read");
     },
   );
@@ -102,8 +102,10 @@ test("keeps all nodes that are pinned concurrently", async () => {
   const host = fakeHost();
   const addresses = Array.from({ length: 12 }, (_, at) => `10.0.0.${at + 1}:7443`);
   // Each pin opens its own store, as separate cctl processes would.
-  await Promise.all(addresses.map((address) => openStore(host.files, "/s").pin({ address, fingerprint }, host.clock)));
-  const known = await openStore(host.files, "/s").nodes();
+  await Promise.all(
+    addresses.map((address) => openCctlStore(host.files, "/s").pin({ address, fingerprint }, host.clock)),
+  );
+  const known = await openCctlStore(host.files, "/s").nodes();
   expect(known.ok && known.value.map(({ address }) => address).toSorted()).toEqual(addresses.toSorted());
   expect(host.text("/s/config.yaml.lock")).toBeUndefined();
 });
@@ -111,7 +113,7 @@ test("keeps all nodes that are pinned concurrently", async () => {
 test("removes a stale lock left by a killed cctl", async () => {
   const host = fakeHost();
   host.put("/s/config.yaml.lock", "");
-  const store = openStore(host.files, "/s");
+  const store = openCctlStore(host.files, "/s");
   await store.pin({ address: "10.0.0.5:7443", fingerprint }, host.clock);
   expect(await store.nodes()).toEqual({ ok: true, value: [{ address: "10.0.0.5:7443", fingerprint }] });
   expect(host.text("/s/config.yaml.lock")).toBeUndefined();

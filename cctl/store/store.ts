@@ -4,12 +4,19 @@
  */
 import { parseDocument, stringify } from "yaml";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import type { Clock, Files, WriteOptions } from "../../lib/core/ports.ts";
+import type { Clock, Files, FileWriteOptions } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { type PinnedNode, type Target, resolveIn, withName, withPinned, without } from "./pins.ts";
+import {
+  type PinnedNode,
+  type ResolvedNode,
+  resolveNodeInPins,
+  withNodeRenamed,
+  withNodePinned,
+  withNodeForgotten,
+} from "./pins.ts";
 
-export const storeFiles = {
+export const cctlStoreFileNames = {
   ca: "operator-ca.pem",
   caKey: "operator-ca.key",
   certificate: "client.crt",
@@ -19,17 +26,17 @@ export const storeFiles = {
   ledger: "certificates.json",
 } as const;
 
-export interface Store {
+export interface CctlStore {
   readonly dir: string;
-  readonly path: (file: keyof typeof storeFiles) => string;
+  readonly path: (file: keyof typeof cctlStoreFileNames) => string;
   /** Reads a store file, or returns undefined if it does not exist. */
-  readonly readText: (file: keyof typeof storeFiles) => Promise<Result<string | undefined, AppError>>;
+  readonly readText: (file: keyof typeof cctlStoreFileNames) => Promise<Result<string | undefined, AppError>>;
   /** Refuses a key that other users of the machine may read. */
   readonly readKey: (file: "caKey" | "key" | "backupKey") => Promise<Result<Secret | undefined, AppError>>;
   readonly write: (
-    file: keyof typeof storeFiles,
+    file: keyof typeof cctlStoreFileNames,
     content: string,
-    options?: Pick<WriteOptions, "isNew">,
+    options?: Pick<FileWriteOptions, "isNew">,
   ) => Promise<Result<void, AppError>>;
   readonly nodes: () => Promise<Result<readonly PinnedNode[], AppError>>;
   /**
@@ -46,23 +53,23 @@ export interface Store {
   /** Removes a node and returns its entry, or undefined if it was not known. */
   readonly forget: (text: string, clock: Pick<Clock, "sleep">) => Promise<Result<PinnedNode | undefined, AppError>>;
   /** Resolves an address or the name of an enrolled node. */
-  readonly resolve: (text: string) => Promise<Result<Target, AppError>>;
+  readonly resolve: (text: string) => Promise<Result<ResolvedNode, AppError>>;
 }
 
-export function openStore(files: Files, dir: string): Store {
-  const path = (file: keyof typeof storeFiles): string => `${dir}/${storeFiles[file]}`;
-  const readText: Store["readText"] = async (file) => {
+export function openCctlStore(files: Files, dir: string): CctlStore {
+  const path = (file: keyof typeof cctlStoreFileNames): string => `${dir}/${cctlStoreFileNames[file]}`;
+  const readText: CctlStore["readText"] = async (file) => {
     const read = await files.readText(path(file));
     if (!read.ok && read.error.code === "ENOENT") return ok(undefined);
     return read;
   };
-  const write: Store["write"] = async (file, content, options) => {
+  const write: CctlStore["write"] = async (file, content, options) => {
     const created = await files.mkdir(dir, { mode: 0o700 });
     if (!created.ok) return created;
-    const isSecret = storeFiles[file].endsWith(".key");
+    const isSecret = cctlStoreFileNames[file].endsWith(".key");
     return files.write(path(file), content, { mode: isSecret ? 0o600 : 0o644, ...options });
   };
-  const nodes: Store["nodes"] = async () => {
+  const nodes: CctlStore["nodes"] = async () => {
     const text = await readText("config");
     if (!text.ok) return text;
     return text.value === undefined ? ok([]) : parseNodes(text.value, path("config"));
@@ -75,7 +82,7 @@ export function openStore(files: Files, dir: string): Store {
     const created = await files.mkdir(dir, { mode: 0o700 });
     if (!created.ok) return created;
     const lock = `${path("config")}.lock`;
-    const locked = await takeLock(files, lock, clock);
+    const locked = await acquireLockFile(files, lock, clock);
     if (!locked.ok) return locked;
     try {
       const known = await nodes();
@@ -87,9 +94,9 @@ export function openStore(files: Files, dir: string): Store {
       await files.remove(lock);
     }
   };
-  const resolve: Store["resolve"] = async (text) => {
+  const resolve: CctlStore["resolve"] = async (text) => {
     const known = await nodes();
-    return known.ok ? resolveIn(known.value, text) : known;
+    return known.ok ? resolveNodeInPins(known.value, text) : known;
   };
   return {
     dir,
@@ -105,16 +112,16 @@ export function openStore(files: Files, dir: string): Store {
         return fail("store", `${path(file)} may be read by others`, { hint: `chmod 600 ${path(file)}` });
       }
       const text = await files.readText(path(file));
-      return text.ok ? ok(new Secret(storeFiles[file], text.value)) : text;
+      return text.ok ? ok(new Secret(cctlStoreFileNames[file], text.value)) : text;
     },
     pin: (node, clock) =>
       update(clock, (known) => {
-        const nodes = withPinned(known, node);
+        const nodes = withNodePinned(known, node);
         return { nodes, value: nodes.find(({ address }) => address === node.address)?.name };
       }),
     async rename(address, name, clock) {
       const updated = await update(clock, (known) => {
-        const named = withName(known, address, name);
+        const named = withNodeRenamed(known, address, name);
         return { nodes: named.ok ? named.value : known, value: named.ok ? ok(undefined) : named };
       });
       return updated.ok ? updated.value : updated;
@@ -125,7 +132,7 @@ export function openStore(files: Files, dir: string): Store {
       const { pinned } = target.value;
       if (pinned === undefined) return ok(undefined);
       return update(clock, (known) => ({
-        nodes: without(known, pinned),
+        nodes: withNodeForgotten(known, pinned),
         value: pinned,
       }));
     },
@@ -137,7 +144,7 @@ export function openStore(files: Files, dir: string): Store {
  * Creates a lock file, waiting while another process holds it. A lock is held only to write one small file, so one that
  * is unchanged for ten seconds belongs to a killed cctl and is removed.
  */
-export async function takeLock(
+export async function acquireLockFile(
   files: Files,
   path: string,
   clock: Pick<Clock, "sleep">,

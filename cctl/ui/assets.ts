@@ -1,5 +1,5 @@
 /** The static files of the `cctl ui` page. They contain no node data, so they are served without a session. */
-import { bundled } from "./bundle.ts" with { type: "macro" };
+import { bundlePageFile } from "./bundle.ts" with { type: "macro" };
 
 const html = `<!doctype html>
 <html lang="en">
@@ -15,9 +15,9 @@ const html = `<!doctype html>
 
 const icon = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 16 16"><path d="M13 4.5a6 6 0 1 0 0 7" fill="none" stroke="#3b7dd8" stroke-width="3"/></svg>`;
 
-export const assets: ReadonlyMap<string, { readonly type: string; readonly text: string }> = new Map([
+export const uiStaticAssets: ReadonlyMap<string, { readonly type: string; readonly text: string }> = new Map([
   ["/", { type: "text/html", text: html }],
   ["/icon.svg", { type: "image/svg+xml", text: icon }],
-  ["/page.css", { type: "text/css", text: bundled("style.css") }],
-  ["/page.js", { type: "text/javascript", text: bundled("main.tsx") }],
+  ["/page.css", { type: "text/css", text: bundlePageFile("style.css") }],
+  ["/page.js", { type: "text/javascript", text: bundlePageFile("main.tsx") }],
 ]);

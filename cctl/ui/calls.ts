@@ -6,22 +6,22 @@ import { z } from "zod";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { OperatorRole } from "../../lib/core/operator-role.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { claimedRole } from "../../lib/pki/verify.ts";
-import { clientFor } from "../client/client.ts";
-import type { Context } from "../cli/context.ts";
-import { changes } from "./changing.ts";
-import type { Fleet } from "./fleet.ts";
-import { type Calls, type FeedLine, VIEWS } from "./model.ts";
-import { type Visit, followFeed, readDocumentOf, readUnits, readView } from "./reading.ts";
-import { unattended } from "./unattended.ts";
-import { overviewOf } from "./views/overview.ts";
+import { readUnverifiedRole } from "../../lib/pki/verify.ts";
+import { createNodeClient } from "../client/client.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { createUiChangeHandlers } from "./changing.ts";
+import type { NodeStatusCache } from "./fleet.ts";
+import { type UiCalls, type LogFeedLine, NODE_VIEW_NAMES } from "./model.ts";
+import { type NodeCallContext, streamNodeFeed, fetchNodeDocument, readLogUnitNames, readNodeView } from "./reading.ts";
+import { createSilentContext } from "./unattended.ts";
+import { buildOverview } from "./views/overview.ts";
 
 type AsyncResult<T> = Promise<Result<T, AppError>>;
 
-export interface Desk {
+export interface UiBackend {
   /** Handles a call from the page. `abortSignal` fires when the page stops waiting. */
   readonly call: (name: string, body: unknown, abortSignal: AbortSignal) => AsyncResult<unknown>;
-  readonly feed: (body: unknown, onLine: (line: FeedLine) => void, abortSignal: AbortSignal) => AsyncResult<unknown>;
+  readonly feed: (body: unknown, onLine: (line: LogFeedLine) => void, abortSignal: AbortSignal) => AsyncResult<unknown>;
 }
 
 const node = z.string();
@@ -39,45 +39,45 @@ const withValidatedBody =
     return parsed.success ? handler(parsed.data, abortSignal) : fail("usage", "the call is not as the page makes it");
   };
 
-export function openDesk(context: Context, fleet: Fleet): Desk {
+export function createUiBackend(context: CctlContext, fleet: NodeStatusCache): UiBackend {
   const readRole = roleReader(context);
-  const changeHandlers = changes();
+  const changeHandlers = createUiChangeHandlers();
   const visit = async <T>(
     address: string,
     abortSignal: AbortSignal | undefined,
-    handler: (visit: Visit) => AsyncResult<T>,
+    handler: (visit: NodeCallContext) => AsyncResult<T>,
   ) => {
     const all = await fleet.known();
     if (!all.ok) return all;
     const seen = all.value.find((each) => each.address === address);
     if (seen === undefined) return fail("not-offered", "that is no node of this page");
-    const requestContext = unattended(context, abortSignal);
-    const client = await clientFor(requestContext, address);
+    const requestContext = createSilentContext(context, abortSignal);
+    const client = await createNodeClient(requestContext, address);
     return client.ok ? handler({ context: requestContext, client: client.value, seen, all: all.value }) : client;
   };
   /** Runs a call that requires the admin role. It continues even if the browser tab is closed. */
-  const asAdmin = async <T>(address: string, handler: (visit: Visit) => AsyncResult<T>): AsyncResult<T> =>
+  const asAdmin = async <T>(address: string, handler: (visit: NodeCallContext) => AsyncResult<T>): AsyncResult<T> =>
     (await readRole()) === "admin"
       ? visit(address, undefined, handler)
       : fail("not-authorised", "that takes a certificate with the role admin");
-  const write = <T>(address: string, handler: (visit: Visit) => AsyncResult<T>): AsyncResult<T> =>
+  const write = <T>(address: string, handler: (visit: NodeCallContext) => AsyncResult<T>): AsyncResult<T> =>
     asAdmin(address, (found) => {
       fleet.stir(address);
       return handler(found).finally(() => fleet.stir(address));
     });
   const calls: {
-    [Name in keyof Calls]: (body: unknown, abortSignal: AbortSignal) => AsyncResult<Calls[Name]["gets"]>;
+    [Name in keyof UiCalls]: (body: unknown, abortSignal: AbortSignal) => AsyncResult<UiCalls[Name]["gets"]>;
   } = {
     overview: withValidatedBody({ isUrgent: z.boolean() }, async ({ isUrgent }) => {
       const seen = await fleet.glance(isUrgent);
-      return seen.ok ? ok(overviewOf(seen.value, await readRole(), fleet.warning())) : seen;
+      return seen.ok ? ok(buildOverview(seen.value, await readRole(), fleet.warning())) : seen;
     }),
-    view: withValidatedBody({ node, view: z.enum(VIEWS) }, (request, abortSignal) =>
-      visit(request.node, abortSignal, (found) => readView(found, request.view)),
+    view: withValidatedBody({ node, view: z.enum(NODE_VIEW_NAMES) }, (request, abortSignal) =>
+      visit(request.node, abortSignal, (found) => readNodeView(found, request.view)),
     ),
-    units: withValidatedBody({ node }, (request, abortSignal) => visit(request.node, abortSignal, readUnits)),
+    units: withValidatedBody({ node }, (request, abortSignal) => visit(request.node, abortSignal, readLogUnitNames)),
     document: withValidatedBody({ node, which: z.enum(["running", "previous"]) }, (request) =>
-      asAdmin(request.node, (found) => readDocumentOf(found, request.which)),
+      asAdmin(request.node, (found) => fetchNodeDocument(found, request.which)),
     ),
     plan: withValidatedBody({ node, document: text, confirmWithin: text, ownsPatch: z.boolean() }, (request) =>
       asAdmin(request.node, (found) => changeHandlers.plan(found, request)),
@@ -95,11 +95,11 @@ export function openDesk(context: Context, fleet: Fleet): Desk {
   return {
     call: async (name, body, abortSignal) =>
       Object.hasOwn(calls, name)
-        ? calls[name as keyof Calls](body, abortSignal)
+        ? calls[name as keyof UiCalls](body, abortSignal)
         : fail("not-offered", "there is no such call"),
     feed: (body, onLine, abortSignal) =>
       withValidatedBody({ node, of: z.enum(["logs", "events"]), unit: text }, (request) =>
-        visit(request.node, abortSignal, (found) => followFeed(found, request, onLine)),
+        visit(request.node, abortSignal, (found) => streamNodeFeed(found, request, onLine)),
       )(body, abortSignal),
   };
 }
@@ -108,13 +108,13 @@ export function openDesk(context: Context, fleet: Fleet): Desk {
  * Returns a function that reads the client certificate's role each time, because the certificate may be reissued while
  * the page is open. Certificate errors are shown in each node's row instead.
  */
-function roleReader({ store }: Context): () => Promise<OperatorRole | undefined> {
+function roleReader({ store }: CctlContext): () => Promise<OperatorRole | undefined> {
   let last: { readonly pem: string; readonly role: OperatorRole | undefined } | undefined;
   return async () => {
     const read = await store.readText("certificate");
     if (!read.ok || read.value === undefined) return undefined;
     try {
-      if (last?.pem !== read.value) last = { pem: read.value, role: claimedRole(read.value) };
+      if (last?.pem !== read.value) last = { pem: read.value, role: readUnverifiedRole(read.value) };
       return last.role;
     } catch {
       return undefined;

@@ -1,24 +1,30 @@
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { waitingMessage } from "../../apply/confirmation.ts";
+import { formatAwaitingConfirmation } from "../../apply/confirmation.ts";
 import type { StoryNode } from "../../test/stories/story-node.ts";
-import { type Session, type Site, documentOf, openSite, sessionOf } from "../../test/support/ui.ts";
+import {
+  type UiTestSession,
+  type UiTestSite,
+  uiNodeDocument,
+  createUiTestSite,
+  openUiSession,
+} from "../../test/support/ui.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(60_000);
 
-const base = documentOf("n1");
+const base = uiNodeDocument("n1");
 const changed = `${base}upgrades: { automatic: download }\n`;
 
-let site: Site;
+let site: UiTestSite;
 let node: StoryNode;
-let session: Session;
+let session: UiTestSession;
 
 beforeEach(async () => {
-  site = await openSite();
+  site = await createUiTestSite();
   node = await site.addNode("n1");
-  session = await sessionOf(await site.ui());
+  session = await openUiSession(await site.ui());
 });
 afterEach(() => site.close());
 
@@ -86,7 +92,7 @@ test.each([
   const id = node.state.operations.running()?.id ?? "";
   node.machine.clock.nowMs = () => Date.now() + 5 * 3_600_000;
   node.state.operations.phase(id, "awaiting-confirmation", 0);
-  node.state.operations.message(id, message ?? waitingMessage(id, {}, Date.now() + 6 * 3_600_000), 0);
+  node.state.operations.message(id, message ?? formatAwaitingConfirmation(id, {}, Date.now() + 6 * 3_600_000), 0);
   const { running } = await session.row("n1", (row) => row.running !== undefined);
   expect(Math.round((running?.leftMs ?? 0) / 3_600_000)).toBe(1);
 });
@@ -95,7 +101,7 @@ test("offers no changes to a role below admin, and sends none to the node", asyn
   await applyAtTerminal(changed, "--confirm-within", "1h");
   const dir = join(site.home, "bob");
   await site.cctl("pki", "issue", "--to", dir, "--name", "bob", "--role", "readonly");
-  const bob = await sessionOf(await site.ui(["--no-open", "--dir", dir]));
+  const bob = await openUiSession(await site.ui(["--no-open", "--dir", dir]));
   const row = await bob.row("n1");
   expect(row).toMatchObject({ canChange: false, running: { canKeep: false, canTakeBack: false } });
   const audited = node.state.audit.last().length;

@@ -2,28 +2,33 @@
  * Handles the changes that the `cctl ui` page can make: planning, applying a shown plan, and confirming or rolling back
  * a pending change.
  */
-import { ANY_TIME } from "../../config/load.ts";
+import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
 import type { ApplyAnswer, ApplyBody } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { hasErrors } from "../../lib/core/finding.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { checkDocument } from "../../supervisor/offline/check-document.ts";
-import { waitingIn } from "../client/confirm.ts";
-import { keep, refuseWhileWaiting, settledOperation, takeBack } from "../client/confirm.ts";
-import type { Context } from "../cli/context.ts";
-import { followOperation, runWrite } from "../client/follow.ts";
-import { coloured } from "../output/printable.ts";
-import { appliedText, guardedPaths, planText } from "../output/plan.ts";
-import type { Applied, Calls, Plan } from "./model.ts";
-import type { Visit } from "./reading.ts";
-import { placeFindings } from "./views/findings.ts";
-import { linesOf } from "./views/lines.ts";
+import { checkDocumentOffline } from "../../supervisor/offline/check-document.ts";
+import { pendingChangeFromOutcome } from "../client/confirm.ts";
+import {
+  confirmPendingChange,
+  refuseIfChangePending,
+  waitUntilPendingOrFinished,
+  rollBackPendingChange,
+} from "../client/confirm.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { followOperation, sendWriteWithProgress } from "../client/follow.ts";
+import { ansiColor } from "../output/printable.ts";
+import { formatApplyResult, listGuardedFieldPaths, formatApplyPlan } from "../output/plan.ts";
+import type { UiApplyResult, UiCalls, UiApplyPlan } from "./model.ts";
+import type { NodeCallContext } from "./reading.ts";
+import { attachSourceLines } from "./views/findings.ts";
+import { ansiToStyledLines } from "./views/lines.ts";
 
 type ChangeHandlers = {
   readonly [Name in "plan" | "apply" | "keep" | "undo"]: (
-    visit: Visit,
-    request: Calls[Name]["asks"],
-  ) => Promise<Result<Calls[Name]["gets"], AppError>>;
+    visit: NodeCallContext,
+    request: UiCalls[Name]["asks"],
+  ) => Promise<Result<UiCalls[Name]["gets"], AppError>>;
 };
 
 /** A plan that the page has shown. The page refers to it only by ID, so it cannot apply anything else. */
@@ -33,14 +38,14 @@ interface ShownPlan {
   readonly answer: ApplyAnswer;
 }
 
-export function changes(): ChangeHandlers {
+export function createUiChangeHandlers(): ChangeHandlers {
   /** The most recent plan for each node, keyed by address. */
   const shown = new Map<string, ShownPlan>();
   return {
     async plan({ context, client, seen }, { document, confirmWithin, ownsPatch }) {
       shown.delete(seen.address);
-      const checked = checkDocument(document, { file: "document", nowMs: ANY_TIME });
-      const findings = placeFindings(checked.findings, document);
+      const checked = checkDocumentOffline(document, { file: "document", nowMs: ALREADY_APPLIED_TIME });
+      const findings = attachSourceLines(checked.findings, document);
       if (checked.document === undefined || hasErrors(checked.findings))
         return ok({ findings, listing: [], obstacle: "The document is not valid; nothing was sent." });
       const body = {
@@ -56,12 +61,15 @@ export function changes(): ChangeHandlers {
       const warnings = answer.warnings.filter(
         ({ code, path }) => !checked.findings.some((own) => own.code === code && own.path === path),
       );
-      const plan: Plan = { findings, listing: linesOf(planText({ ...answer, warnings }, client.label, coloured)) };
+      const plan: UiApplyPlan = {
+        findings,
+        listing: ansiToStyledLines(formatApplyPlan({ ...answer, warnings }, client.label, ansiColor)),
+      };
       if (answer.status === "unchanged") {
-        const noPendingChange = await refuseWhileWaiting(client);
+        const noPendingChange = await refuseIfChangePending(client);
         return noPendingChange.ok ? ok(plan) : noPendingChange;
       }
-      const guarded = guardedPaths(answer);
+      const guarded = listGuardedFieldPaths(answer);
       if (guarded.length > 0 && confirmWithin === "")
         return ok({ ...plan, obstacle: `A change of ${guarded.join(", ")} could lock you out: ${CHOOSE_TIME}.` });
       const id = context.random.uuid();
@@ -79,45 +87,46 @@ export function changes(): ChangeHandlers {
     async keep(visit, { operation: id, typed }) {
       const confirmed = checkTypedNodeName(visit, typed);
       return confirmed.ok
-        ? captureOutput(visit.context, (context) => keep(context, { client: visit.client, id }))
+        ? captureOutput(visit.context, (context) => confirmPendingChange(context, { client: visit.client, id }))
         : confirmed;
     },
-    undo: ({ context, client }, { operation: id }) => captureOutput(context, (own) => takeBack(own, { client, id })),
+    undo: ({ context, client }, { operation: id }) =>
+      captureOutput(context, (own) => rollBackPendingChange(own, { client, id })),
   };
 }
 
 const CHOOSE_TIME = "choose a time to confirm within, and plan again";
 
-function checkTypedNodeName({ seen: { name } }: Visit, typed: string): Result<void, AppError> {
+function checkTypedNodeName({ seen: { name } }: NodeCallContext, typed: string): Result<void, AppError> {
   if (typed.trim().toLowerCase() === name.toLowerCase()) return ok(undefined);
   return fail("declined", `that is not the node's name, ${name}; nothing was changed`);
 }
 
 async function applyShownPlan(
-  { context, client }: Visit,
+  { context, client }: NodeCallContext,
   { body, answer }: ShownPlan,
-): Promise<Result<Applied, AppError>> {
+): Promise<Result<UiApplyResult, AppError>> {
   const write = () => client.post("/v1/config", body, answer.etag === undefined ? {} : { "If-Match": answer.etag });
-  const follow = body.confirmWithin === undefined ? followOperation : settledOperation;
-  const written = await runWrite(context, client, { kind: "apply", write, follow });
+  const follow = body.confirmWithin === undefined ? followOperation : waitUntilPendingOrFinished;
+  const written = await sendWriteWithProgress(context, client, { kind: "apply", write, follow });
   if (!written.ok) {
     return written.error.code === "needs-confirmation"
       ? fail(written.error.code, written.error.message, { hint: CHOOSE_TIME })
       : written;
   }
-  const waits = waitingIn(written.value, answer)?.id;
+  const waits = pendingChangeFromOutcome(written.value, answer)?.id;
   if (waits !== undefined) return ok({ said: "made: the node takes it back unless it is kept in time", waits });
   if (written.value.kind === "operation") return ok({ said: "the answer was lost; the operation has succeeded" });
   const applied = written.value.answer.json as ApplyAnswer;
   const outcome =
     applied.operation === undefined ? ok(undefined) : await followOperation(context, client, applied.operation);
-  return outcome.ok ? ok({ said: appliedText(applied).trimEnd() }) : outcome;
+  return outcome.ok ? ok({ said: formatApplyResult(applied).trimEnd() }) : outcome;
 }
 
 /** Runs a command and returns what it printed to standard output. */
 async function captureOutput(
-  context: Context,
-  run: (context: Context) => Promise<Result<number, AppError>>,
+  context: CctlContext,
+  run: (context: CctlContext) => Promise<Result<number, AppError>>,
 ): Promise<Result<string, AppError>> {
   let output = "";
   const result = await run({ ...context, io: { ...context.io, out: (text) => void (output += text) } });

@@ -2,11 +2,11 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
-import { printable } from "../output/printable.ts";
-import { assets } from "./assets.ts";
-import type { Desk } from "./calls.ts";
-import { type Guards, guardHeaders } from "./guards.ts";
-import type { FeedLine, Problem } from "./model.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { uiStaticAssets } from "./assets.ts";
+import type { UiBackend } from "./calls.ts";
+import { type UiAccessGuards, uiSecurityHeaders } from "./guards.ts";
+import type { LogFeedLine, UiErrorBody } from "./model.ts";
 
 /** A document is at most 1 MiB, and JSON escaping may double its size. */
 const MAX_BODY_BYTES = 2 * 1024 * 1024;
@@ -16,20 +16,25 @@ const MAX_BODY_BYTES = 2 * 1024 * 1024;
  */
 const MAX_UNREAD_BYTES = 8 * 1024 * 1024;
 
-export interface Served {
-  readonly guards: Guards;
-  readonly desk: Desk;
+export interface UiServerContext {
+  readonly guards: UiAccessGuards;
+  readonly desk: UiBackend;
   /** Called after a one-time login token has been used. */
   readonly onAdmitted: () => Promise<unknown>;
 }
 
-export async function exchange(server: Served, request: IncomingMessage, response: ServerResponse): Promise<void> {
+export async function handleUiRequest(
+  server: UiServerContext,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> {
   const { guards, desk } = server;
   const { headers, method, url = "" } = request;
-  const refuse = (status: number, problem: string): void => send(response, status, { problem } satisfies Problem);
+  const refuse = (status: number, problem: string): void =>
+    sendJsonResponse(response, status, { problem } satisfies UiErrorBody);
   if (!guards.isOwnHost(headers)) return refuse(403, `this page is served as ${guards.origin} only`);
   if (method === "GET") {
-    const asset = assets.get(url);
+    const asset = uiStaticAssets.get(url);
     if (asset === undefined) return refuse(404, "there is no such page");
     return void writeHeaders(response, 200, asset.type).end(asset.text);
   }
@@ -43,14 +48,14 @@ export async function exchange(server: Served, request: IncomingMessage, respons
     const session = typeof body === "string" ? guards.admit(body) : undefined;
     if (session === undefined) return refuse(401, "this link was used already, or is of another run");
     await server.onAdmitted();
-    return send(response.setHeader("set-cookie", session.cookie), 200, session.key);
+    return sendJsonResponse(response.setHeader("set-cookie", session.cookie), 200, session.key);
   }
   const disconnected = new AbortController();
   response.on("close", () => disconnected.abort());
   if (url === "/feed") return feed(desk, body, response, disconnected.signal);
   const result = await desk.call(url.replace(/^\/call\//, ""), body, disconnected.signal);
-  if (result.ok) return send(response, 200, result.value);
-  send(response, HTTP_STATUS_BY_ERROR.get(result.error.code) ?? 409, problemOf(result.error));
+  if (result.ok) return sendJsonResponse(response, 200, result.value);
+  sendJsonResponse(response, HTTP_STATUS_BY_ERROR.get(result.error.code) ?? 409, problemOf(result.error));
 }
 
 const HTTP_STATUS_BY_ERROR = new Map([
@@ -59,9 +64,14 @@ const HTTP_STATUS_BY_ERROR = new Map([
   ["not-offered", 404],
 ]);
 
-async function feed(desk: Desk, request: unknown, response: ServerResponse, disconnected: AbortSignal): Promise<void> {
+async function feed(
+  desk: UiBackend,
+  request: unknown,
+  response: ServerResponse,
+  disconnected: AbortSignal,
+): Promise<void> {
   writeHeaders(response, 200, "application/x-ndjson").flushHeaders();
-  const write = (line: FeedLine | Problem): void => {
+  const write = (line: LogFeedLine | UiErrorBody): void => {
     if (response.writableLength > MAX_UNREAD_BYTES) response.destroy();
     else if (!disconnected.aborted) response.write(`${JSON.stringify(line)}\n`);
   };
@@ -70,12 +80,12 @@ async function feed(desk: Desk, request: unknown, response: ServerResponse, disc
   response.end();
 }
 
-const problemOf = (error: AppError): Problem => ({ problem: printable(formatError(error), "line-feeds") });
+const problemOf = (error: AppError): UiErrorBody => ({ problem: escapeControlChars(formatError(error), "line-feeds") });
 
 const writeHeaders = (response: ServerResponse, status: number, type: string): ServerResponse =>
-  response.writeHead(status, { ...guardHeaders, "content-type": `${type}; charset=utf-8` });
+  response.writeHead(status, { ...uiSecurityHeaders, "content-type": `${type}; charset=utf-8` });
 
-export function send(response: ServerResponse, status: number, value: unknown): void {
+export function sendJsonResponse(response: ServerResponse, status: number, value: unknown): void {
   writeHeaders(response, status, "application/json").end(JSON.stringify(value));
 }
 

@@ -1,18 +1,18 @@
 import { afterEach, beforeEach, expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { realClock } from "../../lib/host/clock.ts";
-import { type Site, openSite, sessionOf } from "../../test/support/ui.ts";
-import { LOOK_EVERY_MS } from "./fleet.ts";
+import { type UiTestSite, createUiTestSite, openUiSession } from "../../test/support/ui.ts";
+import { UI_POLL_INTERVALS_MS } from "./fleet.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(60_000);
 
-let site: Site;
+let site: UiTestSite;
 /** cctl's clock advances only when a test advances it. */
 let nowMs = 0;
 const advanceClock = (ms: number): void => void (nowMs += ms);
 beforeEach(async () => {
   nowMs = Date.now();
-  site = await openSite({ ...realClock, nowMs: () => nowMs, monotonicMs: () => nowMs });
+  site = await createUiTestSite({ ...realClock, nowMs: () => nowMs, monotonicMs: () => nowMs });
 });
 afterEach(() => site.close());
 
@@ -22,9 +22,9 @@ test("a hanging node blocks no other, is queried only once and is not reported a
   const answer = await status.node();
   const held = Promise.withResolvers<typeof answer>();
   const statusSpy = spyOn(status, "recent").mockReturnValue(held.promise);
-  const session = await sessionOf(await site.ui());
+  const session = await openUiSession(await site.ui());
   expect((await session.row("quick")).state.word).toBe("healthy");
-  advanceClock(LOOK_EVERY_MS.atRest);
+  advanceClock(UI_POLL_INTERVALS_MS.atRest);
   await session.row("quick", ({ looks }) => looks > 1);
   expect((await session.overview()).verdict).toEqual({
     word: "No verdict so far: slow has not answered yet.",
@@ -39,7 +39,7 @@ test("a hanging node blocks no other, is queried only once and is not reported a
 test("polls a node only while a page is open, once for all pages, and does not report stale data as healthy", async () => {
   const statusSpy = spyOn((await site.addNode("n1")).services.status, "recent");
   const ui = await site.ui();
-  const pages = [await sessionOf(ui), await sessionOf(ui)] as const;
+  const pages = [await openUiSession(ui), await openUiSession(ui)] as const;
   expect(statusSpy).not.toHaveBeenCalled();
   for (const page of pages) await page.row("n1");
   for (const page of pages) await page.call("view", { node: (await page.row("n1")).address, view: "status" });
@@ -52,7 +52,7 @@ test("polls a node only while a page is open, once for all pages, and does not r
 
 test("adds a row for a node that is enrolled while the page is open", async () => {
   await site.addNode("n1");
-  const session = await sessionOf(await site.ui());
+  const session = await openUiSession(await site.ui());
   await session.row("n1");
   await site.addNode("n2");
   expect((await session.row("n2")).state.word).toBe("healthy");

@@ -5,28 +5,28 @@
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import { isOver } from "../../state/model.ts";
-import { clientFor } from "../client/client.ts";
-import type { Context } from "../cli/context.ts";
-import { NONE_KNOWN, type PinnedNode, eachOnce } from "../store/pins.ts";
-import { lookAt } from "./look-at.ts";
-import { unattended } from "./unattended.ts";
-import type { Look, Seen } from "./views/look.ts";
+import { isOperationFinished } from "../../state/model.ts";
+import { createNodeClient } from "../client/client.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { NO_KNOWN_NODES_ERROR, type PinnedNode, listCurrentPins } from "../store/pins.ts";
+import { pollNode } from "./look-at.ts";
+import { createSilentContext } from "./unattended.ts";
+import type { NodePollResult, CachedNodeStatus } from "./views/look.ts";
 
-export const LOOK_EVERY_MS = { atRest: 15_000, busy: 3_000, urgent: 1_000 } as const;
+export const UI_POLL_INTERVALS_MS = { atRest: 15_000, busy: 3_000, urgent: 1_000 } as const;
 /**
  * A status older than this is no longer treated as current. That happens when the tab was hidden or the node is slow.
  */
 const STALE_MS = 25_000;
 
-export interface Fleet {
+export interface NodeStatusCache {
   /**
    * Returns the cached statuses immediately and starts any polls that are due. `isUrgent` means that the user requested
    * a refresh.
    */
-  readonly glance: (isUrgent: boolean) => Promise<Result<readonly Seen[], AppError>>;
+  readonly glance: (isUrgent: boolean) => Promise<Result<readonly CachedNodeStatus[], AppError>>;
   /** Returns the cached statuses without polling any node. */
-  readonly known: () => Promise<Result<readonly Seen[], AppError>>;
+  readonly known: () => Promise<Result<readonly CachedNodeStatus[], AppError>>;
   /** Marks a node as being changed or just changed, so that it is polled again soon. */
   readonly stir: (address: string) => void;
   /** Returns the latest warning that cctl would have printed on a terminal. */
@@ -34,7 +34,7 @@ export interface Fleet {
 }
 
 interface CacheEntry {
-  look?: Look;
+  look?: NodePollResult;
   looks: number;
   isAsked: boolean;
   isStirred: boolean;
@@ -44,7 +44,10 @@ interface CacheEntry {
  * Creates the status cache for the named nodes. With no names, it covers all nodes in the cctl store, including those
  * added later.
  */
-export async function openFleet(context: Context, names: readonly string[]): Promise<Result<Fleet, AppError>> {
+export async function createNodeStatusCache(
+  context: CctlContext,
+  names: readonly string[],
+): Promise<Result<NodeStatusCache, AppError>> {
   const { clock, store } = context;
   const chosen = await fingerprintsOf(context, names);
   if (!chosen.ok) return chosen;
@@ -53,7 +56,9 @@ export async function openFleet(context: Context, names: readonly string[]): Pro
   const members = async (): Promise<Result<readonly PinnedNode[], AppError>> => {
     const known = await store.nodes();
     if (!known.ok) return known;
-    return ok(eachOnce(known.value).filter(({ fingerprint }) => names.length === 0 || chosen.value.has(fingerprint)));
+    return ok(
+      listCurrentPins(known.value).filter(({ fingerprint }) => names.length === 0 || chosen.value.has(fingerprint)),
+    );
   };
   const entryOf = (address: string): CacheEntry => {
     const entry = entries.get(address) ?? { looks: 0, isAsked: false, isStirred: false };
@@ -61,27 +66,27 @@ export async function openFleet(context: Context, names: readonly string[]): Pro
     return entry;
   };
   // Use both clocks, because the monotonic one stops while a laptop sleeps.
-  const ageOf = (look: Look | undefined): number =>
+  const ageOf = (look: NodePollResult | undefined): number =>
     look === undefined ? Infinity : Math.max(clock.monotonicMs() - look.monotonicMs, clock.nowMs() - look.atMs);
-  const toCachedNode = ({ address, name = address }: PinnedNode): Seen => {
+  const toCachedNode = ({ address, name = address }: PinnedNode): CachedNodeStatus => {
     const { look, looks } = entryOf(address);
     const ageMs = ageOf(look);
     return { address, name, looks, look, ageMs, isStale: ageMs > STALE_MS };
   };
   const pollIfDue = async (address: string, isUrgent: boolean): Promise<void> => {
     const entry = entryOf(address);
-    const isBusy = entry.look?.watched !== undefined && !isOver(entry.look.watched.operation.phase);
+    const isBusy = entry.look?.watched !== undefined && !isOperationFinished(entry.look.watched.operation.phase);
     const pace = isUrgent || entry.isStirred ? "urgent" : isBusy ? "busy" : "atRest";
-    if (entry.isAsked || ageOf(entry.look) < LOOK_EVERY_MS[pace]) return;
+    if (entry.isAsked || ageOf(entry.look) < UI_POLL_INTERVALS_MS[pace]) return;
     entry.isAsked = true;
     entry.isStirred = false;
-    entry.look = await lookAt(context, address, entry.look, (text) => (warning = text));
+    entry.look = await pollNode(context, address, entry.look, (text) => (warning = text));
     entry.looks += 1;
     entry.isAsked = false;
   };
   const first = await members();
   if (!first.ok) return first;
-  if (first.value.length === 0) return err(NONE_KNOWN);
+  if (first.value.length === 0) return err(NO_KNOWN_NODES_ERROR);
   return ok({
     async glance(isUrgent) {
       const all = await members();
@@ -98,11 +103,11 @@ export async function openFleet(context: Context, names: readonly string[]): Pro
   });
 }
 
-async function fingerprintsOf(context: Context, names: readonly string[]): Promise<Result<Set<string>, AppError>> {
+async function fingerprintsOf(context: CctlContext, names: readonly string[]): Promise<Result<Set<string>, AppError>> {
   const fingerprints = new Set<string>();
   for (const name of names) {
     // Creating a client rejects a bad name with the same error as every other command.
-    const client = await clientFor(unattended(context), name);
+    const client = await createNodeClient(createSilentContext(context), name);
     if (!client.ok) return client;
     const target = await context.store.resolve(name);
     if (target.ok && target.value.pinned !== undefined) fingerprints.add(target.value.pinned.fingerprint);

@@ -7,25 +7,31 @@ import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { request } from "node:http";
 import { join } from "node:path";
 import type { StoryNode } from "../../test/stories/story-node.ts";
-import { type Session, type Site, type Ui, openSite, sessionOf } from "../../test/support/ui.ts";
+import {
+  type UiTestSession,
+  type UiTestSite,
+  type RunningUi,
+  createUiTestSite,
+  openUiSession,
+} from "../../test/support/ui.ts";
 import { until } from "../../sandbox/until.ts";
-import { KEY_HEADER } from "./model.ts";
+import { UI_SESSION_KEY_HEADER } from "./model.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(60_000);
 
-let site: Site;
+let site: UiTestSite;
 let node: StoryNode;
 let other: StoryNode;
-let ui: Ui;
-let session: Session;
+let ui: RunningUi;
+let session: UiTestSession;
 
 beforeAll(async () => {
-  site = await openSite();
+  site = await createUiTestSite();
   node = await site.addNode("n1");
   other = await site.addNode("n2");
   ui = await site.ui(["n1", "--no-open"]);
-  session = await sessionOf(ui);
+  session = await openUiSession(ui);
 });
 afterAll(() => site.close());
 
@@ -82,14 +88,16 @@ test("a token works once and sets an HttpOnly, SameSite=Strict cookie, and the f
 });
 
 test("a session needs both the cookie, which every local port receives, and the key", async () => {
-  const { origin, cookie, [KEY_HEADER]: key } = session.headers;
+  const { origin, cookie, [UI_SESSION_KEY_HEADER]: key } = session.headers;
   expect(await overviewWith({ origin, cookie })).toBe(401);
-  expect(await overviewWith({ origin, cookie, [KEY_HEADER]: cookie.split("=")[1] ?? "" })).toBe(401);
-  expect(await overviewWith({ origin, [KEY_HEADER]: key })).toBe(401);
+  expect(await overviewWith({ origin, cookie, [UI_SESSION_KEY_HEADER]: cookie.split("=")[1] ?? "" })).toBe(401);
+  expect(await overviewWith({ origin, [UI_SESSION_KEY_HEADER]: key })).toBe(401);
   expect(await statusOf("POST", "/feed", { origin, cookie })).toBe(401);
-  const second = await sessionOf(await site.ui());
+  const second = await openUiSession(await site.ui());
   expect(await overviewWith({ ...second.headers, origin })).toBe(401);
-  expect(await overviewWith({ origin, cookie: `${second.headers.cookie}; ${cookie}`, [KEY_HEADER]: key })).toBe(200);
+  expect(
+    await overviewWith({ origin, cookie: `${second.headers.cookie}; ${cookie}`, [UI_SESSION_KEY_HEADER]: key }),
+  ).toBe(200);
 });
 
 test("refuses any request with another Host header, even for the page", async () => {

@@ -6,11 +6,11 @@ import { timingSafeEqual } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import type { Random } from "../../lib/core/ports.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { KEY_HEADER } from "./model.ts";
+import { UI_SESSION_KEY_HEADER } from "./model.ts";
 
-export const LOOPBACK = "127.0.0.1";
+export const UI_LOOPBACK_ADDRESS = "127.0.0.1";
 
-export const guardHeaders = {
+export const uiSecurityHeaders = {
   "content-security-policy":
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
   "cross-origin-opener-policy": "same-origin",
@@ -20,7 +20,7 @@ export const guardHeaders = {
   "cache-control": "no-store",
 } as const;
 
-export interface Guards {
+export interface UiAccessGuards {
   readonly origin: string;
   /**
    * Returns the login link with the current token. The token is in the URL fragment, which a browser never sends to a
@@ -42,9 +42,9 @@ const secretsMatch = (presented: string, secret: string): boolean =>
  * servers may learn it. A session therefore also needs a key, which the page keeps in storage that is scoped to its
  * origin, including the port.
  */
-export function createGuards(port: number, random: Random): Guards {
+export function createUiAccessGuards(port: number, random: Random): UiAccessGuards {
   const secret = (): string => Buffer.from(random.bytes(32)).toString("base64url");
-  const { origin, host } = new URL(`http://${LOOPBACK}:${port}`);
+  const { origin, host } = new URL(`http://${UI_LOOPBACK_ADDRESS}:${port}`);
   const cookie = `cctl-ui-${port}=${secret()}`;
   const key = secret();
   let token = secret();
@@ -60,6 +60,6 @@ export function createGuards(port: number, random: Random): Guards {
     },
     hasSession: (headers) =>
       (headers.cookie ?? "").split(";").some((each) => secretsMatch(each.trim(), cookie)) &&
-      secretsMatch(String(headers[KEY_HEADER]), key),
+      secretsMatch(String(headers[UI_SESSION_KEY_HEADER]), key),
   };
 }

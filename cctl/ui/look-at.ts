@@ -1,15 +1,15 @@
 /** Polls one node for its status and its current or most recent operation. */
-import { readWaiting } from "../../apply/confirmation.ts";
+import { parseAwaitingConfirmation } from "../../apply/confirmation.ts";
 import type { OperationAnswer, TimeAnswer } from "../../api/wire.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
-import { type Operation, isOver } from "../../state/model.ts";
-import { type Client, clientFor } from "../client/client.ts";
-import type { Context } from "../cli/context.ts";
-import { describe } from "../client/follow.ts";
-import { survey } from "../client/survey.ts";
-import { unattended } from "./unattended.ts";
-import type { Look, Watched } from "./views/look.ts";
+import { type Operation, isOperationFinished } from "../../state/model.ts";
+import { type NodeClient, createNodeClient } from "../client/client.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { formatOperationProgress } from "../client/follow.ts";
+import { queryNodeStatuses } from "../client/survey.ts";
+import { createSilentContext } from "./unattended.ts";
+import type { NodePollResult, ObservedOperation } from "./views/look.ts";
 
 /** A node that takes longer than this counts as unreachable. */
 const POLL_TIMEOUT_MS = 30_000;
@@ -20,23 +20,23 @@ const FINISHED_OPERATION_RETENTION_MS = 600_000;
  * Polls a node and never rejects. `onWarning` receives the warning that cctl would have printed on a terminal, or
  * undefined if there is none.
  */
-export async function lookAt(
-  context: Context,
+export async function pollNode(
+  context: CctlContext,
   address: string,
-  previous: Look | undefined,
+  previous: NodePollResult | undefined,
   onWarning: (text: string | undefined) => void,
-): Promise<Look> {
+): Promise<NodePollResult> {
   const now = () => ({ atMs: context.clock.nowMs(), monotonicMs: context.clock.monotonicMs() });
   try {
     let warning: string | undefined;
     const options = { names: [address], withinMs: POLL_TIMEOUT_MS, onWarning: (text: string) => (warning = text) };
-    const results = await survey(unattended(context), options);
+    const results = await queryNodeStatuses(createSilentContext(context), options);
     onWarning(warning);
     const status = results.ok ? (results.value[0]?.status ?? fail("store", "it is not known any more")) : results;
     if (!status.ok) return { status, watched: previous?.watched, ...now() };
     const { node } = status.value;
     const last = previous?.watched;
-    const isUnfinished = last !== undefined && !isOver(last.operation.phase);
+    const isUnfinished = last !== undefined && !isOperationFinished(last.operation.phase);
     const id = node.operation?.id ?? (isUnfinished ? last.operation.id : undefined);
     const read = id === undefined ? undefined : await readOperation(context, address, id);
     const isKept =
@@ -48,14 +48,18 @@ export async function lookAt(
   }
 }
 
-async function readOperation(context: Context, address: string, id: string): Promise<Watched | undefined> {
-  const client = await clientFor(unattended(context, AbortSignal.timeout(POLL_TIMEOUT_MS)), address);
+async function readOperation(
+  context: CctlContext,
+  address: string,
+  id: string,
+): Promise<ObservedOperation | undefined> {
+  const client = await createNodeClient(createSilentContext(context, AbortSignal.timeout(POLL_TIMEOUT_MS)), address);
   if (!client.ok) return undefined;
   const response = await client.value.get(`/v1/operations/${encodeURIComponent(id)}`);
   if (!response.ok) return undefined;
   const operation = response.value.json as OperationAnswer;
   const confirmation = operation.confirmation ?? (await confirmationFromOlderNode(context, client.value, operation));
-  return { operation, doing: describe(operation), atMs: context.clock.nowMs(), confirmation };
+  return { operation, doing: formatOperationProgress(operation), atMs: context.clock.nowMs(), confirmation };
 }
 
 /**
@@ -63,11 +67,11 @@ async function readOperation(context: Context, address: string, id: string): Pro
  * clock may differ from this machine's.
  */
 async function confirmationFromOlderNode(
-  context: Context,
-  client: Client,
+  context: CctlContext,
+  client: NodeClient,
   { phase, message = "" }: Operation,
-): Promise<Watched["confirmation"]> {
-  const waiting = phase === "awaiting-confirmation" ? readWaiting(message) : undefined;
+): Promise<ObservedOperation["confirmation"]> {
+  const waiting = phase === "awaiting-confirmation" ? parseAwaitingConfirmation(message) : undefined;
   if (waiting === undefined) return undefined;
   const time = await client.get("/v1/time");
   const nowMs = time.ok ? Date.parse((time.value.json as TimeAnswer).now) : context.clock.nowMs();

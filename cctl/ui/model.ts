@@ -3,30 +3,30 @@
  * reaches it as plain text.
  */
 
-export type Tone = "good" | "warn" | "bad" | "quiet" | "strong" | "code";
+export type TextTone = "good" | "warn" | "bad" | "quiet" | "strong" | "code";
 
-export interface Span {
+export interface StyledSpan {
   readonly text: string;
-  readonly tone?: Tone;
+  readonly tone?: TextTone;
 }
 
-export type Line = readonly Span[];
+export type StyledLine = readonly StyledSpan[];
 
 /** A status label that is clear from its text alone. The tone adds an icon and a color. */
-export interface Standing {
+export interface StatusBadge {
   readonly word: string;
   readonly tone: "good" | "warn" | "bad" | "quiet";
 }
 
-export interface Fault {
+export interface FaultWithHint {
   readonly subject: string;
-  readonly what: Line;
-  readonly cure: Line;
+  readonly what: StyledLine;
+  readonly cure: StyledLine;
   /** The node's tab that shows more detail. */
-  readonly tab?: Tab;
+  readonly tab?: NodeTabName;
 }
 
-export interface Running {
+export interface RunningOperationInfo {
   readonly id: string;
   readonly text: string;
   /** The time until the node rolls the change back. */
@@ -35,20 +35,20 @@ export interface Running {
   readonly canTakeBack: boolean;
 }
 
-export interface NodeRow {
+export interface OverviewNodeRow {
   /** The address by which the page identifies the node in its calls. */
   readonly address: string;
   readonly name: string;
-  readonly state: Standing;
+  readonly state: StatusBadge;
   /** Counts the completed polls of the node, whether they succeeded or failed. */
   readonly looks: number;
   readonly canChange: boolean;
-  readonly faults: readonly Fault[];
-  readonly running?: Running;
+  readonly faults: readonly FaultWithHint[];
+  readonly running?: RunningOperationInfo;
   /** Absent until the node has responded. */
   readonly facts?: {
     readonly is: string;
-    readonly config: Standing;
+    readonly config: StatusBadge;
     readonly release: string;
     readonly update?: string;
     readonly kubernetes: string;
@@ -58,29 +58,29 @@ export interface NodeRow {
   };
 }
 
-export interface Overview {
-  readonly verdict: Standing;
-  readonly nodes: readonly NodeRow[];
+export interface UiOverview {
+  readonly verdict: StatusBadge;
+  readonly nodes: readonly OverviewNodeRow[];
   /** Faults that belong to no single node, such as those of a cluster or the client certificate. */
-  readonly faults: readonly Fault[];
+  readonly faults: readonly FaultWithHint[];
   readonly role: string;
   readonly version: string;
 }
 
-export const VIEWS = ["status", "storage", "disks", "network", "configuration", "operations"] as const;
-export type View = (typeof VIEWS)[number];
-export type Tab = Exclude<View, "disks"> | "logs" | "events" | "apply";
+export const NODE_VIEW_NAMES = ["status", "storage", "disks", "network", "configuration", "operations"] as const;
+export type NodeViewName = (typeof NODE_VIEW_NAMES)[number];
+export type NodeTabName = Exclude<NodeViewName, "disks"> | "logs" | "events" | "apply";
 
-export type Fact = readonly [label: string, lines: readonly Line[]];
+export type LabeledLines = readonly [label: string, lines: readonly StyledLine[]];
 
-export type Section = { readonly title: string } & (
-  | { readonly facts: readonly Fact[] }
-  | { readonly head: readonly string[]; readonly rows: readonly (readonly Line[])[] }
-  | { readonly listing: readonly Line[] }
-  | { readonly note: Line }
+export type PageSection = { readonly title: string } & (
+  | { readonly facts: readonly LabeledLines[] }
+  | { readonly head: readonly string[]; readonly rows: readonly (readonly StyledLine[])[] }
+  | { readonly listing: readonly StyledLine[] }
+  | { readonly note: StyledLine }
 );
 
-export interface PlacedFinding {
+export interface FindingWithSourceLine {
   readonly severity: "error" | "warning";
   readonly text: string;
   readonly line?: number;
@@ -88,35 +88,35 @@ export interface PlacedFinding {
   readonly source?: string;
 }
 
-export interface Plan {
-  readonly findings: readonly PlacedFinding[];
-  readonly listing: readonly Line[];
+export interface UiApplyPlan {
+  readonly findings: readonly FindingWithSourceLine[];
+  readonly listing: readonly StyledLine[];
   /** The reason why the plan cannot be applied as it is. */
   readonly obstacle?: string;
   /** The plan's ID. Absent if there is nothing to apply. */
   readonly id?: string;
 }
 
-export interface Applied {
+export interface UiApplyResult {
   readonly said: string;
   /** The operation's ID, if the change awaits confirmation. */
   readonly waits?: string;
 }
 
-export interface FeedLine {
+export interface LogFeedLine {
   readonly at: string;
   readonly source: string;
   readonly level: string;
   readonly text: string;
-  readonly tone?: Tone;
+  readonly tone?: TextTone;
 }
 
-export interface Problem {
+export interface UiErrorBody {
   readonly problem: string;
 }
 
 /** The HTTP header that carries the session key, which a request needs in addition to the cookie. */
-export const KEY_HEADER = "x-cctl-key";
+export const UI_SESSION_KEY_HEADER = "x-cctl-key";
 
 type NodeRequest<More = unknown> = { readonly node: string } & More;
 
@@ -124,16 +124,16 @@ type NodeRequest<More = unknown> = { readonly node: string } & More;
  * All calls that the page can make, each sent as `POST /call/NAME`. `typed` is the node's name as the user typed it to
  * confirm.
  */
-export interface Calls {
-  overview: { asks: { readonly isUrgent: boolean }; gets: Overview };
-  view: { asks: NodeRequest<{ readonly view: View }>; gets: readonly Section[] };
+export interface UiCalls {
+  overview: { asks: { readonly isUrgent: boolean }; gets: UiOverview };
+  view: { asks: NodeRequest<{ readonly view: NodeViewName }>; gets: readonly PageSection[] };
   units: { asks: NodeRequest; gets: readonly string[] };
   document: { asks: NodeRequest<{ readonly which: "running" | "previous" }>; gets: string };
   plan: {
     asks: NodeRequest<{ readonly document: string; readonly confirmWithin: string; readonly ownsPatch: boolean }>;
-    gets: Plan;
+    gets: UiApplyPlan;
   };
-  apply: { asks: NodeRequest<{ readonly plan: string; readonly typed: string }>; gets: Applied };
+  apply: { asks: NodeRequest<{ readonly plan: string; readonly typed: string }>; gets: UiApplyResult };
   keep: { asks: NodeRequest<{ readonly operation: string; readonly typed: string }>; gets: string };
   undo: { asks: NodeRequest<{ readonly operation: string }>; gets: string };
 }
@@ -142,4 +142,4 @@ export interface Calls {
  * The body of `POST /feed`, which responds with one `LogFeedLine` or `UiErrorBody` per line. An empty `unit` selects
  * all units.
  */
-export type FeedWish = NodeRequest<{ readonly of: "logs" | "events"; readonly unit: string }>;
+export type LogFeedRequest = NodeRequest<{ readonly of: "logs" | "events"; readonly unit: string }>;

@@ -9,31 +9,34 @@ import type { AddressInfo } from "node:net";
 import { resolve } from "node:path";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import type { Arguments } from "../cli/arguments.ts";
-import { type Context, exitStatus } from "../cli/context.ts";
-import { openDesk } from "./calls.ts";
-import { type Served, exchange, send } from "./exchange.ts";
-import { openFleet } from "./fleet.ts";
-import { LOOPBACK, createGuards } from "./guards.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { type CctlContext, exitStatus } from "../cli/context.ts";
+import { createUiBackend } from "./calls.ts";
+import { type UiServerContext, handleUiRequest, sendJsonResponse } from "./exchange.ts";
+import { createNodeStatusCache } from "./fleet.ts";
+import { UI_LOOPBACK_ADDRESS, createUiAccessGuards } from "./guards.ts";
 
-export async function serveUi(context: Context, { positionals, flags }: Arguments): Promise<Result<number, AppError>> {
+export async function serveUi(
+  context: CctlContext,
+  { positionals, flags }: ParsedArguments,
+): Promise<Result<number, AppError>> {
   const { io, files } = context;
   const portFlag = flags.get("port");
   if (portFlag !== undefined && !(/^[1-9]\d*$/.test(portFlag) && Number(portFlag) <= 65_535))
     return fail("usage", `'${portFlag}' is no port: wanted a number from 1 to 65535`);
-  const fleet = await openFleet(context, positionals);
+  const fleet = await createNodeStatusCache(context, positionals);
   if (!fleet.ok) return fleet;
   const server = createServer();
   const port = await listen(server, Number(portFlag ?? 0));
   if (!port.ok) return port;
-  const guards = createGuards(port.value, context.random);
+  const guards = createUiAccessGuards(port.value, context.random);
   const file = resolve(context.store.dir, `ui-${port.value}.html`);
   const writeLink = () => files.write(file, linkPage(guards.link()), { mode: 0o600 });
-  const serverContext: Served = { guards, desk: openDesk(context, fleet.value), onAdmitted: writeLink };
+  const serverContext: UiServerContext = { guards, desk: createUiBackend(context, fleet.value), onAdmitted: writeLink };
   server.on("request", (request, response) => {
-    exchange(serverContext, request, response).catch((thrown: unknown) => {
+    handleUiRequest(serverContext, request, response).catch((thrown: unknown) => {
       if (response.headersSent) response.destroy();
-      else send(response, 500, { problem: `the answer is not understood: ${String(thrown)}` });
+      else sendJsonResponse(response, 500, { problem: `the answer is not understood: ${String(thrown)}` });
     });
   });
   try {
@@ -54,9 +57,13 @@ function listen(server: Server, port: number): Promise<Result<number, AppError>>
   return new Promise((settle) => {
     server.once("error", ({ code }: NodeJS.ErrnoException) => {
       const reason = code === "EADDRINUSE" ? "is in use" : `can't be listened on (${code})`;
-      settle(fail("listen", `port ${port} of ${LOOPBACK} ${reason}`, { hint: "without --port a free one is taken" }));
+      settle(
+        fail("listen", `port ${port} of ${UI_LOOPBACK_ADDRESS} ${reason}`, {
+          hint: "without --port a free one is taken",
+        }),
+      );
     });
-    server.listen(port, LOOPBACK, () => settle(ok((server.address() as AddressInfo).port)));
+    server.listen(port, UI_LOOPBACK_ADDRESS, () => settle(ok((server.address() as AddressInfo).port)));
   });
 }
 
@@ -67,7 +74,7 @@ const linkPage = (link: string): string =>
  * Opens the link file in a browser. The link itself is never passed, because every local user can see a program's
  * arguments.
  */
-function openInBrowser({ io }: Context, file: string): void {
+function openInBrowser({ io }: CctlContext, file: string): void {
   const program = process.platform === "darwin" ? "open" : "xdg-open";
   const warn = (): void => io.err(`cctl: ${program} has started no browser; open that file in one\n`);
   spawn(program, [file], { env: { ...io.env }, stdio: "ignore", detached: true })

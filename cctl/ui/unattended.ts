@@ -1,10 +1,10 @@
-import type { Context } from "../cli/context.ts";
+import type { CctlContext } from "../cli/context.ts";
 
 /**
  * Returns a context for calls made on behalf of the page. It prints nothing, never prompts, and is also aborted by
  * `abortSignal`.
  */
-export function unattended(context: Context, abortSignal?: AbortSignal): Context {
+export function createSilentContext(context: CctlContext, abortSignal?: AbortSignal): CctlContext {
   const { ask: _, ...io } = context.io;
   const signal = abortSignal === undefined ? io.signal : AbortSignal.any([io.signal, abortSignal]);
   return { ...context, output: "text", io: { ...io, signal, out: () => {}, err: () => {} } };

@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { runCctl } from "../../test/support/run-cctl.ts";
-import { enrollScripted, operation } from "../../test/support/scripted-apply.ts";
-import type { Received, Scripted, ScriptedNode } from "../../test/support/scripted-node.ts";
+import { enrollScriptedNode, sampleApplyOperation } from "../../test/support/scripted-apply.ts";
+import type { ReceivedRequest, ScriptedResponse, ScriptedNode } from "../../test/support/scripted-node.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -13,8 +13,8 @@ setDefaultTimeout(120_000);
 const from = { version: "1.0.0", digest: "a".repeat(64), k0sVersion: "v1.36.3+k0s.2" };
 const to = { ...from, version: "1.1.0", digest: "b".repeat(64) };
 const FOLLOW = "/v1/operations/op1?follow=true";
-const LOST: Scripted = { body: "", breaksOff: true };
-const BOOTING: Scripted = { status: 503, body: { error: "the database is not open yet", reason: "state" } };
+const LOST: ScriptedResponse = { body: "", breaksOff: true };
+const BOOTING: ScriptedResponse = { status: 503, body: { error: "the database is not open yet", reason: "state" } };
 
 let node: ScriptedNode | undefined;
 let directory = "";
@@ -27,12 +27,12 @@ afterEach(() => {
  * Runs an upgrade against a scripted node. `overrides` lists responses by path; each is used once before the default,
  * successful ones.
  */
-async function runUpgrade(overrides: Record<string, Scripted[]>, signal = new AbortController().signal) {
+async function runUpgrade(overrides: Record<string, ScriptedResponse[]>, signal = new AbortController().signal) {
   directory = mkdtempSync(join(tmpdir(), "corium-away-"));
   writeFileSync(join(directory, "new.raucb"), "x".repeat(200_000));
   let isApplied = false;
-  const defaultResponse = ({ path }: Received): unknown => {
-    const tried = operation("succeeded", { kind: "upgrade" });
+  const defaultResponse = ({ path }: ReceivedRequest): unknown => {
+    const tried = sampleApplyOperation("succeeded", { kind: "upgrade" });
     if (path === "/v1/node") return { hostname: "node1", role: "single" };
     if (path === "/v1/upgrade") return { running: isApplied ? to : from, target: to, failed: [], snapshots: [] };
     if (path === "/v1/upgrade/offer") return { missing: [] };
@@ -41,7 +41,7 @@ async function runUpgrade(overrides: Record<string, Scripted[]>, signal = new Ab
     const plan = { from, to, k0s: "same", effects: [], oneWay: [] };
     return path === "/v1/upgrade/apply" ? { plan, operation: "op1" } : { plan };
   };
-  const enrolled = await enrollScripted((request) => {
+  const enrolled = await enrollScriptedNode((request) => {
     isApplied ||= request.path === "/v1/upgrade/apply";
     return overrides[request.path]?.shift() ?? { body: defaultResponse(request) };
   });

@@ -1,19 +1,22 @@
 /** Handles the single backup that is made before an upgrade to another minor version of k0s. */
-import { recipientsOf } from "../../lib/archive/age.ts";
+import { deriveAgeRecipients } from "../../lib/archive/age.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { ownBackupKey } from "../cli/backup-key.ts";
-import type { Context } from "../cli/context.ts";
-import { readUpgrade, say } from "./check.ts";
-import type { Planned, Wish } from "./model.ts";
+import { readOrCreateBackupKey } from "../cli/backup-key.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { fetchUpgradeStatus, printNodeMessage } from "./check.ts";
+import type { PlannedUpgradeNode, UpgradeCommandOptions } from "./model.ts";
 
 /**
  * Returns the upgrade options for the node that makes the backup, which is encrypted to the operator's key as with
  * `cctl backup`.
  */
-export async function withBackup(context: Context, options: Wish): Promise<Result<Wish, AppError>> {
-  const key = await ownBackupKey(context);
-  const recipients = key.ok ? await recipientsOf(key.value) : key;
+export async function withPreUpgradeBackup(
+  context: CctlContext,
+  options: UpgradeCommandOptions,
+): Promise<Result<UpgradeCommandOptions, AppError>> {
+  const key = await readOrCreateBackupKey(context);
+  const recipients = key.ok ? await deriveAgeRecipients(key.value) : key;
   return recipients.ok
     ? ok({ ...options, trial: { ...options.trial, backupRecipients: recipients.value } })
     : recipients;
@@ -23,7 +26,10 @@ export async function withBackup(context: Context, options: Wish): Promise<Resul
  * Returns the upgrade options for a node that must not make a backup. `skipBackup` is sent only if the node would make
  * one, because an older node refuses fields that it does not know.
  */
-export function withoutBackup(options: Wish, { plan }: Planned): Wish {
+export function withoutPreUpgradeBackup(
+  options: UpgradeCommandOptions,
+  { plan }: PlannedUpgradeNode,
+): UpgradeCommandOptions {
   const { skipBackup: _asked, ...trial } = options.trial;
   return { ...options, trial: plan.backupFolder === undefined ? trial : { ...trial, skipBackup: true } };
 }
@@ -32,12 +38,15 @@ export function withoutBackup(options: Wish, { plan }: Planned): Wish {
  * Prints how to fetch the node's new backup, even after a failed trial boot. If the node is unreachable, its status
  * shows the backup later.
  */
-export async function tellOfBackup(context: Context, { client, status: before }: Planned): Promise<void> {
-  const status = await readUpgrade(client);
+export async function reportPreUpgradeBackup(
+  context: CctlContext,
+  { client, status: before }: PlannedUpgradeNode,
+): Promise<void> {
+  const status = await fetchUpgradeStatus(client);
   const backup = status.ok ? status.value.backup : undefined;
   if (backup === undefined || backup.path === before.backup?.path) return;
   const name = backup.path.split("/").at(-1);
-  say(
+  printNodeMessage(
     context,
     client,
     `has a backup of ${backup.version}; keep it elsewhere: cctl backup fetch ${client.name} ${name}`,

@@ -3,18 +3,18 @@
  */
 import type { UpgradeClusterAnswer } from "../../api/upgrade-cluster.ts";
 import type { DrainAnswer, NodeAnswer } from "../../api/wire.ts";
-import { heldBy } from "../../k0s/cluster/lease.ts";
+import { failWithLeaseHeld } from "../../k0s/cluster/lease.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import type { ApiAnswer, Client } from "../client/client.ts";
-import type { Context } from "../cli/context.ts";
-import { lostForMs, progress, retryEveryMs } from "../client/follow.ts";
-import { type Controller, checkMembers } from "../cluster/controllers.ts";
-import { readUpgrade, say } from "./check.ts";
-import type { Named, Wish } from "./model.ts";
-import { isClustered, isController, isWorker, nodeNameOf } from "./plan.ts";
-import { patienceMs, watchOperation } from "./watch.ts";
+import type { ApiResponse, NodeClient } from "../client/client.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { reconnectTimeoutMs, createProgressLine, reconnectIntervalMs } from "../client/follow.ts";
+import { type ListedController, checkAllControllersListed } from "../cluster/controllers.ts";
+import { fetchUpgradeStatus, printNodeMessage } from "./check.ts";
+import type { UpgradeNode, UpgradeCommandOptions } from "./model.ts";
+import { isClusteredNode, isControllerNode, isWorkerNode, kubernetesNodeNameOf } from "./plan.ts";
+import { trialBootTimeoutMs, followUpgradeOperation } from "./watch.ts";
 
 /** How long a cluster may take to recover after one of its controllers was down. */
 const RECOVERY_TIMEOUT_MS = 5 * 60_000;
@@ -23,13 +23,13 @@ const PREPARE_SECONDS = 30 * 60;
 /** Error codes that may clear up soon, and are therefore retried. */
 const TRANSIENT_ERROR_CODES = ["unreachable", "busy", "kubernetes", "etcd", "members-silent", "address-unheld"];
 
-export interface Cluster {
-  readonly context: Context;
-  readonly wish: Wish;
+export interface UpgradeCluster {
+  readonly context: CctlContext;
+  readonly wish: UpgradeCommandOptions;
   /** The controllers named on the command line, either for upgrade or with `--via`. There is at least one. */
-  readonly controllers: readonly Named[];
+  readonly controllers: readonly UpgradeNode[];
   /** The nodes to upgrade that belong to this cluster. */
-  readonly members: readonly Named[];
+  readonly members: readonly UpgradeNode[];
   /**
    * The run ID. It is the same when the same operator repeats the command, so an interrupted run gets its Lease back.
    */
@@ -42,20 +42,20 @@ export interface Cluster {
  * Finds the nodes' cluster, or returns undefined if there is none to coordinate with. Refuses nodes from several
  * clusters, and a cluster that someone else is upgrading.
  */
-export async function findCluster(
-  context: Context,
-  options: Wish,
-  { nodes, via }: { readonly nodes: readonly Named[]; readonly via: readonly Named[] },
-): Promise<Result<Cluster | undefined, AppError>> {
-  const nonController = via.find((one) => !isController(one));
+export async function findUpgradeCluster(
+  context: CctlContext,
+  options: UpgradeCommandOptions,
+  { nodes, via }: { readonly nodes: readonly UpgradeNode[]; readonly via: readonly UpgradeNode[] },
+): Promise<Result<UpgradeCluster | undefined, AppError>> {
+  const nonController = via.find((one) => !isControllerNode(one));
   if (nonController !== undefined)
     return fail("not-a-controller", `--via ${nonController.client.label} is no controller of a cluster`);
-  const members = nodes.filter(isClustered);
+  const members = nodes.filter(isClusteredNode);
   const others = via.filter(({ client }) => !nodes.some((one) => one.client.label === client.label));
-  const controllers = [...others, ...members.filter(isController)];
+  const controllers = [...others, ...members.filter(isControllerNode)];
   if (options.isClusterIgnored || members.length === 0 || controllers.length === 0) return ok(undefined);
 
-  const reports: Controller[] = [];
+  const reports: ListedController[] = [];
   let first: UpgradeClusterAnswer | undefined;
   let firstError: AppError | undefined;
   for (const { client, node } of controllers) {
@@ -75,30 +75,32 @@ export async function findCluster(
       hint: "name one that works with --via; --ignore-cluster goes on without the Lease, a drain and a look at etcd",
     });
   }
-  const membership = checkMembers(reports);
+  const membership = checkAllControllersListed(reports);
   if (!membership.ok && membership.error.code !== "not-all") return membership;
   const { nodes: known, lease } = first;
-  const foreign = members.find((one) => isWorker(one) && !known.some(({ name }) => name === nodeNameOf(one)));
+  const foreign = members.find(
+    (one) => isWorkerNode(one) && !known.some(({ name }) => name === kubernetesNodeNameOf(one)),
+  );
   if (foreign !== undefined) {
     return fail("other-cluster", `${foreign.client.label} is no node of the cluster of ${reports[0]?.label}`);
   }
   const labels = nodes.map(({ client }) => client.label).toSorted();
   const run = sha256Of(JSON.stringify([nodes[0]?.client.own, labels])).slice(0, 8);
   if (lease !== undefined && !lease.holder.endsWith(run)) {
-    return heldBy({ holder: lease.holder, untilMs: Date.parse(lease.until) });
+    return failWithLeaseHeld({ holder: lease.holder, untilMs: Date.parse(lease.until) });
   }
   return ok({ context, wish: options, controllers, members, run, first });
 }
 
 /** Tries each controller in turn, and all of them again while the cluster may still be recovering. */
 async function callAnyController<T>(
-  { context, controllers }: Cluster,
-  call: (client: Client) => Promise<Result<T, AppError>>,
+  { context, controllers }: UpgradeCluster,
+  call: (client: NodeClient) => Promise<Result<T, AppError>>,
   retryForMs = RECOVERY_TIMEOUT_MS,
 ): Promise<Result<T, AppError>> {
   const { clock, io } = context;
   const untilMs = clock.monotonicMs() + retryForMs;
-  const show = progress(context);
+  const show = createProgressLine(context);
   let last: Result<T, AppError> = fail("no-answer", "no controller is named");
   try {
     for (;;) {
@@ -110,7 +112,7 @@ async function callAnyController<T>(
         if (last.error.code === "members-silent") break;
       }
       if (clock.monotonicMs() >= untilMs) return last;
-      await clock.sleep(retryEveryMs, io.signal);
+      await clock.sleep(reconnectIntervalMs, io.signal);
     }
   } finally {
     show(undefined);
@@ -118,13 +120,16 @@ async function callAnyController<T>(
 }
 
 const post = (
-  cluster: Cluster,
+  cluster: UpgradeCluster,
   path: string,
   body: object,
   retryForMs?: number,
-): Promise<Result<ApiAnswer, AppError>> => callAnyController(cluster, (client) => client.post(path, body), retryForMs);
+): Promise<Result<ApiResponse, AppError>> =>
+  callAnyController(cluster, (client) => client.post(path, body), retryForMs);
 
-export async function readCluster(cluster: Cluster): Promise<Result<UpgradeClusterAnswer, AppError>> {
+export async function fetchUpgradeClusterState(
+  cluster: UpgradeCluster,
+): Promise<Result<UpgradeClusterAnswer, AppError>> {
   const response = await callAnyController(cluster, (client) => client.get("/v1/upgrade/cluster"));
   return response.ok ? ok(response.value.json as UpgradeClusterAnswer) : response;
 }
@@ -133,31 +138,38 @@ export async function readCluster(cluster: Cluster): Promise<Result<UpgradeClust
  * Takes or renews the upgrade Lease for the longest time that one node can need, because nobody could renew it while
  * the only controller reboots.
  */
-export const holdLease = (cluster: Cluster): Promise<Result<unknown, AppError>> =>
-  post(cluster, "/v1/upgrade/lease", { run: cluster.run, seconds: PREPARE_SECONDS + patienceMs(cluster.wish) / 1000 });
+export const acquireUpgradeLease = (cluster: UpgradeCluster): Promise<Result<unknown, AppError>> =>
+  post(cluster, "/v1/upgrade/lease", {
+    run: cluster.run,
+    seconds: PREPARE_SECONDS + trialBootTimeoutMs(cluster.wish) / 1000,
+  });
 
 /**
  * Checks that the cluster can do without this controller. `retryForMs` is how long to wait for the other controllers.
  */
-export const checkSpared = (cluster: Cluster, one: Named, retryForMs?: number): Promise<Result<unknown, AppError>> =>
+export const checkControllerCanReboot = (
+  cluster: UpgradeCluster,
+  one: UpgradeNode,
+  retryForMs?: number,
+): Promise<Result<unknown, AppError>> =>
   post(cluster, "/v1/upgrade/spare", { controller: one.node.hostname }, retryForMs);
 
-export async function drain(cluster: Cluster, one: Named): Promise<Result<unknown, AppError>> {
+export async function drainForUpgrade(cluster: UpgradeCluster, one: UpgradeNode): Promise<Result<unknown, AppError>> {
   const { context } = cluster;
-  const body = { node: nodeNameOf(one) };
-  say(context, one.client, "is being drained");
+  const body = { node: kubernetesNodeNameOf(one) };
+  printNodeMessage(context, one.client, "is being drained");
   const cordoned = await post(cluster, "/v1/lifecycle/cordon?upgrade=true", body);
   if (!cordoned.ok) return cordoned;
   return callAnyController(cluster, async (client) => {
     const started = await client.post("/v1/lifecycle/drain", body);
     return started.ok
-      ? watchOperation(context, client, (started.value.json as DrainAnswer).operation, lostForMs)
+      ? followUpgradeOperation(context, client, (started.value.json as DrainAnswer).operation, reconnectTimeoutMs)
       : started;
   });
 }
 
 /** Waits until a controller holds the virtual IP or has seen another machine respond for it. */
-export function awaitAddress(cluster: Cluster, vip: string): Promise<Result<void, AppError>> {
+export function waitForVipHolder(cluster: UpgradeCluster, vip: string): Promise<Result<void, AppError>> {
   return callAnyController(cluster, async (client) => {
     const response = await client.get("/v1/node");
     if (!response.ok) return response;
@@ -171,15 +183,18 @@ export function awaitAddress(cluster: Cluster, vip: string): Promise<Result<void
 }
 
 /** Removes the cordons that upgrades set, including those left by an earlier run. The caller must hold the Lease. */
-export async function uncordon(cluster: Cluster, nodes: readonly Named[]): Promise<Result<void, AppError>> {
-  const now = await readCluster(cluster);
+export async function removeUpgradeCordons(
+  cluster: UpgradeCluster,
+  nodes: readonly UpgradeNode[],
+): Promise<Result<void, AppError>> {
+  const now = await fetchUpgradeClusterState(cluster);
   if (!now.ok) return now;
   for (const one of nodes) {
-    const node = nodeNameOf(one);
+    const node = kubernetesNodeNameOf(one);
     if (!now.value.nodes.some(({ name, cordon }) => name === node && cordon === "upgrade")) continue;
     const uncordoned = await post(cluster, "/v1/lifecycle/cordon?undo=true", { node });
     if (!uncordoned.ok) return uncordoned;
-    say(cluster.context, one.client, "takes pods again");
+    printNodeMessage(cluster.context, one.client, "takes pods again");
   }
   return ok(undefined);
 }
@@ -188,20 +203,25 @@ export async function uncordon(cluster: Cluster, nodes: readonly Named[]): Promi
  * Uncordons the nodes and releases the Lease. If a node in `possiblyInTrial` may still be in its trial boot, both are
  * kept to protect it.
  */
-export async function leave(cluster: Cluster, possiblyInTrial: readonly Named[]): Promise<Result<unknown, AppError>> {
+export async function releaseClusterAfterUpgrade(
+  cluster: UpgradeCluster,
+  possiblyInTrial: readonly UpgradeNode[],
+): Promise<Result<unknown, AppError>> {
   for (const { client } of possiblyInTrial) {
-    const status = await readUpgrade(client);
+    const status = await fetchUpgradeStatus(client);
     if (!status.ok) return status;
     if (status.value.operation?.kind === "upgrade") return fail("busy", `${client.label} is in its trial`);
   }
-  const held = await holdLease(cluster);
+  const held = await acquireUpgradeLease(cluster);
   // Another run now holds the Lease, so the cordons may be its own.
   if (!held.ok) return held.error.code === "lease-held" ? ok(undefined) : held;
-  const uncordoned = await uncordon(cluster, cluster.members);
+  const uncordoned = await removeUpgradeCordons(cluster, cluster.members);
   return uncordoned.ok ? post(cluster, "/v1/upgrade/lease/release", { run: cluster.run }) : uncordoned;
 }
 
 /** Checks whether an earlier upgrade run left its Lease or a cordon behind. */
-export const hasLeftovers = ({ first, members }: Cluster): boolean =>
+export const hasLeftoverLeaseOrCordon = ({ first, members }: UpgradeCluster): boolean =>
   first.lease !== undefined ||
-  first.nodes.some(({ name, cordon }) => cordon === "upgrade" && members.some((one) => nodeNameOf(one) === name));
+  first.nodes.some(
+    ({ name, cordon }) => cordon === "upgrade" && members.some((one) => kubernetesNodeNameOf(one) === name),
+  );

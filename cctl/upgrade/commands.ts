@@ -2,15 +2,15 @@
 import { parseDuration } from "../../config/duration.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { SETTLE_SECONDS } from "../../supervisor/upgrade/model.ts";
-import { printValue } from "../client/answers.ts";
-import type { Arguments, FlagSpec } from "../cli/arguments.ts";
-import { clientFor } from "../client/client.ts";
-import { type CctlCommand, type Context, exitStatus, globalFlags } from "../cli/context.ts";
-import { upgradeStatusText } from "./output.ts";
-import { readUpgrade } from "./check.ts";
-import type { Wish } from "./model.ts";
-import { rollOut } from "./rollout.ts";
+import { TRIAL_SETTLE_SECONDS } from "../../supervisor/upgrade/model.ts";
+import { printJsonOrYaml } from "../client/answers.ts";
+import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
+import { createNodeClient } from "../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus, globalFlags } from "../cli/context.ts";
+import { formatUpgradeStatus } from "./output.ts";
+import { fetchUpgradeStatus } from "./check.ts";
+import type { UpgradeCommandOptions } from "./model.ts";
+import { runUpgradeRollout } from "./rollout.ts";
 
 const STAGE_FLAGS: readonly FlagSpec[] = [
   { name: "stage-only", help: "write it to the other slot and start nothing" },
@@ -57,13 +57,20 @@ export const upgradeCommands: readonly CctlCommand[] = [
 /** Checks whether an operand is a bundle. No node address or name contains a slash or ends in `.raucb`. */
 const isBundle = (operand: string): boolean => operand.includes("/") || operand.endsWith(".raucb");
 
-async function changeRelease(context: Context, args: Arguments, way: Wish["way"]): Promise<Result<number, AppError>> {
+async function changeRelease(
+  context: CctlContext,
+  args: ParsedArguments,
+  way: UpgradeCommandOptions["way"],
+): Promise<Result<number, AppError>> {
   const options = parseUpgradeOptions(args, way);
-  const result = options.ok ? await rollOut(context, options.value) : options;
+  const result = options.ok ? await runUpgradeRollout(context, options.value) : options;
   return result.ok ? ok(exitStatus.done) : result;
 }
 
-function parseUpgradeOptions({ positionals, flags, repeated }: Arguments, way: Wish["way"]): Result<Wish, AppError> {
+function parseUpgradeOptions(
+  { positionals, flags, repeated }: ParsedArguments,
+  way: UpgradeCommandOptions["way"],
+): Result<UpgradeCommandOptions, AppError> {
   const last = positionals.at(-1) ?? "";
   const bundle = way === "apply" && isBundle(last) ? last : undefined;
   const addresses = bundle === undefined ? positionals : positionals.slice(0, -1);
@@ -75,7 +82,7 @@ function parseUpgradeOptions({ positionals, flags, repeated }: Arguments, way: W
   const flagWithoutBundle = STAGE_FLAGS.find(({ name }) => bundle === undefined && flags.has(name));
   if (flagWithoutBundle !== undefined) return fail("usage", `--${flagWithoutBundle.name} needs a bundle`, { hint });
   const settle = flags.get("settle");
-  const { least, usual, most } = SETTLE_SECONDS;
+  const { least, usual, most } = TRIAL_SETTLE_SECONDS;
   const settleSeconds = settle === undefined ? usual : (parseDuration(settle) ?? 0) / 1000;
   if (settleSeconds < least || settleSeconds > most) {
     return fail("usage", `--settle is '${settle}': wanted a duration from ${least}s to ${most / 3600}h, like 15m`);
@@ -100,8 +107,8 @@ function parseUpgradeOptions({ positionals, flags, repeated }: Arguments, way: W
 
 /** Prints each node's upgrade status. An unreachable node, such as one that is rebooting, does not hide the others. */
 async function printUpgradeStatus(
-  context: Context,
-  { positionals, flags }: Arguments,
+  context: CctlContext,
+  { positionals, flags }: ParsedArguments,
 ): Promise<Result<number, AppError>> {
   const isAllowedFlag = (flag: string): boolean => flag === "status" || globalFlags.some(({ name }) => name === flag);
   if (positionals.some(isBundle) || ![...flags.keys()].every(isAllowedFlag)) {
@@ -109,13 +116,13 @@ async function printUpgradeStatus(
   }
   const errors: AppError[] = [];
   for (const address of positionals) {
-    const client = await clientFor(context, address);
+    const client = await createNodeClient(context, address);
     if (!client.ok) return client;
     const { label } = client.value;
-    const response = await readUpgrade(client.value);
+    const response = await fetchUpgradeStatus(client.value);
     if (!response.ok) errors.push(response.error);
-    else if (context.output === "text") context.io.out(upgradeStatusText(response.value, label));
-    else printValue(context, response.value);
+    else if (context.output === "text") context.io.out(formatUpgradeStatus(response.value, label));
+    else printJsonOrYaml(context, response.value);
   }
   const [first, ...others] = errors;
   if (first === undefined) return ok(exitStatus.done);

@@ -1,19 +1,19 @@
 /** The options of `cctl upgrade` and `cctl rollback`, and the state and outcome of each node. */
-import type { StageBody, TrialBody, UpgradeAnswer, UpgradePlan } from "../../api/upgrade.ts";
+import type { StageUpgradeBody, TrialBootBody, UpgradeAnswer, UpgradePlan } from "../../api/upgrade.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
-import type { Client } from "../client/client.ts";
+import type { NodeClient } from "../client/client.ts";
 
-export const TRIAL_ROUTES = { apply: "/v1/upgrade/apply", rollback: "/v1/upgrade/rollback" } as const;
+export const TRIAL_BOOT_ROUTES = { apply: "/v1/upgrade/apply", rollback: "/v1/upgrade/rollback" } as const;
 
-export interface Wish {
-  readonly way: keyof typeof TRIAL_ROUTES;
+export interface UpgradeCommandOptions {
+  readonly way: keyof typeof TRIAL_BOOT_ROUTES;
   readonly addresses: readonly string[];
   /** Additional controllers through which the cluster is reached. They are not upgraded themselves. */
   readonly via: readonly string[];
   /** The bundle's file path or URL. Absent if the release is already in the other slot. */
   readonly bundle?: string;
-  readonly consent: Omit<StageBody, "url">;
-  readonly trial: TrialBody;
+  readonly consent: Omit<StageUpgradeBody, "url">;
+  readonly trial: TrialBootBody;
   readonly isDryRun: boolean;
   readonly isStageOnly: boolean;
   readonly mayDrain: boolean;
@@ -21,22 +21,22 @@ export interface Wish {
   readonly isClusterIgnored: boolean;
 }
 
-export interface Named {
-  readonly client: Client;
+export interface UpgradeNode {
+  readonly client: NodeClient;
   readonly node: NodeAnswer;
   readonly status: UpgradeAnswer;
 }
 
 /** A node that has accepted the release in a dry run. */
-export interface Checked extends Named {
+export interface CheckedUpgradeNode extends UpgradeNode {
   /** Absent if the node already runs the release. */
   readonly plan?: UpgradePlan;
 }
 
-export type Planned = Required<Checked>;
+export type PlannedUpgradeNode = Required<CheckedUpgradeNode>;
 
 /**
  * What happened to one node in an upgrade. `unknown` means that cctl did not see the end, and the node continues on its
  * own.
  */
-export type Outcome = "unchanged" | "untouched" | "staged" | "good" | "back" | "failed" | "unknown";
+export type NodeUpgradeOutcome = "unchanged" | "untouched" | "staged" | "good" | "back" | "failed" | "unknown";

@@ -2,29 +2,29 @@
  * Derives from the nodes' cluster roles the upgrade order, which nodes are drained, and which upgrades are not allowed.
  */
 import semver from "semver";
-import { k0sStep } from "../../lib/bundle/model.ts";
+import { k0sMinorDistance } from "../../lib/bundle/model.ts";
 import type { UpgradeClusterAnswer } from "../../api/upgrade-cluster.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { isLeader } from "../cluster/controllers.ts";
-import type { Checked, Named, Planned, Wish } from "./model.ts";
+import { isLeaderHostname } from "../cluster/controllers.ts";
+import type { CheckedUpgradeNode, UpgradeNode, PlannedUpgradeNode, UpgradeCommandOptions } from "./model.ts";
 
 type NodeWithRole = { readonly node: Pick<NodeAnswer, "role" | "hostname"> };
 
-export const isController = ({ node }: NodeWithRole): boolean =>
+export const isControllerNode = ({ node }: NodeWithRole): boolean =>
   node.role === "controller" || node.role === "controller+worker";
-export const isWorker = ({ node }: NodeWithRole): boolean => node.role === "worker";
-export const isClustered = (one: NodeWithRole): boolean => isController(one) || isWorker(one);
+export const isWorkerNode = ({ node }: NodeWithRole): boolean => node.role === "worker";
+export const isClusteredNode = (one: NodeWithRole): boolean => isControllerNode(one) || isWorkerNode(one);
 /** Returns the node's name in Kubernetes, which is its host name in lower case. */
-export const nodeNameOf = ({ node }: NodeWithRole): string => node.hostname.toLowerCase();
+export const kubernetesNodeNameOf = ({ node }: NodeWithRole): string => node.hostname.toLowerCase();
 
 /**
  * Sorts nodes for an upgrade: the other controllers, then the leader, then the workers. The given order is kept within
  * each group.
  */
-export function inOrder<T extends NodeWithRole>(nodes: readonly T[], leader: string | undefined): readonly T[] {
-  const rank = (one: T): number => (isWorker(one) ? 2 : Number(isLeader(one.node.hostname, leader)));
+export function sortForUpgrade<T extends NodeWithRole>(nodes: readonly T[], leader: string | undefined): readonly T[] {
+  const rank = (one: T): number => (isWorkerNode(one) ? 2 : Number(isLeaderHostname(one.node.hostname, leader)));
   return nodes.toSorted((a, b) => rank(a) - rank(b));
 }
 
@@ -32,15 +32,15 @@ export function inOrder<T extends NodeWithRole>(nodes: readonly T[], leader: str
  * Returns true if the node should be drained before it reboots, or else the reason why not. Returns undefined for a
  * single node or a pure controller, where draining does not apply.
  */
-export function drainOf(
+export function decideDrain(
   one: NodeWithRole,
   cluster: UpgradeClusterAnswer | undefined,
-  options: Pick<Wish, "mayDrain" | "isClusterIgnored">,
+  options: Pick<UpgradeCommandOptions, "mayDrain" | "isClusterIgnored">,
 ): true | string | undefined {
-  if (!isClustered(one) || one.node.role === "controller") return undefined;
+  if (!isClusteredNode(one) || one.node.role === "controller") return undefined;
   if (!options.mayDrain || options.isClusterIgnored) return "as was asked for";
   if (cluster === undefined) return "no controller is named, which --via would do";
-  const name = nodeNameOf(one);
+  const name = kubernetesNodeNameOf(one);
   // Pods cannot terminate on a node whose kubelet is down, so a drain would hang.
   if (!cluster.nodes.some((node) => node.name === name && node.ready)) return "it is not ready";
   const hasOtherReadyNode = cluster.nodes.some((node) => node.name !== name && node.ready && node.cordon !== "other");
@@ -52,9 +52,9 @@ export function drainOf(
  * not enforce that. `controllers` are all those on the command line, upgraded or not; `unlistedCount` is the number of
  * others.
  */
-export function checkWorkers(
-  workers: readonly Planned[],
-  controllers: readonly Checked[],
+export function checkWorkersNotNewer(
+  workers: readonly PlannedUpgradeNode[],
+  controllers: readonly CheckedUpgradeNode[],
   unlistedCount: number,
 ): Result<void, AppError> {
   for (const { client, plan } of workers) {
@@ -92,14 +92,15 @@ function isNewer(version: string, than: string): boolean {
  * of `controllers` already has the new minor version, no controller does, because the rollback point of a mixed cluster
  * is the backup from before that one.
  */
-export function backupMakers(
-  order: readonly Planned[],
-  controllers: readonly Named[],
-  options: Pick<Wish, "trial" | "isStageOnly">,
-): readonly Planned[] {
+export function selectPreUpgradeBackupNodes(
+  order: readonly PlannedUpgradeNode[],
+  controllers: readonly UpgradeNode[],
+  options: Pick<UpgradeCommandOptions, "trial" | "isStageOnly">,
+): readonly PlannedUpgradeNode[] {
   if (options.trial.skipBackup === true || options.isStageOnly) return [];
   const all = order.filter(({ plan }) => plan.backupFolder !== undefined);
-  const first = all.find(isController);
-  const isMixed = first !== undefined && controllers.some(({ status }) => k0sStep(status.running, first.plan.to) <= 0);
-  return all.filter((one) => !isController(one) || (one === first && !isMixed));
+  const first = all.find(isControllerNode);
+  const isMixed =
+    first !== undefined && controllers.some(({ status }) => k0sMinorDistance(status.running, first.plan.to) <= 0);
+  return all.filter((one) => !isControllerNode(one) || (one === first && !isMixed));
 }

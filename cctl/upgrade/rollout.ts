@@ -4,38 +4,59 @@
  */
 import { type AppError, appError, formatError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import { agree } from "../client/agree.ts";
-import { printValue } from "../client/answers.ts";
-import type { Context } from "../cli/context.ts";
-import { printable } from "../output/printable.ts";
-import { rolloutText } from "./output.ts";
-import { tellOfBackup, withBackup, withoutBackup } from "./backup.ts";
-import { awaitRunning, checkAll, isUrl, reachAll, say } from "./check.ts";
+import { confirmWithOperator } from "../client/agree.ts";
+import { printJsonOrYaml } from "../client/answers.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { formatUpgradeRolloutPlan } from "./output.ts";
+import { reportPreUpgradeBackup, withPreUpgradeBackup, withoutPreUpgradeBackup } from "./backup.ts";
 import {
-  type Cluster,
-  awaitAddress,
-  checkSpared,
-  findCluster,
-  hasLeftovers,
-  holdLease,
-  leave,
-  readCluster,
-  uncordon,
+  waitForRunningUpgrade,
+  checkNodesAcceptRelease,
+  isBundleUrl,
+  loadUpgradeNodes,
+  printNodeMessage,
+} from "./check.ts";
+import {
+  type UpgradeCluster,
+  waitForVipHolder,
+  checkControllerCanReboot,
+  findUpgradeCluster,
+  hasLeftoverLeaseOrCordon,
+  acquireUpgradeLease,
+  releaseClusterAfterUpgrade,
+  fetchUpgradeClusterState,
+  removeUpgradeCordons,
 } from "./cluster.ts";
-import type { Checked, Named, Outcome, Planned, Wish } from "./model.ts";
-import { backupMakers, checkWorkers, inOrder, isController, isWorker } from "./plan.ts";
-import { outcomeOf, takeTurn } from "./turn.ts";
-import { type BundleFile, readBundleFile } from "./upload.ts";
+import type {
+  CheckedUpgradeNode,
+  UpgradeNode,
+  NodeUpgradeOutcome,
+  PlannedUpgradeNode,
+  UpgradeCommandOptions,
+} from "./model.ts";
+import {
+  selectPreUpgradeBackupNodes,
+  checkWorkersNotNewer,
+  sortForUpgrade,
+  isControllerNode,
+  isWorkerNode,
+} from "./plan.ts";
+import { upgradeOutcomeFromError, upgradeOneNode } from "./turn.ts";
+import { type UpgradeBundleFile, readBundleFile } from "./upload.ts";
 
 /** The rollout's state so far. A node that is missing from `outcomes` is untouched. */
 interface RolloutProgress {
-  nodes: readonly Checked[];
-  readonly outcomes: Map<string, Outcome>;
+  nodes: readonly CheckedUpgradeNode[];
+  readonly outcomes: Map<string, NodeUpgradeOutcome>;
   /** True if this command may hold the Lease or have cordoned a node. */
   hasHold: boolean;
 }
 
-export async function rollOut(context: Context, options: Wish): Promise<Result<void, AppError>> {
+export async function runUpgradeRollout(
+  context: CctlContext,
+  options: UpgradeCommandOptions,
+): Promise<Result<void, AppError>> {
   const progress: RolloutProgress = { nodes: [], outcomes: new Map(), hasHold: false };
   const result = await executeRollout(context, options, progress);
   const rows = progress.nodes.map(({ client: { label }, plan }) => ({
@@ -43,7 +64,7 @@ export async function rollOut(context: Context, options: Wish): Promise<Result<v
     outcome: progress.outcomes.get(label) ?? "untouched",
     plan,
   }));
-  if (context.output !== "text" && rows.length > 0) printValue(context, rows);
+  if (context.output !== "text" && rows.length > 0) printJsonOrYaml(context, rows);
   if (
     result.ok ||
     rows.length === 1 ||
@@ -56,7 +77,7 @@ export async function rollOut(context: Context, options: Wish): Promise<Result<v
   return err(appError(result.error.code, "the upgrade has stopped", { cause: result.error, details, hint }));
 }
 
-const OUTCOME_LABELS: Readonly<Record<Outcome, string>> = {
+const OUTCOME_LABELS: Readonly<Record<NodeUpgradeOutcome, string>> = {
   unchanged: "done before",
   untouched: "untouched",
   staged: "has it staged, and runs its old release",
@@ -67,33 +88,34 @@ const OUTCOME_LABELS: Readonly<Record<Outcome, string>> = {
 };
 
 async function executeRollout(
-  context: Context,
-  options: Wish,
+  context: CctlContext,
+  options: UpgradeCommandOptions,
   progress: RolloutProgress,
 ): Promise<Result<void, AppError>> {
   const { bundle } = options;
-  const file = bundle === undefined || isUrl(bundle) ? ok(undefined) : await readBundleFile(context, bundle);
+  const file = bundle === undefined || isBundleUrl(bundle) ? ok(undefined) : await readBundleFile(context, bundle);
   if (!file.ok) return file;
-  const nodes = await reachAll(context, options.addresses);
+  const nodes = await loadUpgradeNodes(context, options.addresses);
   if (!nodes.ok) return nodes;
   progress.nodes = nodes.value;
-  const via = await reachAll(context, options.via);
+  const via = await loadUpgradeNodes(context, options.via);
   if (!via.ok) return via;
   const targets = nodes.value.flatMap(({ status }) => status.target?.digest ?? []);
   const waited = await waitForRunningOperations(context, options, progress);
   // After a failed trial boot, continue anyway, because a cordon and the Lease may need releasing.
   if (!waited.ok && waited.error.code !== "rolled-back") return waited;
-  const found = await findCluster(context, options, { nodes: progress.nodes, via: via.value });
+  const found = await findUpgradeCluster(context, options, { nodes: progress.nodes, via: via.value });
   if (!found.ok) return waited.ok ? found : waited;
   const cluster = found.value;
-  progress.hasHold = cluster !== undefined && !options.isDryRun && !options.isStageOnly && hasLeftovers(cluster);
+  progress.hasHold =
+    cluster !== undefined && !options.isDryRun && !options.isStageOnly && hasLeftoverLeaseOrCordon(cluster);
   const result = waited.ok
     ? await planAndUpgrade({ context, wish: options, cluster, progress }, { file: file.value, targets })
     : waited;
   if (cluster === undefined || !progress.hasHold) return result;
-  const mayBeInTrial = ({ client, status }: Named): boolean =>
+  const mayBeInTrial = ({ client, status }: UpgradeNode): boolean =>
     status.operation !== undefined || ["unknown", "failed"].includes(progress.outcomes.get(client.label) ?? "");
-  const released = await leave(cluster, cluster.members.filter(mayBeInTrial));
+  const released = await releaseClusterAfterUpgrade(cluster, cluster.members.filter(mayBeInTrial));
   if (released.ok) return result;
   const cleanupError = appError(
     released.error.code,
@@ -104,19 +126,19 @@ async function executeRollout(
     },
   );
   if (result.ok) return err(cleanupError);
-  context.io.err(`cctl: ${printable(formatError(cleanupError), "line-feeds")}\n`);
+  context.io.err(`cctl: ${escapeControlChars(formatError(cleanupError), "line-feeds")}\n`);
   return result;
 }
 
 async function waitForRunningOperations(
-  context: Context,
-  options: Wish,
+  context: CctlContext,
+  options: UpgradeCommandOptions,
   progress: RolloutProgress,
 ): Promise<Result<void, AppError>> {
   for (const [at, named] of progress.nodes.entries()) {
-    const now = await awaitRunning(context, named, options);
+    const now = await waitForRunningUpgrade(context, named, options);
     if (!now.ok) {
-      progress.outcomes.set(named.client.label, outcomeOf(now.error));
+      progress.outcomes.set(named.client.label, upgradeOutcomeFromError(now.error));
       return now;
     }
     progress.nodes = progress.nodes.with(at, now.value);
@@ -125,37 +147,37 @@ async function waitForRunningOperations(
 }
 
 interface Rollout {
-  readonly context: Context;
-  readonly wish: Wish;
-  readonly cluster: Cluster | undefined;
+  readonly context: CctlContext;
+  readonly wish: UpgradeCommandOptions;
+  readonly cluster: UpgradeCluster | undefined;
   readonly progress: RolloutProgress;
 }
 
 async function planAndUpgrade(
   rollout: Rollout,
-  source: { readonly file: BundleFile | undefined; readonly targets: readonly string[] },
+  source: { readonly file: UpgradeBundleFile | undefined; readonly targets: readonly string[] },
 ): Promise<Result<void, AppError>> {
   const { context, wish, cluster, progress } = rollout;
-  const checked = await checkAll(context, progress.nodes, { wish, ...source });
+  const checked = await checkNodesAcceptRelease(context, progress.nodes, { wish, ...source });
   if (!checked.ok) return checked;
   progress.nodes = checked.value;
   for (const { client } of checked.value.filter(({ plan }) => plan === undefined)) {
     progress.outcomes.set(client.label, "unchanged");
-    say(context, client, "runs this release already, nothing to do");
+    printNodeMessage(context, client, "runs this release already, nothing to do");
   }
-  const planned = checked.value.filter((one): one is Planned => one.plan !== undefined);
-  const order = inOrder(planned, cluster?.first.controlPlane.leader);
+  const planned = checked.value.filter((one): one is PlannedUpgradeNode => one.plan !== undefined);
+  const order = sortForUpgrade(planned, cluster?.first.controlPlane.leader);
   if (order.length === 0) return ok(undefined);
   const clusterCheck = wish.isStageOnly || wish.isClusterIgnored ? ok(undefined) : await checkCluster(rollout, order);
   if (!clusterCheck.ok) return clusterCheck;
 
-  const makers = backupMakers(order, cluster?.controllers ?? [], wish);
-  const text = rolloutText(order, { wish, makers, cluster: cluster?.first, paint: context.paint });
+  const makers = selectPreUpgradeBackupNodes(order, cluster?.controllers ?? [], wish);
+  const text = formatUpgradeRolloutPlan(order, { wish, makers, cluster: cluster?.first, paint: context.paint });
   if (context.output === "text") context.io.out(text);
   else if (context.io.ask !== undefined && !context.isAgreed && !wish.isDryRun) context.io.err(text);
   if (wish.isDryRun) return ok(undefined);
   const verb = wish.way === "rollback" ? "Roll back" : wish.isStageOnly ? "Stage this on" : "Upgrade";
-  const agreed = await agree(context, `${verb} ${order.map(({ client }) => client.label).join(", ")}`);
+  const agreed = await confirmWithOperator(context, `${verb} ${order.map(({ client }) => client.label).join(", ")}`);
   return agreed.ok
     ? upgradeEachNode(wish.isStageOnly ? { ...rollout, cluster: undefined } : rollout, order, makers)
     : agreed;
@@ -163,49 +185,53 @@ async function planAndUpgrade(
 
 async function checkCluster(
   { cluster, progress }: Rollout,
-  order: readonly Planned[],
+  order: readonly PlannedUpgradeNode[],
 ): Promise<Result<unknown, AppError>> {
   const controllers = (cluster?.controllers ?? []).map(
     (named) => progress.nodes.find(({ client }) => client === named.client) ?? named,
   );
   const unnamed = (cluster?.first.controlPlane.members.length ?? 0) - controllers.length;
-  const versions = checkWorkers(order.filter(isWorker), controllers, unnamed);
-  const first = order.find(isController);
-  return versions.ok && cluster !== undefined && first !== undefined ? checkSpared(cluster, first, 0) : versions;
+  const versions = checkWorkersNotNewer(order.filter(isWorkerNode), controllers, unnamed);
+  const first = order.find(isControllerNode);
+  return versions.ok && cluster !== undefined && first !== undefined
+    ? checkControllerCanReboot(cluster, first, 0)
+    : versions;
 }
 
 async function upgradeEachNode(
   { context, wish, cluster, progress }: Rollout,
-  order: readonly Planned[],
-  makers: readonly Planned[],
+  order: readonly PlannedUpgradeNode[],
+  makers: readonly PlannedUpgradeNode[],
 ): Promise<Result<void, AppError>> {
   let remaining = order;
-  if (cluster !== undefined && hasLeftovers(cluster)) {
+  if (cluster !== undefined && hasLeftoverLeaseOrCordon(cluster)) {
     // Uncordon first, because the next node's pods may need the node that an earlier run left cordoned.
-    const held = await holdLease(cluster);
-    const uncordoned = held.ok ? await uncordon(cluster, cluster.members) : held;
+    const held = await acquireUpgradeLease(cluster);
+    const uncordoned = held.ok ? await removeUpgradeCordons(cluster, cluster.members) : held;
     if (!uncordoned.ok) return uncordoned;
   }
   for (;;) {
     const [next, ...rest] = remaining;
     if (next === undefined) return ok(undefined);
     const makesBackup = makers.includes(next);
-    const nodeOptions = makesBackup ? await withBackup(context, wish) : ok(withoutBackup(wish, next));
+    const nodeOptions = makesBackup
+      ? await withPreUpgradeBackup(context, wish)
+      : ok(withoutPreUpgradeBackup(wish, next));
     if (!nodeOptions.ok) return nodeOptions;
-    const held = cluster === undefined ? ok(undefined) : await holdLease(cluster);
+    const held = cluster === undefined ? ok(undefined) : await acquireUpgradeLease(cluster);
     if (!held.ok) return held;
     progress.hasHold ||= cluster !== undefined;
-    const { outcome, error } = await takeTurn(context, next, { wish: nodeOptions.value, cluster });
-    if (makesBackup && outcome !== "unknown") await tellOfBackup(context, next);
+    const { outcome, error } = await upgradeOneNode(context, next, { wish: nodeOptions.value, cluster });
+    if (makesBackup && outcome !== "unknown") await reportPreUpgradeBackup(context, next);
     progress.outcomes.set(next.client.label, outcome);
     if (error !== undefined) return err(error);
     remaining = rest;
-    if (cluster === undefined || !isController(next) || rest.length === 0) continue;
+    if (cluster === undefined || !isControllerNode(next) || rest.length === 0) continue;
     const { ha } = next.node;
-    const hasAddress = ha === undefined ? ok(undefined) : await awaitAddress(cluster, ha.vip);
+    const hasAddress = ha === undefined ? ok(undefined) : await waitForVipHolder(cluster, ha.vip);
     // Read the cluster again, because a new leader may have been elected.
-    const now = hasAddress.ok ? await readCluster(cluster) : hasAddress;
+    const now = hasAddress.ok ? await fetchUpgradeClusterState(cluster) : hasAddress;
     if (!now.ok) return now;
-    remaining = inOrder(rest, now.value.controlPlane.leader);
+    remaining = sortForUpgrade(rest, now.value.controlPlane.leader);
   }
 }

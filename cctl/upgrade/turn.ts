@@ -2,31 +2,45 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { describeRelease } from "../../supervisor/status/upgrade-lines.ts";
-import type { Context } from "../cli/context.ts";
-import { readPlan, readUpgrade, say } from "./check.ts";
-import { type Cluster, checkSpared, drain, holdLease, uncordon } from "./cluster.ts";
-import { type Outcome, type Planned, TRIAL_ROUTES, type Wish } from "./model.ts";
-import { drainOf, isClustered, isController } from "./plan.ts";
-import { patienceMs, runOperation } from "./watch.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { fetchUpgradePlan, fetchUpgradeStatus, printNodeMessage } from "./check.ts";
+import {
+  type UpgradeCluster,
+  checkControllerCanReboot,
+  drainForUpgrade,
+  acquireUpgradeLease,
+  removeUpgradeCordons,
+} from "./cluster.ts";
+import {
+  type NodeUpgradeOutcome,
+  type PlannedUpgradeNode,
+  TRIAL_BOOT_ROUTES,
+  type UpgradeCommandOptions,
+} from "./model.ts";
+import { decideDrain, isClusteredNode, isControllerNode } from "./plan.ts";
+import { trialBootTimeoutMs, startAndFollowUpgradeOperation } from "./watch.ts";
 
-export async function takeTurn(
-  context: Context,
-  one: Planned,
-  { wish, cluster: knownCluster }: { readonly wish: Wish; readonly cluster: Cluster | undefined },
-): Promise<{ readonly outcome: Outcome; readonly error?: AppError }> {
-  const cluster = isClustered(one) ? knownCluster : undefined;
+export async function upgradeOneNode(
+  context: CctlContext,
+  one: PlannedUpgradeNode,
+  {
+    wish,
+    cluster: knownCluster,
+  }: { readonly wish: UpgradeCommandOptions; readonly cluster: UpgradeCluster | undefined },
+): Promise<{ readonly outcome: NodeUpgradeOutcome; readonly error?: AppError }> {
+  const cluster = isClusteredNode(one) ? knownCluster : undefined;
   const staged = await stage(context, one, wish, cluster !== undefined);
-  if (!staged.ok) return { outcome: outcomeOf(staged.error), error: staged.error };
+  if (!staged.ok) return { outcome: upgradeOutcomeFromError(staged.error), error: staged.error };
   if (wish.isStageOnly) return { outcome: "staged" };
   const prepared = cluster === undefined ? ok(undefined) : await prepareForReboot(cluster, one);
   if (!prepared.ok) return { outcome: wish.way === "apply" ? "staged" : "untouched", error: prepared.error };
   const booted = await trialBoot(context, one, wish);
-  if (!booted.ok) return { outcome: outcomeOf(booted.error), error: booted.error };
-  const uncordoned = cluster === undefined ? ok(undefined) : await uncordon(cluster, [one]);
+  if (!booted.ok) return { outcome: upgradeOutcomeFromError(booted.error), error: booted.error };
+  const uncordoned = cluster === undefined ? ok(undefined) : await removeUpgradeCordons(cluster, [one]);
   return { outcome: "good", ...(uncordoned.ok ? {} : { error: uncordoned.error }) };
 }
 
-export function outcomeOf({ code }: AppError): Outcome {
+export function upgradeOutcomeFromError({ code }: AppError): NodeUpgradeOutcome {
   if (code === "rolled-back") return "back";
   return code === "unreachable" || code === "interrupted" ? "unknown" : "failed";
 }
@@ -34,10 +48,11 @@ export function outcomeOf({ code }: AppError): Outcome {
 /**
  * Drains the node first, which takes minutes, and only then runs the checks that must hold at the moment of the reboot.
  */
-async function prepareForReboot(cluster: Cluster, one: Planned): Promise<Result<unknown, AppError>> {
-  const drained = drainOf(one, cluster.first, cluster.wish) === true ? await drain(cluster, one) : ok(undefined);
-  const spared = drained.ok && isController(one) ? await checkSpared(cluster, one) : drained;
-  return spared.ok ? holdLease(cluster) : spared;
+async function prepareForReboot(cluster: UpgradeCluster, one: PlannedUpgradeNode): Promise<Result<unknown, AppError>> {
+  const drained =
+    decideDrain(one, cluster.first, cluster.wish) === true ? await drainForUpgrade(cluster, one) : ok(undefined);
+  const spared = drained.ok && isControllerNode(one) ? await checkControllerCanReboot(cluster, one) : drained;
+  return spared.ok ? acquireUpgradeLease(cluster) : spared;
 }
 
 /**
@@ -45,13 +60,13 @@ async function prepareForReboot(cluster: Cluster, one: Planned): Promise<Result<
  * run of booting it.
  */
 async function stage(
-  context: Context,
-  { client, plan }: Planned,
-  options: Wish,
+  context: CctlContext,
+  { client, plan }: PlannedUpgradeNode,
+  options: UpgradeCommandOptions,
   isInCluster: boolean,
 ): Promise<Result<void, AppError>> {
   if (options.bundle !== undefined) {
-    const staged = await runOperation(context, client, {
+    const staged = await startAndFollowUpgradeOperation(context, client, {
       kind: "stage",
       path: "/v1/upgrade/stage",
       body: options.consent,
@@ -62,8 +77,8 @@ async function stage(
   // the refusing.
   const shouldDryRun = options.way === "rollback" || (isInCluster && !options.isStageOnly);
   const now = shouldDryRun
-    ? await readPlan(client, TRIAL_ROUTES[options.way], options.trial)
-    : await readUpgrade(client);
+    ? await fetchUpgradePlan(client, TRIAL_BOOT_ROUTES[options.way], options.trial)
+    : await fetchUpgradeStatus(client);
   if (!now.ok) return now;
   const stagedRelease = "to" in now.value ? now.value.to : now.value.target;
   if (stagedRelease?.digest !== plan.to.digest) {
@@ -72,22 +87,26 @@ async function stage(
       hint: `somebody else upgrades it too: cctl audit ${client.name} says who`,
     });
   }
-  if (options.bundle !== undefined) say(context, client, `${describeRelease(plan.to)} is staged`);
+  if (options.bundle !== undefined) printNodeMessage(context, client, `${describeRelease(plan.to)} is staged`);
   return ok(undefined);
 }
 
 /**
  * Reboots the node into the staged release. Succeeds only if the node ends up running the release that was confirmed.
  */
-async function trialBoot(context: Context, { client, plan }: Planned, options: Wish): Promise<Result<void, AppError>> {
-  say(context, client, `reboots into ${describeRelease(plan.to)}`);
-  const request = { kind: "upgrade", path: TRIAL_ROUTES[options.way], body: options.trial } as const;
-  const tried = await runOperation(context, client, request, patienceMs(options));
+async function trialBoot(
+  context: CctlContext,
+  { client, plan }: PlannedUpgradeNode,
+  options: UpgradeCommandOptions,
+): Promise<Result<void, AppError>> {
+  printNodeMessage(context, client, `reboots into ${describeRelease(plan.to)}`);
+  const request = { kind: "upgrade", path: TRIAL_BOOT_ROUTES[options.way], body: options.trial } as const;
+  const tried = await startAndFollowUpgradeOperation(context, client, request, trialBootTimeoutMs(options));
   if (!tried.ok && tried.error.code === "rolled-back") {
     return fail("rolled-back", `${client.label} is back on ${describeRelease(plan.from)}`, { cause: tried.error });
   }
   if (!tried.ok) return tried;
-  const status = await readUpgrade(client);
+  const status = await fetchUpgradeStatus(client);
   if (!status.ok) return status;
   const { running } = status.value;
   if (running.digest !== plan.to.digest) {
@@ -95,6 +114,6 @@ async function trialBoot(context: Context, { client, plan }: Planned, options: W
       hint: `cctl operations ${client.name} and cctl audit ${client.name} say how that came`,
     });
   }
-  say(context, client, `runs ${describeRelease(running)}, marked good`);
+  printNodeMessage(context, client, `runs ${describeRelease(running)}, marked good`);
   return ok(undefined);
 }

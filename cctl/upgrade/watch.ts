@@ -2,13 +2,20 @@
 import type { UpgradeBegun } from "../../api/upgrade.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { type Operation, isOver } from "../../state/model.ts";
-import { SETTLE_SECONDS } from "../../supervisor/upgrade/model.ts";
-import type { Client } from "../client/client.ts";
-import type { Context } from "../cli/context.ts";
-import { describe, judge, lostForMs, parseOperation, progress, runWrite } from "../client/follow.ts";
-import { saidOf } from "../store/pins.ts";
-import type { Wish } from "./model.ts";
+import { type Operation, isOperationFinished } from "../../state/model.ts";
+import { TRIAL_SETTLE_SECONDS } from "../../supervisor/upgrade/model.ts";
+import type { NodeClient } from "../client/client.ts";
+import type { CctlContext } from "../cli/context.ts";
+import {
+  formatOperationProgress,
+  operationToResult,
+  reconnectTimeoutMs,
+  parseOperation,
+  createProgressLine,
+  sendWriteWithProgress,
+} from "../client/follow.ts";
+import { stripNodeNameFromError } from "../store/pins.ts";
+import type { UpgradeCommandOptions } from "./model.ts";
 
 const RECONNECT_DELAY_MS = 1_000;
 /**
@@ -20,21 +27,21 @@ const STREAM_IDLE_TIMEOUT_MS = 20_000;
  * Returns how long a node may be unreachable during an upgrade: one boot, a trial that times out without an API, and a
  * second boot.
  */
-export const patienceMs = ({ trial }: Wish): number =>
-  (trial.settleSeconds ?? SETTLE_SECONDS.usual) * 1000 + 2 * lostForMs;
+export const trialBootTimeoutMs = ({ trial }: UpgradeCommandOptions): number =>
+  (trial.settleSeconds ?? TRIAL_SETTLE_SECONDS.usual) * 1000 + 2 * reconnectTimeoutMs;
 
 /**
  * Follows an upgrade operation over a stream. Polling would cost a TLS handshake each time, which slows the upgrade on
  * a small node.
  */
-export async function watchOperation(
-  context: Context,
-  client: Client,
+export async function followUpgradeOperation(
+  context: CctlContext,
+  client: NodeClient,
   id: string,
   unreachableTimeoutMs: number,
 ): Promise<Result<Operation, AppError>> {
   const { clock, io } = context;
-  const show = progress(context);
+  const show = createProgressLine(context);
   const hint = `cctl upgrade --status ${client.name} says how it stands, and cctl upgrade of the same nodes goes on watching`;
   let lastContactAtMs = clock.monotonicMs();
   try {
@@ -43,14 +50,14 @@ export async function watchOperation(
       const onLine = (line: string): void => {
         last = parseOperation(line) ?? last;
         lastContactAtMs = clock.monotonicMs();
-        show(`${client.label}: ${describe(last)}`);
+        show(`${client.label}: ${formatOperationProgress(last)}`);
       };
       const response = await client.stream(
         `/v1/operations/${encodeURIComponent(id)}?follow=true`,
         onLine,
         STREAM_IDLE_TIMEOUT_MS,
       );
-      if (last !== undefined && isOver(last.phase)) return judge(last);
+      if (last !== undefined && isOperationFinished(last.phase)) return operationToResult(last);
       if (io.signal.aborted) {
         return fail("interrupted", `no longer watching; ${client.label} goes on by itself`, { hint });
       }
@@ -58,7 +65,7 @@ export async function watchOperation(
       if (last === undefined && clock.monotonicMs() - lastContactAtMs > unreachableTimeoutMs) {
         const message = `${client.label} has not answered for ${Math.round(unreachableTimeoutMs / 60_000)} min`;
         return fail("unreachable", message, {
-          ...(!response.ok && { cause: saidOf(client.label, response.error) }),
+          ...(!response.ok && { cause: stripNodeNameFromError(client.label, response.error) }),
           hint: `look at its console; ${hint}`,
         });
       }
@@ -71,14 +78,14 @@ export async function watchOperation(
 }
 
 /** Sends a request and follows the operation that it starts, even if the response is lost. */
-export async function runOperation(
-  context: Context,
-  client: Client,
+export async function startAndFollowUpgradeOperation(
+  context: CctlContext,
+  client: NodeClient,
   request: { readonly kind: Operation["kind"]; readonly path: string; readonly body: object },
-  unreachableTimeoutMs = lostForMs,
+  unreachableTimeoutMs = reconnectTimeoutMs,
 ): Promise<Result<unknown, AppError>> {
-  const watch = (id: string) => watchOperation(context, client, id, unreachableTimeoutMs);
-  const written = await runWrite(context, client, {
+  const watch = (id: string) => followUpgradeOperation(context, client, id, unreachableTimeoutMs);
+  const written = await sendWriteWithProgress(context, client, {
     kind: request.kind,
     write: () => client.post(request.path, request.body),
     follow: (_context, _client, id) => watch(id),

@@ -2,7 +2,7 @@
  * Lists every code that a document finding can have. The codes are a public contract (docs/reference/findings.md is
  * generated from them), so never change the meaning of one.
  */
-export const CODES = {
+export const FINDING_CODES = {
   unreadable: { severity: "error", meaning: "the file is not there or cannot be read" },
   "not-yaml": { severity: "error", meaning: "the text cannot be read as one YAML 1.2 document" },
   "no-configuration": { severity: "error", meaning: "the text is YAML, but holds no corium configuration" },
@@ -40,16 +40,16 @@ export const CODES = {
   overruled: { severity: "warning", meaning: "a field does nothing, because another one decides" },
 } as const satisfies Readonly<Record<string, { readonly severity: "error" | "warning"; readonly meaning: string }>>;
 
-export type Code = keyof typeof CODES;
+export type FindingCode = keyof typeof FINDING_CODES;
 
 /** A validation finding that has no path or position yet. */
-export interface Problem {
-  readonly code: Code;
+export interface ValidationProblem {
+  readonly code: FindingCode;
   readonly message: string;
   readonly hint?: string;
 }
 
-export const problem = (code: Code, message: string, hint?: string): Problem =>
+export const problem = (code: FindingCode, message: string, hint?: string): ValidationProblem =>
   hint === undefined ? { code, message } : { code, message, hint };
 
 /**
@@ -57,7 +57,7 @@ export const problem = (code: Code, message: string, hint?: string): Problem =>
  * carry a secret into another field, so only the first line is shown and anything after a secret's field name is
  * masked. Words that look like base64 are masked too, in case a token or key was pasted into the wrong field.
  */
-export function quote(text: string): string {
+export function quoteUserText(text: string): string {
   // Truncate first, because the pattern below backtracks heavily on long runs of spaces. Longer text is never shown
   // anyway.
   const start = text.slice(0, 200);
@@ -81,7 +81,7 @@ const isEncoded = (word: string): boolean =>
   [/[A-Z]/, /[a-z]/, /\d/].every((kind) => kind.test(word));
 
 /** Returns true if the text contains a word that looks like an encoded key, which messages must not show. */
-export const looksLikeKey = (text: string): boolean => (text.match(ENCODED_WORD) ?? []).some(isEncoded);
+export const looksLikeSecretKey = (text: string): boolean => (text.match(ENCODED_WORD) ?? []).some(isEncoded);
 
-export const oneOf = (values: readonly (string | number)[]): string =>
+export const formatAlternatives = (values: readonly (string | number)[]): string =>
   values.length < 2 ? values.join("") : `${values.slice(0, -1).join(", ")} or ${values.at(-1)}`;

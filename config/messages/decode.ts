@@ -1,7 +1,7 @@
-import { shorten } from "../path.ts";
-import type { Valueless } from "../schema/meta.ts";
-import { kindHint } from "./kinds.ts";
-import { oneOf, problem, quote, type Problem } from "./codes.ts";
+import { truncateKeyForDisplay } from "../path.ts";
+import type { EmptyValuePolicy } from "../schema/meta.ts";
+import { valueTypeHints } from "./kinds.ts";
+import { formatAlternatives, problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 
 const emptyValueHint = "give it a value, which an unset template variable is not; or leave the line out";
 
@@ -9,69 +9,72 @@ const emptyValueHint = "give it a value, which an unset template variable is not
  * Messages about YAML syntax and value types. The YAML parser's own messages are never shown, because they can quote
  * secrets.
  */
-export const decodeSays = {
+export const decodeMessages = {
   /** `code` is the system's error code, such as ENOENT or EISDIR. */
-  unreadable: (code: string): Problem => {
+  unreadable: (code: string): ValidationProblem => {
     if (code === "ENOENT") return problem("unreadable", "there is no such file", "check its path");
     if (code === "EISDIR") return problem("unreadable", "it cannot be read: it is a folder", "name a file in it");
     return problem("unreadable", `it cannot be read (${code})`, "check what it is and its permissions");
   },
-  tooLarge: (): Problem =>
+  tooLarge: (): ValidationProblem =>
     problem("not-yaml", "the document has more than 1 MiB", "put large manifests elsewhere, e.g. in a chart"),
-  halfCharacter: (code: "not-yaml" | "value" = "not-yaml"): Problem =>
+  halfCharacter: (code: "not-yaml" | "value" = "not-yaml"): ValidationProblem =>
     problem(
       code,
       "half of a character stands here (a lone surrogate)",
       "write the whole character: no file can keep this",
     ),
-  nul: (): Problem => problem("not-yaml", "a NUL byte stands in the text", "take it out: save the file as plain text"),
-  notUtf8: (): Problem => problem("not-yaml", "the document is not UTF-8 text", "save it as UTF-8; UTF-16 is not read"),
-  tab: (): Problem => problem("not-yaml", "a tab is used as indentation", "indent with spaces"),
-  directive: (): Problem =>
+  nul: (): ValidationProblem =>
+    problem("not-yaml", "a NUL byte stands in the text", "take it out: save the file as plain text"),
+  notUtf8: (): ValidationProblem =>
+    problem("not-yaml", "the document is not UTF-8 text", "save it as UTF-8; UTF-16 is not read"),
+  tab: (): ValidationProblem => problem("not-yaml", "a tab is used as indentation", "indent with spaces"),
+  directive: (): ValidationProblem =>
     problem(
       "not-yaml",
       "YAML directives (%YAML, %TAG) are not accepted",
       "take the line out; YAML 1.2 is what is read",
     ),
-  secondDocument: (): Problem =>
+  secondDocument: (): ValidationProblem =>
     problem(
       "not-yaml",
       "a second YAML document follows",
       "one file describes one node: take out the --- and what follows",
     ),
-  aliasWithoutAnchor: (): Problem =>
+  aliasWithoutAnchor: (): ValidationProblem =>
     problem("not-yaml", "an alias (*name) refers to an anchor that is not there", "quote text that starts with *"),
-  aliasBomb: (): Problem => problem("not-yaml", "aliases expand to more than 10,000 values", "write the values out"),
-  tooDeep: (code: "not-yaml" | "value" = "not-yaml"): Problem =>
+  aliasBomb: (): ValidationProblem =>
+    problem("not-yaml", "aliases expand to more than 10,000 values", "write the values out"),
+  tooDeep: (code: "not-yaml" | "value" = "not-yaml"): ValidationProblem =>
     problem(code, "values are nested more than 100 deep", "take levels out"),
-  syntax: (code: string): Problem => {
+  syntax: (code: string): ValidationProblem => {
     const [message, hint] = SYNTAX[code] ?? ["this is not valid YAML"];
     return problem("not-yaml", message, hint);
   },
-  moreProblems: (count: number): Problem =>
+  moreProblems: (count: number): ValidationProblem =>
     problem("more-problems", `and ${count} more, which are not shown`, "mend the first ones, and look again"),
-  emptyDocument: (): Problem =>
+  emptyDocument: (): ValidationProblem =>
     problem("no-configuration", "no corium configuration in this document: it is empty", "the least is: role: single"),
-  notAMap: (kind: string): Problem =>
+  notAMap: (kind: string): ValidationProblem =>
     problem(
       "no-configuration",
       `no corium configuration in this document: it is ${kind}, not a map`,
       "the least is: role: single",
     ),
-  noConfiguration: (key: string | undefined, known: string | undefined): Problem =>
+  noConfiguration: (key: string | undefined, known: string | undefined): ValidationProblem =>
     problem(
       "no-configuration",
       "no corium configuration in this document",
       known === undefined
         ? "put it under a top-level corium: key, or write its fields (role, cluster, …) at the top level"
-        : `did you mean ${quote(known)} instead of ${quote(shorten(key ?? ""))}?`,
+        : `did you mean ${quoteUserText(known)} instead of ${quoteUserText(truncateKeyForDisplay(key ?? ""))}?`,
     ),
-  coriumNotAMap: (kind: string): Problem =>
+  coriumNotAMap: (kind: string): ValidationProblem =>
     problem("type", `corium: must be a map, got ${kind}`, "indent its fields below it, or write corium: {}"),
-  coriumTwice: (line: number): Problem =>
+  coriumTwice: (line: number): ValidationProblem =>
     problem("duplicate-key", `corium: is given twice, first on line ${line}`, "merge the two blocks"),
-  foreignKeys: (keys: readonly string[]): Problem => {
-    const shown = keys.slice(0, 8).map(shorten).join(", ");
+  foreignKeys: (keys: readonly string[]): ValidationProblem => {
+    const shown = keys.slice(0, 8).map(truncateKeyForDisplay).join(", ");
     const more = keys.length > 8 ? ` and ${keys.length - 8} more` : "";
     return problem(
       "foreign-keys",
@@ -79,40 +82,47 @@ export const decodeSays = {
       "what the node is to do belongs below corium:, its host name as node.name",
     );
   },
-  duplicateKey: (line: number): Problem =>
+  duplicateKey: (line: number): ValidationProblem =>
     problem("duplicate-key", `it is given twice, first on line ${line}`, "keep one of them"),
-  nonStringKey: (): Problem => problem("type", "a key must be text", "quote it"),
-  template: (): Problem => problem("template", "wanted a value, got a template", kindHint.template),
-  tag: (): Problem => problem("type", "a tag (!name) is not known", "quote text that starts with !"),
+  nonStringKey: (): ValidationProblem => problem("type", "a key must be text", "quote it"),
+  template: (): ValidationProblem => problem("template", "wanted a value, got a template", valueTypeHints.template),
+  tag: (): ValidationProblem => problem("type", "a tag (!name) is not known", "quote text that starts with !"),
   /** Pass `key` as undefined if it might be a secret. */
   unknownKey: (
     key: string | undefined,
     near: string | undefined,
     known: readonly string[],
     owner: string | undefined,
-  ): Problem => {
+  ): ValidationProblem => {
     const hint =
       key === "<<"
         ? "merge keys are YAML 1.1: write the fields out"
         : near !== undefined
-          ? `did you mean ${quote(near)}?`
+          ? `did you mean ${quoteUserText(near)}?`
           : owner !== undefined
             ? owner
             : `known here: ${known.join(", ")}`;
-    const shown = key === undefined ? "unknown key, which is not shown" : `unknown key ${quote(shorten(key))}`;
+    const shown =
+      key === undefined
+        ? "unknown key, which is not shown"
+        : `unknown key ${quoteUserText(truncateKeyForDisplay(key))}`;
     return problem("unknown-key", shown, hint);
   },
-  valueless: (key: string, severity: Valueless): Problem =>
+  valueless: (key: string, severity: EmptyValuePolicy): ValidationProblem =>
     severity === "refused"
       ? problem("missing", `${key} has no value, and the document would reach further without it`, emptyValueHint)
       : problem("no-value", `${key} has no value, and is as good as not there`, emptyValueHint),
-  missing: (what: string): Problem => problem("missing", `${what} is required`, `give it: ${what}: …`),
-  wrongType: (wanted: string, got: string, hint?: string): Problem =>
+  missing: (what: string): ValidationProblem => problem("missing", `${what} is required`, `give it: ${what}: …`),
+  wrongType: (wanted: string, got: string, hint?: string): ValidationProblem =>
     problem("type", `wanted ${wanted}, got ${got}`, hint),
-  notOneOf: (values: readonly (string | number)[], got: string, near: string | undefined): Problem =>
-    problem("value", `wanted ${oneOf(values)}, got ${got}`, near === undefined ? undefined : `did you mean ${near}?`),
-  numberForm: (source: string, value: number): Problem =>
-    problem("number-form", `${quote(source)} is read as ${value}`, `write ${value}`),
+  notOneOf: (values: readonly (string | number)[], got: string, near: string | undefined): ValidationProblem =>
+    problem(
+      "value",
+      `wanted ${formatAlternatives(values)}, got ${got}`,
+      near === undefined ? undefined : `did you mean ${near}?`,
+    ),
+  numberForm: (source: string, value: number): ValidationProblem =>
+    problem("number-form", `${quoteUserText(source)} is read as ${value}`, `write ${value}`),
 };
 
 const SYNTAX: Readonly<Record<string, readonly [message: string, hint?: string]>> = {

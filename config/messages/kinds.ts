@@ -1,7 +1,7 @@
-import { quote } from "./codes.ts";
+import { quoteUserText } from "./codes.ts";
 
 /** Names of value types, for use in "wanted …, got …" messages. */
-export const kindName = {
+export const valueTypeNames = {
   map: "a map",
   list: "a list",
   record: "a map",
@@ -14,12 +14,12 @@ export const kindName = {
   oneOfTexts: (values: readonly (string | number)[]): string => `text (${values.join(", ")})`,
   /** Names only the type, because the value might be a secret. */
   some: (type: string): string => (type === "string" ? "text" : `a ${type}`),
-  theText: (text: string): string => `the text ${quote(text)}`,
+  theText: (text: string): string => `the text ${quoteUserText(text)}`,
   the: (type: string, source: string): string => `the ${type} ${source}`,
 };
 
 /** Hints for fixing a value of the wrong type. */
-export const kindHint = {
+export const valueTypeHints = {
   listEntries: 'start each entry with "- "',
   list: "write a list: [one, two]",
   noListEntries: 'write "key: value" lines without "- "',
@@ -30,7 +30,7 @@ export const kindHint = {
   oldNumber: "only YAML 1.1 reads this as a number: write it in plain digits",
   /** `more` describes any other problem that the value would still have as a string. */
   quoteText: (source: string, more: string | undefined): string =>
-    `quote it: ${quote(source)}${more === undefined ? "" : `; ${more}`}`,
+    `quote it: ${quoteUserText(source)}${more === undefined ? "" : `; ${more}`}`,
   below: (key: string, owner: string): string => `indent it if it belongs to ${owner}: above, which has ${key}`,
   invisible: (code: number, column: number): string => {
     const name = [0xa0, 0x202f].includes(code) ? "a no-break space" : "an invisible character";

@@ -1,13 +1,13 @@
 import { describe, expect, test } from "bun:test";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { parseDocument } from "../load.ts";
-import { ruleCases } from "../../test/support/rule-cases.ts";
+import { testRuleCases } from "../../test/support/rule-cases.ts";
 
 const addon = (...fields: string[]): string => `  - {${fields.join(", ")}}\n`;
 const repository = "repository: {name: r, url: 'https://r.example'}";
 
 describe("addons", () =>
-  ruleCases([
+  testRuleCases([
     ["accepts a chart from an OCI registry", `role: single\naddons:\n${addon("name: a", "chart: oci://r.example/a")}`],
     ...["oci://r.example:5000/a/b", "oci://[2001:db8::1]:5000/a", "oci://r/a:v1.0.0", "oci://10.0.0.1/a_b.c"].map(
       (chart) => [`${chart} is a chart`, `role: single\naddons:\n${addon("name: a", `chart: '${chart}'`)}`] as const,

@@ -1,21 +1,21 @@
-import { ruleSays } from "../messages/rules.ts";
-import { valueSays } from "../messages/values.ts";
-import type { Path } from "../path.ts";
-import { isPlainText } from "../yaml11.ts";
-import { checkFree } from "./free.ts";
-import { entries, uniqueNames, type RuleContext } from "./rule.ts";
+import { ruleMessages } from "../messages/rules.ts";
+import { valueMessages } from "../messages/values.ts";
+import type { DocumentPath } from "../path.ts";
+import { isStringInYaml11 } from "../yaml11.ts";
+import { checkFreeFormMap } from "./free.ts";
+import { definedEntriesWithIndex, checkUniqueNames, type RuleContext } from "./rule.ts";
 
 export function checkAddons(context: RuleContext): void {
   const { addons = [], role } = context.draft;
-  if (role === "worker" && addons.length > 0) context.report(["addons"], ruleSays.notOnWorker("addons"));
-  uniqueNames(context, ["addons"], addons, "add-ons");
-  for (const [index, { name, namespace, values }] of entries(addons)) {
+  if (role === "worker" && addons.length > 0) context.report(["addons"], ruleMessages.notOnWorker("addons"));
+  checkUniqueNames(context, ["addons"], addons, "add-ons");
+  for (const [index, { name, namespace, values }] of definedEntriesWithIndex(addons)) {
     for (const [key, text] of Object.entries({ name, namespace })) {
-      if (text === undefined || isPlainText(text) || context.isRunning) continue;
-      context.report(["addons", index, key], ruleSays.notReadAsText(text));
+      if (text === undefined || isStringInYaml11(text) || context.isRunning) continue;
+      context.report(["addons", index, key], ruleMessages.notReadAsText(text));
     }
     checkQuotedBooleans(context, ["addons", index, "values"], values, 0);
-    checkFree(context, ["addons", index, "values"], values);
+    checkFreeFormMap(context, ["addons", index, "values"], values);
   }
 }
 
@@ -24,20 +24,20 @@ export function checkRepositories(context: RuleContext): void {
   const { addons } = context.draft;
   const urls = new Map<string, string | undefined>();
   let isComplete = true;
-  for (const [index, { repository }] of entries(addons)) {
+  for (const [index, { repository }] of definedEntriesWithIndex(addons)) {
     if (!context.isSound(["addons", index, "repository"])) isComplete = false;
     if (repository?.name === undefined) continue;
     const { name, url } = repository;
     const known = urls.get(name);
     if (known !== undefined && url !== undefined && known !== url) {
-      context.report(["addons", index, "repository", "url"], ruleSays.repositoryTwice(name));
+      context.report(["addons", index, "repository", "url"], ruleMessages.repositoryTwice(name));
     }
     if (known === undefined) urls.set(name, url);
   }
-  for (const [index, { chart }] of entries(addons)) {
+  for (const [index, { chart }] of definedEntriesWithIndex(addons)) {
     const repository = chart?.startsWith("oci://") === false ? chart.split("/")[0] : undefined;
     if (repository !== undefined && !urls.has(repository) && isComplete) {
-      context.report(["addons", index, "chart"], ruleSays.undeclaredRepository(repository));
+      context.report(["addons", index, "chart"], ruleMessages.undeclaredRepository(repository));
     }
   }
 }
@@ -46,9 +46,9 @@ export function checkRepositories(context: RuleContext): void {
 const TEXT_MAPS = /(?:annotations|labels|selector|env|args|data)$/i;
 
 /** Warns about quoted booleans, because a chart's `if` treats `enabled: "false"` as true, which is rarely intended. */
-function checkQuotedBooleans(context: RuleContext, path: Path, value: unknown, depth: number): void {
+function checkQuotedBooleans(context: RuleContext, path: DocumentPath, value: unknown, depth: number): void {
   if (depth > 30) return;
-  if (value === "true" || value === "false") context.report(path, valueSays.quotedBoolean(value));
+  if (value === "true" || value === "false") context.report(path, valueMessages.quotedBoolean(value));
   if (typeof value !== "object" || value === null) return;
   for (const [key, item] of Object.entries(value)) {
     if (TEXT_MAPS.test(key) || key.includes("/")) continue;

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { readdirSync } from "node:fs";
-import { RULES } from "./all.ts";
+import { VALIDATION_RULES } from "./all.ts";
 
 test("every rule file has a test file", () => {
   const files = readdirSync(import.meta.dir);
@@ -10,7 +10,7 @@ test("every rule file has a test file", () => {
 });
 
 test("every rule in the directory is registered in the rule list", async () => {
-  const listed = new Set<unknown>(RULES);
+  const listed = new Set<unknown>(VALIDATION_RULES);
   const missing: string[] = [];
   for (const file of readdirSync(import.meta.dir).filter(
     (name) => !/\.test\.ts$|^rule\.ts$|^free\.ts$|^all\.ts$/.test(name),

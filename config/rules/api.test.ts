@@ -1,26 +1,26 @@
 import { describe, expect, test } from "bun:test";
 import { realRandom } from "../../lib/host/random.ts";
-import { issueClient, mintAuthority } from "../../lib/pki/issue.ts";
+import { issueClientCertificate, createOperatorCa } from "../../lib/pki/issue.ts";
 import { parseDocument } from "../load.ts";
-import { ruleCases } from "../../test/support/rule-cases.ts";
+import { testRuleCases } from "../../test/support/rule-cases.ts";
 
 const nowMs = Date.UTC(2027, 0, 1);
 const yearMs = 365 * 86_400_000;
-const mint = (atMs: number): ReturnType<typeof mintAuthority> =>
-  mintAuthority({ commonName: "operators", nowMs: atMs, random: realRandom });
+const mint = (atMs: number): ReturnType<typeof createOperatorCa> =>
+  createOperatorCa({ commonName: "operators", nowMs: atMs, random: realRandom });
 const [authority, expired, notYetValid] = await Promise.all([
   mint(nowMs),
   mint(nowMs - 11 * yearMs),
   mint(nowMs + yearMs),
 ]);
-const client = await issueClient({ authority, name: "ops", role: "admin", nowMs, random: realRandom });
+const client = await issueClientCertificate({ authority, name: "ops", role: "admin", nowMs, random: realRandom });
 
 const inline = (pem: string): string => JSON.stringify(pem);
 const api = (...fields: string[]): string => `role: single\napi: {${fields.join(", ")}}\n`;
 const ca = `operatorCA: ${inline(authority.certificate)}`;
 
 describe("api", () => {
-  ruleCases(
+  testRuleCases(
     [
       ["accepts an inline operator CA", api(ca)],
       ["accepts an operator CA from a file", api("operatorCAFrom: {file: /ca.pem}")],

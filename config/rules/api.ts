@@ -1,31 +1,31 @@
-import { hasPrivateKey, readCertificates } from "../certificate.ts";
-import { ruleSays } from "../messages/rules.ts";
-import type { Path } from "../path.ts";
-import { checkExclusive, checkSource, checkUnset, type RuleContext } from "./rule.ts";
+import { hasPrivateKey, parsePemCertificates } from "../certificate.ts";
+import { ruleMessages } from "../messages/rules.ts";
+import type { DocumentPath } from "../path.ts";
+import { checkMutuallyExclusive, checkSecretSource, checkSecretNotBlank, type RuleContext } from "./rule.ts";
 
 /** Validates the `api` block, which determines who may manage the node. */
 export function checkApi(context: RuleContext): void {
   const { api } = context.draft;
   if (api === undefined) return;
-  checkSource(context, ["api", "operatorCAFrom"], api.operatorCAFrom);
-  checkExclusive(context, ["api"], "operatorCA", "operatorCAFrom");
-  if (api.enabled !== false) checkUnset(context, ["api"], ["operatorCA", "operatorCAFrom"]);
+  checkSecretSource(context, ["api", "operatorCAFrom"], api.operatorCAFrom);
+  checkMutuallyExclusive(context, ["api"], "operatorCA", "operatorCAFrom");
+  if (api.enabled !== false) checkSecretNotBlank(context, ["api"], ["operatorCA", "operatorCAFrom"]);
   if (api.operatorCA !== undefined) checkOperatorCa(context, api.operatorCA);
   if (!context.isSound(["api", "enabled"])) return;
   const authorities = ["operatorCA", "operatorCAFrom"].filter((field) => context.given(["api", field]));
   if (api.enabled === false) {
-    const later = (field: string): Path => context.later(["api", "enabled"], ["api", field]);
-    for (const field of authorities) context.report(later(field), ruleSays.apiOffWith(field));
-    if (api.insecure === true) context.report(later("insecure"), ruleSays.insecureOutside());
-    if (api.awaitConfig === true) context.report(later("awaitConfig"), ruleSays.apiOffWith("awaitConfig"));
+    const later = (field: string): DocumentPath => context.later(["api", "enabled"], ["api", field]);
+    for (const field of authorities) context.report(later(field), ruleMessages.apiOffWith(field));
+    if (api.insecure === true) context.report(later("insecure"), ruleMessages.insecureOutside());
+    if (api.awaitConfig === true) context.report(later("awaitConfig"), ruleMessages.apiOffWith("awaitConfig"));
     return;
   }
   if (api.insecure !== true) return;
   const [authority] = authorities;
   if (authority !== undefined) {
-    context.report(context.later(["api", "insecure"], ["api", authority]), ruleSays.insecureWithCa());
+    context.report(context.later(["api", "insecure"], ["api", authority]), ruleMessages.insecureWithCa());
   } else if (api.enabled !== true) {
-    context.report(["api", "insecure"], ruleSays.insecureOutside());
+    context.report(["api", "insecure"], ruleMessages.insecureOutside());
   }
 }
 
@@ -35,17 +35,17 @@ function checkOperatorCa(context: RuleContext, pem: string): void {
   const date = (ms: number): string => new Date(ms).toISOString().slice(0, 10);
   const { nowMs } = context;
   if (hasPrivateKey(pem)) {
-    context.report(path, ruleSays.caPrivateKey());
+    context.report(path, ruleMessages.caPrivateKey());
     return;
   }
-  const certificates = readCertificates(pem);
+  const certificates = parsePemCertificates(pem);
   const [certificate] = certificates;
-  if (certificates.length !== 1) context.report(path, ruleSays.caCount(certificates.length));
-  else if (certificate === undefined) context.report(path, ruleSays.caBroken());
-  else if (!certificate.isCa) context.report(path, ruleSays.caNotCa());
-  else if (!certificate.canSign) context.report(path, ruleSays.caNoCertSign());
+  if (certificates.length !== 1) context.report(path, ruleMessages.caCount(certificates.length));
+  else if (certificate === undefined) context.report(path, ruleMessages.caBroken());
+  else if (!certificate.isCa) context.report(path, ruleMessages.caNotCa());
+  else if (!certificate.canSign) context.report(path, ruleMessages.caNoCertSign());
   else if (certificate.validToMs < nowMs)
-    context.report(path, ruleSays.caExpired(date(certificate.validToMs), date(nowMs)));
+    context.report(path, ruleMessages.caExpired(date(certificate.validToMs), date(nowMs)));
   else if (certificate.validFromMs > nowMs)
-    context.report(path, ruleSays.caNotYet(date(certificate.validFromMs), date(nowMs)));
+    context.report(path, ruleMessages.caNotYet(date(certificate.validFromMs), date(nowMs)));
 }

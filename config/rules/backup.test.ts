@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { ruleCases } from "../../test/support/rule-cases.ts";
+import { testRuleCases } from "../../test/support/rule-cases.ts";
 import { parseDocument } from "../load.ts";
 
 const KEY = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p";
@@ -20,7 +20,7 @@ test("refuses a private key among the recipients without printing it", () => {
 });
 
 describe("backup", () =>
-  ruleCases([
+  testRuleCases([
     [
       "warns when backups are enabled without a recipient",
       "role: single\nbackup: {enabled: true}\n",

@@ -1,7 +1,13 @@
-import { MAX_RECIPIENTS } from "../age-key.ts";
-import { ruleSays } from "../messages/rules.ts";
-import { MAX_SENDERS } from "../schema/backup-store.ts";
-import { checkExclusive, checkSource, entries, type RuleContext, uniqueNames } from "./rule.ts";
+import { MAX_AGE_RECIPIENTS } from "../age-key.ts";
+import { ruleMessages } from "../messages/rules.ts";
+import { MAX_BACKUP_SENDERS } from "../schema/backup-store.ts";
+import {
+  checkMutuallyExclusive,
+  checkSecretSource,
+  definedEntriesWithIndex,
+  type RuleContext,
+  checkUniqueNames,
+} from "./rule.ts";
 
 const FIELDS = ["recipients", "schedule", "path", "s3", "receiver", "keep"];
 const S3 = ["backup", "s3"];
@@ -12,36 +18,39 @@ export function checkBackup(context: RuleContext): void {
   if (backup.enabled !== true) {
     for (const field of FIELDS.filter((name) => context.given(["backup", name]))) {
       if (field === "schedule" && backup.schedule === "daily") continue;
-      context.report(["backup", field], ruleSays.notEnabled("backup", field));
+      context.report(["backup", field], ruleMessages.notEnabled("backup", field));
     }
     return;
   }
-  if (role === "worker") return context.report(["backup"], ruleSays.notOnWorker("backup"));
+  if (role === "worker") return context.report(["backup"], ruleMessages.notOnWorker("backup"));
   const count = backup.recipients?.length ?? 0;
   // This is only a warning, because documents written before backups were implemented have no recipients and must stay
   // valid.
   if (count === 0 && context.isSound(["backup", "recipients"])) {
-    context.report(["backup", "enabled"], ruleSays.noRecipients());
+    context.report(["backup", "enabled"], ruleMessages.noRecipients());
   }
-  if (count > MAX_RECIPIENTS) context.report(["backup", "recipients"], ruleSays.manyRecipients(count, MAX_RECIPIENTS));
+  if (count > MAX_AGE_RECIPIENTS)
+    context.report(["backup", "recipients"], ruleMessages.manyRecipients(count, MAX_AGE_RECIPIENTS));
   if (backup.s3 === undefined) return;
-  checkSource(context, [...S3, "secretAccessKeyFrom"], backup.s3.secretAccessKeyFrom);
+  checkSecretSource(context, [...S3, "secretAccessKeyFrom"], backup.s3.secretAccessKeyFrom);
   const secret = ["secretAccessKey", "secretAccessKeyFrom"] as const;
-  if (checkExclusive(context, S3, ...secret) && !secret.some((field) => context.given([...S3, field]))) {
-    context.report([...S3, secret[0]], ruleSays.secretMissing(...secret));
+  if (checkMutuallyExclusive(context, S3, ...secret) && !secret.some((field) => context.given([...S3, field]))) {
+    context.report([...S3, secret[0]], ruleMessages.secretMissing(...secret));
   }
 }
 
 export function checkBackupStore(context: RuleContext): void {
   const path = ["backupStore", "senders"];
   const senders = context.draft.backupStore?.senders ?? [];
-  if (senders.length > MAX_SENDERS) context.report(path, ruleSays.manySenders(senders.length, MAX_SENDERS));
-  if (senders.length > 0 && context.draft.api?.enabled === false) context.report(path, ruleSays.sendersWithoutApi());
-  uniqueNames(context, path, senders, "senders");
+  if (senders.length > MAX_BACKUP_SENDERS)
+    context.report(path, ruleMessages.manySenders(senders.length, MAX_BACKUP_SENDERS));
+  if (senders.length > 0 && context.draft.api?.enabled === false)
+    context.report(path, ruleMessages.sendersWithoutApi());
+  checkUniqueNames(context, path, senders, "senders");
   const seen = new Set<string>();
-  for (const [index, { fingerprint }] of entries(senders)) {
+  for (const [index, { fingerprint }] of definedEntriesWithIndex(senders)) {
     if (fingerprint === undefined) continue;
-    if (seen.has(fingerprint)) context.report([...path, index, "fingerprint"], ruleSays.duplicateSender());
+    if (seen.has(fingerprint)) context.report([...path, index, "fingerprint"], ruleMessages.duplicateSender());
     seen.add(fingerprint);
   }
 }

@@ -1,16 +1,16 @@
 import { describe } from "bun:test";
-import { disk, ruleCases } from "../../test/support/rule-cases.ts";
+import { diskByIdPath, testRuleCases } from "../../test/support/rule-cases.ts";
 
 describe("disk claims", () =>
-  ruleCases([
+  testRuleCases([
     [
       "reports the later of two claims on one disk",
-      `role: single\ndisks: [{name: a, device: ${disk("x")}}]\nraid: [{name: r, level: 1, devices: [${disk("x")}, ${disk("y")}]}]\n`,
+      `role: single\ndisks: [{name: a, device: ${diskByIdPath("x")}}]\nraid: [{name: r, level: 1, devices: [${diskByIdPath("x")}, ${diskByIdPath("y")}]}]\n`,
       "conflict raid[0].devices[0]",
     ],
     [
       "reports the later claim when the blocks are in reverse order",
-      `role: single\nraid: [{name: r, level: 1, devices: [${disk("x")}, ${disk("y")}]}]\ndisks: [{name: a, device: ${disk("x")}}]\n`,
+      `role: single\nraid: [{name: r, level: 1, devices: [${diskByIdPath("x")}, ${diskByIdPath("y")}]}]\ndisks: [{name: a, device: ${diskByIdPath("x")}}]\n`,
       "conflict disks[0].device",
     ],
     [
@@ -32,12 +32,12 @@ describe("disk claims", () =>
     ],
     [
       "refuses the same disk twice in one array",
-      `role: single\nraid: [{name: r, level: 1, devices: [${disk("x")}, ${disk("x")}]}]\n`,
+      `role: single\nraid: [{name: r, level: 1, devices: [${diskByIdPath("x")}, ${diskByIdPath("x")}]}]\n`,
       "conflict raid[0].devices[1]",
     ],
     [
       "refuses the system disk as a data disk",
-      `role: single\ninstall: {disk: ${disk("x")}}\ndisks: [{name: a, device: ${disk("x")}}]\n`,
+      `role: single\ninstall: {disk: ${diskByIdPath("x")}}\ndisks: [{name: a, device: ${diskByIdPath("x")}}]\n`,
       "conflict disks[0].device",
     ],
     [
@@ -62,7 +62,7 @@ describe("disk claims", () =>
     ["refuses an empty selector", "role: single\ninstall: {disk: {}}\n", "value install.disk"],
     [
       "refuses a spare that is also a member",
-      `role: single\nraid: [{name: r, level: 1, devices: [${disk("x")}, ${disk("y")}], spares: [${disk("y")}]}]\n`,
+      `role: single\nraid: [{name: r, level: 1, devices: [${diskByIdPath("x")}, ${diskByIdPath("y")}], spares: [${diskByIdPath("y")}]}]\n`,
       "conflict raid[0].spares[0]",
     ],
   ]));

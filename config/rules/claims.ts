@@ -1,12 +1,12 @@
-import { deviceKey, describeDevice, isUnstableDevice, parseSize } from "../device.ts";
+import { deviceComparisonKey, formatDeviceRef, isUnstableDeviceName, parseSize } from "../device.ts";
 import type { DeviceRef } from "../document.ts";
-import { ruleSays } from "../messages/rules.ts";
-import { hasTemplate } from "../pasted.ts";
-import { formatPath, type Path } from "../path.ts";
-import { entries, type RuleContext } from "./rule.ts";
+import { ruleMessages } from "../messages/rules.ts";
+import { hasTemplatePlaceholder } from "../pasted.ts";
+import { formatDocumentPath, type DocumentPath } from "../path.ts";
+import { definedEntriesWithIndex, type RuleContext } from "./rule.ts";
 
 interface DiskClaim {
-  readonly path: Path;
+  readonly path: DocumentPath;
   readonly device: DeviceRef;
 }
 
@@ -14,21 +14,25 @@ interface DiskClaim {
  * Checks that no disk is used twice. This offline check compares paths and selectors; the node repeats it with the real
  * disks.
  */
-export function checkClaims(context: RuleContext): void {
+export function checkDiskClaims(context: RuleContext): void {
   const seen = new Map<string, DiskClaim>();
   const claims = collectClaims(context);
   for (const claim of [...claims].sort((a, b) => (context.later(a.path, b.path) === a.path ? 1 : -1))) {
     if (typeof claim.device === "string") {
-      if (isUnstableDevice(claim.device)) context.report(claim.path, ruleSays.unstableDevice(claim.device));
+      if (isUnstableDeviceName(claim.device)) context.report(claim.path, ruleMessages.unstableDevice(claim.device));
     } else {
       checkSizes(context, claim);
       checkTypeMatchesBus(context, claim);
       checkTemplates(context, claim);
     }
-    const key = deviceKey(claim.device);
+    const key = deviceComparisonKey(claim.device);
     const first = seen.get(key);
     if (first === undefined) seen.set(key, claim);
-    else context.report(claim.path, ruleSays.claimedTwice(describeDevice(claim.device), formatPath(first.path)));
+    else
+      context.report(
+        claim.path,
+        ruleMessages.claimedTwice(formatDeviceRef(claim.device), formatDocumentPath(first.path)),
+      );
   }
 }
 
@@ -37,7 +41,7 @@ function checkSizes(context: RuleContext, { path, device }: DiskClaim): void {
   const [min, max] = [parseSize(device.minSize), parseSize(device.maxSize)];
   if (min === undefined || max === undefined || min <= max) return;
   const at = context.later([...path, "minSize"], [...path, "maxSize"]);
-  context.report(at, ruleSays.sizesCross(device.minSize, device.maxSize));
+  context.report(at, ruleMessages.sizesCross(device.minSize, device.maxSize));
 }
 
 /** The disk inventory reports type nvme exactly when the bus is nvme, so the two must agree. */
@@ -45,33 +49,39 @@ function checkTypeMatchesBus(context: RuleContext, { path, device }: DiskClaim):
   if (typeof device === "string" || device.bus === undefined || device.type === undefined) return;
   if ((device.bus === "nvme") === (device.type === "nvme")) return;
   const at = context.later([...path, "bus"], [...path, "type"]);
-  context.report(at, ruleSays.kindOnBus(device.type, device.bus));
+  context.report(at, ruleMessages.kindOnBus(device.type, device.bus));
 }
 
 /** Warns about an unrendered template in a selector. If it is quoted, YAML accepts it as an ordinary string. */
 function checkTemplates(context: RuleContext, { path, device }: DiskClaim): void {
   for (const [key, value] of Object.entries(device)) {
-    if (typeof value === "string" && hasTemplate(value)) context.report([...path, key], ruleSays.diskTemplate(value));
+    if (typeof value === "string" && hasTemplatePlaceholder(value))
+      context.report([...path, key], ruleMessages.diskTemplate(value));
   }
 }
 
 function collectClaims(context: RuleContext): readonly DiskClaim[] {
   const { install, disks, raid, luks, zfs } = context.draft;
-  const list = (path: Path, devices: readonly unknown[] | undefined): readonly DiskClaim[] =>
-    entries(devices).map(([index, device]) => ({ path: [...path, index], device: device as DeviceRef }));
-  const one = (path: Path, device: unknown): readonly DiskClaim[] =>
+  const list = (path: DocumentPath, devices: readonly unknown[] | undefined): readonly DiskClaim[] =>
+    definedEntriesWithIndex(devices).map(([index, device]) => ({
+      path: [...path, index],
+      device: device as DeviceRef,
+    }));
+  const one = (path: DocumentPath, device: unknown): readonly DiskClaim[] =>
     device === undefined ? [] : [{ path, device: device as DeviceRef }];
   const all = [
     ...one(["install", "disk"], install?.disk),
     ...one(["install", "mirror"], install?.mirror),
-    ...entries(disks).flatMap(([index, disk]) => one(["disks", index, "device"], disk.device)),
-    ...entries(raid).flatMap(([index, array]) => [
+    ...definedEntriesWithIndex(disks).flatMap(([index, disk]) => one(["disks", index, "device"], disk.device)),
+    ...definedEntriesWithIndex(raid).flatMap(([index, array]) => [
       ...list(["raid", index, "devices"], array.devices),
       ...list(["raid", index, "spares"], array.spares),
     ]),
-    ...entries(luks).flatMap(([index, volume]) => one(["luks", index, "device"], volume.device)),
-    ...entries(zfs).flatMap(([index, pool]) =>
-      entries(pool.vdevs).flatMap(([at, vdev]) => list(["zfs", index, "vdevs", at, "devices"], vdev.devices)),
+    ...definedEntriesWithIndex(luks).flatMap(([index, volume]) => one(["luks", index, "device"], volume.device)),
+    ...definedEntriesWithIndex(zfs).flatMap(([index, pool]) =>
+      definedEntriesWithIndex(pool.vdevs).flatMap(([at, vdev]) =>
+        list(["zfs", index, "vdevs", at, "devices"], vdev.devices),
+      ),
     ),
   ];
   return all.filter(({ path }) => context.isSound(path));

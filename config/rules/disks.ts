@@ -1,5 +1,5 @@
-import { uniqueNames, type RuleContext } from "./rule.ts";
+import { checkUniqueNames, type RuleContext } from "./rule.ts";
 
 export function checkDisks(context: RuleContext): void {
-  uniqueNames(context, ["disks"], context.draft.disks, "disks");
+  checkUniqueNames(context, ["disks"], context.draft.disks, "disks");
 }

@@ -1,6 +1,6 @@
-import { decodeSays } from "../messages/decode.ts";
-import { valueSays } from "../messages/values.ts";
-import type { Path } from "../path.ts";
+import { decodeMessages } from "../messages/decode.ts";
+import { valueMessages } from "../messages/values.ts";
+import type { DocumentPath } from "../path.ts";
 import type { RuleContext } from "./rule.ts";
 
 /**
@@ -8,15 +8,15 @@ import type { RuleContext } from "./rule.ts";
  * JSON handling in Helm and Kubernetes would alter their last digits. Merge keys are refused, because `<<` would arrive
  * as a literal key and the merged values would be lost.
  */
-export function checkFree(context: RuleContext, path: Path, value: unknown): void {
+export function checkFreeFormMap(context: RuleContext, path: DocumentPath, value: unknown): void {
   if (typeof value === "number" && Number.isInteger(value) && !Number.isSafeInteger(value)) {
-    context.report(path, valueSays.inexact());
+    context.report(path, valueMessages.inexact());
   }
-  if (typeof value === "number" && !Number.isFinite(value)) context.report(path, valueSays.notFinite());
+  if (typeof value === "number" && !Number.isFinite(value)) context.report(path, valueMessages.notFinite());
   if (typeof value !== "object" || value === null) return;
   for (const [key, item] of Object.entries(value)) {
     const at = [...path, Array.isArray(value) ? Number(key) : key];
-    if (key === "<<") context.report(at, decodeSays.unknownKey(key, undefined, [], undefined));
-    else checkFree(context, at, item);
+    if (key === "<<") context.report(at, decodeMessages.unknownKey(key, undefined, [], undefined));
+    else checkFreeFormMap(context, at, item);
   }
 }

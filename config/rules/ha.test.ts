@@ -1,10 +1,10 @@
 import { describe } from "bun:test";
-import { ruleCases } from "../../test/support/rule-cases.ts";
+import { testRuleCases } from "../../test/support/rule-cases.ts";
 
 const completeHa = "cluster: {endpoint: 192.0.2.9}\nha: {enabled: true, virtualIP: 192.0.2.9/24, authPass: abc}\n";
 
 describe("ha", () =>
-  ruleCases([
+  testRuleCases([
     [
       "accepts a MAC address as the interface",
       'role: controller\ncluster: {endpoint: 192.0.2.9}\nha: {enabled: true, virtualIP: 192.0.2.9/24, authPass: abcdefgh, interface: "52:54:00:AB:34:56"}\n',

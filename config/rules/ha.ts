@@ -1,6 +1,6 @@
 import { parseCidr, parseIp } from "../ip.ts";
-import { ruleSays } from "../messages/rules.ts";
-import { checkExclusive, checkSource, entries, type RuleContext } from "./rule.ts";
+import { ruleMessages } from "../messages/rules.ts";
+import { checkMutuallyExclusive, checkSecretSource, definedEntriesWithIndex, type RuleContext } from "./rule.ts";
 
 const FIELDS = ["virtualIP", "interface", "virtualRouterID", "unicastPeers", "authPass", "authPassFrom"];
 
@@ -8,20 +8,20 @@ const FIELDS = ["virtualIP", "interface", "virtualRouterID", "unicastPeers", "au
 export function checkHa(context: RuleContext): void {
   const { ha, role } = context.draft;
   if (ha === undefined) return;
-  checkSource(context, ["ha", "authPassFrom"], ha.authPassFrom);
+  checkSecretSource(context, ["ha", "authPassFrom"], ha.authPassFrom);
   if (!context.isSound(["ha", "enabled"])) return;
   if (ha.enabled !== true) {
     for (const field of FIELDS.filter((name) => context.given(["ha", name]))) {
-      context.report(["ha", field], ruleSays.notEnabled("ha", field));
+      context.report(["ha", field], ruleMessages.notEnabled("ha", field));
     }
     return;
   }
-  if (role === "single" || role === "worker") context.report(["ha", "enabled"], ruleSays.haRole(role));
+  if (role === "single" || role === "worker") context.report(["ha", "enabled"], ruleMessages.haRole(role));
   checkRequiredFields(context);
   checkNotNetworkOrBroadcast(context);
   checkEndpoint(context);
   checkPeers(context);
-  if (/^[#!]/.test(ha.authPass ?? "")) context.report(["ha", "authPass"], ruleSays.passwordComment());
+  if (/^[#!]/.test(ha.authPass ?? "")) context.report(["ha", "authPass"], ruleMessages.passwordComment());
 }
 
 /**
@@ -30,24 +30,24 @@ export function checkHa(context: RuleContext): void {
 function checkPeers(context: RuleContext): void {
   const { virtualIP, unicastPeers } = context.draft.ha ?? {};
   const virtual = virtualIP === undefined ? undefined : parseCidr(virtualIP)?.ip;
-  for (const [index, text] of entries(unicastPeers)) {
+  for (const [index, text] of definedEntriesWithIndex(unicastPeers)) {
     const ip = parseIp(text);
     if (ip === undefined || virtual === undefined || virtualIP === undefined) continue;
     const at = context.later(["ha", "virtualIP"], ["ha", "unicastPeers", index]);
-    if (ip.family !== virtual.family) context.report(at, ruleSays.peerFamily(text, virtualIP));
-    else if (ip.value === virtual.value) context.report(at, ruleSays.peerIsVirtual(text));
+    if (ip.family !== virtual.family) context.report(at, ruleMessages.peerFamily(text, virtualIP));
+    else if (ip.value === virtual.value) context.report(at, ruleMessages.peerIsVirtual(text));
   }
 }
 
 function checkRequiredFields(context: RuleContext): void {
   const isGiven = (field: string): boolean => context.given(["ha", field]);
   if (!context.given(["cluster", "endpoint"]) && context.isSound(["cluster"])) {
-    context.report(["cluster", "endpoint"], ruleSays.haEndpointMissing());
+    context.report(["cluster", "endpoint"], ruleMessages.haEndpointMissing());
   }
-  if (!isGiven("virtualIP")) context.report(["ha", "virtualIP"], ruleSays.haAddressMissing());
-  const isOneAtMost = checkExclusive(context, ["ha"], "authPass", "authPassFrom");
+  if (!isGiven("virtualIP")) context.report(["ha", "virtualIP"], ruleMessages.haAddressMissing());
+  const isOneAtMost = checkMutuallyExclusive(context, ["ha"], "authPass", "authPassFrom");
   if (isOneAtMost && !isGiven("authPass") && !isGiven("authPassFrom")) {
-    context.report(["ha", "authPass"], ruleSays.secretMissing("authPass", "authPassFrom"));
+    context.report(["ha", "authPass"], ruleMessages.secretMissing("authPass", "authPassFrom"));
   }
 }
 
@@ -62,7 +62,7 @@ function checkNotNetworkOrBroadcast(context: RuleContext): void {
   const { ip, prefix, first, last } = cidr;
   if (prefix >= (ip.family === 4 ? 31 : 127)) return;
   if (ip.value === first || (ip.family === 4 && ip.value === last)) {
-    context.report(["ha", "virtualIP"], ruleSays.haBoundary(virtualIP));
+    context.report(["ha", "virtualIP"], ruleMessages.haBoundary(virtualIP));
   }
 }
 
@@ -77,6 +77,6 @@ function checkEndpoint(context: RuleContext): void {
   const ip = endpoint === undefined ? undefined : parseIp(endpoint);
   if (endpoint === undefined || virtualIP === undefined || ip === undefined || address === undefined) return;
   if (ip.family !== address.family || ip.value !== address.value) {
-    context.report(["cluster", "endpoint"], ruleSays.haEndpoint(endpoint, virtualIP));
+    context.report(["cluster", "endpoint"], ruleMessages.haEndpoint(endpoint, virtualIP));
   }
 }

@@ -1,12 +1,12 @@
 import { describe } from "bun:test";
-import { ruleCases } from "../../test/support/rule-cases.ts";
+import { testRuleCases } from "../../test/support/rule-cases.ts";
 
 const stack = "manifests: [{name: s, files: [{name: a.yaml, content: '{apiVersion: v1, kind: Namespace}'}]}]\n";
 const network = (handover: string, cni = "custom"): string =>
   `role: controller\nnetwork: {cni: ${cni}, handover: ${handover}}\n${stack}`;
 
 describe("network.handover", () =>
-  ruleCases([
+  testRuleCases([
     [
       "accepts automatic with a stack and an application",
       network("{mode: automatic, stack: s, application: {name: a, namespace: b}}"),

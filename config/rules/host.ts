@@ -1,9 +1,9 @@
-import { hostSays } from "../messages/host.ts";
-import { ruleSays } from "../messages/rules.ts";
-import { valueSays } from "../messages/values.ts";
-import { getAt } from "../path.ts";
-import { moduleName } from "../schema/host.ts";
-import { entries, type RuleContext } from "./rule.ts";
+import { hostMessages } from "../messages/host.ts";
+import { ruleMessages } from "../messages/rules.ts";
+import { valueMessages } from "../messages/values.ts";
+import { getValueAtPath } from "../path.ts";
+import { normalizeKernelModuleName } from "../schema/host.ts";
+import { definedEntriesWithIndex, type RuleContext } from "./rule.ts";
 
 /** The image loads these kernel modules for k0s at every boot. */
 const K0S_KERNEL_MODULES = ["overlay", "br_netfilter", "nf_conntrack"];
@@ -12,10 +12,10 @@ const K0S_KERNEL_MODULES = ["overlay", "br_netfilter", "nf_conntrack"];
 const KUBELET_PROFILE_KEYS = { maxPods: "maxPods", reserved: "systemReserved", eviction: "evictionHard" };
 
 /** Checks kernel modules, kubelet settings, API access lists and sysctls against the rest of the document. */
-export function checkHost(context: RuleContext): void {
-  for (const [index, name] of entries(context.draft.node?.modules)) {
-    if (K0S_KERNEL_MODULES.includes(moduleName(name)))
-      context.report(["node", "modules", index], hostSays.moduleLoaded(name));
+export function checkHostSettings(context: RuleContext): void {
+  for (const [index, name] of definedEntriesWithIndex(context.draft.node?.modules)) {
+    if (K0S_KERNEL_MODULES.includes(normalizeKernelModuleName(name)))
+      context.report(["node", "modules", index], hostMessages.moduleLoaded(name));
   }
   checkKubelet(context);
   checkApiAccessLists(context);
@@ -26,16 +26,16 @@ function checkKubelet(context: RuleContext): void {
   const path = ["node", "kubelet"];
   if (!context.given(path)) return;
   if (context.draft.role === "controller") {
-    context.report(path, hostSays.noKubelet());
+    context.report(path, hostMessages.noKubelet());
     return;
   }
   const at = ["k0s", "patch", "spec", "workerProfiles"];
-  const profiles = getAt(context.draft, at);
-  const index = Array.isArray(profiles) ? profiles.findIndex((one) => getAt(one, ["name"]) === "default") : -1;
+  const profiles = getValueAtPath(context.draft, at);
+  const index = Array.isArray(profiles) ? profiles.findIndex((one) => getValueAtPath(one, ["name"]) === "default") : -1;
   for (const [field, key] of Object.entries(KUBELET_PROFILE_KEYS)) {
     const value = [...at, index, "values", key];
     if (context.given([...path, field]) && context.given(value))
-      context.report(value, hostSays.profileOverruled(key, `node.kubelet.${field}`));
+      context.report(value, hostMessages.profileOverruled(key, `node.kubelet.${field}`));
   }
 }
 
@@ -43,9 +43,9 @@ function checkApiAccessLists(context: RuleContext): void {
   const { api } = context.draft;
   for (const field of ["listen", "allowFrom"] as const) {
     const path = ["api", field];
-    if (api?.[field]?.length === 0 && context.isSound(path)) context.report(path, hostSays.emptyList());
+    if (api?.[field]?.length === 0 && context.isSound(path)) context.report(path, hostMessages.emptyList());
     if (api?.enabled === false && context.given(path))
-      context.report(context.later(["api", "enabled"], path), ruleSays.apiOffWith(field));
+      context.report(context.later(["api", "enabled"], path), ruleMessages.apiOffWith(field));
   }
 }
 
@@ -57,10 +57,10 @@ const isNumber = (word: string): boolean => /^-?(?:0x[\da-f]+|\d+)$/i.test(word)
  */
 function checkSysctls(context: RuleContext): void {
   const path = ["node", "sysctls"];
-  if (context.given([...path, "__proto__"])) context.report([...path, "__proto__"], valueSays.sysctlName());
+  if (context.given([...path, "__proto__"])) context.report([...path, "__proto__"], valueMessages.sysctlName());
   for (const [name, value] of Object.entries(context.draft.node?.sysctls ?? {})) {
     const [first = "", ...rest] = String(value).split(/ +/);
     if (isNumber(first) && !rest.every(isNumber))
-      context.report([...path, name], hostSays.sysctlNumbers(String(value)));
+      context.report([...path, name], hostMessages.sysctlNumbers(String(value)));
   }
 }

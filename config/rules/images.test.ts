@@ -1,13 +1,13 @@
 import { expect, test } from "bun:test";
-import { renderImages } from "../../provision/images/render.ts";
-import { ruleCases } from "../../test/support/rule-cases.ts";
-import { ANY_TIME, parseDocument } from "../load.ts";
+import { renderImageBundleList } from "../../provision/images/render.ts";
+import { testRuleCases } from "../../test/support/rule-cases.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../load.ts";
 
 const HASH = "ab".repeat(32);
 const entry = (name: string, more = "", sha256 = HASH): string => `{name: ${name}, sha256: ${sha256}, ${more}}`;
 const withImages = (...entries: string[]): string => `role: single\nimages: [${entries.join(", ")}]\n`;
 
-ruleCases([
+testRuleCases([
   [
     "accepts bundles from seed media, a URL or an upload",
     withImages(entry("a", "seed: A_1.tar"), entry("b", "url: http://d.lan/b"), entry("c")),
@@ -33,8 +33,8 @@ ruleCases([
 
 test("renders the same file regardless of order and hash case, and no file without bundles", () => {
   const rendered = (text: string) => {
-    const { document } = parseDocument(text, { nowMs: ANY_TIME });
-    return document && renderImages(document);
+    const { document } = parseDocument(text, { nowMs: ALREADY_APPLIED_TIME });
+    return document && renderImageBundleList(document);
   };
   const plain = rendered(withImages(entry("a"), entry("b")));
   expect(plain).toHaveLength(1);

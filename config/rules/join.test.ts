@@ -1,8 +1,8 @@
 import { describe } from "bun:test";
-import { ruleCases } from "../../test/support/rule-cases.ts";
+import { testRuleCases } from "../../test/support/rule-cases.ts";
 
 describe("join", () =>
-  ruleCases([
+  testRuleCases([
     ["requires a token on a worker", "role: worker\n", "missing join.token"],
     ["requires a token on a worker with join: {}", "role: worker\njoin: {}\n", "missing join.token"],
     ...["token:", "tokenFrom:", "# token: paste it here", "# paste it here"].map(

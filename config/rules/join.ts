@@ -1,18 +1,18 @@
-import { decodeSays } from "../messages/decode.ts";
-import { ruleSays } from "../messages/rules.ts";
-import { decodeJoinToken, NO_AUTHORITY, serverElsewhere } from "../token.ts";
-import { readCertificates } from "../certificate.ts";
-import { checkExclusive, checkSource, type RuleContext } from "./rule.ts";
+import { decodeMessages } from "../messages/decode.ts";
+import { ruleMessages } from "../messages/rules.ts";
+import { decodeJoinToken, TOKEN_WITHOUT_CA_REASON, checkTokenServerMatchesEndpoint } from "../token.ts";
+import { parsePemCertificates } from "../certificate.ts";
+import { checkMutuallyExclusive, checkSecretSource, type RuleContext } from "./rule.ts";
 
 export function checkJoin(context: RuleContext): void {
   const { join, role } = context.draft;
   const hasToken = context.given(["join", "token"]);
   const hasSource = context.given(["join", "tokenFrom"]);
-  checkSource(context, ["join", "tokenFrom"], join?.tokenFrom);
-  checkExclusive(context, ["join"], "token", "tokenFrom");
-  if (role === "single" && (hasToken || hasSource)) context.report(["join"], ruleSays.singleJoins());
+  checkSecretSource(context, ["join", "tokenFrom"], join?.tokenFrom);
+  checkMutuallyExclusive(context, ["join"], "token", "tokenFrom");
+  if (role === "single" && (hasToken || hasSource)) context.report(["join"], ruleMessages.singleJoins());
   if (role === "worker" && !hasToken && !hasSource && context.isSound(["join"])) {
-    context.report(["join", "token"], ruleSays.tokenMissing());
+    context.report(["join", "token"], ruleMessages.tokenMissing());
   }
   if (!hasToken && !hasSource) checkJoinWithoutToken(context);
   if (join?.token !== undefined) checkToken(context, join.token);
@@ -31,10 +31,10 @@ function checkJoinWithoutToken(context: RuleContext): void {
     context.given(path) ||
     (isBlank && context.hasCommentBelow(path)) ||
     /\btoken(?:From)?\s*:/.test(context.commentAt(path));
-  if (!intendsToJoin && isBlank) context.report(path, decodeSays.valueless("join", "told"));
+  if (!intendsToJoin && isBlank) context.report(path, decodeMessages.valueless("join", "told"));
   if (!intendsToJoin || !context.isSound(path)) return;
   const field = ["token", "tokenFrom"].find((name) => context.isNull([...path, name]));
-  context.report(field === undefined ? path : [...path, field], ruleSays.joinWithoutToken());
+  context.report(field === undefined ? path : [...path, field], ruleMessages.joinWithoutToken());
 }
 
 /**
@@ -45,21 +45,21 @@ function checkToken(context: RuleContext, text: string): void {
   const path = ["join", "token"];
   const token = decodeJoinToken(text);
   if ("why" in token) {
-    context.report(path, ruleSays.tokenForm(token.why));
+    context.report(path, ruleMessages.tokenForm(token.why));
     return;
   }
   const { role } = context.draft;
   const expectedRole =
     role === undefined || role === "single" ? undefined : role === "worker" ? "worker" : "controller";
   if (role !== undefined && expectedRole !== undefined && token.role !== expectedRole) {
-    context.report(path, ruleSays.tokenRole(token.role, role));
+    context.report(path, ruleMessages.tokenRole(token.role, role));
   }
-  const elsewhere = serverElsewhere(token, context.draft.cluster?.endpoint);
+  const elsewhere = checkTokenServerMatchesEndpoint(token, context.draft.cluster?.endpoint);
   if (elsewhere !== undefined) context.report(path, elsewhere);
-  const [ca] = token.certificateAuthority === undefined ? [] : readCertificates(token.certificateAuthority);
-  if (ca === undefined) context.report(path, ruleSays.tokenForm(NO_AUTHORITY));
+  const [ca] = token.certificateAuthority === undefined ? [] : parsePemCertificates(token.certificateAuthority);
+  if (ca === undefined) context.report(path, ruleMessages.tokenForm(TOKEN_WITHOUT_CA_REASON));
   else if (ca.validToMs < context.nowMs) {
     const [until = "", now = ""] = [ca.validToMs, context.nowMs].map((ms) => new Date(ms).toISOString().slice(0, 10));
-    context.report(path, ruleSays.tokenExpired(until, now));
+    context.report(path, ruleMessages.tokenExpired(until, now));
   }
 }

@@ -1,10 +1,10 @@
 import { describe } from "bun:test";
-import { ruleCases } from "../../test/support/rule-cases.ts";
+import { testRuleCases } from "../../test/support/rule-cases.ts";
 
 const worker = "role: worker\njoin: {tokenFrom: {file: /t}}\n";
 
 describe("k0s.patch", () =>
-  ruleCases([
+  testRuleCases([
     ["accepts arbitrary content", "role: single\nk0s: {patch: {spec: {a: [1, null, {b: c}]}}}\n"],
     [
       "accepts a dual-stack patch on a worker",

@@ -1,5 +1,5 @@
-import { ruleSays } from "../messages/rules.ts";
-import { checkFree } from "./free.ts";
+import { ruleMessages } from "../messages/rules.ts";
+import { checkFreeFormMap } from "./free.ts";
 import type { RuleContext } from "./rule.ts";
 
 /**
@@ -16,11 +16,11 @@ function isOnlyDualStack(patch: unknown): boolean {
   return true;
 }
 
-export function checkPatch(context: RuleContext): void {
+export function checkK0sPatch(context: RuleContext): void {
   const patch = context.draft.k0s?.patch;
   const path = ["k0s", "patch"];
   if (context.draft.role === "worker" && Object.keys(patch ?? {}).length > 0 && !isOnlyDualStack(patch)) {
-    context.report(path, ruleSays.patchOnWorker());
+    context.report(path, ruleMessages.patchOnWorker());
   }
-  checkFree(context, path, patch);
+  checkFreeFormMap(context, path, patch);
 }

@@ -1,8 +1,8 @@
 import { describe } from "bun:test";
-import { ruleCases } from "../../test/support/rule-cases.ts";
+import { testRuleCases } from "../../test/support/rule-cases.ts";
 
 describe("kubernetes.version", () => {
-  ruleCases(
+  testRuleCases(
     [
       ["accepts a listed version", "role: single\nkubernetes: {version: v1.36.3+k0s.1}\n"],
       [
@@ -18,5 +18,7 @@ describe("kubernetes.version", () => {
     ],
     { k0sVersions: ["v1.36.3+k0s.1"] },
   );
-  ruleCases([["does not warn if the version list is unknown", "role: single\nkubernetes: {version: v1.36.3+k0s.2}\n"]]);
+  testRuleCases([
+    ["does not warn if the version list is unknown", "role: single\nkubernetes: {version: v1.36.3+k0s.2}\n"],
+  ]);
 });

@@ -1,4 +1,4 @@
-import { type RuleCase, ruleCases } from "../../test/support/rule-cases.ts";
+import { type RuleCase, testRuleCases } from "../../test/support/rule-cases.ts";
 
 const links = (name: string, entries: string, ...findings: string[]): RuleCase => [
   name,
@@ -9,7 +9,7 @@ const BOND = "{name: bond0, bond: {members: [eno1, eno2]}}";
 const FIXED = "match: eno1, addresses: [192.0.2.10/24]";
 const HA = "cluster: {endpoint: 192.0.2.100}\nha: {enabled: true, virtualIP: 192.0.2.100/24, authPass: secret12";
 
-ruleCases([
+testRuleCases([
   ["warns about static addresses without a DNS server", `role: single\nlinks: [{${FIXED}}]`, "no-dns links"],
   [
     "warns about static addresses with only a search domain",

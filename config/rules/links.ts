@@ -1,24 +1,27 @@
-import { contains, isLinkLocal, isMachineIn, parseCidr, parseIp } from "../ip.ts";
-import { linkSays } from "../messages/links.ts";
-import { formatPath, type Path } from "../path.ts";
-import { ETHERNET_MTU, plainCard, plainNetwork, ROUTE_METRIC } from "../schema/links.ts";
+import { cidrContains, isLinkLocal, isUsableHostInSubnet, parseCidr, parseIp } from "../ip.ts";
+import { linkMessages } from "../messages/links.ts";
+import { formatDocumentPath, type DocumentPath } from "../path.ts";
+import { ETHERNET_MTU, normalizeInterfaceMatch, normalizeNetworkCidr, DEFAULT_ROUTE_METRIC } from "../schema/links.ts";
 import type { DocumentDraft } from "../schema/root.ts";
-import { checkExclusive, entries, type RuleContext } from "./rule.ts";
+import { checkMutuallyExclusive, definedEntriesWithIndex, type RuleContext } from "./rule.ts";
 
 type LinkDraft = NonNullable<NonNullable<DocumentDraft["links"]>[number]>;
-type ValueAtPath = readonly [path: Path, text: string];
+type ValueAtPath = readonly [path: DocumentPath, text: string];
 
 /** Checks that physical interfaces, bonds and VLANs are consistent with each other and with the virtual IP. */
 export function checkLinks(context: RuleContext): void {
-  const links = entries(context.draft.links).map(([index, link]) => [["links", index] as Path, link] as const);
+  const links = definedEntriesWithIndex(context.draft.links).map(
+    ([index, link]) => [["links", index] as DocumentPath, link] as const,
+  );
   for (const [at, link] of links) {
     checkKind(context, at);
-    if (link.bond?.members?.length === 0) context.report([...at, "bond", "members"], linkSays.membersMissing());
+    if (link.bond?.members?.length === 0) context.report([...at, "bond", "members"], linkMessages.membersMissing());
     checkParent(context, at, link);
     checkRouters(context, at, link);
-    const hasIpv6 = link.dhcp6 === true || entries(link.addresses).some(([, text]) => text.includes(":"));
+    const hasIpv6 =
+      link.dhcp6 === true || definedEntriesWithIndex(link.addresses).some(([, text]) => text.includes(":"));
     if (hasIpv6 && link.mtu !== undefined && link.mtu < 1280)
-      context.report([...at, "mtu"], linkSays.ipv6Mtu(link.mtu));
+      context.report([...at, "mtu"], linkMessages.ipv6Mtu(link.mtu));
   }
   if (links.length === 0) return;
   checkDns(
@@ -27,14 +30,14 @@ export function checkLinks(context: RuleContext): void {
   );
   const members = links.flatMap(([at, { bond }]) => valuesWithPaths([...at, "bond", "members"], bond?.members));
   const names = [
-    ...entries(context.draft.wireguard).flatMap(([index, { name }]) =>
+    ...definedEntriesWithIndex(context.draft.wireguard).flatMap(([index, { name }]) =>
       valuesWithPaths(["wireguard", index, "name"], name),
     ),
     ...links.flatMap(([at, { match, name }]) =>
       valuesWithPaths([...at, match === undefined ? "name" : "match"], match ?? name),
     ),
   ];
-  checkNoDuplicates(context, [...names, ...members], plainCard);
+  checkNoDuplicates(context, [...names, ...members], normalizeInterfaceMatch);
   checkNoDuplicates(context, links.flatMap(vlanKeys));
   const gateways = links.flatMap(([at, { gateway }]) => valuesWithPaths([...at, "gateway"], gateway));
   checkNoDuplicates(context, [...collectDefaultRoutes(context, gateways), ...links.flatMap(routeKeys)]);
@@ -42,11 +45,15 @@ export function checkLinks(context: RuleContext): void {
   checkNoDuplicates(context, addresses, (text) => String(parseCidr(text)?.ip.value));
   const virtual = parseCidr(context.draft.ha?.virtualIP ?? "")?.ip.value;
   for (const [path, text] of addresses) {
-    if (virtual !== undefined && parseCidr(text)?.ip.value === virtual) context.report(path, linkSays.virtual(text));
+    if (virtual !== undefined && parseCidr(text)?.ip.value === virtual)
+      context.report(path, linkMessages.virtual(text));
   }
   const haInterface = context.draft.ha?.interface;
-  if (haInterface !== undefined && members.some(([, member]) => plainCard(member) === plainCard(haInterface))) {
-    context.report(["ha", "interface"], linkSays.haMember(haInterface));
+  if (
+    haInterface !== undefined &&
+    members.some(([, member]) => normalizeInterfaceMatch(member) === normalizeInterfaceMatch(haInterface))
+  ) {
+    context.report(["ha", "interface"], linkMessages.haMember(haInterface));
   }
 }
 
@@ -56,25 +63,27 @@ function checkDns(context: RuleContext, links: readonly LinkDraft[]): void {
   const usesDhcp = links.some(({ dhcp4, dhcp6 }) => dhcp4 === true || dhcp6 === true);
   const hasServer = (context.draft.dns?.servers ?? []).length > 0;
   const isReadable = context.isSound(["links"]) && context.isSound(["dns"]);
-  if (isReadable && hasFixedAddress && !usesDhcp && !hasServer) context.report(["links"], linkSays.noDns());
+  if (isReadable && hasFixedAddress && !usesDhcp && !hasServer) context.report(["links"], linkMessages.noDns());
 }
 
 /** Returns each value with its path, for a field that holds either one string or a list of strings. */
 const valuesWithPaths = (
-  path: Path,
+  path: DocumentPath,
   value: string | readonly (string | undefined)[] | undefined,
 ): readonly ValueAtPath[] =>
-  typeof value === "string" ? [[path, value]] : entries(value).map(([index, text]) => [[...path, index], text]);
+  typeof value === "string"
+    ? [[path, value]]
+    : definedEntriesWithIndex(value).map(([index, text]) => [[...path, index], text]);
 
-const vlanKeys = ([at, { vlan }]: readonly [Path, LinkDraft]): readonly ValueAtPath[] =>
+const vlanKeys = ([at, { vlan }]: readonly [DocumentPath, LinkDraft]): readonly ValueAtPath[] =>
   vlan?.link === undefined || vlan.id === undefined
     ? []
-    : [[[...at, "vlan", "id"], `${vlan.id} on ${plainCard(vlan.link)}`]];
+    : [[[...at, "vlan", "id"], `${vlan.id} on ${normalizeInterfaceMatch(vlan.link)}`]];
 
-const routeName = (to: string, metric: number): string => `${plainNetwork(to)}, metric ${metric}`;
+const routeName = (to: string, metric: number): string => `${normalizeNetworkCidr(to)}, metric ${metric}`;
 
-const routeKeys = ([at, { routes }]: readonly [Path, LinkDraft]): readonly ValueAtPath[] =>
-  entries(routes).flatMap(([index, { to, metric = ROUTE_METRIC }]) =>
+const routeKeys = ([at, { routes }]: readonly [DocumentPath, LinkDraft]): readonly ValueAtPath[] =>
+  definedEntriesWithIndex(routes).flatMap(([index, { to, metric = DEFAULT_ROUTE_METRIC }]) =>
     valuesWithPaths([...at, "routes", index, "to"], to && routeName(to, metric)),
   );
 
@@ -83,56 +92,60 @@ function checkNoDuplicates(
   all: readonly ValueAtPath[],
   keyOf = (text: string): string => text,
 ): void {
-  const seen = new Map<string, Path>();
+  const seen = new Map<string, DocumentPath>();
   for (const [path, text] of all) {
     const first = seen.get(keyOf(text));
     if (first === undefined) seen.set(keyOf(text), path);
-    else context.report(path, linkSays.twice(text, formatPath(first)));
+    else context.report(path, linkMessages.twice(text, formatDocumentPath(first)));
   }
 }
 
-function checkKind(context: RuleContext, at: Path): void {
+function checkKind(context: RuleContext, at: DocumentPath): void {
   const [kind, other] = ["match", "bond", "vlan"].filter((field) => context.given([...at, field]));
   const hasName = context.given([...at, "name"]);
-  if (kind === undefined) context.report([...at, "match"], linkSays.kindMissing());
-  else if (other !== undefined) checkExclusive(context, at, kind, other);
-  else if (kind === "match" && hasName) context.report([...at, "name"], linkSays.cardName());
-  else if (kind !== "match" && !hasName) context.report([...at, "name"], linkSays.nameMissing());
+  if (kind === undefined) context.report([...at, "match"], linkMessages.kindMissing());
+  else if (other !== undefined) checkMutuallyExclusive(context, at, kind, other);
+  else if (kind === "match" && hasName) context.report([...at, "name"], linkMessages.cardName());
+  else if (kind !== "match" && !hasName) context.report([...at, "name"], linkMessages.nameMissing());
 }
 
-function checkParent(context: RuleContext, at: Path, { vlan, mtu }: LinkDraft): void {
+function checkParent(context: RuleContext, at: DocumentPath, { vlan, mtu }: LinkDraft): void {
   if (vlan?.link === undefined) return;
-  const parentName = plainCard(vlan.link);
-  const links = entries(context.draft.links);
+  const parentName = normalizeInterfaceMatch(vlan.link);
+  const links = definedEntriesWithIndex(context.draft.links);
   const [, parent] =
-    links.find(([, link]) => link.vlan === undefined && plainCard(link.match ?? link.name ?? "") === parentName) ?? [];
+    links.find(
+      ([, link]) => link.vlan === undefined && normalizeInterfaceMatch(link.match ?? link.name ?? "") === parentName,
+    ) ?? [];
   if (parent !== undefined) {
     const maxMtu = parent.mtu ?? ETHERNET_MTU;
-    if (mtu !== undefined && mtu > maxMtu) context.report([...at, "mtu"], linkSays.parentMtu(mtu, maxMtu));
+    if (mtu !== undefined && mtu > maxMtu) context.report([...at, "mtu"], linkMessages.parentMtu(mtu, maxMtu));
   } else if (links.every(([index]) => ["match", "name"].every((field) => context.isSound(["links", index, field])))) {
-    context.report([...at, "vlan", "link"], linkSays.parent(vlan.link));
+    context.report([...at, "vlan", "link"], linkMessages.parent(vlan.link));
   }
 }
 
-function checkRouters(context: RuleContext, at: Path, link: LinkDraft): void {
+function checkRouters(context: RuleContext, at: DocumentPath, link: LinkDraft): void {
   const routers = [...valuesWithPaths([...at, "gateway"], link.gateway)];
-  for (const [index, { to, via }] of entries(link.routes)) {
+  for (const [index, { to, via }] of definedEntriesWithIndex(link.routes)) {
     if (to === undefined || via === undefined) continue;
     const path = [...at, "routes", index, "via"];
     if (to.includes(":") === via.includes(":")) routers.push([path, via]);
-    else context.report(path, linkSays.routeFamily(to, via));
+    else context.report(path, linkMessages.routeFamily(to, via));
   }
   if (!context.isSound([...at, "addresses"])) return;
-  const own = entries(link.addresses).flatMap(([, text]) => parseCidr(text) ?? []);
+  const own = definedEntriesWithIndex(link.addresses).flatMap(([, text]) => parseCidr(text) ?? []);
   for (const [path, text] of routers) {
     const ip = parseIp(text);
     // With DHCP the subnet is not known offline, so the gateway cannot be checked.
     if (ip === undefined || (ip.family === 4 ? link.dhcp4 : link.dhcp6) === true) continue;
     // In IPv6 the subnet's first address is a valid gateway: it is the subnet-router anycast address (RFC 4291, 2.6.1).
     const isOnLink = own.some((cidr) =>
-      ip.family === 4 ? isMachineIn(cidr, ip) : contains(cidr, ip) || (cidr.ip.family === 6 && isLinkLocal(ip)),
+      ip.family === 4
+        ? isUsableHostInSubnet(cidr, ip)
+        : cidrContains(cidr, ip) || (cidr.ip.family === 6 && isLinkLocal(ip)),
     );
-    if (!isOnLink || own.some((cidr) => cidr.ip.value === ip.value)) context.report(path, linkSays.offLink(text));
+    if (!isOnLink || own.some((cidr) => cidr.ip.value === ip.value)) context.report(path, linkMessages.offLink(text));
   }
 }
 
@@ -142,7 +155,7 @@ function checkRouters(context: RuleContext, at: Path, link: LinkDraft): void {
 function collectDefaultRoutes(context: RuleContext, gateways: readonly ValueAtPath[]): readonly ValueAtPath[] {
   return [...Map.groupBy(gateways, ([, text]) => (text.includes(":") ? 6 : 4))].map(([family, [first, ...more]]) => {
     const at = first?.[0] ?? [];
-    for (const [path] of more) context.report(path, linkSays.secondGateway(family, formatPath(at)));
-    return [at, routeName(family === 6 ? "::/0" : "0.0.0.0/0", ROUTE_METRIC)];
+    for (const [path] of more) context.report(path, linkMessages.secondGateway(family, formatDocumentPath(at)));
+    return [at, routeName(family === 6 ? "::/0" : "0.0.0.0/0", DEFAULT_ROUTE_METRIC)];
   });
 }

@@ -1,30 +1,30 @@
 import { describe } from "bun:test";
-import { disk, ruleCases } from "../../test/support/rule-cases.ts";
+import { diskByIdPath, testRuleCases } from "../../test/support/rule-cases.ts";
 
 const luks = (...fields: string[]): string => `role: single\nluks: [{name: v, ${fields.join(", ")}}]\n`;
 const array = (filesystem: string): string =>
-  `raid: [{name: r, level: 1, devices: [${disk("a")}, ${disk("b")}], filesystem: ${filesystem}}]\n`;
+  `raid: [{name: r, level: 1, devices: [${diskByIdPath("a")}, ${diskByIdPath("b")}], filesystem: ${filesystem}}]\n`;
 
 describe("luks", () =>
-  ruleCases([
-    ["accepts a volume that the TPM unlocks", luks(`device: ${disk("a")}`)],
+  testRuleCases([
+    ["accepts a volume that the TPM unlocks", luks(`device: ${diskByIdPath("a")}`)],
     [
       "accepts a passphrase from a file",
-      luks(`device: ${disk("a")}`, "unlock: passphrase", "passphraseFrom: {file: /p}"),
+      luks(`device: ${diskByIdPath("a")}`, "unlock: passphrase", "passphraseFrom: {file: /p}"),
     ],
     [
       "requires a passphrase for unlock: passphrase",
-      luks(`device: ${disk("a")}`, "unlock: passphrase"),
+      luks(`device: ${diskByIdPath("a")}`, "unlock: passphrase"),
       "missing luks[0].passphrase",
     ],
     [
       "refuses a passphrase with TPM unlock",
-      luks(`device: ${disk("a")}`, "passphrase: abc"),
+      luks(`device: ${diskByIdPath("a")}`, "passphrase: abc"),
       "conflict luks[0].passphrase",
     ],
     [
       "reports the later of passphrase and passphraseFrom",
-      luks(`device: ${disk("a")}`, "unlock: passphrase", "passphrase: abc", "passphraseFrom: {file: /p}"),
+      luks(`device: ${diskByIdPath("a")}`, "unlock: passphrase", "passphrase: abc", "passphraseFrom: {file: /p}"),
       "conflict luks[0].passphraseFrom",
     ],
     ["accepts an array without a filesystem", `${luks("device: /dev/md/r")}${array("none")}`],
@@ -36,13 +36,13 @@ describe("luks", () =>
     ["refuses an undeclared array", luks("device: /dev/md/r"), "reference luks[0].device"],
     [
       "refuses a passphrase source without url or file",
-      luks(`device: ${disk("a")}`, "unlock: passphrase", "passphraseFrom: {authFile: /a}"),
+      luks(`device: ${diskByIdPath("a")}`, "unlock: passphrase", "passphraseFrom: {authFile: /a}"),
       "missing luks[0].passphraseFrom.url",
       "conflict luks[0].passphraseFrom.authFile",
     ],
     [
       "refuses duplicate names",
-      `role: single\nluks: [{name: v, device: ${disk("a")}}, {name: v, device: ${disk("b")}}]\n`,
+      `role: single\nluks: [{name: v, device: ${diskByIdPath("a")}}, {name: v, device: ${diskByIdPath("b")}}]\n`,
       "conflict luks[1].name",
     ],
   ]));

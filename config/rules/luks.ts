@@ -1,36 +1,42 @@
-import { arrayName } from "../device.ts";
-import { ruleSays } from "../messages/rules.ts";
-import type { Path } from "../path.ts";
-import { checkExclusive, checkSource, entries, uniqueNames, type RuleContext } from "./rule.ts";
+import { parseRaidArrayName } from "../device.ts";
+import { ruleMessages } from "../messages/rules.ts";
+import type { DocumentPath } from "../path.ts";
+import {
+  checkMutuallyExclusive,
+  checkSecretSource,
+  definedEntriesWithIndex,
+  checkUniqueNames,
+  type RuleContext,
+} from "./rule.ts";
 
 export function checkLuks(context: RuleContext): void {
   const { luks, raid } = context.draft;
-  const arrays = new Map(entries(raid).map((entry) => [entry[1].name, entry]));
+  const arrays = new Map(definedEntriesWithIndex(raid).map((entry) => [entry[1].name, entry]));
   const isKnown = context.isSound(["raid"]) || (raid ?? []).every((entry) => entry?.name !== undefined);
-  uniqueNames(context, ["luks"], luks, "volumes");
-  for (const [index, volume] of entries(luks)) {
-    const path: Path = ["luks", index];
-    checkSource(context, [...path, "passphraseFrom"], volume.passphraseFrom);
+  checkUniqueNames(context, ["luks"], luks, "volumes");
+  for (const [index, volume] of definedEntriesWithIndex(luks)) {
+    const path: DocumentPath = ["luks", index];
+    checkSecretSource(context, [...path, "passphraseFrom"], volume.passphraseFrom);
     checkPassphrase(context, path, volume.unlock);
-    const name = typeof volume.device === "string" ? arrayName(volume.device) : undefined;
+    const name = typeof volume.device === "string" ? parseRaidArrayName(volume.device) : undefined;
     if (name === undefined) continue;
     // A volume may be placed on a declared RAID array that has no filesystem of its own.
     const [at, array] = arrays.get(name) ?? [];
-    if (array === undefined && isKnown) context.report([...path, "device"], ruleSays.luksUndeclared(name));
+    if (array === undefined && isKnown) context.report([...path, "device"], ruleMessages.luksUndeclared(name));
     if (at === undefined || array?.filesystem === "none") continue;
     if (context.isSound(["raid", at, "filesystem"])) {
-      context.report([...path, "device"], ruleSays.luksFilesystem(name));
+      context.report([...path, "device"], ruleMessages.luksFilesystem(name));
     }
   }
 }
 
-function checkPassphrase(context: RuleContext, path: Path, unlock: string | undefined): void {
+function checkPassphrase(context: RuleContext, path: DocumentPath, unlock: string | undefined): void {
   const fields = ["passphrase", "passphraseFrom"].filter((field) => context.given([...path, field]));
-  if (!checkExclusive(context, path, "passphrase", "passphraseFrom")) return;
+  if (!checkMutuallyExclusive(context, path, "passphrase", "passphraseFrom")) return;
   if (!context.isSound([...path, "unlock"])) return;
   if (unlock !== "passphrase") {
-    for (const field of fields) context.report([...path, field], ruleSays.passphraseWithTpm());
+    for (const field of fields) context.report([...path, field], ruleMessages.passphraseWithTpm());
   } else if (fields.length === 0) {
-    context.report([...path, "passphrase"], ruleSays.secretMissing("passphrase", "passphraseFrom"));
+    context.report([...path, "passphrase"], ruleMessages.secretMissing("passphrase", "passphraseFrom"));
   }
 }

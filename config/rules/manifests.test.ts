@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { ruleCases } from "../../test/support/rule-cases.ts";
-import { ANY_TIME, parseDocument } from "../load.ts";
+import { testRuleCases } from "../../test/support/rule-cases.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../load.ts";
 
 const object = "{apiVersion: v1, kind: Namespace}";
 const configMap = (namespace = ""): string =>
@@ -10,7 +10,7 @@ const stack = (name: string, ...files: readonly (readonly [string, string])[]): 
 const single = "role: single\nmanifests:\n";
 
 describe("manifests", () =>
-  ruleCases([
+  testRuleCases([
     [
       "accepts empty YAML documents between objects",
       `${single}${stack("a", ["a.yaml", `${object}\n---\n---\n${object}\n`])}`,
@@ -73,7 +73,7 @@ test("names the object that has no namespace, its line and the fix", () => {
 });
 
 test("accepts a missing namespace in a document that the node already runs", () => {
-  const { findings, document } = parseDocument(missingNamespace, { nowMs: ANY_TIME });
+  const { findings, document } = parseDocument(missingNamespace, { nowMs: ALREADY_APPLIED_TIME });
   expect(findings).toEqual([]);
   expect(document?.manifests).toHaveLength(1);
 });

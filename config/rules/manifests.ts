@@ -1,22 +1,22 @@
-import { readManifest } from "../manifest.ts";
-import { isNamespaced } from "../namespaced.ts";
-import { quote } from "../messages/codes.ts";
-import { decodeSays } from "../messages/decode.ts";
-import { ruleSays } from "../messages/rules.ts";
-import { getAt, type Path } from "../path.ts";
-import { entries, uniqueNames, type RuleContext } from "./rule.ts";
+import { parseManifest } from "../manifest.ts";
+import { isNamespacedKind } from "../namespaced.ts";
+import { quoteUserText } from "../messages/codes.ts";
+import { decodeMessages } from "../messages/decode.ts";
+import { ruleMessages } from "../messages/rules.ts";
+import { getValueAtPath, type DocumentPath } from "../path.ts";
+import { definedEntriesWithIndex, checkUniqueNames, type RuleContext } from "./rule.ts";
 
 export function checkManifests(context: RuleContext): void {
   const stacks = context.draft.manifests ?? [];
   if (context.draft.role === "worker" && stacks.length > 0) {
-    context.report(["manifests"], ruleSays.notOnWorker("manifests"));
+    context.report(["manifests"], ruleMessages.notOnWorker("manifests"));
   }
-  uniqueNames(context, ["manifests"], stacks, "stacks");
-  for (const [index, { files }] of entries(stacks)) {
+  checkUniqueNames(context, ["manifests"], stacks, "stacks");
+  for (const [index, { files }] of definedEntriesWithIndex(stacks)) {
     const path = ["manifests", index, "files"];
-    if (files?.length === 0) context.report(path, ruleSays.noFiles());
-    uniqueNames(context, path, files, "files");
-    for (const [at, { content }] of entries(files)) {
+    if (files?.length === 0) context.report(path, ruleMessages.noFiles());
+    checkUniqueNames(context, path, files, "files");
+    for (const [at, { content }] of definedEntriesWithIndex(files)) {
       if (content !== undefined) checkContent(context, [...path, at, "content"], content);
     }
   }
@@ -26,21 +26,21 @@ export function checkManifests(context: RuleContext): void {
  * Checks that each YAML document parses and has an apiVersion and a kind. Empty documents are allowed if the file has
  * at least one object.
  */
-function checkContent(context: RuleContext, path: Path, content: string): void {
-  const manifest = readManifest(content);
-  if (manifest.kind === "broken") return context.report(path, ruleSays.manifestBroken(manifest.line));
-  if (manifest.kind === "too-deep") return context.report(path, decodeSays.tooDeep("value"));
+function checkContent(context: RuleContext, path: DocumentPath, content: string): void {
+  const manifest = parseManifest(content);
+  if (manifest.kind === "broken") return context.report(path, ruleMessages.manifestBroken(manifest.line));
+  if (manifest.kind === "too-deep") return context.report(path, decodeMessages.tooDeep("value"));
   for (const [index, object] of manifest.objects.entries()) {
     const missing = (["apiVersion", "kind"] as const).find((field) => object !== null && !hasText(object, field));
-    if (missing !== undefined) return context.report(path, ruleSays.manifestNoObject(index + 1, missing));
+    if (missing !== undefined) return context.report(path, ruleMessages.manifestNoObject(index + 1, missing));
   }
-  if (manifest.objects.every((object) => object === null)) context.report(path, ruleSays.manifestEmpty());
+  if (manifest.objects.every((object) => object === null)) context.report(path, ruleMessages.manifestEmpty());
   // A node that already runs this document must keep working, even though k0s has never been able to create such
   // objects.
   if (context.isRunning) return;
   for (const [index, object] of manifest.objects.entries()) {
     for (const name of findObjectsWithoutNamespace(object)) {
-      context.report(path, ruleSays.manifestNoNamespace(name, manifest.lines[index] ?? 1));
+      context.report(path, ruleMessages.manifestNoNamespace(name, manifest.lines[index] ?? 1));
     }
   }
 }
@@ -50,13 +50,13 @@ function checkContent(context: RuleContext, path: Path, content: string): void {
  * without one, and the API server would refuse them.
  */
 function findObjectsWithoutNamespace(value: unknown): readonly string[] {
-  const [apiVersion, kind] = [getAt(value, ["apiVersion"]), getAt(value, ["kind"])];
+  const [apiVersion, kind] = [getValueAtPath(value, ["apiVersion"]), getValueAtPath(value, ["kind"])];
   if (typeof apiVersion !== "string" || typeof kind !== "string") return [];
-  const items = getAt(value, ["items"]);
+  const items = getValueAtPath(value, ["items"]);
   if (kind.endsWith("List") && Array.isArray(items)) return items.flatMap(findObjectsWithoutNamespace);
-  if (!isNamespaced(apiVersion, kind) || hasText(getAt(value, ["metadata"]), "namespace")) return [];
-  const name = getAt(value, ["metadata", "name"]);
-  return [typeof name === "string" ? `${kind} ${quote(name)}` : `a ${kind}`];
+  if (!isNamespacedKind(apiVersion, kind) || hasText(getValueAtPath(value, ["metadata"]), "namespace")) return [];
+  const name = getValueAtPath(value, ["metadata", "name"]);
+  return [typeof name === "string" ? `${kind} ${quoteUserText(name)}` : `a ${kind}`];
 }
 
 function hasText(object: unknown, field: string): boolean {

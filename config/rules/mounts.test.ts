@@ -1,21 +1,21 @@
 import { describe } from "bun:test";
-import { disk, ruleCases } from "../../test/support/rule-cases.ts";
+import { diskByIdPath, testRuleCases } from "../../test/support/rule-cases.ts";
 
 const disks = (...points: string[]): string =>
-  `role: single\ndisks:\n${points.map((point, index) => `  - {name: d${index}, device: ${disk(`d${index}`)}, mountPoint: ${point}}\n`).join("")}`;
+  `role: single\ndisks:\n${points.map((point, index) => `  - {name: d${index}, device: ${diskByIdPath(`d${index}`)}, mountPoint: ${point}}\n`).join("")}`;
 
 describe("mount points", () =>
-  ruleCases([
+  testRuleCases([
     ["accepts nested mount points and /var/lib/k0s", disks("/srv/a", "/srv/a/b", "/var/lib/k0s")],
     ["refuses a duplicate mount point", disks("/srv/a", "/srv/a"), "conflict disks[1].mountPoint"],
     [
       "reports the later of a volume and a disk with the same mount point",
-      `role: single\nluks: [{name: v, device: ${disk("v")}, mountPoint: /srv/a}]\ndisks: [{name: a, device: ${disk("a")}, mountPoint: /srv/a}]\n`,
+      `role: single\nluks: [{name: v, device: ${diskByIdPath("v")}, mountPoint: /srv/a}]\ndisks: [{name: a, device: ${diskByIdPath("a")}, mountPoint: /srv/a}]\n`,
       "conflict disks[0].mountPoint",
     ],
     [
       "refuses a mount point without a filesystem",
-      `role: single\ndisks: [{name: a, device: ${disk("a")}, filesystem: none, mountPoint: /srv/a}]\n`,
+      `role: single\ndisks: [{name: a, device: ${diskByIdPath("a")}, filesystem: none, mountPoint: /srv/a}]\n`,
       "conflict disks[0].mountPoint",
     ],
     ...[

@@ -1,8 +1,8 @@
 import { describe } from "bun:test";
-import { ruleCases } from "../../test/support/rule-cases.ts";
+import { testRuleCases } from "../../test/support/rule-cases.ts";
 
 describe("node", () =>
-  ruleCases([
+  testRuleCases([
     ["accepts labels in a custom domain", 'role: single\nnode: {labels: {example.com/x: a, pool: "", b: A.b_c}}\n'],
     ["refuses an invalid label key", "role: single\nnode: {labels: {'a b': c}}\n", 'value node.labels["a…"]'],
     [

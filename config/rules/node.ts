@@ -1,32 +1,32 @@
-import { valueSays } from "../messages/values.ts";
-import { ruleSays } from "../messages/rules.ts";
-import { isForbiddenNodeLabel, isQualifiedName } from "../names.ts";
-import { entries, type RuleContext } from "./rule.ts";
+import { valueMessages } from "../messages/values.ts";
+import { ruleMessages } from "../messages/rules.ts";
+import { isForbiddenNodeLabel, isKubernetesQualifiedName } from "../names.ts";
+import { definedEntriesWithIndex, type RuleContext } from "./rule.ts";
 
 /** Matches values that are strings in YAML 1.2, but booleans, dates or numbers in YAML 1.1, which cloud-init uses. */
 const AMBIGUOUS = /^(?:y|n|yes|no|on|off|\d{4}-\d\d?-\d\d?|\d[\d_]*_[\d_]*|0b[01_]+|0o?[0-7]+)$/i;
 
-export function checkLabels(context: RuleContext): void {
+export function checkNodeLabels(context: RuleContext): void {
   for (const [key, value] of Object.entries(context.draft.node?.labels ?? {})) {
     const path = ["node", "labels", key];
-    if (!isQualifiedName(key)) context.report(path, valueSays.labelKey(key));
-    else if (isForbiddenNodeLabel(key)) context.report(path, valueSays.kubeletLabel(key));
+    if (!isKubernetesQualifiedName(key)) context.report(path, valueMessages.labelKey(key));
+    else if (isForbiddenNodeLabel(key)) context.report(path, valueMessages.kubeletLabel(key));
     if (value !== undefined && AMBIGUOUS.test(value) && context.isPlain(path)) {
-      context.report(path, valueSays.ambiguous(value));
+      context.report(path, valueMessages.ambiguous(value));
     }
   }
 }
 
-export function checkTaints(context: RuleContext): void {
+export function checkNodeTaints(context: RuleContext): void {
   const seen = new Set<string>();
-  for (const [index, { key, value, effect }] of entries(context.draft.node?.taints)) {
+  for (const [index, { key, value, effect }] of definedEntriesWithIndex(context.draft.node?.taints)) {
     const path = ["node", "taints", index, "value"];
     if (value !== undefined && AMBIGUOUS.test(value) && context.isPlain(path)) {
-      context.report(path, valueSays.ambiguous(value));
+      context.report(path, valueMessages.ambiguous(value));
     }
     if (key === undefined || effect === undefined) continue;
     const id = `${key}:${effect}`;
-    if (seen.has(id)) context.report(["node", "taints", index], ruleSays.duplicateTaint(key, effect));
+    if (seen.has(id)) context.report(["node", "taints", index], ruleMessages.duplicateTaint(key, effect));
     seen.add(id);
   }
 }

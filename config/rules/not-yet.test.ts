@@ -1,12 +1,12 @@
 import { describe, expect, test } from "bun:test";
-import { disk, ruleCases } from "../../test/support/rule-cases.ts";
-import { explain } from "../explain.ts";
+import { diskByIdPath, testRuleCases } from "../../test/support/rule-cases.ts";
+import { explainField } from "../explain.ts";
 import { documentJsonSchema } from "../json-schema.ts";
 
-const pool = `zfs: [{name: p, vdevs: [{devices: [${disk("a")}]}]}]`;
+const pool = `zfs: [{name: p, vdevs: [{devices: [${diskByIdPath("a")}]}]}]`;
 
 describe("fields that this release does not implement", () => {
-  ruleCases([
+  testRuleCases([
     ["warns about ZFS pools", `role: single\n${pool}\n`, "not-yet zfs"],
     [
       "does not warn about empty or disabled blocks",
@@ -15,7 +15,7 @@ describe("fields that this release does not implement", () => {
   ]);
 
   test.each(["zfs"])("explain and the JSON Schema mark %s as not implemented", (field) => {
-    const found = explain(field);
+    const found = explainField(field);
     const description = "description" in found ? found.description : "";
     expect(description).toContain("Not yet: this release ");
     expect(JSON.stringify(documentJsonSchema())).toContain(description);

@@ -1,8 +1,8 @@
-import { ruleSays } from "../messages/rules.ts";
-import { getAt, type Path } from "../path.ts";
-import { metaOf } from "../schema/meta.ts";
+import { ruleMessages } from "../messages/rules.ts";
+import { getValueAtPath, type DocumentPath } from "../path.ts";
+import { getFieldMeta } from "../schema/meta.ts";
 import { documentSchema } from "../schema/root.ts";
-import { shapeOf } from "../schema/walk.ts";
+import { getSchemaShape } from "../schema/walk.ts";
 import type { RuleContext } from "./rule.ts";
 
 const isOff = (value: unknown): boolean =>
@@ -11,13 +11,17 @@ const isOff = (value: unknown): boolean =>
 /**
  * Warns about fields that this release does not implement. No such field is inside a list, so lists are not searched.
  */
-export function checkNotYet(context: RuleContext, shape = shapeOf(documentSchema), parentPath: Path = []): void {
+export function checkUnimplementedFields(
+  context: RuleContext,
+  shape = getSchemaShape(documentSchema),
+  parentPath: DocumentPath = [],
+): void {
   if (shape.kind !== "map") return;
   for (const [key, field] of Object.entries(shape.fields)) {
     const path = [...parentPath, key];
-    if (isOff(getAt(context.draft, path))) continue;
-    const { notYet } = metaOf(field);
-    if (notYet !== undefined) context.report(path, ruleSays.notYet(notYet));
-    checkNotYet(context, shapeOf(field), path);
+    if (isOff(getValueAtPath(context.draft, path))) continue;
+    const { notYet } = getFieldMeta(field);
+    if (notYet !== undefined) context.report(path, ruleMessages.notYet(notYet));
+    checkUnimplementedFields(context, getSchemaShape(field), path);
   }
 }

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
-import { AUTHORITY } from "../../test/fuzz/secrets.ts";
-import { ruleCases } from "../../test/support/rule-cases.ts";
+import { TEST_CA_PEM } from "../../test/fuzz/secrets.ts";
+import { testRuleCases } from "../../test/support/rule-cases.ts";
 import { parseDocument } from "../load.ts";
-import { redact } from "../redact.ts";
+import { redactDocument } from "../redact.ts";
 
 const single = (blocks: object): string => JSON.stringify({ role: "single", ...blocks });
 const proxy = (more: object): string => single({ proxy: { https: "http://proxy:3128", ...more } });
@@ -10,11 +10,15 @@ const registry = (more: object): string => single({ registries: [{ host: "r.exam
 const trust = (pem: string): string => single({ trust: { certificates: [pem] } });
 const login = { user: "me", password: "open sesame" };
 
-ruleCases([
+testRuleCases([
   ["refuses a file name in place of a certificate", trust("/etc/ca.pem"), "value trust.certificates[0]"],
-  ["refuses a damaged certificate", trust(AUTHORITY.replace("MI", "XX")), "value trust.certificates[0]"],
-  ["refuses a truncated second certificate", trust(AUTHORITY + AUTHORITY.slice(0, 90)), "value trust.certificates[0]"],
-  ["refuses a private key", trust(`${AUTHORITY}-----BEGIN PRIVATE KEY-----`), "compromised trust.certificates[0]"],
+  ["refuses a damaged certificate", trust(TEST_CA_PEM.replace("MI", "XX")), "value trust.certificates[0]"],
+  [
+    "refuses a truncated second certificate",
+    trust(TEST_CA_PEM + TEST_CA_PEM.slice(0, 90)),
+    "value trust.certificates[0]",
+  ],
+  ["refuses a private key", trust(`${TEST_CA_PEM}-----BEGIN PRIVATE KEY-----`), "compromised trust.certificates[0]"],
   ["refuses a proxy with neither http nor https", single({ proxy: { exceptions: ["a.net"] } }), "missing proxy.https"],
   ["refuses a proxy without a scheme", proxy({ https: "proxy:3128" }), "value proxy.https"],
   ["refuses a proxy auto-config URL", proxy({ https: "http://proxy/wpad.dat" }), "value proxy.https"],
@@ -72,7 +76,7 @@ test.each([
 test("passwords are redacted", () => {
   const text = single({ proxy: { http: "http://p", ...login }, registries: [{ host: "r.net", ...login }] });
   const { document } = parseDocument(text, { nowMs: 0 });
-  expect(document && redact(document)).toMatchObject({
+  expect(document && redactDocument(document)).toMatchObject({
     proxy: { password: "<secret:proxy.password>" },
     registries: [{ password: "<secret:registries[r.net].password>" }],
   });

@@ -1,44 +1,44 @@
-import { outboundSays } from "../messages/outbound.ts";
-import { ruleSays } from "../messages/rules.ts";
-import type { Path } from "../path.ts";
-import { checkExclusive, checkSource, entries, type RuleContext } from "./rule.ts";
+import { outboundMessages } from "../messages/outbound.ts";
+import { ruleMessages } from "../messages/rules.ts";
+import type { DocumentPath } from "../path.ts";
+import { checkMutuallyExclusive, checkSecretSource, definedEntriesWithIndex, type RuleContext } from "./rule.ts";
 
 export function checkProxy(context: RuleContext): void {
   const { proxy } = context.draft;
   if (proxy === undefined) return;
   if (!context.given(["proxy", "http"]) && !context.given(["proxy", "https"])) {
-    context.report(["proxy", "https"], outboundSays.proxyMissing());
+    context.report(["proxy", "https"], outboundMessages.proxyMissing());
   }
   checkLogin(context, ["proxy"]);
 }
 
 export function checkRegistries(context: RuleContext): void {
-  const registries = entries(context.draft.registries);
+  const registries = definedEntriesWithIndex(context.draft.registries);
   const withUser = new Set(registries.flatMap(([, { host, user }]) => (user && host?.toLowerCase()) ?? []));
   const seen = new Set<string>();
   for (const [index, registry] of registries) {
     const path = ["registries", index];
     checkLogin(context, path);
-    checkSource(context, [...path, "passwordFrom"], registry.passwordFrom);
-    for (const [at, mirror] of entries(registry.mirrors)) {
+    checkSecretSource(context, [...path, "passwordFrom"], registry.passwordFrom);
+    for (const [at, mirror] of definedEntriesWithIndex(registry.mirrors)) {
       const { protocol, host } = new URL(mirror);
       if (protocol === "http:" && withUser.has(host)) {
-        context.report([...path, "mirrors", at], outboundSays.plainMirror(host));
+        context.report([...path, "mirrors", at], outboundMessages.plainMirror(host));
       }
     }
     const host = registry.host?.toLowerCase();
     if (host === undefined) continue;
-    if (seen.has(host)) context.report([...path, "host"], outboundSays.duplicateHost(host));
+    if (seen.has(host)) context.report([...path, "host"], outboundMessages.duplicateHost(host));
     seen.add(host);
   }
 }
 
 /** Requires either a user with exactly one password field, or no credentials at all. */
-function checkLogin(context: RuleContext, block: Path): void {
+function checkLogin(context: RuleContext, block: DocumentPath): void {
   const fields = ["password", "passwordFrom"] as const;
-  checkExclusive(context, block, ...fields);
+  checkMutuallyExclusive(context, block, ...fields);
   const hasPassword = fields.some((field) => context.given([...block, field]));
   const hasUser = context.given([...block, "user"]);
-  if (hasUser && !hasPassword) context.report([...block, "password"], ruleSays.secretMissing(...fields));
-  if (hasPassword && !hasUser) context.report([...block, "user"], outboundSays.userMissing());
+  if (hasUser && !hasPassword) context.report([...block, "password"], ruleMessages.secretMissing(...fields));
+  if (hasPassword && !hasUser) context.report([...block, "user"], outboundMessages.userMissing());
 }

@@ -1,11 +1,11 @@
 import { describe } from "bun:test";
-import { disk, ruleCases } from "../../test/support/rule-cases.ts";
+import { diskByIdPath, testRuleCases } from "../../test/support/rule-cases.ts";
 
 const raid = (level: number, members: number, more = ""): string =>
-  `role: single\nraid: [{name: r, level: ${level}, devices: [${Array.from({ length: members }, (_, index) => disk(`m${index}`)).join(", ")}]${more}}]\n`;
+  `role: single\nraid: [{name: r, level: ${level}, devices: [${Array.from({ length: members }, (_, index) => diskByIdPath(`m${index}`)).join(", ")}]${more}}]\n`;
 
 describe("raid", () =>
-  ruleCases([
+  testRuleCases([
     ...(
       [
         [0, 2],
@@ -20,15 +20,15 @@ describe("raid", () =>
     ]),
     [
       "refuses spares on level 0, which has no redundancy",
-      raid(0, 2, `, spares: [${disk("s")}]`),
+      raid(0, 2, `, spares: [${diskByIdPath("s")}]`),
       "conflict raid[0].spares",
     ],
-    ["accepts spares", raid(1, 2, `, spares: [${disk("s")}]`)],
+    ["accepts spares", raid(1, 2, `, spares: [${diskByIdPath("s")}]`)],
     ...["system", "corium-state", "corium-root-b"].map(
       (name) =>
         [
           `${name} is refused, because the mirrored system uses that array name`,
-          `role: single\ninstall: {disk: ${disk("x")}, mirror: ${disk("y")}}\nraid: [{name: ${name}, level: 1, devices: [${disk("a")}, ${disk("b")}]}]\n`,
+          `role: single\ninstall: {disk: ${diskByIdPath("x")}, mirror: ${diskByIdPath("y")}}\nraid: [{name: ${name}, level: 1, devices: [${diskByIdPath("a")}, ${diskByIdPath("b")}]}]\n`,
           "conflict raid[0].name",
         ] as const,
     ),
@@ -45,7 +45,7 @@ describe("raid", () =>
     ["refuses an unsupported level", raid(4, 1), "value raid[0].level"],
     [
       "refuses duplicate names",
-      `role: single\nraid:\n  - {name: r, level: 1, devices: [${disk("a")}, ${disk("b")}]}\n  - {name: r, level: 1, devices: [${disk("c")}, ${disk("d")}]}\n`,
+      `role: single\nraid:\n  - {name: r, level: 1, devices: [${diskByIdPath("a")}, ${diskByIdPath("b")}]}\n  - {name: r, level: 1, devices: [${diskByIdPath("c")}, ${diskByIdPath("d")}]}\n`,
       "conflict raid[1].name",
     ],
   ]));

@@ -1,13 +1,13 @@
 import { describe } from "bun:test";
-import { KEY, ruleCases } from "../../test/support/rule-cases.ts";
+import { SAMPLE_WIREGUARD_KEY, testRuleCases } from "../../test/support/rule-cases.ts";
 
 const overlay = (address: string): string =>
-  `wireguard: [{name: wg0, address: ${address}, generateKey: true, peers: [{publicKey: ${KEY}, allowedIPs: [192.0.2.7/32]}]}]\n`;
+  `wireguard: [{name: wg0, address: ${address}, generateKey: true, peers: [{publicKey: ${SAMPLE_WIREGUARD_KEY}, allowedIPs: [192.0.2.7/32]}]}]\n`;
 const ha = (address: string): string =>
   `cluster: {endpoint: a.example}\nha: {enabled: true, virtualIP: ${address}, authPass: abc}\n`;
 
 describe("network ranges", () =>
-  ruleCases([
+  testRuleCases([
     [
       "accepts separate pod and service ranges",
       "role: single\nnetwork: {podCIDR: 10.1.0.0/16, serviceCIDR: 10.2.0.0/16}\n",

@@ -1,26 +1,27 @@
 import { NETWORK_DEFAULTS } from "../schema/cluster.ts";
-import { contains, isLinkLocal, overlaps, parseCidr, type Cidr } from "../ip.ts";
-import { rangeName, ruleSays } from "../messages/rules.ts";
-import type { Path } from "../path.ts";
-import { entries, type RuleContext } from "./rule.ts";
+import { cidrContains, isLinkLocal, cidrsOverlap, parseCidr, type Cidr } from "../ip.ts";
+import { ipRangeNames, ruleMessages } from "../messages/rules.ts";
+import type { DocumentPath } from "../path.ts";
+import { definedEntriesWithIndex, type RuleContext } from "./rule.ts";
 
 interface NamedRange {
-  readonly path: Path;
+  readonly path: DocumentPath;
   readonly name: string;
   readonly text: string;
   readonly cidr: Cidr;
 }
 
 /** Checks that the pod range, service range, overlay subnets and link subnets do not overlap. */
-export function checkRanges(context: RuleContext): void {
+export function checkIpRangeOverlaps(context: RuleContext): void {
   const cluster = clusterRanges(context);
   for (const [index, range] of cluster.entries()) {
     const others = [...cluster.slice(index + 1), ...overlays(context)];
-    for (const other of others.filter(({ cidr }) => overlaps(cidr, range.cidr))) reportOverlap(context, range, other);
+    for (const other of others.filter(({ cidr }) => cidrsOverlap(cidr, range.cidr)))
+      reportOverlap(context, range, other);
   }
   for (const link of linkRanges(context)) {
     const others = [...cluster, ...overlays(context)];
-    for (const other of others.filter(({ cidr }) => overlaps(cidr, link.cidr))) reportOverlap(context, other, link);
+    for (const other of others.filter(({ cidr }) => cidrsOverlap(cidr, link.cidr))) reportOverlap(context, other, link);
   }
 }
 
@@ -33,14 +34,17 @@ export function checkVirtualIp(context: RuleContext): void {
   const address = virtual === undefined ? undefined : parseCidr(virtual);
   if (virtual === undefined || address === undefined) return;
   const path = ["ha", "virtualIP"];
-  for (const range of clusterRanges(context).filter(({ cidr }) => contains(cidr, address.ip))) {
+  for (const range of clusterRanges(context).filter(({ cidr }) => cidrContains(cidr, address.ip))) {
     const isRangeLater = context.later(range.path, path) === range.path;
-    const problem = ruleSays.addressInRange(virtual, range.name, range.text);
+    const problem = ruleMessages.addressInRange(virtual, range.name, range.text);
     context.report(isRangeLater ? range.path : path, problem);
   }
   for (const { path: overlayPath, cidr, text, overlay } of overlays(context)) {
     if (cidr.ip.family !== address.ip.family || cidr.ip.value !== address.ip.value) continue;
-    context.report(context.later(overlayPath, path), ruleSays.overlayIsVirtual(text.split("/")[0] ?? text, overlay));
+    context.report(
+      context.later(overlayPath, path),
+      ruleMessages.overlayIsVirtual(text.split("/")[0] ?? text, overlay),
+    );
   }
 }
 
@@ -50,35 +54,35 @@ function clusterRanges(context: RuleContext): readonly NamedRange[] {
     if (!context.isSound(path)) return [];
     const text = context.draft.network?.[field] ?? NETWORK_DEFAULTS[field];
     const cidr = parseCidr(text);
-    return cidr === undefined ? [] : [{ path, name: rangeName[field], text, cidr }];
+    return cidr === undefined ? [] : [{ path, name: ipRangeNames[field], text, cidr }];
   });
 }
 
 function overlays(context: RuleContext): readonly (NamedRange & { readonly overlay: string | undefined })[] {
-  return entries(context.draft.wireguard).flatMap(([index, { name, address }]) => {
-    const base: Path = ["wireguard", index, "address"];
+  return definedEntriesWithIndex(context.draft.wireguard).flatMap(([index, { name, address }]) => {
+    const base: DocumentPath = ["wireguard", index, "address"];
     const list =
       typeof address === "string"
         ? [[base, address] as const]
-        : entries(address).map(([at, text]) => [[...base, at], text] as const);
+        : definedEntriesWithIndex(address).map(([at, text]) => [[...base, at], text] as const);
     return list.flatMap(([path, text]) => {
       const cidr = parseCidr(text);
-      return cidr === undefined ? [] : [{ path, name: rangeName.overlay(name), overlay: name, text, cidr }];
+      return cidr === undefined ? [] : [{ path, name: ipRangeNames.overlay(name), overlay: name, text, cidr }];
     });
   });
 }
 
 function linkRanges(context: RuleContext): readonly NamedRange[] {
-  return entries(context.draft.links).flatMap(([index, { addresses }]) =>
-    entries(addresses).flatMap(([at, text]) => {
+  return definedEntriesWithIndex(context.draft.links).flatMap(([index, { addresses }]) =>
+    definedEntriesWithIndex(addresses).flatMap(([at, text]) => {
       const cidr = parseCidr(text);
       const path = ["links", index, "addresses", at];
-      return cidr === undefined || isLinkLocal(cidr.ip) ? [] : [{ path, name: rangeName.link, text, cidr }];
+      return cidr === undefined || isLinkLocal(cidr.ip) ? [] : [{ path, name: ipRangeNames.link, text, cidr }];
     }),
   );
 }
 
 function reportOverlap(context: RuleContext, a: NamedRange, b: NamedRange): void {
   const [first, second] = context.later(a.path, b.path) === b.path ? [a, b] : [b, a];
-  context.report(second.path, ruleSays.overlap(second.name, second.text, first.name, first.text));
+  context.report(second.path, ruleMessages.overlap(second.name, second.text, first.name, first.text));
 }

@@ -1,8 +1,8 @@
 import { describe } from "bun:test";
-import { ruleCases } from "../../test/support/rule-cases.ts";
+import { testRuleCases } from "../../test/support/rule-cases.ts";
 
 describe("role", () =>
-  ruleCases([
+  testRuleCases([
     ["is optional while the API is enabled", "node: {name: a}\n"],
     ["is required when the API is disabled", "api: {enabled: false}\n", "missing role"],
     ["does not also report an invalid role as missing", "role: boss\napi: {enabled: false}\n", "value role"],

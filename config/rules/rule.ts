@@ -1,7 +1,7 @@
-import type { Problem } from "../messages/codes.ts";
-import { decodeSays } from "../messages/decode.ts";
-import { ruleSays } from "../messages/rules.ts";
-import type { Path } from "../path.ts";
+import type { ValidationProblem } from "../messages/codes.ts";
+import { decodeMessages } from "../messages/decode.ts";
+import { ruleMessages } from "../messages/rules.ts";
+import type { DocumentPath } from "../path.ts";
 import type { DocumentDraft } from "../schema/root.ts";
 
 /**
@@ -18,42 +18,44 @@ export interface RuleContext {
   /** The k0s versions that this release supports, if the caller knows them. */
   readonly k0sVersions?: readonly string[];
   /** Returns true if the document sets this path, whether or not the value is valid. */
-  given(path: Path): boolean;
+  given(path: DocumentPath): boolean;
   /** Returns true if the key is present with a null value, as an unset template variable leaves it. */
-  isNull(path: Path): boolean;
+  isNull(path: DocumentPath): boolean;
   /** Returns true if the key is present with no value at all, not even an explicit `null`, which suggests a mistake. */
-  isBlank(path: Path): boolean;
+  isBlank(path: DocumentPath): boolean;
   /** Returns the text of any comment that is written in place of the value. */
-  commentAt(path: Path): string;
+  commentAt(path: DocumentPath): string;
   /** Returns true if an indented comment follows this key. */
-  readonly hasCommentBelow: (path: Path) => boolean;
+  readonly hasCommentBelow: (path: DocumentPath) => boolean;
   /** Returns true if this path, its ancestors and its descendants have no errors. */
-  isSound(path: Path): boolean;
+  isSound(path: DocumentPath): boolean;
   /** Returns whichever path comes later in the document. A path that is not set counts as first. */
-  later(a: Path, b: Path): Path;
+  later(a: DocumentPath, b: DocumentPath): DocumentPath;
   /** Returns true if the value is an unquoted scalar, which YAML 1.1 parsers may read as another type. */
-  isPlain(path: Path): boolean;
-  report(path: Path, found: Problem): void;
+  isPlain(path: DocumentPath): boolean;
+  report(path: DocumentPath, found: ValidationProblem): void;
 }
 
-export type Rule = (context: RuleContext) => void;
+export type ValidationRule = (context: RuleContext) => void;
 
 /** Returns `[index, item]` for each list item, skipping the holes left by invalid items. */
-export function entries<T>(list: readonly (T | undefined)[] | undefined): readonly (readonly [number, T])[] {
+export function definedEntriesWithIndex<T>(
+  list: readonly (T | undefined)[] | undefined,
+): readonly (readonly [number, T])[] {
   return (list ?? []).flatMap((item, index) => (item === undefined ? [] : [[index, item] as const]));
 }
 
 /** Reports a `conflict` at each list entry whose name was already used. */
-export function uniqueNames(
+export function checkUniqueNames(
   context: RuleContext,
-  path: Path,
+  path: DocumentPath,
   list: readonly ({ readonly name?: string | undefined } | undefined)[] | undefined,
   kind: string,
 ): void {
   const seen = new Set<string>();
-  for (const [index, { name }] of entries(list)) {
+  for (const [index, { name }] of definedEntriesWithIndex(list)) {
     if (name === undefined) continue;
-    if (seen.has(name)) context.report([...path, index, "name"], ruleSays.duplicateName(kind, name));
+    if (seen.has(name)) context.report([...path, index, "name"], ruleMessages.duplicateName(kind, name));
     seen.add(name);
   }
 }
@@ -65,33 +67,39 @@ interface SourceDraft {
 }
 
 /** Checks that a secret source has exactly one of url and file, and has authFile only together with url. */
-export function checkSource(context: RuleContext, path: Path, source: SourceDraft | undefined): void {
+export function checkSecretSource(context: RuleContext, path: DocumentPath, source: SourceDraft | undefined): void {
   if (source === undefined) return;
   const hasUrl = context.given([...path, "url"]);
   const hasFile = context.given([...path, "file"]);
   if (hasUrl && hasFile) {
-    context.report(context.later([...path, "url"], [...path, "file"]), ruleSays.exclusive("url", "file"));
+    context.report(context.later([...path, "url"], [...path, "file"]), ruleMessages.exclusive("url", "file"));
   } else if (!hasUrl && !hasFile) {
-    context.report([...path, "url"], ruleSays.sourceMissing());
+    context.report([...path, "url"], ruleMessages.sourceMissing());
   }
-  if (source.authFile !== undefined && !hasUrl) context.report([...path, "authFile"], ruleSays.authFileWithoutUrl());
+  if (source.authFile !== undefined && !hasUrl)
+    context.report([...path, "authFile"], ruleMessages.authFileWithoutUrl());
 }
 
 /** Reports the later of two mutually exclusive fields if both are set. Returns true if there is no conflict. */
-export function checkExclusive(context: RuleContext, block: Path, first: string, second: string): boolean {
+export function checkMutuallyExclusive(
+  context: RuleContext,
+  block: DocumentPath,
+  first: string,
+  second: string,
+): boolean {
   const [a, b] = [
     [...block, first],
     [...block, second],
   ];
   if (!context.given(a) || !context.given(b)) return true;
-  context.report(context.later(a, b), ruleSays.exclusive(first, second));
+  context.report(context.later(a, b), ruleMessages.exclusive(first, second));
   return false;
 }
 
 /** Refuses an optional secret whose key is present but has no value, because that is almost certainly a mistake. */
-export function checkUnset(context: RuleContext, block: Path, fields: readonly string[]): void {
+export function checkSecretNotBlank(context: RuleContext, block: DocumentPath, fields: readonly string[]): void {
   if (context.isRunning || fields.some((field) => context.given([...block, field]))) return;
   for (const field of fields.filter((name) => context.isBlank([...block, name]))) {
-    context.report([...block, field], decodeSays.valueless(field, "refused"));
+    context.report([...block, field], decodeMessages.valueless(field, "refused"));
   }
 }

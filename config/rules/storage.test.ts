@@ -1,10 +1,10 @@
 import { describe } from "bun:test";
-import { ruleCases } from "../../test/support/rule-cases.ts";
+import { testRuleCases } from "../../test/support/rule-cases.ts";
 
 const ha = "cluster: {endpoint: a.example}\nha: {enabled: true, virtualIP: 192.0.2.9/24, authPass: abc}\n";
 
 describe("storage", () =>
-  ruleCases([
+  testRuleCases([
     ["accepts sqlite for a single node", "role: single\nstorage: {type: sqlite}\n"],
     ["accepts sqlite for a lone controller+worker", "role: controller+worker\nstorage: {type: sqlite}\n"],
     ["accepts etcd for a single node", "role: single\nstorage: {type: etcd}\n"],

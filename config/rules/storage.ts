@@ -1,14 +1,15 @@
-import { ruleSays } from "../messages/rules.ts";
+import { ruleMessages } from "../messages/rules.ts";
 import type { RuleContext } from "./rule.ts";
 
 /** Allows sqlite only where the cluster will never have more than one controller. */
-export function checkStorage(context: RuleContext): void {
+export function checkDatastoreType(context: RuleContext): void {
   const { storage, role, ha } = context.draft;
   if (storage?.type !== "sqlite") return;
   const path = ["storage", "type"];
   const joins = Object.keys(context.draft.join ?? {}).length > 0;
-  if (role === "controller") context.report(path, ruleSays.sqliteController());
-  else if (role === "controller+worker" && joins) context.report(path, ruleSays.sqliteJoin());
+  if (role === "controller") context.report(path, ruleMessages.sqliteController());
+  else if (role === "controller+worker" && joins) context.report(path, ruleMessages.sqliteJoin());
   // If the role already rules out HA, that error is enough and no storage conflict is reported.
-  else if (ha?.enabled === true && role !== "single" && role !== "worker") context.report(path, ruleSays.sqliteHa());
+  else if (ha?.enabled === true && role !== "single" && role !== "worker")
+    context.report(path, ruleMessages.sqliteHa());
 }

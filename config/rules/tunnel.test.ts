@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { KEY, OTHER_KEY, ruleCases } from "../../test/support/rule-cases.ts";
-import { ANY_TIME, parseDocument } from "../load.ts";
+import { SAMPLE_WIREGUARD_KEY, OTHER_WIREGUARD_KEY, testRuleCases } from "../../test/support/rule-cases.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../load.ts";
 
 const tunnel = (allowed: string, more = "", other = "[10.9.0.3/32]"): string => `role: controller
 ${more}
@@ -9,13 +9,13 @@ wireguard:
     address: 10.9.0.2/24
     generateKey: true
     peers:
-      - {publicKey: ${KEY}, endpoint: "192.0.2.10:51820", allowedIPs: [${allowed}]}
-      - {publicKey: ${OTHER_KEY}, endpoint: "[2001:db8::7]:51820", allowedIPs: ${other}}
+      - {publicKey: ${SAMPLE_WIREGUARD_KEY}, endpoint: "192.0.2.10:51820", allowedIPs: [${allowed}]}
+      - {publicKey: ${OTHER_WIREGUARD_KEY}, endpoint: "[2001:db8::7]:51820", allowedIPs: ${other}}
 `;
 const AT = "wireguard[0].peers[0].allowedIPs";
 
 describe("allowedIPs", () => {
-  ruleCases([
+  testRuleCases([
     ["accepts ranges that capture nothing the node depends on", tunnel("10.9.0.0/24, 198.51.100.0/24")],
     ["refuses a range with the peer's own endpoint", tunnel("192.0.2.0/24"), `conflict ${AT}`],
     ["refuses a range with another peer's endpoint", tunnel('"2001:db8::/32"'), `conflict ${AT}`],
@@ -38,6 +38,6 @@ describe("allowedIPs", () => {
   ]);
 
   test("are not checked in a document that the node already runs", () => {
-    expect(parseDocument(tunnel("192.0.2.0/24"), { nowMs: ANY_TIME }).findings).toEqual([]);
+    expect(parseDocument(tunnel("192.0.2.0/24"), { nowMs: ALREADY_APPLIED_TIME }).findings).toEqual([]);
   });
 });

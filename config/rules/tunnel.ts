@@ -1,44 +1,44 @@
 import { NETWORK_DEFAULTS } from "../schema/cluster.ts";
-import { contains, overlaps, parseCidr, parseIp, type Cidr, type Ip } from "../ip.ts";
-import { rangeName, ruleSays } from "../messages/rules.ts";
-import { entries, type RuleContext } from "./rule.ts";
+import { cidrContains, cidrsOverlap, parseCidr, parseIp, type Cidr, type IpAddress } from "../ip.ts";
+import { ipRangeNames, ruleMessages } from "../messages/rules.ts";
+import { definedEntriesWithIndex, type RuleContext } from "./rule.ts";
 
 interface ExcludedAddress {
   readonly what: string;
-  readonly ip: Ip;
+  readonly ip: IpAddress;
 }
 
 /**
  * Each `allowedIPs` range becomes a route into the tunnel, so it must not contain a peer's endpoint, the virtual IP or
  * the service range.
  */
-export function checkTunnels(context: RuleContext): void {
+export function checkTunnelRoutes(context: RuleContext): void {
   if (context.isRunning) return;
   const outside = [...endpoints(context), ...virtualIp(context)];
   const services = serviceRange(context);
-  for (const [index, { peers }] of entries(context.draft.wireguard)) {
-    for (const [at, { allowedIPs }] of entries(peers)) {
+  for (const [index, { peers }] of definedEntriesWithIndex(context.draft.wireguard)) {
+    for (const [at, { allowedIPs }] of definedEntriesWithIndex(peers)) {
       const path = ["wireguard", index, "peers", at, "allowedIPs"];
-      for (const [, text] of entries(allowedIPs)) {
+      for (const [, text] of definedEntriesWithIndex(allowedIPs)) {
         const range = parseCidr(text);
         if (range === undefined) continue;
-        for (const { what } of outside.filter(({ ip }) => contains(range, ip))) {
-          context.report(path, ruleSays.inTunnel(text, what));
+        for (const { what } of outside.filter(({ ip }) => cidrContains(range, ip))) {
+          context.report(path, ruleMessages.inTunnel(text, what));
         }
-        if (services === undefined || !overlaps(range, services)) continue;
-        const createProblem = range.prefix < services.prefix ? ruleSays.nodeRefuses : ruleSays.inTunnel;
-        context.report(path, createProblem(text, rangeName.serviceCIDR));
+        if (services === undefined || !cidrsOverlap(range, services)) continue;
+        const createProblem = range.prefix < services.prefix ? ruleMessages.nodeRefuses : ruleMessages.inTunnel;
+        context.report(path, createProblem(text, ipRangeNames.serviceCIDR));
       }
     }
   }
 }
 
 function endpoints({ draft }: RuleContext): readonly ExcludedAddress[] {
-  return entries(draft.wireguard).flatMap(([, { peers }]) =>
-    entries(peers).flatMap(([, { endpoint }]) => {
+  return definedEntriesWithIndex(draft.wireguard).flatMap(([, { peers }]) =>
+    definedEntriesWithIndex(peers).flatMap(([, { endpoint }]) => {
       const host = endpoint?.replace(/:\d+$/, "").replace(/^\[|\]$/g, "") ?? "";
       const ip = parseIp(host);
-      return ip === undefined ? [] : [{ what: rangeName.endpoint(host), ip }];
+      return ip === undefined ? [] : [{ what: ipRangeNames.endpoint(host), ip }];
     }),
   );
 }
@@ -46,7 +46,7 @@ function endpoints({ draft }: RuleContext): readonly ExcludedAddress[] {
 function virtualIp({ draft }: RuleContext): readonly ExcludedAddress[] {
   const text = draft.ha?.virtualIP;
   const ip = text === undefined ? undefined : parseCidr(text)?.ip;
-  return text === undefined || ip === undefined ? [] : [{ what: rangeName.virtualIP(text), ip }];
+  return text === undefined || ip === undefined ? [] : [{ what: ipRangeNames.virtualIP(text), ip }];
 }
 
 function serviceRange(context: RuleContext): Cidr | undefined {

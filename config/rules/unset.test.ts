@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { KEY, ruleCases } from "../../test/support/rule-cases.ts";
-import { ANY_TIME, parseDocument } from "../load.ts";
+import { SAMPLE_WIREGUARD_KEY, testRuleCases } from "../../test/support/rule-cases.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../load.ts";
 
 const peer = (line: string): string => `role: single
 wireguard:
@@ -8,14 +8,14 @@ wireguard:
     address: 10.9.0.1/24
     generateKey: true
     peers:
-      - publicKey: ${KEY}
+      - publicKey: ${SAMPLE_WIREGUARD_KEY}
         allowedIPs: [10.9.0.2/32]
         ${line}
 `;
 const unsetCa = "role: single\napi:\n  operatorCA:\n";
 
 describe("a secret that is written without a value", () => {
-  ruleCases([
+  testRuleCases([
     ["is refused for the operator CA, because anyone could then claim the node", unsetCa, "missing api.operatorCA"],
     ["is refused for a preshared key", peer("presharedKey:"), "missing wireguard[0].peers[0].presharedKey"],
     ["counts as absent if it is an explicit null", "role: single\napi: {enabled: true, operatorCA: null}\n"],
@@ -27,7 +27,7 @@ describe("a secret that is written without a value", () => {
   ]);
 
   test("is accepted in a document that the node already runs", () => {
-    expect(parseDocument(unsetCa, { nowMs: ANY_TIME }).findings).toEqual([]);
+    expect(parseDocument(unsetCa, { nowMs: ALREADY_APPLIED_TIME }).findings).toEqual([]);
   });
 });
 

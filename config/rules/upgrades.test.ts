@@ -1,10 +1,10 @@
 import { describe } from "bun:test";
-import { ruleCases } from "../../test/support/rule-cases.ts";
+import { testRuleCases } from "../../test/support/rule-cases.ts";
 
 const SOURCE = "source: {url: 'https://u.example/'}";
 
 describe("upgrades", () =>
-  ruleCases([
+  testRuleCases([
     [
       "refuses a schedule without automatic upgrades",
       "role: single\nupgrades: {schedule: Sun 04:00}\n",

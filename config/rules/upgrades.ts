@@ -1,5 +1,5 @@
-import { ruleSays } from "../messages/rules.ts";
-import { DEFAULT_SCHEDULE } from "../schema/upgrades.ts";
+import { ruleMessages } from "../messages/rules.ts";
+import { DEFAULT_UPGRADE_SCHEDULE } from "../schema/upgrades.ts";
 import type { RuleContext } from "./rule.ts";
 
 export function checkUpgrades(context: RuleContext): void {
@@ -8,15 +8,15 @@ export function checkUpgrades(context: RuleContext): void {
   const { automatic = "none", mode, schedule } = upgrades;
   const isExternal = mode === "external";
   if (automatic === "none" && !isExternal) {
-    if (context.given(["upgrades", "schedule"]) && schedule !== DEFAULT_SCHEDULE) {
-      context.report(["upgrades", "schedule"], ruleSays.scheduleWithoutMode());
+    if (context.given(["upgrades", "schedule"]) && schedule !== DEFAULT_UPGRADE_SCHEDULE) {
+      context.report(["upgrades", "schedule"], ruleMessages.scheduleWithoutMode());
     }
     return;
   }
   if (!context.given(["upgrades", "source"])) {
-    context.report(["upgrades", isExternal ? "mode" : "automatic"], ruleSays.upgradesWithoutSource());
+    context.report(["upgrades", isExternal ? "mode" : "automatic"], ruleMessages.upgradesWithoutSource());
   }
   if (isExternal && automatic !== "none") {
-    context.report(["upgrades", "automatic"], ruleSays.automaticWhileExternal(automatic));
+    context.report(["upgrades", "automatic"], ruleMessages.automaticWhileExternal(automatic));
   }
 }

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { KEY, OTHER_KEY, ruleCases } from "../../test/support/rule-cases.ts";
-import { ANY_TIME, parseDocument } from "../load.ts";
+import { SAMPLE_WIREGUARD_KEY, OTHER_WIREGUARD_KEY, testRuleCases } from "../../test/support/rule-cases.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../load.ts";
 
 const peer = (key: string, ranges: string, more = ""): string => `{publicKey: ${key}, allowedIPs: [${ranges}]${more}}`;
 /** RFC 7748, section 6.1: Alice's keys. */
@@ -11,7 +11,7 @@ const overlay = (...fields: string[]): string =>
 const peers = (...list: string[]): string => overlay("generateKey: true", `peers: [${list.join(", ")}]`);
 
 describe("wireguard", () =>
-  ruleCases([
+  testRuleCases([
     [
       "refuses two interfaces on the same port",
       "role: single\nwireguard:\n  - {name: wg0, address: 10.9.0.1/24, generateKey: true, listenPort: 51820}\n  - {name: wg1, address: 10.8.0.1/24, generateKey: true, listenPort: 51820}\n",
@@ -28,7 +28,10 @@ describe("wireguard", () =>
     ],
     [
       "refuses its own public key as a peer",
-      overlay(`privateKey: ${OWN}`, `peers: [${peer(OWN_PUBLIC, "10.9.0.2/32")}, ${peer(OTHER_KEY, "10.9.0.3/32")}]`),
+      overlay(
+        `privateKey: ${OWN}`,
+        `peers: [${peer(OWN_PUBLIC, "10.9.0.2/32")}, ${peer(OTHER_WIREGUARD_KEY, "10.9.0.3/32")}]`,
+      ),
       "conflict wireguard[0].peers[0].publicKey",
     ],
     ["requires a private key", overlay("listenPort: 51820"), "missing wireguard[0].privateKey"],
@@ -44,7 +47,7 @@ describe("wireguard", () =>
     ],
     [
       "reports all but the first of three key sources",
-      overlay("privateKeyFrom: {file: /k}", "generateKey: true", `privateKey: ${KEY}`),
+      overlay("privateKeyFrom: {file: /k}", "generateKey: true", `privateKey: ${SAMPLE_WIREGUARD_KEY}`),
       "conflict wireguard[0].generateKey",
       "conflict wireguard[0].privateKey",
     ],
@@ -75,7 +78,7 @@ describe("wireguard", () =>
     ],
     [
       "refuses an IPv6 range behind a peer with a small MTU",
-      `role: single\nwireguard: [{name: wg0, address: 10.9.0.1/24, mtu: 1000, generateKey: true, peers: [{publicKey: ${KEY}, allowedIPs: [10.9.0.2/32, '::/0']}]}]\n`,
+      `role: single\nwireguard: [{name: wg0, address: 10.9.0.1/24, mtu: 1000, generateKey: true, peers: [{publicKey: ${SAMPLE_WIREGUARD_KEY}, allowedIPs: [10.9.0.2/32, '::/0']}]}]\n`,
       "value wireguard[0].mtu",
     ],
     ["accepts IPv4 with a small MTU", overlay("generateKey: true", "mtu: 576")],
@@ -86,47 +89,60 @@ describe("wireguard", () =>
     ],
     [
       "refuses a duplicate peer",
-      peers(peer(KEY, "10.9.0.2/32"), peer(KEY, "10.9.0.3/32")),
+      peers(peer(SAMPLE_WIREGUARD_KEY, "10.9.0.2/32"), peer(SAMPLE_WIREGUARD_KEY, "10.9.0.3/32")),
       "conflict wireguard[0].peers[1].publicKey",
     ],
     [
       "refuses the same range on two peers",
-      peers(peer(KEY, "10.9.0.0/25"), peer(OTHER_KEY, "10.9.0.0/25")),
+      peers(peer(SAMPLE_WIREGUARD_KEY, "10.9.0.0/25"), peer(OTHER_WIREGUARD_KEY, "10.9.0.0/25")),
       "conflict wireguard[0].peers[1].allowedIPs[0]",
     ],
-    ["accepts nested ranges on two peers", peers(peer(KEY, "10.9.0.0/24"), peer(OTHER_KEY, "10.9.0.2/32"))],
+    [
+      "accepts nested ranges on two peers",
+      peers(peer(SAMPLE_WIREGUARD_KEY, "10.9.0.0/24"), peer(OTHER_WIREGUARD_KEY, "10.9.0.2/32")),
+    ],
     [
       "warns about a range that one peer lists twice",
-      peers(peer(KEY, "10.9.0.2/32, 10.9.0.2/32")),
+      peers(peer(SAMPLE_WIREGUARD_KEY, "10.9.0.2/32, 10.9.0.2/32")),
       "repeated wireguard[0].peers[0].allowedIPs[1]",
     ],
     [
       "warns about host bits in a range",
-      peers(peer(KEY, "10.9.0.2/24")),
+      peers(peer(SAMPLE_WIREGUARD_KEY, "10.9.0.2/24")),
       "host-bits wireguard[0].peers[0].allowedIPs[0]",
     ],
     [
       "refuses ranges that are equal after clearing host bits",
-      peers(peer(KEY, "10.9.0.0/24"), peer(OTHER_KEY, "10.9.0.7/24")),
+      peers(peer(SAMPLE_WIREGUARD_KEY, "10.9.0.0/24"), peer(OTHER_WIREGUARD_KEY, "10.9.0.7/24")),
       "host-bits wireguard[0].peers[1].allowedIPs[0]",
       "conflict wireguard[0].peers[1].allowedIPs[0]",
     ],
-    ["requires at least one range", peers(peer(KEY, "")), "value wireguard[0].peers[0].allowedIPs"],
-    ["refuses a range without a prefix", peers(peer(KEY, "10.9.0.2")), "value wireguard[0].peers[0].allowedIPs[0]"],
+    ["requires at least one range", peers(peer(SAMPLE_WIREGUARD_KEY, "")), "value wireguard[0].peers[0].allowedIPs"],
+    [
+      "refuses a range without a prefix",
+      peers(peer(SAMPLE_WIREGUARD_KEY, "10.9.0.2")),
+      "value wireguard[0].peers[0].allowedIPs[0]",
+    ],
     [
       "reports the later of presharedKey and presharedKeyFrom",
-      peers(peer(KEY, "10.9.0.2/32", `, presharedKey: ${OTHER_KEY}, presharedKeyFrom: {file: /k}`)),
+      peers(
+        peer(
+          SAMPLE_WIREGUARD_KEY,
+          "10.9.0.2/32",
+          `, presharedKey: ${OTHER_WIREGUARD_KEY}, presharedKeyFrom: {file: /k}`,
+        ),
+      ),
       "conflict wireguard[0].peers[0].presharedKeyFrom",
     ],
     ...["hub", "hub.example:0", "2001:db8::2:51820", "https://hub.example:51820", "hub.example:65536"].map(
       (endpoint) =>
         [
           `${endpoint} is refused as an endpoint`,
-          peers(peer(KEY, "10.9.0.2/32", `, endpoint: '${endpoint}'`)),
+          peers(peer(SAMPLE_WIREGUARD_KEY, "10.9.0.2/32", `, endpoint: '${endpoint}'`)),
           "value wireguard[0].peers[0].endpoint",
         ] as const,
     ),
-    ["accepts an IPv6 endpoint", peers(peer(KEY, "10.9.0.2/32", ", endpoint: '[2001:db8::2]:51820'"))],
+    ["accepts an IPv6 endpoint", peers(peer(SAMPLE_WIREGUARD_KEY, "10.9.0.2/32", ", endpoint: '[2001:db8::2]:51820'"))],
   ]));
 
 test.each(["{name: '7', address: 10.9.0.1/24,", "{name: wg0, address: 169.254.9.1/24, nodeAddress: true,"])(
@@ -134,6 +150,6 @@ test.each(["{name: '7', address: 10.9.0.1/24,", "{name: wg0, address: 169.254.9.
   (overlay) => {
     const text = `role: single\nwireguard: [${overlay} generateKey: true}]\n`;
     expect(parseDocument(text, { nowMs: Date.UTC(2026, 0, 1) }).document).toBeUndefined();
-    expect(parseDocument(text, { nowMs: ANY_TIME }).document?.role).toBe("single");
+    expect(parseDocument(text, { nowMs: ALREADY_APPLIED_TIME }).document?.role).toBe("single");
   },
 );

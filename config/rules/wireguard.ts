@@ -1,24 +1,31 @@
-import { nodeCrypto } from "../../lib/core/builtin.ts";
-import { cidrKey, isLinkLocal, maskCidr, parseCidr } from "../ip.ts";
-import { ruleSays } from "../messages/rules.ts";
-import { valueSays } from "../messages/values.ts";
-import type { Path } from "../path.ts";
-import type { Draft, DocumentInput } from "../schema/root.ts";
-import { checkExclusive, checkSource, checkUnset, entries, uniqueNames, type RuleContext } from "./rule.ts";
+import { loadNodeCrypto } from "../../lib/core/builtin.ts";
+import { cidrKey, isLinkLocal, clearCidrHostBits, parseCidr } from "../ip.ts";
+import { ruleMessages } from "../messages/rules.ts";
+import { valueMessages } from "../messages/values.ts";
+import type { DocumentPath } from "../path.ts";
+import type { DeepPartial, DocumentInput } from "../schema/root.ts";
+import {
+  checkMutuallyExclusive,
+  checkSecretSource,
+  checkSecretNotBlank,
+  definedEntriesWithIndex,
+  checkUniqueNames,
+  type RuleContext,
+} from "./rule.ts";
 
-type Interface = Draft<NonNullable<DocumentInput["wireguard"]>[number]>;
+type Interface = DeepPartial<NonNullable<DocumentInput["wireguard"]>[number]>;
 
 export function checkWireguard(context: RuleContext): void {
   const { wireguard } = context.draft;
-  uniqueNames(context, ["wireguard"], wireguard, "interfaces");
+  checkUniqueNames(context, ["wireguard"], wireguard, "interfaces");
   let first: Interface | undefined;
-  for (const [index, overlay] of entries(wireguard)) {
-    const path: Path = ["wireguard", index];
+  for (const [index, overlay] of definedEntriesWithIndex(wireguard)) {
+    const path: DocumentPath = ["wireguard", index];
     checkName(context, path, overlay);
     checkKeySource(context, path, overlay);
     checkAddresses(context, path, overlay);
     if (overlay.nodeAddress === true) {
-      if (first !== undefined) context.report([...path, "nodeAddress"], ruleSays.secondNodeAddress(first.name));
+      if (first !== undefined) context.report([...path, "nodeAddress"], ruleMessages.secondNodeAddress(first.name));
       first ??= overlay;
       checkNodeAddress(context, path, overlay);
     }
@@ -28,20 +35,22 @@ export function checkWireguard(context: RuleContext): void {
 }
 
 /** Refuses an all-digit name, because networkd reads it as an interface index and does not create the interface. */
-function checkName(context: RuleContext, path: Path, { name = "" }: Interface): void {
-  if (/^\d+$/.test(name) && !context.isRunning) context.report([...path, "name"], valueSays.interfaceName(name));
+function checkName(context: RuleContext, path: DocumentPath, { name = "" }: Interface): void {
+  if (/^\d+$/.test(name) && !context.isRunning) context.report([...path, "name"], valueMessages.interfaceName(name));
 }
 
-function checkNodeAddress(context: RuleContext, path: Path, { address }: Interface): void {
+function checkNodeAddress(context: RuleContext, path: DocumentPath, { address }: Interface): void {
   if (context.isRunning) return;
-  const list = entries(typeof address === "string" ? [address] : address).flatMap(([, text]) => text ?? []);
+  const list = definedEntriesWithIndex(typeof address === "string" ? [address] : address).flatMap(
+    ([, text]) => text ?? [],
+  );
   const [first] = list;
   const isLocal = (text: string): boolean => {
     const cidr = parseCidr(text);
     return cidr !== undefined && isLinkLocal(cidr.ip);
   };
   if (first !== undefined && list.every(isLocal))
-    context.report([...path, "nodeAddress"], ruleSays.nodeAddressLinkLocal(first));
+    context.report([...path, "nodeAddress"], ruleMessages.nodeAddressLinkLocal(first));
 }
 
 /**
@@ -51,19 +60,19 @@ function checkNodeAddress(context: RuleContext, path: Path, { address }: Interfa
 function checkUnique(context: RuleContext): void {
   const ports = new Map<number, string | undefined>();
   const addresses = new Map<string, string | undefined>();
-  for (const [index, { name, listenPort, address }] of entries(context.draft.wireguard)) {
+  for (const [index, { name, listenPort, address }] of definedEntriesWithIndex(context.draft.wireguard)) {
     if (listenPort !== undefined && listenPort !== 0) {
       const path = ["wireguard", index, "listenPort"];
-      if (ports.has(listenPort)) context.report(path, ruleSays.portTwice(listenPort, ports.get(listenPort)));
+      if (ports.has(listenPort)) context.report(path, ruleMessages.portTwice(listenPort, ports.get(listenPort)));
       else ports.set(listenPort, name);
     }
     const list = typeof address === "string" ? [address] : address;
-    for (const [at, text] of entries(list)) {
+    for (const [at, text] of definedEntriesWithIndex(list)) {
       const ip = parseCidr(text)?.ip;
       const key = `${ip?.family}:${ip?.value}`;
       const path = ["wireguard", index, "address", ...(typeof address === "string" ? [] : [at])];
       if (ip !== undefined && addresses.has(key)) {
-        context.report(path, ruleSays.addressTwice(text, addresses.get(key)));
+        context.report(path, ruleMessages.addressTwice(text, addresses.get(key)));
       } else addresses.set(key, name);
     }
   }
@@ -75,71 +84,73 @@ const X25519_PKCS8_PREFIX = Buffer.from("302e020100300506032b656e04220420", "hex
 /** Derives the public key from a private key, like `wg pubkey`. */
 function derivePublicKey(privateKey: string): string {
   const der = Buffer.concat([X25519_PKCS8_PREFIX, Buffer.from(privateKey, "base64")]);
-  const { createPrivateKey, createPublicKey } = nodeCrypto();
+  const { createPrivateKey, createPublicKey } = loadNodeCrypto();
   const key = createPublicKey(createPrivateKey({ key: der, format: "der", type: "pkcs8" }));
   return Buffer.from(key.export({ format: "jwk" }).x ?? "", "base64url").toString("base64");
 }
 
 /** Requires exactly one of privateKey, privateKeyFrom and generateKey. `generateKey: false` counts as absent. */
-function checkKeySource(context: RuleContext, path: Path, overlay: Interface): void {
-  checkSource(context, [...path, "privateKeyFrom"], overlay.privateKeyFrom);
+function checkKeySource(context: RuleContext, path: DocumentPath, overlay: Interface): void {
+  checkSecretSource(context, [...path, "privateKeyFrom"], overlay.privateKeyFrom);
   const fields = ["privateKey", "privateKeyFrom", "generateKey"].filter((field) =>
     field === "generateKey" && overlay.generateKey === false ? false : context.given([...path, field]),
   );
-  if (fields.length === 0) context.report([...path, "privateKey"], ruleSays.keyMissing());
+  if (fields.length === 0) context.report([...path, "privateKey"], ruleMessages.keyMissing());
   const [first, ...others] = fields;
   if (first === undefined) return;
   let kept = first;
   for (const field of others) {
     const later = context.later([...path, kept], [...path, field]);
-    context.report(later, ruleSays.exclusive(kept, field));
+    context.report(later, ruleMessages.exclusive(kept, field));
     if (later.at(-1) === kept) kept = field;
   }
 }
 
-function checkAddresses(context: RuleContext, path: Path, { address, mtu, peers }: Interface): void {
+function checkAddresses(context: RuleContext, path: DocumentPath, { address, mtu, peers }: Interface): void {
   const list = typeof address === "string" ? [address] : (address ?? []);
-  if (Array.isArray(address) && address.length === 0) context.report([...path, "address"], valueSays.empty());
+  if (Array.isArray(address) && address.length === 0) context.report([...path, "address"], valueMessages.empty());
   // With an MTU below 1280 the kernel disables IPv6 on the link, which breaks both its addresses and the routes to
   // peers.
-  const ranges = entries(peers).flatMap(([, { allowedIPs }]) => entries(allowedIPs).map(([, range]) => range));
+  const ranges = definedEntriesWithIndex(peers).flatMap(([, { allowedIPs }]) =>
+    definedEntriesWithIndex(allowedIPs).map(([, range]) => range),
+  );
   const hasIpv6 = [...list, ...ranges].some((text) => text !== undefined && parseCidr(text)?.ip.family === 6);
-  if (hasIpv6 && mtu !== undefined && mtu < 1280) context.report([...path, "mtu"], ruleSays.mtuIpv6(mtu));
+  if (hasIpv6 && mtu !== undefined && mtu < 1280) context.report([...path, "mtu"], ruleMessages.mtuIpv6(mtu));
 }
 
-function checkPeers(context: RuleContext, path: Path, { privateKey, peers }: Interface): void {
+function checkPeers(context: RuleContext, path: DocumentPath, { privateKey, peers }: Interface): void {
   const keys = new Set<string>();
   const ownPublicKey = privateKey === undefined ? undefined : derivePublicKey(privateKey);
   const ranges = new Map<string, number>();
-  for (const [index, peer] of entries(peers)) {
+  for (const [index, peer] of definedEntriesWithIndex(peers)) {
     const peerPath = [...path, index];
-    checkSource(context, [...peerPath, "presharedKeyFrom"], peer.presharedKeyFrom);
-    checkExclusive(context, peerPath, "presharedKey", "presharedKeyFrom");
-    checkUnset(context, peerPath, ["presharedKey", "presharedKeyFrom"]);
+    checkSecretSource(context, [...peerPath, "presharedKeyFrom"], peer.presharedKeyFrom);
+    checkMutuallyExclusive(context, peerPath, "presharedKey", "presharedKeyFrom");
+    checkSecretNotBlank(context, peerPath, ["presharedKey", "presharedKeyFrom"]);
     if (peer.publicKey !== undefined) {
-      if (peer.publicKey === ownPublicKey) context.report([...peerPath, "publicKey"], ruleSays.ownKey());
-      if (keys.has(peer.publicKey)) context.report([...peerPath, "publicKey"], ruleSays.duplicateKeyOf("peer"));
+      if (peer.publicKey === ownPublicKey) context.report([...peerPath, "publicKey"], ruleMessages.ownKey());
+      if (keys.has(peer.publicKey)) context.report([...peerPath, "publicKey"], ruleMessages.duplicateKeyOf("peer"));
       keys.add(peer.publicKey);
     }
-    if (peer.allowedIPs?.length === 0) context.report([...peerPath, "allowedIPs"], valueSays.empty());
+    if (peer.allowedIPs?.length === 0) context.report([...peerPath, "allowedIPs"], valueMessages.empty());
     checkRanges(context, [...peerPath, "allowedIPs"], index, peer.allowedIPs, ranges);
   }
 }
 
 function checkRanges(
   context: RuleContext,
-  path: Path,
+  path: DocumentPath,
   peer: number,
   allowed: readonly (string | undefined)[] | undefined,
   ranges: Map<string, number>,
 ): void {
-  for (const [index, text] of entries(allowed)) {
+  for (const [index, text] of definedEntriesWithIndex(allowed)) {
     const cidr = parseCidr(text);
     if (cidr === undefined) continue;
-    if (cidr.hasHostBits) context.report([...path, index], valueSays.maskedRange(text, maskCidr(text)));
+    if (cidr.hasHostBits) context.report([...path, index], valueMessages.maskedRange(text, clearCidrHostBits(text)));
     const owner = ranges.get(cidrKey(cidr));
     if (owner === undefined) ranges.set(cidrKey(cidr), peer);
-    else if (owner === peer) context.report([...path, index], ruleSays.rangeRepeated(maskCidr(text)));
-    else context.report([...path, index], ruleSays.rangeTwice(maskCidr(text), owner));
+    else if (owner === peer) context.report([...path, index], ruleMessages.rangeRepeated(clearCidrHostBits(text)));
+    else context.report([...path, index], ruleMessages.rangeTwice(clearCidrHostBits(text), owner));
   }
 }

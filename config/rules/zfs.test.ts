@@ -1,11 +1,11 @@
 import { describe } from "bun:test";
-import { disk, type RuleCase, ruleCases } from "../../test/support/rule-cases.ts";
+import { diskByIdPath, type RuleCase, testRuleCases } from "../../test/support/rule-cases.ts";
 
 const pool = (vdevs: string): string => `role: single\nzfs: [{name: p, vdevs: ${vdevs}}]\n`;
 const options = (fields: string): string =>
-  `role: single\nzfs: [{name: p, vdevs: [{devices: [${disk("a")}]}], ${fields}}]\n`;
+  `role: single\nzfs: [{name: p, vdevs: [{devices: [${diskByIdPath("a")}]}], ${fields}}]\n`;
 const disks = (count: number): string =>
-  `[${Array.from({ length: count }, (_, index) => disk(`z${index}`)).join(", ")}]`;
+  `[${Array.from({ length: count }, (_, index) => diskByIdPath(`z${index}`)).join(", ")}]`;
 
 /** Every document with a pool first gets the warning that ZFS is not implemented. */
 const withNotYetWarning = ([name, document, ...findings]: RuleCase): RuleCase => [
@@ -84,9 +84,9 @@ describe("zfs", () => {
     ],
     [
       "refuses duplicate pool names",
-      `role: single\nzfs: [{name: p, vdevs: [{devices: [${disk("a")}]}]}, {name: p, vdevs: [{devices: [${disk("b")}]}]}]\n`,
+      `role: single\nzfs: [{name: p, vdevs: [{devices: [${diskByIdPath("a")}]}]}, {name: p, vdevs: [{devices: [${diskByIdPath("b")}]}]}]\n`,
       "conflict zfs[1].name",
     ],
   ];
-  ruleCases(cases.map(withNotYetWarning));
+  testRuleCases(cases.map(withNotYetWarning));
 });

@@ -1,39 +1,45 @@
 import * as z from "zod";
-import { absolutePath, FINGERPRINT_EXAMPLE, fingerprint, label, wholeNumber } from "./fields.ts";
+import {
+  absolutePathSchema,
+  FINGERPRINT_EXAMPLE,
+  fingerprintSchema,
+  dnsLabelSchema,
+  integerRangeSchema,
+} from "./fields.ts";
 
-export const MAX_SENDERS = 64;
+export const MAX_BACKUP_SENDERS = 64;
 
 const SENDER_EXAMPLE = { name: "shop", fingerprint: FINGERPRINT_EXAMPLE };
 
 const sender = z.strictObject({
-  name: label.meta({
+  name: dnsLabelSchema.meta({
     description: "What it is called here. Its backups belong to this name, also when the fingerprint is changed.",
     rule: "a-z, 0-9 and hyphens, at most 63; unique",
     examples: ["shop"],
   }),
-  fingerprint: fingerprint.meta({
+  fingerprint: fingerprintSchema.meta({
     description: "The fingerprint of that node.",
     rule: "as `cctl pki show` lists it; unique",
     examples: [FINGERPRINT_EXAMPLE],
   }),
 });
 
-export const backupStore = z
+export const backupStoreSchema = z
   .strictObject({
     senders: z.array(sender).meta({
       class: "host",
       isSet: true,
       description: "The nodes that may put, list, get and delete their own backups here, and nothing else.",
-      rule: `at most ${MAX_SENDERS}`,
+      rule: `at most ${MAX_BACKUP_SENDERS}`,
       examples: [[SENDER_EXAMPLE]],
     }),
-    path: absolutePath.default("/var/corium/received-backups").meta({
+    path: absolutePathSchema.default("/var/corium/received-backups").meta({
       class: "host",
       description: "Where they are kept, each sender's in a folder `from-NAME`. The default is on the data partition.",
       rule: "an absolute path",
       examples: ["/srv/data/received"],
     }),
-    maxPerSender: wholeNumber(2, 20_000)
+    maxPerSender: integerRangeSchema(2, 20_000)
       .default(100)
       .meta({
         class: "host",

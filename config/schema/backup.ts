@@ -1,26 +1,26 @@
 import * as z from "zod";
-import { parseAddress } from "../../lib/core/node-address.ts";
-import { EXAMPLE_RECIPIENT, isRecipient, MAX_RECIPIENTS, RECIPIENT_PATTERN } from "../age-key.ts";
-import { valueSays } from "../messages/values.ts";
+import { parseNodeAddress } from "../../lib/core/node-address.ts";
+import { EXAMPLE_AGE_RECIPIENT, isAgeRecipient, MAX_AGE_RECIPIENTS, AGE_RECIPIENT_PATTERN } from "../age-key.ts";
+import { valueMessages } from "../messages/values.ts";
 import {
-  absolutePath,
-  anyText,
-  calendar,
+  absolutePathSchema,
+  nonEmptyStringSchema,
+  onCalendarSchema,
   FINGERPRINT_EXAMPLE,
-  fingerprint,
-  host,
-  secretSource,
-  text,
-  webUrl,
-  wholeNumber,
+  fingerprintSchema,
+  hostnameOrIpSchema,
+  secretSourceSchema,
+  checkedStringSchema,
+  httpOrHttpsUrlSchema,
+  integerRangeSchema,
 } from "./fields.ts";
 
-const recipient = text(
+const recipient = checkedStringSchema(
   (value) => {
-    if (/AGE-SECRET-KEY-/i.test(value)) return valueSays.privateAgeKey();
-    return isRecipient(value) ? undefined : valueSays.recipient();
+    if (/AGE-SECRET-KEY-/i.test(value)) return valueMessages.privateAgeKey();
+    return isAgeRecipient(value) ? undefined : valueMessages.recipient();
   },
-  { pattern: RECIPIENT_PATTERN },
+  { pattern: AGE_RECIPIENT_PATTERN },
 );
 
 const BUCKET = /^[A-Za-z0-9][A-Za-z0-9._-]{1,254}$/;
@@ -28,18 +28,18 @@ const FOLDER = /^[A-Za-z0-9_-][A-Za-z0-9._-]*(\/[A-Za-z0-9_-][A-Za-z0-9._-]*)*$/
 
 const s3 = z
   .strictObject({
-    endpoint: webUrl.meta({
+    endpoint: httpOrHttpsUrlSchema.meta({
       class: "host",
       description: "The store's address, without the bucket.",
       rule: "https, or http: neither a backup nor the secret goes over it readable",
       examples: ["https://s3.eu-central-1.amazonaws.com"],
     }),
-    region: anyText.optional().meta({
+    region: nonEmptyStringSchema.optional().meta({
       class: "host",
       description: "The region that requests are signed for. Default: us-east-1.",
       examples: ["eu-central-1"],
     }),
-    bucket: text((value) => (BUCKET.test(value) ? undefined : valueSays.bucket(value)), {
+    bucket: checkedStringSchema((value) => (BUCKET.test(value) ? undefined : valueMessages.bucket(value)), {
       pattern: BUCKET.source,
     }).meta({
       class: "host",
@@ -47,7 +47,7 @@ const s3 = z
       rule: "letters, digits, dots, dashes and underscores",
       examples: ["shop-backups"],
     }),
-    folder: text((value) => (FOLDER.test(value) ? undefined : valueSays.bucketFolder(value)), {
+    folder: checkedStringSchema((value) => (FOLDER.test(value) ? undefined : valueMessages.bucketFolder(value)), {
       pattern: FOLDER.source,
     })
       .optional()
@@ -57,19 +57,19 @@ const s3 = z
         rule: "names of letters, digits, dots, dashes and underscores, with / between them",
         examples: ["sites/harbour"],
       }),
-    accessKeyId: anyText.meta({
+    accessKeyId: nonEmptyStringSchema.meta({
       class: "host",
       description: "The name of a key that may list, put, get and delete there.",
       examples: ["corium-harbour"],
     }),
-    secretAccessKey: anyText.optional().meta({
+    secretAccessKey: nonEmptyStringSchema.optional().meta({
       class: "host",
       hidden: "always",
       description: "The secret of that key.",
       rule: "exactly one of secretAccessKey and secretAccessKeyFrom",
       examples: ["from-your-store"],
     }),
-    secretAccessKeyFrom: secretSource("the secret of that key, for each backup,", "host"),
+    secretAccessKeyFrom: secretSourceSchema("the secret of that key, for each backup,", "host"),
   })
   .optional()
   .meta({
@@ -89,19 +89,19 @@ const s3 = z
  * hostname.
  */
 function isNodeAddress(value: string): boolean {
-  const address = parseAddress(value, 1);
-  return address.ok && host.safeParse(address.value.host).success;
+  const address = parseNodeAddress(value, 1);
+  return address.ok && hostnameOrIpSchema.safeParse(address.value.host).success;
 }
 
 const receiver = z
   .strictObject({
-    address: text((value) => (isNodeAddress(value) ? undefined : valueSays.nodeAddress())).meta({
+    address: checkedStringSchema((value) => (isNodeAddress(value) ? undefined : valueMessages.nodeAddress())).meta({
       class: "host",
       description: "Where its API answers.",
       rule: "host, host:port or [IPv6]:port; the port is 7443 unless given",
       examples: ["192.0.2.12", "vault.example.net:7443"],
     }),
-    fingerprint: fingerprint.meta({
+    fingerprint: fingerprintSchema.meta({
       class: "host",
       description: "The fingerprint of that node. Whoever shows another is sent nothing.",
       rule: "as `cctl pki show` lists it",
@@ -131,16 +131,16 @@ const backupFields = z.strictObject({
       class: "host",
       isSet: true,
       description: "The operators' public keys; each of them opens a backup. Without any, none is made.",
-      rule: `at most ${MAX_RECIPIENTS}, as \`cctl backup key\` prints them`,
-      examples: [[EXAMPLE_RECIPIENT]],
+      rule: `at most ${MAX_AGE_RECIPIENTS}, as \`cctl backup key\` prints them`,
+      examples: [[EXAMPLE_AGE_RECIPIENT]],
     }),
-  schedule: calendar.default("daily").meta({
+  schedule: onCalendarSchema.default("daily").meta({
     class: "host",
     description: "When.",
     rule: "OnCalendar (systemd.time(7)), no cron",
     examples: ["*-*-* 01:30:00"],
   }),
-  path: absolutePath.default("/var/lib/corium/backups").meta({
+  path: absolutePathSchema.default("/var/lib/corium/backups").meta({
     class: "host",
     description: "The folder they are put in. The default lies on the state partition, which has little room.",
     rule: "an absolute path",
@@ -148,7 +148,7 @@ const backupFields = z.strictObject({
   }),
   s3,
   receiver,
-  keep: wholeNumber(1, 10_000)
+  keep: integerRangeSchema(1, 10_000)
     .default(7)
     .meta({
       class: "host",
@@ -158,10 +158,12 @@ const backupFields = z.strictObject({
     }),
 });
 
-export const backup = backupFields.meta({
+export const backupSchema = backupFields.meta({
   normal: (block?: { enabled?: boolean }) => (block?.enabled === true ? block : undefined),
   assumed: backupFields.parse({}),
   description: "Backups of the control plane.",
   rule: "not for a worker",
-  examples: [{ enabled: true, recipients: [EXAMPLE_RECIPIENT], schedule: "*-*-* 01:30:00", path: "/srv/data/backups" }],
+  examples: [
+    { enabled: true, recipients: [EXAMPLE_AGE_RECIPIENT], schedule: "*-*-* 01:30:00", path: "/srv/data/backups" },
+  ],
 });

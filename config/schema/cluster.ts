@@ -1,26 +1,33 @@
 import * as z from "zod";
-import { maskCidr, parseCidr } from "../ip.ts";
-import type { Problem } from "../messages/codes.ts";
-import { valueSays } from "../messages/values.ts";
-import { absentIfEmpty, anyText, host, label, secretSource, text } from "./fields.ts";
+import { clearCidrHostBits, parseCidr } from "../ip.ts";
+import type { ValidationProblem } from "../messages/codes.ts";
+import { valueMessages } from "../messages/values.ts";
+import {
+  absentIfEmpty,
+  nonEmptyStringSchema,
+  hostnameOrIpSchema,
+  dnsLabelSchema,
+  secretSourceSchema,
+  checkedStringSchema,
+} from "./fields.ts";
 
-export const role = z.enum(["single", "controller", "controller+worker", "worker"]).meta({
+export const roleSchema = z.enum(["single", "controller", "controller+worker", "worker"]).meta({
   class: "immutable",
   description: "What this node is in its cluster.",
   rule: "may be absent while the API is on: the node then waits to be told",
   examples: ["single", "controller", "controller+worker", "worker"],
 });
 
-export const cluster = z
+export const clusterSchema = z
   .strictObject({
-    name: label.default("corium").meta({
+    name: dnsLabelSchema.default("corium").meta({
       valueless: "told",
       class: "immutable",
       description: "Name of the cluster.",
       rule: "a lower-case DNS label, at most 63",
       examples: ["harbour"],
     }),
-    endpoint: host.optional().meta({
+    endpoint: hostnameOrIpSchema.optional().meta({
       valueless: "told",
       class: "immutable",
       description: "Where clients and joining nodes reach the API server; the first name of its certificate.",
@@ -28,7 +35,7 @@ export const cluster = z
       examples: ["api.harbour.example.net", "192.0.2.100"],
     }),
     subjectAltNames: z
-      .array(host)
+      .array(hostnameOrIpSchema)
       .default([])
       .meta({
         class: "safe",
@@ -43,26 +50,26 @@ export const cluster = z
     examples: [{ name: "harbour", endpoint: "192.0.2.100", subjectAltNames: ["api.harbour.example.net"] }],
   });
 
-function rangeProblem(value: string): Problem | undefined {
+function rangeProblem(value: string): ValidationProblem | undefined {
   const cidr = parseCidr(value);
-  if (cidr === undefined) return valueSays.range4(value);
-  if (cidr.ip.family === 6) return valueSays.ipv6Range(value);
-  return cidr.hasHostBits ? valueSays.hostBits(value, maskCidr(value)) : undefined;
+  if (cidr === undefined) return valueMessages.range4(value);
+  if (cidr.ip.family === 6) return valueMessages.ipv6Range(value);
+  return cidr.hasHostBits ? valueMessages.hostBits(value, clearCidrHostBits(value)) : undefined;
 }
 
 const RANGE_FORM = { pattern: "^[0-9.]+/[0-9]{1,2}$" };
 
-const range = text(rangeProblem, RANGE_FORM);
+const range = checkedStringSchema(rangeProblem, RANGE_FORM);
 
 /** kube-apiserver requires a service range of at least 8 addresses. */
-const serviceRange = text((value) => {
+const serviceRange = checkedStringSchema((value) => {
   const found = rangeProblem(value);
-  return found === undefined && (parseCidr(value)?.prefix ?? 0) > 29 ? valueSays.fewServices(value) : found;
+  return found === undefined && (parseCidr(value)?.prefix ?? 0) > 29 ? valueMessages.fewServices(value) : found;
 }, RANGE_FORM);
 
 const RANGE_RULE = "IPv4, host bits zero; apart from each other, every overlay and the HA address";
 
-export const network = z
+export const podNetworkSchema = z
   .strictObject({
     podCIDR: range.default("10.244.0.0/16").meta({
       class: "immutable",
@@ -91,7 +98,7 @@ export const network = z
           description: "Who lets go of the bootstrap CNI, once GitOps owns it.",
           examples: ["automatic"],
         }),
-        stack: anyText.optional().meta({
+        stack: nonEmptyStringSchema.optional().meta({
           class: "immutable",
           description: "The manifests[] entry that installs the CNI.",
           rule: "needed by manual and automatic",
@@ -99,12 +106,12 @@ export const network = z
         }),
         application: z
           .strictObject({
-            name: label.meta({
+            name: dnsLabelSchema.meta({
               class: "immutable",
               description: "Name of the Argo CD Application.",
               examples: ["cni"],
             }),
-            namespace: label.meta({ class: "immutable", description: "Its namespace.", examples: ["argocd"] }),
+            namespace: dnsLabelSchema.meta({ class: "immutable", description: "Its namespace.", examples: ["argocd"] }),
           })
           .optional()
           .meta({
@@ -126,9 +133,9 @@ export const network = z
     examples: [{ podCIDR: "10.200.0.0/16", serviceCIDR: "10.201.0.0/16", cni: "calico" }],
   });
 
-export const NETWORK_DEFAULTS = network.parse({});
+export const NETWORK_DEFAULTS = podNetworkSchema.parse({});
 
-export const storage = z
+export const datastoreSchema = z
   .strictObject({
     type: z
       .enum(["etcd", "sqlite"])
@@ -143,9 +150,9 @@ export const storage = z
   })
   .meta({ description: "The datastore of the control plane.", examples: [{ type: "etcd" }] });
 
-export const join = z
+export const joinSchema = z
   .strictObject({
-    token: anyText.optional().meta({
+    token: nonEmptyStringSchema.optional().meta({
       class: "immutable",
       hidden: "always",
       normal: (token?: string) => token?.trim(),
@@ -153,7 +160,7 @@ export const join = z
       rule: "of this node's role, its CA not expired; exactly one of token and tokenFrom",
       examples: ["H4sIAAAAAAAA…"],
     }),
-    tokenFrom: secretSource("the token", "immutable"),
+    tokenFrom: secretSourceSchema("the token", "immutable"),
   })
   .meta({
     normal: absentIfEmpty,

@@ -1,23 +1,23 @@
 import * as z from "zod";
-import { FINGERPRINT, isFingerprint } from "../../lib/core/node-address.ts";
-import { calendarProblem } from "../calendar.ts";
-import { cronToCalendar, isCron } from "../cron.ts";
+import { FINGERPRINT_PATTERN, isFingerprint } from "../../lib/core/node-address.ts";
+import { findCalendarProblem } from "../calendar.ts";
+import { cronToCalendar, looksLikeCron } from "../cron.ts";
 import { parseDuration } from "../duration.ts";
 import { parseIp } from "../ip.ts";
-import type { Problem } from "../messages/codes.ts";
-import { valueSays } from "../messages/values.ts";
-import { isDnsName, isLabel } from "../names.ts";
-import { isNormalPath } from "../device.ts";
+import type { ValidationProblem } from "../messages/codes.ts";
+import { valueMessages } from "../messages/values.ts";
+import { isDnsName, isDnsLabel } from "../names.ts";
+import { isNormalizedPath } from "../device.ts";
 import type { FieldClass } from "./meta.ts";
 
 /** The JSON Schema constraints for a string field. They must never be stricter than the field's real check. */
-export interface TextForm {
+export interface StringConstraints {
   readonly pattern?: string;
   readonly maxLength?: number;
 }
 
 /** The JSON Schema pattern for an IPv4 or IPv6 address with a prefix length. */
-export const CIDR_FORM: TextForm = { pattern: "^[0-9A-Fa-f:.]+/[0-9]{1,3}$" };
+export const CIDR_CONSTRAINTS: StringConstraints = { pattern: "^[0-9A-Fa-f:.]+/[0-9]{1,3}$" };
 
 /**
  * These base schemas are shared because all schemas are built at every start. For the same reason the helpers use
@@ -25,39 +25,42 @@ export const CIDR_FORM: TextForm = { pattern: "^[0-9A-Fa-f:.]+/[0-9]{1,3}$" };
  */
 const [STRING, INT] = [z.string(), z.int()];
 
-export const issueOf = (problem: Problem) =>
+export const toZodIssue = (problem: ValidationProblem) =>
   ({ code: "custom", message: problem.message, params: { problem } }) as const;
 
 /**
  * Creates a non-empty string schema with a custom check, which returns a problem or undefined if the value is valid.
  */
-export function text(check: (value: string) => Problem | undefined, form: TextForm = {}): z.ZodString {
+export function checkedStringSchema(
+  check: (value: string) => ValidationProblem | undefined,
+  form: StringConstraints = {},
+): z.ZodString {
   return STRING.superRefine((value, context) => {
-    const found = value.trim() === "" ? valueSays.empty() : check(value);
-    if (found !== undefined) context.addIssue(issueOf(found));
+    const found = value.trim() === "" ? valueMessages.empty() : check(value);
+    if (found !== undefined) context.addIssue(toZodIssue(found));
   }).register(z.globalRegistry, { pattern: "\\S", ...form });
 }
 
-export const anyText = text(() => undefined);
+export const nonEmptyStringSchema = checkedStringSchema(() => undefined);
 
-export function wholeNumber(min: number, max: number): z.ZodInt {
+export function integerRangeSchema(min: number, max: number): z.ZodInt {
   return INT.superRefine((value, context) => {
     if (value >= min && value <= max) return;
-    const found = valueSays.range(min, max, value);
-    context.addIssue(issueOf(found));
+    const found = valueMessages.range(min, max, value);
+    context.addIssue(toZodIssue(found));
   }).register(z.globalRegistry, { minimum: min, maximum: max });
 }
 
 /** The default length limit for lists whose consumer imposes none. */
-export const MAX_ENTRIES = 256;
+export const MAX_LIST_ENTRIES = 256;
 
-export const atMost = <T extends z.ZodType>(maxItems: number, item: T) =>
+export const boundedListSchema = <T extends z.ZodType>(maxItems: number, item: T) =>
   z
     .array(item)
     .superRefine(({ length }, context) => {
       if (length <= maxItems) return;
-      const found = valueSays.tooMany(maxItems, length);
-      context.addIssue(issueOf(found));
+      const found = valueMessages.tooMany(maxItems, length);
+      context.addIssue(toZodIssue(found));
     })
     .register(z.globalRegistry, { maxItems });
 
@@ -65,39 +68,51 @@ export const atMost = <T extends z.ZodType>(maxItems: number, item: T) =>
  * Creates a normalizer for a list whose order does not matter. It normalizes each entry, removes duplicates and sorts;
  * an empty list becomes undefined.
  */
-export const asSet =
+export const createSetNormalizer =
   (normalize: (entry: string) => string) =>
   (list: readonly string[] = []): readonly string[] | undefined =>
     list.length === 0 ? undefined : [...new Set(list.map(normalize))].toSorted();
 
-export const label = text((value) => (isLabel(value) ? undefined : valueSays.label(value)), {
-  pattern: "^[a-z0-9]([a-z0-9-]*[a-z0-9])?$",
-  maxLength: 63,
-});
+export const dnsLabelSchema = checkedStringSchema(
+  (value) => (isDnsLabel(value) ? undefined : valueMessages.label(value)),
+  {
+    pattern: "^[a-z0-9]([a-z0-9-]*[a-z0-9])?$",
+    maxLength: 63,
+  },
+);
 
-export const host = text(
-  (value) => (parseIp(value) !== undefined || isDnsName(value) ? undefined : valueSays.host(value)),
+export const hostnameOrIpSchema = checkedStringSchema(
+  (value) => (parseIp(value) !== undefined || isDnsName(value) ? undefined : valueMessages.host(value)),
   { pattern: "^[A-Za-z0-9:][A-Za-z0-9.:-]*$", maxLength: 253 },
 );
 
 export const FINGERPRINT_EXAMPLE = "SHA256:mVq0c3J1Zk8yTn5uR7dXw4LhB9sEaP6oGtYiKf2zQjU";
 /** The schema for the certificate fingerprint that identifies a node. */
-export const fingerprint = text((value) => (isFingerprint(value) ? undefined : valueSays.fingerprint()), {
-  pattern: FINGERPRINT.source,
-});
+export const fingerprintSchema = checkedStringSchema(
+  (value) => (isFingerprint(value) ? undefined : valueMessages.fingerprint()),
+  {
+    pattern: FINGERPRINT_PATTERN.source,
+  },
+);
 
-export const calendar = text((value) => {
-  const why = calendarProblem(value);
+export const onCalendarSchema = checkedStringSchema((value) => {
+  const why = findCalendarProblem(value);
   if (why === undefined) return undefined;
-  return isCron(value) ? valueSays.cron(cronToCalendar(value)) : valueSays.calendar(why);
+  return looksLikeCron(value) ? valueMessages.cron(cronToCalendar(value)) : valueMessages.calendar(why);
 });
 
-export const httpsUrl = text((value) => (isUrl(value, ["https:"]) ? undefined : valueSays.httpsUrl()), {
-  pattern: "^[Hh][Tt][Tt][Pp][Ss]:\\S+$",
-});
-export const webUrl = text((value) => (isUrl(value, ["https:", "http:"]) ? undefined : valueSays.webUrl()), {
-  pattern: "^[Hh][Tt][Tt][Pp][Ss]?:\\S+$",
-});
+export const httpsUrlSchema = checkedStringSchema(
+  (value) => (isUrl(value, ["https:"]) ? undefined : valueMessages.httpsUrl()),
+  {
+    pattern: "^[Hh][Tt][Tt][Pp][Ss]:\\S+$",
+  },
+);
+export const httpOrHttpsUrlSchema = checkedStringSchema(
+  (value) => (isUrl(value, ["https:", "http:"]) ? undefined : valueMessages.webUrl()),
+  {
+    pattern: "^[Hh][Tt][Tt][Pp][Ss]?:\\S+$",
+  },
+);
 
 /** Checks a URL's protocol and refuses embedded credentials, which would leak into messages and logs. */
 function isUrl(value: string, protocols: readonly string[]): boolean {
@@ -110,17 +125,20 @@ function isUrl(value: string, protocols: readonly string[]): boolean {
  * Returns true for an http(s) URL with only a host, port and path, none of which needs quoting in a systemd environment
  * or in TOML.
  */
-export const isPlainUrl = (value: string): boolean =>
+export const isSimpleHttpUrl = (value: string): boolean =>
   value.length <= 2048 &&
   /^https?:\/\/(?:\w[\w.-]*|\[[0-9a-f:.]+\])(?::[1-9]\d{0,4})?(?:\/[\w.~-]+)*\/?$/i.test(value) &&
   URL.canParse(value);
 
 /** Normalizes a URL by lower-casing the host and removing a default port and a trailing slash. */
-export const plainUrl = (url?: string): string | undefined => url && new URL(url).href.replace(/\/$/, "");
+export const normalizeUrl = (url?: string): string | undefined => url && new URL(url).href.replace(/\/$/, "");
 
-export const absolutePath = text((value) => (isNormalPath(value) ? undefined : valueSays.absolutePath()), {
-  pattern: "^/.*[^/]$",
-});
+export const absolutePathSchema = checkedStringSchema(
+  (value) => (isNormalizedPath(value) ? undefined : valueMessages.absolutePath()),
+  {
+    pattern: "^/.*[^/]$",
+  },
+);
 
 const SOURCE_EXAMPLE = {
   url: "https://seed.example.net/secrets/node-1",
@@ -129,32 +147,32 @@ const SOURCE_EXAMPLE = {
 };
 
 /** Creates the schema for a `…From` field, which says where to fetch a secret that should not be in the document. */
-export const secretSource = (what: string, fieldClass?: FieldClass) =>
+export const secretSourceSchema = (what: string, fieldClass?: FieldClass) =>
   z
     .strictObject({
-      url: httpsUrl.optional().meta({
+      url: httpsUrlSchema.optional().meta({
         class: fieldClass,
         description: "Where the secret is fetched from.",
         rule: "https, no user or password in it; exactly one of url and file",
         examples: ["https://seed.example.net/secrets/node-1"],
       }),
-      file: absolutePath.optional().meta({
+      file: absolutePathSchema.optional().meta({
         class: fieldClass,
         description: "A file on the node that holds the secret.",
         rule: "an absolute path; exactly one of url and file",
         examples: ["/etc/corium/secrets/node-1"],
       }),
-      authFile: absolutePath.optional().meta({
+      authFile: absolutePathSchema.optional().meta({
         class: fieldClass,
         description: "A file on the node whose content is sent along as bearer token.",
         rule: "an absolute path; only with url",
         examples: ["/etc/corium/secrets/seed.token"],
       }),
-      waitFor: text(
+      waitFor: checkedStringSchema(
         (value) => {
           const milliseconds = parseDuration(value);
-          if (milliseconds === undefined) return valueSays.duration();
-          return milliseconds > 0 && milliseconds <= 3_600_000 ? undefined : valueSays.waitRange();
+          if (milliseconds === undefined) return valueMessages.duration();
+          return milliseconds > 0 && milliseconds <= 3_600_000 ? undefined : valueMessages.waitRange();
         },
         { pattern: "^([0-9]+h)?([0-9]+m)?([0-9]+s)?$" },
       )
@@ -177,4 +195,4 @@ export const absentIfEmpty = (block: object = {}): object | undefined =>
   Object.keys(block).length === 0 ? undefined : block;
 
 /** The schema for a free-form map, which is passed through unchanged. */
-export const freeMap = z.record(z.string(), z.unknown());
+export const freeFormMapSchema = z.record(z.string(), z.unknown());

@@ -1,20 +1,37 @@
 /** Schemas for host settings: kernel modules, the kubelet, the journal, SSH, and network access to the API. */
 import * as z from "zod";
 import { hasPrivateKey } from "../certificate.ts";
-import { isLinkLocal, isMachineAddress, isMapped, maskCidr, parseCidr, parseIp, plainIp } from "../ip.ts";
-import { hostSays } from "../messages/host.ts";
-import { valueSays } from "../messages/values.ts";
+import {
+  isLinkLocal,
+  isAssignableAddress,
+  isIpv4Mapped,
+  clearCidrHostBits,
+  parseCidr,
+  parseIp,
+  normalizeIp,
+} from "../ip.ts";
+import { hostMessages } from "../messages/host.ts";
+import { valueMessages } from "../messages/values.ts";
 import { formatMebibytes, parseMebibytes } from "../size.ts";
-import { isSshKey, spellKey } from "../ssh-key.ts";
-import { asSet, atMost, isPlainUrl, issueOf, MAX_ENTRIES, plainUrl, text, wholeNumber } from "./fields.ts";
+import { isSshPublicKey, normalizeSshKeyLine } from "../ssh-key.ts";
+import {
+  createSetNormalizer,
+  boundedListSchema,
+  isSimpleHttpUrl,
+  toZodIssue,
+  MAX_LIST_ENTRIES,
+  normalizeUrl,
+  checkedStringSchema,
+  integerRangeSchema,
+} from "./fields.ts";
 
 const normalizeSize = (value?: string): string | undefined => value && formatMebibytes(parseMebibytes(value) ?? 0);
 
 function size(minMiB: number, maxMiB: number) {
   const range = `${formatMebibytes(minMiB)} to ${formatMebibytes(maxMiB)}`;
-  return text((value) => {
+  return checkedStringSchema((value) => {
     const count = parseMebibytes(value) ?? 0;
-    return count >= minMiB && count <= maxMiB ? undefined : hostSays.size(value, range);
+    return count >= minMiB && count <= maxMiB ? undefined : hostMessages.size(value, range);
   })
     .optional()
     .meta({
@@ -24,18 +41,18 @@ function size(minMiB: number, maxMiB: number) {
 }
 
 /** Replaces hyphens with underscores, because the kernel treats them as the same in module names. */
-export const moduleName = (written: string): string => written.replaceAll("-", "_");
+export const normalizeKernelModuleName = (written: string): string => written.replaceAll("-", "_");
 
-export const modules = atMost(
-  MAX_ENTRIES,
-  text((value) => (/^[A-Za-z0-9][\w-]{0,54}$/.test(value) ? undefined : hostSays.moduleName(value))),
+export const kernelModulesSchema = boundedListSchema(
+  MAX_LIST_ENTRIES,
+  checkedStringSchema((value) => (/^[A-Za-z0-9][\w-]{0,54}$/.test(value) ? undefined : hostMessages.moduleName(value))),
 )
   .optional()
   .meta({
     class: "host",
-    normal: asSet(moduleName),
+    normal: createSetNormalizer(normalizeKernelModuleName),
     description: "Kernel modules that are loaded at once and at each boot. One that is removed stays until the next.",
-    rule: `names of modules that the image has; at most ${MAX_ENTRIES}`,
+    rule: `names of modules that the image has; at most ${MAX_LIST_ENTRIES}`,
     examples: [["ip_vs", "nbd"]],
   });
 
@@ -49,7 +66,7 @@ function parseMillicores(written: string | number): number {
 const cpu = z
   .union([z.string(), z.number()])
   .superRefine((value, context) => {
-    if (parseMillicores(value) === 0) context.addIssue(issueOf(hostSays.cpu(String(value))));
+    if (parseMillicores(value) === 0) context.addIssue(toZodIssue(hostMessages.cpu(String(value))));
   })
   .optional()
   .meta({
@@ -62,9 +79,9 @@ const cpu = z
 
 const MAX_MEMORY_MIB = 1024 * 1024;
 
-export const kubelet = z
+export const kubeletSchema = z
   .strictObject({
-    maxPods: wholeNumber(10, 250)
+    maxPods: integerRangeSchema(10, 250)
       .optional()
       .meta({
         class: "safe",
@@ -89,7 +106,9 @@ export const kubelet = z
           description: "Of memory. Default: the kubelet's, 100Mi.",
           examples: ["500Mi"],
         }),
-        disk: text((value) => (/^(?:[1-9]|[1-4]\d|50)%$/.test(value) ? undefined : hostSays.percent(value)))
+        disk: checkedStringSchema((value) =>
+          /^(?:[1-9]|[1-4]\d|50)%$/.test(value) ? undefined : hostMessages.percent(value),
+        )
           .optional()
           .meta({
             class: "safe",
@@ -109,12 +128,12 @@ export const kubelet = z
   });
 
 /** The URL must not end in `/upload`, because systemd-journal-upload appends that itself. */
-const isCollector = (value: string): boolean => isPlainUrl(value) && !/\/upload\/?$/.test(new URL(value).pathname);
+const isCollector = (value: string): boolean => isSimpleHttpUrl(value) && !/\/upload\/?$/.test(new URL(value).pathname);
 
 /** The journal size limit that the image already configures. */
 const DEFAULT_JOURNAL_SIZE = "256Mi";
 
-export const logs = z
+export const logsSchema = z
   .strictObject({
     maxSize: size(64, 4096).meta({
       class: "host",
@@ -122,12 +141,12 @@ export const logs = z
       description: `How much of the data partition the journal may take. Default: ${DEFAULT_JOURNAL_SIZE}.`,
       examples: ["1Gi"],
     }),
-    upload: text((value) => (isCollector(value) ? undefined : hostSays.collector()))
+    upload: checkedStringSchema((value) => (isCollector(value) ? undefined : hostMessages.collector()))
       .optional()
       .meta({
         class: "host",
         valueless: "told",
-        normal: plainUrl,
+        normal: normalizeUrl,
         description: "A collector that is sent the whole journal, in the protocol of systemd-journal-upload.",
         rule: "an https or http URL without /upload at its end",
         examples: ["https://logs.example.net:19532"],
@@ -136,21 +155,21 @@ export const logs = z
   .optional()
   .meta({ description: "The node's journal.", examples: [{ maxSize: "1Gi" }] });
 
-const sshKey = text((value) => {
-  if (hasPrivateKey(value)) return hostSays.privateSshKey();
-  return isSshKey(spellKey(value)) ? undefined : hostSays.sshKey();
+const sshKey = checkedStringSchema((value) => {
+  if (hasPrivateKey(value)) return hostMessages.privateSshKey();
+  return isSshPublicKey(normalizeSshKeyLine(value)) ? undefined : hostMessages.sshKey();
 });
 
-export const access = z
+export const sshAccessSchema = z
   .strictObject({
-    ssh: atMost(MAX_ENTRIES, sshKey)
+    ssh: boundedListSchema(MAX_LIST_ENTRIES, sshKey)
       .optional()
       .meta({
         class: "host",
-        normal: asSet(spellKey),
+        normal: createSetNormalizer(normalizeSshKeyLine),
         valueless: "told",
         description: "Public keys that may log in as root, on port 22. The daemon runs only while there is one.",
-        rule: `lines of .pub files (ssh-ed25519 AAAA… ann@example.net), without options; at most ${MAX_ENTRIES}`,
+        rule: `lines of .pub files (ssh-ed25519 AAAA… ann@example.net), without options; at most ${MAX_LIST_ENTRIES}`,
         // The example is empty because no SSH key fits in the 80 columns of `explain`.
         examples: [[]],
       }),
@@ -159,40 +178,42 @@ export const access = z
   .meta({ description: "Ways into the node beside the API.", examples: [{ ssh: [] }] });
 
 const normalizeRange = (written: string): string =>
-  plainIp(written.includes("/") ? written : `${written}/${written.includes(":") ? 128 : 32}`);
+  normalizeIp(written.includes("/") ? written : `${written}/${written.includes(":") ? 128 : 32}`);
 
-export const listen = atMost(
-  MAX_ENTRIES,
-  text((value) => {
+export const apiListenSchema = boundedListSchema(
+  MAX_LIST_ENTRIES,
+  checkedStringSchema((value) => {
     const ip = parseIp(value);
-    return ip !== undefined && isMachineAddress(ip) && !isLinkLocal(ip) ? undefined : hostSays.listenAddress(value);
+    return ip !== undefined && isAssignableAddress(ip) && !isLinkLocal(ip)
+      ? undefined
+      : hostMessages.listenAddress(value);
   }),
 )
   .optional()
   .meta({
     class: "guarded",
     valueless: "refused",
-    normal: asSet(plainIp),
+    normal: createSetNormalizer(normalizeIp),
     description: "The node's addresses at which operators are served. Default, and while it has none of these: all.",
-    rule: `1 to ${MAX_ENTRIES} IPs; the port is always 7443`,
+    rule: `1 to ${MAX_LIST_ENTRIES} IPs; the port is always 7443`,
     examples: [["192.0.2.11"]],
   });
 
-export const allowFrom = atMost(
-  MAX_ENTRIES,
-  text((value) => {
+export const apiAllowFromSchema = boundedListSchema(
+  MAX_LIST_ENTRIES,
+  checkedStringSchema((value) => {
     const cidr = parseCidr(value);
-    if (cidr?.hasHostBits === true) return valueSays.hostBits(value, maskCidr(value));
+    if (cidr?.hasHostBits === true) return valueMessages.hostBits(value, clearCidrHostBits(value));
     const ip = cidr?.ip ?? parseIp(value);
-    return ip === undefined || isMapped(ip) ? hostSays.caller(value) : undefined;
+    return ip === undefined || isIpv4Mapped(ip) ? hostMessages.caller(value) : undefined;
   }),
 )
   .optional()
   .meta({
     class: "guarded",
     valueless: "refused",
-    normal: asSet(normalizeRange),
+    normal: createSetNormalizer(normalizeRange),
     description: "Where operators may call from. Default: anywhere. Calls between nodes need no entry.",
-    rule: `1 to ${MAX_ENTRIES} IPs and ranges`,
+    rule: `1 to ${MAX_LIST_ENTRIES} IPs and ranges`,
     examples: [["192.0.2.0/24", "2001:db8::7"]],
   });

@@ -1,6 +1,12 @@
 import * as z from "zod";
-import { valueSays } from "../messages/values.ts";
-import { absentIfEmpty, atMost, label, text, webUrl } from "./fields.ts";
+import { valueMessages } from "../messages/values.ts";
+import {
+  absentIfEmpty,
+  boundedListSchema,
+  dnsLabelSchema,
+  checkedStringSchema,
+  httpOrHttpsUrlSchema,
+} from "./fields.ts";
 
 const MAX_IMAGE_BUNDLES = 32;
 
@@ -9,25 +15,29 @@ const FILE_NAME = /^\w[\w.+-]{0,127}$/;
 const SHA256_EXAMPLE = "9f2b5c1de07a4486b3c8d1f0a6e59b7c42d83e1f5a0c97b6d4e2f8a1c3b5d7e9";
 
 const bundle = z.strictObject({
-  name: label.meta({
+  name: dnsLabelSchema.meta({
     description: "What the bundle is called on the node.",
     rule: "a-z, 0-9 and hyphens, at most 63; unique",
     examples: ["k0s"],
   }),
-  sha256: text((value) => (SHA256.test(value) ? undefined : valueSays.sha256()), { pattern: SHA256.source }).meta({
+  sha256: checkedStringSchema((value) => (SHA256.test(value) ? undefined : valueMessages.sha256()), {
+    pattern: SHA256.source,
+  }).meta({
     normal: (value?: string) => value?.toLowerCase(),
     description: "The hash of the file. A file with another one is never imported.",
     rule: "64 hexadecimal digits, as sha256sum prints them",
     examples: [SHA256_EXAMPLE],
   }),
-  seed: text((value) => (FILE_NAME.test(value) ? undefined : valueSays.seedFile(value)), { pattern: FILE_NAME.source })
+  seed: checkedStringSchema((value) => (FILE_NAME.test(value) ? undefined : valueMessages.seedFile(value)), {
+    pattern: FILE_NAME.source,
+  })
     .optional()
     .meta({
       description: "A file beside config.yaml on a seed medium or on the boot medium.",
       rule: "a name without a folder; at most one of seed and url",
       examples: ["k0s-images.tar"],
     }),
-  url: webUrl.optional().meta({
+  url: httpOrHttpsUrlSchema.optional().meta({
     normal: (value?: string) => value && new URL(value).href,
     description: "Where the node downloads it.",
     rule: "http or https, no user or password in it; at most one of seed and url",
@@ -35,7 +45,7 @@ const bundle = z.strictObject({
   }),
 });
 
-export const images = atMost(MAX_IMAGE_BUNDLES, bundle)
+export const imageBundlesSchema = boundedListSchema(MAX_IMAGE_BUNDLES, bundle)
   .optional()
   .meta({
     class: "safe",

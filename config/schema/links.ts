@@ -1,45 +1,61 @@
 import * as z from "zod";
-import { isMachineAddress, isMachineIn, maskCidr, parseCidr, parseIp, plainIp } from "../ip.ts";
-import { linkSays } from "../messages/links.ts";
-import { valueSays } from "../messages/values.ts";
-import { isDnsName, isInterfaceName, isLinkName, isMac } from "../names.ts";
-import { atMost, CIDR_FORM, host, text, wholeNumber } from "./fields.ts";
+import {
+  isAssignableAddress,
+  isUsableHostInSubnet,
+  clearCidrHostBits,
+  parseCidr,
+  parseIp,
+  normalizeIp,
+} from "../ip.ts";
+import { linkMessages } from "../messages/links.ts";
+import { valueMessages } from "../messages/values.ts";
+import { isDnsName, isSafeInterfaceName, isLinkName, isMacAddress } from "../names.ts";
+import {
+  boundedListSchema,
+  CIDR_CONSTRAINTS,
+  hostnameOrIpSchema,
+  checkedStringSchema,
+  integerRangeSchema,
+} from "./fields.ts";
 
 /**
  * The metric for gateways and for routes without one. It takes priority over routes from DHCP and router
  * advertisements.
  */
-export const ROUTE_METRIC = 100;
+export const DEFAULT_ROUTE_METRIC = 100;
 export const ETHERNET_MTU = 1500;
 
 /** Lower-cases a MAC address so that it has one spelling. An interface name is returned unchanged. */
-export const plainCard = (match: string): string => (isMac(match) ? match.toLowerCase() : match);
+export const normalizeInterfaceMatch = (match: string): string => (isMacAddress(match) ? match.toLowerCase() : match);
 
-const interfaceMatch = text((value) => (isLinkName(value) || isMac(value) ? undefined : valueSays.linkName(value)), {
-  pattern: "^[A-Za-z0-9][A-Za-z0-9._:@-]*$",
-  maxLength: 17,
-});
+const interfaceMatch = checkedStringSchema(
+  (value) => (isLinkName(value) || isMacAddress(value) ? undefined : valueMessages.linkName(value)),
+  {
+    pattern: "^[A-Za-z0-9][A-Za-z0-9._:@-]*$",
+    maxLength: 17,
+  },
+);
 
-const address = text((value) => {
+const address = checkedStringSchema((value) => {
   const ip = parseIp(value);
-  return ip !== undefined && isMachineAddress(ip) ? undefined : linkSays.address(value);
+  return ip !== undefined && isAssignableAddress(ip) ? undefined : linkMessages.address(value);
 });
 
 function isValidStaticAddress(value: string): boolean {
   const cidr = parseCidr(value);
-  return cidr !== undefined && cidr.prefix > 0 && isMachineAddress(cidr.ip) && isMachineIn(cidr, cidr.ip);
+  return cidr !== undefined && cidr.prefix > 0 && isAssignableAddress(cidr.ip) && isUsableHostInSubnet(cidr, cidr.ip);
 }
 
-const isNewName = (value: string): boolean => /^[a-z]/.test(value) && isInterfaceName(value.replaceAll(".", "-"));
+const isNewName = (value: string): boolean => /^[a-z]/.test(value) && isSafeInterfaceName(value.replaceAll(".", "-"));
 
 const distinct =
   (normalize: (text: string) => string) =>
   (list: readonly string[] = []): string[] => [...new Set(list.map(normalize))];
 
 const bond = z.strictObject({
-  members: atMost(16, interfaceMatch).meta({
+  members: boundedListSchema(16, interfaceMatch).meta({
     minItems: 1,
-    normal: (members: string[]) => members.map(plainCard).toSorted(),
+    normal: (members: string[]) => members.map(normalizeInterfaceMatch).toSorted(),
     description: "Its cards.",
     rule: "1 to 16 names or MAC addresses, of cards that stand nowhere else in links",
     examples: [["eno1", "eno2"]],
@@ -52,48 +68,52 @@ const bond = z.strictObject({
 
 const vlan = z.strictObject({
   link: interfaceMatch.meta({
-    normal: plainCard,
+    normal: normalizeInterfaceMatch,
     description: "The link that carries it.",
     rule: "the match of a card or the name of a bond in links",
     examples: ["bond0"],
   }),
-  id: wholeNumber(1, 4094).meta({ description: "Its tag.", rule: "1 to 4094; once on a link", examples: [7] }),
+  id: integerRangeSchema(1, 4094).meta({ description: "Its tag.", rule: "1 to 4094; once on a link", examples: [7] }),
 });
 
-export const plainNetwork = (cidr: string): string => plainIp(maskCidr(cidr));
+export const normalizeNetworkCidr = (cidr: string): string => normalizeIp(clearCidrHostBits(cidr));
 
 const route = z.strictObject({
-  to: text((value) => (parseCidr(value) === undefined ? valueSays.ipWithPrefix(value) : undefined), CIDR_FORM).meta({
-    normal: plainNetwork,
+  to: checkedStringSchema(
+    (value) => (parseCidr(value) === undefined ? valueMessages.ipWithPrefix(value) : undefined),
+    CIDR_CONSTRAINTS,
+  ).meta({
+    normal: normalizeNetworkCidr,
     description: "The network that it leads to.",
     rule: "IP/prefix",
     examples: ["198.51.100.0/24"],
   }),
   via: address.optional().meta({
     valueless: "told",
-    normal: (via?: string) => via && plainIp(via),
+    normal: (via?: string) => via && normalizeIp(via),
     description: "The router. Absent: the network is on the link itself.",
     rule: "an address of the same family, in a network of the link",
     examples: ["192.0.2.254"],
   }),
-  metric: wholeNumber(1, 65535)
-    .default(ROUTE_METRIC)
+  metric: integerRangeSchema(1, 65535)
+    .default(DEFAULT_ROUTE_METRIC)
     .meta({ description: "Of two routes to one network the lower wins.", rule: "1 to 65535", examples: [200] }),
 });
 
 function sortedRoutes(routes: readonly z.input<typeof route>[] = []): readonly unknown[] {
-  const keyOf = ({ to, metric = ROUTE_METRIC }: z.input<typeof route>): string => `${plainNetwork(to)} ${metric}`;
+  const keyOf = ({ to, metric = DEFAULT_ROUTE_METRIC }: z.input<typeof route>): string =>
+    `${normalizeNetworkCidr(to)} ${metric}`;
   return routes.toSorted((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1));
 }
 
 const link = z.strictObject({
   match: interfaceMatch.optional().meta({
-    normal: (match?: string) => match && plainCard(match),
+    normal: (match?: string) => match && normalizeInterfaceMatch(match),
     description: "A card of the machine.",
     rule: "its name or its own MAC address; exactly one of match, bond and vlan",
     examples: ["eno1", "52:54:00:12:34:56"],
   }),
-  name: text((value) => (isNewName(value) ? undefined : linkSays.name(value)), {
+  name: checkedStringSchema((value) => (isNewName(value) ? undefined : linkMessages.name(value)), {
     pattern: "^[a-z][a-z0-9.-]*$",
     maxLength: 15,
   })
@@ -105,13 +125,16 @@ const link = z.strictObject({
     }),
   bond: bond.optional().meta({ description: "Several cards as one link.", examples: [{ members: ["eno1", "eno2"] }] }),
   vlan: vlan.optional().meta({ description: "A tagged network.", examples: [{ link: "bond0", id: 7 }] }),
-  addresses: atMost(
+  addresses: boundedListSchema(
     16,
-    text((value) => (isValidStaticAddress(value) ? undefined : linkSays.ownAddress(value)), CIDR_FORM),
+    checkedStringSchema(
+      (value) => (isValidStaticAddress(value) ? undefined : linkMessages.ownAddress(value)),
+      CIDR_CONSTRAINTS,
+    ),
   )
     .default([])
     .meta({
-      normal: distinct(plainIp),
+      normal: distinct(normalizeIp),
       valueless: "told",
       description: "Its fixed addresses. Their order counts: the node may be known by the first.",
       rule: "IP/prefix, at most 16; in no range of the cluster or of an overlay",
@@ -126,16 +149,16 @@ const link = z.strictObject({
     .default(false)
     .meta({ description: "Whether it takes router advertisements and asks DHCPv6.", examples: [true] }),
   gateway: z
-    .union([address, atMost(2, address)])
+    .union([address, boundedListSchema(2, address)])
     .default([])
     .meta({
       valueless: "told",
-      normal: (value: string | string[] = []) => [value].flat().map(plainIp).toSorted(),
+      normal: (value: string | string[] = []) => [value].flat().map(normalizeIp).toSorted(),
       description: "The router of the default route, or one for each family.",
       rule: "in a network of the link, or link-local IPv6; one of each family in all links",
       examples: ["192.0.2.1", ["192.0.2.1", "2001:db8::1"]],
     }),
-  routes: atMost(64, route)
+  routes: boundedListSchema(64, route)
     .default([])
     .meta({
       normal: sortedRoutes,
@@ -143,7 +166,7 @@ const link = z.strictObject({
       rule: "at most 64",
       examples: [[{ to: "198.51.100.0/24", via: "192.0.2.254" }]],
     }),
-  mtu: wholeNumber(576, 65535)
+  mtu: integerRangeSchema(576, 65535)
     .optional()
     .meta({
       description: "Largest packet. Default: 1500, and for a VLAN that of the link below it.",
@@ -156,7 +179,7 @@ const link = z.strictObject({
     .meta({ description: "Nothing waits for this link, and its cards may be missing.", examples: [true] }),
 });
 
-export const links = atMost(64, link)
+export const linksSchema = boundedListSchema(64, link)
   .optional()
   .meta({
     class: "guarded",
@@ -167,21 +190,21 @@ export const links = atMost(64, link)
     examples: [[{ match: "eno1", addresses: ["192.0.2.10/24"], gateway: "192.0.2.1" }]],
   });
 
-export const dns = z
+export const dnsSchema = z
   .strictObject({
-    servers: atMost(3, address)
+    servers: boundedListSchema(3, address)
       .default([])
       .meta({
         class: "safe",
-        normal: distinct(plainIp),
+        normal: distinct(normalizeIp),
         valueless: "told",
         description: "Name servers, asked instead of those of DHCP and nameserver=.",
         rule: "at most 3 addresses, which is all that pods are given",
         examples: [["192.0.2.53"]],
       }),
-    search: atMost(
+    search: boundedListSchema(
       6,
-      text((value) => (isDnsName(value) ? undefined : linkSays.domain(value))),
+      checkedStringSchema((value) => (isDnsName(value) ? undefined : linkMessages.domain(value))),
     )
       .default([])
       .meta({
@@ -195,13 +218,13 @@ export const dns = z
   .optional()
   .meta({ description: "How names are resolved.", examples: [{ servers: ["192.0.2.53"] }] });
 
-export const time = z
+export const timeSyncSchema = z
   .strictObject({
-    servers: atMost(8, host)
+    servers: boundedListSchema(8, hostnameOrIpSchema)
       .default([])
       .meta({
         class: "safe",
-        normal: distinct((server) => plainIp(server).toLowerCase()),
+        normal: distinct((server) => normalizeIp(server).toLowerCase()),
         valueless: "told",
         description: "Time servers, asked instead of those of DHCP and corium.ntp=.",
         rule: "at most 8 names or addresses",

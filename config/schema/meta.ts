@@ -1,6 +1,6 @@
 /** Defines the metadata that a schema field declares with `.meta({ … })`, in addition to its type and `.default(…)`. */
 import * as z from "zod";
-import { isWrapped, oncePerSchema } from "./walk.ts";
+import { isOptionalSchema, memoizePerSchema } from "./walk.ts";
 
 /** What becomes of a change on a node in service. */
 export type FieldClass = "safe" | "host" | "guarded" | "spent" | "immutable" | "own-verb";
@@ -9,10 +9,10 @@ export type FieldClass = "safe" | "host" | "guarded" | "spent" | "immutable" | "
  * How to treat a key that has no value. `refused` is an error, for fields whose absence widens what the document
  * matches or allows. `told` is a warning, for fields where only a setting is lost.
  */
-export type Valueless = "refused" | "told";
+export type EmptyValuePolicy = "refused" | "told";
 
 /** Corium's own field metadata, for which JSON Schema has no keywords. */
-export interface OwnMeta {
+export interface CustomFieldMeta {
   /**
    * The change class. The diff treats a field with a class as one unit, whatever it contains. Every field must have a
    * class or be inside a field that has one.
@@ -38,7 +38,7 @@ export interface OwnMeta {
    */
   isYaml11?: true;
   /** How to treat this key if it has no value. By default it silently counts as absent. */
-  valueless?: Valueless;
+  valueless?: EmptyValuePolicy;
   /** Describes the constraint that a value must meet in addition to its type. */
   rule?: string;
   /** The release that introduced the field. */
@@ -48,19 +48,19 @@ export interface OwnMeta {
 }
 
 declare module "zod" {
-  interface GlobalMeta extends OwnMeta {}
+  interface GlobalMeta extends CustomFieldMeta {}
 }
 
-export interface FieldMeta extends Readonly<OwnMeta> {
+export interface FieldMeta extends Readonly<CustomFieldMeta> {
   readonly description?: string;
   readonly default?: unknown;
   readonly examples?: readonly unknown[];
 }
 
-export const metaOf: (schema: z.core.$ZodType) => FieldMeta = oncePerSchema(
+export const getFieldMeta: (schema: z.core.$ZodType) => FieldMeta = memoizePerSchema(
   (schema) =>
     ({
-      ...(isWrapped(schema) ? metaOf(schema.unwrap()) : {}),
+      ...(isOptionalSchema(schema) ? getFieldMeta(schema.unwrap()) : {}),
       ...(schema instanceof z.ZodDefault ? { default: schema.def.defaultValue } : {}),
       ...z.globalRegistry.get(schema),
     }) as FieldMeta,

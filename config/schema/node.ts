@@ -1,22 +1,22 @@
 import * as z from "zod";
-import { valueSays } from "../messages/values.ts";
-import { isLabelValue, isQualifiedName } from "../names.ts";
-import { label, text } from "./fields.ts";
-import { kubelet, modules } from "./host.ts";
-import { sysctls } from "./sysctls.ts";
+import { valueMessages } from "../messages/values.ts";
+import { isKubernetesLabelValue, isKubernetesQualifiedName } from "../names.ts";
+import { dnsLabelSchema, checkedStringSchema } from "./fields.ts";
+import { kubeletSchema, kernelModulesSchema } from "./host.ts";
+import { sysctlsSchema } from "./sysctls.ts";
 
 const labelValue = z
   .string()
   .superRefine((value, context) => {
-    if (isLabelValue(value)) return;
-    const found = valueSays.labelValue(value);
+    if (isKubernetesLabelValue(value)) return;
+    const found = valueMessages.labelValue(value);
     context.addIssue({ code: "custom", message: found.message, params: { problem: found } });
   })
   .meta({ pattern: "^([A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?)?$", maxLength: 63 });
 
-export const node = z
+export const nodeSchema = z
   .strictObject({
-    name: label.optional().meta({
+    name: dnsLabelSchema.optional().meta({
       valueless: "told",
       class: "immutable",
       description: "Host name of the node. Default: derived from the machine.",
@@ -35,7 +35,9 @@ export const node = z
     taints: z
       .array(
         z.strictObject({
-          key: text((value) => (isQualifiedName(value) ? undefined : valueSays.labelKey(value))).meta({
+          key: checkedStringSchema((value) =>
+            isKubernetesQualifiedName(value) ? undefined : valueMessages.labelKey(value),
+          ).meta({
             description: "Key of the taint.",
             rule: "[prefix/]name, no second one with the same effect",
             examples: ["dedicated"],
@@ -57,9 +59,9 @@ export const node = z
         description: "Taints that the node registers with.",
         examples: [[{ key: "dedicated", value: "press", effect: "NoSchedule" }]],
       }),
-    sysctls,
-    modules,
-    kubelet,
+    sysctls: sysctlsSchema,
+    modules: kernelModulesSchema,
+    kubelet: kubeletSchema,
   })
   .meta({
     description: "The node itself.",

@@ -1,21 +1,21 @@
 /** Schemas for outbound connections: trusted CAs, the HTTP proxy and container registries. */
 import * as z from "zod";
-import { canonicalCertificates, hasPrivateKey, readCertificates } from "../certificate.ts";
-import { maskCidr, parseCidr, parseIp, plainIp } from "../ip.ts";
-import type { Problem } from "../messages/codes.ts";
-import { outboundSays } from "../messages/outbound.ts";
-import { ruleSays } from "../messages/rules.ts";
+import { canonicalCertificates, hasPrivateKey, parsePemCertificates } from "../certificate.ts";
+import { clearCidrHostBits, parseCidr, parseIp, normalizeIp } from "../ip.ts";
+import type { ValidationProblem } from "../messages/codes.ts";
+import { outboundMessages } from "../messages/outbound.ts";
+import { ruleMessages } from "../messages/rules.ts";
 import { isDnsName } from "../names.ts";
 import {
   absentIfEmpty,
-  absolutePath,
-  asSet,
-  atMost,
-  isPlainUrl,
-  MAX_ENTRIES,
-  plainUrl,
-  secretSource,
-  text,
+  absolutePathSchema,
+  createSetNormalizer,
+  boundedListSchema,
+  isSimpleHttpUrl,
+  MAX_LIST_ENTRIES,
+  normalizeUrl,
+  secretSourceSchema,
+  checkedStringSchema,
 } from "./fields.ts";
 
 /** The proxy password goes into k0s's environment, and the kernel cannot start a program with a 128 KiB variable. */
@@ -36,45 +36,45 @@ VwZmMh5m9eyL
 -----END CERTIFICATE-----
 `;
 
-const certificates = text((pem) => {
-  if (hasPrivateKey(pem)) return outboundSays.privateKey();
-  const found = readCertificates(pem);
-  if (found.length === 0) return outboundSays.noCertificate();
+const certificates = checkedStringSchema((pem) => {
+  if (hasPrivateKey(pem)) return outboundMessages.privateKey();
+  const found = parsePemCertificates(pem);
+  if (found.length === 0) return outboundMessages.noCertificate();
   const areAllComplete = found.length === pem.split("-----BEGIN CERTIFICATE-----").length - 1;
-  return areAllComplete && !found.includes(undefined) ? undefined : ruleSays.caBroken();
+  return areAllComplete && !found.includes(undefined) ? undefined : ruleMessages.caBroken();
 });
 
-export const trust = z
+export const trustSchema = z
   .strictObject({
-    certificates: atMost(MAX_ENTRIES, certificates)
+    certificates: boundedListSchema(MAX_LIST_ENTRIES, certificates)
       .optional()
       .meta({
         class: "safe",
         normal: (value?: readonly string[]) => absentIfEmpty(canonicalCertificates(value?.join("\n") ?? "")),
         valueless: "told",
         description: "CAs that Corium, k0s, helm and containerd trust beside the public ones. A change restarts k0s.",
-        rule: `PEM, one or more certificates in each entry, no key; at most ${MAX_ENTRIES} entries`,
+        rule: `PEM, one or more certificates in each entry, no key; at most ${MAX_LIST_ENTRIES} entries`,
         examples: [[CA_EXAMPLE]],
       }),
   })
   .optional()
   .meta({ description: "Whom the node trusts when it calls out.", examples: [{ certificates: [CA_EXAMPLE] }] });
 
-const url = (isValid: (value: string) => boolean, createProblem: () => Problem) =>
-  text(
+const url = (isValid: (value: string) => boolean, createProblem: () => ValidationProblem) =>
+  checkedStringSchema(
     (value) => {
-      if (value.includes("@")) return outboundSays.passwordInUrl();
+      if (value.includes("@")) return outboundMessages.passwordInUrl();
       return isValid(value) ? undefined : createProblem();
     },
     { pattern: "^[Hh][Tt][Tt][Pp][Ss]?:\\S+$" },
   );
 
 const proxyUrl = (scheme: string) =>
-  url((value) => isPlainUrl(value) && new URL(value).pathname === "/", outboundSays.proxyUrl)
+  url((value) => isSimpleHttpUrl(value) && new URL(value).pathname === "/", outboundMessages.proxyUrl)
     .optional()
     .meta({
       class: "safe",
-      normal: plainUrl,
+      normal: normalizeUrl,
       valueless: "told",
       description: `The proxy for ${scheme}:// addresses. Absent: they are called directly.`,
       rule: "http or https, a host and a port; no user or password in it",
@@ -86,17 +86,17 @@ const isException = (value: string): boolean =>
 
 /** Normalizes a proxy exception. A /32 or /128 range becomes a plain address. */
 const normalizeException = (written: string): string =>
-  plainIp(maskCidr(written.toLowerCase())).replace(written.includes(":") ? /\/128$/ : /\/32$/, "");
+  normalizeIp(clearCidrHostBits(written.toLowerCase())).replace(written.includes(":") ? /\/128$/ : /\/32$/, "");
 
 /** Normalizes a mirror URL. A trailing `/v2` is dropped, because containerd adds it when it is missing. */
 const normalizeMirror = (written: string): string | undefined =>
-  plainUrl(written)?.replace(/^(\w+:\/\/[^/]+)\/v2$/, "$1");
+  normalizeUrl(written)?.replace(/^(\w+:\/\/[^/]+)\/v2$/, "$1");
 
 /**
  * The user must not contain a colon, because Basic authentication splits user and password at the first one (RFC 7617).
  */
 const login = (where: string) => ({
-  user: text((value) => (/^[^:\p{Cc}]{1,255}$/u.test(value) ? undefined : outboundSays.user()))
+  user: checkedStringSchema((value) => (/^[^:\p{Cc}]{1,255}$/u.test(value) ? undefined : outboundMessages.user()))
     .optional()
     .meta({
       class: "safe",
@@ -104,8 +104,8 @@ const login = (where: string) => ({
       rule: "one line without a colon; with exactly one of password and passwordFrom",
       examples: ["harbour"],
     }),
-  password: text((value) =>
-    value.length <= MAX_PASSWORD_LENGTH ? undefined : outboundSays.longPassword(MAX_PASSWORD_LENGTH),
+  password: checkedStringSchema((value) =>
+    value.length <= MAX_PASSWORD_LENGTH ? undefined : outboundMessages.longPassword(MAX_PASSWORD_LENGTH),
   )
     .optional()
     .meta({
@@ -118,26 +118,26 @@ const login = (where: string) => ({
     }),
 });
 
-export const proxy = z
+export const proxySchema = z
   .strictObject({
     http: proxyUrl("http"),
     https: proxyUrl("https"),
-    exceptions: atMost(
-      MAX_ENTRIES,
-      text((value) => (isException(value) ? undefined : outboundSays.exception(value))),
+    exceptions: boundedListSchema(
+      MAX_LIST_ENTRIES,
+      checkedStringSchema((value) => (isException(value) ? undefined : outboundMessages.exception(value))),
     )
       .optional()
       .meta({
         class: "safe",
-        normal: asSet(normalizeException),
+        normal: createSetNormalizer(normalizeException),
         description: "What is called directly, beside the cluster's own ranges and the networks that the node is on.",
-        rule: `a name (with all below it), .name (only those below), an address or a range; at most ${MAX_ENTRIES}`,
+        rule: `a name (with all below it), .name (only those below), an address or a range; at most ${MAX_LIST_ENTRIES}`,
         examples: [["example.net", "192.0.2.0/24"]],
       }),
     ...login("the proxy"),
     passwordFrom: z
       .strictObject({
-        file: absolutePath.meta({
+        file: absolutePathSchema.meta({
           class: "safe",
           description: "A file on the node that holds the secret.",
           rule: "an absolute path",
@@ -163,14 +163,16 @@ function isRegistryHost(value: string): boolean {
 }
 
 const registry = z.strictObject({
-  host: text((value) => (isRegistryHost(value) ? undefined : outboundSays.registryHost(value))).meta({
-    class: "safe",
-    normal: (value: string) => value.toLowerCase(),
-    description: "The registry as the names of images have it.",
-    rule: "a name or an IPv4 address, with a port or without; unique",
-    examples: ["docker.io", "registry.example.net:5000"],
-  }),
-  mirrors: atMost(MAX_MIRRORS, url(isPlainUrl, outboundSays.mirrorUrl))
+  host: checkedStringSchema((value) => (isRegistryHost(value) ? undefined : outboundMessages.registryHost(value))).meta(
+    {
+      class: "safe",
+      normal: (value: string) => value.toLowerCase(),
+      description: "The registry as the names of images have it.",
+      rule: "a name or an IPv4 address, with a port or without; unique",
+      examples: ["docker.io", "registry.example.net:5000"],
+    },
+  ),
+  mirrors: boundedListSchema(MAX_MIRRORS, url(isSimpleHttpUrl, outboundMessages.mirrorUrl))
     .optional()
     .meta({
       class: "safe",
@@ -189,14 +191,14 @@ const registry = z.strictObject({
     examples: [CA_EXAMPLE],
   }),
   ...login("this registry"),
-  passwordFrom: secretSource("that password", "safe"),
+  passwordFrom: secretSourceSchema("that password", "safe"),
 });
 
-export const registries = atMost(MAX_ENTRIES, registry)
+export const registriesSchema = boundedListSchema(MAX_LIST_ENTRIES, registry)
   .optional()
   .meta({
     entry: "safe",
     description: "How containerd reaches registries. A change holds from the next pull on; k0s does not restart.",
-    rule: `at most ${MAX_ENTRIES}; k0s 1.36 or later`,
+    rule: `at most ${MAX_LIST_ENTRIES}; k0s 1.36 or later`,
     examples: [[{ host: "docker.io", mirrors: ["https://registry.example.net:5000"] }]],
   });

@@ -1,17 +1,17 @@
 import * as z from "zod";
-import { backup } from "./backup.ts";
-import { backupStore } from "./backup-store.ts";
-import { cluster, join, network, role, storage } from "./cluster.ts";
-import { dns, links, time } from "./links.ts";
-import { images } from "./images.ts";
-import { access, logs } from "./host.ts";
-import { node } from "./node.ts";
-import { proxy, registries, trust } from "./outbound.ts";
-import { api, ha } from "./service.ts";
-import { upgrades } from "./upgrades.ts";
-import { disks, install, luks, raid, zfs } from "./storage.ts";
-import { wireguard } from "./wireguard.ts";
-import { addons, k0s, kubernetes, manifests } from "./workloads.ts";
+import { backupSchema } from "./backup.ts";
+import { backupStoreSchema } from "./backup-store.ts";
+import { clusterSchema, joinSchema, podNetworkSchema, roleSchema, datastoreSchema } from "./cluster.ts";
+import { dnsSchema, linksSchema, timeSyncSchema } from "./links.ts";
+import { imageBundlesSchema } from "./images.ts";
+import { sshAccessSchema, logsSchema } from "./host.ts";
+import { nodeSchema } from "./node.ts";
+import { proxySchema, registriesSchema, trustSchema } from "./outbound.ts";
+import { apiSchema, haSchema } from "./service.ts";
+import { upgradesSchema } from "./upgrades.ts";
+import { dataDisksSchema, installSchema, luksSchema, raidSchema, zfsSchema } from "./storage.ts";
+import { wireguardSchema } from "./wireguard.ts";
+import { addonsSchema, k0sSchema, kubernetesSchema, manifestsSchema } from "./workloads.ts";
 
 /**
  * The schema of the whole document. It checks structure and single values; cross-field rules are in rules/. A
@@ -19,58 +19,58 @@ import { addons, k0s, kubernetes, manifests } from "./workloads.ts";
  * meaningful.
  */
 export const documentSchema = z.strictObject({
-  role: role.optional(),
-  cluster: cluster.prefault({}),
-  network: network.prefault({}),
-  storage: storage.prefault({}),
-  join: join.optional(),
-  node: node.prefault({}),
-  addons,
-  manifests,
-  images,
-  ha: ha.prefault({}),
-  upgrades: upgrades.prefault({}),
-  backup: backup.optional(),
-  backupStore: backupStore.optional(),
-  raid,
-  luks,
-  disks,
-  zfs,
-  links,
-  dns,
-  time,
-  wireguard,
-  trust,
-  proxy,
-  registries,
-  api: api.optional(),
-  access,
-  logs,
-  k0s: k0s.prefault({}),
-  kubernetes: kubernetes.prefault({}),
-  install: install.optional(),
+  role: roleSchema.optional(),
+  cluster: clusterSchema.prefault({}),
+  network: podNetworkSchema.prefault({}),
+  storage: datastoreSchema.prefault({}),
+  join: joinSchema.optional(),
+  node: nodeSchema.prefault({}),
+  addons: addonsSchema,
+  manifests: manifestsSchema,
+  images: imageBundlesSchema,
+  ha: haSchema.prefault({}),
+  upgrades: upgradesSchema.prefault({}),
+  backup: backupSchema.optional(),
+  backupStore: backupStoreSchema.optional(),
+  raid: raidSchema,
+  luks: luksSchema,
+  disks: dataDisksSchema,
+  zfs: zfsSchema,
+  links: linksSchema,
+  dns: dnsSchema,
+  time: timeSyncSchema,
+  wireguard: wireguardSchema,
+  trust: trustSchema,
+  proxy: proxySchema,
+  registries: registriesSchema,
+  api: apiSchema.optional(),
+  access: sshAccessSchema,
+  logs: logsSchema,
+  k0s: k0sSchema.prefault({}),
+  kubernetes: kubernetesSchema.prefault({}),
+  install: installSchema.optional(),
 });
 
 /**
  * Makes a type deeply readonly and removes `undefined` from its values, because a decoded document omits absent keys
  * entirely.
  */
-export type Exact<T> = T extends readonly (infer E)[]
-  ? readonly Exact<E>[]
+export type DeepReadonlyDefined<T> = T extends readonly (infer E)[]
+  ? readonly DeepReadonlyDefined<E>[]
   : T extends object
-    ? { readonly [K in keyof T]: Exact<Exclude<T[K], undefined>> }
+    ? { readonly [K in keyof T]: DeepReadonlyDefined<Exclude<T[K], undefined>> }
     : T;
 
-export type DocumentInput = Exact<z.input<typeof documentSchema>>;
+export type DocumentInput = DeepReadonlyDefined<z.input<typeof documentSchema>>;
 
 /**
  * Makes every field and list item optional, to describe a document whose invalid values were removed. List indexes are
  * preserved.
  */
-export type Draft<T> = T extends readonly (infer E)[]
-  ? readonly (Draft<E> | undefined)[]
+export type DeepPartial<T> = T extends readonly (infer E)[]
+  ? readonly (DeepPartial<E> | undefined)[]
   : T extends object
-    ? { readonly [K in keyof T]?: Draft<T[K]> | undefined }
+    ? { readonly [K in keyof T]?: DeepPartial<T[K]> | undefined }
     : T;
 
-export type DocumentDraft = Draft<DocumentInput>;
+export type DocumentDraft = DeepPartial<DocumentInput>;

@@ -1,20 +1,27 @@
 import * as z from "zod";
-import { isHostAddress, parseCidr, parseIp } from "../ip.ts";
-import { valueSays } from "../messages/values.ts";
-import { isLinkName, isMac } from "../names.ts";
-import { absentIfEmpty, anyText, CIDR_FORM, secretSource, text, wholeNumber } from "./fields.ts";
-import { allowFrom, listen } from "./host.ts";
+import { isUnicastAddress, parseCidr, parseIp } from "../ip.ts";
+import { valueMessages } from "../messages/values.ts";
+import { isLinkName, isMacAddress } from "../names.ts";
+import {
+  absentIfEmpty,
+  nonEmptyStringSchema,
+  CIDR_CONSTRAINTS,
+  secretSourceSchema,
+  checkedStringSchema,
+  integerRangeSchema,
+} from "./fields.ts";
+import { apiAllowFromSchema, apiListenSchema } from "./host.ts";
 
-const peerAddress = text((value) => {
+const peerAddress = checkedStringSchema((value) => {
   const ip = parseIp(value);
-  if (ip === undefined) return valueSays.ip(value);
-  return isHostAddress(ip) ? undefined : valueSays.noHostAddress(value);
+  if (ip === undefined) return valueMessages.ip(value);
+  return isUnicastAddress(ip) ? undefined : valueMessages.noHostAddress(value);
 });
 
 /** The VRRP router ID that k0s uses if none is configured. */
-export const K0S_ROUTER_ID = 51;
+export const K0S_DEFAULT_VRRP_ROUTER_ID = 51;
 
-export const ha = z
+export const haSchema = z
   .strictObject({
     enabled: z
       .boolean()
@@ -25,11 +32,11 @@ export const ha = z
         rule: "not for single or worker; the other fields need it",
         examples: [true],
       }),
-    virtualIP: text((value) => {
+    virtualIP: checkedStringSchema((value) => {
       const cidr = parseCidr(value);
-      if (cidr === undefined) return valueSays.ipWithPrefix(value);
-      return isHostAddress(cidr.ip) && cidr.prefix > 0 ? undefined : valueSays.noHostAddress(value);
-    }, CIDR_FORM)
+      if (cidr === undefined) return valueMessages.ipWithPrefix(value);
+      return isUnicastAddress(cidr.ip) && cidr.prefix > 0 ? undefined : valueMessages.noHostAddress(value);
+    }, CIDR_CONSTRAINTS)
       .optional()
       .meta({
         class: "immutable",
@@ -37,10 +44,13 @@ export const ha = z
         rule: "IP/prefix; required; cluster.endpoint must be this address or a name for it",
         examples: ["192.0.2.100/24"],
       }),
-    interface: text((value) => (isLinkName(value) || isMac(value) ? undefined : valueSays.linkName(value)), {
-      pattern: "^[A-Za-z0-9][A-Za-z0-9._:@-]*$",
-      maxLength: 17,
-    })
+    interface: checkedStringSchema(
+      (value) => (isLinkName(value) || isMacAddress(value) ? undefined : valueMessages.linkName(value)),
+      {
+        pattern: "^[A-Za-z0-9][A-Za-z0-9._:@-]*$",
+        maxLength: 17,
+      },
+    )
       .optional()
       .meta({
         valueless: "told",
@@ -49,7 +59,7 @@ export const ha = z
         rule: "name of a network link, or its MAC address, which no other link has",
         examples: ["eno1", "52:54:00:12:34:56"],
       }),
-    virtualRouterID: wholeNumber(1, 255)
+    virtualRouterID: integerRangeSchema(1, 255)
       .optional()
       .meta({
         class: "immutable",
@@ -67,10 +77,13 @@ export const ha = z
         rule: "IPs; may change, with a restart of k0s, on a node that entered service with some",
         examples: [["192.0.2.12", "192.0.2.13"]],
       }),
-    authPass: text((value) => (/^[\x21-\x7e]{1,8}$/.test(value) ? undefined : valueSays.password8()), {
-      pattern: "^[!-~]+$",
-      maxLength: 8,
-    })
+    authPass: checkedStringSchema(
+      (value) => (/^[\x21-\x7e]{1,8}$/.test(value) ? undefined : valueMessages.password8()),
+      {
+        pattern: "^[!-~]+$",
+        maxLength: 8,
+      },
+    )
       .optional()
       .meta({
         class: "safe",
@@ -79,10 +92,10 @@ export const ha = z
         rule: "1 to 8 printable ASCII characters; exactly one of authPass and authPassFrom",
         examples: ["8charact"],
       }),
-    authPassFrom: secretSource("the password", "safe"),
+    authPassFrom: secretSourceSchema("the password", "safe"),
   })
   .meta({
-    assumed: { virtualRouterID: K0S_ROUTER_ID },
+    assumed: { virtualRouterID: K0S_DEFAULT_VRRP_ROUTER_ID },
     description: "One address for all controllers (VRRP, run by k0s).",
     rule: "for controller and controller+worker",
     examples: [
@@ -95,7 +108,7 @@ export const ha = z
     ],
   });
 
-export const api = z
+export const apiSchema = z
   .strictObject({
     enabled: z
       .boolean()
@@ -106,15 +119,15 @@ export const api = z
         rule: "false goes with none of the other fields",
         examples: [true],
       }),
-    operatorCA: anyText.optional().meta({
+    operatorCA: nonEmptyStringSchema.optional().meta({
       class: "guarded",
       description: "Certificate of the CA whose operators the node obeys; claims it by configuration.",
       rule: "one unexpired PEM certificate with keyCertSign, no key; one of operatorCA and operatorCAFrom",
       examples: ["-----BEGIN CERTIFICATE-----\nMIIB…\n-----END CERTIFICATE-----\n"],
     }),
-    operatorCAFrom: secretSource("that certificate", "guarded"),
-    listen,
-    allowFrom,
+    operatorCAFrom: secretSourceSchema("that certificate", "guarded"),
+    listen: apiListenSchema,
+    allowFrom: apiAllowFromSchema,
     insecure: z
       .boolean()
       .default(false)

@@ -1,22 +1,28 @@
 import * as z from "zod";
-import { arrayName, devicePathProblem, isNormalPath, parseSize, type DevicePathProblem } from "../device.ts";
-import type { Problem } from "../messages/codes.ts";
-import { valueSays } from "../messages/values.ts";
-import { STATE_NAMES } from "../../lib/core/paths.ts";
+import {
+  parseRaidArrayName,
+  findDevicePathProblem,
+  isNormalizedPath,
+  parseSize,
+  type DevicePathProblem,
+} from "../device.ts";
+import type { ValidationProblem } from "../messages/codes.ts";
+import { valueMessages } from "../messages/values.ts";
+import { RESERVED_STATE_NAMES } from "../../lib/core/paths.ts";
 import { isStorageName } from "../names.ts";
-import type { Valueless } from "./meta.ts";
-import { anyText, freeMap, secretSource, text } from "./fields.ts";
+import type { EmptyValuePolicy } from "./meta.ts";
+import { nonEmptyStringSchema, freeFormMapSchema, secretSourceSchema, checkedStringSchema } from "./fields.ts";
 
-const DEVICE_PATH_MESSAGES: Readonly<Record<DevicePathProblem, (path: string) => Problem>> = {
-  "not-dev": valueSays.deviceNotDev,
-  "not-normal": valueSays.deviceNotNormal,
-  glob: valueSays.deviceGlob,
-  "no-disk": valueSays.deviceNoDisk,
-  partition: valueSays.devicePartition,
-  array: valueSays.deviceArray,
+const DEVICE_PATH_MESSAGES: Readonly<Record<DevicePathProblem, (path: string) => ValidationProblem>> = {
+  "not-dev": valueMessages.deviceNotDev,
+  "not-normal": valueMessages.deviceNotNormal,
+  glob: valueMessages.deviceGlob,
+  "no-disk": valueMessages.deviceNoDisk,
+  partition: valueMessages.devicePartition,
+  array: valueMessages.deviceArray,
 };
 
-const size = text((value) => (parseSize(value) === undefined ? valueSays.size(value) : undefined), {
+const size = checkedStringSchema((value) => (parseSize(value) === undefined ? valueMessages.size(value) : undefined), {
   pattern: "^[0-9]+([.][0-9]+)? ?[kKMGT]i?B$",
 });
 
@@ -24,10 +30,12 @@ const SIZE_RULE = "a number with its unit: kB MB GB TB, KiB MiB GiB TiB; or as c
 
 /** A disk's serial number, WWN and model are single lines of text, as reported by udev and lsblk. */
 // oxlint-disable-next-line no-control-regex -- exactly those are refused
-const identity = text((value) => (/[\u0000-\u001f\u007f]/.test(value) ? valueSays.notOneLine() : undefined));
+const identity = checkedStringSchema((value) =>
+  /[\u0000-\u001f\u007f]/.test(value) ? valueMessages.notOneLine() : undefined,
+);
 
 /** An empty selector field is an error, because without it the selector could match another disk that holds data. */
-const valueless: Valueless = "refused";
+const valueless: EmptyValuePolicy = "refused";
 
 const selector = z
   .strictObject({
@@ -55,20 +63,22 @@ const selector = z
   })
   .superRefine((value, context) => {
     if (Object.values(value).some((field) => field !== undefined)) return;
-    const found = valueSays.emptySelector();
+    const found = valueMessages.emptySelector();
     context.addIssue({ code: "custom", message: found.message, params: { problem: found } });
   });
 
 const DEVICE_FORM = { pattern: "^/dev/[^\\s*?]*[^/\\s*?]$" };
 
-const diskPath = text((value) => {
-  const found = devicePathProblem(value);
+const diskPath = checkedStringSchema((value) => {
+  const found = findDevicePathProblem(value);
   return found === undefined ? undefined : DEVICE_PATH_MESSAGES[found](value);
 }, DEVICE_FORM);
 
-const diskOrArrayPath = text((value) => {
-  const found = devicePathProblem(value);
-  return found === undefined || arrayName(value) !== undefined ? undefined : DEVICE_PATH_MESSAGES[found](value);
+const diskOrArrayPath = checkedStringSchema((value) => {
+  const found = findDevicePathProblem(value);
+  return found === undefined || parseRaidArrayName(value) !== undefined
+    ? undefined
+    : DEVICE_PATH_MESSAGES[found](value);
 }, DEVICE_FORM);
 
 const DEVICE_RULE = "a path of a whole disk under /dev, or a selector that matches exactly one disk";
@@ -90,7 +100,10 @@ const deviceOrArray = z.union([diskOrArrayPath, selector]);
 
 const NAME_FORM = { pattern: "^[A-Za-z0-9][A-Za-z0-9_-]*$", maxLength: 32 };
 
-const name = text((value) => (isStorageName(value) ? undefined : valueSays.storageName(value)), NAME_FORM).meta({
+const name = checkedStringSchema(
+  (value) => (isStorageName(value) ? undefined : valueMessages.storageName(value)),
+  NAME_FORM,
+).meta({
   class: "immutable",
   description: "A name of your own.",
   rule: "letters, digits, _ and -, at most 32; unique of its kind",
@@ -108,7 +121,7 @@ const filesystem = z
  */
 const RESERVED_PATH = /^\/var\/(?:corium|run|lock)(?:\/|$)|^\/var\/(?:lib|log|lib\/corium)$/;
 const isReservedPath = (path: string): boolean =>
-  RESERVED_PATH.test(path) || STATE_NAMES.includes(/^\/var\/lib\/corium\/([^/]+)/.exec(path)?.[1] ?? "");
+  RESERVED_PATH.test(path) || RESERVED_STATE_NAMES.includes(/^\/var\/lib\/corium\/([^/]+)/.exec(path)?.[1] ?? "");
 
 /**
  * Checks that each path component fits NAME_MAX, and so does the unit name `ESCAPED.mount`, in which systemd writes
@@ -121,17 +134,17 @@ function fitsUnitName(path: string): boolean {
   return escaped.length + ".mount".length <= 255 && path.split("/").every((part) => Buffer.byteLength(part) <= 255);
 }
 
-export function mountPointProblem(value: string): Problem | undefined {
-  if (!isNormalPath(value) && value !== "/") return valueSays.mountPath(value);
-  if (!/^\/(?:var|srv|mnt|opt)\/./.test(value)) return valueSays.mountPlace(value);
+export function findMountPointProblem(value: string): ValidationProblem | undefined {
+  if (!isNormalizedPath(value) && value !== "/") return valueMessages.mountPath(value);
+  if (!/^\/(?:var|srv|mnt|opt)\/./.test(value)) return valueMessages.mountPlace(value);
   // systemd strips a trailing space from a setting but not from the unit name, and refuses a mount unit if the two
   // differ.
-  if (value.endsWith(" ")) return valueSays.mountBlank(value);
-  if (!fitsUnitName(value)) return valueSays.mountLength();
-  return isReservedPath(value) ? valueSays.mountKept(value) : undefined;
+  if (value.endsWith(" ")) return valueMessages.mountBlank(value);
+  if (!fitsUnitName(value)) return valueMessages.mountLength();
+  return isReservedPath(value) ? valueMessages.mountKept(value) : undefined;
 }
 
-const mountPoint = text(mountPointProblem, { pattern: "^/(var|srv|mnt|opt)/.*[^/ ]$" })
+const mountPoint = checkedStringSchema(findMountPointProblem, { pattern: "^/(var|srv|mnt|opt)/.*[^/ ]$" })
   .optional()
   .meta({
     valueless: "told",
@@ -150,7 +163,7 @@ const wipe = z
     examples: [true],
   });
 
-export const disks = z
+export const dataDisksSchema = z
   .array(z.strictObject({ name, device: device.meta(disk("The disk.", "0003")), filesystem, mountPoint, wipe }))
   .default([])
   .meta({
@@ -159,7 +172,7 @@ export const disks = z
     examples: [[{ name: "data", device: "/dev/disk/by-id/ata-EXAMPLE_0003", mountPoint: "/srv/data" }]],
   });
 
-export const raid = z
+export const raidSchema = z
   .array(
     z.strictObject({
       name,
@@ -193,7 +206,7 @@ export const raid = z
     examples: [[{ name: "k0s", level: 1, devices: diskList(["0004", "0005"]), mountPoint: "/var/lib/k0s" }]],
   });
 
-export const luks = z
+export const luksSchema = z
   .array(
     z.strictObject({
       name,
@@ -207,14 +220,14 @@ export const luks = z
         .enum(["tpm2", "passphrase"])
         .default("tpm2")
         .meta({ class: "immutable", description: "How it is unlocked at boot.", examples: ["passphrase"] }),
-      passphrase: anyText.optional().meta({
+      passphrase: nonEmptyStringSchema.optional().meta({
         class: "immutable",
         hidden: "always",
         description: "The passphrase itself.",
         rule: "only with unlock passphrase; exactly one of passphrase and passphraseFrom",
         examples: ["correct horse battery staple"],
       }),
-      passphraseFrom: secretSource("the passphrase", "immutable"),
+      passphraseFrom: secretSourceSchema("the passphrase", "immutable"),
       filesystem,
       mountPoint,
       wipe,
@@ -229,9 +242,9 @@ export const luks = z
     ],
   });
 
-const poolName = text((value) => {
-  if (/^(?:mirror|raidz|draid|spare|log)/.test(value)) return valueSays.poolName(value);
-  return isStorageName(value) ? undefined : valueSays.storageName(value);
+const poolName = checkedStringSchema((value) => {
+  if (/^(?:mirror|raidz|draid|spare|log)/.test(value)) return valueMessages.poolName(value);
+  return isStorageName(value) ? undefined : valueMessages.storageName(value);
 }, NAME_FORM).meta({
   class: "immutable",
   description: "Name of the pool.",
@@ -239,7 +252,7 @@ const poolName = text((value) => {
   examples: ["tank"],
 });
 
-export const zfs = z
+export const zfsSchema = z
   .array(
     z.strictObject({
       name: poolName,
@@ -264,16 +277,16 @@ export const zfs = z
           examples: [[{ type: "mirror", devices: diskList(["0008", "0009"]) }]],
         }),
       mountPoint,
-      options: freeMap
+      options: freeFormMapSchema
         .default({})
         .meta({ class: "immutable", description: "Pool properties.", examples: [{ ashift: 12 }] }),
-      filesystemOptions: freeMap.default({}).meta({
+      filesystemOptions: freeFormMapSchema.default({}).meta({
         class: "immutable",
         description: "Properties of the root filesystem.",
         examples: [{ compression: "zstd" }],
       }),
       datasets: z
-        .array(freeMap)
+        .array(freeFormMapSchema)
         .default([])
         .meta({
           class: "immutable",
@@ -294,7 +307,7 @@ export const zfs = z
     ],
   });
 
-export const install = z
+export const installSchema = z
   .strictObject({
     disk: device.meta(disk("The disk that the live system installs itself to.", "0001")),
     mirror: device.optional().meta({ valueless: "told", ...disk("A second disk that mirrors it.", "0002") }),

@@ -1,6 +1,6 @@
 import * as z from "zod";
-import type { Problem } from "../messages/codes.ts";
-import { valueSays } from "../messages/values.ts";
+import type { ValidationProblem } from "../messages/codes.ts";
+import { valueMessages } from "../messages/values.ts";
 
 /** Matches sysctl names as in sysctl.d(5), without globs. A slash stands for a dot in an interface name. */
 const NAME = /^(?:abi|debug|dev|fs|kernel|net|sunrpc|user|vm)\.[\w-]+(?:[./][\w-]+)*$/;
@@ -24,19 +24,19 @@ const COUNTERPART_PAIRS = [
  * Returns a sysctl together with its counterpart, if it has one (such as vm.dirty_bytes and vm.dirty_ratio). Setting
  * one zeroes the other, and only setting the other undoes that.
  */
-export const withTwin = (name: string): readonly string[] =>
+export const sysctlWithCounterpart = (name: string): readonly string[] =>
   COUNTERPART_PAIRS.find((pair) => pair.includes(name)) ?? [name];
 
-function findSysctlProblem(name: string, value: string, all: object): Problem | undefined {
-  if (name.length > 200 || !NAME.test(name)) return valueSays.sysctlName();
-  if (MANAGED_SYSCTLS.test(name)) return valueSays.sysctlTaken(name);
-  if (IRREVERSIBLE_SETTINGS.test(`${name}=${value}`)) return valueSays.sysctlOneWay(name);
-  const [first = name] = withTwin(name);
-  if (first !== name && Object.hasOwn(all, first)) return valueSays.sysctlTwin(first);
-  return /^[ -~]{1,1024}$/.test(value) && value.trim() === value ? undefined : valueSays.sysctlValue();
+function findSysctlProblem(name: string, value: string, all: object): ValidationProblem | undefined {
+  if (name.length > 200 || !NAME.test(name)) return valueMessages.sysctlName();
+  if (MANAGED_SYSCTLS.test(name)) return valueMessages.sysctlTaken(name);
+  if (IRREVERSIBLE_SETTINGS.test(`${name}=${value}`)) return valueMessages.sysctlOneWay(name);
+  const [first = name] = sysctlWithCounterpart(name);
+  if (first !== name && Object.hasOwn(all, first)) return valueMessages.sysctlTwin(first);
+  return /^[ -~]{1,1024}$/.test(value) && value.trim() === value ? undefined : valueMessages.sysctlValue();
 }
 
-export const sysctls = z
+export const sysctlsSchema = z
   .record(z.string(), z.union([z.string(), z.int()]).meta({ valueless: "told" }))
   .superRefine((map, context) => {
     for (const [name, value] of Object.entries(map)) {

@@ -1,12 +1,12 @@
 import { expect, test } from "bun:test";
 import * as z from "zod";
 import { documentSchema } from "./root.ts";
-import { FIELDS, fieldTable, patternsWhere, SECRET_PATTERNS } from "./table.ts";
-import { fieldAt } from "./walk.ts";
-import { NOT_IN_RELEASE } from "../../provision/storage/plan.ts";
+import { DOCUMENT_FIELDS, buildFieldTable, findFieldPatterns, SECRET_FIELD_PATTERNS } from "./table.ts";
+import { findFieldSchema } from "./walk.ts";
+import { UNSUPPORTED_STORAGE_SECTIONS } from "../../provision/storage/plan.ts";
 import { isSecretPath } from "../path.ts";
 
-const tableOf = (field: z.ZodType) => fieldTable(z.strictObject({ node: z.strictObject({ field }) }));
+const tableOf = (field: z.ZodType) => buildFieldTable(z.strictObject({ node: z.strictObject({ field }) }));
 const named = z.array(z.strictObject({ name: z.string().meta({ class: "immutable" }) }));
 
 test("throws and names a field that has no change class", () => {
@@ -21,22 +21,26 @@ test("a nested field inherits its parent's class, except in a list that is compa
 });
 
 test("every secret source belongs to a hidden field whose value messages never show", () => {
-  const sources = patternsWhere(
+  const sources = findFieldPatterns(
     ({ pattern, shape }) => shape.kind === "map" && ("authFile" in shape.fields || pattern.endsWith(".passwordFrom")),
   );
   const secret = sources.filter((pattern) => pattern !== "api.operatorCAFrom");
-  expect(secret).toEqual(SECRET_PATTERNS.map((pattern) => `${pattern}From`));
-  expect(SECRET_PATTERNS.filter((pattern) => !isSecretPath(pattern.split(".")))).toEqual([]);
+  expect(secret).toEqual(SECRET_FIELD_PATTERNS.map((pattern) => `${pattern}From`));
+  expect(SECRET_FIELD_PATTERNS.filter((pattern) => !isSecretPath(pattern.split(".")))).toEqual([]);
 });
 
 test("a node refuses exactly the lists that the schema marks as not implemented", () => {
-  expect(patternsWhere(({ notYet, shape }) => notYet !== undefined && shape.kind === "list")).toEqual(NOT_IN_RELEASE);
+  expect(findFieldPatterns(({ notYet, shape }) => notYet !== undefined && shape.kind === "list")).toEqual(
+    UNSUPPORTED_STORAGE_SECTIONS,
+  );
 });
 
 test("finds each field by its pattern, and nothing for other patterns", () => {
   expect(
-    FIELDS.filter(({ pattern, schema }) => fieldAt(documentSchema, pattern) !== schema).map(({ pattern }) => pattern),
+    DOCUMENT_FIELDS.filter(({ pattern, schema }) => findFieldSchema(documentSchema, pattern) !== schema).map(
+      ({ pattern }) => pattern,
+    ),
   ).toEqual([]);
   const others = ["", "ha.", "ha[].authPass", "wireguard[]", "wireguard.name", "node.labels.x", "__proto__", "role x"];
-  expect(others.filter((pattern) => fieldAt(documentSchema, pattern) !== undefined)).toEqual([]);
+  expect(others.filter((pattern) => findFieldSchema(documentSchema, pattern) !== undefined)).toEqual([]);
 });

@@ -3,20 +3,20 @@
  * `wireguard[].peers[].endpoint`.
  */
 import type * as z from "zod";
-import { type FieldClass, type FieldMeta, metaOf } from "./meta.ts";
+import { type FieldClass, type FieldMeta, getFieldMeta } from "./meta.ts";
 import { documentSchema } from "./root.ts";
-import { type SchemaField, schemaFields } from "./walk.ts";
+import { type SchemaField, listSchemaFields } from "./walk.ts";
 
-export type Field = SchemaField & FieldMeta;
+export type DocumentField = SchemaField & FieldMeta;
 
 /**
  * Builds the field table. A nested field inherits its parent's change class. Throws for a field without a class,
  * because changes to it would go undetected.
  */
-export function fieldTable(root: z.core.$ZodType): ReadonlyMap<string, Field> {
-  const table = new Map<string, Field>();
-  for (const field of schemaFields(root)) {
-    const meta = metaOf(field.schema);
+export function buildFieldTable(root: z.core.$ZodType): ReadonlyMap<string, DocumentField> {
+  const table = new Map<string, DocumentField>();
+  for (const field of listSchemaFields(root)) {
+    const meta = getFieldMeta(field.schema);
     const fieldClass = table.get(field.pattern.replace(/(?:\[\])?\.\w+$/, ""))?.class ?? meta.class;
     if (fieldClass === undefined && meta.entry === undefined && field.shape.kind !== "map") {
       throw new Error(`${field.pattern} has no class: give it one in its .meta({ class })`);
@@ -28,15 +28,15 @@ export function fieldTable(root: z.core.$ZodType): ReadonlyMap<string, Field> {
   return table;
 }
 
-const TABLE = fieldTable(documentSchema);
+const TABLE = buildFieldTable(documentSchema);
 
-export const FIELDS: readonly Field[] = [...TABLE.values()];
+export const DOCUMENT_FIELDS: readonly DocumentField[] = [...TABLE.values()];
 
 /** Returns a field's change class, or undefined for a block or a list that is compared by name. */
-export const classOf = (pattern: string): FieldClass | undefined => TABLE.get(pattern)?.class;
+export const getFieldChangeClass = (pattern: string): FieldClass | undefined => TABLE.get(pattern)?.class;
 
-export const patternsWhere = (predicate: (field: Field) => boolean): readonly string[] =>
-  FIELDS.filter(predicate).map(({ pattern }) => pattern);
+export const findFieldPatterns = (predicate: (field: DocumentField) => boolean): readonly string[] =>
+  DOCUMENT_FIELDS.filter(predicate).map(({ pattern }) => pattern);
 
 /** The path patterns of all fields that hold a secret. `[]` in a pattern stands for every entry of a list. */
-export const SECRET_PATTERNS = patternsWhere(({ hidden }) => hidden === "always");
+export const SECRET_FIELD_PATTERNS = findFieldPatterns(({ hidden }) => hidden === "always");

@@ -1,10 +1,10 @@
 import * as z from "zod";
-import { calendar, httpsUrl } from "./fields.ts";
+import { onCalendarSchema, httpsUrlSchema } from "./fields.ts";
 
 /** Writing this schedule explicitly is the same as omitting it: each machine picks its own time of day. */
-export const DEFAULT_SCHEDULE = "daily";
+export const DEFAULT_UPGRADE_SCHEDULE = "daily";
 
-export const upgrades = z
+export const upgradesSchema = z
   .strictObject({
     automatic: z
       .enum(["none", "download", "apply"])
@@ -24,7 +24,7 @@ export const upgrades = z
           "Who looks after versions. external: the node says what it would take, and takes it only when told. Default: self.",
         examples: ["external"],
       }),
-    schedule: calendar.default(DEFAULT_SCHEDULE).meta({
+    schedule: onCalendarSchema.default(DEFAULT_UPGRADE_SCHEDULE).meta({
       class: "host",
       description: "When it looks. daily is at a time of the machine's own between 0:00 and 4:00.",
       rule: "OnCalendar (systemd.time(7)), no cron; only with automatic or mode external",
@@ -32,7 +32,7 @@ export const upgrades = z
     }),
     source: z
       .strictObject({
-        url: httpsUrl.meta({
+        url: httpsUrlSchema.meta({
           class: "host",
           description: "The folder that holds index.json and the bundles.",
           rule: "https, no user or password in it",

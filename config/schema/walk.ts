@@ -1,8 +1,8 @@
 import * as z from "zod";
-import type { Path } from "../path.ts";
+import type { DocumentPath } from "../path.ts";
 
 /** Describes the structure of a zod schema (map, list, string and so on), ignoring optional and default wrappers. */
-export type Shape =
+export type SchemaShape =
   | { readonly kind: "map"; readonly fields: Readonly<Record<string, z.core.$ZodType>> }
   | { readonly kind: "list"; readonly item: z.core.$ZodType }
   | { readonly kind: "record"; readonly value: z.core.$ZodType; readonly isFree: boolean }
@@ -13,13 +13,15 @@ export type Shape =
   | { readonly kind: "anything" };
 
 /** Returns true if the schema has an optional or default wrapper, which means that the field may be omitted. */
-export const isWrapped = (schema: z.core.$ZodType): schema is z.ZodOptional | z.ZodDefault | z.ZodPrefault =>
+export const isOptionalSchema = (schema: z.core.$ZodType): schema is z.ZodOptional | z.ZodDefault | z.ZodPrefault =>
   schema instanceof z.ZodOptional || schema instanceof z.ZodDefault || schema instanceof z.ZodPrefault;
 
 /**
  * Caches a function's result per schema. Schemas never change, and the same one is queried for every entry of a list.
  */
-export function oncePerSchema<T extends object>(find: (schema: z.core.$ZodType) => T): (schema: z.core.$ZodType) => T {
+export function memoizePerSchema<T extends object>(
+  find: (schema: z.core.$ZodType) => T,
+): (schema: z.core.$ZodType) => T {
   const known = new WeakMap<z.core.$ZodType, T>();
   return (schema) => {
     const found = known.get(schema) ?? find(schema);
@@ -28,10 +30,10 @@ export function oncePerSchema<T extends object>(find: (schema: z.core.$ZodType) 
   };
 }
 
-export const shapeOf = oncePerSchema(findShape);
+export const getSchemaShape = memoizePerSchema(findShape);
 
-function findShape(schema: z.core.$ZodType): Shape {
-  if (isWrapped(schema)) return shapeOf(schema.unwrap());
+function findShape(schema: z.core.$ZodType): SchemaShape {
+  if (isOptionalSchema(schema)) return getSchemaShape(schema.unwrap());
   if (schema instanceof z.ZodObject) return { kind: "map", fields: schema.shape };
   if (schema instanceof z.ZodArray) return { kind: "list", item: schema.element };
   if (schema instanceof z.ZodRecord) {
@@ -48,27 +50,27 @@ function findShape(schema: z.core.$ZodType): Shape {
 }
 
 /** For a union, returns the alternative that matches the value's type. Any other shape is returned unchanged. */
-export function pick(shape: Shape, value: unknown): Shape {
+export function selectUnionBranch(shape: SchemaShape, value: unknown): SchemaShape {
   if (shape.kind !== "choice") return shape;
   const valueKind = Array.isArray(value) ? "list" : typeof value === "object" && value !== null ? "map" : "text";
-  return shape.options.map(shapeOf).find((option) => option.kind === valueKind) ?? shape;
+  return shape.options.map(getSchemaShape).find((option) => option.kind === valueKind) ?? shape;
 }
 
 /** Returns the schema shape for a path within a value, or `undefined` if the schema has no such path. */
-export function shapeAt(root: z.core.$ZodType, value: unknown, path: Path): Shape | undefined {
-  let shape: Shape | undefined = shapeOf(root);
+export function findShapeAtPath(root: z.core.$ZodType, value: unknown, path: DocumentPath): SchemaShape | undefined {
+  let shape: SchemaShape | undefined = getSchemaShape(root);
   let at = value;
   for (const part of path) {
-    shape = pick(shape, at);
-    const next: z.core.$ZodType | undefined = child(shape, part);
+    shape = selectUnionBranch(shape, at);
+    const next: z.core.$ZodType | undefined = getChildSchema(shape, part);
     if (next === undefined) return undefined;
-    shape = shapeOf(next);
+    shape = getSchemaShape(next);
     at = typeof at === "object" && at !== null ? (at as Record<string | number, unknown>)[part] : undefined;
   }
-  return pick(shape, at);
+  return selectUnionBranch(shape, at);
 }
 
-export function child(shape: Shape, part: string | number): z.core.$ZodType | undefined {
+export function getChildSchema(shape: SchemaShape, part: string | number): z.core.$ZodType | undefined {
   switch (shape.kind) {
     case "map":
       return Object.hasOwn(shape.fields, part) ? shape.fields[part] : undefined;
@@ -92,21 +94,21 @@ export function child(shape: Shape, part: string | number): z.core.$ZodType | un
  * Removes keys whose value is `null`, which means absent. Unknown keys, list items and free-form maps keep their nulls.
  */
 export function dropNulls(schema: z.core.$ZodType, value: unknown): unknown {
-  const shape = pick(shapeOf(schema), value);
+  const shape = selectUnionBranch(getSchemaShape(schema), value);
   if (typeof value !== "object" || value === null) return value;
   if (Array.isArray(value)) return shape.kind === "list" ? value.map((item) => dropNulls(shape.item, item)) : value;
   if (shape.kind === "record" && shape.isFree) return value;
   const kept: [string, unknown][] = [];
   for (const [key, item] of Object.entries(value)) {
-    const next = shape.kind === "map" || shape.kind === "record" ? child(shape, key) : undefined;
+    const next = shape.kind === "map" || shape.kind === "record" ? getChildSchema(shape, key) : undefined;
     if (next === undefined) kept.push([key, item]);
     else if (item !== null) kept.push([key, dropNulls(next, item)]);
   }
-  return fromEntries(kept);
+  return objectFromEntriesSafely(kept);
 }
 
 /** Works like `Object.fromEntries`, and keeps `__proto__` as an ordinary key. */
-export function fromEntries(entries: readonly (readonly [string, unknown])[]): Record<string, unknown> {
+export function objectFromEntriesSafely(entries: readonly (readonly [string, unknown])[]): Record<string, unknown> {
   const result: Record<string, unknown> = {};
   for (const [key, value] of entries) {
     Object.defineProperty(result, key, { value, enumerable: true, writable: true, configurable: true });
@@ -118,33 +120,33 @@ export interface SchemaField {
   /** The field's path pattern, such as `wireguard[].peers[].endpoint`. */
   readonly pattern: string;
   readonly schema: z.core.$ZodType;
-  readonly shape: Shape;
+  readonly shape: SchemaShape;
   readonly isRequired: boolean;
 }
 
 /** Lists every field of a schema, depth first in schema order. For a union, it descends into the map alternative. */
-export function schemaFields(root: z.core.$ZodType, prefix = ""): readonly SchemaField[] {
-  const shape = shapeOf(root);
-  if (shape.kind === "list") return schemaFields(shape.item, `${prefix}[]`);
+export function listSchemaFields(root: z.core.$ZodType, prefix = ""): readonly SchemaField[] {
+  const shape = getSchemaShape(root);
+  if (shape.kind === "list") return listSchemaFields(shape.item, `${prefix}[]`);
   if (shape.kind === "choice") {
-    const map = shape.options.find((option) => shapeOf(option).kind === "map");
-    return map === undefined ? [] : schemaFields(map, prefix);
+    const map = shape.options.find((option) => getSchemaShape(option).kind === "map");
+    return map === undefined ? [] : listSchemaFields(map, prefix);
   }
   if (shape.kind !== "map") return [];
   return Object.entries(shape.fields).flatMap(([name, schema]) => {
     const pattern = prefix === "" ? name : `${prefix}.${name}`;
-    const isRequired = !isWrapped(schema);
-    return [{ pattern, schema, shape: shapeOf(schema), isRequired }, ...schemaFields(schema, pattern)];
+    const isRequired = !isOptionalSchema(schema);
+    return [{ pattern, schema, shape: getSchemaShape(schema), isRequired }, ...listSchemaFields(schema, pattern)];
   });
 }
 
 /** Returns the schema of the field with this pattern, without listing all fields. */
-export function fieldAt(schema: z.core.$ZodType, pattern: string): z.core.$ZodType | undefined {
+export function findFieldSchema(schema: z.core.$ZodType, pattern: string): z.core.$ZodType | undefined {
   const descend = (parent: z.core.$ZodType, rest: string): z.core.$ZodType | undefined => {
-    const shape = pick(shapeOf(parent), {});
+    const shape = selectUnionBranch(getSchemaShape(parent), {});
     if (shape.kind === "list") return rest.startsWith("[]") ? descend(shape.item, rest.slice(2)) : undefined;
     const [step, name = ""] = /^\.(\w+)/.exec(rest) ?? [];
-    const field = shape.kind === "map" ? child(shape, name) : undefined;
+    const field = shape.kind === "map" ? getChildSchema(shape, name) : undefined;
     return field === undefined || step === rest ? field : descend(field, rest.slice(name.length + 1));
   };
   return descend(schema, `.${pattern}`);

@@ -1,22 +1,24 @@
 import * as z from "zod";
-import { maskCidr, parseCidr, parseIp } from "../ip.ts";
-import { valueSays } from "../messages/values.ts";
-import { isDnsName, isInterfaceName } from "../names.ts";
-import { CIDR_FORM, secretSource, text, wholeNumber } from "./fields.ts";
+import { clearCidrHostBits, parseCidr, parseIp } from "../ip.ts";
+import { valueMessages } from "../messages/values.ts";
+import { isDnsName, isSafeInterfaceName } from "../names.ts";
+import { CIDR_CONSTRAINTS, secretSourceSchema, checkedStringSchema, integerRangeSchema } from "./fields.ts";
 
-const address = text(
-  (value) => (parseCidr(value) === undefined ? valueSays.ipWithPrefix(value) : undefined),
-  CIDR_FORM,
+const address = checkedStringSchema(
+  (value) => (parseCidr(value) === undefined ? valueMessages.ipWithPrefix(value) : undefined),
+  CIDR_CONSTRAINTS,
 );
 
 /** Returns true for exactly 32 bytes in canonical base64, the only key format that `wg` accepts. */
-export function isKey32(value: string): boolean {
+export function isWireguardKey(value: string): boolean {
   if (!/^[A-Za-z0-9+/]{43}=$/.test(value)) return false;
   return Buffer.from(value, "base64").toString("base64") === value;
 }
 
 const key = (what: string): z.ZodString =>
-  text((value) => (isKey32(value) ? undefined : valueSays.key32(what)), { pattern: "^[A-Za-z0-9+/]{43}=$" });
+  checkedStringSchema((value) => (isWireguardKey(value) ? undefined : valueMessages.key32(what)), {
+    pattern: "^[A-Za-z0-9+/]{43}=$",
+  });
 
 function isEndpoint(value: string): boolean {
   const match = /^(?:\[([^\]]+)\]|([^:[\]]+)):([1-9]\d{0,4})$/.exec(value);
@@ -33,13 +35,16 @@ const KEY_RULE = "base64 of 32 bytes, as wg prints it";
 const KEY_EXAMPLE = "oaz/T6GntS+g8BFaovEUO64kxo89I2d5WO77wRV9RH4=";
 const PEER_EXAMPLE = { publicKey: KEY_EXAMPLE, endpoint: "hub.example.net:51820", allowedIPs: ["10.9.0.2/32"] };
 
-export const wireguard = z
+export const wireguardSchema = z
   .array(
     z.strictObject({
-      name: text((value) => (isInterfaceName(value) ? undefined : valueSays.interfaceName(value)), {
-        pattern: "^(?!\\d+$)[a-z0-9][a-z0-9-]*$",
-        maxLength: 15,
-      }).meta({
+      name: checkedStringSchema(
+        (value) => (isSafeInterfaceName(value) ? undefined : valueMessages.interfaceName(value)),
+        {
+          pattern: "^(?!\\d+$)[a-z0-9][a-z0-9-]*$",
+          maxLength: 15,
+        },
+      ).meta({
         class: "immutable",
         description: "Name of the interface.",
         rule: "a-z, 0-9 and hyphens, not digits alone, at most 15; unique",
@@ -52,7 +57,7 @@ export const wireguard = z
         rule: "IP/prefix; in none of the cluster's ranges",
         examples: ["10.9.0.1/24", ["10.9.0.1/24", "fd09::1/64"]],
       }),
-      listenPort: wholeNumber(0, 65535)
+      listenPort: integerRangeSchema(0, 65535)
         .optional()
         .meta({
           class: "immutable",
@@ -61,7 +66,7 @@ export const wireguard = z
           rule: "0 to 65535",
           examples: [51820],
         }),
-      mtu: wholeNumber(576, 65535)
+      mtu: integerRangeSchema(576, 65535)
         .optional()
         .meta({
           class: "immutable",
@@ -87,7 +92,7 @@ export const wireguard = z
           rule: `${KEY_RULE}; exactly one of privateKey, privateKeyFrom and generateKey`,
           examples: [KEY_EXAMPLE],
         }),
-      privateKeyFrom: secretSource("the private key", "guarded"),
+      privateKeyFrom: secretSourceSchema("the private key", "guarded"),
       generateKey: z
         .boolean()
         .default(false)
@@ -104,7 +109,7 @@ export const wireguard = z
               rule: `${KEY_RULE}; unique`,
               examples: [KEY_EXAMPLE],
             }),
-            endpoint: text((value) => (isEndpoint(value) ? undefined : valueSays.endpoint(value)), {
+            endpoint: checkedStringSchema((value) => (isEndpoint(value) ? undefined : valueMessages.endpoint(value)), {
               pattern: ":[1-9][0-9]{0,4}$",
             })
               .optional()
@@ -116,12 +121,12 @@ export const wireguard = z
               }),
             allowedIPs: z.array(address).meta({
               minItems: 1,
-              normal: (ranges: string[]) => [...new Set(ranges.map(maskCidr))],
+              normal: (ranges: string[]) => [...new Set(ranges.map(clearCidrHostBits))],
               description: "Ranges behind the peer; of nested ones the longest prefix wins.",
               rule: "IP/prefix, at least one; the same range on two peers is refused",
               examples: [["10.9.0.2/32", "192.168.40.0/24"]],
             }),
-            persistentKeepalive: wholeNumber(0, 65535)
+            persistentKeepalive: integerRangeSchema(0, 65535)
               .optional()
               .meta({
                 normal: absentIfZero,
@@ -137,7 +142,7 @@ export const wireguard = z
                 rule: `${KEY_RULE}; one of presharedKey and presharedKeyFrom at most`,
                 examples: [KEY_EXAMPLE],
               }),
-            presharedKeyFrom: secretSource("the preshared key"),
+            presharedKeyFrom: secretSourceSchema("the preshared key"),
           }),
         )
         .default([])

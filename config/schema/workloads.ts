@@ -1,24 +1,30 @@
 import * as z from "zod";
-import { valueSays } from "../messages/values.ts";
-import { isLabel, isReleaseName, K0S_STACKS } from "../names.ts";
-import { anyText, freeMap, label, text, webUrl } from "./fields.ts";
+import { valueMessages } from "../messages/values.ts";
+import { isDnsLabel, isHelmReleaseName, RESERVED_K0S_STACK_NAMES } from "../names.ts";
+import {
+  nonEmptyStringSchema,
+  freeFormMapSchema,
+  dnsLabelSchema,
+  checkedStringSchema,
+  httpOrHttpsUrlSchema,
+} from "./fields.ts";
 
 /** Matches an OCI chart reference: a registry with an optional port, a path, and an optional tag and digest. */
 const OCI_CHART =
   /^oci:\/\/(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9](?:[A-Za-z0-9.-]*[A-Za-z0-9])?)(?::\d{1,5})?(?:\/[A-Za-z0-9][A-Za-z0-9._-]*)+(?::[\w][\w.-]*)?(?:@sha256:[0-9a-f]{64})?$/;
 
-const chart = text(
+const chart = checkedStringSchema(
   (value) => {
     if (OCI_CHART.test(value) || /^[A-Za-z0-9][A-Za-z0-9._-]*\/[A-Za-z0-9][^\s/:@?#]*$/.test(value)) return undefined;
-    return /^[a-z]+:\/\/.*@(?!sha256:)/i.test(value) ? valueSays.chartWithUser() : valueSays.chart(value);
+    return /^[a-z]+:\/\/.*@(?!sha256:)/i.test(value) ? valueMessages.chartWithUser() : valueMessages.chart(value);
   },
   { pattern: "^(oci://[^/\\s]+/)?[A-Za-z0-9]\\S*$" },
 );
 
-export const addons = z
+export const addonsSchema = z
   .array(
     z.strictObject({
-      name: text((value) => (isReleaseName(value) ? undefined : valueSays.releaseName(value)), {
+      name: checkedStringSchema((value) => (isHelmReleaseName(value) ? undefined : valueMessages.releaseName(value)), {
         pattern: "^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$",
         maxLength: 53,
       }).meta({
@@ -34,13 +40,13 @@ export const addons = z
         rule: "repository/chart, the repository declared by some add-on; or oci://…",
         examples: ["jetstack/cert-manager", "oci://registry.example.net/charts/whoami"],
       }),
-      version: anyText.optional().meta({
+      version: nonEmptyStringSchema.optional().meta({
         class: "safe",
         description: "Version of the chart. Default: the newest, at each start of k0s.",
         rule: "whole, as the chart has it: 1.10.0, not 1.10",
         examples: ["v1.16.2"],
       }),
-      namespace: label.default("default").meta({
+      namespace: dnsLabelSchema.default("default").meta({
         class: "immutable",
         description: "Where it is installed; changes only once it is uninstalled.",
         rule: "a lower-case DNS label",
@@ -48,8 +54,8 @@ export const addons = z
       }),
       repository: z
         .strictObject({
-          name: text(
-            (value) => (/^[A-Za-z0-9][A-Za-z0-9._-]*$/.test(value) ? undefined : valueSays.repositoryName(value)),
+          name: checkedStringSchema(
+            (value) => (/^[A-Za-z0-9][A-Za-z0-9._-]*$/.test(value) ? undefined : valueMessages.repositoryName(value)),
             { pattern: "^[A-Za-z0-9][A-Za-z0-9._-]*$" },
           ).meta({
             class: "safe",
@@ -57,7 +63,7 @@ export const addons = z
             rule: "letters, digits, dots, _ and -; one name, one URL",
             examples: ["jetstack"],
           }),
-          url: webUrl.meta({
+          url: httpOrHttpsUrlSchema.meta({
             class: "safe",
             description: "Its address.",
             rule: "https or http, no user or password in it",
@@ -69,7 +75,7 @@ export const addons = z
           description: "Declares a chart repository, for all add-ons.",
           examples: [{ name: "jetstack", url: "https://charts.example.com/jetstack" }],
         }),
-      values: freeMap.optional().meta({
+      values: freeFormMapSchema.optional().meta({
         class: "safe",
         hidden: "from-readers",
         isYaml11: true,
@@ -98,25 +104,25 @@ export const addons = z
     ],
   });
 
-const stackName = text(
+const stackName = checkedStringSchema(
   (value) => {
-    if (K0S_STACKS.includes(value)) return valueSays.k0sStack(value);
-    return isLabel(value) ? undefined : valueSays.label(value);
+    if (RESERVED_K0S_STACK_NAMES.includes(value)) return valueMessages.k0sStack(value);
+    return isDnsLabel(value) ? undefined : valueMessages.label(value);
   },
   { pattern: "^[a-z0-9]([a-z0-9-]*[a-z0-9])?$", maxLength: 63 },
 );
 
-const fileName = text(
+const fileName = checkedStringSchema(
   (value) =>
     /^[A-Za-z0-9][A-Za-z0-9._-]*\.yaml$/.test(value) && value.length <= 200
       ? undefined
-      : valueSays.manifestFileName(value),
+      : valueMessages.manifestFileName(value),
   { pattern: "^[A-Za-z0-9][A-Za-z0-9._-]*[.]yaml$", maxLength: 200 },
 );
 
 const MANIFEST_EXAMPLE = "apiVersion: v1\nkind: Namespace\nmetadata:\n  name: site-cni\n";
 
-export const manifests = z
+export const manifestsSchema = z
   .array(
     z.strictObject({
       name: stackName.meta({
@@ -162,9 +168,9 @@ export const manifests = z
 
 const PATCH_EXAMPLE = { spec: { images: { repository: "registry.example.net/k0s" } } };
 
-export const k0s = z
+export const k0sSchema = z
   .strictObject({
-    patch: freeMap.default({}).meta({
+    patch: freeFormMapSchema.default({}).meta({
       class: "safe",
       hidden: "from-readers",
       isYaml11: true,
@@ -178,13 +184,13 @@ export const k0s = z
     examples: [{ patch: PATCH_EXAMPLE }],
   });
 
-export const kubernetes = z
+export const kubernetesSchema = z
   .strictObject({
-    version: text(
+    version: checkedStringSchema(
       (value) =>
         /^v(0|[1-9]\d*)\.(0|[1-9]\d*)\.(0|[1-9]\d*)\+k0s\.(0|[1-9]\d*)$/.test(value)
           ? undefined
-          : valueSays.kubernetesVersion(value),
+          : valueMessages.kubernetesVersion(value),
       { pattern: "^v[0-9]+[.][0-9]+[.][0-9]+[+]k0s[.][0-9]+$" },
     )
       .optional()

@@ -2,9 +2,9 @@
  * These samples are handwritten in the format of smartctl 7. The real program runs in test/qemu/disk-care.vm.test.ts.
  */
 import { expect, test } from "bun:test";
-import { parseSmart } from "./parse.ts";
+import { parseSmartctl } from "./parse.ts";
 
-const parsed = (output: object, exitCode = 0) => parseSmart({ exitCode, stdout: JSON.stringify(output) });
+const parsed = (output: object, exitCode = 0) => parseSmartctl({ exitCode, stdout: JSON.stringify(output) });
 const ata = (passed: boolean, id: number, name: string, raw: string, when = "") => ({
   smart_status: { passed },
   ata_smart_attributes: { table: [{ id, name, when_failed: when, raw: { string: raw } }] },
@@ -56,5 +56,5 @@ test("never reports a disk without a SMART verdict as passed", () => {
   expect(parsed({ smart_support: { available: false } }, 4)).toBe("unsupported");
   expect(parsed({ smartctl: { messages: [{ string: "/dev/sdb: Unknown USB bridge" }] } }, 1)).toBe("unsupported");
   expect(parsed({}, 2)).toBe("no-answer");
-  expect(parseSmart({ exitCode: null, stdout: '{"smart_st' })).toBe("no-answer");
+  expect(parseSmartctl({ exitCode: null, stdout: '{"smart_st' })).toBe("no-answer");
 });

@@ -25,7 +25,7 @@ export type SmartSilence = "unsupported" | "asleep" | "no-answer";
  * The exit code that `--nocheck` tells smartctl to use for a sleeping disk. No real failure produces it, because bit 0
  * means a bad command line and never appears with other bits.
  */
-export const EXIT_ASLEEP = 3;
+export const SMARTCTL_EXIT_ASLEEP = 3;
 
 const count = z.number().optional().catch(undefined);
 const errors = z.object({ total_uncorrected_errors: count }).optional();
@@ -70,8 +70,8 @@ const NVME_TEMPERATURE = 0b10;
  * Parses the result of smartctl. The verdict comes from the output, because the exit status is a bit mask that old log
  * entries also set.
  */
-export function parseSmart(result: Pick<ExecResult, "exitCode" | "stdout">): SmartReading | SmartSilence {
-  if (result.exitCode === EXIT_ASLEEP) return "asleep";
+export function parseSmartctl(result: Pick<ExecResult, "exitCode" | "stdout">): SmartReading | SmartSilence {
+  if (result.exitCode === SMARTCTL_EXIT_ASLEEP) return "asleep";
   const report = outputSchema.safeParse(parseJson(result.stdout)).data;
   if (report === undefined) return "no-answer";
   if (report.smart_status === undefined) return isUnsupported(report) ? "unsupported" : "no-answer";

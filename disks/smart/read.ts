@@ -1,15 +1,15 @@
 /** Reads one disk's SMART health without changing its settings or starting a self-test. */
 import type { Host } from "../../lib/core/ports.ts";
-import { EXIT_ASLEEP, parseSmart, type SmartReading, type SmartSilence } from "./parse.ts";
+import { SMARTCTL_EXIT_ASLEEP, parseSmartctl, type SmartReading, type SmartSilence } from "./parse.ts";
 
 const TIMEOUT_MS = 60_000;
 
-export async function readSmart(host: Host, kernelName: string): Promise<SmartReading | SmartSilence> {
+export async function readSmartHealth(host: Host, kernelName: string): Promise<SmartReading | SmartSilence> {
   // virtio, Xen and MMC disks have no SMART.
   if (!/^(sd|nvme)/.test(kernelName)) return "unsupported";
-  const flags = ["--json", "--info", "--health", "--attributes", `--nocheck=standby,${EXIT_ASLEEP}`];
+  const flags = ["--json", "--info", "--health", "--attributes", `--nocheck=standby,${SMARTCTL_EXIT_ASLEEP}`];
   const argv = ["smartctl", ...flags, ...(await chooseDeviceOptions(host, kernelName)), `/dev/${kernelName}`];
-  return parseSmart(await host.exec({ argv, timeoutMs: TIMEOUT_MS }));
+  return parseSmartctl(await host.exec({ argv, timeoutMs: TIMEOUT_MS }));
 }
 
 /**

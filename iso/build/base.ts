@@ -2,51 +2,67 @@
 import { cpSync, existsSync, lstatSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Glob } from "bun";
-import { BUILD_PACKAGES, COMPONENTS, EXCLUDED_PATHS, IMAGE_PACKAGES, STAND_IN_PACKAGES, SUITE } from "../packages.ts";
-import { cached, keyOf, run } from "./run.ts";
+import {
+  BUILD_PACKAGES,
+  DEBIAN_COMPONENTS,
+  DPKG_EXCLUDED_PATHS,
+  IMAGE_PACKAGES,
+  SIMULATOR_PACKAGES,
+  DEBIAN_SUITE,
+} from "../packages.ts";
+import { runCachedStage, computeCacheKey, runBuildTool } from "./run.ts";
 
 const PACKAGE_LIST_PATH = "/usr/share/corium-packages";
 
-export interface Base {
+export interface DebianBase {
   readonly key: string;
   /** The path of the tar.zst archive of the installed system. */
   readonly archive: string;
 }
 
-export function makeBase(cache: string, options: { readonly hasStandIn: boolean; readonly epoch: number }): Base {
-  const packages = [...IMAGE_PACKAGES, ...BUILD_PACKAGES, ...(options.hasStandIn ? STAND_IN_PACKAGES : [])];
-  const key = keyOf({ SUITE, COMPONENTS, packages, EXCLUDED_PATHS, format: 3 });
-  const archive = cached(cache, "base", key, (path) => {
+export function buildDebianBase(
+  cache: string,
+  options: { readonly hasStandIn: boolean; readonly epoch: number },
+): DebianBase {
+  const packages = [...IMAGE_PACKAGES, ...BUILD_PACKAGES, ...(options.hasStandIn ? SIMULATOR_PACKAGES : [])];
+  const key = computeCacheKey({
+    SUITE: DEBIAN_SUITE,
+    COMPONENTS: DEBIAN_COMPONENTS,
+    packages,
+    EXCLUDED_PATHS: DPKG_EXCLUDED_PATHS,
+    format: 3,
+  });
+  const archive = runCachedStage(cache, "base", key, (path) => {
     // With no mirror given, mmdebstrap uses the suite's default mirrors, including updates and security, or APT's proxy
     // settings.
-    run(
+    runBuildTool(
       [
         "mmdebstrap",
         `--mode=${process.getuid?.() === 0 ? "root" : "unshare"}`,
         "--variant=minbase",
-        `--components=${COMPONENTS.join(",")}`,
-        ...EXCLUDED_PATHS.map((pattern) => `--dpkgopt=path-exclude=${pattern}`),
+        `--components=${DEBIAN_COMPONENTS.join(",")}`,
+        ...DPKG_EXCLUDED_PATHS.map((pattern) => `--dpkgopt=path-exclude=${pattern}`),
         "--dpkgopt=path-include=/usr/share/doc/*/copyright",
         // Syncing after each file takes most of the build time, and a crashed build starts over anyway.
         "--dpkgopt=force-unsafe-io",
         // Record each package's name, version and hash from the signed archive, for the lock file.
         `--customize-hook=chroot "$1" sh -c 'dpkg-query -W -f "\\\${Package}=\\\${Version}\\n" | xargs apt-cache show --no-all-versions' > "$1${PACKAGE_LIST_PATH}"`,
         `--include=${packages.join(",")}`,
-        SUITE,
+        DEBIAN_SUITE,
         `${path}.tar.zst`,
       ],
       // The initramfs is made later, from our own hooks.
       { env: { SOURCE_DATE_EPOCH: String(options.epoch), INITRD: "No" } },
     );
-    run(["mv", `${path}.tar.zst`, path]);
+    runBuildTool(["mv", `${path}.tar.zst`, path]);
   });
   return { key, archive };
 }
 
-export function unpackBase(base: Base, directory: string): void {
+export function unpackDebianBase(base: DebianBase, directory: string): void {
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
-  run([
+  runBuildTool([
     "tar",
     "--extract",
     "--zstd",
@@ -60,7 +76,7 @@ export function unpackBase(base: Base, directory: string): void {
 }
 
 /** Returns a sorted `name version sha256` line for every installed package, for comparison with the lock file. */
-export function packageList(root: string): string[] {
+export function listInstalledPackages(root: string): string[] {
   const field = (block: string, name: string): string | undefined =>
     new RegExp(`^${name}: (.+)$`, "m").exec(block)?.[1];
   const lines = readFileSync(join(root, PACKAGE_LIST_PATH), "utf8")
@@ -72,10 +88,10 @@ export function packageList(root: string): string[] {
 }
 
 /** The bootloader files that the image ships in /usr/share/corium/boot. */
-export const INSTALLED_FILES = ["boot.img", "core.img", "shimx64.efi", "grubx64.efi", "mmx64.efi"] as const;
+export const INSTALLED_BOOTLOADER_FILES = ["boot.img", "core.img", "shimx64.efi", "grubx64.efi", "mmx64.efi"] as const;
 
 /** Copies Debian's signed bootloader files unchanged. They boot the media, and the installer writes them to disks. */
-export function takeBootFiles(root: string, target: string): void {
+export function copyBootloaderFiles(root: string, target: string): void {
   mkdirSync(target, { recursive: true });
   const files = {
     "shimx64.efi": "usr/lib/shim/shimx64.efi.signed",
@@ -87,7 +103,7 @@ export function takeBootFiles(root: string, target: string): void {
   for (const [name, source] of Object.entries(files)) cpSync(join(root, source), join(target, name));
 }
 
-export function kernelOf(root: string): { readonly release: string; readonly file: string } {
+export function findInstalledKernel(root: string): { readonly release: string; readonly file: string } {
   const modules = join(root, "usr/lib/modules");
   const release = existsSync(modules) ? readdirSync(modules)[0] : undefined;
   if (release === undefined) throw new Error("the base holds no kernel");
@@ -98,20 +114,20 @@ export function kernelOf(root: string): { readonly release: string; readonly fil
  * Copies a tree into the root and normalizes its permissions, because `cp -a` would keep the builder's owner and umask.
  * Directories become 755, and files 755 or 644 depending on their x bit.
  */
-export function addTree(root: string, tree: string): void {
+export function copyTreeIntoRoot(root: string, tree: string): void {
   if (!existsSync(tree)) return;
-  run(["cp", "-a", "--no-preserve=ownership", `${tree}/.`, root]);
+  runBuildTool(["cp", "-a", "--no-preserve=ownership", `${tree}/.`, root]);
   const paths = [...new Glob("**/*").scanSync({ cwd: tree, onlyFiles: false, dot: true, followSymlinks: false })];
   const plain = paths.map((path) => join(root, path));
-  if (plain.length > 0) run(["chmod", "--", "u=rwX,go=rX", ...plain.filter((path) => !isLink(path))]);
+  if (plain.length > 0) runBuildTool(["chmod", "--", "u=rwX,go=rX", ...plain.filter((path) => !isLink(path))]);
 }
 
 const isLink = (path: string): boolean => lstatSync(path).isSymbolicLink();
 
 /** Runs a program in a chroot. It needs root but mounts nothing, so it works where mounting is forbidden. */
-export function inRoot(root: string, argv: readonly string[], env: Readonly<Record<string, string>> = {}): string {
+export function runInChroot(root: string, argv: readonly string[], env: Readonly<Record<string, string>> = {}): string {
   // Maintainer tools require /dev/null. A plain file is enough where device nodes cannot be created.
   mkdirSync(join(root, "dev"), { recursive: true });
   if (!existsSync(join(root, "dev/null"))) writeFileSync(join(root, "dev/null"), "");
-  return run(["chroot", root, ...argv], { env: { PATH: "/usr/sbin:/usr/bin:/sbin:/bin", ...env } });
+  return runBuildTool(["chroot", root, ...argv], { env: { PATH: "/usr/sbin:/usr/bin:/sbin:/bin", ...env } });
 }

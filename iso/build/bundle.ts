@@ -1,27 +1,27 @@
 /** Builds the upgrade bundle, and the files that an image needs to install one. */
 import { mkdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { slotLink } from "../../boot/slot-links.ts";
-import { KEYRING_FILE, type OwnRelease, type Release, RELEASE_FILE } from "../../lib/bundle/model.ts";
-import { encodeManifest } from "../../lib/bundle/parse.ts";
-import { cutPieces } from "../../lib/bundle/pieces.ts";
-import { bareDocumentSchema } from "../../config/json-schema.ts";
-import { GRUB_EXT4 } from "../../boot/layout.ts";
+import { raucSlotLinkPath } from "../../boot/slot-links.ts";
+import { BUNDLE_KEYRING_FILE, type ImageRelease, type Release, RELEASE_METADATA_FILE } from "../../lib/bundle/model.ts";
+import { encodeBundleManifest } from "../../lib/bundle/parse.ts";
+import { splitIntoChunks } from "../../lib/bundle/pieces.ts";
+import { minimalDocumentJsonSchema } from "../../config/json-schema.ts";
+import { GRUB_COMPATIBLE_EXT4_OPTIONS } from "../../boot/layout.ts";
 import type { RootImage } from "./image.ts";
 import type { BootFiles } from "./initrd.ts";
-import { link } from "./media.ts";
-import { cached, hashTrees, keyOf, run } from "./run.ts";
-import type { Signer } from "./signing.ts";
+import { hardLinkOrCopy } from "./media.ts";
+import { runCachedStage, hashTrees, computeCacheKey, runBuildTool } from "./run.ts";
+import type { BundleSigner } from "./signing.ts";
 
 const MIB = 1024 * 1024;
 
 const slotSections = (slot: "A" | "B", number: number): string => `[slot.rootfs.${number}]
-device=${slotLink("root", slot)}
+device=${raucSlotLinkPath("root", slot)}
 type=raw
 bootname=${slot}
 
 [slot.boot.${number}]
-device=${slotLink("boot", slot)}
+device=${raucSlotLinkPath("boot", slot)}
 type=raw
 parent=rootfs.${number}
 `;
@@ -30,7 +30,7 @@ parent=rootfs.${number}
  * RAUC must not activate the slot it installs. A slot has no kernel arguments until Corium writes them, and booting it
  * is a separate request.
  */
-const systemConf = ({ compatible }: OwnRelease): string => `[system]
+const systemConf = ({ compatible }: ImageRelease): string => `[system]
 compatible=${compatible}
 bootloader=custom
 bundle-formats=verity
@@ -38,7 +38,7 @@ activate-installed=false
 data-directory=/run/rauc/data
 
 [keyring]
-path=${KEYRING_FILE}
+path=${BUNDLE_KEYRING_FILE}
 # A node's clock may be years off.
 use-bundle-signing-time=true
 
@@ -49,9 +49,9 @@ ${slotSections("A", 0)}
 ${slotSections("B", 1)}`;
 
 /** Returns the release manifest, the keyring and the RAUC configuration, keyed by their path in the image. */
-export const releaseFiles = (release: OwnRelease, keyring: string): Readonly<Record<string, string>> => ({
-  [RELEASE_FILE]: `${JSON.stringify(release, null, 2)}\n`,
-  [KEYRING_FILE]: keyring,
+export const renderReleaseFiles = (release: ImageRelease, keyring: string): Readonly<Record<string, string>> => ({
+  [RELEASE_METADATA_FILE]: `${JSON.stringify(release, null, 2)}\n`,
+  [BUNDLE_KEYRING_FILE]: keyring,
   "/etc/rauc/system.conf": systemConf(release),
 });
 
@@ -59,8 +59,8 @@ interface BundleOptions {
   readonly cache: string;
   readonly work: string;
   readonly epoch: number;
-  readonly release: OwnRelease;
-  readonly signer: Signer;
+  readonly release: ImageRelease;
+  readonly signer: BundleSigner;
 }
 
 /** Builds a filesystem image just large enough for the kernel, the initramfs and `slot.env`. */
@@ -68,20 +68,37 @@ function buildBootImage(boot: BootFiles, path: string, { work, epoch }: BundleOp
   const tree = join(work, "boot-tree");
   mkdirSync(tree);
   const names = ["vmlinuz", "initrd"];
-  for (const name of names) link(join(boot.folder, name), join(tree, name));
+  for (const name of names) hardLinkOrCopy(join(boot.folder, name), join(tree, name));
   const bytes = names.reduce((sum, name) => sum + statSync(join(tree, name)).size, 0);
   writeFileSync(path, "");
   truncateSync(path, (Math.ceil(bytes / MIB) + 2) * MIB);
-  run(["mkfs.ext4", "-q", "-F", ...GRUB_EXT4, "-N", "32", "-m", "0", "-L", "corium-boot", "-d", tree, path], {
-    env: { E2FSPROGS_FAKE_TIME: String(epoch) },
-  });
+  runBuildTool(
+    [
+      "mkfs.ext4",
+      "-q",
+      "-F",
+      ...GRUB_COMPATIBLE_EXT4_OPTIONS,
+      "-N",
+      "32",
+      "-m",
+      "0",
+      "-L",
+      "corium-boot",
+      "-d",
+      tree,
+      path,
+    ],
+    {
+      env: { E2FSPROGS_FAKE_TIME: String(epoch) },
+    },
+  );
 }
 
 const raucManifest = (release: Release): string => `[update]
 compatible=${release.compatible}
 version=${release.version}
 description=Corium ${release.version} with k0s ${release.k0sVersion}
-build=${encodeManifest({ release, documentSchema: bareDocumentSchema() })}
+build=${encodeBundleManifest({ release, documentSchema: minimalDocumentJsonSchema() })}
 
 [bundle]
 format=verity
@@ -97,19 +114,19 @@ filename=boot.img
  * Writes the bundle to `path`, plus two files beside it: `path.pieces` lets nodes download only the chunks they are
  * missing, and `path.json` is used for a release index.
  */
-export function makeBundle(boot: BootFiles, image: RootImage, path: string, options: BundleOptions): void {
+export function buildUpgradeBundle(boot: BootFiles, image: RootImage, path: string, options: BundleOptions): void {
   const { signer } = options;
-  const key = keyOf({
+  const key = computeCacheKey({
     image: image.key,
     boot: boot.key,
-    schema: bareDocumentSchema(),
+    schema: minimalDocumentJsonSchema(),
     recipe: hashTrees([signer.certificate, import.meta.path, join(import.meta.dir, "../../lib/bundle")]),
   });
-  const directory = cached(options.cache, "bundle", key, (target) => {
+  const directory = runCachedStage(options.cache, "bundle", key, (target) => {
     mkdirSync(target);
     const content = join(options.work, "bundle");
     mkdirSync(content);
-    link(image.file, join(content, "root.img"));
+    hardLinkOrCopy(image.file, join(content, "root.img"));
     buildBootImage(boot, join(content, "boot.img"), options);
     const release: Release = {
       ...options.release,
@@ -122,10 +139,18 @@ export function makeBundle(boot: BootFiles, image: RootImage, path: string, opti
     const file = join(target, "bundle");
     // Both images are already compressed. Storing them unchanged lets a node find matching chunks in its own slot.
     const storeUncompressed = "--mksquashfs-args=-noD -no-fragments -no-sparse";
-    run(["rauc", "bundle", `--cert=${signer.certificate}`, `--key=${signer.key}`, storeUncompressed, content, file]);
+    runBuildTool([
+      "rauc",
+      "bundle",
+      `--cert=${signer.certificate}`,
+      `--key=${signer.key}`,
+      storeUncompressed,
+      content,
+      file,
+    ]);
     rmSync(content, { recursive: true });
-    writeFileSync(`${file}.pieces`, JSON.stringify(cutPieces(readFileSync(file), true)));
+    writeFileSync(`${file}.pieces`, JSON.stringify(splitIntoChunks(readFileSync(file), true)));
     writeFileSync(`${file}.json`, `${JSON.stringify(release, null, 2)}\n`);
   });
-  for (const suffix of ["", ".pieces", ".json"]) link(join(directory, `bundle${suffix}`), `${path}${suffix}`);
+  for (const suffix of ["", ".pieces", ".json"]) hardLinkOrCopy(join(directory, `bundle${suffix}`), `${path}${suffix}`);
 }

@@ -15,15 +15,15 @@ import {
   writeSync,
 } from "node:fs";
 import { join } from "node:path";
-import { encodeBootEnv, encodeSlotEnv, newBootEnv } from "../../boot/bootenv.ts";
+import { encodeBootEnv, encodeSlotEnv, createInitialBootEnv } from "../../boot/bootenv.ts";
 import type { BootEnv } from "../../boot/bootenv.ts";
-import { installedGrubConfig } from "../grub.ts";
-import { partitionOf, planLayout, sfdiskScript, PARTITIONS } from "../../boot/layout.ts";
+import { renderInstalledGrubConfig } from "../grub.ts";
+import { getPartitionByRole, planDiskLayout, renderSfdiskScript, SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import type { PartitionRole } from "../../boot/layout.ts";
-import { bootSectors } from "../../boot/loader.ts";
-import { BuildError, run } from "./run.ts";
+import { patchBiosBootImages } from "../../boot/loader.ts";
+import { BuildError, runBuildTool } from "./run.ts";
 
-export interface DiskOptions {
+export interface InstalledDiskImageOptions {
   /** The paths of the kernel, initramfs, root image, GRUB BIOS images and EFI programs. */
   readonly files: Readonly<
     Record<
@@ -59,7 +59,7 @@ function writeBytesAt(disk: string, bytes: Uint8Array, offset: number): void {
 }
 
 function writeFileAt(disk: string, file: string, atBytes: number): void {
-  run([
+  runBuildTool([
     "dd",
     `if=${file}`,
     `of=${disk}`,
@@ -75,34 +75,48 @@ function makeExt4(path: string, sizeBytes: number, label: string, uuid: string, 
   writeFileSync(path, "");
   truncateSync(path, sizeBytes);
   const content = directory === undefined ? [] : ["-d", directory];
-  run(["mkfs.ext4", "-q", "-F", "-b", "4096", "-L", label, "-U", uuid, "-E", "root_owner=0:0", ...content, path]);
+  runBuildTool([
+    "mkfs.ext4",
+    "-q",
+    "-F",
+    "-b",
+    "4096",
+    "-L",
+    label,
+    "-U",
+    uuid,
+    "-E",
+    "root_owner=0:0",
+    ...content,
+    path,
+  ]);
 }
 
-export function makeDisk(disk: string, options: DiskOptions): void {
+export function buildInstalledDiskImage(disk: string, options: InstalledDiskImageOptions): void {
   const { work, installation, files } = options;
   mkdirSync(work, { recursive: true });
   const uuid = (number: number): string => deriveUuid(installation, number);
-  const planned = planLayout({
+  const planned = planDiskLayout({
     diskSizeBytes: options.sizeBytes,
     sectorBytes: 512,
     rootImageBytes: statSync(files.root).size,
     diskGuid: uuid(9),
-    partUuids: Object.fromEntries(PARTITIONS.map(({ role, number }) => [role, uuid(number)])) as Record<
+    partUuids: Object.fromEntries(SYSTEM_PARTITIONS.map(({ role, number }) => [role, uuid(number)])) as Record<
       PartitionRole,
       string
     >,
   });
   if (!planned.ok) throw new BuildError(planned.error.message);
   const layout = planned.value;
-  const startOf = (role: PartitionRole): number => partitionOf(layout, role).startBytes;
-  const size = (role: PartitionRole): number => partitionOf(layout, role).sizeBytes;
+  const startOf = (role: PartitionRole): number => getPartitionByRole(layout, role).startBytes;
+  const size = (role: PartitionRole): number => getPartitionByRole(layout, role).sizeBytes;
 
   rmSync(disk, { force: true });
   writeFileSync(disk, "");
   truncateSync(disk, options.sizeBytes);
-  run(["sfdisk", "--quiet", "--no-tell-kernel", disk], { input: sfdiskScript(layout) });
+  runBuildTool(["sfdisk", "--quiet", "--no-tell-kernel", disk], { input: renderSfdiskScript(layout) });
 
-  const sectors = bootSectors(
+  const sectors = patchBiosBootImages(
     readFileSync(files["boot.img"]),
     readFileSync(files["core.img"]),
     startOf("bios"),
@@ -116,18 +130,19 @@ export function makeDisk(disk: string, options: DiskOptions): void {
   rmSync(esp, { force: true });
   writeFileSync(esp, "");
   truncateSync(esp, size("esp"));
-  run(["mkfs.vfat", "-F", "32", "-n", "CORIUM-ESP", esp]);
+  runBuildTool(["mkfs.vfat", "-F", "32", "-n", "CORIUM-ESP", esp]);
   const writeToEsp = (content: Uint8Array | string, name: string): void => {
     writeFileSync(join(work, "content"), content);
-    run(["mcopy", "-i", esp, join(work, "content"), `::${name}`]);
+    runBuildTool(["mcopy", "-i", esp, join(work, "content"), `::${name}`]);
   };
-  for (const directory of ["EFI", "EFI/BOOT", "EFI/debian", "corium"]) run(["mmd", "-i", esp, `::${directory}`]);
+  for (const directory of ["EFI", "EFI/BOOT", "EFI/debian", "corium"])
+    runBuildTool(["mmd", "-i", esp, `::${directory}`]);
   writeToEsp(readFileSync(files["shimx64.efi"]), "EFI/BOOT/BOOTX64.EFI");
   writeToEsp(readFileSync(files["grubx64.efi"]), "EFI/BOOT/grubx64.efi");
   writeToEsp(readFileSync(files["mmx64.efi"]), "EFI/BOOT/mmx64.efi");
-  writeToEsp(installedGrubConfig(), "EFI/debian/grub.cfg");
+  writeToEsp(renderInstalledGrubConfig(), "EFI/debian/grub.cfg");
   writeToEsp(`set installation=${installation}\n`, "corium/id.cfg");
-  const fresh = newBootEnv(installation);
+  const fresh = createInitialBootEnv(installation);
   writeToEsp(encodeBootEnv(options.environment?.(fresh) ?? fresh), "corium/env");
   writeFileAt(disk, esp, startOf("esp"));
 

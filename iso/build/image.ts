@@ -14,11 +14,11 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
-import { listBehind } from "../../lib/bundle/pieces.ts";
-import type { K0s } from "./k0s.ts";
-import { cached, hashTrees, keyOf, run, sha256File } from "./run.ts";
+import { buildChunkListTrailer } from "../../lib/bundle/pieces.ts";
+import type { K0sArtifact } from "./k0s.ts";
+import { runCachedStage, hashTrees, computeCacheKey, runBuildTool, sha256File } from "./run.ts";
 import type { Rootfs } from "./rootfs.ts";
-import { TEST_FILES } from "./test-files.ts";
+import { DEV_SHELL_FILES } from "./test-files.ts";
 
 export interface RootImage {
   readonly key: string;
@@ -30,7 +30,7 @@ export interface RootImage {
   readonly hashOffsetBytes: number;
 }
 
-export interface ImageOptions {
+export interface RootImageOptions {
   readonly cache: string;
   readonly work: string;
   readonly version: string;
@@ -39,7 +39,7 @@ export interface ImageOptions {
   readonly binary: string;
   /** A directory with `usr/bin/k0s` and related files, which is copied over the root. */
   readonly k0s: string;
-  readonly k0sName: K0s["name"];
+  readonly k0sName: K0sArtifact["name"];
   /** The files that identify the release and the keys it trusts, by path. */
   readonly releaseFiles: Readonly<Record<string, string>>;
   /** An extra directory that is copied over the root last. */
@@ -50,7 +50,7 @@ export interface ImageOptions {
 
 const K0S_VARIANT = { release: "", none: "", unlocked: "k0s-unlocked", sim: "k0s-stand-in" } as const;
 
-function osRelease(options: ImageOptions): string {
+function osRelease(options: RootImageOptions): string {
   const variant = [options.hasDevShell ? "dev-shell" : "", K0S_VARIANT[options.k0sName]].filter(Boolean);
   return [
     'NAME="Corium"',
@@ -72,18 +72,18 @@ function replaceFile(root: string, path: string, content: string): void {
   chmodSync(join(root, path), 0o644);
 }
 
-const filesOfRelease = (options: ImageOptions): Readonly<Record<string, string>> => ({
+const filesOfRelease = (options: RootImageOptions): Readonly<Record<string, string>> => ({
   "/usr/lib/os-release": osRelease(options),
   ...options.releaseFiles,
 });
 
 /** Writes the contents of the root image to the directory `root`. Most files are hard links into the cache. */
-export function assembleRoot(rootfs: Rootfs, options: ImageOptions, root: string): void {
+export function assembleRootTree(rootfs: Rootfs, options: RootImageOptions, root: string): void {
   rmSync(root, { recursive: true, force: true });
   mkdirSync(dirname(root), { recursive: true });
-  run(["cp", "-al", rootfs.folder, root]);
+  runBuildTool(["cp", "-al", rootfs.folder, root]);
   const copyOverRoot = (tree: string) =>
-    run(["cp", "-a", "--no-preserve=ownership", "--remove-destination", `${tree}/.`, root]);
+    runBuildTool(["cp", "-a", "--no-preserve=ownership", "--remove-destination", `${tree}/.`, root]);
   copyOverRoot(options.k0s);
   copyFileSync(options.binary, join(root, "usr/bin/corium"));
   chmodSync(join(root, "usr/bin/corium"), 0o755);
@@ -92,7 +92,7 @@ export function assembleRoot(rootfs: Rootfs, options: ImageOptions, root: string
   // systemd advances the clock at boot to at least this file's modification time.
   replaceFile(root, "usr/lib/clock-epoch", "");
   if (options.hasDevShell) {
-    for (const [path, text] of Object.entries(TEST_FILES)) replaceFile(root, `usr/lib/systemd/${path}`, text);
+    for (const [path, text] of Object.entries(DEV_SHELL_FILES)) replaceFile(root, `usr/lib/systemd/${path}`, text);
     mkdirSync(join(root, "usr/lib/systemd/system/sysinit.target.wants"), { recursive: true });
     symlinkSync(
       "../corium-dev-shell.service",
@@ -102,8 +102,8 @@ export function assembleRoot(rootfs: Rootfs, options: ImageOptions, root: string
   if (options.added !== undefined) copyOverRoot(options.added);
 }
 
-export function makeRootImage(rootfs: Rootfs, options: ImageOptions): RootImage {
-  const key = keyOf({
+export function buildRootImage(rootfs: Rootfs, options: RootImageOptions): RootImage {
+  const key = computeCacheKey({
     rootfs: rootfs.key,
     binary: sha256File(options.binary),
     k0s: hashTrees([options.k0s]),
@@ -112,25 +112,25 @@ export function makeRootImage(rootfs: Rootfs, options: ImageOptions): RootImage 
     releaseFiles: options.releaseFiles,
     added: options.added && hashTrees([options.added]),
     epoch: options.epoch,
-    shell: options.hasDevShell && TEST_FILES,
+    shell: options.hasDevShell && DEV_SHELL_FILES,
     level: options.zstdLevel,
     recipe: hashTrees([import.meta.path, join(import.meta.dir, "../../lib/bundle/pieces.ts")]),
   });
-  const directory = cached(
+  const directory = runCachedStage(
     options.cache,
     "image",
     key,
     (target) => {
       mkdirSync(target);
       const root = join(options.work, "image-root");
-      assembleRoot(rootfs, options, root);
+      assembleRootTree(rootfs, options, root);
       const image = join(target, "root.img");
       const sortFile = join(options.work, "sort");
       // mksquashfs writes low-priority files last. Putting the files that change in every release there keeps all other
       // data at the same offsets.
       const changing = ["/usr/bin/corium", ...Object.keys(filesOfRelease(options))];
       writeFileSync(sortFile, changing.map((path) => `${path.slice(1)} -32000\n`).join(""));
-      run([
+      runBuildTool([
         "mksquashfs",
         root,
         image,
@@ -150,10 +150,10 @@ export function makeRootImage(rootfs: Rootfs, options: ImageOptions): RootImage 
         "-mkfs-time",
         String(options.epoch),
       ]);
-      run(["rm", "-rf", root]);
-      appendFileSync(image, listBehind(readFileSync(image)));
+      runBuildTool(["rm", "-rf", root]);
+      appendFileSync(image, buildChunkListTrailer(readFileSync(image)));
       const hashOffsetBytes = statSync(image).size;
-      const output = run([
+      const output = runBuildTool([
         "veritysetup",
         "format",
         image,

@@ -2,12 +2,19 @@
 import { cpSync, existsSync, lstatSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Glob } from "bun";
-import { BIOS_MODULES, installedCorePrefix } from "../grub.ts";
-import { initrdComplaints, lackingMicrocode } from "../initrd-content.ts";
-import { addTree, inRoot, kernelOf, packageList, takeBootFiles, unpackBase } from "./base.ts";
-import type { Base } from "./base.ts";
-import { BuildError, cached, hashTrees, keyOf } from "./run.ts";
-import { KEPT_ETC } from "../../provision/parts/table.ts";
+import { GRUB_BIOS_MODULES, installedGrubPrefix } from "../grub.ts";
+import { checkInitrdContents, findMissingMicrocode } from "../initrd-content.ts";
+import {
+  copyTreeIntoRoot,
+  runInChroot,
+  findInstalledKernel,
+  listInstalledPackages,
+  copyBootloaderFiles,
+  unpackDebianBase,
+} from "./base.ts";
+import type { DebianBase } from "./base.ts";
+import { BuildError, runCachedStage, hashTrees, computeCacheKey } from "./run.ts";
+import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
 
 export interface BootFiles {
   readonly key: string;
@@ -36,41 +43,41 @@ function chooseMicrocode(root: string, mode: "early" | "no"): void {
 
 /** Fails the build if the initramfs breaks a content rule, for example if it could touch a foreign disk. */
 function validateInitrd(root: string, name: string): void {
-  inRoot(root, ["unmkinitramfs", `/${name}`, "/unpacked"]);
+  runInChroot(root, ["unmkinitramfs", `/${name}`, "/unpacked"]);
   const unpacked = existsSync(join(root, "unpacked/main")) ? join(root, "unpacked/main") : join(root, "unpacked");
   const contents = new Map<string, number>();
   for (const path of new Glob("**/*").scanSync({ cwd: unpacked, dot: true, followSymlinks: false })) {
     contents.set(path, lstatSync(join(unpacked, path)).size);
   }
-  const problems = initrdComplaints(contents, readFileSync(join(unpacked, "etc/mdadm/mdadm.conf"), "utf8"));
+  const problems = checkInitrdContents(contents, readFileSync(join(unpacked, "etc/mdadm/mdadm.conf"), "utf8"));
   if (problems.length > 0) throw new BuildError(`the ${name} is not fit to boot:\n${problems.join("\n")}`);
   rmSync(join(root, "unpacked"), { recursive: true, force: true });
 }
 
-export function makeBootFiles(base: Base, options: InitrdOptions): BootFiles {
+export function buildBootFiles(base: DebianBase, options: InitrdOptions): BootFiles {
   const { repository, cache, work, epoch } = options;
   const sources = [join(repository, "iso/initramfs"), join(repository, "iso/rootfs-storage")];
-  const key = keyOf({
+  const key = computeCacheKey({
     base: base.key,
     sources: hashTrees(sources),
-    KEPT_ETC,
-    BIOS_MODULES,
-    installedCorePrefix,
+    KEPT_ETC: PERSISTENT_ETC_PATHS,
+    BIOS_MODULES: GRUB_BIOS_MODULES,
+    installedCorePrefix: installedGrubPrefix,
     epoch,
     recipe: hashTrees([import.meta.path]),
   });
-  const directory = cached(cache, "boot", key, (target) => {
+  const directory = runCachedStage(cache, "boot", key, (target) => {
     const root = join(work, "initrd-root");
-    unpackBase(base, root);
+    unpackDebianBase(base, root);
     mkdirSync(target);
-    takeBootFiles(root, target);
-    writeFileSync(join(target, "packages"), `${packageList(root).join("\n")}\n`);
-    addTree(root, join(repository, "iso/rootfs-storage"));
+    copyBootloaderFiles(root, target);
+    writeFileSync(join(target, "packages"), `${listInstalledPackages(root).join("\n")}\n`);
+    copyTreeIntoRoot(root, join(repository, "iso/rootfs-storage"));
 
     const conf = join(root, "etc/initramfs-tools");
     cpSync(join(repository, "iso/initramfs"), conf, { recursive: true });
-    writeFileSync(join(conf, "corium-kept"), `${KEPT_ETC.join("\n")}\n`);
-    const kernel = kernelOf(root);
+    writeFileSync(join(conf, "corium-kept"), `${PERSISTENT_ETC_PATHS.join("\n")}\n`);
+    const kernel = findInstalledKernel(root);
     cpSync(kernel.file, join(target, "vmlinuz"));
     for (const path of UNWANTED_HOOKS) rmSync(join(root, "usr/share/initramfs-tools", path));
     // The network initramfs is only used to install, so it needs no microcode.
@@ -79,7 +86,7 @@ export function makeBootFiles(base: Base, options: InitrdOptions): BootFiles {
       ["initrd-net", "y", "no"],
     ] as const) {
       chooseMicrocode(root, microcode);
-      inRoot(root, ["mkinitramfs", "-o", `/${name}`, kernel.release], {
+      runInChroot(root, ["mkinitramfs", "-o", `/${name}`, kernel.release], {
         CORIUM_NETWORK: hasNetwork,
         SOURCE_DATE_EPOCH: String(epoch),
       });
@@ -87,13 +94,31 @@ export function makeBootFiles(base: Base, options: InitrdOptions): BootFiles {
       renameSync(join(root, name), join(target, name));
     }
     // The microcode hooks fail silently, so check the result.
-    const missing = lackingMicrocode(readFileSync(join(target, "initrd")));
+    const missing = findMissingMicrocode(readFileSync(join(target, "initrd")));
     if (missing.length > 0) throw new BuildError(`the initrd does not begin with microcode for ${missing.join(", ")}`);
     // grub-mkimage and the GRUB modules must have the same version, so run it inside the tree.
-    inRoot(root, ["grub-mkimage", "-O", "i386-pc", "-p", installedCorePrefix, "-o", "/core.img", ...BIOS_MODULES]);
+    runInChroot(root, [
+      "grub-mkimage",
+      "-O",
+      "i386-pc",
+      "-p",
+      installedGrubPrefix,
+      "-o",
+      "/core.img",
+      ...GRUB_BIOS_MODULES,
+    ]);
     renameSync(join(root, "core.img"), join(target, "core.img"));
     // With no device in its prefix, GRUB uses the device that the BIOS booted from, whether CD or USB drive.
-    inRoot(root, ["grub-mkimage", "-O", "i386-pc-eltorito", "-p", "/boot/grub", "-o", "/core.img", ...BIOS_MODULES]);
+    runInChroot(root, [
+      "grub-mkimage",
+      "-O",
+      "i386-pc-eltorito",
+      "-p",
+      "/boot/grub",
+      "-o",
+      "/core.img",
+      ...GRUB_BIOS_MODULES,
+    ]);
     renameSync(join(root, "core.img"), join(target, "eltorito.img"));
     rmSync(root, { recursive: true, force: true });
   });

@@ -5,9 +5,17 @@
 import { chmodSync, copyFileSync, existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { k0sLock } from "../../k0s/lock.ts";
-import { BuildError, cached, hashTrees, keyOf, run, say, sha256File } from "./run.ts";
+import {
+  BuildError,
+  runCachedStage,
+  hashTrees,
+  computeCacheKey,
+  runBuildTool,
+  logBuildProgress,
+  sha256File,
+} from "./run.ts";
 
-export interface K0s {
+export interface K0sArtifact {
   /** The directory to copy over the root. */
   readonly tree: string;
   readonly name: "release" | "unlocked" | "sim" | "none";
@@ -49,7 +57,7 @@ function download(file: string, version: string, { releases = RELEASES, limitSec
   const name = encodeURIComponent(version);
   const url = `${releases}/${name}/k0s-${name}-amd64`;
   if (Bun.which("curl") === null) throw new BuildError("curl is not installed: k0s can't be fetched");
-  say(`k0s: fetching ${url}`);
+  logBuildProgress(`k0s: fetching ${url}`);
   const limits = limitSeconds === undefined ? [] : ["--connect-timeout", "5", "--max-time", String(limitSeconds)];
   const argv = ["curl", "--fail", "--silent", "--show-error", "--location", ...limits, "--output", file, url];
   const fetched = Bun.spawnSync(argv);
@@ -61,12 +69,12 @@ function download(file: string, version: string, { releases = RELEASES, limitSec
 }
 
 /** Returns the version in the form that `k0s version` prints. */
-export function k0sVersionOf({ name, tree }: K0s, version = k0sLock.default): string {
-  if (name === "unlocked") return run([join(tree, "usr/bin/k0s"), "version"]).trim();
+export function getK0sArtifactVersion({ name, tree }: K0sArtifact, version = k0sLock.default): string {
+  if (name === "unlocked") return runBuildTool([join(tree, "usr/bin/k0s"), "version"]).trim();
   return { release: version, sim: `${k0sLock.default}-sim`, none: "none" }[name];
 }
 
-export function standInBanner(): string {
+export function formatSimulatorBanner(): string {
   const line = "*".repeat(78);
   return [
     line,
@@ -80,7 +88,7 @@ export function standInBanner(): string {
  * Returns the requested k0s, or throws a BuildError if it is unavailable. The caller decides whether to fall back to
  * the simulator.
  */
-export function getK0s(options: K0sOptions): K0s {
+export function prepareK0sArtifact(options: K0sOptions): K0sArtifact {
   const { repository, cache, work, source } = options;
   const version = options.version ?? k0sLock.default;
   if (source === "none") {
@@ -92,13 +100,13 @@ export function getK0s(options: K0sOptions): K0s {
     const builder = join(repository, "test/qemu/k0s-sim/build.ts");
     if (!existsSync(builder)) throw new BuildError("the stand-in for k0s (test/qemu/k0s-sim/build.ts) is not there");
     const sources = [join(repository, "test/qemu/k0s-sim"), join(repository, "bun.lock")];
-    const tree = cached(cache, "k0s-sim", keyOf({ sources: hashTrees(sources) }), (target) => {
-      run([process.execPath, builder, target], { cwd: repository });
+    const tree = runCachedStage(cache, "k0s-sim", computeCacheKey({ sources: hashTrees(sources) }), (target) => {
+      runBuildTool([process.execPath, builder, target], { cwd: repository });
     });
     return { tree, name: "sim" };
   }
   if (source === "download") {
-    const tree = cached(cache, "k0s", keyOf({ version, hash: lockedHash(version) }), (target) => {
+    const tree = runCachedStage(cache, "k0s", computeCacheKey({ version, hash: lockedHash(version) }), (target) => {
       const file = join(work, "k0s-download");
       mkdirSync(work, { recursive: true });
       download(file, version, options);
@@ -116,6 +124,6 @@ export function getK0s(options: K0sOptions): K0s {
     throw new BuildError(
       `${formatHashMismatch(source, version, hash)}\na development image may hold it all the same: with --unlocked-k0s`,
     );
-  const tree = cached(cache, "k0s", keyOf({ hash }), (target) => installBinary(source, target));
+  const tree = runCachedStage(cache, "k0s", computeCacheKey({ hash }), (target) => installBinary(source, target));
   return { tree, name: isLocked ? "release" : "unlocked" };
 }

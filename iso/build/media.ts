@@ -1,14 +1,14 @@
 /** Builds the boot media: the hybrid ISO and the PXE files. */
 import { copyFileSync, linkSync, mkdirSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { ipxeScript, mediumEarlyConfig, mediumGrubConfig } from "../grub.ts";
-import { bakedSegment } from "../baked.ts";
-import { INSTALLED_FILES } from "./base.ts";
+import { renderIpxeScript, renderMediaEarlyGrubConfig, renderMediaGrubConfig } from "../grub.ts";
+import { buildEmbeddedConfigCpio } from "../baked.ts";
+import { INSTALLED_BOOTLOADER_FILES } from "./base.ts";
 import type { BootFiles } from "./initrd.ts";
 import type { RootImage } from "./image.ts";
-import { run } from "./run.ts";
+import { runBuildTool } from "./run.ts";
 
-export interface MediaOptions {
+export interface BootMediaOptions {
   readonly repository: string;
   readonly cache: string;
   readonly work: string;
@@ -20,7 +20,7 @@ export interface MediaOptions {
   readonly args?: string;
 }
 
-export function link(from: string, to: string): void {
+export function hardLinkOrCopy(from: string, to: string): void {
   rmSync(to, { force: true });
   try {
     linkSync(from, to);
@@ -30,21 +30,22 @@ export function link(from: string, to: string): void {
 }
 
 /** Builds a FAT image with shim, GRUB and MokManager at the paths where firmware looks on removable media. */
-function buildEspImage(boot: BootFiles, path: string, config: string, options: MediaOptions): void {
+function buildEspImage(boot: BootFiles, path: string, config: string, options: BootMediaOptions): void {
   const env = { SOURCE_DATE_EPOCH: String(options.epoch), MTOOLS_SKIP_CHECK: "1" };
   writeFileSync(path, "");
   truncateSync(path, 8 * 1024 * 1024);
-  run(["mkfs.vfat", "-n", "CORIUM-EFI", "-i", "c0000001", "--invariant", path], { env });
-  for (const directory of ["::EFI", "::EFI/BOOT", "::EFI/debian"]) run(["mmd", "-i", path, directory], { env });
+  runBuildTool(["mkfs.vfat", "-n", "CORIUM-EFI", "-i", "c0000001", "--invariant", path], { env });
+  for (const directory of ["::EFI", "::EFI/BOOT", "::EFI/debian"])
+    runBuildTool(["mmd", "-i", path, directory], { env });
   writeFileSync(`${path}.cfg`, config);
   const files = { "shimx64.efi": "BOOT/BOOTX64.EFI", "grubx64.efi": "BOOT/grubx64.efi", "mmx64.efi": "BOOT/mmx64.efi" };
   for (const [name, target] of Object.entries(files)) {
-    run(["mcopy", "-i", path, join(boot.folder, name), `::EFI/${target}`], { env });
+    runBuildTool(["mcopy", "-i", path, join(boot.folder, name), `::EFI/${target}`], { env });
   }
-  run(["mcopy", "-i", path, `${path}.cfg`, "::EFI/debian/grub.cfg"], { env });
+  runBuildTool(["mcopy", "-i", path, `${path}.cfg`, "::EFI/debian/grub.cfg"], { env });
 }
 
-export function makeIso(boot: BootFiles, image: RootImage, iso: string, options: MediaOptions): void {
+export function buildIso(boot: BootFiles, image: RootImage, iso: string, options: BootMediaOptions): void {
   const tree = join(options.work, "iso");
   rmSync(tree, { recursive: true, force: true });
   mkdirSync(join(tree, "corium/id"), { recursive: true });
@@ -52,24 +53,25 @@ export function makeIso(boot: BootFiles, image: RootImage, iso: string, options:
   writeFileSync(join(tree, "corium/id", image.rootHash.slice(0, 32)), "");
   // Under UEFI, GRUB's root is the CD when booted through El Torito and the FAT partition when booted from USB, so both
   // get the early config.
-  const early = mediumEarlyConfig(image.rootHash);
+  const early = renderMediaEarlyGrubConfig(image.rootHash);
   mkdirSync(join(tree, "EFI/debian"), { recursive: true });
   writeFileSync(join(tree, "EFI/debian/grub.cfg"), early);
-  writeFileSync(join(tree, "boot/grub/grub.cfg"), mediumGrubConfig({ ...image, version: options.version }));
-  link(join(boot.folder, "vmlinuz"), join(tree, "corium/vmlinuz"));
-  link(join(boot.folder, "initrd"), join(tree, "corium/initrd"));
-  link(image.file, join(tree, "corium/root.img"));
-  if (options.baked !== undefined) writeFileSync(join(tree, "corium/baked.img"), bakedSegment(options.baked));
+  writeFileSync(join(tree, "boot/grub/grub.cfg"), renderMediaGrubConfig({ ...image, version: options.version }));
+  hardLinkOrCopy(join(boot.folder, "vmlinuz"), join(tree, "corium/vmlinuz"));
+  hardLinkOrCopy(join(boot.folder, "initrd"), join(tree, "corium/initrd"));
+  hardLinkOrCopy(image.file, join(tree, "corium/root.img"));
+  if (options.baked !== undefined)
+    writeFileSync(join(tree, "corium/baked.img"), buildEmbeddedConfigCpio(options.baked));
   if (options.args !== undefined) writeFileSync(join(tree, "corium/args"), `args="${options.args}"\n`);
 
-  link(join(boot.folder, "eltorito.img"), join(tree, "boot/grub/eltorito.img"));
+  hardLinkOrCopy(join(boot.folder, "eltorito.img"), join(tree, "boot/grub/eltorito.img"));
   const esp = join(options.work, "esp.img");
   buildEspImage(boot, esp, early, options);
 
   // Reset the timestamps, or the ISO would record the time of this build. This also touches files hard-linked into the
   // cache, which is harmless.
-  run(["find", tree, "-exec", "touch", "--no-dereference", "--date", `@${options.epoch}`, "{}", "+"]);
-  run(
+  runBuildTool(["find", tree, "-exec", "touch", "--no-dereference", "--date", `@${options.epoch}`, "{}", "+"]);
+  runBuildTool(
     [
       "xorriso",
       "-as",
@@ -110,24 +112,25 @@ export function makeIso(boot: BootFiles, image: RootImage, iso: string, options:
   rmSync(tree, { recursive: true, force: true });
 }
 
-export function makePxe(boot: BootFiles, image: RootImage, directory: string, options: MediaOptions): void {
+export function buildPxeFiles(boot: BootFiles, image: RootImage, directory: string, options: BootMediaOptions): void {
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
-  for (const name of ["vmlinuz", "initrd", "initrd-net"]) link(join(boot.folder, name), join(directory, name));
-  link(image.file, join(directory, "root.squashfs"));
+  for (const name of ["vmlinuz", "initrd", "initrd-net"])
+    hardLinkOrCopy(join(boot.folder, name), join(directory, name));
+  hardLinkOrCopy(image.file, join(directory, "root.squashfs"));
   const isBaked = options.baked !== undefined;
-  if (options.baked !== undefined) writeFileSync(join(directory, "baked.img"), bakedSegment(options.baked));
+  if (options.baked !== undefined) writeFileSync(join(directory, "baked.img"), buildEmbeddedConfigCpio(options.baked));
   const { version, args = "" } = options;
-  writeFileSync(join(directory, "boot.ipxe"), ipxeScript({ ...image, version, isBaked, args }));
+  writeFileSync(join(directory, "boot.ipxe"), renderIpxeScript({ ...image, version, isBaked, args }));
 }
 
 /**
  * Exports the bootloader files that an installation writes to disk, for tools and tests outside the image. They cannot
  * use the cache, which evicts old entries.
  */
-export function linkBootFiles(boot: BootFiles, directory: string): string {
+export function exportBootloaderFiles(boot: BootFiles, directory: string): string {
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
-  for (const name of INSTALLED_FILES) link(join(boot.folder, name), join(directory, name));
+  for (const name of INSTALLED_BOOTLOADER_FILES) hardLinkOrCopy(join(boot.folder, name), join(directory, name));
   return directory;
 }

@@ -15,21 +15,32 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { Glob } from "bun";
-import { installedGrubConfig } from "../grub.ts";
-import { treeComplaints } from "../image-content.ts";
-import { MASKED_GENERATORS, MASKED_UNITS, RESCUE_NAMES } from "../masks.ts";
-import { PRUNED, PRUNED_MODULES, PRUNED_WITHOUT_KEEPALIVED, VAR_FOLDERS } from "../packages.ts";
-import { INSTALLED_FILES, addTree, inRoot, kernelOf, unpackBase } from "./base.ts";
-import type { Base } from "./base.ts";
+import { renderInstalledGrubConfig } from "../grub.ts";
+import { findForbiddenImageFiles } from "../image-content.ts";
+import { MASKED_GENERATORS, MASKED_UNITS, RESCUE_TARGET_ALIASES } from "../masks.ts";
+import {
+  PRUNED_IMAGE_PATHS,
+  PRUNED_KERNEL_MODULES,
+  PRUNED_WITHOUT_KEEPALIVED,
+  INITIAL_VAR_DIRECTORIES,
+} from "../packages.ts";
+import {
+  INSTALLED_BOOTLOADER_FILES,
+  copyTreeIntoRoot,
+  runInChroot,
+  findInstalledKernel,
+  unpackDebianBase,
+} from "./base.ts";
+import type { DebianBase } from "./base.ts";
 import type { BootFiles } from "./initrd.ts";
-import { BuildError, cached, hashTrees, keyOf, sha256File } from "./run.ts";
+import { BuildError, runCachedStage, hashTrees, computeCacheKey, sha256File } from "./run.ts";
 
 export interface Rootfs {
   readonly key: string;
   readonly folder: string;
 }
 
-export function removeMatches(root: string, patterns: readonly string[]): void {
+export function removeMatchingPaths(root: string, patterns: readonly string[]): void {
   for (const pattern of patterns) {
     const matches = pattern.includes("*")
       ? [...new Glob(pattern).scanSync({ cwd: root, onlyFiles: false, dot: true, followSymlinks: false })]
@@ -58,13 +69,14 @@ function configure(root: string, boot: BootFiles): void {
   for (const generator of MASKED_GENERATORS) {
     replaceWithLink(root, `etc/systemd/system-generators/${generator}`, "/dev/null");
   }
-  for (const name of RESCUE_NAMES) replaceWithLink(root, `usr/lib/systemd/system/${name}`, "corium-rescue.target");
-  inRoot(root, ["systemd-sysusers"]);
-  inRoot(root, ["systemctl", "preset-all"]);
-  inRoot(root, ["systemctl", "set-default", "multi-user.target"]);
+  for (const name of RESCUE_TARGET_ALIASES)
+    replaceWithLink(root, `usr/lib/systemd/system/${name}`, "corium-rescue.target");
+  runInChroot(root, ["systemd-sysusers"]);
+  runInChroot(root, ["systemctl", "preset-all"]);
+  runInChroot(root, ["systemctl", "set-default", "multi-user.target"]);
   // Disable all logins: no account has a password, and root has no shell.
-  inRoot(root, ["sed", "-i", "s/^\\([^:]*\\):[^:]*:/\\1:!*:/", "/etc/shadow"]);
-  inRoot(root, ["sed", "-i", "s#^root:\\(.*\\):/bin/bash$#root:\\1:/usr/sbin/nologin#", "/etc/passwd"]);
+  runInChroot(root, ["sed", "-i", "s/^\\([^:]*\\):[^:]*:/\\1:!*:/", "/etc/shadow"]);
+  runInChroot(root, ["sed", "-i", "s#^root:\\(.*\\):/bin/bash$#root:\\1:/usr/sbin/nologin#", "/etc/passwd"]);
   rmSync(join(root, "etc/shadow-"), { force: true });
   rmSync(join(root, "etc/passwd-"), { force: true });
 
@@ -79,10 +91,10 @@ function configure(root: string, boot: BootFiles): void {
 
   const files = join(root, "usr/share/corium/boot");
   mkdirSync(files, { recursive: true });
-  for (const name of INSTALLED_FILES) {
+  for (const name of INSTALLED_BOOTLOADER_FILES) {
     cpSync(join(boot.folder, name), join(files, name));
   }
-  replaceFile(root, "usr/share/corium/boot/grub.cfg", installedGrubConfig());
+  replaceFile(root, "usr/share/corium/boot/grub.cfg", renderInstalledGrubConfig());
   const sums = ["vmlinuz", "initrd"].map((name) => `${sha256File(join(boot.folder, name))}  ${name}\n`);
   replaceFile(root, "usr/share/corium/boot/SHA256SUMS", sums.join(""));
   cpSync(join(boot.folder, "packages"), join(root, "usr/share/corium/packages"));
@@ -99,46 +111,47 @@ done`;
  * the program runs.
  */
 function checkLibraries(root: string): void {
-  const missing = inRoot(root, ["sh", "-c", LIST_MISSING_LIBRARIES_SCRIPT]).trim();
+  const missing = runInChroot(root, ["sh", "-c", LIST_MISSING_LIBRARIES_SCRIPT]).trim();
   if (missing !== "")
     throw new BuildError(`programs of the image need libraries that iso/packages.ts removes:\n${missing}`);
 }
 
-export function makeRootfs(base: Base, boot: BootFiles, options: { repository: string; cache: string }): Rootfs {
+export function buildRootfs(base: DebianBase, boot: BootFiles, options: { repository: string; cache: string }): Rootfs {
   const trees = ["iso/rootfs", "iso/rootfs-storage"].map((path) => join(options.repository, path));
-  const key = keyOf({
+  const key = computeCacheKey({
     base: base.key,
     boot: boot.key,
     trees: hashTrees(trees),
-    grub: installedGrubConfig(),
+    grub: renderInstalledGrubConfig(),
     lists: [
       MASKED_UNITS,
       MASKED_GENERATORS,
-      RESCUE_NAMES,
-      PRUNED,
+      RESCUE_TARGET_ALIASES,
+      PRUNED_IMAGE_PATHS,
       PRUNED_WITHOUT_KEEPALIVED,
-      PRUNED_MODULES,
-      VAR_FOLDERS,
+      PRUNED_KERNEL_MODULES,
+      INITIAL_VAR_DIRECTORIES,
     ],
     recipe: hashTrees([import.meta.path]),
   });
-  const directory = cached(options.cache, "rootfs", key, (root) => {
-    unpackBase(base, root);
-    for (const tree of trees) addTree(root, tree);
+  const directory = runCachedStage(options.cache, "rootfs", key, (root) => {
+    unpackDebianBase(base, root);
+    for (const tree of trees) copyTreeIntoRoot(root, tree);
     configure(root, boot);
-    const kernel = kernelOf(root).release;
+    const kernel = findInstalledKernel(root).release;
     // `/boot` is removed below. k0s also looks for the kernel config here when it checks for the kernel features it
     // needs.
     renameSync(join(root, `boot/config-${kernel}`), join(root, `usr/lib/modules/${kernel}/config`));
-    removeMatches(join(root, "usr/lib/modules", kernel, "kernel"), PRUNED_MODULES);
-    inRoot(root, ["depmod", kernel]);
-    removeMatches(root, PRUNED);
-    if (!existsSync(join(root, "usr/sbin/keepalived"))) removeMatches(root, PRUNED_WITHOUT_KEEPALIVED);
+    removeMatchingPaths(join(root, "usr/lib/modules", kernel, "kernel"), PRUNED_KERNEL_MODULES);
+    runInChroot(root, ["depmod", kernel]);
+    removeMatchingPaths(root, PRUNED_IMAGE_PATHS);
+    if (!existsSync(join(root, "usr/sbin/keepalived"))) removeMatchingPaths(root, PRUNED_WITHOUT_KEEPALIVED);
     checkLibraries(root);
     const paths = new Glob("**").scanSync({ cwd: root, onlyFiles: false, followSymlinks: false });
-    const problems = treeComplaints([...paths]);
+    const problems = findForbiddenImageFiles([...paths]);
     if (problems.length > 0) throw new BuildError(`the tree is not fit for a node:\n${problems.join("\n")}`);
-    for (const name of VAR_FOLDERS) mkdirSync(join(root, "usr/share/corium/var", name), { recursive: true });
+    for (const name of INITIAL_VAR_DIRECTORIES)
+      mkdirSync(join(root, "usr/share/corium/var", name), { recursive: true });
     chmodSync(join(root, "usr/share/corium/var/tmp"), 0o1777);
     symlinkSync("/run", join(root, "usr/share/corium/var/run"));
     symlinkSync("/run/lock", join(root, "usr/share/corium/var/lock"));

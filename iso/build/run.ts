@@ -19,7 +19,7 @@ import { join } from "node:path";
 /** A build failure that the user can fix. It is caught once, in build.ts. */
 export class BuildError extends Error {}
 
-export interface RunOptions {
+export interface BuildToolOptions {
   readonly cwd?: string;
   readonly env?: Readonly<Record<string, string>>;
   readonly input?: string | Uint8Array;
@@ -29,7 +29,7 @@ export interface RunOptions {
  * Runs a program to completion and returns its stdout. If the program fails, throws a BuildError with the end of its
  * output.
  */
-export function run(argv: readonly string[], options: RunOptions = {}): string {
+export function runBuildTool(argv: readonly string[], options: BuildToolOptions = {}): string {
   const [program = ""] = argv;
   if (Bun.which(program) === null) {
     throw new BuildError(`${program} is not installed; ./dev names the Debian packages that the build needs`);
@@ -74,12 +74,12 @@ export function hashTrees(paths: readonly string[]): string {
   return hash.digest("hex");
 }
 
-export const keyOf = (input: unknown): string =>
+export const computeCacheKey = (input: unknown): string =>
   createHash("sha256").update(JSON.stringify(input)).digest("hex").slice(0, 16);
 
 const started = performance.now();
 
-export function say(text: string): void {
+export function logBuildProgress(text: string): void {
   const seconds = ((performance.now() - started) / 1000).toFixed(1).padStart(6);
   process.stdout.write(`[${seconds} s] ${text}\n`);
 }
@@ -88,16 +88,22 @@ export function say(text: string): void {
  * Returns the cached result of a build stage, building it first if needed. `make` fills a temporary path, which is
  * renamed once it is complete.
  */
-export function cached(directory: string, name: string, key: string, make: (path: string) => void, keep = 2): string {
+export function runCachedStage(
+  directory: string,
+  name: string,
+  key: string,
+  make: (path: string) => void,
+  keep = 2,
+): string {
   mkdirSync(directory, { recursive: true });
   const path = join(directory, `${name}-${key}`);
   if (existsSync(path)) {
-    say(`${name}: from the cache (${key})`);
+    logBuildProgress(`${name}: from the cache (${key})`);
     utimesSync(path, new Date(), new Date());
     return path;
   }
   const startMs = performance.now();
-  say(`${name}: making it`);
+  logBuildProgress(`${name}: making it`);
   const partial = join(directory, `.partial-${name}-${key}`);
   rmSync(partial, { recursive: true, force: true });
   try {
@@ -108,7 +114,7 @@ export function cached(directory: string, name: string, key: string, make: (path
   }
   renameSync(partial, path);
   utimesSync(path, new Date(), new Date());
-  say(`${name}: made in ${((performance.now() - startMs) / 1000).toFixed(1)} s`);
+  logBuildProgress(`${name}: made in ${((performance.now() - startMs) / 1000).toFixed(1)} s`);
   const entries = readdirSync(directory)
     .filter((entry) => /^[0-9a-f]{16}$/.test(entry.slice(name.length + 1)) && entry.startsWith(`${name}-`))
     .map((entry) => ({ entry, mtimeMs: statSync(join(directory, entry)).mtimeMs }))

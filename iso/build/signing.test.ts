@@ -3,40 +3,42 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { realRandom } from "../../lib/host/random.ts";
-import { mintAuthority } from "../../lib/pki/issue.ts";
-import { developmentSigner, getSigning } from "./signing.ts";
+import { createOperatorCa } from "../../lib/pki/issue.ts";
+import { ensureDevelopmentSigner, resolveBundleSigning } from "./signing.ts";
 
 const top = mkdtempSync(join(tmpdir(), "corium-signing-"));
 afterAll(() => rmSync(top, { recursive: true }));
 const NONE = { key: undefined, certificate: undefined, keyring: undefined, isRelease: true, folder: join(top, "none") };
-const own = await mintAuthority({ commonName: "releases", nowMs: Date.now(), random: realRandom });
+const own = await createOperatorCa({ commonName: "releases", nowMs: Date.now(), random: realRandom });
 const both = join(top, "both.pem");
 writeFileSync(both, `${own.privateKey}\n${own.certificate}`);
 
 test("keeps a private key in the certificate file out of the keyring", () => {
-  const { keyring } = getSigning({ ...NONE, key: both, certificate: both, keyring: both });
+  const { keyring } = resolveBundleSigning({ ...NONE, key: both, certificate: both, keyring: both });
   expect(keyring.match(/BEGIN [A-Z ]+/g)).toEqual(["BEGIN CERTIFICATE", "BEGIN CERTIFICATE"]);
 });
 
 test("gives a release without a key an empty keyring, and generates no key", () => {
-  expect([getSigning(NONE), existsSync(NONE.folder)]).toEqual([{ keyring: "" }, false]);
-  expect(() => getSigning({ ...NONE, key: both })).toThrow("go together");
-  expect(() => getSigning({ ...NONE, keyring: import.meta.path })).toThrow("holds no PEM certificate");
+  expect([resolveBundleSigning(NONE), existsSync(NONE.folder)]).toEqual([{ keyring: "" }, false]);
+  expect(() => resolveBundleSigning({ ...NONE, key: both })).toThrow("go together");
+  expect(() => resolveBundleSigning({ ...NONE, keyring: import.meta.path })).toThrow("holds no PEM certificate");
 });
 
 describe.skipIf(Bun.which("openssl") === null)("the development signing key [needs openssl]", () => {
   const directory = join(top, "signing");
 
   test("is generated once and is accessible only to its owner", () => {
-    const signing = getSigning({ ...NONE, isRelease: false, folder: directory });
-    expect(getSigning({ ...NONE, isRelease: false, folder: directory })).toEqual(signing);
+    const signing = resolveBundleSigning({ ...NONE, isRelease: false, folder: directory });
+    expect(resolveBundleSigning({ ...NONE, isRelease: false, folder: directory })).toEqual(signing);
     expect(statSync(directory).mode & 0o077).toBe(0);
   });
 
   test("is refused in a release, both as the signer and in the keyring", () => {
-    const [signer, keyring] = [developmentSigner(directory), join(top, "keyring.pem")];
+    const [signer, keyring] = [ensureDevelopmentSigner(directory), join(top, "keyring.pem")];
     writeFileSync(keyring, `${own.certificate}\n${readFileSync(signer.certificate, "utf8")}`);
     for (const options of [signer, { key: both, certificate: both, keyring }])
-      expect(() => getSigning({ ...NONE, ...options })).toThrow("does not trust the key of a development build");
+      expect(() => resolveBundleSigning({ ...NONE, ...options })).toThrow(
+        "does not trust the key of a development build",
+      );
   });
 });

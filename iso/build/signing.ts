@@ -2,16 +2,16 @@
 import { X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { BuildError, run, say } from "./run.ts";
+import { BuildError, runBuildTool, logBuildProgress } from "./run.ts";
 
-export interface Signer {
+export interface BundleSigner {
   readonly key: string;
   readonly certificate: string;
 }
 
-export interface Signing {
+export interface BundleSigningConfig {
   /** If there is no signer, no bundle is built. */
-  readonly signer?: Signer;
+  readonly signer?: BundleSigner;
   /** The trusted certificates, in PEM format. */
   readonly keyring: string;
 }
@@ -32,17 +32,31 @@ const DEVELOPMENT_SUBJECT = "CN=Corium development build";
  * Returns the development signing key, generating it once per checkout so that its builds can upgrade each other. If
  * two builds generate one at the same time, the first wins.
  */
-export function developmentSigner(directory: string): Signer {
-  const signerIn = (path: string): Signer => ({ key: join(path, "key.pem"), certificate: join(path, "cert.pem") });
+export function ensureDevelopmentSigner(directory: string): BundleSigner {
+  const signerIn = (path: string): BundleSigner => ({
+    key: join(path, "key.pem"),
+    certificate: join(path, "cert.pem"),
+  });
   if (existsSync(directory)) return signerIn(directory);
   mkdirSync(dirname(directory), { recursive: true });
   const draft = mkdtempSync(`${directory}.`);
   const { key, certificate } = signerIn(draft);
   const kind = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-noenc", "-days", "36500"];
-  run(["openssl", "req", "-x509", ...kind, "-subj", `/${DEVELOPMENT_SUBJECT}`, "-keyout", key, "-out", certificate]);
+  runBuildTool([
+    "openssl",
+    "req",
+    "-x509",
+    ...kind,
+    "-subj",
+    `/${DEVELOPMENT_SUBJECT}`,
+    "-keyout",
+    key,
+    "-out",
+    certificate,
+  ]);
   try {
     renameSync(draft, directory);
-    say(`made a key for development builds in ${directory}`);
+    logBuildProgress(`made a key for development builds in ${directory}`);
   } catch (error) {
     rmSync(draft, { recursive: true });
     if (!existsSync(directory)) throw error;
@@ -60,12 +74,18 @@ function readCertificates(path: string): readonly X509Certificate[] {
   return found.map((pem) => new X509Certificate(pem));
 }
 
-export function getSigning({ key, certificate, keyring, isRelease, folder: directory }: SigningOptions): Signing {
+export function resolveBundleSigning({
+  key,
+  certificate,
+  keyring,
+  isRelease,
+  folder: directory,
+}: SigningOptions): BundleSigningConfig {
   if ((key === undefined) !== (certificate === undefined)) {
     throw new BuildError("--signing-key and --signing-cert go together");
   }
   const explicitSigner = key === undefined || certificate === undefined ? undefined : { key, certificate };
-  const signer = explicitSigner ?? (isRelease ? undefined : developmentSigner(directory));
+  const signer = explicitSigner ?? (isRelease ? undefined : ensureDevelopmentSigner(directory));
   const trusted = [signer?.certificate, keyring].flatMap((path) => (path === undefined ? [] : readCertificates(path)));
   if (isRelease && trusted.some(({ subject }) => subject === DEVELOPMENT_SUBJECT)) {
     throw new BuildError("a release does not trust the key of a development build: sign it with one of its own");

@@ -22,7 +22,7 @@ RestartSec=1
 `;
 
 /** The files that `--dev-shell` adds, keyed by their path below /usr/lib/systemd. */
-export const TEST_FILES: Readonly<Record<string, string>> = {
+export const DEV_SHELL_FILES: Readonly<Record<string, string>> = {
   "system/corium-dev-shell.service": DEV_SHELL_UNIT,
   // An emulator must translate all the code that Bun's JIT compiles, so interpreting is faster there. `useJIT=0` would
   // also disable FFI.

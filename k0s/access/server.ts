@@ -12,7 +12,7 @@ export const API_SERVER_PORT = 6443;
  * Parses `host`, `host:port`, `[v6]:port`, a bare IPv6 address, or an https URL of one of those. Returns undefined for
  * anything else.
  */
-export function parseServer(text: string): URL | undefined {
+export function parseApiServerUrl(text: string): URL | undefined {
   const fullUrl = text.includes("://") ? text : `https://${isIP(text) === 6 ? `[${text}]` : text}`;
   if (!/^https:\/\/(?:[A-Za-z0-9.-]+|\[[0-9A-Fa-f:.]+\])(?::\d{1,5})?\/?$/.test(fullUrl) || !URL.canParse(fullUrl)) {
     return undefined;
@@ -23,15 +23,15 @@ export function parseServer(text: string): URL | undefined {
 }
 
 /** Formats a server URL as kubeconfigs write it, without a trailing slash. */
-export const formatServer = (url: URL): string => url.href.replace(/\/$/, "");
+export const formatApiServerUrl = (url: URL): string => url.href.replace(/\/$/, "");
 
 /** Returns a URL's host without the brackets around an IPv6 address. */
-export const hostOf = (url: URL): string => url.hostname.replace(/^\[|\]$/g, "");
+export const urlHostWithoutBrackets = (url: URL): string => url.hostname.replace(/^\[|\]$/g, "");
 
 /**
  * Returns the kubeconfig with its server replaced, and the new server URL. `choose` receives the URL that k0s wrote.
  */
-export function withServer(
+export function replaceKubeconfigServer(
   kubeconfig: Secret,
   choose: (original: URL) => URL,
 ): Result<{ readonly kubeconfig: Secret; readonly server: URL }, AppError> {
@@ -40,12 +40,12 @@ export function withServer(
   const first: unknown = isSeq(clusters) ? clusters.items[0] : undefined;
   const cluster = isMap(first) ? first.get("cluster") : undefined;
   const server = isMap(cluster) ? cluster.get("server", true) : undefined;
-  const original = isScalar(server) ? parseServer(String(server.value)) : undefined;
+  const original = isScalar(server) ? parseApiServerUrl(String(server.value)) : undefined;
   if (original === undefined || !isMap(cluster)) {
     return fail("kubeconfig", "k0s kubeconfig admin printed something that is no kubeconfig");
   }
   const chosen = choose(original);
-  cluster.set("server", formatServer(chosen));
+  cluster.set("server", formatApiServerUrl(chosen));
   const text = document.toString({ lineWidth: 0 });
   return ok({ kubeconfig: new Secret(kubeconfig.field, text), server: chosen });
 }
@@ -54,7 +54,7 @@ export function withServer(
  * Checks whether a certificate is valid for a host. The result's `names` lists the certificate's subject alternative
  * names. Returns undefined if the certificate cannot be parsed.
  */
-export function isNamedIn(
+export function checkCertificateCoversHost(
   pem: string,
   host: string,
 ): { readonly isNamed: boolean; readonly names: string } | undefined {

@@ -3,9 +3,9 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
-import { restartAndWait } from "../service/control.ts";
-import { readCharts, waitForCharts, waitForHelm } from "./ask.ts";
-import { freeHeldUp, letGo } from "./mend.ts";
+import { restartK0sAndWait } from "../service/control.ts";
+import { readChartStates, waitForCharts, waitForHelmIdle } from "./ask.ts";
+import { clearAbandonedHelmOperation, unblockChartDeletion } from "./mend.ts";
 
 const UNIT = "k0scontroller.service";
 const MINUTE_MS = 60_000;
@@ -29,10 +29,10 @@ async function startController(charts: readonly ConfiguredChart[] = [], members:
   };
   const restart = async (next: readonly ConfiguredChart[]): Promise<void> => {
     configure(next);
-    await restartAndWait(context, { unit: "k0scontroller" });
+    await restartK0sAndWait(context, { unit: "k0scontroller" });
   };
   const look = async () => {
-    const found = await readCharts(fake);
+    const found = await readChartStates(fake);
     if (!found.ok) throw new Error(found.error.message);
     return found.value;
   };
@@ -142,10 +142,10 @@ describe("an interrupted Helm upgrade", () => {
     await node.restart([{ name: "web", version: "1.1.0" }]);
     const state = await node.state("web");
     expect(state.error).toContain("another operation");
-    expect(await freeHeldUp(node.fake, "web", state)).toEqual({ ok: true, value: false });
+    expect(await clearAbandonedHelmOperation(node.fake, "web", state)).toEqual({ ok: true, value: false });
     expect(node.k0s.charts.pending.size).toBe(1);
     await node.fake.clock.sleep(12 * MINUTE_MS);
-    expect(await freeHeldUp(node.fake, "web", state)).toEqual({ ok: true, value: true });
+    expect(await clearAbandonedHelmOperation(node.fake, "web", state)).toEqual({ ok: true, value: true });
     expect(await node.state("web")).toMatchObject({ error: "", released: { version: "1.1.0" } });
   });
 
@@ -158,7 +158,7 @@ describe("an interrupted Helm upgrade", () => {
       ...(await node.state("web")),
       error: "another operation (install/upgrade/rollback) is in progress",
     };
-    expect(await freeHeldUp(node.fake, "web", state)).toEqual({ ok: true, value: false });
+    expect(await clearAbandonedHelmOperation(node.fake, "web", state)).toEqual({ ok: true, value: false });
     expect(node.k0s.charts.pending.size).toBe(1);
   });
 
@@ -166,13 +166,13 @@ describe("an interrupted Helm upgrade", () => {
     const node = await controllerWithPendingUpgrade();
     const startMs = node.fake.clock.monotonicMs();
     node.messages.length = 0;
-    await waitForHelm(node.context);
+    await waitForHelmIdle(node.context);
     expect(node.messages[0]).toContain("waiting for helm before k0s restarts");
     expect(node.messages.at(-1)).toBe("helm still upgrades web; k0s restarts all the same");
     expect(node.fake.clock.monotonicMs() - startMs).toBeLessThan(3 * MINUTE_MS);
     node.k0s.charts.pending.clear();
     node.messages.length = 0;
-    await waitForHelm(node.context);
+    await waitForHelmIdle(node.context);
     expect(node.messages).toEqual([]);
   });
 });
@@ -182,7 +182,7 @@ test("waits for a deleted add-on to be uninstalled, so that it can be installed 
   node.k0s.charts.fails = ({ version }) => (version === "0.1.0" ? "no matches for kind" : undefined);
   await node.apply([{ name: "web", version: "0.1.0" }]);
   node.k0s.charts.remove("web", node.fake.clock.nowMs());
-  await waitForHelm(node.context);
+  await waitForHelmIdle(node.context);
   expect((await node.look()).has("web")).toBe(false);
   expect((await node.apply([{ name: "web", version: "0.2.0" }])).done.ok).toBe(true);
 });
@@ -194,6 +194,6 @@ test("can delete an add-on that was never installed", async () => {
   node.k0s.charts.remove("web", node.fake.clock.nowMs());
   await node.fake.clock.sleep(60 * MINUTE_MS);
   const state = await node.state("web");
-  expect((await letGo(node.fake, "web", state)).ok).toBe(true);
+  expect((await unblockChartDeletion(node.fake, "web", state)).ok).toBe(true);
   expect((await node.look()).has("web")).toBe(false);
 });

@@ -4,17 +4,17 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { callK0s } from "../call.ts";
-import { askAs } from "../membership/ask.ts";
+import { requestWithKubeconfig } from "../membership/ask.ts";
 import { ADMIN_KUBECONFIG, K0S_CONFIG } from "../paths.ts";
-import { failureOf, service, waitFor, type Waiting } from "../service/control.ts";
-import { freeHeldUp, letGo, readPending } from "./mend.ts";
-import { type ChartState, chartRef, isStuckLeaving, parseCharts } from "./parse.ts";
-import { isHeldUp, isOf } from "./pending.ts";
-import { type AskedChart, askedCharts, chartProgress } from "./progress.ts";
-import { refusedCharts, type RefusedCharts, tellRefused } from "./refused.ts";
+import { describeK0sFailure, k0sServiceName, waitForCondition, type WaitContext } from "../service/control.ts";
+import { clearAbandonedHelmOperation, unblockChartDeletion, readPendingHelmOperations } from "./mend.ts";
+import { type ChartState, chartObjectRef, isChartDeletionStuck, parseChartStates } from "./parse.ts";
+import { isBlockedByHelmOperation, isHelmOperationOfChart } from "./pending.ts";
+import { type ConfiguredChartSpec, parseConfiguredCharts, evaluateChartProgress } from "./progress.ts";
+import { findChartRejection, type ChartRejection, formatChartRejection } from "./refused.ts";
 
 /** How long to wait for Helm. Its own timeout is ten minutes, and it may need a second attempt. */
-export const CHARTS_TIMEOUT_MS = 12 * 60_000;
+export const HELM_WAIT_TIMEOUT_MS = 12 * 60_000;
 /**
  * How long a chart may keep failing before the wait fails. A repository may be briefly unreachable, and k0s retries by
  * itself.
@@ -28,11 +28,11 @@ const JOURNAL_LINES = 1_000;
 const PRE_RESTART_WAIT_MS = 2 * 60_000;
 
 /** Reads the state of every add-on's Chart object by name. The map is empty while the API has no charts yet. */
-export async function readCharts(host: Host): Promise<Result<ReadonlyMap<string, ChartState>, AppError>> {
-  const { resource, namespace } = chartRef("");
+export async function readChartStates(host: Host): Promise<Result<ReadonlyMap<string, ChartState>, AppError>> {
+  const { resource, namespace } = chartObjectRef("");
   const result = await callK0s(host, ["kubectl", "get", resource, "-n", namespace, "-o", "json"]);
-  if (result.exitCode !== 0) return fail("charts", `k0s kubectl get charts: ${failureOf(result)}`);
-  const charts = parseCharts(result.stdout);
+  if (result.exitCode !== 0) return fail("charts", `k0s kubectl get charts: ${describeK0sFailure(result)}`);
+  const charts = parseChartStates(result.stdout);
   return charts === undefined ? fail("charts", "k0s kubectl get charts printed something else") : ok(charts);
 }
 
@@ -40,26 +40,29 @@ export async function readCharts(host: Host): Promise<Result<ReadonlyMap<string,
  * Does the same as `readChartStates` at lower cost, for a watch: it uses one HTTPS request and starts kubectl only if
  * that fails.
  */
-export async function pollCharts(host: Host): ReturnType<typeof readCharts> {
-  const path = `/apis/helm.k0sproject.io/v1beta1/namespaces/${chartRef("").namespace}/charts`;
-  const response = await askAs(host, ADMIN_KUBECONFIG, path, { timeoutMs: 10_000, maxBytes: 8 * 1024 * 1024 });
+export async function pollChartStates(host: Host): ReturnType<typeof readChartStates> {
+  const path = `/apis/helm.k0sproject.io/v1beta1/namespaces/${chartObjectRef("").namespace}/charts`;
+  const response = await requestWithKubeconfig(host, ADMIN_KUBECONFIG, path, {
+    timeoutMs: 10_000,
+    maxBytes: 8 * 1024 * 1024,
+  });
   const isListed = response?.ok === true && response.value.status === 200;
-  const charts = isListed ? parseCharts(new TextDecoder().decode(response.value.body)) : undefined;
-  return charts === undefined ? readCharts(host) : ok(charts);
+  const charts = isListed ? parseChartStates(new TextDecoder().decode(response.value.body)) : undefined;
+  return charts === undefined ? readChartStates(host) : ok(charts);
 }
 
 /** Searches the k0s journal for a rejected chart, which stops k0s from processing any add-on. */
-export async function readRefused(host: Host): Promise<RefusedCharts | undefined> {
-  const journal = await host.systemd.journalTail(service("k0scontroller"), JOURNAL_LINES);
-  return journal.ok ? refusedCharts(journal.value) : undefined;
+export async function readChartRejection(host: Host): Promise<ChartRejection | undefined> {
+  const journal = await host.systemd.journalTail(k0sServiceName("k0scontroller"), JOURNAL_LINES);
+  return journal.ok ? findChartRejection(journal.value) : undefined;
 }
 
 /** Reads the charts that the node's k0s.yaml configures, by name. */
-export async function readAsked(host: Host): Promise<ReadonlyMap<string, AskedChart>> {
+export async function readConfiguredCharts(host: Host): Promise<ReadonlyMap<string, ConfiguredChartSpec>> {
   const text = await host.files.readText(K0S_CONFIG);
   if (!text.ok) return new Map();
   try {
-    return askedCharts(parse(text.value, { uniqueKeys: false }));
+    return parseConfiguredCharts(parse(text.value, { uniqueKeys: false }));
   } catch {
     return new Map();
   }
@@ -71,22 +74,23 @@ interface WantedCharts {
 }
 
 /** Waits until Helm has released each chart. Fails with Helm's error for the first chart that keeps failing. */
-export async function waitForCharts(context: Waiting, wanted: WantedCharts): Promise<Result<void, AppError>> {
+export async function waitForCharts(context: WaitContext, wanted: WantedCharts): Promise<Result<void, AppError>> {
   const { host } = context;
-  const checkChart = createChartChecker(host, wanted.before, await readAsked(host));
+  const checkChart = createChartChecker(host, wanted.before, await readConfiguredCharts(host));
   let repairedAtMs = Number.NEGATIVE_INFINITY;
-  return waitFor(context, {
+  return waitForCondition(context, {
     what: `helm to release ${wanted.names.join(", ")}`,
-    timeoutMs: CHARTS_TIMEOUT_MS,
+    timeoutMs: HELM_WAIT_TIMEOUT_MS,
     probe: async () => {
       const nowMs = host.clock.monotonicMs();
       const shouldRepair = nowMs - repairedAtMs >= REPAIR_INTERVAL_MS;
       if (shouldRepair) {
         repairedAtMs = nowMs;
-        const refused = await readRefused(host);
-        if (refused !== undefined) return fail("chart-failed", tellRefused(refused), { hint: CHART_FAILED_HINT });
+        const refused = await readChartRejection(host);
+        if (refused !== undefined)
+          return fail("chart-failed", formatChartRejection(refused), { hint: CHART_FAILED_HINT });
       }
-      const charts = await readCharts(host);
+      const charts = await readChartStates(host);
       if (!charts.ok) return ok(charts.error.message);
       const unfinished: string[] = [];
       for (const name of wanted.names) {
@@ -100,19 +104,23 @@ export async function waitForCharts(context: Waiting, wanted: WantedCharts): Pro
 }
 
 /** Creates a check that is called on each poll. It returns why a chart is not released yet, or undefined once it is. */
-function createChartChecker(host: Host, before: WantedCharts["before"], configured: ReadonlyMap<string, AskedChart>) {
+function createChartChecker(
+  host: Host,
+  before: WantedCharts["before"],
+  configured: ReadonlyMap<string, ConfiguredChartSpec>,
+) {
   const failingSince = new Map<string, number>();
   return async (
     name: string,
     now: ChartState | undefined,
     shouldRepair: boolean,
   ): Promise<Result<string | undefined, AppError>> => {
-    const progress = chartProgress(before.get(name), now, configured.get(name));
-    const isBlocked = now !== undefined && isHeldUp(now);
+    const progress = evaluateChartProgress(before.get(name), now, configured.get(name));
+    const isBlocked = now !== undefined && isBlockedByHelmOperation(now);
     if (progress.is !== "failing" || isBlocked) failingSince.delete(name);
     if (progress.is === "released") return ok(undefined);
     if (isBlocked) {
-      if (shouldRepair) await freeHeldUp(host, name, now);
+      if (shouldRepair) await clearAbandonedHelmOperation(host, name, now);
       return ok(`${name} waits for an earlier upgrade of it, which is cleared away if it was cut off`);
     }
     if (progress.is !== "failing") return ok(`${name} is pending`);
@@ -130,27 +138,29 @@ const CHART_FAILED_HINT = "the document is applied and nothing was undone; corre
  * Waits up to two minutes for Helm to finish before k0s restarts. A restart would interrupt an upgrade, which blocks
  * all later ones, and a chart that is still being uninstalled when k0s starts is not installed again.
  */
-export async function waitForHelm(context: Waiting): Promise<void> {
+export async function waitForHelmIdle(context: WaitContext): Promise<void> {
   const { host } = context;
   let busy: readonly string[] = [];
   const repaired = new Set<string>();
-  const waited = await waitFor(context, {
+  const waited = await waitForCondition(context, {
     what: "helm before k0s restarts, two minutes at most",
     timeoutMs: PRE_RESTART_WAIT_MS,
     probe: async () => {
       busy = [];
-      const charts = await readCharts(host);
+      const charts = await readChartStates(host);
       if (!charts.ok || charts.value.size === 0) return ok(undefined);
-      const pending = await readPending(host);
+      const pending = await readPendingHelmOperations(host);
       const records = pending.ok ? pending.value : [];
       for (const [name, state] of charts.value) {
-        if (!isStuckLeaving(state) || repaired.has(name)) continue;
+        if (!isChartDeletionStuck(state) || repaired.has(name)) continue;
         repaired.add(name);
-        await letGo(host, name, state);
+        await unblockChartDeletion(host, name, state);
       }
       busy = [...charts.value].flatMap(([name, state]) => {
         if (state.leavingSinceMs !== undefined) return [`uninstalls ${name}`];
-        return !isHeldUp(state) && records.some((record) => isOf(record, state)) ? [`upgrades ${name}`] : [];
+        return !isBlockedByHelmOperation(state) && records.some((record) => isHelmOperationOfChart(record, state))
+          ? [`upgrades ${name}`]
+          : [];
       });
       return ok(busy.length === 0 ? undefined : `it ${busy.join(", ")}`);
     },

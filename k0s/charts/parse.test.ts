@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
-import { chartStanding, digestOfValues, parseCharts } from "./parse.ts";
+import { chartPresenceOf, hashChartValues, parseChartStates } from "./parse.ts";
 
 test("does not mistake invalid output for an empty chart list", () => {
-  expect(parseCharts("")).toBeUndefined();
-  expect(parseCharts("{}")).toBeUndefined();
-  expect(parseCharts('{"items": []}')?.size).toBe(0);
+  expect(parseChartStates("")).toBeUndefined();
+  expect(parseChartStates("{}")).toBeUndefined();
+  expect(parseChartStates('{"items": []}')?.size).toBe(0);
 });
 
 test("a chart that was never installed has no release, and a deleted one has its deletion time", () => {
@@ -15,7 +15,7 @@ test("a chart that was never installed has no release, and a deleted one has its
     spec,
     status: chartStatus,
   });
-  const charts = parseCharts(
+  const charts = parseChartStates(
     JSON.stringify({
       items: [
         object("k0s-addon-chart-a", {}, status),
@@ -24,7 +24,7 @@ test("a chart that was never installed has no release, and a deleted one has its
     }),
   );
   const wanted = { name: "a", namespace: "apps", version: "1.0.0" };
-  const known = { wanted, values: digestOfValues("x: 1"), timeout: "10m0s" };
+  const known = { wanted, values: hashChartValues("x: 1"), timeout: "10m0s" };
   const released = { name: "a", namespace: "apps", version: "0.9.0" };
   expect(charts?.get("a")).toEqual({ revision: 2, updated: "t", error: "", released, ...known });
   expect(charts?.get("b")).toEqual({
@@ -40,13 +40,13 @@ test("masks an add-on's password in Helm's error message", () => {
   const values = "db:\n  password: hunter22\n  host: db1\n";
   const error = 'Secret "db" is invalid: data[pw]: Invalid value: "hunter22" (host db1)';
   const item = { metadata: { name: "k0s-addon-chart-a" }, spec: { values }, status: { error } };
-  const message = parseCharts(JSON.stringify({ items: [item] }))?.get("a")?.error;
+  const message = parseChartStates(JSON.stringify({ items: [item] }))?.get("a")?.error;
   expect(message).toBe('Secret "db" is invalid: data[pw]: Invalid value: "<secret:values.db.password>" (host db1)');
 });
 
 test("a deleted chart is not gone until its object is", () => {
-  const presenceOf = (metadata: object) => chartStanding({ is: "there", object: { metadata } });
+  const presenceOf = (metadata: object) => chartPresenceOf({ is: "there", object: { metadata } });
   expect(presenceOf({}).is).toBe("there");
   expect(presenceOf({ deletionTimestamp: "2026-12-24T19:35:30Z" }).is).toBe("leaving");
-  expect(chartStanding({ is: "absent" }).is).toBe("gone");
+  expect(chartPresenceOf({ is: "absent" }).is).toBe("gone");
 });

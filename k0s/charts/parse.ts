@@ -3,10 +3,10 @@ import { parse } from "yaml";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { withoutSecrets } from "../fill.ts";
+import { redactKnownSecrets } from "../fill.ts";
 import { isMap, valueAt } from "../merge.ts";
-import type { FoundObject, ObjectRef } from "../objects/parse.ts";
-import { secretsIn } from "../secret-like.ts";
+import type { ObjectLookupResult, KubernetesObjectRef } from "../objects/parse.ts";
+import { findSecretLikeValues } from "../secret-like.ts";
 
 export interface ChartState {
   /**
@@ -22,9 +22,9 @@ export interface ChartState {
    * The release that the Chart's spec requests. This and the following fields are absent from states that an older
    * Corium release stored.
    */
-  readonly wanted?: Release;
+  readonly wanted?: HelmRelease;
   /** The release that Helm has installed. Absent if it never installed one. */
-  readonly released?: Release;
+  readonly released?: HelmRelease;
   /**
    * The SHA-256 of the values in the Chart's spec. Only the hash is kept, because this state is stored and the values
    * may hold secrets.
@@ -36,7 +36,7 @@ export interface ChartState {
   readonly timeout?: string;
 }
 
-export interface Release {
+export interface HelmRelease {
   readonly name: string;
   readonly namespace: string;
   /** The chart version. An empty string means the latest. */
@@ -45,7 +45,7 @@ export interface Release {
 
 const CHART_OBJECT_PREFIX = "k0s-addon-chart-";
 
-export const chartRef = (name: string): ObjectRef => ({
+export const chartObjectRef = (name: string): KubernetesObjectRef => ({
   resource: "charts.helm.k0sproject.io",
   namespace: "kube-system",
   name: `${CHART_OBJECT_PREFIX}${name}`,
@@ -55,11 +55,11 @@ export const chartRef = (name: string): ObjectRef => ({
  * Whether a chart still exists in the cluster. It may be dropped from the configuration only if the cluster itself
  * reports it as `gone`.
  */
-export type ChartStanding =
+export type ChartPresence =
   /** `leaving` means that the chart is deleted but its uninstall has not finished. */
   { readonly is: "gone" | "there" | "leaving" } | { readonly is: "unknown"; readonly why: string };
 
-export function chartStanding(found: FoundObject): ChartStanding {
+export function chartPresenceOf(found: ObjectLookupResult): ChartPresence {
   switch (found.is) {
     case "there":
       return { is: valueAt(found.object, ["metadata", "deletionTimestamp"]) === undefined ? "there" : "leaving" };
@@ -81,25 +81,25 @@ const textAt = (value: unknown, key: string): string => {
   return typeof found === "string" ? found : "";
 };
 
-const releaseAt = (value: unknown): Release | undefined => {
+const releaseAt = (value: unknown): HelmRelease | undefined => {
   const name = textAt(value, "releaseName");
   return name === "" ? undefined : { name, namespace: textAt(value, "namespace"), version: textAt(value, "version") };
 };
 
 /** Returns true for a deleted chart whose status lacks the release name that k0s needs to uninstall it. */
-export const isStuckLeaving = ({ leavingSinceMs, released, wanted }: ChartState): boolean =>
+export const isChartDeletionStuck = ({ leavingSinceMs, released, wanted }: ChartState): boolean =>
   leavingSinceMs !== undefined && released === undefined && wanted !== undefined;
 
 function secretsOf(values: string): ReadonlyMap<string, Secret> {
   try {
-    return secretsIn("values", parse(values, { uniqueKeys: false }));
+    return findSecretLikeValues("values", parse(values, { uniqueKeys: false }));
   } catch {
     // Helm cannot parse these values either.
     return new Map();
   }
 }
 
-export const digestOfValues = (values: string): string => sha256Of(values.trim());
+export const hashChartValues = (values: string): string => sha256Of(values.trim());
 
 function chartState(item: Readonly<Record<string, unknown>>): ChartState {
   const { spec, status, metadata } = item;
@@ -111,8 +111,8 @@ function chartState(item: Readonly<Record<string, unknown>>): ChartState {
     revision: typeof revision === "number" ? revision : 0,
     updated: textAt(status, "updated"),
     // Helm's errors may quote the values, and anyone with read access to the node sees this message.
-    error: error === "" ? "" : withoutSecrets(error, secretsOf(textAt(spec, "values"))),
-    ...(wanted === undefined ? {} : { wanted, values: digestOfValues(textAt(spec, "values")) }),
+    error: error === "" ? "" : redactKnownSecrets(error, secretsOf(textAt(spec, "values"))),
+    ...(wanted === undefined ? {} : { wanted, values: hashChartValues(textAt(spec, "values")) }),
     ...(released === undefined ? {} : { released }),
     ...(Number.isNaN(leavingSinceMs) ? {} : { leavingSinceMs }),
     ...(timeout === "" ? {} : { timeout }),
@@ -123,7 +123,7 @@ function chartState(item: Readonly<Record<string, unknown>>): ChartState {
  * Parses `k0s kubectl get charts.helm.k0sproject.io -o json` into states by add-on name. Returns undefined for any
  * other output.
  */
-export function parseCharts(stdout: string): ReadonlyMap<string, ChartState> | undefined {
+export function parseChartStates(stdout: string): ReadonlyMap<string, ChartState> | undefined {
   const items = valueAt(parseJson(stdout), ["items"]);
   if (!Array.isArray(items)) return undefined;
   return new Map(

@@ -3,7 +3,7 @@
  */
 import type { ChartState } from "./parse.ts";
 
-export interface PendingRecord {
+export interface PendingHelmOperation {
   readonly namespace: string;
   readonly release: string;
   /** The release revision that the operation would create. */
@@ -15,17 +15,17 @@ export interface PendingRecord {
  * The label selector for Helm's pending upgrades and rollbacks. First installs are left out, because k0s restarts an
  * interrupted one by itself.
  */
-export const PENDING = "owner=helm,status in (pending-upgrade,pending-rollback)";
+export const PENDING_HELM_SELECTOR = "owner=helm,status in (pending-upgrade,pending-rollback)";
 
 /**
  * A JSONPath template that prints only the metadata of Helm's records, because their data holds the add-on's values.
  */
-export const PENDING_TEMPLATE =
+export const PENDING_HELM_JSONPATH =
   '{range .items[*]}{.metadata.namespace}{" "}{.metadata.labels.name}{" "}{.metadata.labels.version}{" "}{.metadata.creationTimestamp}{"\\n"}{end}';
 
 /** Parses the output of `PENDING_HELM_JSONPATH`. Returns undefined for any other output. */
-export function parsePending(stdout: string): readonly PendingRecord[] | undefined {
-  const records: PendingRecord[] = [];
+export function parsePendingHelmOperations(stdout: string): readonly PendingHelmOperation[] | undefined {
+  const records: PendingHelmOperation[] = [];
   for (const line of stdout.split("\n").filter((each) => each.trim() !== "")) {
     const [namespace = "", release = "", version = "", at = ""] = line.split(" ");
     const sinceMs = Date.parse(at);
@@ -35,11 +35,13 @@ export function parsePending(stdout: string): readonly PendingRecord[] | undefin
   return records;
 }
 
-export const isOf = ({ namespace, release }: PendingRecord, { released }: ChartState): boolean =>
-  released !== undefined && released.name === release && released.namespace === namespace;
+export const isHelmOperationOfChart = (
+  { namespace, release }: PendingHelmOperation,
+  { released }: ChartState,
+): boolean => released !== undefined && released.name === release && released.namespace === namespace;
 
 /** Returns true if the chart's error says that another Helm operation is in progress, whoever started it. */
-export const isHeldUp = ({ error }: ChartState): boolean =>
+export const isBlockedByHelmOperation = ({ error }: ChartState): boolean =>
   error.includes("another operation (install/upgrade/rollback) is in progress");
 
 /** The Helm timeout that k0s uses when the chart sets none. */
@@ -61,8 +63,8 @@ function durationMs(text: string): number {
  * Returns true if nothing can still be working on the operation: it predates the start of the cluster's only
  * controller, or it is older than Helm's timeout.
  */
-export function isAbandoned(
-  { sinceMs }: PendingRecord,
+export function isHelmOperationAbandoned(
+  { sinceMs }: PendingHelmOperation,
   { timeout = "" }: Pick<ChartState, "timeout">,
   now: {
     readonly nowMs: number;

@@ -1,11 +1,11 @@
 /** Pure logic that decides whether Helm has finished with an add-on after a change. */
 import { parse } from "yaml";
 import { isMap, valueAt } from "../merge.ts";
-import { type ChartState, digestOfValues, type Release } from "./parse.ts";
+import { type ChartState, hashChartValues, type HelmRelease } from "./parse.ts";
 
 /** The release and values that k0s.yaml requests for a chart. */
-export interface AskedChart {
-  readonly release: Release;
+export interface ConfiguredChartSpec {
+  readonly release: HelmRelease;
   /** The SHA-256 of the values, comparable with `ChartState.values`. */
   readonly values: string;
 }
@@ -24,35 +24,35 @@ function unquoteVersion(text: string): string {
 }
 
 /** Returns the charts that a ClusterConfig requests, by name. */
-export function askedCharts(config: unknown): ReadonlyMap<string, AskedChart> {
+export function parseConfiguredCharts(config: unknown): ReadonlyMap<string, ConfiguredChartSpec> {
   const charts = valueAt(config, ["spec", "extensions", "helm", "charts"]);
   return new Map(
     (Array.isArray(charts) ? charts : []).filter(isMap).map((chart) => {
       const name = textOf(chart["name"]);
       const version = unquoteVersion(textOf(chart["version"]));
       const release = { name, namespace: textOf(chart["namespace"]), version };
-      return [name, { release, values: digestOfValues(textOf(chart["values"])) }] as const;
+      return [name, { release, values: hashChartValues(textOf(chart["values"])) }] as const;
     }),
   );
 }
 
-const isSameRelease = (a: Release | undefined, b: Release | undefined): boolean =>
+const isSameRelease = (a: HelmRelease | undefined, b: HelmRelease | undefined): boolean =>
   a !== undefined && a.name === b?.name && a.namespace === b.namespace && a.version === b.version;
 
 /** k0s leaves a chart alone if its release matches its spec and it has no error. */
 const isReconciled = ({ wanted, released }: ChartState): boolean => isSameRelease(wanted, released);
 
 /** Returns true if the Chart's spec already reflects the current configuration and not an earlier one. */
-const hasConfiguredSpec = (now: ChartState, configured: AskedChart | undefined): boolean =>
+const hasConfiguredSpec = (now: ChartState, configured: ConfiguredChartSpec | undefined): boolean =>
   isSameRelease(now.wanted, configured?.release) && now.values === configured?.values;
 
 /**
  * Returns each chart's state from the last snapshot in which k0s did not have the requested configuration yet.
  * `snapshots` is ordered oldest first.
  */
-export const statesBeforeChange = (
+export const chartStatesBeforeChange = (
   snapshots: readonly ReadonlyMap<string, ChartState>[],
-  configured: ReadonlyMap<string, AskedChart>,
+  configured: ReadonlyMap<string, ConfiguredChartSpec>,
 ): ReadonlyMap<string, ChartState> =>
   new Map(
     snapshots.flatMap((snapshot) =>
@@ -67,10 +67,10 @@ export type ChartProgress =
  * Decides whether a chart is pending, released or failing after a change. An error from before the change counts only
  * once k0s has retried.
  */
-export function chartProgress(
+export function evaluateChartProgress(
   before: ChartState | undefined,
   now: ChartState | undefined,
-  configured?: AskedChart,
+  configured?: ConfiguredChartSpec,
 ): ChartProgress {
   if (now === undefined) return { is: "pending" };
   const isStatusUpdated = now.updated !== "" && now.updated !== before?.updated;

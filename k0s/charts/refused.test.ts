@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { refusedCharts } from "./refused.ts";
+import { findChartRejection } from "./refused.ts";
 
 const STARTED = "Started k0scontroller.service - k0s - Zero Friction Kubernetes.";
 const FROM_K0S = String.raw`time="2026-12-24 17:41:22" level=error msg="Failed to apply helm stack" component=extensions_controller error="cannot create resource k0s-addon-chart-good: Chart.helm.k0sproject.io \"k0s-addon-chart-good\" is invalid: spec.version: Invalid value: \"number\": spec.version in body must be of type string: \"number\""`;
@@ -20,33 +20,33 @@ describe("finds a rejected add-on in the k0s journal", () => {
       "error converting YAML to JSON: yaml: line 17: did not find expected comment or line break",
     ],
   ])("when it is rejected by %s", (_, line, reason) => {
-    expect(refusedCharts([STARTED, line, "something else"])).toEqual({ name: "good", reason });
+    expect(findChartRejection([STARTED, line, "something else"])).toEqual({ name: "good", reason });
   });
 
   test("and hides a repository password quoted in the reason", () => {
     const line = FROM_API_SERVER.replace(".spec.version", ".spec.repository.password").replace("1.1}", "817263}");
-    expect(refusedCharts([line])?.reason).toBe(".spec.repository.password: expected string");
+    expect(findChartRejection([line])?.reason).toBe(".spec.repository.password: expected string");
     const alias = NOT_RENDERED.replace(/line 17[^"]*/, "unknown anchor 'hunter2' referenced");
-    expect(refusedCharts([alias])?.reason).toBe("error converting YAML to JSON: yaml: unknown anchor");
+    expect(findChartRejection([alias])?.reason).toBe("error converting YAML to JSON: yaml: unknown anchor");
     const map = NOT_RENDERED.replace(/line 17[^"]*/, "invalid map key: map[interface {}]interface {}{hunter2:nil}");
-    expect(refusedCharts([map])?.reason).toBe("error converting YAML to JSON: yaml: invalid map key");
+    expect(findChartRejection([map])?.reason).toBe("error converting YAML to JSON: yaml: invalid map key");
   });
 
   test("and reports the first of several", () => {
     const line = FROM_K0S.replace(/"$/, String.raw`\ncannot create resource k0s-addon-chart-web: something else"`);
-    const { name, reason = "" } = refusedCharts([STARTED, line]) ?? {};
+    const { name, reason = "" } = findChartRejection([STARTED, line]) ?? {};
     expect([name, reason.endsWith("must be of type string: number")]).toEqual(["good", true]);
   });
 
   test("but ignores a rejection from before the last start or a successful reconcile", () => {
-    expect(refusedCharts([FROM_K0S, STARTED, "something else"])).toBeUndefined();
+    expect(findChartRejection([FROM_K0S, STARTED, "something else"])).toBeUndefined();
     const reconciledLine =
       'time="2026-12-24 17:45:22" level=info msg="Reconciled helm stack" component=extensions_controller';
-    expect(refusedCharts([STARTED, FROM_K0S, reconciledLine])).toBeUndefined();
+    expect(findChartRejection([STARTED, FROM_K0S, reconciledLine])).toBeUndefined();
   });
 
   test("but ignores a stack that is only waiting for the API server", () => {
     const line = `time="…" level=error msg="Failed to apply helm stack" component=extensions_controller error="no matches for kind \\"Chart\\" in version \\"helm.k0sproject.io/v1beta1\\""`;
-    expect(refusedCharts([STARTED, line])).toBeUndefined();
+    expect(findChartRejection([STARTED, line])).toBeUndefined();
   });
 });

@@ -3,7 +3,7 @@
  * journal.
  */
 
-export interface RefusedCharts {
+export interface ChartRejection {
   /** The name of the rejected add-on. */
   readonly name: string;
   readonly reason: string;
@@ -26,7 +26,7 @@ const REJECTION_PATTERNS: readonly RegExp[] = [
 ];
 
 /** Finds the latest chart rejection since k0s started. `journal` is ordered oldest line first. */
-export function refusedCharts(journal: readonly string[]): RefusedCharts | undefined {
+export function findChartRejection(journal: readonly string[]): ChartRejection | undefined {
   const since = journal.findLastIndex((line) => REJECTION_RESET_LINE.test(line));
   for (const line of journal.slice(since + 1).toReversed()) {
     // k0s quotes the log lines of its components, so their own quotes and newlines are escaped.
@@ -50,5 +50,5 @@ const withoutCredentials = (reason: string): string =>
 /** The reason is truncated because it is stored and shown on every console. */
 const MAX_REASON_LENGTH = 300;
 
-export const tellRefused = ({ name, reason }: RefusedCharts): string =>
+export const formatChartRejection = ({ name, reason }: ChartRejection): string =>
   `k0s refuses add-on ${name} (${reason}), and until that is corrected no add-on of the cluster is installed, upgraded or removed`;

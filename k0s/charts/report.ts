@@ -1,8 +1,8 @@
 /** Pure logic that builds the status of each add-on for the node's status report. */
-import { type ChartState, isStuckLeaving } from "./parse.ts";
-import { isHeldUp } from "./pending.ts";
-import type { AskedChart } from "./progress.ts";
-import { type RefusedCharts, tellRefused } from "./refused.ts";
+import { type ChartState, isChartDeletionStuck } from "./parse.ts";
+import { isBlockedByHelmOperation } from "./pending.ts";
+import type { ConfiguredChartSpec } from "./progress.ts";
+import { type ChartRejection, formatChartRejection } from "./refused.ts";
 
 /**
  * `pending`: k0s or helm is not through with it. `failing`: helm can't, and k0s tries again. `refused`: k0s can't even begin,
@@ -25,10 +25,10 @@ const UNINSTALL_LIMIT_MS = 10 * 60_000;
 /** Helm's error messages may quote whole manifests. */
 const MAX_ERROR_LENGTH = 500;
 
-export function reportAddons(
+export function buildAddonReports(
   charts: ReadonlyMap<string, ChartState>,
-  configured: ReadonlyMap<string, AskedChart>,
-  { refused, nowMs }: { readonly refused: RefusedCharts | undefined; readonly nowMs: number },
+  configured: ReadonlyMap<string, ConfiguredChartSpec>,
+  { refused, nowMs }: { readonly refused: ChartRejection | undefined; readonly nowMs: number },
 ): readonly AddonReport[] {
   const names = new Set([...configured.keys(), ...charts.keys(), ...(refused === undefined ? [] : [refused.name])]);
   return [...names].toSorted().map((name) => {
@@ -38,24 +38,24 @@ export function reportAddons(
       ...(namespace === undefined ? {} : { namespace }),
       ...(version === undefined ? {} : { version }),
     };
-    if (refused?.name === name) return { name, state: "refused", ...installed, problem: tellRefused(refused) };
+    if (refused?.name === name) return { name, state: "refused", ...installed, problem: formatChartRejection(refused) };
     return { name, ...installed, ...stateOf(chart, configured.get(name), nowMs) };
   });
 }
 
 function stateOf(
   chart: ChartState | undefined,
-  configured: AskedChart | undefined,
+  configured: ConfiguredChartSpec | undefined,
   nowMs: number,
 ): Pick<AddonReport, "state" | "problem"> {
   if (chart === undefined) return { state: "pending" };
   const { leavingSinceMs, error, released, wanted } = chart;
   if (leavingSinceMs !== undefined) {
-    const isLate = nowMs - leavingSinceMs > UNINSTALL_LIMIT_MS && !isStuckLeaving(chart);
+    const isLate = nowMs - leavingSinceMs > UNINSTALL_LIMIT_MS && !isChartDeletionStuck(chart);
     const problem = `it was deleted ${new Date(leavingSinceMs).toISOString()} and helm can't uninstall it: \`cctl logs NODE --unit k0scontroller\` says why`;
     return { state: "leaving", ...(isLate ? { problem } : {}) };
   }
-  if (isHeldUp(chart)) {
+  if (isBlockedByHelmOperation(chart)) {
     const problem = "an earlier upgrade of it is not over; if it was cut off, its record is cleared away by itself";
     return { state: "failing", problem };
   }

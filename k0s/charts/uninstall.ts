@@ -3,11 +3,11 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { callK0s } from "../call.ts";
-import { failureOf, waitFor, type Waiting } from "../service/control.ts";
-import { CHARTS_TIMEOUT_MS, readCharts } from "./ask.ts";
-import { letGo } from "./mend.ts";
-import { chartRef, isStuckLeaving, type Release } from "./parse.ts";
-import { parseItems, type ReleaseVolume, volumesOf } from "./volumes.ts";
+import { describeK0sFailure, waitForCondition, type WaitContext } from "../service/control.ts";
+import { HELM_WAIT_TIMEOUT_MS, readChartStates } from "./ask.ts";
+import { unblockChartDeletion } from "./mend.ts";
+import { chartObjectRef, isChartDeletionStuck, type HelmRelease } from "./parse.ts";
+import { parseKubectlListItems, type ReleaseVolume, findReleaseVolumes } from "./volumes.ts";
 
 async function listObjects(
   host: Host,
@@ -15,16 +15,19 @@ async function listObjects(
   ...extraArgs: readonly string[]
 ): Promise<Result<readonly unknown[], AppError>> {
   const result = await callK0s(host, ["kubectl", "get", kind, ...extraArgs, "-o", "json"]);
-  if (result.exitCode !== 0) return fail("kubernetes", `k0s kubectl get ${kind}: ${failureOf(result)}`);
-  const items = parseItems(result.stdout);
+  if (result.exitCode !== 0) return fail("kubernetes", `k0s kubectl get ${kind}: ${describeK0sFailure(result)}`);
+  const items = parseKubectlListItems(result.stdout);
   return items === undefined ? fail("kubernetes", `k0s kubectl get ${kind} printed something else`) : ok(items);
 }
 
-export async function readVolumes(host: Host, release: Release): Promise<Result<readonly ReleaseVolume[], AppError>> {
+export async function readReleaseVolumes(
+  host: Host,
+  release: HelmRelease,
+): Promise<Result<readonly ReleaseVolume[], AppError>> {
   const claims = await listObjects(host, "persistentvolumeclaims", "-A");
   if (!claims.ok) return claims;
   const volumes = await listObjects(host, "persistentvolumes");
-  return volumes.ok ? ok(volumesOf(release, claims.value, volumes.value)) : volumes;
+  return volumes.ok ? ok(findReleaseVolumes(release, claims.value, volumes.value)) : volumes;
 }
 
 /**
@@ -32,34 +35,38 @@ export async function readVolumes(host: Host, release: Release): Promise<Result<
  * k0s restart.
  */
 export async function deleteChart(host: Host, name: string): Promise<Result<void, AppError>> {
-  const { resource, namespace, name: object } = chartRef(name);
+  const { resource, namespace, name: object } = chartObjectRef(name);
   const args = ["kubectl", "delete", resource, object, "-n", namespace, "--wait=false", "--ignore-not-found"];
   const result = await callK0s(host, args);
   return result.exitCode === 0
     ? ok(undefined)
-    : fail("charts", `k0s kubectl delete chart ${name}: ${failureOf(result)}`);
+    : fail("charts", `k0s kubectl delete chart ${name}: ${describeK0sFailure(result)}`);
 }
 
 /**
  * Waits until the add-on's Chart object and the volume claims that Helm deletes are gone. A failed query does not count
  * as gone.
  */
-export function waitUntilGone(context: Waiting, name: string, release: Release): Promise<Result<void, AppError>> {
+export function waitForAddonUninstalled(
+  context: WaitContext,
+  name: string,
+  release: HelmRelease,
+): Promise<Result<void, AppError>> {
   const { host } = context;
-  return waitFor(context, {
+  return waitForCondition(context, {
     what: `add-on ${name} to be gone`,
-    timeoutMs: CHARTS_TIMEOUT_MS,
+    timeoutMs: HELM_WAIT_TIMEOUT_MS,
     probe: async () => {
-      const charts = await readCharts(host);
+      const charts = await readChartStates(host);
       if (!charts.ok) return ok(charts.error.message);
       const chart = charts.value.get(name);
       if (chart !== undefined) {
         if (chart.leavingSinceMs === undefined)
           return fail("installed-anew", `k0s has made add-on ${name} anew, as it does when it starts`);
-        const repaired = isStuckLeaving(chart) ? await letGo(host, name, chart) : ok(undefined);
+        const repaired = isChartDeletionStuck(chart) ? await unblockChartDeletion(host, name, chart) : ok(undefined);
         return ok(repaired.ok ? "helm uninstalls it" : repaired.error.message);
       }
-      const volumes = await readVolumes(host, release);
+      const volumes = await readReleaseVolumes(host, release);
       if (!volumes.ok) return ok(volumes.error.message);
       const remaining = volumes.value.filter(({ claimFate }) => claimFate === "deleted").map(({ claim }) => claim);
       return ok(remaining.length === 0 ? undefined : `volume claim ${remaining.join(", ")} is still there`);

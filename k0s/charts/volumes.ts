@@ -1,7 +1,7 @@
 /** A volume claim of a Helm release, and what happens to it when the release is uninstalled. */
 import { parseJson } from "../../lib/core/json.ts";
 import { valueAt } from "../merge.ts";
-import type { Release } from "./parse.ts";
+import type { HelmRelease } from "./parse.ts";
 
 export interface ReleaseVolume {
   /** The PersistentVolumeClaim, as `NAMESPACE/NAME`. */
@@ -16,7 +16,7 @@ export interface ReleaseVolume {
 }
 
 /** Returns the items from `k0s kubectl get KIND -o json`, or undefined for any other output. */
-export function parseItems(stdout: string): readonly unknown[] | undefined {
+export function parseKubectlListItems(stdout: string): readonly unknown[] | undefined {
   const items = valueAt(parseJson(stdout), ["items"]);
   return Array.isArray(items) ? items : undefined;
 }
@@ -25,8 +25,8 @@ export function parseItems(stdout: string): readonly unknown[] | undefined {
  * Finds the volume claims of a release. Helm annotates the claims it creates. A StatefulSet's claims are not annotated
  * and are recognized by their pods' labels.
  */
-export function volumesOf(
-  { name, namespace }: Pick<Release, "name" | "namespace">,
+export function findReleaseVolumes(
+  { name, namespace }: Pick<HelmRelease, "name" | "namespace">,
   claims: readonly unknown[],
   volumes: readonly unknown[],
 ): readonly ReleaseVolume[] {
@@ -51,7 +51,7 @@ export function volumesOf(
   });
 }
 
-export function describeVolume({ claim, claimFate, isRetained }: ReleaseVolume): string {
+export function describeVolumeAfterUninstall({ claim, claimFate, isRetained }: ReleaseVolume): string {
   if (claimFate === "kept") return `volume claim ${claim} stays, with its data`;
   const fate = claimFate === "deleted" ? "is deleted" : "is deleted if its owner is";
   return `volume claim ${claim} ${fate}, and ${isRetained ? "its volume is retained" : "its data is then LOST FOR GOOD"}`;

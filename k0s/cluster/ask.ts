@@ -3,10 +3,10 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { callK0s } from "../call.ts";
-import { failureOf, waitFor, type Waiting } from "../service/control.ts";
+import { describeK0sFailure, waitForCondition, type WaitContext } from "../service/control.ts";
 import type { ControlPlane } from "./model.ts";
-import { type Member, ownMember, parseMembers, peerAddressOf } from "./members.ts";
-import { parseLeader } from "./parse.ts";
+import { type EtcdMember, findOwnEtcdMember, parseEtcdMembers, hostOfPeerUrl } from "./members.ts";
+import { parseK0sLeader } from "./parse.ts";
 
 /**
  * Allows for a cold start of the 250 MB k0s binary from a slow disk during an etcd election. cctl waits twice as long.
@@ -18,7 +18,7 @@ const MEMBERS_TIMEOUT_MS = 5 * 60_000;
 /**
  * Lists the etcd members that have finished joining. A member that is still joining has no name, no vote and no data.
  */
-export async function readMembers(host: Host): Promise<Result<readonly Member[], AppError>> {
+export async function readEtcdMembers(host: Host): Promise<Result<readonly EtcdMember[], AppError>> {
   const members = await listMembers(host);
   return members.ok ? ok(members.value.filter(({ name }) => name !== "")) : members;
 }
@@ -27,10 +27,10 @@ export async function readMembers(host: Host): Promise<Result<readonly Member[],
  * Lists the peer addresses of etcd members that have started joining and not finished. That lasts a second or two, or
  * forever if the join was interrupted.
  */
-export async function readUnfinished(host: Host): Promise<Result<readonly string[], AppError>> {
+export async function readJoiningEtcdPeers(host: Host): Promise<Result<readonly string[], AppError>> {
   const members = await listMembers(host);
   if (!members.ok) return members;
-  const addresses = members.value.filter(({ name }) => name === "").map(({ url }) => peerAddressOf(url));
+  const addresses = members.value.filter(({ name }) => name === "").map(({ url }) => hostOfPeerUrl(url));
   // Without an address, `k0s etcd leave` would remove this node itself.
   return ok(addresses.filter((address) => address !== ""));
 }
@@ -39,24 +39,26 @@ export async function readUnfinished(host: Host): Promise<Result<readonly string
  * Removes a half-joined member from etcd. Pass only an address from `readJoiningEtcdPeers`, because etcd removes any
  * member it is given.
  */
-export async function freeUnfinished(host: Host, peerAddress: string): Promise<Result<void, AppError>> {
+export async function removeJoiningEtcdPeer(host: Host, peerAddress: string): Promise<Result<void, AppError>> {
   const args = ["etcd", "leave", "--peer-address", peerAddress];
   const result = await callK0s(host, args, { timeoutMs: QUERY_TIMEOUT_MS });
-  return result.exitCode === 0 ? ok(undefined) : fail("etcd", `k0s etcd leave: ${failureOf(result)}`);
+  return result.exitCode === 0 ? ok(undefined) : fail("etcd", `k0s etcd leave: ${describeK0sFailure(result)}`);
 }
 
-async function listMembers(host: Host): Promise<Result<readonly Member[], AppError>> {
+async function listMembers(host: Host): Promise<Result<readonly EtcdMember[], AppError>> {
   const result = await callK0s(host, ["etcd", "member-list"], { timeoutMs: QUERY_TIMEOUT_MS });
-  if (result.exitCode !== 0) return fail("etcd", `k0s etcd member-list: ${failureOf(result)}`);
-  const members = parseMembers(result.stdout);
+  if (result.exitCode !== 0) return fail("etcd", `k0s etcd member-list: ${describeK0sFailure(result)}`);
+  const members = parseEtcdMembers(result.stdout);
   return members === undefined ? fail("etcd", "k0s etcd member-list printed something else") : ok(members);
 }
 
 /** Returns kubectl's JSON for the Leases of the controllers, their leader and the kubelets. */
-export async function readLeases(host: Host): Promise<Result<string, AppError>> {
+export async function readNodeLeasesJson(host: Host): Promise<Result<string, AppError>> {
   const args = ["kubectl", "get", "leases", "-n", "kube-node-lease", "-o", "json"];
   const result = await callK0s(host, args, { timeoutMs: QUERY_TIMEOUT_MS });
-  return result.exitCode === 0 ? ok(result.stdout) : fail("kubernetes", `k0s kubectl get leases: ${failureOf(result)}`);
+  return result.exitCode === 0
+    ? ok(result.stdout)
+    : fail("kubernetes", `k0s kubectl get leases: ${describeK0sFailure(result)}`);
 }
 
 /**
@@ -66,11 +68,11 @@ export async function readControlPlane(
   host: Host,
   own: { readonly hostname: string; readonly peerAddress?: string },
 ): Promise<Result<ControlPlane, AppError>> {
-  const members = await readMembers(host);
+  const members = await readEtcdMembers(host);
   if (!members.ok) return members;
-  const leases = await readLeases(host);
-  const leader = leases.ok ? parseLeader(leases.value) : undefined;
-  const self = ownMember(members.value, own)?.name;
+  const leases = await readNodeLeasesJson(host);
+  const leader = leases.ok ? parseK0sLeader(leases.value) : undefined;
+  const self = findOwnEtcdMember(members.value, own)?.name;
   return ok({
     members: members.value.map(({ name }) => name),
     ...(self === undefined ? {} : { self }),
@@ -79,13 +81,13 @@ export async function readControlPlane(
 }
 
 /** Waits after a restart until etcd, queried through this node, lists all the members that it had before. */
-export function waitForMembers(context: Waiting, wanted: readonly string[]): Promise<Result<void, AppError>> {
-  return waitFor(context, {
+export function waitForEtcdMembers(context: WaitContext, wanted: readonly string[]): Promise<Result<void, AppError>> {
+  return waitForCondition(context, {
     what: "etcd to have all of its members",
     timeoutMs: MEMBERS_TIMEOUT_MS,
     unit: "k0scontroller",
     probe: async () => {
-      const members = await readMembers(context.host);
+      const members = await readEtcdMembers(context.host);
       if (!members.ok) return ok(members.error.message);
       const missing = wanted.filter((name) => !members.value.some((member) => member.name === name));
       return ok(missing.length === 0 ? undefined : `${missing.join(", ")} not there`);

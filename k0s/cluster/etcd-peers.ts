@@ -6,16 +6,16 @@ import { X509Certificate } from "node:crypto";
 import { z } from "zod";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
-import { formatAddress } from "../../lib/core/node-address.ts";
+import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { K0S_DATA } from "../paths.ts";
-import { type Member, peerAddressOf } from "./members.ts";
-import { PEER_PORT } from "./peer-url.ts";
+import { type EtcdMember, hostOfPeerUrl } from "./members.ts";
+import { ETCD_PEER_PORT } from "./peer-url.ts";
 
 /** A voting member of etcd and whether it responded. */
-export interface PeerProbe {
+export interface EtcdPeerProbe {
   readonly name: string;
   readonly address: string;
   readonly isUp: boolean;
@@ -34,18 +34,18 @@ const memberList = z
   )
   .min(1);
 
-const peerUrl = (address: string): string => `https://${formatAddress({ host: address, port: PEER_PORT })}`;
+const peerUrl = (address: string): string => `https://${formatNodeAddress({ host: address, port: ETCD_PEER_PORT })}`;
 
 /**
  * Returns the address of this node's etcd member, or undefined if k0s runs no etcd here. It is read from the peer
  * certificate, because `k0s.yaml` often leaves the choice to k0s.
  */
-export async function readOwnPeerAddress(host: Host): Promise<string | undefined> {
+export async function readOwnEtcdPeerAddress(host: Host): Promise<string | undefined> {
   const pem = await host.files.readText(`${ETCD_PKI}/peer.crt`);
   const names = pem.ok ? alternativeNamesOf(pem.value) : "";
   const address = (/IP Address:([^,]+)/.exec(names) ?? /DNS:([^,]+)/.exec(names))?.[1];
   // The URL parser shortens an IPv6 address, as it does those in the member list.
-  return address === undefined ? undefined : peerAddressOf(peerUrl(address));
+  return address === undefined ? undefined : hostOfPeerUrl(peerUrl(address));
 }
 
 function alternativeNamesOf(pem: string): string {
@@ -77,8 +77,8 @@ async function requestMembers(host: Host, url: string): Promise<Result<z.infer<t
  * Returns the members known to this node's etcd, including joining ones, sorted by name. Returns undefined if etcd does
  * not respond. Without a quorum the list may be stale, so use `readEtcdMembers` for decisions.
  */
-export async function readLocalMembers(host: Host): Promise<readonly Member[] | undefined> {
-  const address = await readOwnPeerAddress(host);
+export async function readLocalEtcdMembers(host: Host): Promise<readonly EtcdMember[] | undefined> {
+  const address = await readOwnEtcdPeerAddress(host);
   const members = address === undefined ? undefined : await requestMembers(host, peerUrl(address));
   if (members?.ok !== true) return undefined;
   return members.value
@@ -90,13 +90,16 @@ export async function readLocalMembers(host: Host): Promise<readonly Member[] | 
  * Probes each voting etcd member and returns the results sorted by name. Fails if the member at `ownAddress`, which
  * supplies the list, does not respond.
  */
-export async function probePeers(host: Host, ownAddress: string): Promise<Result<readonly PeerProbe[], AppError>> {
+export async function probeEtcdPeers(
+  host: Host,
+  ownAddress: string,
+): Promise<Result<readonly EtcdPeerProbe[], AppError>> {
   const members = await requestMembers(host, peerUrl(ownAddress));
   if (!members.ok) return members;
   // A member that is still joining has no name or no vote yet.
   const voters = members.value.filter(({ name, isLearner }) => name !== "" && !isLearner);
   const probes = voters.map(async ({ name, peerURLs: [url] }) => {
-    const address = peerAddressOf(url);
+    const address = hostOfPeerUrl(url);
     // A lone member that has moved is still listed at its old address.
     const isSelf = address === ownAddress || members.value.length === 1;
     return { name, address, isUp: isSelf || (await requestMembers(host, url)).ok };

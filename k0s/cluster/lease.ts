@@ -9,8 +9,8 @@ import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { callK0s } from "../call.ts";
 import { valueAt } from "../merge.ts";
-import { failureOf } from "../service/control.ts";
-import type { LeaseRecord, NodeTrial, UpgradeLease } from "./model.ts";
+import { describeK0sFailure } from "../service/control.ts";
+import type { UpgradeLeaseRecord, FailedNodeTrial, UpgradeLease } from "./model.ts";
 
 const NAME = "corium-upgrade";
 const NAMESPACE = "kube-system";
@@ -23,7 +23,7 @@ const FAILED_ON = { controller: "corium/failed-on-controller", worker: "corium/f
 
 type LeaseHost = Pick<Host, "exec" | "clock">;
 
-interface VersionedLeaseRecord extends LeaseRecord {
+interface VersionedLeaseRecord extends UpgradeLeaseRecord {
   /** Absent if the Lease object does not exist. */
   readonly resourceVersion?: string;
 }
@@ -35,8 +35,8 @@ interface LeaseUpdate {
 }
 
 /** Returns the current holder of the upgrade Lease, or undefined if it is free. */
-export async function readLease(host: LeaseHost): Promise<Result<UpgradeLease | undefined, AppError>> {
-  const found = await readLeaseRecord(host);
+export async function readUpgradeLease(host: LeaseHost): Promise<Result<UpgradeLease | undefined, AppError>> {
+  const found = await readUpgradeLeaseRecord(host);
   return found.ok ? ok(found.value.lease) : found;
 }
 
@@ -44,7 +44,7 @@ export async function readLease(host: LeaseHost): Promise<Result<UpgradeLease | 
  * Acquires the upgrade Lease, or renews it for its holder, for `seconds` from now. Fails with the code `lease-held` or
  * `kubernetes`.
  */
-export async function takeLease(
+export async function acquireUpgradeLease(
   host: LeaseHost,
   holder: string,
   seconds: number,
@@ -55,24 +55,24 @@ export async function takeLease(
   const spec = { holderIdentity: holder, leaseDurationSeconds: seconds, renewTime };
   const other = await compareAndSwap(host, holder, { annotations: { [LAST_HOLDER]: holder }, spec });
   if (!other.ok) return other;
-  return other.value === undefined ? ok({ holder, untilMs: nowMs + seconds * 1000 }) : heldBy(other.value);
+  return other.value === undefined ? ok({ holder, untilMs: nowMs + seconds * 1000 }) : failWithLeaseHeld(other.value);
 }
 
 /**
  * Releases the upgrade Lease unless someone else holds it. A `failed` trial boot is recorded in the same write, so that
  * the next holder sees it.
  */
-export async function releaseLease(
+export async function releaseUpgradeLease(
   host: LeaseHost,
   holder: string,
-  failed?: NodeTrial,
+  failed?: FailedNodeTrial,
 ): Promise<Result<void, AppError>> {
   const annotations = failed === undefined ? {} : { [FAILED_ON[failed.role]]: `${failed.version} ${failed.node}` };
   const other = await compareAndSwap(host, holder, { annotations });
   return other.ok ? ok(undefined) : other;
 }
 
-export function heldBy({ holder, untilMs }: UpgradeLease): Result<never, AppError> {
+export function failWithLeaseHeld({ holder, untilMs }: UpgradeLease): Result<never, AppError> {
   const until = new Date(untilMs).toISOString().replace(/\.\d+/, "");
   return fail("lease-held", `${holder} upgrades this cluster, and holds its Lease until ${until}`, {
     hint: `wait for that; if it was given up and no node is on trial: kubectl delete lease -n ${NAMESPACE} ${NAME}`,
@@ -89,14 +89,14 @@ async function compareAndSwap(
   change: LeaseUpdate,
 ): Promise<Result<UpgradeLease | undefined, AppError>> {
   for (let attempt = 1; ; attempt += 1) {
-    const found = await readLeaseRecord(host);
+    const found = await readUpgradeLeaseRecord(host);
     if (!found.ok) return found;
     const { resourceVersion, lease } = found.value;
     if (lease === undefined ? change.spec === undefined : lease.holder !== holder) return ok(lease);
     const result = await writeLease(host, resourceVersion, change);
     if (result.exitCode === 0) return ok(undefined);
     if (attempt === MAX_ATTEMPTS || !LOST_RACE.test(result.stderr)) {
-      return fail("kubernetes", `the Lease ${NAME} can't be written: ${failureOf(result)}`);
+      return fail("kubernetes", `the Lease ${NAME} can't be written: ${describeK0sFailure(result)}`);
     }
   }
 }
@@ -116,11 +116,13 @@ function writeLease(host: LeaseHost, resourceVersion: string | undefined, change
   return callK0s(host, ["kubectl", "patch", "lease", NAME, "-n", NAMESPACE, "--type", "merge", "-p", patch]);
 }
 
-export async function readLeaseRecord(host: LeaseHost): Promise<Result<VersionedLeaseRecord, AppError>> {
+export async function readUpgradeLeaseRecord(host: LeaseHost): Promise<Result<VersionedLeaseRecord, AppError>> {
   const result = await callK0s(host, ["kubectl", "get", "lease", NAME, "-n", NAMESPACE, "-o", "json"]);
   if (result.exitCode !== 0) {
     const isAbsent = result.stderr.includes(`"${NAME}" not found`);
-    return isAbsent ? ok({ failed: [] }) : fail("kubernetes", `the Lease ${NAME} can't be read: ${failureOf(result)}`);
+    return isAbsent
+      ? ok({ failed: [] })
+      : fail("kubernetes", `the Lease ${NAME} can't be read: ${describeK0sFailure(result)}`);
   }
   const object = parseJson(result.stdout);
   const resourceVersion = valueAt(object, ["metadata", "resourceVersion"]);

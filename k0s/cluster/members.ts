@@ -2,7 +2,7 @@
 import { isMap, valueAt } from "../merge.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
-export interface Member {
+export interface EtcdMember {
   /** The member's name, which is empty while it is still joining. */
   readonly name: string;
   /** The member's peer URL, such as `https://192.0.2.11:2380`. */
@@ -10,7 +10,7 @@ export interface Member {
 }
 
 /** Parses `k0s etcd member-list` into members sorted by name. Returns undefined for any other output. */
-export function parseMembers(stdout: string): readonly Member[] | undefined {
+export function parseEtcdMembers(stdout: string): readonly EtcdMember[] | undefined {
   const listed = valueAt(parseJson(stdout), ["members"]);
   // The responding controller is itself a member, so an empty list is invalid. Accepting it would allow changes that
   // are safe only for a lone controller.
@@ -23,12 +23,12 @@ export function parseMembers(stdout: string): readonly Member[] | undefined {
  * Finds this node among the etcd members. It prefers the recorded peer address, because a member's name can differ from
  * the Node's.
  */
-export function ownMember(
-  members: readonly Member[],
+export function findOwnEtcdMember(
+  members: readonly EtcdMember[],
   own: { readonly hostname: string; readonly peerAddress?: string },
-): Member | undefined {
+): EtcdMember | undefined {
   const { hostname, peerAddress } = own;
-  const byAddress = members.filter(({ url }) => peerAddress !== undefined && peerAddressOf(url) === peerAddress);
+  const byAddress = members.filter(({ url }) => peerAddress !== undefined && hostOfPeerUrl(url) === peerAddress);
   return byAddress[0] ?? members.find(({ name }) => name === hostname);
 }
 
@@ -36,9 +36,9 @@ export function ownMember(
  * Returns the kubectl command that removes a permanently lost controller from etcd. Nodes have no shell, so an operator
  * runs it with a kubeconfig.
  */
-export const leaveByHand = (member: string): string =>
+export const formatEtcdLeaveCommand = (member: string): string =>
   `kubectl patch etcdmember ${member} --type merge -p '{"spec":{"leave":true}}'`;
 
 /** Returns the host of a peer URL without IPv6 brackets, or an empty string if the URL is invalid. */
-export const peerAddressOf = (url: string): string =>
+export const hostOfPeerUrl = (url: string): string =>
   URL.canParse(url) ? new URL(url).hostname.replaceAll(/[[\]]/g, "") : "";

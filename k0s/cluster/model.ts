@@ -16,24 +16,24 @@ export interface UpgradeLease {
   readonly untilMs: number;
 }
 
-export interface NodeTrial {
+export interface FailedNodeTrial {
   readonly role: "controller" | "worker";
   readonly node: string;
   readonly version: string;
 }
 
 /** The state of the upgrade Lease, with what it records about earlier upgrades. */
-export interface LeaseRecord {
+export interface UpgradeLeaseRecord {
   /** Absent if the Lease was released or has expired. */
   readonly lease?: UpgradeLease;
   /** The current or most recent holder. */
   readonly last?: { readonly holder: string; readonly renewedMs: number };
   /** The most recent failed trial boots of automatic upgrades: at most one on a controller and one on a worker. */
-  readonly failed: readonly NodeTrial[];
+  readonly failed: readonly FailedNodeTrial[];
 }
 
 /** A worker's request for permission to upgrade. */
-export interface TurnRequest {
+export interface UpgradeLockRequest {
   /** A random ID, so that a response applies to only one request. */
   readonly id: string;
   readonly version: string;
@@ -41,33 +41,37 @@ export interface TurnRequest {
   readonly newerK0s?: string | undefined;
 }
 
-export const REFUSALS = ["lease", "cluster", "controllers", "drain", "failed-elsewhere"] as const;
+export const UPGRADE_LOCK_REFUSAL_REASONS = ["lease", "cluster", "controllers", "drain", "failed-elsewhere"] as const;
 
-export type TurnVerdict =
+export type UpgradeLockDecision =
   /** `by` lists the controllers that have reported having the newer k0s, while the others have not yet. */
   | { readonly state: "seen"; readonly by: readonly string[] }
   | { readonly state: "draining" | "granted" }
-  | { readonly state: "refused"; readonly reason: (typeof REFUSALS)[number]; readonly message: string };
+  | {
+      readonly state: "refused";
+      readonly reason: (typeof UPGRADE_LOCK_REFUSAL_REASONS)[number];
+      readonly message: string;
+    };
 
-export type TurnAnswer = TurnVerdict & { readonly id: string };
+export type UpgradeLockResponse = UpgradeLockDecision & { readonly id: string };
 
 /** A Node that has requested permission to upgrade. Its kubelet can write every field except the name. */
-export interface Asker {
+export interface UpgradeRequestingNode {
   readonly name: string;
   readonly resourceVersion: string;
   readonly isReady: boolean;
   /** Who cordoned the Node through Corium, or an empty string if nobody did. */
   readonly cordonedBy: string;
   /** Absent once the worker has finished or given up. */
-  readonly request?: TurnRequest | undefined;
-  readonly answer?: TurnAnswer | undefined;
+  readonly request?: UpgradeLockRequest | undefined;
+  readonly answer?: UpgradeLockResponse | undefined;
   /** The version whose trial boot failed during this upgrade. */
   readonly failed?: string | undefined;
 }
 
 /** The changes that a controller writes to a Node that requested an upgrade. */
-export interface AskerChange {
-  readonly answer?: TurnAnswer;
+export interface UpgradeRequestUpdate {
+  readonly answer?: UpgradeLockResponse;
   readonly isUncordoned?: true;
   /** Set when the request is finished and no controller needs to process it again. */
   readonly isSettled?: true;

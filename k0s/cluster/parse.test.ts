@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { parseLeader } from "./parse.ts";
+import { parseK0sLeader } from "./parse.ts";
 
 const lease = (name: string, holderIdentity?: string): object => ({ metadata: { name }, spec: { holderIdentity } });
 const leases = (...items: readonly object[]): string => JSON.stringify({ kind: "List", items });
@@ -8,7 +8,7 @@ describe("k0s's leader", () => {
   const controllers = [lease("k0s-ctrl-n1", "run1"), lease("k0s-ctrl-n2", "run2"), lease("n1", "n1")];
 
   test("is the controller whose Lease has the same holder as the leader Lease", () => {
-    expect(parseLeader(leases(...controllers, lease("k0s-endpoint-reconciler", "run2")))).toBe("n2");
+    expect(parseK0sLeader(leases(...controllers, lease("k0s-endpoint-reconciler", "run2")))).toBe("n2");
   });
 
   test.each([
@@ -19,6 +19,6 @@ describe("k0s's leader", () => {
     ["the output is not a list", "null"],
     ["the output is not JSON", "The connection was refused"],
   ])("is unknown when %s", (_, stdout) => {
-    expect(parseLeader(stdout)).toBeUndefined();
+    expect(parseK0sLeader(stdout)).toBeUndefined();
   });
 });

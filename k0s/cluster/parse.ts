@@ -11,7 +11,7 @@ const LEADER_LEASE = "k0s-endpoint-reconciler";
  * Returns the leader's hostname from `kubectl get leases -n kube-node-lease -o json`. Both kinds of Lease are held by
  * the ID of a k0s process, so the leader is the controller whose own Lease has the same holder as the leader Lease.
  */
-export function parseLeader(stdout: string): string | undefined {
+export function parseK0sLeader(stdout: string): string | undefined {
   const leases = parseHeldLeases(stdout);
   const leaderHolder = leases.find(({ name }) => name === LEADER_LEASE)?.holder;
   if (leaderHolder === undefined) return undefined;
@@ -25,7 +25,7 @@ export function parseLeader(stdout: string): string | undefined {
  * Maps each controller's hostname to its Lease's resourceVersion, which changes on every renewal. A controller that
  * stops releases its Lease and is left out.
  */
-export function parseHeartbeats(stdout: string): ReadonlyMap<string, string> {
+export function parseControllerHeartbeats(stdout: string): ReadonlyMap<string, string> {
   const held = parseHeldLeases(stdout).filter(({ name }) => name.startsWith(CONTROLLER_LEASE_PREFIX));
   return new Map(held.map(({ name, version }) => [name.slice(CONTROLLER_LEASE_PREFIX.length), version]));
 }

@@ -6,19 +6,19 @@
 import { z } from "zod";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
-import { formatAddress } from "../../lib/core/node-address.ts";
+import { formatNodeAddress } from "../../lib/core/node-address.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { K0S_DATA } from "../paths.ts";
 
-export const ETCD_URL = "https://127.0.0.1:2379";
-export const ETCD_FILES = {
+export const LOCAL_ETCD_URL = "https://127.0.0.1:2379";
+export const ETCD_CLIENT_TLS_FILES = {
   authority: `${K0S_DATA}/pki/etcd/ca.crt`,
   certificate: `${K0S_DATA}/pki/apiserver-etcd-client.crt`,
   key: `${K0S_DATA}/pki/apiserver-etcd-client.key`,
 } as const;
-export const PEER_PORT = 2380;
+export const ETCD_PEER_PORT = 2380;
 
 /** etcd's JSON gateway encodes 64-bit numbers as strings. */
 const memberList = z.looseObject({
@@ -32,14 +32,14 @@ async function callEtcdMemberApi(
   body: object,
 ): Promise<Result<unknown, AppError>> {
   const pems: string[] = [];
-  for (const path of [ETCD_FILES.authority, ETCD_FILES.certificate, ETCD_FILES.key]) {
+  for (const path of [ETCD_CLIENT_TLS_FILES.authority, ETCD_CLIENT_TLS_FILES.certificate, ETCD_CLIENT_TLS_FILES.key]) {
     const text = await host.files.readText(path);
     if (!text.ok) return fail("etcd", `etcd can't be asked: ${text.error.message}`);
     pems.push(text.value);
   }
   const [trust = "", certificate = "", key = ""] = pems;
   const response = await host.http({
-    url: `${ETCD_URL}/v3/cluster/member/${verb}`,
+    url: `${LOCAL_ETCD_URL}/v3/cluster/member/${verb}`,
     post: JSON.stringify(body),
     trust,
     isTrustAlone: true,
@@ -54,7 +54,7 @@ async function callEtcdMemberApi(
 }
 
 /** Returns the ID of this node's etcd member and the total number of members. */
-export async function readOwnMember(
+export async function readOwnEtcdMember(
   host: Host,
 ): Promise<Result<{ readonly id: string; readonly count: number }, AppError>> {
   const response = await callEtcdMemberApi(host, "list", {});
@@ -65,10 +65,10 @@ export async function readOwnMember(
 }
 
 /** Sets the peer URL of this node's etcd member. It is safe to run again. */
-export async function setPeerAddress(host: Host, address: string): Promise<Result<void, AppError>> {
-  const own = await readOwnMember(host);
+export async function setEtcdPeerAddress(host: Host, address: string): Promise<Result<void, AppError>> {
+  const own = await readOwnEtcdMember(host);
   if (!own.ok) return own;
-  const peerURLs = [`https://${formatAddress({ host: address, port: PEER_PORT })}`];
+  const peerURLs = [`https://${formatNodeAddress({ host: address, port: ETCD_PEER_PORT })}`];
   const updated = await callEtcdMemberApi(host, "update", { ID: own.value.id, peerURLs });
   return updated.ok ? ok(undefined) : updated;
 }

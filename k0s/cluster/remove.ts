@@ -3,19 +3,19 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { callK0s } from "../call.ts";
-import { readNodes } from "../nodes/drain.ts";
-import { failureOf } from "../service/control.ts";
-import { readLeases, readMembers } from "./ask.ts";
-import { type Member, peerAddressOf } from "./members.ts";
-import { parseHeartbeats } from "./parse.ts";
+import { readClusterNodes } from "../nodes/drain.ts";
+import { describeK0sFailure } from "../service/control.ts";
+import { readNodeLeasesJson, readEtcdMembers } from "./ask.ts";
+import { type EtcdMember, hostOfPeerUrl } from "./members.ts";
+import { parseControllerHeartbeats } from "./parse.ts";
 
 /** How long to watch for heartbeats. A controller renews its Lease every five seconds. */
 const HEARTBEAT_WATCH_MS = 45_000;
 
 /** The records that the cluster still has of a lost machine: its etcd member and its Node object. */
-export interface Remains {
+export interface LostNodeRecords {
   readonly name: string;
-  readonly member?: Member;
+  readonly member?: EtcdMember;
   readonly hasNode: boolean;
   /** The names of the other etcd members. */
   readonly others: readonly string[];
@@ -25,8 +25,12 @@ export interface Remains {
  * Finds the cluster's records of a lost machine without changing anything, and refuses if the machine is still alive.
  * For an etcd member this takes 45 seconds.
  */
-export async function findRemains(host: Host, name: string, hasEtcd: boolean): Promise<Result<Remains, AppError>> {
-  const [members, nodes] = [hasEtcd ? await readMembers(host) : ok([]), await readNodes(host)];
+export async function planLostNodeRemoval(
+  host: Host,
+  name: string,
+  hasEtcd: boolean,
+): Promise<Result<LostNodeRecords, AppError>> {
+  const [members, nodes] = [hasEtcd ? await readEtcdMembers(host) : ok([]), await readClusterNodes(host)];
   if (!members.ok) return members;
   if (!nodes.ok) return nodes;
   const isNamed = (one: { readonly name: string }): boolean => one.name.toLowerCase() === name;
@@ -36,7 +40,7 @@ export async function findRemains(host: Host, name: string, hasEtcd: boolean): P
   if (node?.isReady === true) return fail("alive", `${name} is Ready`, { hint });
   if (member === undefined) return ok({ name, hasNode: node !== undefined, others });
   // Without an address, `k0s etcd leave` would remove this node itself.
-  if (peerAddressOf(member.url) === "") return fail("etcd", `etcd names no address of ${name}`);
+  if (hostOfPeerUrl(member.url) === "") return fail("etcd", `etcd names no address of ${name}`);
   const alive = await findLiveControllers(host);
   if (!alive.ok) return alive;
   // The counts are compared too, because k0s.patch may give members names that differ from their hostnames.
@@ -51,12 +55,12 @@ export async function findRemains(host: Host, name: string, hasEtcd: boolean): P
 
 /** Returns the hostnames of the controllers that renew their Lease during the watch period. */
 async function findLiveControllers(host: Host): Promise<Result<readonly string[], AppError>> {
-  const first = await readLeases(host);
+  const first = await readNodeLeasesJson(host);
   if (!first.ok) return first;
   await host.clock.sleep(HEARTBEAT_WATCH_MS);
-  const last = await readLeases(host);
+  const last = await readNodeLeasesJson(host);
   if (!last.ok) return last;
-  const [before, after] = [parseHeartbeats(first.value), parseHeartbeats(last.value)];
+  const [before, after] = [parseControllerHeartbeats(first.value), parseControllerHeartbeats(last.value)];
   return ok([...after.keys()].filter((name) => after.get(name) !== before.get(name)));
 }
 
@@ -64,7 +68,10 @@ async function findLiveControllers(host: Host): Promise<Result<readonly string[]
  * Deletes a lost machine's Node object and etcd member. The member goes last, so that a retry after an interruption
  * finds what is left.
  */
-export async function removeRemains(host: Host, { name, member, hasNode }: Remains): Promise<Result<void, AppError>> {
+export async function removeLostNode(
+  host: Host,
+  { name, member, hasNode }: LostNodeRecords,
+): Promise<Result<void, AppError>> {
   const deleteArgs = (...object: string[]): string[] => [
     "kubectl",
     "delete",
@@ -78,12 +85,13 @@ export async function removeRemains(host: Host, { name, member, hasNode }: Remai
       "etcd",
       "leave",
       "--peer-address",
-      peerAddressOf(member.url),
+      hostOfPeerUrl(member.url),
     ]);
   }
   for (const args of calls) {
     const result = await callK0s(host, args, { timeoutMs: 120_000 });
-    if (result.exitCode !== 0) return fail("kubernetes", `k0s ${args.slice(0, 4).join(" ")}: ${failureOf(result)}`);
+    if (result.exitCode !== 0)
+      return fail("kubernetes", `k0s ${args.slice(0, 4).join(" ")}: ${describeK0sFailure(result)}`);
   }
   return ok(undefined);
 }

@@ -9,12 +9,18 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { askAs } from "../membership/ask.ts";
+import { requestWithKubeconfig } from "../membership/ask.ts";
 import { valueAt } from "../merge.ts";
-import { NODES_BYTES } from "../nodes/drain.ts";
-import { CORDONED_BY, isNodeReady } from "../nodes/parse.ts";
+import { MAX_NODE_LIST_BYTES } from "../nodes/drain.ts";
+import { CORDONED_BY_ANNOTATION, isNodeReady } from "../nodes/parse.ts";
 import { ADMIN_KUBECONFIG, KUBELET_KUBECONFIG } from "../paths.ts";
-import { type Asker, type AskerChange, REFUSALS, type TurnAnswer, type TurnRequest } from "./model.ts";
+import {
+  type UpgradeRequestingNode,
+  type UpgradeRequestUpdate,
+  UPGRADE_LOCK_REFUSAL_REASONS,
+  type UpgradeLockResponse,
+  type UpgradeLockRequest,
+} from "./model.ts";
 
 /**
  * This is a label so that the API server can filter by it. The worker sets it, and a controller removes it when the
@@ -34,11 +40,16 @@ const requestSchema = z.object({ id, version, newerK0s: version.optional() });
 const responseSchema = z.discriminatedUnion("state", [
   z.object({ id, state: z.literal("seen"), by: z.array(z.string()) }),
   z.object({ id, state: z.enum(["draining", "granted"]) }),
-  z.object({ id, state: z.literal("refused"), reason: z.enum(REFUSALS).catch("controllers"), message: z.string() }),
+  z.object({
+    id,
+    state: z.literal("refused"),
+    reason: z.enum(UPGRADE_LOCK_REFUSAL_REASONS).catch("controllers"),
+    message: z.string(),
+  }),
 ]);
 
 /** Parses the upgrade request on a Node object. Invalid fields count as absent. */
-function parseRequestingNode(node: unknown): Asker {
+function parseRequestingNode(node: unknown): UpgradeRequestingNode {
   const text = (...path: readonly string[]): string => {
     const found = valueAt(node, ["metadata", ...path]);
     return typeof found === "string" ? found : "";
@@ -47,7 +58,7 @@ function parseRequestingNode(node: unknown): Asker {
     name: text("name"),
     resourceVersion: text("resourceVersion"),
     isReady: isNodeReady(node),
-    cordonedBy: text("annotations", CORDONED_BY),
+    cordonedBy: text("annotations", CORDONED_BY_ANNOTATION),
     request: requestSchema.safeParse(parseJson(text("annotations", REQUEST_ANNOTATION))).data,
     answer: responseSchema.safeParse(parseJson(text("annotations", RESPONSE_ANNOTATION))).data,
     failed: version.safeParse(text("annotations", FAILED_ANNOTATION)).data,
@@ -61,9 +72,9 @@ async function callNodesApi(
   path: string,
   patch?: object,
 ): Promise<Result<unknown, AppError>> {
-  const response = await askAs(host, kubeconfig, `/api/v1/nodes${path}`, {
+  const response = await requestWithKubeconfig(host, kubeconfig, `/api/v1/nodes${path}`, {
     timeoutMs: TIMEOUT_MS,
-    maxBytes: NODES_BYTES,
+    maxBytes: MAX_NODE_LIST_BYTES,
     ...(patch && { post: JSON.stringify(patch), isPatch: true }),
   });
   if (response === undefined) return fail("kubernetes", `Kubernetes can't be asked: no credentials in ${kubeconfig}`);
@@ -79,7 +90,10 @@ async function callNodesApi(
 }
 
 /** Reads the controllers' response to this worker's upgrade request. Runs on a worker. */
-export async function readAnswer(host: Host, node: string): Promise<Result<TurnAnswer | undefined, AppError>> {
+export async function readUpgradeLockResponse(
+  host: Host,
+  node: string,
+): Promise<Result<UpgradeLockResponse | undefined, AppError>> {
   const found = await callNodesApi(host, KUBELET_KUBECONFIG, `/${node}`);
   return found.ok ? ok(parseRequestingNode(found.value).answer) : found;
 }
@@ -88,7 +102,11 @@ export async function readAnswer(host: Host, node: string): Promise<Result<TurnA
  * Posts this worker's request to upgrade. It clears any earlier response, so that a controller does not mistake the new
  * request for a finished one.
  */
-export function postRequest(host: Host, node: string, request: TurnRequest): Promise<Result<unknown, AppError>> {
+export function postUpgradeLockRequest(
+  host: Host,
+  node: string,
+  request: UpgradeLockRequest,
+): Promise<Result<unknown, AppError>> {
   const annotations = {
     [REQUEST_ANNOTATION]: JSON.stringify(request),
     [RESPONSE_ANNOTATION]: null,
@@ -103,14 +121,20 @@ export function postRequest(host: Host, node: string, request: TurnRequest): Pro
  * Withdraws this worker's upgrade request, whether or not a trial boot took place. `failed` is the version whose trial
  * boot failed.
  */
-export async function withdrawRequest(host: Host, node: string, failed?: string): Promise<Result<void, AppError>> {
+export async function withdrawUpgradeLockRequest(
+  host: Host,
+  node: string,
+  failed?: string,
+): Promise<Result<void, AppError>> {
   const annotations = { [REQUEST_ANNOTATION]: null, [FAILED_ANNOTATION]: failed ?? null };
   const patched = await callNodesApi(host, KUBELET_KUBECONFIG, `/${node}`, { metadata: { annotations } });
   return patched.ok || patched.error.code === "no-node" ? ok(undefined) : patched;
 }
 
 /** Lists the Nodes with an open upgrade request. Runs on a controller. */
-export async function readAskers(host: Host): Promise<Result<readonly Asker[], AppError>> {
+export async function listUpgradeRequestingNodes(
+  host: Host,
+): Promise<Result<readonly UpgradeRequestingNode[], AppError>> {
   const found = await callNodesApi(
     host,
     ADMIN_KUBECONFIG,
@@ -125,14 +149,14 @@ export async function readAskers(host: Host): Promise<Result<readonly Asker[], A
  * Writes a controller's response to a Node that requested an upgrade. With a `resourceVersion`, it fails with `changed`
  * if the Node was modified since it was read.
  */
-export function changeAsker(
+export function updateUpgradeRequestingNode(
   host: Host,
   { name, resourceVersion }: { readonly name: string; readonly resourceVersion?: string },
-  { answer, isUncordoned, isSettled }: AskerChange,
+  { answer, isUncordoned, isSettled }: UpgradeRequestUpdate,
 ): Promise<Result<unknown, AppError>> {
   const annotations = {
     ...(answer && { [RESPONSE_ANNOTATION]: JSON.stringify(answer) }),
-    ...(isUncordoned && { [CORDONED_BY]: null }),
+    ...(isUncordoned && { [CORDONED_BY_ANNOTATION]: null }),
   };
   return callNodesApi(host, ADMIN_KUBECONFIG, `/${name}`, {
     metadata: { resourceVersion, annotations, ...(isSettled && { labels: { [REQUEST_LABEL]: null } }) },

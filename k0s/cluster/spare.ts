@@ -6,9 +6,9 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { readLeases, readMembers } from "./ask.ts";
-import { leaveByHand } from "./members.ts";
-import { parseHeartbeats } from "./parse.ts";
+import { readNodeLeasesJson, readEtcdMembers } from "./ask.ts";
+import { formatEtcdLeaveCommand } from "./members.ts";
+import { parseControllerHeartbeats } from "./parse.ts";
 
 const WATCH_MS = 45_000;
 const POLL_INTERVAL_MS = 2_000;
@@ -18,17 +18,17 @@ const POLL_INTERVAL_MS = 2_000;
  * fails after 45 with `members-silent`. A cluster of one or two passes although its API will be down while the
  * controller is away.
  */
-export async function maySpareController(host: Host, hostname: string): Promise<Result<void, AppError>> {
-  const members = await readMembers(host);
+export async function checkOtherControllersAlive(host: Host, hostname: string): Promise<Result<void, AppError>> {
+  const members = await readEtcdMembers(host);
   if (!members.ok) return members;
   if (members.value.length === 1) return ok(undefined);
   const leaving = hostname.toLowerCase();
   const untilMs = host.clock.monotonicMs() + WATCH_MS;
   let first: ReadonlyMap<string, string> | undefined;
   for (;;) {
-    const leases = await readLeases(host);
+    const leases = await readNodeLeasesJson(host);
     if (!leases.ok) return leases;
-    const heartbeats = parseHeartbeats(leases.value);
+    const heartbeats = parseControllerHeartbeats(leases.value);
     const before = (first ??= heartbeats);
     const alive = [...heartbeats.keys()].filter(
       (name) => name !== leaving && heartbeats.get(name) !== before.get(name),
@@ -40,7 +40,7 @@ export async function maySpareController(host: Host, hostname: string): Promise<
         .map(({ name }) => name)
         .filter((name) => ![leaving, ...alive].includes(name.toLowerCase()));
       const message = `the cluster can't spare ${hostname} now: no sign of life from ${silent.join(", ")} for ${WATCH_MS / 1000} s`;
-      const hint = `bring that back first; one that is gone for good leaves etcd by ${leaveByHand("NAME")}`;
+      const hint = `bring that back first; one that is gone for good leaves etcd by ${formatEtcdLeaveCommand("NAME")}`;
       return fail("members-silent", message, { hint });
     }
     await host.clock.sleep(POLL_INTERVAL_MS);

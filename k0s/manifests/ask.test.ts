@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { fakeStacks } from "../../test/support/fake-stacks.ts";
-import { waitForStacks } from "./ask.ts";
+import { waitForManifestStacks } from "./ask.ts";
 
 const FILE = "/var/lib/k0s/manifests/site/a.yaml";
 const WIDGET = "widgets.example.org/v1 Widget";
@@ -16,7 +16,7 @@ async function writeStack(text: string, prepare: (stacks: ReturnType<typeof fake
   await fake.files.write(FILE, text, { mode: 0o600 });
   const messages: string[] = [];
   const report = (message: string): void => void messages.push(message);
-  const wait = () => waitForStacks({ host: fake, report }, { stacks: ["site"], sinceMs });
+  const wait = () => waitForManifestStacks({ host: fake, report }, { stacks: ["site"], sinceMs });
   return { stacks, fake, messages, wait, passedMs: () => fake.clock.nowMs() - sinceMs };
 }
 
@@ -35,7 +35,9 @@ test("finishes as soon as a later k0s retry succeeds", async () => {
     if (node.passedMs() >= 5_000) node.stacks.refused.clear();
   };
   const context = { host: { ...node.fake, clock: { ...clock, sleep } }, report: () => undefined };
-  expect(await waitForStacks(context, { stacks: ["site"], sinceMs: clock.nowMs() })).toMatchObject({ ok: true });
+  expect(await waitForManifestStacks(context, { stacks: ["site"], sinceMs: clock.nowMs() })).toMatchObject({
+    ok: true,
+  });
   expect(node.passedMs()).toBeLessThan(20_000);
 });
 
@@ -54,7 +56,7 @@ test("counts an object as applied even if it is deleted before the others appear
       },
     },
   };
-  const done = await waitForStacks(
+  const done = await waitForManifestStacks(
     { host, report: () => undefined },
     { stacks: ["site"], sinceMs: host.clock.nowMs() },
   );

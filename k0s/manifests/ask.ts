@@ -4,24 +4,39 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { findObjects } from "../objects/ask.ts";
-import { copyOf, kindKey, kindsNotFound, objectsIn, shownName, type WantedObject } from "../objects/wanted.ts";
+import { findClusterObjects } from "../objects/ask.ts";
+import {
+  findLiveObject,
+  apiKindKey,
+  parseUnknownKinds,
+  parseManifestObjects,
+  formatObjectName,
+  type ManifestObject,
+} from "../objects/wanted.ts";
 import { K0S_MANIFESTS } from "../paths.ts";
-import { waitFor, type Waiting } from "../service/control.ts";
-import { isTaken } from "./taken.ts";
-import { mayPass, parseRefusal, type Refusal, tellRefusal } from "./refusals.ts";
+import { waitForCondition, type WaitContext } from "../service/control.ts";
+import { isManifestObjectApplied } from "./taken.ts";
+import {
+  isTransientRejection,
+  parseManifestRejection,
+  type ManifestRejection,
+  formatManifestRejection,
+} from "./refusals.ts";
 
 const JOURNAL_TIMEOUT_MS = 20_000;
 const JOURNAL_LINES = 5_000;
 const MAX_FILE_BYTES = 2 * 1024 * 1024;
 
-export const stackPath = (stack: string): string => `${K0S_MANIFESTS}/${stack}`;
+export const manifestStackPath = (stack: string): string => `${K0S_MANIFESTS}/${stack}`;
 
 /**
  * Reads each stack's latest rejection after `afterMs` from this boot's journal. Returns undefined if the journal cannot
  * be read.
  */
-export async function readRefusals(host: Host, afterMs: number): Promise<ReadonlyMap<string, Refusal> | undefined> {
+export async function readManifestRejections(
+  host: Host,
+  afterMs: number,
+): Promise<ReadonlyMap<string, ManifestRejection> | undefined> {
   const since = Math.max(0, Math.floor(afterMs / 1000));
   const argv = [
     "journalctl",
@@ -37,29 +52,29 @@ export async function readRefusals(host: Host, afterMs: number): Promise<Readonl
   ];
   const result = await host.exec({ argv, timeoutMs: JOURNAL_TIMEOUT_MS });
   if (result.exitCode !== 0) return undefined;
-  const refusals = result.stdout.split("\n").flatMap((line) => parseRefusal(line) ?? []);
+  const refusals = result.stdout.split("\n").flatMap((line) => parseManifestRejection(line) ?? []);
   return new Map(refusals.filter(({ atMs }) => atMs > afterMs).map((refusal) => [refusal.stack, refusal]));
 }
 
 /** Reads the objects in a stack's manifest files on disk. */
-export async function readStack(host: Host, stack: string): Promise<readonly WantedObject[]> {
-  const objects: WantedObject[] = [];
+export async function readStackObjects(host: Host, stack: string): Promise<readonly ManifestObject[]> {
+  const objects: ManifestObject[] = [];
   for (const path of await yamlFiles(host, stack)) {
     const text = await host.files.readText(path, { maxBytes: MAX_FILE_BYTES });
-    if (text.ok) objects.push(...objectsIn(text.value));
+    if (text.ok) objects.push(...parseManifestObjects(text.value));
   }
   return objects;
 }
 
 async function yamlFiles(host: Host, stack: string): Promise<readonly string[]> {
-  const names = await host.files.list(stackPath(stack));
+  const names = await host.files.list(manifestStackPath(stack));
   return names.ok
-    ? names.value.filter((name) => name.endsWith(".yaml")).map((name) => `${stackPath(stack)}/${name}`)
+    ? names.value.filter((name) => name.endsWith(".yaml")).map((name) => `${manifestStackPath(stack)}/${name}`)
     : [];
 }
 
 /** Returns the wall-clock time of the latest write to any of a stack's files. */
-export async function touchedAtMs(host: Host, stack: string): Promise<number> {
+export async function readStackModifiedMs(host: Host, stack: string): Promise<number> {
   const stats = await Promise.all((await yamlFiles(host, stack)).map((path) => host.files.stat(path)));
   return Math.max(0, ...stats.map((stat) => (stat.ok ? (stat.value?.mtimeMs ?? 0) : 0)));
 }
@@ -68,7 +83,7 @@ export async function touchedAtMs(host: Host, stack: string): Promise<number> {
  * Makes k0s retry a stack by rewriting its first file unchanged, because k0s reapplies a stack only when a file
  * changes.
  */
-export async function tryAgain(host: Host, stack: string): Promise<Result<void, AppError>> {
+export async function triggerStackRetry(host: Host, stack: string): Promise<Result<void, AppError>> {
   const [path] = await yamlFiles(host, stack);
   if (path === undefined) return ok(undefined);
   const [stat, content] = [await host.files.stat(path), await host.files.read(path)];
@@ -78,11 +93,15 @@ export async function tryAgain(host: Host, stack: string): Promise<Result<void, 
 }
 
 /** Returns true if the kinds that a rejection reported as missing now exist, and false if it reported none. */
-export async function hasKindsNow(host: Host, { reasons }: Refusal, wanted: readonly WantedObject[]): Promise<boolean> {
-  const missing = new Set(reasons.flatMap(kindsNotFound));
-  const samples = [...missing].flatMap((kind) => wanted.find((object) => kindKey(object) === kind) ?? []);
+export async function areMissingKindsAvailable(
+  host: Host,
+  { reasons }: ManifestRejection,
+  wanted: readonly ManifestObject[],
+): Promise<boolean> {
+  const missing = new Set(reasons.flatMap(parseUnknownKinds));
+  const samples = [...missing].flatMap((kind) => wanted.find((object) => apiKindKey(object) === kind) ?? []);
   if (samples.length === 0) return false;
-  const found = await findObjects(host, samples);
+  const found = await findClusterObjects(host, samples);
   return found.ok && found.value.unknownKinds.size === 0;
 }
 
@@ -92,44 +111,44 @@ const MANIFESTS_REFUSED_HINT =
 const STACKS_TIMEOUT_MS = 5 * 60_000;
 
 /** Waits until every object of these stacks is in the cluster. On failure, the error names what k0s refuses and why. */
-export async function waitForStacks(
-  context: Waiting,
+export async function waitForManifestStacks(
+  context: WaitContext,
   { stacks, sinceMs }: { readonly stacks: readonly string[]; readonly sinceMs: number },
 ): Promise<Result<void, AppError>> {
   const { host } = context;
   let afterMs = sinceMs;
   /** Seeing an object once is enough, because a Job may finish and be deleted quickly. */
   const seen = new Set<string>();
-  return waitFor(context, {
+  return waitForCondition(context, {
     what: `k0s to apply the manifests ${stacks.join(", ")}`,
     timeoutMs: STACKS_TIMEOUT_MS,
     probe: async () => {
-      const refusals = await readRefusals(host, afterMs);
+      const refusals = await readManifestRejections(host, afterMs);
       const unfinished: string[] = [];
       for (const stack of stacks) {
-        const wanted = await readStack(host, stack);
+        const wanted = await readStackObjects(host, stack);
         const refusal = refusals?.get(stack);
-        const rejectionMessage = refusal === undefined ? undefined : tellRefusal(refusal, wanted);
+        const rejectionMessage = refusal === undefined ? undefined : formatManifestRejection(refusal, wanted);
         if (refusal?.isLast === true) {
-          if (!mayPass(refusal) && !(await hasKindsNow(host, refusal, wanted))) {
+          if (!isTransientRejection(refusal) && !(await areMissingKindsAvailable(host, refusal, wanted))) {
             return fail("manifests-refused", rejectionMessage ?? "", { hint: MANIFESTS_REFUSED_HINT });
           }
           afterMs = Math.max(afterMs, refusal.atMs);
-          const retried = await tryAgain(host, stack);
+          const retried = await triggerStackRetry(host, stack);
           if (!retried.ok) return retried;
         }
-        const keyOf = (object: WantedObject): string => `${stack} ${kindKey(object)} ${shownName(object)}`;
+        const keyOf = (object: ManifestObject): string => `${stack} ${apiKindKey(object)} ${formatObjectName(object)}`;
         const unseen = wanted.filter((object) => !seen.has(keyOf(object)));
-        const found = await findObjects(host, unseen);
+        const found = await findClusterObjects(host, unseen);
         if (!found.ok) return ok(found.error.message);
         // k0s logs nothing when an attempt succeeds, so success is inferred from silence.
         const isSettled = host.clock.nowMs() - Math.max(sinceMs, refusal?.atMs ?? 0) >= SETTLED_MS;
         for (const object of unseen) {
-          if (isTaken(object, copyOf(object, found.value), isSettled)) seen.add(keyOf(object));
+          if (isManifestObjectApplied(object, findLiveObject(object, found.value), isSettled)) seen.add(keyOf(object));
         }
         const missing = unseen.filter((object) => !seen.has(keyOf(object)));
         if (missing.length > 0)
-          unfinished.push(rejectionMessage ?? `${missing.slice(0, 5).map(shownName).join(", ")} not there yet`);
+          unfinished.push(rejectionMessage ?? `${missing.slice(0, 5).map(formatObjectName).join(", ")} not there yet`);
       }
       return ok(unfinished.length === 0 ? undefined : unfinished.join("; "));
     },

@@ -1,11 +1,16 @@
 import { describe, expect, test } from "bun:test";
-import { objectsIn } from "../objects/wanted.ts";
-import { mayPass, parseRefusal, type Refusal, tellRefusal } from "./refusals.ts";
+import { parseManifestObjects } from "../objects/wanted.ts";
+import {
+  isTransientRejection,
+  parseManifestRejection,
+  type ManifestRejection,
+  formatManifestRejection,
+} from "./refusals.ts";
 
 const entry = (message: string, atMs = 5_000): string =>
   JSON.stringify({ __CURSOR: "x", __REALTIME_TIMESTAMP: String(atMs * 1000), MESSAGE: message });
-const parsed = (message: string): Refusal => {
-  const refusal = parseRefusal(entry(message));
+const parsed = (message: string): ManifestRejection => {
+  const refusal = parseManifestRejection(entry(message));
   if (refusal === undefined) throw new Error(`not read: ${message}`);
   return refusal;
 };
@@ -18,7 +23,7 @@ const wanted = [
   "{apiVersion: v1, kind: ConfigMap, metadata: {name: c-nons}}",
   "{apiVersion: widgets.example.org/v1, kind: Widget, metadata: {name: w, namespace: shop}}",
   "{apiVersion: v1, kind: ConfigMap, metadata: {name: good, namespace: shop}}",
-].flatMap(objectsIn);
+].flatMap(parseManifestObjects);
 
 describe("parsing k0s's errors for a stack that it cannot apply", () => {
   test("gives one reason per object and tells whether k0s has given up", () => {
@@ -35,7 +40,7 @@ describe("parsing k0s's errors for a stack that it cannot apply", () => {
   });
 
   test("names each refused object", () => {
-    const message = tellRefusal(parsed(LAST), wanted);
+    const message = formatManifestRejection(parsed(LAST), wanted);
     expect(message).toStartWith(
       "k0s refuses of the manifests site: ConfigMap/c-nons (it names no metadata.namespace); ",
     );
@@ -47,8 +52,8 @@ describe("parsing k0s's errors for a stack that it cannot apply", () => {
     const logLine = String.raw`msg="Failed to apply manifests" component=applier-site error="can't update resource: failed to patch resource: Deployment.apps \"web\" is invalid: spec.selector: Invalid value: {\n  a: b\n}: field is immutable" stack=x`;
     const refusal = parsed(logLine);
     expect(refusal.reasons).toHaveLength(1);
-    expect(tellRefusal(refusal, wanted)).toContain('Deployment.apps "web" is invalid');
-    expect(mayPass(refusal)).toBe(false);
+    expect(formatManifestRejection(refusal, wanted)).toContain('Deployment.apps "web" is invalid');
+    expect(isTransientRejection(refusal)).toBe(false);
   });
 
   test("masks a manifest's secrets in the cluster's message", () => {
@@ -59,7 +64,7 @@ describe("parsing k0s's errors for a stack that it cannot apply", () => {
     const refusal = parsed(
       String.raw`msg="Failed to apply manifests" component=applier-site error="cannot create resource d: Db.db \"d\" is invalid: spec.password: Invalid value: \"tide-42\": too short\ncannot create resource s: Secret \"s\" in v1: ebb-7 is no number"`,
     );
-    const message = tellRefusal(refusal, manifests.flatMap(objectsIn));
+    const message = formatManifestRejection(refusal, manifests.flatMap(parseManifestObjects));
     expect(message).toContain('Db/shop/d (Db.db "d" is invalid: spec.password: Invalid value: "<secret:');
     expect(message).toContain('Secret/shop/s (Secret "s" in v1: <secret:');
     expect(message).not.toMatch(/tide-42|ebb-7/);
@@ -67,7 +72,7 @@ describe("parsing k0s's errors for a stack that it cannot apply", () => {
 
   test("treats a missing webhook or namespace as transient", () => {
     const isTransient = (why: string): boolean =>
-      mayPass(parsed(`msg="Failed to apply manifests" component=applier-a error="${why}"`));
+      isTransientRejection(parsed(`msg="Failed to apply manifests" component=applier-a error="${why}"`));
     expect(
       isTransient("cannot create resource p: Internal error occurred: failed calling webhook x: no endpoints"),
     ).toBe(true);
@@ -82,6 +87,6 @@ describe("parsing k0s's errors for a stack that it cannot apply", () => {
     entry('level=error msg="Failed to apply helm stack" component=extensions_controller error="x"'),
     JSON.stringify({ MESSAGE: [1, 2] }),
   ])("is not a rejection: %s", (line) => {
-    expect(parseRefusal(line)).toBeUndefined();
+    expect(parseManifestRejection(line)).toBeUndefined();
   });
 });

@@ -4,12 +4,12 @@
  */
 import { parseJson } from "../../lib/core/json.ts";
 import type { Secret } from "../../lib/core/secret.ts";
-import { withoutSecrets } from "../fill.ts";
+import { redactKnownSecrets } from "../fill.ts";
 import { valueAt } from "../merge.ts";
-import { kindKey, kindsNotFound, shownName, type WantedObject } from "../objects/wanted.ts";
-import { secretsIn } from "../secret-like.ts";
+import { apiKindKey, parseUnknownKinds, formatObjectName, type ManifestObject } from "../objects/wanted.ts";
+import { findSecretLikeValues } from "../secret-like.ts";
 
-export interface Refusal {
+export interface ManifestRejection {
   readonly stack: string;
   /** The wall-clock time of the journal entry. */
   readonly atMs: number;
@@ -26,7 +26,7 @@ const REASON_START =
   /^(?:cannot create resource|can't update resource|mapping error|unknown api error|unable to build resources)\b/;
 
 /** Parses a manifest rejection from one line of `journalctl --output=json`. Returns undefined for any other line. */
-export function parseRefusal(line: string): Refusal | undefined {
+export function parseManifestRejection(line: string): ManifestRejection | undefined {
   const entry = parseJson(line) as { readonly MESSAGE?: unknown; readonly __REALTIME_TIMESTAMP?: unknown } | undefined;
   const message = entry?.MESSAGE;
   const [, attempt, stack, error = ""] = REJECTION_LINE.exec(typeof message === "string" ? message : "") ?? [];
@@ -45,29 +45,37 @@ export function parseRefusal(line: string): Refusal | undefined {
 const TRANSIENT_REASONS =
   /failed calling webhook|namespaces "[^"]*" not found|connection refused|timed? ?out|unavailable|no endpoints/i;
 
-export const mayPass = ({ reasons }: Refusal): boolean => reasons.every((reason) => TRANSIENT_REASONS.test(reason));
+export const isTransientRejection = ({ reasons }: ManifestRejection): boolean =>
+  reasons.every((reason) => TRANSIENT_REASONS.test(reason));
 
 const MAX_REASON_LENGTH = 300;
 
 /** Returns the object's values that must be masked. For a Secret, that is all of its data. */
-function secretsOf(object: WantedObject): ReadonlyMap<string, Secret> {
+function secretsOf(object: ManifestObject): ReadonlyMap<string, Secret> {
   const { kind, whole } = object;
-  if (kind !== "Secret") return secretsIn(shownName(object), whole);
-  return secretsIn(shownName(object), [valueAt(whole, ["data"]), valueAt(whole, ["stringData"])], true);
+  if (kind !== "Secret") return findSecretLikeValues(formatObjectName(object), whole);
+  return findSecretLikeValues(
+    formatObjectName(object),
+    [valueAt(whole, ["data"]), valueAt(whole, ["stringData"])],
+    true,
+  );
 }
 
 /** Formats a rejection with secrets masked, naming the affected objects where they can be identified and what to do. */
-export function tellRefusal({ stack, reasons }: Refusal, wanted: readonly WantedObject[]): string {
+export function formatManifestRejection(
+  { stack, reasons }: ManifestRejection,
+  wanted: readonly ManifestObject[],
+): string {
   // Kubernetes quotes submitted values in its errors, and anyone with read access to the node sees this message.
   const secrets = new Map(wanted.flatMap((object) => [...secretsOf(object)]));
-  const formatted = reasons.map((reason) => formatReason(reason, wanted, (text) => withoutSecrets(text, secrets)));
+  const formatted = reasons.map((reason) => formatReason(reason, wanted, (text) => redactKnownSecrets(text, secrets)));
   return `k0s refuses of the manifests ${stack}: ${[...new Set(formatted)].join("; ")}`;
 }
 
-function formatReason(reason: string, wanted: readonly WantedObject[], redact: (text: string) => string): string {
-  const [unknown] = kindsNotFound(reason);
+function formatReason(reason: string, wanted: readonly ManifestObject[], redact: (text: string) => string): string {
+  const [unknown] = parseUnknownKinds(reason);
   if (unknown !== undefined) {
-    const names = wanted.filter((object) => kindKey(object) === unknown).map(shownName);
+    const names = wanted.filter((object) => apiKindKey(object) === unknown).map(formatObjectName);
     const [apiVersion, kind] = unknown.split(" ");
     return `${names.length === 0 ? `a ${kind}` : names.join(", ")} (the cluster has no kind ${kind} in ${apiVersion} yet; it is tried again once it is there)`;
   }
@@ -77,5 +85,5 @@ function formatReason(reason: string, wanted: readonly WantedObject[], redact: (
   const lacksNamespace = why.includes("does not allow this method") && object.some(({ namespace }) => namespace === "");
   if (name === undefined) return redact(reason).slice(0, MAX_REASON_LENGTH);
   const what = lacksNamespace ? "it names no metadata.namespace" : redact(why).slice(0, MAX_REASON_LENGTH);
-  return `${object.length === 1 && object[0] !== undefined ? shownName(object[0]) : name} (${what})`;
+  return `${object.length === 1 && object[0] !== undefined ? formatObjectName(object[0]) : name} (${what})`;
 }

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { parseJson } from "../../lib/core/json.ts";
 import { valueAt } from "../merge.ts";
-import type { WantedObject } from "../objects/wanted.ts";
+import type { ManifestObject } from "../objects/wanted.ts";
 
 /** The annotation in which k0s stores the manifest that it last applied to an object. */
 const LAST_APPLIED_ANNOTATION = "k0s.k0sproject.io/last-applied-configuration";
@@ -11,7 +11,7 @@ const LAST_APPLIED_ANNOTATION = "k0s.k0sproject.io/last-applied-configuration";
  * Returns true if the live object matches its manifest. With `isSettled`, k0s has had time to update it, so any
  * existing object counts.
  */
-export function isTaken({ whole }: WantedObject, liveObject: unknown, isSettled: boolean): boolean {
+export function isManifestObjectApplied({ whole }: ManifestObject, liveObject: unknown, isSettled: boolean): boolean {
   if (liveObject === undefined || valueAt(liveObject, ["metadata", "deletionTimestamp"]) !== undefined) return false;
   const last = valueAt(liveObject, ["metadata", "annotations", LAST_APPLIED_ANNOTATION]);
   return isSettled || (typeof last === "string" && isDeepStrictEqual(parseJson(last), toJsonValue(whole)));

@@ -8,17 +8,17 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { KUBELET_KUBECONFIG } from "../paths.ts";
 import {
-  type Membership,
-  type NodeReport,
-  parseKubeletConfig,
-  type Pem,
-  pemPart,
-  readInternalIps,
-  readLeaseExpiryMs,
-  readMembership,
-  readNodeReport,
+  type ClusterMembership,
+  type NodeReadinessReport,
+  parseKubeconfigCredentials,
+  type PemSource,
+  extractPemBlock,
+  parseNodeInternalIps,
+  parseLeaseExpiryMs,
+  membershipFromHttpStatus,
+  parseNodeReport,
 } from "./parse.ts";
-import { type NodePod, readPodPage } from "./pods.ts";
+import { type NodePod, parsePodPage } from "./pods.ts";
 
 const MEMBERSHIP_TIMEOUT_MS = 10_000;
 /** This timeout is short because a client is waiting for the response. */
@@ -36,27 +36,31 @@ type ApiResponse = Awaited<ReturnType<Http>>;
  * Asks the cluster whether it still accepts this node. Returns undefined if that is unknown: there is no kubelet here,
  * no response, or an unexpected one.
  */
-export async function askMembership(host: Host, node: string): Promise<Membership | undefined> {
-  const response = await askAsKubelet(host, nodePath(node), MEMBERSHIP_TIMEOUT_MS);
+export async function queryClusterMembership(host: Host, node: string): Promise<ClusterMembership | undefined> {
+  const response = await requestAsKubelet(host, nodePath(node), MEMBERSHIP_TIMEOUT_MS);
   if (response === undefined) return undefined;
-  if (response.ok) return readMembership(response.value.status);
+  if (response.ok) return membershipFromHttpStatus(response.value.status);
   return response.error.code === "tls" ? "foreign" : undefined;
 }
 
 /**
  * Reports whether the Node is ready in the boot `bootId`. Returns undefined if no kubelet here has joined a cluster.
  */
-export async function askReadiness(host: Host, node: string, bootId: string): Promise<NodeReport | undefined> {
-  const response = await askAsKubelet(host, nodePath(node), READINESS_TIMEOUT_MS);
+export async function queryNodeReadiness(
+  host: Host,
+  node: string,
+  bootId: string,
+): Promise<NodeReadinessReport | undefined> {
+  const response = await requestAsKubelet(host, nodePath(node), READINESS_TIMEOUT_MS);
   if (response === undefined) return undefined;
   if (!response.ok) return { why: response.error.message };
-  const report = readNodeReport(response.value.status, new TextDecoder().decode(response.value.body), bootId);
+  const report = parseNodeReport(response.value.status, new TextDecoder().decode(response.value.body), bootId);
   if (report.postedAtMs === undefined || host.clock.nowMs() - report.postedAtMs < RECENT_STATUS_MS) return report;
   // The Lease is checked because an unchanged status is posted only every five minutes, and nothing marks it stale
   // while no controller manager is the leader.
   const path = `/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/${node}`;
-  const lease = await askAsKubelet(host, path, READINESS_TIMEOUT_MS);
-  const expiryMs = lease?.ok === true ? readLeaseExpiryMs(new TextDecoder().decode(lease.value.body)) : undefined;
+  const lease = await requestAsKubelet(host, path, READINESS_TIMEOUT_MS);
+  const expiryMs = lease?.ok === true ? parseLeaseExpiryMs(new TextDecoder().decode(lease.value.body)) : undefined;
   if (expiryMs === undefined || expiryMs >= host.clock.nowMs()) return report;
   return {
     isReady: false,
@@ -65,14 +69,14 @@ export async function askReadiness(host: Host, node: string, bootId: string): Pr
 }
 
 /** Lists the node's pods with the kubelet's credentials. Returns undefined if that fails. */
-export async function askPods(host: Host, node: string): Promise<readonly NodePod[] | undefined> {
+export async function queryNodePods(host: Host, node: string): Promise<readonly NodePod[] | undefined> {
   const first = `/api/v1/pods?fieldSelector=${encodeURIComponent(`spec.nodeName=${node}`)}&limit=100`;
   const request = { timeoutMs: READINESS_TIMEOUT_MS, maxBytes: POD_PAGE_BYTES };
   const pods: NodePod[] = [];
   for (let pages = 0, path = first; pages < MAX_POD_PAGES; pages += 1) {
-    const response = await askAs(host, KUBELET_KUBECONFIG, path, request);
+    const response = await requestWithKubeconfig(host, KUBELET_KUBECONFIG, path, request);
     if (response?.ok !== true) break;
-    const page = readPodPage(response.value.status, new TextDecoder().decode(response.value.body));
+    const page = parsePodPage(response.value.status, new TextDecoder().decode(response.value.body));
     if (page === undefined) break;
     pods.push(...page.pods);
     if (page.next === "") return pods;
@@ -82,13 +86,13 @@ export async function askPods(host: Host, node: string): Promise<readonly NodePo
 }
 
 /** Returns the internal IP addresses on the cluster's Node object for this node. */
-export async function askNodeAddresses(host: Host, node: string): Promise<Result<readonly string[], AppError>> {
-  const response = await askAsKubelet(host, nodePath(node), MEMBERSHIP_TIMEOUT_MS);
+export async function queryNodeAddresses(host: Host, node: string): Promise<Result<readonly string[], AppError>> {
+  const response = await requestAsKubelet(host, nodePath(node), MEMBERSHIP_TIMEOUT_MS);
   if (response === undefined) return fail("kubernetes", "the kubelet has not joined");
   if (!response.ok) return response;
   const { status, body } = response.value;
   if (status !== 200) return fail("kubernetes", `the API server answered with status ${status}`);
-  return ok(readInternalIps(new TextDecoder().decode(body)));
+  return ok(parseNodeInternalIps(new TextDecoder().decode(body)));
 }
 
 const nodePath = (node: string): string => `/api/v1/nodes/${node}`;
@@ -97,23 +101,23 @@ const nodePath = (node: string): string => `/api/v1/nodes/${node}`;
  * Sends a GET to the Kubernetes API with the kubelet's credentials. Returns undefined if no kubelet here has joined a
  * cluster.
  */
-export const askAsKubelet = (host: Host, path: string, timeoutMs: number): Promise<ApiResponse | undefined> =>
-  askAs(host, KUBELET_KUBECONFIG, path, { timeoutMs });
+export const requestAsKubelet = (host: Host, path: string, timeoutMs: number): Promise<ApiResponse | undefined> =>
+  requestWithKubeconfig(host, KUBELET_KUBECONFIG, path, { timeoutMs });
 
 /**
  * Sends a request to the Kubernetes API with a kubeconfig's credentials. Returns undefined if the kubeconfig is missing
  * or has no certificate.
  */
-export async function askAs(
+export async function requestWithKubeconfig(
   host: Host,
   kubeconfig: string,
   path: string,
   request: Pick<HttpRequest, "timeoutMs" | "post" | "isPatch"> & { readonly maxBytes?: number },
 ): Promise<ApiResponse | undefined> {
   const text = await host.files.readText(kubeconfig, { maxBytes: 65_536 });
-  const config = text.ok ? parseKubeletConfig(text.value) : undefined;
+  const config = text.ok ? parseKubeconfigCredentials(text.value) : undefined;
   if (config === undefined) return undefined;
-  const read = async (pem: Pem): Promise<string> => {
+  const read = async (pem: PemSource): Promise<string> => {
     if ("text" in pem) return pem.text;
     const found = await host.files.readText(pem.path, { maxBytes: 65_536 });
     return found.ok ? found.value : "";
@@ -122,8 +126,8 @@ export async function askAs(
     [config.authority, config.certificate, config.key].map((pem) => read(pem)),
   );
   const identity = {
-    certificate: pemPart(certificate ?? "", "CERTIFICATE"),
-    privateKey: new Secret("the kubelet's key", pemPart(key ?? "", "KEY")),
+    certificate: extractPemBlock(certificate ?? "", "CERTIFICATE"),
+    privateKey: new Secret("the kubelet's key", extractPemBlock(key ?? "", "KEY")),
   };
   if (identity.certificate === "" || authority === undefined || authority === "") return undefined;
   return host.http({

@@ -3,20 +3,20 @@
  */
 import { parse } from "yaml";
 import { z } from "zod";
-import { getAt } from "../../config/path.ts";
+import { getValueAtPath } from "../../config/path.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
 /**
  * Whether the cluster still accepts this node. `deleted`: it has no Node of this name. `refused`: the kubelet
  * certificate has expired or is no longer trusted. `foreign`: a different cluster responds.
  */
-export type Membership = "known" | "deleted" | "refused" | "foreign";
+export type ClusterMembership = "known" | "deleted" | "refused" | "foreign";
 
 /** PEM text, or the path of a file that holds it. */
-export type Pem = { readonly text: string } | { readonly path: string };
+export type PemSource = { readonly text: string } | { readonly path: string };
 
 /** Whether Kubernetes considers this node ready, and if not, why. */
-export interface Readiness {
+export interface KubernetesNodeReadiness {
   /** True if the Node is `Ready` according to a status from this boot. Absent if the Node could not be read. */
   readonly isReady?: boolean;
   /** The reason why the Node is not ready, or why the query failed. */
@@ -26,28 +26,28 @@ export interface Readiness {
 }
 
 /** A Node's readiness, with the time of its last status update. */
-export interface NodeReport extends Readiness {
+export interface NodeReadinessReport extends KubernetesNodeReadiness {
   /** When the kubelet last posted the status, by this node's clock. Absent unless that was in this boot. */
   readonly postedAtMs?: number;
 }
 
-export interface KubeletConfig {
+export interface KubeconfigCredentials {
   readonly server: string;
-  readonly authority: Pem;
-  readonly certificate: Pem;
-  readonly key: Pem;
+  readonly authority: PemSource;
+  readonly certificate: PemSource;
+  readonly key: PemSource;
 }
 
-export function parseKubeletConfig(text: string): KubeletConfig | undefined {
+export function parseKubeconfigCredentials(text: string): KubeconfigCredentials | undefined {
   let config: unknown;
   try {
     config = parse(text);
   } catch {
     return undefined;
   }
-  const server = getAt(config, ["clusters", 0, "cluster", "server"]);
-  const pem = (parentPath: readonly (string | number)[], key: string): Pem | undefined => {
-    const [data, path] = [`${key}-data`, key].map((name) => getAt(config, [...parentPath, name]));
+  const server = getValueAtPath(config, ["clusters", 0, "cluster", "server"]);
+  const pem = (parentPath: readonly (string | number)[], key: string): PemSource | undefined => {
+    const [data, path] = [`${key}-data`, key].map((name) => getValueAtPath(config, [...parentPath, name]));
     if (typeof data === "string") return { text: Buffer.from(data, "base64").toString("utf8") };
     return typeof path === "string" ? { path } : undefined;
   };
@@ -61,14 +61,14 @@ export function parseKubeletConfig(text: string): KubeletConfig | undefined {
 }
 
 /** Extracts the certificate or the key from PEM text. The kubelet keeps both in one file. */
-export const pemPart = (text: string, label: "CERTIFICATE" | "KEY"): string =>
+export const extractPemBlock = (text: string, label: "CERTIFICATE" | "KEY"): string =>
   text.match(new RegExp(`-----BEGIN [A-Z ]*${label}-----[\\s\\S]*?-----END [A-Z ]*${label}-----`))?.[0] ?? "";
 
 /**
  * Derives cluster membership from the HTTP status of the node's own `GET /api/v1/nodes/NAME`. Returns undefined for an
  * inconclusive status.
  */
-export function readMembership(status: number): Membership | undefined {
+export function membershipFromHttpStatus(status: number): ClusterMembership | undefined {
   if (status === 200) return "known";
   if (status === 404) return "deleted";
   return status === 401 ? "refused" : undefined;
@@ -98,7 +98,7 @@ const nodeObject = z.looseObject({
  * status with another boot ID does not count. A kubelet that stopped reporting has the condition `Unknown`, which is
  * not ready.
  */
-export function readNodeReport(status: number, text: string, bootId: string): NodeReport {
+export function parseNodeReport(status: number, text: string, bootId: string): NodeReadinessReport {
   if (status === 404) {
     return { isReady: false, why: "the cluster has no Node of this name", isAbsent: true };
   }
@@ -126,7 +126,7 @@ const leaseObject = z.looseObject({ spec: z.looseObject({ renewTime: z.string(),
  * Parses the kubelet's Lease and returns its expiry time by this node's clock. Returns undefined for any other
  * response.
  */
-export function readLeaseExpiryMs(text: string): number | undefined {
+export function parseLeaseExpiryMs(text: string): number | undefined {
   const spec = leaseObject.safeParse(parseJson(text)).data?.spec;
   return spec && Date.parse(spec.renewTime) + spec.leaseDurationSeconds * 1000;
 }
@@ -135,7 +135,7 @@ const nodeAddresses = z.looseObject({
   status: z.looseObject({ addresses: z.array(z.looseObject({ type: z.string(), address: z.string() })) }),
 });
 
-export const readInternalIps = (text: string): readonly string[] =>
+export const parseNodeInternalIps = (text: string): readonly string[] =>
   (nodeAddresses.safeParse(parseJson(text)).data?.status.addresses ?? []).flatMap(({ type, address }) =>
     type === "InternalIP" ? address : [],
   );

@@ -96,7 +96,7 @@ export interface PodPage {
 }
 
 /** Parses one page of `GET /api/v1/pods`; returns undefined for any other response. */
-export function readPodPage(status: number, text: string): PodPage | undefined {
+export function parsePodPage(status: number, text: string): PodPage | undefined {
   const list = status === 200 ? podList.safeParse(parseJson(text)).data : undefined;
   return list && { pods: list.items.map(toPod), next: list.metadata?.continue ?? "" };
 }
@@ -156,7 +156,7 @@ function toContainer({ image, ready, restartCount, state, lastState }: z.infer<t
 const STARTING = new Set(["ContainerCreating", "PodInitializing", ""]);
 
 /** Describes the pod's first waiting container, beginning with the pod's name; undefined if none waits. */
-export function describeWaiting({ name, initContainers, containers }: NodePod): string | undefined {
+export function describeWaitingContainer({ name, initContainers, containers }: NodePod): string | undefined {
   const waiting = [...initContainers, ...containers].find(({ waitingReason }) => waitingReason !== undefined);
   if (waiting?.waitingReason === undefined) return undefined;
   const what = STARTING.has(waiting.waitingReason) ? "is being started" : `has ${waiting.waitingReason}`;
@@ -165,4 +165,4 @@ export function describeWaiting({ name, initContainers, containers }: NodePod): 
 
 /** Describes each pod that has a waiting container. */
 export const describeWaitingPods = (pods: readonly NodePod[]): readonly string[] =>
-  pods.flatMap((pod) => describeWaiting(pod) ?? []);
+  pods.flatMap((pod) => describeWaitingContainer(pod) ?? []);

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { realExec } from "../../lib/host/exec.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { fakeKube } from "../../test/support/fake-kube.ts";
-import { drainNode, readNodes } from "./drain.ts";
+import { drainNode, readClusterNodes } from "./drain.ts";
 
 test("draining a powered-off node suggests deleting it instead of blaming budgets", async () => {
   const kube = fakeKube("w1", "w2");
@@ -43,7 +43,7 @@ test("reads a list of five hundred nodes without truncating it", async () => {
       ...fakeHost({}),
       exec: (request: Parameters<typeof exec>[0]) => exec({ ...request, argv: ["cat", file] }),
     };
-    const nodes = await readNodes(host);
+    const nodes = await readClusterNodes(host);
     expect(nodes.ok && nodes.value.length).toBe(500);
   } finally {
     rmSync(directory, { recursive: true, force: true });

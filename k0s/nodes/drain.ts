@@ -3,13 +3,20 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { callK0s } from "../call.ts";
-import { failureOf, type Waiting } from "../service/control.ts";
-import type { ClusterNode, DrainRun, HeldPod } from "./model.ts";
-import { CORDONED_BY, parseBudgets, parseDrain, parseNodes, parsePods, selects } from "./parse.ts";
+import { describeK0sFailure, type WaitContext } from "../service/control.ts";
+import type { ClusterNode, DrainAttemptResult, UnevictedPod } from "./model.ts";
+import {
+  CORDONED_BY_ANNOTATION,
+  parseBlockingBudgets,
+  parseDrainResult,
+  parseClusterNodes,
+  parsePods,
+  matchesLabelSelector,
+} from "./parse.ts";
 
 const QUERY_TIMEOUT_MS = 15_000;
 /** A Node object lists its images and takes 20 kB or more. This limit is enough for a few thousand nodes. */
-export const NODES_BYTES = 128 * 1024 * 1024;
+export const MAX_NODE_LIST_BYTES = 128 * 1024 * 1024;
 /** Each `kubectl drain` attempt is short, so that progress can be reported between attempts. */
 const DRAIN_ATTEMPT_SECONDS = 20;
 const DRAIN_TIMEOUT_MS = 10 * 60_000;
@@ -17,11 +24,11 @@ const DRAIN_TIMEOUT_MS = 10 * 60_000;
 const kubectl = (host: Host, argv: readonly string[], timeoutMs = QUERY_TIMEOUT_MS): Promise<ExecResult> =>
   callK0s(host, ["kubectl", ...argv], { timeoutMs });
 
-export async function readNodes(host: Host): Promise<Result<readonly ClusterNode[], AppError>> {
+export async function readClusterNodes(host: Host): Promise<Result<readonly ClusterNode[], AppError>> {
   const args = ["kubectl", "get", "nodes", "-o", "json"];
-  const result = await callK0s(host, args, { timeoutMs: QUERY_TIMEOUT_MS, maxOutputBytes: NODES_BYTES });
-  if (result.exitCode !== 0) return fail("kubernetes", `k0s kubectl get nodes: ${failureOf(result)}`);
-  const nodes = parseNodes(result.stdout);
+  const result = await callK0s(host, args, { timeoutMs: QUERY_TIMEOUT_MS, maxOutputBytes: MAX_NODE_LIST_BYTES });
+  if (result.exitCode !== 0) return fail("kubernetes", `k0s kubectl get nodes: ${describeK0sFailure(result)}`);
+  const nodes = parseClusterNodes(result.stdout);
   return nodes === undefined ? fail("kubernetes", "k0s kubectl get nodes printed something else") : ok(nodes);
 }
 
@@ -29,22 +36,24 @@ export async function readNodes(host: Host): Promise<Result<readonly ClusterNode
  * Cordons a node and annotates who did it, or uncordons it if `cordonedBy` is undefined. A single patch does both, so
  * Corium never leaves a cordon without its annotation.
  */
-export async function setCordon(
+export async function setNodeCordon(
   host: Host,
   node: string,
   cordonedBy: string | undefined,
 ): Promise<Result<void, AppError>> {
   const patch = {
-    metadata: { annotations: { [CORDONED_BY]: cordonedBy ?? null } },
+    metadata: { annotations: { [CORDONED_BY_ANNOTATION]: cordonedBy ?? null } },
     spec: { unschedulable: cordonedBy === undefined ? null : true },
   };
   const result = await kubectl(host, ["patch", "node", node, "--type", "merge", "-p", JSON.stringify(patch)]);
-  return result.exitCode === 0 ? ok(undefined) : fail("kubernetes", `k0s kubectl patch node: ${failureOf(result)}`);
+  return result.exitCode === 0
+    ? ok(undefined)
+    : fail("kubernetes", `k0s kubectl patch node: ${describeK0sFailure(result)}`);
 }
 
 /** Evicts a node's pods and waits until they are gone, reporting what blocks them. The default limit is ten minutes. */
 export async function drainNode(
-  context: Waiting,
+  context: WaitContext,
   node: string,
   limitMs = DRAIN_TIMEOUT_MS,
 ): Promise<Result<void, AppError>> {
@@ -82,21 +91,21 @@ export async function drainNode(
 }
 
 async function isNotReady(host: Host, name: string): Promise<boolean> {
-  const nodes = await readNodes(host);
+  const nodes = await readClusterNodes(host);
   return nodes.ok && nodes.value.some((node) => node.name === name && !node.isReady);
 }
 
-async function drainOnce(host: Host, node: string): Promise<DrainRun> {
+async function drainOnce(host: Host, node: string): Promise<DrainAttemptResult> {
   // An emptyDir is deleted with its pod anyway, and DaemonSets ignore a cordon.
   const flags = ["--ignore-daemonsets", "--delete-emptydir-data", `--timeout=${DRAIN_ATTEMPT_SECONDS}s`];
-  return parseDrain(await kubectl(host, ["drain", node, ...flags], (DRAIN_ATTEMPT_SECONDS + 20) * 1000));
+  return parseDrainResult(await kubectl(host, ["drain", node, ...flags], (DRAIN_ATTEMPT_SECONDS + 20) * 1000));
 }
 
 /** Describes why each pod has not been evicted yet, naming any disruption budget that blocks it. */
-async function describeEvictionBlockers(host: Host, pods: readonly HeldPod[]): Promise<readonly string[]> {
+async function describeEvictionBlockers(host: Host, pods: readonly UnevictedPod[]): Promise<readonly string[]> {
   if (pods.length === 0) return [];
   const listed = await kubectl(host, ["get", "poddisruptionbudgets", "-A", "-o", "json"]);
-  const budgets = listed.exitCode === 0 ? parseBudgets(listed.stdout) : [];
+  const budgets = listed.exitCode === 0 ? parseBlockingBudgets(listed.stdout) : [];
   const lines: string[] = [];
   for (const namespace of new Set(pods.map((pod) => pod.namespace))) {
     const held = pods.filter((pod) => pod.namespace === namespace);
@@ -106,7 +115,7 @@ async function describeEvictionBlockers(host: Host, pods: readonly HeldPod[]): P
     for (const { name, why } of held) {
       const labels = known.find((pod) => pod.name === name)?.labels;
       const holding = budgets.filter(
-        (one) => one.namespace === namespace && labels !== undefined && selects(one.selector, labels),
+        (one) => one.namespace === namespace && labels !== undefined && matchesLabelSelector(one.selector, labels),
       );
       const by = holding.map((one) => `budget ${one.namespace}/${one.name} (${one.state})`).join(" and ");
       const otherwise = why === undefined ? "has not ended yet" : `may not go: ${why}`;

@@ -14,28 +14,28 @@ export interface PodName {
   readonly name: string;
 }
 
-export interface Pod extends PodName {
+export interface LabelledPod extends PodName {
   readonly labels: Readonly<Record<string, string>>;
 }
 
 /** A PodDisruptionBudget that currently allows no evictions. */
-export interface Budget extends PodName {
+export interface BlockingDisruptionBudget extends PodName {
   /** The budget's raw `spec.selector`. */
   readonly selector: unknown;
   /** A human-readable summary of the budget's counts, such as `2 of 2 healthy`. */
   readonly state: string;
 }
 
-export interface HeldPod extends PodName {
+export interface UnevictedPod extends PodName {
   /** The Kubernetes error message, if something other than a budget forbids the eviction. */
   readonly why?: string;
 }
 
 /** The result of one `kubectl drain` attempt. */
-export type DrainRun =
+export type DrainAttemptResult =
   | { readonly kind: "drained" }
   /** Some pods could not be evicted yet or have not terminated yet. */
-  | { readonly kind: "blocked"; readonly pods: readonly HeldPod[]; readonly said: string }
+  | { readonly kind: "blocked"; readonly pods: readonly UnevictedPod[]; readonly said: string }
   /** The cluster has no such node, so there is nothing to wait for. */
   | { readonly kind: "gone" }
   /** A pod can never be evicted, however long the drain waits. `cure` is a hint for the operator. */

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
-import { parseBudgets, parseDrain, parseNodes, parsePods, selects } from "./parse.ts";
+import { parseBlockingBudgets, parseDrainResult, parseClusterNodes, parsePods, matchesLabelSelector } from "./parse.ts";
 
-const failed = (...lines: readonly string[]): ReturnType<typeof parseDrain> =>
-  parseDrain({ exitCode: 1, stderr: `${lines.join("\n")}\n` });
+const failed = (...lines: readonly string[]): ReturnType<typeof parseDrainResult> =>
+  parseDrainResult({ exitCode: 1, stderr: `${lines.join("\n")}\n` });
 
 /** This is the message as kubectl 1.3x prints it, including the repeated "cannot delete". */
 const UNMANAGED_POD_ERROR =
@@ -10,7 +10,9 @@ const UNMANAGED_POD_ERROR =
 
 describe("kubectl drain", () => {
   test("is drained when it exits with 0", () => {
-    expect(parseDrain({ exitCode: 0, stderr: "Warning: ignoring DaemonSet-managed Pods: kube-system/x\n" })).toEqual({
+    expect(
+      parseDrainResult({ exitCode: 0, stderr: "Warning: ignoring DaemonSet-managed Pods: kube-system/x\n" }),
+    ).toEqual({
       kind: "drained",
     });
   });
@@ -102,12 +104,12 @@ test("parses whether a node is ready and cordoned, and whether Corium cordoned i
       node("n3", { unschedulable: true }, { "corium/cordoned-by": "operator ann" }),
     ],
   });
-  expect(parseNodes(stdout)).toEqual([
+  expect(parseClusterNodes(stdout)).toEqual([
     { name: "n1", isReady: true, isCordoned: false, isOurs: false },
     { name: "n2", isReady: true, isCordoned: true, isOurs: false },
     { name: "n3", isReady: true, isCordoned: true, isOurs: true },
   ]);
-  expect(parseNodes("nonsense")).toBeUndefined();
+  expect(parseClusterNodes("nonsense")).toBeUndefined();
 });
 
 test("returns only the budgets that allow no disruptions", () => {
@@ -116,7 +118,7 @@ test("returns only the budgets that allow no disruptions", () => {
     spec: { selector: { matchLabels: { app: name } } },
     status: { disruptionsAllowed, currentHealthy: 2, desiredHealthy: 2, expectedPods: 3 },
   });
-  expect(parseBudgets(JSON.stringify({ items: [budget("web", 0), budget("db", 1)] }))).toEqual([
+  expect(parseBlockingBudgets(JSON.stringify({ items: [budget("web", 0), budget("db", 1)] }))).toEqual([
     {
       namespace: "shop",
       name: "web",
@@ -154,6 +156,6 @@ describe("a budget's selector", () => {
     [expression("zone", "DoesNotExist"), true],
     [expression("tier", "Like", "f"), false],
   ])("%j: %p", (selector, expected) => {
-    expect(selects(selector, labels)).toBe(expected);
+    expect(matchesLabelSelector(selector, labels)).toBe(expected);
   });
 });

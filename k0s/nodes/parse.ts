@@ -1,12 +1,19 @@
 /** Parses kubectl's output for nodes, disruption budgets, pods and drains. */
 import { parseJson } from "../../lib/core/json.ts";
 import { isMap, valueAt } from "../merge.ts";
-import type { Budget, ClusterNode, DrainRun, HeldPod, Pod, PodName } from "./model.ts";
+import type {
+  BlockingDisruptionBudget,
+  ClusterNode,
+  DrainAttemptResult,
+  UnevictedPod,
+  LabelledPod,
+  PodName,
+} from "./model.ts";
 
 /** The annotation on a Node that Corium cordoned. Its value names who requested the cordon. */
-export const CORDONED_BY = "corium/cordoned-by";
+export const CORDONED_BY_ANNOTATION = "corium/cordoned-by";
 /** The suffix of the `corium/cordoned-by` annotation when an upgrade cordoned the node. */
-export const FOR_UPGRADE = ", for an upgrade";
+export const UPGRADE_CORDON_SUFFIX = ", for an upgrade";
 
 function itemsOf(stdout: string): readonly unknown[] | undefined {
   const value = parseJson(stdout);
@@ -33,21 +40,21 @@ export function isNodeReady(item: unknown): boolean {
 }
 
 /** Parses `kubectl get nodes -o json`. Returns undefined for any other output. */
-export function parseNodes(stdout: string): readonly ClusterNode[] | undefined {
+export function parseClusterNodes(stdout: string): readonly ClusterNode[] | undefined {
   return itemsOf(stdout)?.map((item) => {
-    const cordonedBy = textAt(item, ["metadata", "annotations", CORDONED_BY]);
+    const cordonedBy = textAt(item, ["metadata", "annotations", CORDONED_BY_ANNOTATION]);
     return {
       name: nameOf(item).name,
       isReady: isNodeReady(item),
       isCordoned: valueAt(item, ["spec", "unschedulable"]) === true,
       isOurs: cordonedBy !== "",
-      ...(cordonedBy.endsWith(FOR_UPGRADE) ? { isForUpgrade: true } : {}),
+      ...(cordonedBy.endsWith(UPGRADE_CORDON_SUFFIX) ? { isForUpgrade: true } : {}),
     };
   });
 }
 
 /** Parses `kubectl get pdb -A -o json` and returns the budgets that currently allow no evictions. */
-export function parseBudgets(stdout: string): readonly Budget[] {
+export function parseBlockingBudgets(stdout: string): readonly BlockingDisruptionBudget[] {
   return (itemsOf(stdout) ?? []).flatMap((item) => {
     if (valueAt(item, ["status", "disruptionsAllowed"]) !== 0) return [];
     const [healthy, expected, wanted] = ["currentHealthy", "expectedPods", "desiredHealthy"].map((key) => {
@@ -60,7 +67,7 @@ export function parseBudgets(stdout: string): readonly Budget[] {
 }
 
 /** Parses `kubectl get pods -n NAMESPACE NAME… -o json`. */
-export function parsePods(stdout: string): readonly Pod[] {
+export function parsePods(stdout: string): readonly LabelledPod[] {
   return (itemsOf(stdout) ?? []).map((item) => {
     const labels = valueAt(item, ["metadata", "labels"]);
     const pairs = Object.entries(isMap(labels) ? labels : {}).map(([key, value]) => [key, String(value)] as const);
@@ -72,7 +79,7 @@ export function parsePods(stdout: string): readonly Pod[] {
  * Matches labels against a policy/v1 selector. An empty selector matches every pod in its namespace, and an absent one
  * matches none.
  */
-export function selects(selector: unknown, labels: Readonly<Record<string, string>>): boolean {
+export function matchesLabelSelector(selector: unknown, labels: Readonly<Record<string, string>>): boolean {
   if (!isMap(selector)) return false;
   const wanted = selector["matchLabels"];
   if (isMap(wanted) && !Object.entries(wanted).every(([key, value]) => labels[key] === value)) return false;
@@ -112,7 +119,10 @@ const FORBIDDEN = /^error when evicting pods\/"([^"]+)" -n "([^"]+)": (?!global 
 const TERMINATING = /error when waiting for pod "([^"]+)" (?:in namespace|-n) "([^"]+)"/g;
 
 /** Parses the result of `kubectl drain`, which retries until its timeout and then exits with 1. */
-export function parseDrain(result: { readonly exitCode: number | null; readonly stderr: string }): DrainRun {
+export function parseDrainResult(result: {
+  readonly exitCode: number | null;
+  readonly stderr: string;
+}): DrainAttemptResult {
   if (result.exitCode === 0) return { kind: "drained" };
   if (NODE_NOT_FOUND.test(result.stderr)) return { kind: "gone" };
   const refused = NEEDS_FORCE.exec(result.stderr)?.[1];
@@ -123,7 +133,7 @@ export function parseDrain(result: { readonly exitCode: number | null; readonly 
       cure: NEEDS_FORCE_HINT,
     };
   }
-  const pods = new Map<string, HeldPod>();
+  const pods = new Map<string, UnevictedPod>();
   for (const pattern of [EVICTING, TERMINATING, FORBIDDEN]) {
     for (const [, name = "", namespace = "", why] of result.stderr.matchAll(pattern)) {
       pods.set(`${namespace}/${name}`, { namespace, name, ...(why === undefined ? {} : { why }) });

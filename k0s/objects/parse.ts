@@ -3,7 +3,7 @@ import type { ExecResult } from "../../lib/core/ports.ts";
 import { isMap, valueAt } from "../merge.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
-export interface ObjectRef {
+export interface KubernetesObjectRef {
   /** The resource with its API group, such as `charts.helm.k0sproject.io`. */
   readonly resource: string;
   readonly namespace: string;
@@ -11,17 +11,17 @@ export interface ObjectRef {
 }
 
 /** The result of looking up one object. It is `absent` only if the API server says so. A failed query is `unknown`. */
-export type FoundObject =
+export type ObjectLookupResult =
   | { readonly is: "there"; readonly object: unknown }
   | { readonly is: "absent" }
   /** The cluster does not know the kind, because its CustomResourceDefinition is not installed. */
   | { readonly is: "no-such-kind" }
   | { readonly is: "unknown"; readonly why: string };
 
-export function parseObject(
-  { resource, name }: ObjectRef,
+export function parseObjectLookup(
+  { resource, name }: KubernetesObjectRef,
   result: Pick<ExecResult, "exitCode" | "stdout" | "stderr" | "timedOut" | "failure">,
-): FoundObject {
+): ObjectLookupResult {
   if (result.exitCode === 0) return parseFound(name, result.stdout);
   if (result.timedOut) return { is: "unknown", why: "it gave no answer in time" };
   if (result.failure !== undefined) return { is: "unknown", why: `k0s could not be run (${result.failure})` };
@@ -41,7 +41,7 @@ export function parseObject(
 /** The reason is truncated because it is stored and shown on every console. */
 const MAX_REASON_LENGTH = 300;
 
-function parseFound(name: string, stdout: string): FoundObject {
+function parseFound(name: string, stdout: string): ObjectLookupResult {
   const object = parseJson(stdout);
   if (object === undefined) return { is: "unknown", why: "kubectl printed something that is no JSON" };
   // The name is checked because a proxy or a wrapper may have responded with something else.

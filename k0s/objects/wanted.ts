@@ -1,10 +1,10 @@
 /** Parses the objects in manifests, and builds and parses the batch queries for them. */
-import { readManifest } from "../../config/manifest.ts";
+import { parseManifest } from "../../config/manifest.ts";
 import type { ExecResult } from "../../lib/core/ports.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { isMap, valueAt } from "../merge.ts";
 
-export interface ObjectId {
+export interface KubernetesObjectId {
   readonly apiVersion: string;
   readonly kind: string;
   /** The namespace, or an empty string if the manifest names none. */
@@ -12,7 +12,7 @@ export interface ObjectId {
   readonly name: string;
 }
 
-export interface WantedObject extends ObjectId {
+export interface ManifestObject extends KubernetesObjectId {
   /** The complete object as parsed from its file. */
   readonly whole: unknown;
 }
@@ -22,7 +22,7 @@ const textAt = (value: unknown, ...path: readonly string[]): string => {
   return typeof found === "string" ? found : "";
 };
 
-function flattenObjects(value: unknown): readonly WantedObject[] {
+function flattenObjects(value: unknown): readonly ManifestObject[] {
   const kind = textAt(value, "kind");
   const items = valueAt(value, ["items"]);
   if (kind.endsWith("List") && Array.isArray(items)) return items.flatMap(flattenObjects);
@@ -33,20 +33,20 @@ function flattenObjects(value: unknown): readonly WantedObject[] {
 }
 
 /** Returns the objects in a manifest file, or none if it does not parse. */
-export function objectsIn(content: string): readonly WantedObject[] {
-  const manifest = readManifest(content);
+export function parseManifestObjects(content: string): readonly ManifestObject[] {
+  const manifest = parseManifest(content);
   return manifest.kind === "objects" ? manifest.objects.flatMap(flattenObjects) : [];
 }
 
 /** Formats an object's identity as `KIND/[NAMESPACE/]NAME`. */
-export const shownName = ({ kind, namespace, name }: ObjectId): string =>
+export const formatObjectName = ({ kind, namespace, name }: KubernetesObjectId): string =>
   [kind, namespace, name].filter((part) => part !== "").join("/");
 
 /**
  * Formats the input for `kubectl get -f -`. Each object is its own YAML document, because in a List one unknown kind
  * hides all other results.
  */
-export const questionFor = (wanted: readonly ObjectId[]): string =>
+export const formatBatchQuery = (wanted: readonly KubernetesObjectId[]): string =>
   wanted
     .map(({ apiVersion, kind, namespace, name }) =>
       JSON.stringify({ apiVersion, kind, metadata: { name, ...(namespace === "" ? {} : { namespace }) } }),
@@ -60,7 +60,7 @@ const MAX_BATCH_CHARACTERS = 512 * 1024;
  * Splits objects into batches whose responses fit the output limit. A response holds each object twice, with
  * indentation.
  */
-export function portionsOf<T extends ObjectId>(wanted: readonly T[]): readonly (readonly T[])[] {
+export function splitIntoQueryBatches<T extends KubernetesObjectId>(wanted: readonly T[]): readonly (readonly T[])[] {
   const batches: T[][] = [];
   let size = Infinity;
   for (const object of wanted) {
@@ -77,34 +77,35 @@ export function portionsOf<T extends ObjectId>(wanted: readonly T[]): readonly (
   return batches;
 }
 
-export interface FoundObjects {
+export interface BatchLookupResult {
   readonly found: readonly unknown[];
   /** The kinds that the cluster does not know, each as `APIVERSION KIND`. */
   readonly unknownKinds: ReadonlySet<string>;
 }
 
-export const kindKey = ({ apiVersion, kind }: Pick<ObjectId, "apiVersion" | "kind">): string => `${apiVersion} ${kind}`;
+export const apiKindKey = ({ apiVersion, kind }: Pick<KubernetesObjectId, "apiVersion" | "kind">): string =>
+  `${apiVersion} ${kind}`;
 
 const UNKNOWN_KIND = /no matches for kind "([^"]+)" in version "([^"]+)"/g;
 /** Matches the advice that kubectl prints after an unknown kind, which carries no information. */
 const CRD_ADVICE = /^ensure CRDs are installed first\]?$/;
 
 /** Extracts the unknown kinds from a Kubernetes client error, as kubectl and k0s print it. */
-export const kindsNotFound = (text: string): readonly string[] =>
-  [...text.matchAll(UNKNOWN_KIND)].map(([, kind = "", apiVersion = ""]) => kindKey({ apiVersion, kind }));
+export const parseUnknownKinds = (text: string): readonly string[] =>
+  [...text.matchAll(UNKNOWN_KIND)].map(([, kind = "", apiVersion = ""]) => apiKindKey({ apiVersion, kind }));
 
 /**
  * Parses `kubectl get -f - -o json --ignore-not-found`. Returns undefined for truncated or unexpected output, which is
  * inconclusive.
  */
-export function parseFoundObjects(
+export function parseBatchLookup(
   result: Pick<ExecResult, "exitCode" | "stdout" | "stderr" | "truncated">,
-): FoundObjects | undefined {
+): BatchLookupResult | undefined {
   const unknownKinds = new Set<string>();
   if (result.exitCode === null || result.truncated) return undefined;
   if (result.exitCode !== 0) {
     for (const line of result.stderr.trim().split("\n")) {
-      const unknown = kindsNotFound(line);
+      const unknown = parseUnknownKinds(line);
       if (unknown.length === 0 && !CRD_ADVICE.test(line)) return undefined;
       for (const kind of unknown) unknownKinds.add(kind);
     }
@@ -117,7 +118,7 @@ export function parseFoundObjects(
 }
 
 /** Finds an object in a batch lookup's result, whichever version of its API group the cluster returned. */
-export function copyOf(wanted: ObjectId, { found }: FoundObjects): unknown {
+export function findLiveObject(wanted: KubernetesObjectId, { found }: BatchLookupResult): unknown {
   const group = (apiVersion: string): string => (apiVersion.includes("/") ? (apiVersion.split("/")[0] ?? "") : "");
   return found.find((object) => {
     const namespace = textAt(object, "metadata", "namespace");

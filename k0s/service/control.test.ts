@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { failureOf, whatIsMissing } from "./control.ts";
+import { describeK0sFailure, explainK0sNotReady } from "./control.ts";
 
 const failed = (...lines: readonly string[]): string =>
-  failureOf({
+  describeK0sFailure({
     argv: ["/usr/bin/k0s"],
     exitCode: 1,
     signal: null,
@@ -52,7 +52,7 @@ test("names only the failing checks of an API server that is not ready", async (
   const stderr = `Error from server (InternalError): an error on the server (${body}) has prevented the request from succeeding\n`;
   const k0s = ({ argv }: { readonly argv: readonly string[] }) =>
     argv.includes("status") ? { stdout: status } : { exitCode: 1, stderr };
-  expect(await whatIsMissing(fakeHost({ programs: { k0s } }))).toBe(
+  expect(await explainK0sNotReady(fakeHost({ programs: { k0s } }))).toBe(
     "the API server is not ready: it waits for etcd, rbac/bootstrap-roles",
   );
 });

@@ -7,13 +7,13 @@ import type { ExecResult, Host, UnitStatus } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { StepContext } from "../../lib/core/step.ts";
 import type { K0sStatus } from "../model.ts";
-import { parseStatus, parseVersion } from "../parse.ts";
+import { parseK0sStatus, parseK0sVersion } from "../parse.ts";
 import { callK0s } from "../call.ts";
 import type { K0sUnit } from "../paths.ts";
-import { countExits, isBetweenRuns, isLoop, lastError, noExits } from "./exits.ts";
-import { explainJoin, joinProblem } from "../join-problem.ts";
+import { updateExitHistory, isAwaitingAutoRestart, isCrashLoop, findK0sExitReason, startExitHistory } from "./exits.ts";
+import { explainJoinError, findJoinProblem } from "../join-problem.ts";
 
-export const PROBE_TIMEOUT_MS = 10_000;
+export const K0S_PROBE_TIMEOUT_MS = 10_000;
 const POLL_MS = 2_000;
 /** k0s may have to pull images and join etcd before it responds. */
 const READY_TIMEOUT_MS = 15 * 60_000;
@@ -24,15 +24,15 @@ const LAST_RUN_LINES = 300;
 const JOIN_REFUSAL_GRACE_MS = 60_000;
 
 /** What a function needs in order to wait for something and report its progress. */
-export type Waiting = Pick<StepContext, "host" | "report">;
+export type WaitContext = Pick<StepContext, "host" | "report">;
 
-export const service = (unit: K0sUnit): string => `${unit}.service`;
+export const k0sServiceName = (unit: K0sUnit): string => `${unit}.service`;
 
-export const isUp = (status: UnitStatus): boolean =>
+export const isUnitActiveOrStarting = (status: UnitStatus): boolean =>
   status.activeState === "active" || status.activeState === "activating";
 
 /** Kills the processes that a stopped unit left running. For a k0s unit, that includes containerd's shims. */
-export async function killUnit(host: Host, unit: string): Promise<void> {
+export async function killUnitProcesses(host: Host, unit: string): Promise<void> {
   // The exit code is ignored, because systemctl also fails when no process is left.
   await host.exec({ argv: ["systemctl", "kill", "--kill-whom=all", "--signal=KILL", unit], timeoutMs: 30_000 });
 }
@@ -41,7 +41,7 @@ export async function killUnit(host: Host, unit: string): Promise<void> {
 const LOG_LINE = /^(?:[IWEF]\d{4} |time=|\{|Warning: )/;
 
 /** Returns the one line that best explains why a k0s or kubectl command failed. */
-export const failureOf = (result: ExecResult): string => {
+export const describeK0sFailure = (result: ExecResult): string => {
   if (result.failure !== undefined) return `${result.argv[0]} could not be run (${result.failure})`;
   if (result.timedOut) return `it gave no answer within ${Math.round(result.durationMs / 1000)} s`;
   const lines = result.stderr.trim().split("\n");
@@ -54,26 +54,26 @@ export const failureOf = (result: ExecResult): string => {
 const LAST_LINES = 5;
 
 const readJournal = async (host: Host, unit: K0sUnit, lines = JOURNAL_LINES): Promise<readonly string[]> => {
-  const tail = await host.systemd.journalTail(service(unit), lines);
+  const tail = await host.systemd.journalTail(k0sServiceName(unit), lines);
   return tail.ok ? tail.value : [];
 };
 
 /** Reads the error message of k0s's most recent exit from its journal. */
-export const readLastError = async (host: Host, unit: K0sUnit): Promise<string | undefined> =>
-  lastError(await readJournal(host, unit, LAST_RUN_LINES));
+export const readK0sExitReason = async (host: Host, unit: K0sUnit): Promise<string | undefined> =>
+  findK0sExitReason(await readJournal(host, unit, LAST_RUN_LINES));
 
 /**
  * Returns the failure for a k0s unit that will not come up by itself, with the reason from its journal. `how` describes
  * the unit's state. With `isJoining`, known join problems are recognized.
  */
-export async function unitFails(
+export async function failWithK0sExitReason(
   host: Host,
   unit: K0sUnit,
   { how, reason, isJoining = false }: { readonly how: string; readonly reason?: string; readonly isJoining?: boolean },
 ): Promise<Result<never, AppError>> {
   const journal = await readJournal(host, unit, LAST_RUN_LINES);
-  const errorLine = reason ?? lastError(journal);
-  const problem = isJoining ? joinProblem([...journal.slice(-LAST_LINES), errorLine ?? ""]) : undefined;
+  const errorLine = reason ?? findK0sExitReason(journal);
+  const problem = isJoining ? findJoinProblem([...journal.slice(-LAST_LINES), errorLine ?? ""]) : undefined;
   if (problem !== undefined) {
     const { code, message, hint } = problem;
     return fail(code, message, { details: errorLine === undefined ? [] : [errorLine], hint });
@@ -85,7 +85,7 @@ export async function unitFails(
 
 const logsHint = (unit: K0sUnit): string => `\`cctl logs NODE --unit ${unit}\` has the rest`;
 
-export interface Wait {
+export interface WaitCondition {
   /** The text that completes "waiting for …". */
   readonly what: string;
   readonly timeoutMs: number;
@@ -98,7 +98,7 @@ export interface Wait {
 }
 
 /** Polls a condition until it holds or times out, reporting after each poll what is still missing. */
-export async function waitFor(context: Waiting, wait: Wait): Promise<Result<void, AppError>> {
+export async function waitForCondition(context: WaitContext, wait: WaitCondition): Promise<Result<void, AppError>> {
   const { clock } = context.host;
   const until = clock.monotonicMs() + wait.timeoutMs;
   for (;;) {
@@ -116,79 +116,79 @@ export async function waitFor(context: Waiting, wait: Wait): Promise<Result<void
 }
 
 /** Runs `k0s status` with a timeout. An error may only mean that k0s is not up yet. */
-export async function readStatus(host: Host): Promise<Result<K0sStatus, AppError>> {
-  const result = await callK0s(host, ["status", "-o", "json"], { timeoutMs: PROBE_TIMEOUT_MS });
-  if (result.exitCode !== 0) return fail("k0s-silent", `k0s status: ${failureOf(result)}`);
-  return parseStatus(result.stdout);
+export async function readK0sStatus(host: Host): Promise<Result<K0sStatus, AppError>> {
+  const result = await callK0s(host, ["status", "-o", "json"], { timeoutMs: K0S_PROBE_TIMEOUT_MS });
+  if (result.exitCode !== 0) return fail("k0s-silent", `k0s status: ${describeK0sFailure(result)}`);
+  return parseK0sStatus(result.stdout);
 }
 
-export async function readVersion(host: Host): Promise<Result<string, AppError>> {
-  const result = await callK0s(host, ["version"], { timeoutMs: PROBE_TIMEOUT_MS });
-  if (result.exitCode !== 0) return fail("k0s-version", `k0s version: ${failureOf(result)}`);
-  return parseVersion(result.stdout);
+export async function readK0sVersion(host: Host): Promise<Result<string, AppError>> {
+  const result = await callK0s(host, ["version"], { timeoutMs: K0S_PROBE_TIMEOUT_MS });
+  if (result.exitCode !== 0) return fail("k0s-version", `k0s version: ${describeK0sFailure(result)}`);
+  return parseK0sVersion(result.stdout);
 }
 
 /** Returns why k0s is not ready yet, or undefined once both its status and the Kubernetes API respond. */
-export async function whatIsMissing(host: Host): Promise<string | undefined> {
-  const status = await readStatus(host);
+export async function explainK0sNotReady(host: Host): Promise<string | undefined> {
+  const status = await readK0sStatus(host);
   if (!status.ok) return status.error.message;
   if (status.value.role === "worker") {
     if (status.value.isConnected === true) return undefined;
     return `the kubelet has not reached an API server (${status.value.connectionMessage ?? "no reason given"})`;
   }
-  const api = await callK0s(host, ["kubectl", "get", "--raw", "/readyz"], { timeoutMs: PROBE_TIMEOUT_MS });
+  const api = await callK0s(host, ["kubectl", "get", "--raw", "/readyz"], { timeoutMs: K0S_PROBE_TIMEOUT_MS });
   if (api.exitCode === 0) return undefined;
   // The API server lists all of its thirty or so checks, each as `[+]NAME ok` or `[-]NAME failed: …`.
   const failing = [...api.stderr.matchAll(/\[-\](?:poststarthook\/)?(\S+) failed/g)].map(([, name]) => name);
-  return `the API server is not ready: ${failing.length === 0 ? failureOf(api) : `it waits for ${failing.join(", ")}`}`;
+  return `the API server is not ready: ${failing.length === 0 ? describeK0sFailure(api) : `it waits for ${failing.join(", ")}`}`;
 }
 
 /**
  * Waits until the k0s unit is up and its status and API respond, reporting progress. k0s may exit and be restarted
  * meanwhile, but repeated exits for the same reason are a failure (see exits.ts).
  */
-export async function waitUntilReady(
-  context: Waiting,
+export async function waitUntilK0sReady(
+  context: WaitContext,
   options: { readonly unit: K0sUnit; readonly timeoutMs?: number; readonly isJoining?: boolean },
 ): Promise<Result<void, AppError>> {
   const { host } = context;
   const { unit, isJoining = false } = options;
-  const first = await host.systemd.status(service(unit));
+  const first = await host.systemd.status(k0sServiceName(unit));
   if (!first.ok) return first;
   const join = isJoining ? await watchJoin(host, unit) : undefined;
-  const explain = (errorLine: string): string => (isJoining ? explainJoin(errorLine) : errorLine);
-  let exits = noExits(first.value, host.clock.monotonicMs());
+  const explain = (errorLine: string): string => (isJoining ? explainJoinError(errorLine) : errorLine);
+  let exits = startExitHistory(first.value, host.clock.monotonicMs());
   /** The exit reason is read between two runs, before the next run fills the journal. */
   let reason: string | undefined;
-  return waitFor(context, {
+  return waitForCondition(context, {
     what: "k0s to answer",
     unit,
     timeoutMs: options.timeoutMs ?? READY_TIMEOUT_MS,
     probe: async () => {
-      const now = await host.systemd.status(service(unit));
+      const now = await host.systemd.status(k0sServiceName(unit));
       if (!now.ok) return now;
       const refusal = await join?.();
       if (refusal?.ok === false) return refusal;
       if (now.value.activeState === "failed") {
         const how = `failed (${now.value.result}) and is not started again`;
-        return unitFails(host, unit, { how, isJoining });
+        return failWithK0sExitReason(host, unit, { how, isJoining });
       }
-      const isBetween = isBetweenRuns(now.value);
+      const isBetween = isAwaitingAutoRestart(now.value);
       if (isBetween || now.value.restarts > exits.restarts) {
-        const errorLine = lastError(await readJournal(host, unit, LAST_RUN_LINES));
+        const errorLine = findK0sExitReason(await readJournal(host, unit, LAST_RUN_LINES));
         reason = isBetween ? errorLine : (errorLine ?? reason);
       }
       const atMs = host.clock.monotonicMs();
-      exits = countExits(exits, now.value, reason, atMs);
+      exits = updateExitHistory(exits, now.value, reason, atMs);
       // A transient join problem is not a crash loop: k0s joins as soon as the cluster allows it.
-      const mayJoin = isJoining && reason !== undefined && joinProblem([reason])?.isPassing === true;
-      if (isLoop(exits, atMs) && !mayJoin) {
+      const mayJoin = isJoining && reason !== undefined && findJoinProblem([reason])?.isPassing === true;
+      if (isCrashLoop(exits, atMs) && !mayJoin) {
         const how = "ends and is started again and again";
-        return unitFails(host, unit, { how, isJoining, ...(reason === undefined ? {} : { reason }) });
+        return failWithK0sExitReason(host, unit, { how, isJoining, ...(reason === undefined ? {} : { reason }) });
       }
       if (isBetween) return ok(`it ended and is started again${reason === undefined ? "" : ` (${explain(reason)})`}`);
-      if (!isUp(now.value)) return ok(`${unit} is ${now.value.activeState}`);
-      const missing = await whatIsMissing(host);
+      if (!isUnitActiveOrStarting(now.value)) return ok(`${unit} is ${now.value.activeState}`);
+      const missing = await explainK0sNotReady(host);
       if (missing === undefined) return ok(undefined);
       const before = exits.count === 0 || reason === undefined ? "" : `; before, it ended (${explain(reason)})`;
       return ok(refusal?.value ?? `${missing}${before}`);
@@ -205,7 +205,7 @@ async function watchJoin(host: Host, unit: K0sUnit): Promise<() => Promise<Resul
   let sinceMs: number | undefined;
   return async () => {
     const journal = await readJournal(host, unit);
-    const problem = joinProblem(journal, before);
+    const problem = findJoinProblem(journal, before);
     if (problem === undefined) return undefined;
     const { code, message, hint, line, isPassing } = problem;
     if (isPassing === true) return ok(`${message}; ${hint}`);
@@ -216,19 +216,19 @@ async function watchJoin(host: Host, unit: K0sUnit): Promise<() => Promise<Resul
 }
 
 /** Restarts k0s with the current files and waits until it responds. */
-export async function restartAndWait(
-  context: Waiting,
+export async function restartK0sAndWait(
+  context: WaitContext,
   options: { readonly unit: K0sUnit; readonly timeoutMs?: number },
 ): Promise<Result<void, AppError>> {
   const { systemd } = context.host;
-  const before = await systemd.status(service(options.unit));
+  const before = await systemd.status(k0sServiceName(options.unit));
   if (!before.ok) return before;
   if (before.value.activeState === "failed") {
-    const reset = await systemd.resetFailed(service(options.unit));
+    const reset = await systemd.resetFailed(k0sServiceName(options.unit));
     if (!reset.ok) return reset;
   }
   context.report(`restarting ${options.unit}`);
-  const restarted = await systemd.restart(service(options.unit));
+  const restarted = await systemd.restart(k0sServiceName(options.unit));
   if (!restarted.ok) return restarted;
-  return waitUntilReady(context, options);
+  return waitUntilK0sReady(context, options);
 }

@@ -1,17 +1,17 @@
 import { describe, expect, test } from "bun:test";
-import { countExits, isLoop, lastError, noExits } from "./exits.ts";
+import { updateExitHistory, isCrashLoop, findK0sExitReason, startExitHistory } from "./exits.ts";
 
 const MINUTE = 60_000;
 
 /** Returns true if these exits count as a crash loop. Each is the minute in which it was observed and its reason. */
 function isCrashLoopAfter(exits: readonly (readonly [minute: number, reason: string | undefined])[]): boolean {
-  let memory = noExits({ restarts: 4 }, 0);
+  let memory = startExitHistory({ restarts: 4 }, 0);
   let restarts = 4;
   for (const [minute, reason] of exits) {
     restarts += 1;
-    memory = countExits(memory, { restarts }, reason, minute * MINUTE);
+    memory = updateExitHistory(memory, { restarts }, reason, minute * MINUTE);
   }
-  return isLoop(memory, (exits.at(-1)?.[0] ?? 0) * MINUTE);
+  return isCrashLoop(memory, (exits.at(-1)?.[0] ?? 0) * MINUTE);
 }
 
 describe("crash loop detection", () => {
@@ -79,10 +79,10 @@ describe("crash loop detection", () => {
   });
 
   test("a manual start resets systemd's counter and is not counted as an exit", () => {
-    const before = countExits(noExits({ restarts: 0 }, 0), { restarts: 2 }, "a", 0);
-    const after = countExits(before, { restarts: 0 }, "a", 3 * MINUTE);
+    const before = updateExitHistory(startExitHistory({ restarts: 0 }, 0), { restarts: 2 }, "a", 0);
+    const after = updateExitHistory(before, { restarts: 0 }, "a", 3 * MINUTE);
     expect(after.count).toBe(2);
-    expect(countExits(after, { restarts: 1 }, "a", 4 * MINUTE).count).toBe(3);
+    expect(updateExitHistory(after, { restarts: 1 }, "a", 4 * MINUTE).count).toBe(3);
   });
 });
 
@@ -94,11 +94,11 @@ test("the exit reason is k0s's own error, not that of a component or of systemd"
     "k0scontroller.service: Main process exited, code=exited, status=1/FAILURE",
     "k0scontroller.service: Failed with result 'exit-code'.",
   ];
-  expect(lastError(journal)).toBe("failed to start controller node components: Etcd health-check timed out");
+  expect(findK0sExitReason(journal)).toBe("failed to start controller node components: Etcd health-check timed out");
   const killed = "k0scontroller.service: Main process exited, code=killed, status=9/KILL";
-  expect(lastError([...journal, killed])).toBe("it was killed (9/KILL)");
-  expect(lastError([...journal, "panic: runtime error: index out of range", "", "goroutine 1 [running]:"])).toBe(
-    "runtime error: index out of range",
-  );
-  expect(lastError(["Started k0scontroller.service"])).toBeUndefined();
+  expect(findK0sExitReason([...journal, killed])).toBe("it was killed (9/KILL)");
+  expect(
+    findK0sExitReason([...journal, "panic: runtime error: index out of range", "", "goroutine 1 [running]:"]),
+  ).toBe("runtime error: index out of range");
+  expect(findK0sExitReason(["Started k0scontroller.service"])).toBeUndefined();
 });

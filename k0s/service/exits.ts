@@ -6,7 +6,7 @@
 import type { UnitStatus } from "../../lib/core/ports.ts";
 
 /** The exits of a k0s unit observed since a wait for it began. */
-export interface Exits {
+export interface K0sExitHistory {
   /** systemd's restart counter at the last poll. */
   readonly restarts: number;
   /** The error message of the most recent exit. */
@@ -19,7 +19,7 @@ export interface Exits {
 const LOOP_EXITS = 3;
 const LOOP_MS = 2 * 60_000;
 
-export const noExits = ({ restarts }: Pick<UnitStatus, "restarts">, atMs: number): Exits => ({
+export const startExitHistory = ({ restarts }: Pick<UnitStatus, "restarts">, atMs: number): K0sExitHistory => ({
   restarts,
   count: 0,
   sinceMs: atMs,
@@ -28,7 +28,7 @@ export const noExits = ({ restarts }: Pick<UnitStatus, "restarts">, atMs: number
 /**
  * Returns true while systemd waits to restart a unit that exited. The exit reason is then at the end of the journal.
  */
-export const isBetweenRuns = ({ activeState, subState }: UnitStatus): boolean =>
+export const isAwaitingAutoRestart = ({ activeState, subState }: UnitStatus): boolean =>
   activeState === "activating" && subState.startsWith("auto-restart");
 
 /** k0s ends each failed run with such a line. Its components' lines start with a time and a name instead. */
@@ -37,7 +37,7 @@ const FATAL_LINE = /^(?:Error|panic|fatal error): (.+)/;
 const KILLED = /: Main process exited, code=(?:killed|dumped), status=(\S+)/;
 
 /** Finds the reason for k0s's most recent exit in its journal. */
-export function lastError(journal: readonly string[]): string | undefined {
+export function findK0sExitReason(journal: readonly string[]): string | undefined {
   const line = journal.findLast((each) => FATAL_LINE.test(each) || KILLED.test(each)) ?? "";
   const killed = KILLED.exec(line)?.[1];
   return killed === undefined ? FATAL_LINE.exec(line)?.[1]?.trim() : `it was killed (${killed})`;
@@ -51,12 +51,12 @@ const isSameReason = (one: string | undefined, other: string | undefined): boole
  * Adds the exits since the last poll to the history. `reason` is the latest exit's error, or undefined if k0s logged
  * none.
  */
-export function countExits(
-  before: Exits,
+export function updateExitHistory(
+  before: K0sExitHistory,
   { restarts }: Pick<UnitStatus, "restarts">,
   reason: string | undefined,
   atMs: number,
-): Exits {
+): K0sExitHistory {
   // Either nothing has exited, or a manual start has reset systemd's counter.
   if (restarts <= before.restarts) return { ...before, restarts };
   const isAgain = before.count > 0 && isSameReason(before.reason, reason);
@@ -68,5 +68,5 @@ export function countExits(
   };
 }
 
-export const isLoop = ({ count, sinceMs }: Exits, nowMs: number): boolean =>
+export const isCrashLoop = ({ count, sinceMs }: K0sExitHistory, nowMs: number): boolean =>
   count >= LOOP_EXITS && nowMs - sinceMs >= LOOP_MS;

@@ -1,7 +1,7 @@
 /** Probes a network link for the virtual IP. Each probe sends a few packets and takes a few seconds. */
 import type { Host } from "../../lib/core/ports.ts";
-import type { Advertisement } from "./parse.ts";
-import { isLocal, parseAnswered, parseArping, parseHeard } from "./parse.ts";
+import type { VrrpAdvertisement } from "./parse.ts";
+import { isAddressInKernelTable, parseLinkAskOutput, parseArping, parseLinkVrrpOutput } from "./parse.ts";
 
 /** Probes that need raw sockets run as a separate program, the image's corium binary (supervisor/node/link.main.ts). */
 const CORIUM_BINARY = "/usr/bin/corium";
@@ -12,13 +12,13 @@ const LISTEN_SECONDS = 4;
  * Returns the MAC addresses of other machines that respond for an IP address, whether or not this machine has it. `own`
  * is an address of this machine on that link. Returns undefined if the link cannot be probed.
  */
-export async function whoAnswers(
+export async function probeAddressOwners(
   host: Host,
   { device, address, own }: { readonly device: string; readonly address: string; readonly own?: string },
 ): Promise<readonly string[] | undefined> {
   if (address.includes(":")) {
     const result = await host.exec({ argv: [CORIUM_BINARY, "link", "ask", device, address], timeoutMs: 30_000 });
-    return result.exitCode === 0 ? parseAnswered(result.stdout) : undefined;
+    return result.exitCode === 0 ? parseLinkAskOutput(result.stdout) : undefined;
   }
   // Without its own address, arping uses duplicate address detection and reports only the first reply.
   const modeFlags = own === undefined ? ["-D"] : ["-b", "-s", own];
@@ -33,23 +33,26 @@ export async function whoAnswers(
  * when it takes over the address. After two machines held it, neighbours of the one that gave it up would keep sending
  * there until their ARP entry expires, which takes hours on a router.
  */
-export async function announce(host: Pick<Host, "exec">, device: string, address: string): Promise<boolean> {
+export async function sendGratuitousArp(host: Pick<Host, "exec">, device: string, address: string): Promise<boolean> {
   const result = await host.exec({ argv: ["arping", "-U", "-c", "1", "-I", device, address], timeoutMs: 20_000 });
   return result.exitCode === 0;
 }
 
 /** Listens for VRRP advertisements on a link for a few seconds. Returns undefined if the capture fails. */
-export async function hearAdvertisements(host: Host, device: string): Promise<readonly Advertisement[] | undefined> {
+export async function captureVrrpAdvertisements(
+  host: Host,
+  device: string,
+): Promise<readonly VrrpAdvertisement[] | undefined> {
   const argv = [CORIUM_BINARY, "link", "vrrp", device, String(LISTEN_SECONDS)];
   const result = await host.exec({ argv, timeoutMs: (LISTEN_SECONDS + 20) * 1_000 });
-  return result.exitCode === 0 ? parseHeard(result.stdout) : undefined;
+  return result.exitCode === 0 ? parseLinkVrrpOutput(result.stdout) : undefined;
 }
 
 /**
  * Returns true if this machine has the address on any link, or undefined if that cannot be read. It reads one file and
  * starts no program.
  */
-export async function isHeldHere(host: Host, address: string): Promise<boolean | undefined> {
+export async function isAddressAssignedHere(host: Host, address: string): Promise<boolean | undefined> {
   const text = await host.files.readText(address.includes(":") ? "/proc/net/if_inet6" : "/proc/net/fib_trie");
-  return text.ok ? isLocal(address, text.value) : undefined;
+  return text.ok ? isAddressInKernelTable(address, text.value) : undefined;
 }

@@ -4,7 +4,7 @@ import { z } from "zod";
 import { parseJson } from "../../lib/core/json.ts";
 
 /** One VRRP advertisement (RFC 3768 section 5.1, RFC 9568 section 5.1: the first four bytes are the same). */
-export interface Advertisement {
+export interface VrrpAdvertisement {
   /** The sender's IP address. */
   readonly from: string;
   readonly virtualRouterId: number;
@@ -19,7 +19,7 @@ const formatMac = (bytes: Uint8Array): string => [...bytes].map((byte) => byte.t
  * Parses a VRRP advertisement, or returns undefined for any other packet. An IPv4 packet includes its IP header
  * (raw(7)). An IPv6 packet does not, so its sender is passed as `from`.
  */
-export function parseAdvertisement(bytes: Uint8Array, from?: Uint8Array): Advertisement | undefined {
+export function parseVrrpAdvertisement(bytes: Uint8Array, from?: Uint8Array): VrrpAdvertisement | undefined {
   const headerBytes = from === undefined ? ((bytes[0] ?? 0) & 0x0f) * 4 : 0;
   if (from === undefined && (headerBytes < 20 || (bytes[0] ?? 0) >> 4 !== 4 || bytes[9] !== 112)) return undefined;
   const [kind, virtualRouterId, priority] = bytes.subarray(headerBytes, headerBytes + 3);
@@ -36,7 +36,7 @@ const ALL_ONES_16 = 0xffn << 120n;
  * Builds an IPv6 Neighbor Solicitation (RFC 4861, section 4.3) and the solicited-node multicast group to send it to
  * (RFC 4291, section 2.7.1).
  */
-export function solicitation(
+export function buildNeighbourSolicitation(
   address: string,
   mac: string,
 ): { readonly group: Uint8Array; readonly message: Uint8Array } {
@@ -55,7 +55,7 @@ const ipv6BytesOfValue = (value: bigint): Uint8Array =>
  * Returns the MAC address in a Neighbor Advertisement for this address (RFC 4861, section 4.4), or undefined for any
  * other packet.
  */
-export function parseNeighbour(bytes: Uint8Array, address: string): string | undefined {
+export function parseNeighbourAdvertisement(bytes: Uint8Array, address: string): string | undefined {
   if (bytes[0] !== 136 || bytes.length < 24 || hex(bytes.subarray(8, 24)) !== hex(ipv6Bytes(address))) return undefined;
   for (let at = 24; at + 8 <= bytes.length; at += (bytes[at + 1] ?? 0) * 8) {
     if (bytes[at] === 2 && bytes[at + 1] === 1) return formatMac(bytes.subarray(at + 2, at + 8));
@@ -79,18 +79,18 @@ const advertisementsSchema = z.array(
 const macListSchema = z.array(z.string().regex(/^[0-9a-f:]{17}$/));
 
 /** Parses the output of `corium link vrrp`. */
-export const parseHeard = (stdout: string): readonly Advertisement[] | undefined =>
+export const parseLinkVrrpOutput = (stdout: string): readonly VrrpAdvertisement[] | undefined =>
   advertisementsSchema.safeParse(parseJson(stdout)).data;
 
 /** Parses the output of `corium link ask`. */
-export const parseAnswered = (stdout: string): readonly string[] | undefined =>
+export const parseLinkAskOutput = (stdout: string): readonly string[] | undefined =>
   macListSchema.safeParse(parseJson(stdout)).data;
 
 /**
  * Returns true if the kernel lists the address as local. `text` is the content of /proc/net/if_inet6 for IPv6, or of
  * /proc/net/fib_trie for IPv4.
  */
-export function isLocal(address: string, text: string): boolean {
+export function isAddressInKernelTable(address: string, text: string): boolean {
   if (address.includes(":")) {
     const wanted = hex(ipv6Bytes(address));
     return text.split("\n").some((line) => line.startsWith(wanted));

@@ -3,10 +3,16 @@ import fc from "fast-check";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { hearAdvertisements, isHeldHere, whoAnswers } from "./ask.ts";
-import { isLocal, parseAdvertisement, parseArping, parseNeighbour, solicitation } from "./parse.ts";
-import type { VipDecision, VipLook } from "./watch.ts";
-import { askAgainMs, noteAnswers, noteHolding } from "./watch.ts";
+import { captureVrrpAdvertisements, isAddressAssignedHere, probeAddressOwners } from "./ask.ts";
+import {
+  isAddressInKernelTable,
+  parseVrrpAdvertisement,
+  parseArping,
+  parseNeighbourAdvertisement,
+  buildNeighbourSolicitation,
+} from "./parse.ts";
+import type { VipWatchUpdate, VipObservation } from "./watch.ts";
+import { nextVipProbeDelayMs, updateVipFromProbe, updateVipHolding } from "./watch.ts";
 
 const sample = (name: string): string => readFileSync(join(import.meta.dir, "testdata", name), "utf8");
 const bytes = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text.replaceAll(" ", ""), "hex"));
@@ -23,13 +29,13 @@ describe("parsing link probes", () => {
   /** A raw socket returns this 20-byte IP header before the VRRP version 2 packet. */
   const ipv4 = "45c0 0028 0001 0000 ff70 0000 0a00 0002 e000 0012";
   test("parses VRRP advertisements of both versions with their sender", () => {
-    expect(parseAdvertisement(bytes(`${ipv4} 2133c801 0101 0000 0a000032`))).toEqual({
+    expect(parseVrrpAdvertisement(bytes(`${ipv4} 2133c801 0101 0000 0a000032`))).toEqual({
       from: "10.0.0.2",
       virtualRouterId: 51,
       priority: 200,
     });
     const from = bytes("fe80 0000 0000 0000 5054 00ff fe12 3456");
-    expect(parseAdvertisement(bytes("313c6401 0064 0000"), from)).toEqual({
+    expect(parseVrrpAdvertisement(bytes("313c6401 0064 0000"), from)).toEqual({
       from: "fe80::5054:ff:fe12:3456",
       virtualRouterId: 60,
       priority: 100,
@@ -37,45 +43,45 @@ describe("parsing link probes", () => {
   });
 
   test("ignores other protocols, other types and truncated packets", () => {
-    expect(parseAdvertisement(bytes(`${ipv4.replace("ff70", "ff06")} 2133c801`))).toBeUndefined();
-    expect(parseAdvertisement(bytes(`${ipv4} 2233c801`))).toBeUndefined();
-    expect(parseAdvertisement(bytes(ipv4))).toBeUndefined();
+    expect(parseVrrpAdvertisement(bytes(`${ipv4.replace("ff70", "ff06")} 2133c801`))).toBeUndefined();
+    expect(parseVrrpAdvertisement(bytes(`${ipv4} 2233c801`))).toBeUndefined();
+    expect(parseVrrpAdvertisement(bytes(ipv4))).toBeUndefined();
     fc.assert(
       fc.property(fc.uint8Array(), fc.option(fc.uint8Array(), { nil: undefined }), (packet, from) => {
-        parseAdvertisement(packet, from?.length === 16 ? from : undefined);
-        parseNeighbour(packet, "fd00::50");
+        parseVrrpAdvertisement(packet, from?.length === 16 ? from : undefined);
+        parseNeighbourAdvertisement(packet, "fd00::50");
       }),
     );
   });
 
   test("IPv6: solicits the address's multicast group and accepts only a reply about that address", () => {
-    const { group, message } = solicitation("fd00::ab:cd12:3450", "52:54:00:00:00:01");
+    const { group, message } = buildNeighbourSolicitation("fd00::ab:cd12:3450", "52:54:00:00:00:01");
     expect(Buffer.from(group).toString("hex")).toBe("ff0200000000000000000001ff123450");
     expect(message).toEqual(bytes("8700 0000 0000 0000 fd00 0000 0000 0000 0000 00ab cd12 3450 0101 5254 0000 0001"));
     const target = "fd00 0000 0000 0000 0000 0000 0000 0050";
     const answer = bytes(`8800 0000 6000 0000 ${target} 0201 5254 0000 0002`);
-    expect(parseNeighbour(answer, "fd00:0::50")).toBe("52:54:00:00:00:02");
-    expect(parseNeighbour(answer, "fd00::51")).toBeUndefined();
-    expect(parseNeighbour(bytes(`8800 0000 6000 0000 ${target} 0200`), "fd00::50")).toBeUndefined();
+    expect(parseNeighbourAdvertisement(answer, "fd00:0::50")).toBe("52:54:00:00:00:02");
+    expect(parseNeighbourAdvertisement(answer, "fd00::51")).toBeUndefined();
+    expect(parseNeighbourAdvertisement(bytes(`8800 0000 6000 0000 ${target} 0200`), "fd00::50")).toBeUndefined();
   });
 
   test("finds a local address in the kernel's tables and does not match a prefix of it", () => {
     const trie = sample("fib-trie.txt");
     for (const address of ["10.0.0.50", "10.0.0.2", "127.0.0.1"])
-      expect([address, isLocal(address, trie)]).toEqual([address, true]);
+      expect([address, isAddressInKernelTable(address, trie)]).toEqual([address, true]);
     for (const address of ["10.0.0.5", "10.0.0.0", "10.0.0.255", "10.0.0.51"])
-      expect([address, isLocal(address, trie)]).toEqual([address, false]);
+      expect([address, isAddressInKernelTable(address, trie)]).toEqual([address, false]);
     const six = sample("if-inet6.txt");
-    expect(isLocal("fd00:0:0::50", six)).toBe(true);
-    expect(isLocal("fd00::5", six)).toBe(false);
+    expect(isAddressInKernelTable("fd00:0:0::50", six)).toBe(true);
+    expect(isAddressInKernelTable("fd00::5", six)).toBe(false);
   });
 });
 
 describe("probing a link", () => {
   test("probes from its own address if it has one, and otherwise uses duplicate address detection", async () => {
     const host = fakeHost({ programs: { arping: () => ({ exitCode: 1, stdout: sample("arping-two-holders.txt") }) } });
-    expect(await whoAnswers(host, { device: "eth0", address: vip, own: "10.0.0.2" })).toHaveLength(2);
-    await whoAnswers(host, { device: "eth0", address: vip });
+    expect(await probeAddressOwners(host, { device: "eth0", address: vip, own: "10.0.0.2" })).toHaveLength(2);
+    await probeAddressOwners(host, { device: "eth0", address: vip });
     expect(host.calls).toEqual([
       "exec arping -b -s 10.0.0.2 -c 2 -w 3 -I eth0 10.0.0.50",
       "exec arping -D -c 2 -w 3 -I eth0 10.0.0.50",
@@ -89,27 +95,27 @@ describe("probing a link", () => {
         corium: () => ({ exitCode: 1, stderr: "corium link: a raw socket can't be opened\n" }),
       },
     });
-    expect(await whoAnswers(host, { device: "nope", address: vip })).toBeUndefined();
-    expect(await whoAnswers(host, { device: "eth0", address: "fd00::50" })).toBeUndefined();
-    expect(await hearAdvertisements(host, "eth0")).toBeUndefined();
+    expect(await probeAddressOwners(host, { device: "nope", address: vip })).toBeUndefined();
+    expect(await probeAddressOwners(host, { device: "eth0", address: "fd00::50" })).toBeUndefined();
+    expect(await captureVrrpAdvertisements(host, "eth0")).toBeUndefined();
     host.programs.set("corium", () => "not json");
-    expect(await hearAdvertisements(host, "eth0")).toBeUndefined();
-    expect(await isHeldHere(host, vip)).toBeUndefined();
+    expect(await captureVrrpAdvertisements(host, "eth0")).toBeUndefined();
+    expect(await isAddressAssignedHere(host, vip)).toBeUndefined();
   });
 });
 
 /** Feeds a series of observations to the watch and returns the kinds of the events that it emits. */
-function runWatch(...observations: readonly (VipLook | boolean)[]): {
+function runWatch(...observations: readonly (VipObservation | boolean)[]): {
   readonly kinds: string[];
-  readonly last: VipDecision;
+  readonly last: VipWatchUpdate;
 } {
-  let last: VipDecision = { memory: {}, events: [] };
+  let last: VipWatchUpdate = { memory: {}, events: [] };
   const kinds: string[] = [];
   for (const observation of observations) {
     last =
       typeof observation === "boolean"
-        ? noteHolding(last.memory, observation, vip)
-        : noteAnswers(last.memory, observation, vip);
+        ? updateVipHolding(last.memory, observation, vip)
+        : updateVipFromProbe(last.memory, observation, vip);
     kinds.push(...last.events.map(({ kind }) => kind));
   }
   return { kinds, last };
@@ -151,10 +157,10 @@ describe("watching the virtual IP's holders", () => {
   });
 
   test("probes once a minute while healthy, and sooner after a change or a problem", () => {
-    expect(askAgainMs(runWatch(true, here, here).last.memory)).toBe(60_000);
-    expect(askAgainMs(runWatch(true, both, both).last.memory)).toBe(15_000);
+    expect(nextVipProbeDelayMs(runWatch(true, here, here).last.memory)).toBe(60_000);
+    expect(nextVipProbeDelayMs(runWatch(true, both, both).last.memory)).toBe(15_000);
     for (const observations of [[], [true], [true, here], [false, elsewhere, elsewhere, nobody]] as const) {
-      expect(askAgainMs(runWatch(...observations).last.memory)).toBeLessThan(60_000);
+      expect(nextVipProbeDelayMs(runWatch(...observations).last.memory)).toBeLessThan(60_000);
     }
   });
 });

@@ -6,14 +6,14 @@
  */
 export type VipState = "held" | "elsewhere" | "contested" | "unheld";
 
-export interface VipLook {
+export interface VipObservation {
   readonly isHeld: boolean;
   /** The MAC addresses of other machines that responded for the virtual IP. */
   readonly others: readonly string[];
 }
 
 /** The state of the virtual IP watch. It survives daemon restarts but not reboots. */
-export interface VipMemory {
+export interface VipWatchState {
   /** True if this node held the virtual IP at the last check. Each change emits an event. */
   readonly isHeld?: boolean;
   /** The other holders found by the last probe. */
@@ -30,8 +30,8 @@ export interface VipEvent {
   readonly message: string;
 }
 
-export interface VipDecision {
-  readonly memory: VipMemory;
+export interface VipWatchUpdate {
+  readonly memory: VipWatchState;
   readonly events: readonly VipEvent[];
 }
 
@@ -39,7 +39,7 @@ export interface VipDecision {
  * Records whether this node holds the virtual IP. This cheap check runs every few seconds, and a change brings the next
  * link probe forward.
  */
-export function noteHolding(memory: VipMemory, isHeld: boolean, vip: string): VipDecision {
+export function updateVipHolding(memory: VipWatchState, isHeld: boolean, vip: string): VipWatchUpdate {
   if (memory.isHeld === isHeld) return { memory, events: [] };
   const shouldReport = memory.isHeld !== undefined || isHeld;
   const event: VipEvent = isHeld
@@ -50,7 +50,7 @@ export function noteHolding(memory: VipMemory, isHeld: boolean, vip: string): Vi
   return { memory: { ...rest, isHeld }, events: shouldReport ? [event] : [] };
 }
 
-export function stateOf({ isHeld, others }: VipLook): VipState {
+export function vipStateOf({ isHeld, others }: VipObservation): VipState {
   const count = others.length + (isHeld ? 1 : 0);
   if (count > 1) return "contested";
   if (count === 0) return "unheld";
@@ -61,9 +61,9 @@ export function stateOf({ isHeld, others }: VipLook): VipState {
  * Records a link probe. A state is reported only when two consecutive probes agree, because a failover may briefly show
  * two holders or none.
  */
-export function noteAnswers(memory: VipMemory, observation: VipLook, vip: string): VipDecision {
-  const seen = stateOf(observation);
-  const next: VipMemory = { ...memory, isHeld: observation.isHeld, others: observation.others, seen };
+export function updateVipFromProbe(memory: VipWatchState, observation: VipObservation, vip: string): VipWatchUpdate {
+  const seen = vipStateOf(observation);
+  const next: VipWatchState = { ...memory, isHeld: observation.isHeld, others: observation.others, seen };
   if (seen !== memory.seen || seen === memory.told) return { memory: next, events: [] };
   const events = eventsForChange(seen, memory.told, observation, vip);
   return { memory: { ...next, told: seen }, events };
@@ -72,7 +72,7 @@ export function noteAnswers(memory: VipMemory, observation: VipLook, vip: string
 function eventsForChange(
   now: VipState,
   before: VipState | undefined,
-  observation: VipLook,
+  observation: VipObservation,
   vip: string,
 ): readonly VipEvent[] {
   const machines = observation.others.join(" and ");
@@ -94,7 +94,7 @@ function eventsForChange(
  * Returns the delay until the next link probe: short after a change or while there is a problem, and otherwise a
  * minute.
  */
-export function askAgainMs({ seen, told }: VipMemory): number {
+export function nextVipProbeDelayMs({ seen, told }: VipWatchState): number {
   if (seen === undefined) return 2_000;
   if (seen !== told) return 3_000;
   return told === "contested" || told === "unheld" ? 15_000 : 60_000;

@@ -3,7 +3,7 @@
  * its backup, so a status counts only if its kubelet has reported since, and replicas are counted from the pods
  * themselves.
  */
-import { getAt } from "../../config/path.ts";
+import { getValueAtPath } from "../../config/path.ts";
 
 /** The few fields kept of each Kubernetes object, so that listing a large cluster needs little memory. */
 interface ObjectSummary {
@@ -32,7 +32,7 @@ export interface PodSummary extends ObjectSummary {
 }
 
 /** The summary of a ReplicaSet, StatefulSet or DaemonSet. */
-export interface SetSummary extends ObjectSummary {
+export interface WorkloadSetSummary extends ObjectSummary {
   readonly replicas: number;
 }
 
@@ -41,10 +41,10 @@ export interface ClusterSnapshot {
   /** The last renewal time of each Node's Lease, by Node name. */
   readonly leases: ReadonlyMap<string, number>;
   readonly pods: readonly PodSummary[];
-  readonly sets: readonly SetSummary[];
+  readonly sets: readonly WorkloadSetSummary[];
 }
 
-export interface Expectation {
+export interface WorkloadExpectation {
   /** A kubelet that has not reported after this time counts as down. */
   readonly sinceMs: number;
   /** Objects created after this time are ignored. */
@@ -58,7 +58,7 @@ export interface Expectation {
   readonly ownNode?: { readonly name: string; readonly isNewMachine: boolean } | undefined;
 }
 
-export interface Missing {
+export interface MissingWorkload {
   readonly id: string;
   readonly reason: string;
   /** Set for a workload that has some of its pods ready. */
@@ -68,15 +68,16 @@ export interface Missing {
 }
 
 /** Returns the key of a missing object for `WorkloadExpectation.ignored`. Backups store this text. */
-export const recordOf = ({ id, isPartial }: Missing): string => (isPartial === true ? `${id} (partly)` : id);
+export const missingWorkloadKey = ({ id, isPartial }: MissingWorkload): string =>
+  isPartial === true ? `${id} (partly)` : id;
 
 function textAt(object: unknown, ...path: readonly string[]): string | undefined {
-  const value = getAt(object, path);
+  const value = getValueAtPath(object, path);
   return typeof value === "string" ? value : undefined;
 }
 
 function listAt(object: unknown, ...path: readonly string[]): readonly unknown[] {
-  const value = getAt(object, path);
+  const value = getValueAtPath(object, path);
   return Array.isArray(value) ? value : [];
 }
 
@@ -88,7 +89,9 @@ const conditionOf = (object: unknown, type: string): unknown =>
 function summarize(kind: string, object: unknown): ObjectSummary {
   const namespace = textAt(object, "metadata", "namespace");
   const idOf = (ofKind = "", name = ""): string => `${ofKind} ${namespace === undefined ? "" : `${namespace}/`}${name}`;
-  const owner = listAt(object, "metadata", "ownerReferences").find((each) => getAt(each, ["controller"]) === true);
+  const owner = listAt(object, "metadata", "ownerReferences").find(
+    (each) => getValueAtPath(each, ["controller"]) === true,
+  );
   return {
     id: idOf(kind, textAt(object, "metadata", "name")),
     createdAtMs: timeAt(object, "metadata", "creationTimestamp"),
@@ -129,8 +132,14 @@ export function summarizePod(pod: unknown): PodSummary {
   };
 }
 
-export function summarizeSet(kind: "ReplicaSet" | "StatefulSet" | "DaemonSet", set: unknown): SetSummary {
-  const replicas = getAt(set, kind === "DaemonSet" ? ["status", "desiredNumberScheduled"] : ["spec", "replicas"]);
+export function summarizeWorkloadSet(
+  kind: "ReplicaSet" | "StatefulSet" | "DaemonSet",
+  set: unknown,
+): WorkloadSetSummary {
+  const replicas = getValueAtPath(
+    set,
+    kind === "DaemonSet" ? ["status", "desiredNumberScheduled"] : ["spec", "replicas"],
+  );
   const isLeaving = textAt(set, "metadata", "deletionTimestamp") !== undefined;
   return { ...summarize(kind, set), replicas: typeof replicas === "number" && !isLeaving ? replicas : 0 };
 }
@@ -139,7 +148,10 @@ export function summarizeSet(kind: "ReplicaSet" | "StatefulSet" | "DaemonSet", s
  * Lists the Nodes and workloads that are not running. Nodes come first, because a Node that is down explains the
  * workloads after it.
  */
-export function findMissing({ nodes, leases, pods, sets }: ClusterSnapshot, expected: Expectation): readonly Missing[] {
+export function findMissingWorkloads(
+  { nodes, leases, pods, sets }: ClusterSnapshot,
+  expected: WorkloadExpectation,
+): readonly MissingWorkload[] {
   const { sinceMs, untilMs, ownNode } = expected;
   const ignored = new Set(expected.ignored);
   const isCounted = ({ createdAtMs }: ObjectSummary): boolean => createdAtMs <= untilMs;
@@ -154,7 +166,7 @@ export function findMissing({ nodes, leases, pods, sets }: ClusterSnapshot, expe
     return isStale ? "not started on this machine yet" : undefined;
   };
 
-  const missingNodes = nodes.filter(isCounted).flatMap(({ id, name, address, isReady }): readonly Missing[] => {
+  const missingNodes = nodes.filter(isCounted).flatMap(({ id, name, address, isReady }): readonly MissingWorkload[] => {
     if (!reporting.has(name)) return [{ id, reason: "its kubelet has not reported", silentNode: { name, address } }];
     return isReady ? [] : [{ id, reason: "not Ready" }];
   });
@@ -164,7 +176,7 @@ export function findMissing({ nodes, leases, pods, sets }: ClusterSnapshot, expe
 
   const expectedPods = pods.filter(({ isExpected }) => isExpected);
   const podsByOwner = Map.groupBy(expectedPods, ({ owner }) => owner);
-  const missingSets = sets.filter(isCounted).flatMap(({ id, owner, replicas }): readonly Missing[] => {
+  const missingSets = sets.filter(isCounted).flatMap(({ id, owner, replicas }): readonly MissingWorkload[] => {
     const isDaemonSet = id.startsWith("DaemonSet ");
     const reasons = (podsByOwner.get(id) ?? []).map((pod) =>
       isDaemonSet && ignored.has(`Node ${pod.node}`) ? undefined : whyDown(pod),
@@ -186,6 +198,6 @@ export function findMissing({ nodes, leases, pods, sets }: ClusterSnapshot, expe
     });
 
   return [...missingNodes, ...missingSets, ...missingPods].filter(
-    (each) => !ignored.has(each.id) && !ignored.has(recordOf(each)),
+    (each) => !ignored.has(each.id) && !ignored.has(missingWorkloadKey(each)),
   );
 }

@@ -1,18 +1,18 @@
 /** Lists a cluster's Nodes and workloads from a controller, one page at a time. No program is started. */
-import { getAt } from "../../config/path.ts";
+import { getValueAtPath } from "../../config/path.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { askAs } from "../membership/ask.ts";
+import { requestWithKubeconfig } from "../membership/ask.ts";
 import { ADMIN_KUBECONFIG } from "../paths.ts";
 import {
   type ClusterSnapshot,
-  type SetSummary,
+  type WorkloadSetSummary,
   summarizeLease,
   summarizeNode,
   summarizePod,
-  summarizeSet,
+  summarizeWorkloadSet,
 } from "./missing.ts";
 
 const PAGE = { timeoutMs: 10_000, maxBytes: 16 * 1024 * 1024 } as const;
@@ -24,15 +24,15 @@ async function listAllPages<T>(
 ): Promise<Result<T[], AppError>> {
   const summaries: T[] = [];
   for (let query = ""; ;) {
-    const response = await askAs(host, ADMIN_KUBECONFIG, `${path}?limit=100${query}`, PAGE);
+    const response = await requestWithKubeconfig(host, ADMIN_KUBECONFIG, `${path}?limit=100${query}`, PAGE);
     if (response === undefined) return fail("kubernetes", `${ADMIN_KUBECONFIG} is missing or invalid`);
     if (!response.ok) return response;
     const { status, body } = response.value;
     const page = parseJson(new TextDecoder().decode(body));
-    const items = getAt(page, ["items"]);
+    const items = getValueAtPath(page, ["items"]);
     if (status !== 200 || !Array.isArray(items)) return fail("kubernetes", `failed to list ${path}: status ${status}`);
     summaries.push(...items.map((item) => summarize(item)));
-    const next = getAt(page, ["metadata", "continue"]);
+    const next = getValueAtPath(page, ["metadata", "continue"]);
     if (typeof next !== "string" || next === "") return ok(summaries);
     query = `&continue=${encodeURIComponent(next)}`;
   }
@@ -47,9 +47,11 @@ export async function readClusterSnapshot(host: Host): Promise<Result<ClusterSna
     summarizeLease,
   );
   if (!leases.ok) return leases;
-  const sets: SetSummary[][] = [];
+  const sets: WorkloadSetSummary[][] = [];
   for (const kind of ["ReplicaSet", "StatefulSet", "DaemonSet"] as const) {
-    const listed = await listAllPages(host, `/apis/apps/v1/${kind.toLowerCase()}s`, (set) => summarizeSet(kind, set));
+    const listed = await listAllPages(host, `/apis/apps/v1/${kind.toLowerCase()}s`, (set) =>
+      summarizeWorkloadSet(kind, set),
+    );
     if (!listed.ok) return listed;
     sets.push(listed.value);
   }

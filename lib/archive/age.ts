@@ -11,14 +11,14 @@ import { type AppError, fail } from "../core/app-error.ts";
 import { type ByteStream, type SizedStream, StreamError } from "../core/byte-stream.ts";
 import { ok, type Result } from "../core/result.ts";
 import { Secret } from "../core/secret.ts";
-import { chacha, type Direction, TAG_BYTES } from "./chacha.ts";
+import { createChaChaCipher, type CipherDirection, POLY1305_TAG_BYTES } from "./chacha.ts";
 import { ByteReader } from "./stream.ts";
 
 /**
  * A key that decrypts an age file: either the text of an operator's key file, or the per-file key, which only the
  * encrypting process has.
  */
-export type Opener = Secret | { readonly fileKey: Uint8Array };
+export type AgeDecryptionKey = Secret | { readonly fileKey: Uint8Array };
 
 const INTRO = "age-encryption.org/v1\n";
 const LENGTH_STANZA = "corium/length";
@@ -32,7 +32,7 @@ const CHUNK_BYTES = 64 * 1024;
 const CHUNKS_PER_BATCH = 8;
 
 /** Generates a private key and returns it as a key file in the format of `age-keygen`. */
-export async function makeIdentity(): Promise<Secret> {
+export async function generateAgeIdentity(): Promise<Secret> {
   const identity = await generateX25519Identity();
   return new Secret("backup key", `# public key: ${await identityToRecipient(identity)}\n${identity}\n`);
 }
@@ -48,17 +48,17 @@ const parseIdentities = (keyFile: Secret): readonly string[] =>
     .flatMap((line) => /^AGE-SECRET-KEY-1\w+/.exec(line.trim())?.[0] ?? []);
 
 /** Returns the public keys (`age1…`) of the private keys in a key file. */
-export async function recipientsOf(keyFile: Secret): Promise<Result<readonly string[], AppError>> {
+export async function deriveAgeRecipients(keyFile: Secret): Promise<Result<readonly string[], AppError>> {
   const recipients = await Promise.all(parseIdentities(keyFile).map(identityToRecipient)).catch(() => []);
   return recipients.length > 0 ? ok(recipients) : fail("backup-key", `${keyFile.field} holds no age key`);
 }
 
-export async function encrypt(
+export async function encryptAgeStream(
   plain: SizedStream,
   recipients: readonly string[],
-): Promise<Result<SizedStream & { readonly opener: Opener }, AppError>> {
+): Promise<Result<SizedStream & { readonly opener: AgeDecryptionKey }, AppError>> {
   const chunks = Math.max(1, Math.ceil(plain.sizeBytes / CHUNK_BYTES));
-  const payloadBytes = plain.sizeBytes + chunks * TAG_BYTES;
+  const payloadBytes = plain.sizeBytes + chunks * POLY1305_TAG_BYTES;
   const encrypter = new Encrypter();
   let fileKey: Uint8Array = new Uint8Array();
   let empty: Uint8Array;
@@ -75,7 +75,7 @@ export async function encrypt(
     return fail("backup-key", "a recipient is no public key of age");
   }
   // An encrypted empty file consists of the header, the nonce and one authentication tag.
-  const head = empty.subarray(0, -TAG_BYTES);
+  const head = empty.subarray(0, -POLY1305_TAG_BYTES);
   async function* sealed(): ByteStream {
     const reader = new ByteReader(plain.chunks);
     try {
@@ -95,7 +95,7 @@ export async function encrypt(
  * with `backup-foreign`, `backup-cut`, `backup-changed` or `backup-key`. The caller must put the file name in front of
  * the error message.
  */
-export async function* decrypt(file: ByteStream, decryptionKey: Opener): ByteStream {
+export async function* decryptAgeStream(file: ByteStream, decryptionKey: AgeDecryptionKey): ByteStream {
   const reader = new ByteReader(file);
   try {
     const head = await readHead(reader, decryptionKey);
@@ -121,7 +121,7 @@ interface PayloadKey {
  */
 async function readHead(
   reader: ByteReader,
-  decryptionKey: Opener,
+  decryptionKey: AgeDecryptionKey,
 ): Promise<Result<PayloadKey & { readonly statedBytes: number | undefined }, AppError>> {
   const bytes = await reader.read(MAX_HEADER_BYTES);
   const start = Buffer.from(bytes).toString("latin1");
@@ -159,11 +159,14 @@ const USE_ANOTHER_COPY_HINT = { hint: "take another copy of it, or an earlier ba
 const truncatedFailure = (where: string) => fail("backup-cut", `was cut ${where}`, USE_ANOTHER_COPY_HINT);
 const modifiedFailure = (where: string) => fail("backup-changed", `was changed ${where}`, USE_ANOTHER_COPY_HINT);
 
-async function unwrapFileKey(header: Uint8Array, decryptionKey: Opener): Promise<Result<Uint8Array, AppError>> {
+async function unwrapFileKey(
+  header: Uint8Array,
+  decryptionKey: AgeDecryptionKey,
+): Promise<Result<Uint8Array, AppError>> {
   const decrypter = new Decrypter();
   let isWrongKey = false;
   if (decryptionKey instanceof Secret) {
-    const usable = await recipientsOf(decryptionKey);
+    const usable = await deriveAgeRecipients(decryptionKey);
     if (!usable.ok) return fail("backup-key", "can't be opened", { cause: usable.error });
     for (const identity of parseIdentities(decryptionKey)) decrypter.addIdentity(identity);
   }
@@ -189,12 +192,12 @@ async function unwrapFileKey(header: Uint8Array, decryptionKey: Opener): Promise
  * the stream.
  */
 async function* runCipher(
-  direction: Direction,
+  direction: CipherDirection,
   { fileKey, nonce }: PayloadKey,
   reader: ByteReader,
 ): AsyncIterable<Uint8Array | number> {
-  const cipher = await chacha(direction, hkdfSync("sha256", fileKey, nonce, "payload", 32));
-  const step = direction === "encrypt" ? CHUNK_BYTES : CHUNK_BYTES + TAG_BYTES;
+  const cipher = await createChaChaCipher(direction, hkdfSync("sha256", fileKey, nonce, "payload", 32));
+  const step = direction === "encrypt" ? CHUNK_BYTES : CHUNK_BYTES + POLY1305_TAG_BYTES;
   for (let count = 0, isLast = false; !isLast;) {
     const start = reader.position;
     const chunks: [Buffer<ArrayBuffer>, Uint8Array<ArrayBuffer>][] = [];

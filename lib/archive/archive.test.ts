@@ -6,22 +6,28 @@ import type { AppError } from "../core/app-error.ts";
 import type { Result } from "../core/result.ts";
 import { Secret } from "../core/secret.ts";
 import {
-  k0sArchive,
-  openSample,
-  sealSample,
-  operatorKey,
-  SAMPLE_CONTENT,
-  SAMPLE_FACTS,
+  packK0sArchive,
+  decryptSampleBackup,
+  encryptSampleBackup,
+  generateBackupKeyPair,
+  SAMPLE_BACKUP_CONTENT,
+  SAMPLE_BACKUP_FACTS,
 } from "../../test/support/sample-backup.ts";
 import { seededBytes } from "../../test/support/seed.ts";
 import { MAX_BACKUP_BYTES } from "./model.ts";
-import { openBackup, payloadOf, sealBackup } from "./archive.ts";
-import { decrypt, encrypt, makeIdentity, type Opener, recipientsOf } from "./age.ts";
-import type { Reader } from "./judge.ts";
-import { collect, rechunk, streamOf } from "./stream.ts";
-import { type Member, packTar, unpackTar } from "./tar.ts";
+import { decryptAndValidateBackup, payloadFromBytes, createEncryptedBackup } from "./archive.ts";
+import {
+  decryptAgeStream,
+  encryptAgeStream,
+  generateAgeIdentity,
+  type AgeDecryptionKey,
+  deriveAgeRecipients,
+} from "./age.ts";
+import type { RestoringRelease } from "./judge.ts";
+import { collectStream, rechunkStream, streamFromChunks } from "./stream.ts";
+import { type InMemoryTarFile, packTar, unpackTar } from "./tar.ts";
 
-const [ann, bob, eve] = [await operatorKey(), await operatorKey(), await operatorKey()];
+const [ann, bob, eve] = [await generateBackupKeyPair(), await generateBackupKeyPair(), await generateBackupKeyPair()];
 
 function unwrap<T>(result: Result<T, AppError>): T {
   if (!result.ok) throw new Error(result.error.message);
@@ -29,30 +35,39 @@ function unwrap<T>(result: Result<T, AppError>): T {
 }
 
 async function encrypted(plain: Uint8Array): Promise<Uint8Array> {
-  const file = unwrap(await encrypt({ sizeBytes: plain.length, chunks: streamOf(plain) }, [ann.recipient]));
-  const bytes = await collect(file.chunks);
+  const file = unwrap(
+    await encryptAgeStream({ sizeBytes: plain.length, chunks: streamFromChunks(plain) }, [ann.recipient]),
+  );
+  const bytes = await collectStream(file.chunks);
   expect(bytes.length).toBe(file.sizeBytes);
   return bytes;
 }
 
-const decrypted = (bytes: Uint8Array): Promise<Uint8Array> => collect(decrypt(streamOf(bytes), ann.key));
+const decrypted = (bytes: Uint8Array): Promise<Uint8Array> =>
+  collectStream(decryptAgeStream(streamFromChunks(bytes), ann.key));
 
 const K0S_FILES = { "kine-state-backup.db": "data", "pki/ca.crt": "the CA", "pki/ca.key": "its key" };
 const LONG_PATH = `/etc/systemd/system/${"unit".repeat(20)}.d/50-corium.conf`;
 const content = {
-  ...SAMPLE_CONTENT,
-  k0s: Buffer.from(k0sArchive({ ...K0S_FILES, "kine-state-backup.db": seededBytes(700_000) })),
-  files: [...SAMPLE_CONTENT.files, { path: LONG_PATH, mode: 0o644, content: Buffer.from("") }],
+  ...SAMPLE_BACKUP_CONTENT,
+  k0s: Buffer.from(packK0sArchive({ ...K0S_FILES, "kine-state-backup.db": seededBytes(700_000) })),
+  files: [...SAMPLE_BACKUP_CONTENT.files, { path: LONG_PATH, mode: 0o644, content: Buffer.from("") }],
 };
-const sealed = unwrap(await sealSample(SAMPLE_FACTS, content, [ann.recipient, bob.recipient]));
+const sealed = unwrap(await encryptSampleBackup(SAMPLE_BACKUP_FACTS, content, [ann.recipient, bob.recipient]));
 
-async function describeOpenResult(bytes: Uint8Array, opener: Opener = ann.key, reader?: Reader): Promise<string> {
-  const opened = await openSample({ name: "b.age", bytes }, opener, reader);
+async function describeOpenResult(
+  bytes: Uint8Array,
+  opener: AgeDecryptionKey = ann.key,
+  reader?: RestoringRelease,
+): Promise<string> {
+  const opened = await decryptSampleBackup({ name: "b.age", bytes }, opener, reader);
   return opened.ok ? "good" : `${opened.error.code}: ${opened.error.message}`;
 }
 
 /** Unpacks the sample backup, edits its members and encrypts it again. */
-async function repackWithEdit(edit: (members: readonly Member[]) => readonly Member[]): Promise<Uint8Array> {
+async function repackWithEdit(
+  edit: (members: readonly InMemoryTarFile[]) => readonly InMemoryTarFile[],
+): Promise<Uint8Array> {
   const members = unpackTar(await decrypted(sealed.bytes)) ?? [];
   return encrypted(packTar(edit(members), 0));
 }
@@ -60,23 +75,28 @@ async function repackWithEdit(edit: (members: readonly Member[]) => readonly Mem
 describe("an encrypted backup", () => {
   test("can be decrypted by each recipient and by its creator, and leaks no plaintext", async () => {
     for (const opener of [ann.key, bob.key, sealed.opener]) {
-      const opened = unwrap(await openSample({ name: "b.age", bytes: sealed.bytes }, opener));
+      const opened = unwrap(await decryptSampleBackup({ name: "b.age", bytes: sealed.bytes }, opener));
       expect(opened).toEqual({ ...content, manifest: sealed.manifest });
     }
-    expect(sealed.manifest).toMatchObject({ ...SAMPLE_FACTS, format: 1 });
+    expect(sealed.manifest).toMatchObject({ ...SAMPLE_BACKUP_FACTS, format: 1 });
     expect(Buffer.from(sealed.bytes).toString("latin1")).not.toMatch(/hunter2|shop|its key/);
   });
 
   test.each([511, 65_552, 100_003])("opens when it arrives in chunks of %d bytes", async (size) => {
-    const opened = await openBackup({ name: "b.age", chunks: rechunk(streamOf(sealed.bytes), size) }, ann.key);
+    const opened = await decryptAndValidateBackup(
+      { name: "b.age", chunks: rechunkStream(streamFromChunks(sealed.bytes), size) },
+      ann.key,
+    );
     expect(unwrap(opened).k0s).toMatchObject({ sizeBytes: content.k0s.length, unpackedBytes: 700_013 });
   });
 
   test("is not created if it would be too large to restore", async () => {
-    const payload = { ...payloadOf(content.k0s), sizeBytes: MAX_BACKUP_BYTES };
-    const large = await sealBackup(SAMPLE_FACTS, { ...content, k0s: payload, database: payloadOf(content.database) }, [
-      ann.recipient,
-    ]);
+    const payload = { ...payloadFromBytes(content.k0s), sizeBytes: MAX_BACKUP_BYTES };
+    const large = await createEncryptedBackup(
+      SAMPLE_BACKUP_FACTS,
+      { ...content, k0s: payload, database: payloadFromBytes(content.database) },
+      [ann.recipient],
+    );
     expect(large).toMatchObject({
       error: { code: "backup-too-large", message: expect.stringContaining("5368709120") },
     });
@@ -84,7 +104,9 @@ describe("an encrypted backup", () => {
 
   test("is not created without recipients or with an invalid recipient", async () => {
     for (const recipients of [[], ["age1nonsense"]]) {
-      expect(await sealSample(SAMPLE_FACTS, content, recipients)).toMatchObject({ error: { code: "backup-key" } });
+      expect(await encryptSampleBackup(SAMPLE_BACKUP_FACTS, content, recipients)).toMatchObject({
+        error: { code: "backup-key" },
+      });
     }
   });
 
@@ -122,35 +144,35 @@ describe("a backup created by release 0.1.0", () => {
   const key = new Secret("key", readFileSync(`${import.meta.dir}/testdata/release-0.1.0.key`, "utf8"));
 
   test("can still be opened", async () => {
-    const { manifest, k0s, ...rest } = unwrap(await openSample({ name: "b.age", bytes }, key));
+    const { manifest, k0s, ...rest } = unwrap(await decryptSampleBackup({ name: "b.age", bytes }, key));
     expect(manifest).toMatchObject({ format: 1, hostname: "n1", datastore: "sqlite" });
     expect(rest).toEqual({
       database: Buffer.alloc(70_000, "database"),
       document: "role: single\n",
-      files: SAMPLE_CONTENT.files,
+      files: SAMPLE_BACKUP_CONTENT.files,
     });
     expect(unpackTar(Bun.gunzipSync(Buffer.from(k0s)))?.[0]?.content.toBase64()).toBe(btoa("the datastore"));
   });
 
   test("contains the same tar archive, byte for byte, as a new backup of the same content", async () => {
-    const opened = unwrap(await openSample({ name: "b.age", bytes }, key));
+    const opened = unwrap(await decryptSampleBackup({ name: "b.age", bytes }, key));
     const { format: _format, digests: _digests, ...facts } = opened.manifest;
-    const again = unwrap(await sealSample(facts, opened, [ann.recipient]));
-    expect(await decrypted(again.bytes)).toEqual(await collect(decrypt(streamOf(bytes), key)));
+    const again = unwrap(await encryptSampleBackup(facts, opened, [ann.recipient]));
+    expect(await decrypted(again.bytes)).toEqual(await collectStream(decryptAgeStream(streamFromChunks(bytes), key)));
   });
 });
 
 describe("opening a bad backup reports the specific cause", () => {
   test.each([
     ["is damaged", Buffer.from("text")],
-    ["holds no pki/ca.key", k0sArchive({ "kine-state-backup.db": "data", "pki/ca.crt": "the CA" })],
-    ["leads outside", k0sArchive({ "pki/../../x": "", ...K0S_FILES, rest: seededBytes(700_000) })],
+    ["holds no pki/ca.key", packK0sArchive({ "kine-state-backup.db": "data", "pki/ca.crt": "the CA" })],
+    ["leads outside", packK0sArchive({ "pki/../../x": "", ...K0S_FILES, rest: seededBytes(700_000) })],
     [
       "holds etcd, and its manifest says sqlite",
-      k0sArchive({ "etcd-snapshot.db": "data", "pki/ca.crt": "the CA", "pki/ca.key": "its key" }),
+      packK0sArchive({ "etcd-snapshot.db": "data", "pki/ca.crt": "the CA", "pki/ca.key": "its key" }),
     ],
   ])("refuses an intact file whose k0s archive cannot be restored: %s", async (reason, k0s) => {
-    const invalidBackup = unwrap(await sealSample(SAMPLE_FACTS, { ...content, k0s }, [ann.recipient]));
+    const invalidBackup = unwrap(await encryptSampleBackup(SAMPLE_BACKUP_FACTS, { ...content, k0s }, [ann.recipient]));
     expect(await describeOpenResult(invalidBackup.bytes)).toMatch(
       new RegExp(`^backup-changed: b.age can't be restored: .*${reason}`),
     );
@@ -179,7 +201,8 @@ describe("opening a bad backup reports the specific cause", () => {
   });
 
   test("refuses an archive that a key holder edited and re-encrypted", async () => {
-    const other = (member: Member) => (member.name === "corium.db" ? { ...member, content: Buffer.from("x") } : member);
+    const other = (member: InMemoryTarFile) =>
+      member.name === "corium.db" ? { ...member, content: Buffer.from("x") } : member;
     expect(await describeOpenResult(await repackWithEdit((all) => all.map(other)))).toContain(
       "corium.db is not what its manifest says",
     );
@@ -191,7 +214,9 @@ describe("opening a bad backup reports the specific cause", () => {
 
   test("refuses a path that escapes the archive", async () => {
     const files = [{ path: "/etc/../../x", mode: 0o600, content: Buffer.from("") }];
-    const invalidBackup = unwrap(await sealSample(SAMPLE_FACTS, { ...content, files }, [ann.recipient]));
+    const invalidBackup = unwrap(
+      await encryptSampleBackup(SAMPLE_BACKUP_FACTS, { ...content, files }, [ann.recipient]),
+    );
     expect(await describeOpenResult(invalidBackup.bytes)).toStartWith("backup-changed");
   });
 
@@ -220,8 +245,8 @@ describe("opening a bad backup reports the specific cause", () => {
 });
 
 test.each(["\uFEFF", "  "])("accepts a key that was pasted after %j", async (before) => {
-  const key = await makeIdentity();
+  const key = await generateAgeIdentity();
   const pasted = new Secret("key", `${before}${/^AGE-.*/m.exec(key.reveal())?.[0]}\r\n`);
-  const found = await recipientsOf(pasted);
-  expect([found.ok, found]).toEqual([true, await recipientsOf(key)]);
+  const found = await deriveAgeRecipients(pasted);
+  expect([found.ok, found]).toEqual([true, await deriveAgeRecipients(key)]);
 });

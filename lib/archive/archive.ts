@@ -8,31 +8,31 @@ import { type AppError, fail } from "../core/app-error.ts";
 import {
   type ByteRange,
   type ByteStream,
-  type Payload,
+  type RereadablePayload,
   type SizedStream,
   StreamError,
-  streamFailure,
+  streamErrorToResult,
 } from "../core/byte-stream.ts";
 import { parseJson } from "../core/json.ts";
 import { err, ok, type Result } from "../core/result.ts";
 import { sha256Of } from "../core/sha256.ts";
-import { decrypt, encrypt, type Opener } from "./age.ts";
-import { judgeFormat, judgeRelease, type Reader } from "./judge.ts";
+import { decryptAgeStream, encryptAgeStream, type AgeDecryptionKey } from "./age.ts";
+import { checkBackupFormatVersion, checkBackupReleaseCompatibility, type RestoringRelease } from "./judge.ts";
 import { inspectK0sArchive } from "./k0s-archive.ts";
 import {
-  type Backup,
-  BACKUP_FORMAT,
+  type ValidatedBackup,
+  BACKUP_FORMAT_VERSION,
   type BackupContent,
-  type BackupFacts,
-  type Manifest,
-  manifestSchema,
+  type BackupMetadata,
+  type BackupManifest,
+  backupManifestSchema,
   MAX_BACKUP_BYTES,
-  MAX_FILES_BYTES,
-  type K0sSummary,
+  MAX_BACKUP_NODE_FILES_BYTES,
+  type K0sArchiveSummary,
 } from "./model.ts";
-import { capped, collect, drain, streamOf, tap } from "./stream.ts";
-import { type ReadEntry, readTar, writeTar } from "./tar-stream.ts";
-import { BLOCK, FILE, fitsTar, tarBytes } from "./tar.ts";
+import { limitStreamSize, collectStream, drainStream, streamFromChunks, tapStream } from "./stream.ts";
+import { type TarEntryWithOffset, readTar, writeTar } from "./tar-stream.ts";
+import { TAR_BLOCK_BYTES, TAR_TYPE_FILE, fitsUstarNameFields, computeTarSizeBytes } from "./tar.ts";
 
 const MANIFEST = "manifest.json";
 const K0S = "k0s.tar.gz";
@@ -40,65 +40,70 @@ const DATABASE = "corium.db";
 const DOCUMENT = "document.yaml";
 const FILES = "files";
 
-export interface Sealed extends SizedStream {
-  readonly manifest: Manifest;
+export interface EncryptedBackup extends SizedStream {
+  readonly manifest: BackupManifest;
   /**
    * The key that decrypts only this backup. A node has no operator key but must read back what it wrote to verify it.
    */
-  readonly opener: Opener;
+  readonly opener: AgeDecryptionKey;
 }
 
 /** Returns the cluster's ID, which is the SHA-256 of its CA certificate (`pki/ca.crt`). */
-export const clusterIdOf = (caCertificate: string): string => sha256Of(caCertificate.trim());
+export const computeClusterId = (caCertificate: string): string => sha256Of(caCertificate.trim());
 
-export const tooLarge = (sizeBytes: number) =>
+export const backupTooLargeFailure = (sizeBytes: number) =>
   fail("backup-too-large", `a backup has at most ${MAX_BACKUP_BYTES} bytes, and this one has ${sizeBytes}`);
 
-export const payloadOf = (bytes: Uint8Array): Payload => ({
+export const payloadFromBytes = (bytes: Uint8Array): RereadablePayload => ({
   sizeBytes: bytes.length,
   sha256: sha256Of(bytes),
-  read: () => streamOf(bytes),
+  read: () => streamFromChunks(bytes),
 });
 
-const FILES_TOO_LARGE = `its document and node files have more than ${MAX_FILES_BYTES / 2 ** 20} MiB`;
+const FILES_TOO_LARGE = `its document and node files have more than ${MAX_BACKUP_NODE_FILES_BYTES / 2 ** 20} MiB`;
 
 /**
  * Returns how much of the in-memory size limit an archive member uses. The tar header counts too, so the number of
  * empty files is also limited.
  */
 const inMemoryBytes = ({ name, sizeBytes }: { readonly name: string; readonly sizeBytes: number }): number =>
-  name === K0S || name === DATABASE ? 0 : BLOCK + sizeBytes;
+  name === K0S || name === DATABASE ? 0 : TAR_BLOCK_BYTES + sizeBytes;
 
 /** Builds the encrypted backup as a lazy stream. No content is read or encrypted until the caller reads the stream. */
-export async function sealBackup(
-  facts: BackupFacts,
+export async function createEncryptedBackup(
+  facts: BackupMetadata,
   content: BackupContent,
   recipients: readonly string[],
-): Promise<Result<Sealed, AppError>> {
+): Promise<Result<EncryptedBackup, AppError>> {
   if (recipients.length === 0) return fail("backup-key", "there is no key to encrypt it to");
-  const member = (name: string, payload: Payload, mode = 0o600) => ({ name, type: FILE, mode, ...payload });
+  const member = (name: string, payload: RereadablePayload, mode = 0o600) => ({
+    name,
+    type: TAR_TYPE_FILE,
+    mode,
+    ...payload,
+  });
   const members = [
     member(K0S, content.k0s),
     member(DATABASE, content.database),
-    member(DOCUMENT, payloadOf(Buffer.from(content.document))),
-    ...content.files.map(({ path, mode, content: bytes }) => member(`${FILES}${path}`, payloadOf(bytes), mode)),
+    member(DOCUMENT, payloadFromBytes(Buffer.from(content.document))),
+    ...content.files.map(({ path, mode, content: bytes }) => member(`${FILES}${path}`, payloadFromBytes(bytes), mode)),
   ];
-  const long = members.find(({ name }) => !fitsTar(name));
+  const long = members.find(({ name }) => !fitsUstarNameFields(name));
   if (long !== undefined) return fail("backup-name", `the name of ${long.name.slice(FILES.length)} is too long`);
   const digests = Object.fromEntries(members.map(({ name, sha256 }) => [name, sha256]));
-  const manifest = { format: BACKUP_FORMAT, ...facts, digests };
-  const all = [member(MANIFEST, payloadOf(Buffer.from(`${JSON.stringify(manifest, null, 2)}\n`))), ...members];
-  if (all.reduce((sum, each) => sum + inMemoryBytes(each), 0) > MAX_FILES_BYTES) {
+  const manifest = { format: BACKUP_FORMAT_VERSION, ...facts, digests };
+  const all = [member(MANIFEST, payloadFromBytes(Buffer.from(`${JSON.stringify(manifest, null, 2)}\n`))), ...members];
+  if (all.reduce((sum, each) => sum + inMemoryBytes(each), 0) > MAX_BACKUP_NODE_FILES_BYTES) {
     return fail("backup-too-large", `the backup is too large: ${FILES_TOO_LARGE}`);
   }
   const chunks = writeTar(
     all.map((each) => ({ ...each, content: each.read() })),
     Date.parse(facts.at),
   );
-  const encrypted = await encrypt({ sizeBytes: tarBytes(all), chunks }, recipients);
+  const encrypted = await encryptAgeStream({ sizeBytes: computeTarSizeBytes(all), chunks }, recipients);
   if (!encrypted.ok) return encrypted;
   const { sizeBytes } = encrypted.value;
-  return sizeBytes > MAX_BACKUP_BYTES ? tooLarge(sizeBytes) : ok({ ...encrypted.value, manifest });
+  return sizeBytes > MAX_BACKUP_BYTES ? backupTooLargeFailure(sizeBytes) : ok({ ...encrypted.value, manifest });
 }
 
 /**
@@ -106,16 +111,16 @@ export async function sealBackup(
  * created by a newer release is refused. `error.code` is `backup-foreign`, `backup-cut`, `backup-changed`,
  * `backup-key`, `backup-newer`, `backup-too-large`, or the code of the input stream's error.
  */
-export async function openBackup(
+export async function decryptAndValidateBackup(
   file: { readonly name: string; readonly chunks: ByteStream },
-  decryptionKey: Opener,
-  restoringRelease?: Reader,
-): Promise<Result<Backup, AppError>> {
-  const opened = await unpackBackup(
-    decrypt(capped(file.chunks, MAX_BACKUP_BYTES, TOO_LARGE), decryptionKey),
+  decryptionKey: AgeDecryptionKey,
+  restoringRelease?: RestoringRelease,
+): Promise<Result<ValidatedBackup, AppError>> {
+  const opened = await validateDecryptedBackup(
+    decryptAgeStream(limitStreamSize(file.chunks, MAX_BACKUP_BYTES, TOO_LARGE), decryptionKey),
     restoringRelease,
   );
-  return opened.ok ? opened : err(withFileName(file.name, opened.error));
+  return opened.ok ? opened : err(prefixErrorWithFileName(file.name, opened.error));
 }
 
 const TOO_LARGE = { code: "backup-too-large", message: `is too large: a backup has at most ${MAX_BACKUP_BYTES} bytes` };
@@ -124,20 +129,20 @@ const TOO_LARGE = { code: "backup-too-large", message: `is too large: a backup h
  * Verifies a backup that was just written. Unlike `decryptAndValidateBackup` it does not unpack the k0s archive,
  * because the node has already validated that archive and a matching digest proves it is unchanged.
  */
-export async function verifyCopy(
+export async function verifyStoredBackup(
   file: { readonly name: string; readonly chunks: ByteStream },
-  decryptionKey: Opener,
+  decryptionKey: AgeDecryptionKey,
 ): Promise<Result<void, AppError>> {
-  const plain = decrypt(capped(file.chunks, MAX_BACKUP_BYTES, TOO_LARGE), decryptionKey);
+  const plain = decryptAgeStream(limitStreamSize(file.chunks, MAX_BACKUP_BYTES, TOO_LARGE), decryptionKey);
   const verified = await verifyMembers(plain, { inspectsK0s: false });
-  return verified.ok ? ok(undefined) : err(withFileName(file.name, verified.error));
+  return verified.ok ? ok(undefined) : err(prefixErrorWithFileName(file.name, verified.error));
 }
 
 /**
  * Puts the file name in front of an error message from `decryptAgeStream` or `validateDecryptedBackup`. Other errors
  * already name their subject and are returned unchanged.
  */
-export const withFileName = (name: string, error: AppError): AppError =>
+export const prefixErrorWithFileName = (name: string, error: AppError): AppError =>
   error.code.startsWith("backup-") ? { ...error, message: `${name} ${error.message}` } : error;
 
 interface ScannedMember extends ByteRange {
@@ -146,20 +151,20 @@ interface ScannedMember extends ByteRange {
   readonly sha256: string;
   /** The member's content. It is not kept in memory for the k0s archive and the database. */
   readonly bytes?: Uint8Array;
-  readonly summary?: Result<K0sSummary, AppError>;
+  readonly summary?: Result<K0sArchiveSummary, AppError>;
 }
 
 async function scanMember(
-  { name, mode, offset, sizeBytes, content }: ReadEntry,
+  { name, mode, offset, sizeBytes, content }: TarEntryWithOffset,
   inspectsK0s: boolean,
 ): Promise<ScannedMember> {
   const hash = createHash("sha256");
-  const unread = (): ByteStream => tap(content, (chunk) => hash.update(chunk));
+  const unread = (): ByteStream => tapStream(content, (chunk) => hash.update(chunk));
   const found = {
     ...(name === K0S && inspectsK0s && { summary: await inspectK0sArchive(unread()) }),
-    ...(name !== K0S && name !== DATABASE && { bytes: await collect(unread()) }),
+    ...(name !== K0S && name !== DATABASE && { bytes: await collectStream(unread()) }),
   };
-  await drain(unread());
+  await drainStream(unread());
   return { name, mode, offset, sizeBytes, sha256: hash.digest("hex"), ...found };
 }
 
@@ -167,14 +172,17 @@ async function scanMembers(plain: ByteStream, inspectsK0s: boolean): Promise<rea
   const members: ScannedMember[] = [];
   let held = 0;
   for await (const entry of readTar(plain)) {
-    if (entry.type !== FILE) continue;
-    if ((held += inMemoryBytes(entry)) > MAX_FILES_BYTES || members.length > MAX_FILES_BYTES / BLOCK) {
+    if (entry.type !== TAR_TYPE_FILE) continue;
+    if (
+      (held += inMemoryBytes(entry)) > MAX_BACKUP_NODE_FILES_BYTES ||
+      members.length > MAX_BACKUP_NODE_FILES_BYTES / TAR_BLOCK_BYTES
+    ) {
       throw new StreamError({ code: "backup-too-large", message: `is too large: ${FILES_TOO_LARGE}` });
     }
     const member = await scanMember(entry, inspectsK0s);
     members.push(member);
     // Check the format version right away, because the rest of a newer archive may have a different layout.
-    const formatCheck = member.name === MANIFEST ? judgeFormat(parseMemberJson(member)) : ok(undefined);
+    const formatCheck = member.name === MANIFEST ? checkBackupFormatVersion(parseMemberJson(member)) : ok(undefined);
     if (!formatCheck.ok) throw new StreamError(formatCheck.error);
   }
   return members;
@@ -186,16 +194,22 @@ const parseMemberJson = (member: ScannedMember | undefined): unknown =>
 /** Checks every archive member against its digest in the manifest. */
 async function verifyMembers(
   plain: ByteStream,
-  { inspectsK0s, reader: restoringRelease }: { readonly inspectsK0s: boolean; readonly reader?: Reader | undefined },
-): Promise<Result<{ readonly manifest: Manifest; readonly byName: ReadonlyMap<string, ScannedMember> }, AppError>> {
-  const scanned = await scanMembers(plain, inspectsK0s).then(ok, streamFailure);
+  {
+    inspectsK0s,
+    reader: restoringRelease,
+  }: { readonly inspectsK0s: boolean; readonly reader?: RestoringRelease | undefined },
+): Promise<
+  Result<{ readonly manifest: BackupManifest; readonly byName: ReadonlyMap<string, ScannedMember> }, AppError>
+> {
+  const scanned = await scanMembers(plain, inspectsK0s).then(ok, streamErrorToResult);
   if (!scanned.ok) {
     return scanned.error.code === "tar" ? fail("backup-foreign", `is no backup: ${scanned.error.message}`) : scanned;
   }
   const byName = new Map(scanned.value.map((member) => [member.name, member]));
-  const manifest = manifestSchema.safeParse(parseMemberJson(byName.get(MANIFEST))).data;
+  const manifest = backupManifestSchema.safeParse(parseMemberJson(byName.get(MANIFEST))).data;
   if (manifest === undefined) return fail("backup-foreign", "is no backup: it holds no manifest of Corium's");
-  const compatibility = restoringRelease === undefined ? ok(undefined) : judgeRelease(manifest, restoringRelease);
+  const compatibility =
+    restoringRelease === undefined ? ok(undefined) : checkBackupReleaseCompatibility(manifest, restoringRelease);
   if (!compatibility.ok) return compatibility;
 
   const members = scanned.value.filter(({ name }) => name !== MANIFEST);
@@ -212,7 +226,10 @@ async function verifyMembers(
  * Validates a backup archive that was already decrypted elsewhere. The caller must put the file name in front of error
  * messages.
  */
-export async function unpackBackup(plain: ByteStream, restoringRelease?: Reader): Promise<Result<Backup, AppError>> {
+export async function validateDecryptedBackup(
+  plain: ByteStream,
+  restoringRelease?: RestoringRelease,
+): Promise<Result<ValidatedBackup, AppError>> {
   const verified = await verifyMembers(plain, { inspectsK0s: true, reader: restoringRelease });
   if (!verified.ok) return verified;
   const { manifest, byName } = verified.value;

@@ -5,10 +5,11 @@ import { compareBuild, valid } from "semver";
 import { z } from "zod";
 import { type AppError, fail } from "../core/app-error.ts";
 import { ok, type Result } from "../core/result.ts";
-import { BACKUP_FORMAT, type Manifest } from "./model.ts";
+import { BACKUP_FORMAT_VERSION, type BackupManifest } from "./model.ts";
 
 /** The versions of the Corium release that will restore a backup, as far as they are known. */
-export type Reader = Pick<Manifest, "release"> & Partial<Pick<Manifest, "k0sVersion" | "stateSchema">>;
+export type RestoringRelease = Pick<BackupManifest, "release"> &
+  Partial<Pick<BackupManifest, "k0sVersion" | "stateSchema">>;
 
 /** Manifests of every backup format version contain these fields. */
 const versionFieldsSchema = z.object({ format: z.int(), release: z.string() });
@@ -22,12 +23,12 @@ const newerReleaseFailure = (release: string, reason: string) =>
  * Refuses a newer backup format. Call this before parsing the rest of the manifest, whose layout may differ in a newer
  * format.
  */
-export function judgeFormat(manifest: unknown): Result<void, AppError> {
+export function checkBackupFormatVersion(manifest: unknown): Result<void, AppError> {
   const versions = versionFieldsSchema.safeParse(manifest).data;
-  if (versions === undefined || versions.format <= BACKUP_FORMAT) return ok(undefined);
+  if (versions === undefined || versions.format <= BACKUP_FORMAT_VERSION) return ok(undefined);
   return newerReleaseFailure(
     versions.release,
-    `it has format ${versions.format}, and this release reads ${BACKUP_FORMAT}`,
+    `it has format ${versions.format}, and this release reads ${BACKUP_FORMAT_VERSION}`,
   );
 }
 
@@ -38,7 +39,10 @@ const isNewer = (one: string, other: string | undefined): boolean =>
  * Refuses a backup from a newer Corium, k0s or database schema. k0s does not compare versions on restore, and an older
  * k0s may not understand data that a newer one stored.
  */
-export function judgeRelease(manifest: Manifest, restoringRelease: Reader): Result<void, AppError> {
+export function checkBackupReleaseCompatibility(
+  manifest: BackupManifest,
+  restoringRelease: RestoringRelease,
+): Result<void, AppError> {
   const { release, k0sVersion, stateSchema } = manifest;
   if (isNewer(release, restoringRelease.release))
     return newerReleaseFailure(release, `this is ${restoringRelease.release}`);

@@ -4,20 +4,20 @@
  */
 import { createGunzip } from "node:zlib";
 import { type AppError, appError } from "../core/app-error.ts";
-import { type ByteStream, StreamError, streamFailure } from "../core/byte-stream.ts";
+import { type ByteStream, StreamError, streamErrorToResult } from "../core/byte-stream.ts";
 import { ok, type Result } from "../core/result.ts";
-import { type K0sSummary, MAX_UNPACKED_BYTES } from "./model.ts";
-import { capped, throughZlib } from "./stream.ts";
-import { type Entry, readTar } from "./tar-stream.ts";
-import { DIRECTORY, FILE } from "./tar.ts";
+import { type K0sArchiveSummary, MAX_K0S_ARCHIVE_UNPACKED_BYTES } from "./model.ts";
+import { limitStreamSize, pipeThroughZlib } from "./stream.ts";
+import { type TarEntry, readTar } from "./tar-stream.ts";
+import { TAR_TYPE_DIRECTORY, TAR_TYPE_FILE } from "./tar.ts";
 
-const DATASTORES = new Map<string, K0sSummary["datastore"]>([
+const DATASTORES = new Map<string, K0sArchiveSummary["datastore"]>([
   ["etcd-snapshot.db", "etcd"],
   ["kine-state-backup.db", "sqlite"],
 ]);
 
 /** Returns the kind of datastore that an entry holds; undefined for any other entry. */
-export const datastoreOf = (name: string): K0sSummary["datastore"] | undefined => DATASTORES.get(name);
+export const datastoreKindForEntry = (name: string): K0sArchiveSummary["datastore"] | undefined => DATASTORES.get(name);
 
 /** Without these files k0s would still start, but with a new CA that no node trusts. */
 const CA_FILES = ["pki/ca.crt", "pki/ca.key"];
@@ -33,14 +33,14 @@ const INFLATE_CHUNK_BYTES = 256 * 1024;
 
 const TOO_LARGE = appError(
   "backup-too-large",
-  `k0s's archive unpacks to ${(MAX_UNPACKED_BYTES + 1) / 2 ** 30} GiB or more, which is too large to restore`,
+  `k0s's archive unpacks to ${(MAX_K0S_ARCHIVE_UNPACKED_BYTES + 1) / 2 ** 30} GiB or more, which is too large to restore`,
 );
 
 const invalidArchiveError = (reason: string): StreamError =>
   new StreamError(appError("backup-changed", `k0s's archive ${reason}`));
 
 /** Throws for an unsafe or unsupported entry. Otherwise returns its name without a leading `./` or a trailing slash. */
-function checkEntry({ name, type }: Entry): string {
+function checkEntry({ name, type }: TarEntry): string {
   const shown = JSON.stringify(name.slice(0, 200));
   const parts = name.split("/").filter((part) => part !== "" && part !== ".");
   if (name.startsWith("/") || parts.includes(".."))
@@ -48,7 +48,7 @@ function checkEntry({ name, type }: Entry): string {
   if (name.includes("\0") || parts.some((part) => Buffer.byteLength(part) > MAX_COMPONENT_BYTES)) {
     throw invalidArchiveError(`holds ${shown}, which is not a valid file name`);
   }
-  if (type !== FILE && type !== DIRECTORY) {
+  if (type !== TAR_TYPE_FILE && type !== TAR_TYPE_DIRECTORY) {
     throw invalidArchiveError(
       `holds ${shown}, ${OTHER_TYPES[type] ?? "a special file"}; only files and directories are restored`,
     );
@@ -60,7 +60,7 @@ function checkEntry({ name, type }: Entry): string {
  * Yields the entries in the order `k0s restore` needs: each directory once, and before its content. A file may appear
  * twice, as Helm's repository list does. The stream fails at its end if the datastore or the CA is missing.
  */
-export async function* readK0sArchive(archive: ByteStream): AsyncIterable<Entry> {
+export async function* readK0sArchive(archive: ByteStream): AsyncIterable<TarEntry> {
   for await (const entry of translateArchiveErrors(readEntries(archive)))
     yield { ...entry, content: translateArchiveErrors(entry.content) };
 }
@@ -70,24 +70,24 @@ async function* translateArchiveErrors<T>(source: AsyncIterable<T>): AsyncIterab
   try {
     yield* source;
   } catch (thrown) {
-    const { code, message } = streamFailure(thrown).error;
+    const { code, message } = streamErrorToResult(thrown).error;
     throw code === "zlib" || code === "tar" ? invalidArchiveError(`is damaged: ${message}`) : thrown;
   }
 }
 
-async function* readEntries(archive: ByteStream): AsyncIterable<Entry> {
-  const tar = throughZlib(archive, createGunzip({ chunkSize: INFLATE_CHUNK_BYTES }));
-  const seen = new Map<string, Pick<Entry, "type" | "sizeBytes">>();
+async function* readEntries(archive: ByteStream): AsyncIterable<TarEntry> {
+  const tar = pipeThroughZlib(archive, createGunzip({ chunkSize: INFLATE_CHUNK_BYTES }));
+  const seen = new Map<string, Pick<TarEntry, "type" | "sizeBytes">>();
   let [namesBytes, declaredBytes] = [0, 0];
-  for await (const entry of readTar(capped(tar, MAX_UNPACKED_BYTES, TOO_LARGE))) {
+  for await (const entry of readTar(limitStreamSize(tar, MAX_K0S_ARCHIVE_UNPACKED_BYTES, TOO_LARGE))) {
     const path = checkEntry(entry);
-    if ((declaredBytes += entry.sizeBytes) > MAX_UNPACKED_BYTES) throw new StreamError(TOO_LARGE);
+    if ((declaredBytes += entry.sizeBytes) > MAX_K0S_ARCHIVE_UNPACKED_BYTES) throw new StreamError(TOO_LARGE);
     let name = "";
     for (const part of path === "" ? [] : path.split("/")) {
       name = name === "" ? part : `${name}/${part}`;
       const next = name === path ? { ...entry, name } : parentDirectory(name);
       const earlier = seen.get(name)?.type;
-      if (earlier === DIRECTORY && next.type === DIRECTORY) continue;
+      if (earlier === TAR_TYPE_DIRECTORY && next.type === TAR_TYPE_DIRECTORY) continue;
       if (earlier !== undefined && earlier !== next.type) {
         throw invalidArchiveError(`holds ${JSON.stringify(name)} both as a file and as a directory`);
       }
@@ -96,7 +96,7 @@ async function* readEntries(archive: ByteStream): AsyncIterable<Entry> {
       yield next;
     }
   }
-  const has = (name: string): boolean => seen.get(name)?.type === FILE && seen.get(name)?.sizeBytes !== 0;
+  const has = (name: string): boolean => seen.get(name)?.type === TAR_TYPE_FILE && seen.get(name)?.sizeBytes !== 0;
   // `k0s backup` omits any datastore other than etcd or SQLite and only prints a warning.
   const datastores = [...DATASTORES.keys()].filter((name) => seen.has(name));
   if (datastores.length > 1) throw invalidArchiveError("holds two datastores");
@@ -105,9 +105,9 @@ async function* readEntries(archive: ByteStream): AsyncIterable<Entry> {
   if (missing !== undefined) throw invalidArchiveError(`holds no ${missing}`);
 }
 
-const parentDirectory = (name: string): Entry => ({
+const parentDirectory = (name: string): TarEntry => ({
   name,
-  type: DIRECTORY,
+  type: TAR_TYPE_DIRECTORY,
   mode: 0o755,
   sizeBytes: 0,
   content: { async *[Symbol.asyncIterator]() {} },
@@ -117,16 +117,16 @@ const parentDirectory = (name: string): Entry => ({
  * Validates the k0s archive and returns its datastore kind and unpacked size. `error.code` is `backup-changed`,
  * `backup-too-large`, or the code of the input stream's error.
  */
-export async function inspectK0sArchive(archive: ByteStream): Promise<Result<K0sSummary, AppError>> {
-  let datastore: K0sSummary["datastore"] = "etcd";
+export async function inspectK0sArchive(archive: ByteStream): Promise<Result<K0sArchiveSummary, AppError>> {
+  let datastore: K0sArchiveSummary["datastore"] = "etcd";
   let unpackedBytes = 0;
   try {
     for await (const { name, sizeBytes } of readK0sArchive(archive)) {
-      datastore = datastoreOf(name) ?? datastore;
+      datastore = datastoreKindForEntry(name) ?? datastore;
       unpackedBytes += sizeBytes;
     }
     return ok({ datastore, unpackedBytes });
   } catch (thrown) {
-    return streamFailure(thrown);
+    return streamErrorToResult(thrown);
   }
 }

@@ -3,9 +3,9 @@
  * increase `BACKUP_FORMAT_VERSION`.
  */
 import { z } from "zod";
-import type { ByteRange, Payload } from "../core/byte-stream.ts";
+import type { ByteRange, RereadablePayload } from "../core/byte-stream.ts";
 
-export const BACKUP_FORMAT = 1;
+export const BACKUP_FORMAT_VERSION = 1;
 
 /** The maximum size of an encrypted backup file. S3 accepts no more than this in a single request. */
 export const MAX_BACKUP_BYTES = 5 * 1024 ** 3;
@@ -14,17 +14,17 @@ export const MAX_BACKUP_BYTES = 5 * 1024 ** 3;
  * The maximum unpacked size of the k0s archive. A ustar header cannot describe a larger file, and etcd advises against
  * a larger database.
  */
-export const MAX_UNPACKED_BYTES = 8 * 1024 ** 3 - 1;
+export const MAX_K0S_ARCHIVE_UNPACKED_BYTES = 8 * 1024 ** 3 - 1;
 
 /**
  * The maximum total size of the document and the node's own files in a backup. They are limited because they are held
  * in memory.
  */
-export const MAX_FILES_BYTES = 64 * 1024 ** 2;
+export const MAX_BACKUP_NODE_FILES_BYTES = 64 * 1024 ** 2;
 
 const optionalText = z.string().exactOptional();
 
-export const manifestSchema = z.object({
+export const backupManifestSchema = z.object({
   format: z.int(),
   /** The Corium version that created the backup. */
   release: z.string(),
@@ -68,15 +68,15 @@ export const manifestSchema = z.object({
   digests: z.record(z.string(), z.string()),
 });
 
-export type Manifest = Readonly<z.infer<typeof manifestSchema>>;
+export type BackupManifest = Readonly<z.infer<typeof backupManifestSchema>>;
 
 /**
  * The manifest fields that describe the node and its cluster. The remaining fields are computed from the backup's
  * content.
  */
-export type BackupFacts = Omit<Manifest, "format" | "digests">;
+export type BackupMetadata = Omit<BackupManifest, "format" | "digests">;
 
-export interface NodeFile {
+export interface BackedUpNodeFile {
   /** The file's original path on the node. It is absolute and contains no `.` or `..`. */
   readonly path: string;
   readonly mode: number;
@@ -85,24 +85,24 @@ export interface NodeFile {
 
 export interface BackupContent {
   /** The archive that `k0s backup` wrote and `k0s restore` reads, without image bundles. */
-  readonly k0s: Payload;
+  readonly k0s: RereadablePayload;
   /**
    * A single-file snapshot of Corium's database. In the snapshot, the operation that created the backup is still marked
    * as running.
    */
-  readonly database: Payload;
+  readonly database: RereadablePayload;
   /** The text of the node's last applied document (the baseline). */
   readonly document: string;
   /**
    * The node's secrets and keys: the persisted part of `/etc`, and the `api`, `luks` and `ssh` subdirectories of the
    * state directory.
    */
-  readonly files: readonly NodeFile[];
+  readonly files: readonly BackedUpNodeFile[];
 }
 
 /** The datastore kind and unpacked size of a validated k0s archive. */
-export interface K0sSummary {
-  readonly datastore: Manifest["datastore"];
+export interface K0sArchiveSummary {
+  readonly datastore: BackupManifest["datastore"];
   readonly unpackedBytes: number;
 }
 
@@ -110,8 +110,8 @@ export interface K0sSummary {
  * A backup that passed validation. Its large members are byte ranges in the decrypted archive rather than data in
  * memory.
  */
-export interface Backup extends Pick<BackupContent, "document" | "files"> {
-  readonly manifest: Manifest;
-  readonly k0s: ByteRange & K0sSummary;
+export interface ValidatedBackup extends Pick<BackupContent, "document" | "files"> {
+  readonly manifest: BackupManifest;
+  readonly k0s: ByteRange & K0sArchiveSummary;
   readonly database: ByteRange;
 }

@@ -6,14 +6,14 @@ const BACKUP_NAME_PATTERN = /^corium-([\w.-]+-[0-9a-f]{8})-(\d{4})(\d\d)(\d\d)T(
  * The file name includes the cluster ID, so a node that creates a new cluster under its old hostname never deletes the
  * previous cluster's backups.
  */
-export const backupName = (hostname: string, clusterId: string, at: string): string =>
+export const formatBackupFileName = (hostname: string, clusterId: string, at: string): string =>
   `corium-${hostname}-${clusterId.slice(0, 8)}-${at.replaceAll(/[-:]/g, "")}.tar.age`;
 
 /**
  * Returns undefined if the name is not a backup file name. `maker` identifies the node and cluster that created the
  * backup.
  */
-export function parseName(name: string): { readonly maker: string; readonly at: string } | undefined {
+export function parseBackupFileName(name: string): { readonly maker: string; readonly at: string } | undefined {
   const [, maker, year, month, day, hour, minute, second] = BACKUP_NAME_PATTERN.exec(name) ?? [];
   return maker === undefined ? undefined : { maker, at: `${year}-${month}-${day}T${hour}:${minute}:${second}Z` };
 }
@@ -23,10 +23,10 @@ export function parseName(name: string): { readonly maker: string; readonly at: 
  * backup that was just verified, and it is kept regardless of its timestamp. Files from other nodes or programs are
  * never returned.
  */
-export function expired(names: readonly string[], verifiedName: string, keep: number): readonly string[] {
-  const maker = parseName(verifiedName)?.maker;
+export function findExpiredBackups(names: readonly string[], verifiedName: string, keep: number): readonly string[] {
+  const maker = parseBackupFileName(verifiedName)?.maker;
   const others = names.filter(
-    (name) => name !== verifiedName && maker !== undefined && parseName(name)?.maker === maker,
+    (name) => name !== verifiedName && maker !== undefined && parseBackupFileName(name)?.maker === maker,
   );
   return others
     .toSorted()

@@ -6,25 +6,25 @@ import type { Transform } from "node:stream";
 import { type AppError, appError } from "../core/app-error.ts";
 import { type ByteStream, StreamError } from "../core/byte-stream.ts";
 
-export async function* streamOf(...chunks: readonly Uint8Array[]): ByteStream {
+export async function* streamFromChunks(...chunks: readonly Uint8Array[]): ByteStream {
   yield* chunks;
 }
 
-export async function collect(source: ByteStream): Promise<Buffer> {
+export async function collectStream(source: ByteStream): Promise<Buffer> {
   const chunks: Uint8Array[] = [];
   for await (const chunk of source) chunks.push(chunk);
   return Buffer.concat(chunks);
 }
 
 /** Reads a stream to its end, and returns its length. */
-export async function drain(source: ByteStream): Promise<number> {
+export async function drainStream(source: ByteStream): Promise<number> {
   let sizeBytes = 0;
   for await (const chunk of source) sizeBytes += chunk.length;
   return sizeBytes;
 }
 
 /** Calls `observe` with each chunk before passing the chunk on. */
-export async function* tap(source: ByteStream, observe: (chunk: Uint8Array) => unknown): ByteStream {
+export async function* tapStream(source: ByteStream, observe: (chunk: Uint8Array) => unknown): ByteStream {
   for await (const chunk of source) {
     observe(chunk);
     yield chunk;
@@ -32,9 +32,9 @@ export async function* tap(source: ByteStream, observe: (chunk: Uint8Array) => u
 }
 
 /** Fails with `error` as soon as the stream is longer than `maxBytes`. */
-export function capped(source: ByteStream, maxBytes: number, error: AppError): ByteStream {
+export function limitStreamSize(source: ByteStream, maxBytes: number, error: AppError): ByteStream {
   let sizeBytes = 0;
-  return tap(source, ({ length }) => {
+  return tapStream(source, ({ length }) => {
     if ((sizeBytes += length) > maxBytes) throw new StreamError(error);
   });
 }
@@ -98,7 +98,7 @@ export class ByteReader {
 }
 
 /** Regroups a stream into chunks of `sizeBytes`. The last one may be shorter. */
-export async function* rechunk(source: ByteStream, sizeBytes: number): ByteStream {
+export async function* rechunkStream(source: ByteStream, sizeBytes: number): ByteStream {
   const reader = new ByteReader(source);
   try {
     while (!(await reader.isAtEnd())) yield await reader.read(sizeBytes);
@@ -112,7 +112,7 @@ export async function* rechunk(source: ByteStream, sizeBytes: number): ByteStrea
  * reading the source by the time the output ends or fails, so the caller can safely continue reading the data that
  * follows.
  */
-export async function* throughZlib(source: ByteStream, zlib: Transform): ByteStream {
+export async function* pipeThroughZlib(source: ByteStream, zlib: Transform): ByteStream {
   let onWritten = (): void => undefined;
   // A destroyed stream never calls back for the write that was pending.
   zlib.on("close", () => onWritten());

@@ -2,14 +2,21 @@
 import { appError } from "../core/app-error.ts";
 import { type ByteStream, StreamError } from "../core/byte-stream.ts";
 import { ByteReader } from "./stream.ts";
-import { BLOCK, type Header, paddingOf, parseHeader, parsePax, renderHeader } from "./tar.ts";
+import {
+  TAR_BLOCK_BYTES,
+  type TarHeader,
+  createTarPadding,
+  parseTarHeader,
+  parsePaxRecords,
+  renderTarHeader,
+} from "./tar.ts";
 
-export interface Entry extends Header {
+export interface TarEntry extends TarHeader {
   /** The content can be read only until the next entry is requested. Any unread bytes are then skipped. */
   readonly content: ByteStream;
 }
 
-export interface ReadEntry extends Entry {
+export interface TarEntryWithOffset extends TarEntry {
   /** The byte offset of the entry's content in the archive. */
   readonly offset: number;
 }
@@ -24,7 +31,7 @@ const invalidTarError = (reason: string): StreamError => new StreamError(appErro
  * Yields the entries of a tar archive. A malformed archive fails with the code `tar`. The source is read to its end so
  * that its own checksums (gzip, age) are verified.
  */
-export async function* readTar(source: ByteStream): AsyncIterable<ReadEntry> {
+export async function* readTar(source: ByteStream): AsyncIterable<TarEntryWithOffset> {
   const reader = new ByteReader(source);
   const streamUpTo = (end: number): ByteStream => ({
     async *[Symbol.asyncIterator]() {
@@ -35,21 +42,22 @@ export async function* readTar(source: ByteStream): AsyncIterable<ReadEntry> {
     },
   });
   try {
-    for (let extension: Partial<Header> = {}; ;) {
-      const block = await reader.read(BLOCK);
-      if (block.length < BLOCK) throw invalidTarError(`it is truncated at byte ${reader.position}`);
+    for (let extension: Partial<TarHeader> = {}; ;) {
+      const block = await reader.read(TAR_BLOCK_BYTES);
+      if (block.length < TAR_BLOCK_BYTES) throw invalidTarError(`it is truncated at byte ${reader.position}`);
       if (block.every((byte) => byte === 0)) break;
-      const parsed = parseHeader(block);
-      if (parsed === undefined) throw invalidTarError(`it has no valid tar header at byte ${reader.position - BLOCK}`);
+      const parsed = parseTarHeader(block);
+      if (parsed === undefined)
+        throw invalidTarError(`it has no valid tar header at byte ${reader.position - TAR_BLOCK_BYTES}`);
       const [header, offset] = [{ ...parsed, ...extension }, reader.position];
       extension = {};
       if (header.type === PAX || header.type === LONG_NAME) {
         if (header.sizeBytes > MAX_EXTENSION_BYTES)
           throw invalidTarError(`its extended header at byte ${offset} is too long`);
         const text = Buffer.from(await reader.read(header.sizeBytes)).toString();
-        extension = header.type === PAX ? parsePax(text) : { name: text.replace(/\0+$/, "") };
+        extension = header.type === PAX ? parsePaxRecords(text) : { name: text.replace(/\0+$/, "") };
       } else yield { ...header, offset, content: streamUpTo(offset + header.sizeBytes) };
-      for await (const _ of streamUpTo(offset + header.sizeBytes + paddingOf(header.sizeBytes).length));
+      for await (const _ of streamUpTo(offset + header.sizeBytes + createTarPadding(header.sizeBytes).length));
     }
     while (!(await reader.isAtEnd())) await reader.take(Number.POSITIVE_INFINITY);
   } finally {
@@ -57,9 +65,9 @@ export async function* readTar(source: ByteStream): AsyncIterable<ReadEntry> {
   }
 }
 
-export async function* writeTar(entries: AsyncIterable<Entry> | Iterable<Entry>, mtimeMs: number): ByteStream {
+export async function* writeTar(entries: AsyncIterable<TarEntry> | Iterable<TarEntry>, mtimeMs: number): ByteStream {
   for await (const entry of entries) {
-    yield renderHeader(entry, mtimeMs);
+    yield renderTarHeader(entry, mtimeMs);
     let written = 0;
     for await (const chunk of entry.content) {
       written += chunk.length;
@@ -67,7 +75,7 @@ export async function* writeTar(entries: AsyncIterable<Entry> | Iterable<Entry>,
     }
     if (written !== entry.sizeBytes)
       throw invalidTarError(`${entry.name} has ${written} bytes, expected ${entry.sizeBytes}`);
-    yield paddingOf(written);
+    yield createTarPadding(written);
   }
-  yield new Uint8Array(2 * BLOCK);
+  yield new Uint8Array(2 * TAR_BLOCK_BYTES);
 }

@@ -3,9 +3,9 @@
  * must stay private.
  */
 
-export const [FILE, DIRECTORY] = ["0", "5"];
+export const [TAR_TYPE_FILE, TAR_TYPE_DIRECTORY] = ["0", "5"];
 
-export interface Header {
+export interface TarHeader {
   readonly name: string;
   /** The tar type flag, such as `TAR_TYPE_FILE` or `TAR_TYPE_DIRECTORY`. */
   readonly type: string;
@@ -13,13 +13,13 @@ export interface Header {
   readonly sizeBytes: number;
 }
 
-export interface Member {
+export interface InMemoryTarFile {
   readonly name: string;
   readonly mode: number;
   readonly content: Uint8Array;
 }
 
-export const BLOCK = 512;
+export const TAR_BLOCK_BYTES = 512;
 /** Each of these constants is the offset and length of a field in the tar header. */
 const NAME = [0, 100] as const;
 const MODE = [100, 8] as const;
@@ -32,7 +32,8 @@ const MAGIC_OFFSET = 257;
 
 type Field = readonly [number, number];
 
-export const paddingOf = (sizeBytes: number): Uint8Array => new Uint8Array((BLOCK - (sizeBytes % BLOCK)) % BLOCK);
+export const createTarPadding = (sizeBytes: number): Uint8Array =>
+  new Uint8Array((TAR_BLOCK_BYTES - (sizeBytes % TAR_BLOCK_BYTES)) % TAR_BLOCK_BYTES);
 
 /** Splits a path into the ustar prefix and name fields. Returns undefined if the path does not fit. */
 function splitUstarName(name: string): readonly [string, string] | undefined {
@@ -44,24 +45,29 @@ function splitUstarName(name: string): readonly [string, string] | undefined {
     : undefined;
 }
 
-export const fitsTar = (name: string): boolean => splitUstarName(name) !== undefined;
+export const fitsUstarNameFields = (name: string): boolean => splitUstarName(name) !== undefined;
 
 /** The checksum counts its own field as spaces. */
 const computeChecksum = (block: Uint8Array): number =>
   block.reduce((sum, byte, at) => sum + (at >= CHECKSUM[0] && at < CHECKSUM[0] + CHECKSUM[1] ? 0x20 : byte), 0);
 
 /** A name that does not fit into the header goes into a pax header before it. */
-export function renderHeader(header: Header, mtimeMs: number): Uint8Array {
+export function renderTarHeader(header: TarHeader, mtimeMs: number): Uint8Array {
   const names = splitUstarName(header.name);
   if (names === undefined) {
     // A pax record starts with its own length, and that length includes its own digits.
     const rest = ` path=${header.name}\n`;
     const restBytes = Buffer.byteLength(rest);
     const record = Buffer.from(`${restBytes + String(restBytes + String(restBytes).length).length}${rest}`);
-    const pax = renderHeader({ name: "pax", type: "x", mode: 0o600, sizeBytes: record.length }, mtimeMs);
-    return Buffer.concat([pax, record, paddingOf(record.length), renderHeader({ ...header, name: "long" }, mtimeMs)]);
+    const pax = renderTarHeader({ name: "pax", type: "x", mode: 0o600, sizeBytes: record.length }, mtimeMs);
+    return Buffer.concat([
+      pax,
+      record,
+      createTarPadding(record.length),
+      renderTarHeader({ ...header, name: "long" }, mtimeMs),
+    ]);
   }
-  const block = Buffer.alloc(BLOCK);
+  const block = Buffer.alloc(TAR_BLOCK_BYTES);
   const put = ([offset, length]: Field, value: number): void =>
     void block.write(value.toString(8).padStart(length - 1, "0"), offset);
   block.write(names[0], PREFIX[0]);
@@ -76,8 +82,8 @@ export function renderHeader(header: Header, mtimeMs: number): Uint8Array {
 }
 
 /** Returns undefined for a block that is not a valid header. */
-export function parseHeader(bytes: Uint8Array): Header | undefined {
-  const block = Buffer.from(bytes.buffer, bytes.byteOffset, BLOCK);
+export function parseTarHeader(bytes: Uint8Array): TarHeader | undefined {
+  const block = Buffer.from(bytes.buffer, bytes.byteOffset, TAR_BLOCK_BYTES);
   const text = ([offset, length]: Field): string =>
     block.toString("utf8", offset, offset + length).split("\0")[0] ?? "";
   const number = (field: Field): number => Number.parseInt(text(field), 8);
@@ -86,52 +92,54 @@ export function parseHeader(bytes: Uint8Array): Header | undefined {
     return undefined;
   // GNU tar, whose magic string ends with a space, stores other fields where ustar stores the prefix.
   const prefix = magic === "ustar" ? text(PREFIX) : "";
-  const type = text([TYPE_OFFSET, 1]) || FILE;
+  const type = text([TYPE_OFFSET, 1]) || TAR_TYPE_FILE;
   return {
     name: prefix === "" ? text(NAME) : `${prefix}/${text(NAME)}`,
     type,
     mode: number(MODE) & 0o777,
-    sizeBytes: type === DIRECTORY ? 0 : number(SIZE),
+    sizeBytes: type === TAR_TYPE_DIRECTORY ? 0 : number(SIZE),
   };
 }
 
 /** Returns the fields that the records of a pax header override. */
-export function parsePax(records: string): Partial<Header> {
+export function parsePaxRecords(records: string): Partial<TarHeader> {
   const name = /(?:^|\n)\d+ path=([^\n]*)\n/.exec(records)?.[1];
   const size = /(?:^|\n)\d+ size=(\d+)\n/.exec(records)?.[1];
   return { ...(name !== undefined && { name }), ...(size !== undefined && { sizeBytes: Number(size) }) };
 }
 
 /** Returns the size of a tar archive that contains these files. */
-export const tarBytes = (headers: readonly Header[]): number =>
+export const computeTarSizeBytes = (headers: readonly TarHeader[]): number =>
   headers.reduce(
-    (sum, header) => sum + renderHeader(header, 0).length + header.sizeBytes + paddingOf(header.sizeBytes).length,
-    2 * BLOCK,
+    (sum, header) =>
+      sum + renderTarHeader(header, 0).length + header.sizeBytes + createTarPadding(header.sizeBytes).length,
+    2 * TAR_BLOCK_BYTES,
   );
 
 /** Packs a small archive in memory. */
-export function packTar(members: readonly Member[], mtimeMs: number): Uint8Array {
+export function packTar(members: readonly InMemoryTarFile[], mtimeMs: number): Uint8Array {
   const parts = members.flatMap(({ name, mode, content }) => [
-    renderHeader({ name, mode, type: FILE, sizeBytes: content.length }, mtimeMs),
+    renderTarHeader({ name, mode, type: TAR_TYPE_FILE, sizeBytes: content.length }, mtimeMs),
     content,
-    paddingOf(content.length),
+    createTarPadding(content.length),
   ]);
-  return Buffer.concat([...parts, new Uint8Array(2 * BLOCK)]);
+  return Buffer.concat([...parts, new Uint8Array(2 * TAR_BLOCK_BYTES)]);
 }
 
 /**
  * Unpacks a tar archive in memory and returns only its regular files. Returns undefined if the archive is invalid or
  * incomplete.
  */
-export function unpackTar(archive: Uint8Array): readonly Member[] | undefined {
-  const members: Member[] = [];
-  for (let at = 0; at + BLOCK <= archive.length;) {
+export function unpackTar(archive: Uint8Array): readonly InMemoryTarFile[] | undefined {
+  const members: InMemoryTarFile[] = [];
+  for (let at = 0; at + TAR_BLOCK_BYTES <= archive.length;) {
     if (archive[at] === 0) return members;
-    const header = parseHeader(archive.subarray(at));
+    const header = parseTarHeader(archive.subarray(at));
     if (header === undefined) return undefined;
     const { name, mode, type, sizeBytes } = header;
-    if (type === FILE) members.push({ name, mode, content: archive.subarray(at + BLOCK, at + BLOCK + sizeBytes) });
-    at += BLOCK + sizeBytes + paddingOf(sizeBytes).length;
+    if (type === TAR_TYPE_FILE)
+      members.push({ name, mode, content: archive.subarray(at + TAR_BLOCK_BYTES, at + TAR_BLOCK_BYTES + sizeBytes) });
+    at += TAR_BLOCK_BYTES + sizeBytes + createTarPadding(sizeBytes).length;
   }
   return undefined;
 }

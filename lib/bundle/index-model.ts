@@ -7,11 +7,11 @@ import { parseJson } from "../core/json.ts";
 import { type Release, releaseSchema } from "./model.ts";
 
 /** The file name of the release index, in the same directory as the bundles. */
-export const INDEX_FILE = "index.json";
+export const RELEASE_INDEX_FILE = "index.json";
 /** The size limit of a release index, which is enough for more than a thousand releases. */
 export const MAX_INDEX_BYTES = 1024 * 1024;
 
-export interface Listed extends Release {
+export interface IndexedRelease extends Release {
   /** The bundle's file name, in the same directory as the index. */
   readonly file: string;
 }
@@ -21,34 +21,34 @@ export interface ReleaseIndex {
   /** The issue time, which orders a source's indexes. A node never accepts an index older than its last one. */
   readonly issuedAt: string;
   readonly expiresAt: string;
-  readonly releases: readonly Listed[];
+  readonly releases: readonly IndexedRelease[];
 }
 
 /**
  * Matches a plain bundle file name. Paths and URLs are not allowed, so an index can only refer to its own directory.
  */
-export const BUNDLE_NAME = /^[A-Za-z0-9][A-Za-z0-9._+-]*\.raucb$/;
+export const BUNDLE_FILE_NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._+-]*\.raucb$/;
 
-export const indexSchema = z.object({
+export const releaseIndexSchema = z.object({
   format: z.literal(1),
   issuedAt: z.iso.datetime(),
   expiresAt: z.iso.datetime(),
-  releases: z.array(releaseSchema.extend({ file: z.string().regex(BUNDLE_NAME) })),
+  releases: z.array(releaseSchema.extend({ file: z.string().regex(BUNDLE_FILE_NAME_PATTERN) })),
 });
 
 /** The last release index that a node accepted, reduced to the releases that were newer than its own. */
-export interface KeptIndex extends ReleaseIndex {
+export interface CachedReleaseIndex extends ReleaseIndex {
   readonly source: string;
   readonly fetchedAt: string;
 }
 
-const cachedSchema = indexSchema.extend({ source: z.string(), fetchedAt: z.iso.datetime() });
+const cachedSchema = releaseIndexSchema.extend({ source: z.string(), fetchedAt: z.iso.datetime() });
 
-export const parseKeptIndex = (text: string | undefined): KeptIndex | undefined =>
+export const parseCachedReleaseIndex = (text: string | undefined): CachedReleaseIndex | undefined =>
   cachedSchema.safeParse(parseJson(text ?? "")).data;
 
 /** Returns the URL of a file in the directory `source`, which may or may not end in a slash. */
-export function urlIn(source: string, file: string): string {
+export function sourceFileUrl(source: string, file: string): string {
   const { origin, pathname } = new URL(source);
   return `${origin}${pathname.replace(/\/$/, "")}/${encodeURIComponent(file)}`;
 }

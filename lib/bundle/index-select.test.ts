@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { gt, gte } from "semver";
-import { listed } from "../../test/support/releases.ts";
+import { sampleListedRelease } from "../../test/support/releases.ts";
 import { testSeed } from "../../test/support/seed.ts";
-import type { Listed } from "./index-model.ts";
+import type { IndexedRelease } from "./index-model.ts";
 import { selectRelease } from "./index-select.ts";
 
 const SEEDED = { seed: testSeed(20), numRuns: 300 };
@@ -17,16 +17,16 @@ const release = fc
     architecture: fc.constantFrom("amd64", "amd64", "amd64", "arm64"),
     compatible: fc.constantFrom("corium-amd64", "corium-amd64", "corium-amd64", "corium-development-amd64"),
   })
-  .map((more) => listed(more.version, more));
+  .map((more) => sampleListedRelease(more.version, more));
 const index = fc.array(release, { maxLength: 25, size: "max" });
 const nodeState = fc.record({
-  running: version.map((name) => listed(name)),
+  running: version.map((name) => sampleListedRelease(name)),
   failed: fc.array(version.map((name) => ({ version: name, reason: "k0s loops" }))),
 });
 type NodeState = typeof nodeState extends fc.Arbitrary<infer T> ? T : never;
 
 /** Restates the rules from docs/automatic-upgrades.md independently of the code under test. */
-const isEligible = (one: Listed, { running, failed }: NodeState): boolean =>
+const isEligible = (one: IndexedRelease, { running, failed }: NodeState): boolean =>
   one.architecture === "amd64" &&
   one.compatible === "corium-amd64" &&
   gt(one.version, running.version) &&
@@ -70,8 +70,8 @@ test("repeated selection reaches the newest release that any upgrade path can re
 });
 
 test("a release that is too far ahead is reported along with the intermediate release", () => {
-  const [step, far] = [listed("1.4.0"), listed("2.0.0", { minFrom: "1.3.0" })];
-  expect(selectRelease([step, far], { running: listed("1.0.0"), failed: [] })).toEqual({
+  const [step, far] = [sampleListedRelease("1.4.0"), sampleListedRelease("2.0.0", { minFrom: "1.3.0" })];
+  expect(selectRelease([step, far], { running: sampleListedRelease("1.0.0"), failed: [] })).toEqual({
     release: step,
     withheld: { version: "2.0.0", reason: "release 2.0.0 upgrades from 1.3.0 on, and 1.0.0 runs" },
   });

@@ -1,29 +1,32 @@
 /** Selects the release from an index that a node upgrades to automatically. */
 import { compareBuild, gt, valid } from "semver";
-import type { Listed } from "./index-model.ts";
-import { judgeRelease } from "./judge.ts";
-import type { Installed } from "./model.ts";
+import type { IndexedRelease } from "./index-model.ts";
+import { checkUpgradeAllowed } from "./judge.ts";
+import type { InstalledRelease } from "./model.ts";
 
-export interface Standing {
-  readonly running: Installed;
+export interface NodeReleaseState {
+  readonly running: InstalledRelease;
   /** The releases that failed their trial boot on this node or were rolled back. */
   readonly failed: readonly { readonly version: string; readonly reason: string }[];
 }
 
-export interface Choice {
-  readonly release?: Listed;
+export interface ReleaseSelection {
+  readonly release?: IndexedRelease;
   /** The newest release for this machine and why it was not selected. Absent if it was. */
   readonly withheld?: { readonly version: string; readonly reason: string };
 }
 
-export const compareK0s = (a: string, b: string): number =>
+export const compareK0sVersions = (a: string, b: string): number =>
   valid(a) && valid(b) ? compareBuild(a, b) : a.localeCompare(b);
 
 /**
  * Lists the releases for this machine that are newer than the running one, newest first. The order does not depend on
  * that of the index.
  */
-export function newerReleases(listed: readonly Listed[], running: Installed): readonly Listed[] {
+export function listNewerReleases(
+  listed: readonly IndexedRelease[],
+  running: InstalledRelease,
+): readonly IndexedRelease[] {
   return listed
     .filter(
       ({ architecture, compatible }) => architecture === running.architecture && compatible === running.compatible,
@@ -32,7 +35,7 @@ export function newerReleases(listed: readonly Listed[], running: Installed): re
     .toSorted(
       (a, b) =>
         compareBuild(b.version, a.version) ||
-        compareK0s(b.k0sVersion, a.k0sVersion) ||
+        compareK0sVersions(b.k0sVersion, a.k0sVersion) ||
         a.digest.localeCompare(b.digest) ||
         a.file.localeCompare(b.file),
     );
@@ -43,12 +46,15 @@ export function newerReleases(listed: readonly Listed[], running: Installed): re
  * biggest step towards it. A failed version is skipped in every build, because an operator who rolled it back does not
  * want it reinstalled overnight.
  */
-export function selectRelease(listed: readonly Listed[], { running, failed }: Standing): Choice {
-  let withheld: Choice["withheld"];
-  for (const offered of newerReleases(listed, running)) {
+export function selectRelease(
+  listed: readonly IndexedRelease[],
+  { running, failed }: NodeReleaseState,
+): ReleaseSelection {
+  let withheld: ReleaseSelection["withheld"];
+  for (const offered of listNewerReleases(listed, running)) {
     const { version, digest } = offered;
     const failures = failed.filter((one) => one.version === version).map(({ reason }) => ({ digest, reason }));
-    const checked = judgeRelease({ running, offered, failed: failures, consent: {} });
+    const checked = checkUpgradeAllowed({ running, offered, failed: failures, consent: {} });
     if (checked.ok) return { release: offered, ...(withheld && { withheld }) };
     withheld ??= { version, reason: checked.error.message };
   }

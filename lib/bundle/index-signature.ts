@@ -7,7 +7,7 @@ import * as z from "zod";
 import { type AppError, fail } from "../core/app-error.ts";
 import { parseJson } from "../core/json.ts";
 import { ok, type Result } from "../core/result.ts";
-import { indexSchema, type ReleaseIndex } from "./index-model.ts";
+import { releaseIndexSchema, type ReleaseIndex } from "./index-model.ts";
 
 /** The clocks of publisher and node may differ by this much. */
 const SKEW_MS = 86_400_000;
@@ -19,12 +19,12 @@ const signedBytes = (index: unknown): Buffer => Buffer.from(`corium index\n${JSO
  * Returns the text of a signed index file. `privateKey` is PEM, and the signature is base64-encoded DER of ECDSA with
  * SHA-256.
  */
-export function signIndex(index: ReleaseIndex, privateKey: string): string {
+export function signReleaseIndex(index: ReleaseIndex, privateKey: string): string {
   const signature = sign("sha256", signedBytes(index), privateKey).toString("base64");
   return `${JSON.stringify({ index, signature }, undefined, 2)}\n`;
 }
 
-export interface IndexTrust {
+export interface ReleaseIndexTrust {
   /** The PEM certificates whose keys are trusted to sign the index. */
   readonly keyring: string;
   readonly nowMs: number;
@@ -38,7 +38,7 @@ const envelopeSchema = z.object({ index: z.unknown(), signature: z.string().min(
  * Verifies a signed index file and returns the index. Its content is interpreted only after the signature has been
  * checked.
  */
-export function openIndex(text: string, trust: IndexTrust): Result<ReleaseIndex, AppError> {
+export function verifyReleaseIndex(text: string, trust: ReleaseIndexTrust): Result<ReleaseIndex, AppError> {
   const envelope = envelopeSchema.safeParse(parseJson(text)).data;
   if (envelope === undefined) {
     return fail("index-unsigned", "it is no signed index", { hint: "make one with ./dev publish" });
@@ -48,7 +48,7 @@ export function openIndex(text: string, trust: IndexTrust): Result<ReleaseIndex,
       hint: "sign it with the key that signs the bundles",
     });
   }
-  const parsed = indexSchema.safeParse(envelope.index);
+  const parsed = releaseIndexSchema.safeParse(envelope.index);
   if (!parsed.success) {
     const where = parsed.error.issues[0]?.path.join(".") ?? "";
     return fail("index-format", `this release can't read its field '${where}'`, { hint: "upgrade with cctl upgrade" });
@@ -68,7 +68,7 @@ function isSignedBy(keyring: string, { index, signature }: z.infer<typeof envelo
   });
 }
 
-function checkTimes(index: ReleaseIndex, { nowMs, lastIssuedAt }: IndexTrust): Result<ReleaseIndex, AppError> {
+function checkTimes(index: ReleaseIndex, { nowMs, lastIssuedAt }: ReleaseIndexTrust): Result<ReleaseIndex, AppError> {
   const { issuedAt, expiresAt } = index;
   if (Date.parse(expiresAt) <= nowMs) {
     return fail("index-expired", `it ended at ${expiresAt}`, { hint: "publish a new one, or check the node's clock" });

@@ -2,33 +2,33 @@
 import { lt, valid } from "semver";
 import { type AppError, fail } from "../core/app-error.ts";
 import { ok, type Result } from "../core/result.ts";
-import { type Installed, k0sMinorOf, k0sStep } from "./model.ts";
+import { type InstalledRelease, k0sMinorOf, k0sMinorDistance } from "./model.ts";
 
-export interface Consent {
+export interface UpgradeConsent {
   readonly kubernetes?: boolean | undefined;
   readonly retryFailed?: boolean | undefined;
   readonly allowDowngrade?: boolean | undefined;
 }
 
-export interface Succession {
-  readonly running: Installed;
-  readonly offered: Installed;
+export interface UpgradeCandidate {
+  readonly running: InstalledRelease;
+  readonly offered: InstalledRelease;
   /** The newest k0s version that has written this node's datastore. Absent on a worker. */
   readonly datastoreK0s?: string | undefined;
   readonly failed: readonly { readonly digest: string; readonly reason: string }[];
-  readonly consent: Consent;
+  readonly consent: UpgradeConsent;
 }
 
 /**
  * Checks whether a node may install the offered release. The checks that no consent can override come first, so that an
  * operator is never asked in vain.
  */
-export function judgeRelease(candidate: Succession): Result<void, AppError> {
+export function checkUpgradeAllowed(candidate: UpgradeCandidate): Result<void, AppError> {
   const { running, offered, failed, consent } = candidate;
   const compatibility = checkCompatibility(candidate);
   if (!compatibility.ok) return compatibility;
   const hint = "`cctl rollback` goes to the previous release; --allow-downgrade takes this one";
-  const orderCheck = judgeOrder(offered.version, running.version, hint);
+  const orderCheck = checkNotDowngrade(offered.version, running.version, hint);
   if (!orderCheck.ok && consent.allowDowngrade !== true) return orderCheck;
   const earlierFailure = failed.find(({ digest }) => digest === offered.digest);
   if (earlierFailure !== undefined && consent.retryFailed !== true) {
@@ -36,7 +36,7 @@ export function judgeRelease(candidate: Succession): Result<void, AppError> {
       hint: "--retry-failed tries it again",
     });
   }
-  if (k0sStep(running, offered) !== 0 && consent.kubernetes !== true) {
+  if (k0sMinorDistance(running, offered) !== 0 && consent.kubernetes !== true) {
     return fail(
       "k0s-minor",
       `release ${offered.version} takes Kubernetes from ${running.k0sVersion} to ${offered.k0sVersion}`,
@@ -46,7 +46,7 @@ export function judgeRelease(candidate: Succession): Result<void, AppError> {
   return ok(undefined);
 }
 
-function checkCompatibility({ running, offered, datastoreK0s }: Succession): Result<void, AppError> {
+function checkCompatibility({ running, offered, datastoreK0s }: UpgradeCandidate): Result<void, AppError> {
   const { version } = offered;
   if (offered.architecture !== running.architecture) {
     return fail("architecture", `the bundle is for ${offered.architecture}, and this node is ${running.architecture}`, {
@@ -64,11 +64,15 @@ function checkCompatibility({ running, offered, datastoreK0s }: Succession): Res
       hint: `upgrade to ${offered.minFrom} first`,
     });
   }
-  return judgeK0s(offered, running, datastoreK0s === undefined ? undefined : { what: "a datastore", by: datastoreK0s });
+  return checkK0sVersionSkew(
+    offered,
+    running,
+    datastoreK0s === undefined ? undefined : { what: "a datastore", by: datastoreK0s },
+  );
 }
 
 /** Returns true if `a` is an older semantic version than `b`. An invalid version is neither older nor newer. */
-export function isOlder(a: string | undefined, b: string | undefined): boolean {
+export function isOlderVersion(a: string | undefined, b: string | undefined): boolean {
   const [first, second] = [valid(a), valid(b)];
   return first !== null && second !== null && lt(first, second);
 }
@@ -77,8 +81,12 @@ export function isOlder(a: string | undefined, b: string | undefined): boolean {
  * Fails if a release, from a bundle or from boot media, is older than the node's `current` one. An unknown current
  * release passes.
  */
-export const judgeOrder = (version: string, current: string | undefined, hint: string): Result<void, AppError> =>
-  isOlder(version, current)
+export const checkNotDowngrade = (
+  version: string,
+  current: string | undefined,
+  hint: string,
+): Result<void, AppError> =>
+  isOlderVersion(version, current)
     ? fail("older", `release ${version} is older than ${current}, which the node has`, { hint })
     : ok(undefined);
 
@@ -86,18 +94,18 @@ export const judgeOrder = (version: string, current: string | undefined, hint: s
  * Fails if a release's k0s is more than one minor version ahead of the node's, or an older minor version than the k0s
  * that wrote the data in `written`. Applies to bundles and boot media alike.
  */
-export function judgeK0s(
-  offered: Pick<Installed, "k0sVersion">,
-  current: Pick<Installed, "k0sVersion">,
+export function checkK0sVersionSkew(
+  offered: Pick<InstalledRelease, "k0sVersion">,
+  current: Pick<InstalledRelease, "k0sVersion">,
   written: { readonly what: string; readonly by: string } | undefined,
 ): Result<void, AppError> {
   const { k0sVersion } = offered;
-  if (k0sStep(current, offered) > 1) {
+  if (k0sMinorDistance(current, offered) > 1) {
     return fail("k0s-leap", `k0s ${k0sVersion} is more than one minor version ahead of ${current.k0sVersion}`, {
       hint: `take a release with k0s v1.${(k0sMinorOf(current.k0sVersion) ?? 0) + 1} first`,
     });
   }
-  if (written === undefined || k0sStep({ k0sVersion: written.by }, offered) >= 0) return ok(undefined);
+  if (written === undefined || k0sMinorDistance({ k0sVersion: written.by }, offered) >= 0) return ok(undefined);
   return fail("k0s-older", `k0s ${k0sVersion} can't be trusted with ${written.what} that ${written.by} has written`, {
     hint: `take a release with k0s v1.${k0sMinorOf(written.by)}; the way back over a minor version is a new installation, and a backup from before the upgrade`,
   });

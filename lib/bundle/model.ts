@@ -3,9 +3,9 @@ import { valid } from "semver";
 import { z } from "zod";
 
 /** The file in the image that holds the release's metadata. */
-export const RELEASE_FILE = "/usr/share/corium/release.json";
+export const RELEASE_METADATA_FILE = "/usr/share/corium/release.json";
 /** The PEM file with the certificates whose signed bundles this image accepts. */
-export const KEYRING_FILE = "/usr/share/corium/keyring.pem";
+export const BUNDLE_KEYRING_FILE = "/usr/share/corium/keyring.pem";
 
 const version = z.string().refine((text) => valid(text) === text);
 const count = z.int().nonnegative();
@@ -13,7 +13,7 @@ const count = z.int().nonnegative();
 /**
  * The metadata that an image holds about itself. It cannot include the image's hash or size, which depend on this data.
  */
-export const ownReleaseSchema = z.object({
+export const imageReleaseSchema = z.object({
   version,
   /** The oldest release that may be upgraded to this one. */
   minFrom: version,
@@ -29,7 +29,7 @@ export const ownReleaseSchema = z.object({
   stateSchema: count,
 });
 
-export const releaseSchema = ownReleaseSchema.extend({
+export const releaseSchema = imageReleaseSchema.extend({
   /** The dm-verity root hash. */
   digest: z.string().regex(/^[0-9a-f]{64}$/),
   hashOffsetBytes: count,
@@ -38,19 +38,19 @@ export const releaseSchema = ownReleaseSchema.extend({
   bootBytes: count,
 });
 
-export type OwnRelease = Readonly<z.output<typeof ownReleaseSchema>>;
+export type ImageRelease = Readonly<z.output<typeof imageReleaseSchema>>;
 export type Release = Readonly<z.output<typeof releaseSchema>>;
 
 /** A release that is installed on a disk, identified by its dm-verity root hash. */
-export type Installed = OwnRelease & Pick<Release, "digest">;
+export type InstalledRelease = ImageRelease & Pick<Release, "digest">;
 
-export interface Manifest {
+export interface BundleManifest {
   readonly release: Release;
   /** The JSON Schema of the node document, without descriptions. */
   readonly documentSchema: Readonly<Record<string, unknown>>;
 }
 
-export const compatibleOf = (architecture: string, isRelease: boolean): string =>
+export const raucCompatibleOf = (architecture: string, isRelease: boolean): string =>
   isRelease ? `corium-${architecture}` : `corium-development-${architecture}`;
 
 /** Returns the minor version, such as 36 for `v1.36.4+k0s.1`, or undefined for an image without k0s. */
@@ -60,7 +60,7 @@ export function k0sMinorOf(k0sVersion: string): number | undefined {
 }
 
 /** Returns the number of k0s minor versions between two releases. It is negative if `to` has the older k0s. */
-export function k0sStep(from: Pick<Release, "k0sVersion">, to: Pick<Release, "k0sVersion">): number {
+export function k0sMinorDistance(from: Pick<Release, "k0sVersion">, to: Pick<Release, "k0sVersion">): number {
   const [before, after] = [k0sMinorOf(from.k0sVersion), k0sMinorOf(to.k0sVersion)];
   return before === undefined || after === undefined ? 0 : after - before;
 }

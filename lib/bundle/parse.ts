@@ -8,15 +8,16 @@ import { z } from "zod";
 import { type AppError, appError, fail } from "../core/app-error.ts";
 import { parseJson } from "../core/json.ts";
 import { ok, type Result } from "../core/result.ts";
-import { type Manifest, releaseSchema } from "./model.ts";
+import { type BundleManifest, releaseSchema } from "./model.ts";
 
 const MAX_MANIFEST_BYTES = 4 * 1024 * 1024;
 
 const manifestSchema = z.object({ release: releaseSchema, documentSchema: z.record(z.string(), z.unknown()) });
 
-export const encodeManifest = (manifest: Manifest): string => gzipSync(JSON.stringify(manifest)).toString("base64");
+export const encodeBundleManifest = (manifest: BundleManifest): string =>
+  gzipSync(JSON.stringify(manifest)).toString("base64");
 
-function decodeManifest(build: string): Manifest | undefined {
+function decodeManifest(build: string): BundleManifest | undefined {
   try {
     const text = gunzipSync(Buffer.from(build, "base64"), { maxOutputLength: MAX_MANIFEST_BYTES }).toString();
     return manifestSchema.safeParse(parseJson(text)).data;
@@ -31,13 +32,13 @@ const infoSchema = z.object({
   bundle: z.object({ "verity-size": z.int(), "verity-salt": hex, "verity-hash": hex }),
 });
 
-export interface BundleInfo extends Manifest {
+export interface BundleInfo extends BundleManifest {
   /** The hash tree over the bundle's payload, stored between the payload and the signature. */
   readonly tree: { readonly sizeBytes: number; readonly salt: string; readonly rootHash: string };
 }
 
 /** Parses `rauc info --output-format=json-2` for a bundle with a valid signature. */
-export function parseInfo(stdout: string): Result<BundleInfo, AppError> {
+export function parseRaucInfo(stdout: string): Result<BundleInfo, AppError> {
   const info = infoSchema.safeParse(parseJson(stdout)).data;
   const manifest = info && decodeManifest(info.update.build);
   if (info === undefined || manifest === undefined) {
@@ -51,11 +52,11 @@ export function parseInfo(stdout: string): Result<BundleInfo, AppError> {
 
 const DOWNLOAD_AGAIN_HINT = "fetch the file again, and send it again";
 
-export const changedBundle = (details: readonly string[]): AppError =>
+export const damagedBundleError = (details: readonly string[]): AppError =>
   appError("damaged", "the bundle was changed after it was signed", { details, hint: DOWNLOAD_AGAIN_HINT });
 
 /** Classifies why RAUC rejected a bundle from its last line of output, because it exits with 1 for every error. */
-export function refusalOf(stderr: string): AppError {
+export function parseRaucError(stderr: string): AppError {
   const lastLine = stderr.trim().split("\n").at(-1) ?? "";
   const details = [`rauc: ${lastLine}`];
   if (/Signature size is 0/.test(lastLine)) {
@@ -66,7 +67,8 @@ export function refusalOf(stderr: string): AppError {
   }
   // OpenSSL reports `Verify error` for a problem with the signer. Any other verification failure means that the content
   // changed.
-  if (/^signature verification failed(?!.*(Verify error|certificate))/.test(lastLine)) return changedBundle(details);
+  if (/^signature verification failed(?!.*(Verify error|certificate))/.test(lastLine))
+    return damagedBundleError(details);
   if (/signature|cms|certificate/i.test(lastLine)) {
     return appError("signature", "the bundle is not signed with a key that this node trusts", {
       details,

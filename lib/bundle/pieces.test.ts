@@ -3,18 +3,18 @@ import { createHash } from "node:crypto";
 import fc from "fast-check";
 import { ok } from "../core/result.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { largeFilesOn } from "../../test/support/fake-large-files.ts";
+import { fakeLargeFiles } from "../../test/support/fake-large-files.ts";
 import { testSeed } from "../../test/support/seed.ts";
-import { planFill } from "./fill.ts";
-import { cutPieces, LONGEST_PIECE_BYTES, type Piece, piecesSchema, sizeOfPieces } from "./pieces.ts";
-import { readPieces } from "./read-pieces.ts";
+import { planBundleAssembly } from "./fill.ts";
+import { splitIntoChunks, MAX_CHUNK_BYTES, type Chunk, chunkListSchema, totalChunkBytes } from "./pieces.ts";
+import { readChunks } from "./read-pieces.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const SEEDED = { seed: testSeed(601), numRuns: 25 };
 const NOISE = createHash("shake128", { outputLength: 9_000_000 }).update("noise").digest();
-const chunksOf = (bytes: Uint8Array): readonly Piece[] => cutPieces(bytes, true);
+const chunksOf = (bytes: Uint8Array): readonly Chunk[] => splitIntoChunks(bytes, true);
 const upTo = (max: number) => fc.noBias(fc.nat(max));
 
 /** Generates files made of runs of random bytes, zeros and chunk markers. */
@@ -40,13 +40,13 @@ test("any edited file is rebuilt exactly, whatever the target held before", () =
         const wanted = Buffer.concat([old.subarray(0, at), inserted, old.subarray(at + removedLength)]);
         const file = Buffer.alloc(wanted.length, old.subarray(7).length > 0 ? old.subarray(7) : 1);
         wanted.copy(file, 0, 0, receivedLength);
-        const { copies, missing } = planFill(chunksOf(wanted), chunksOf(file), [
+        const { copies, missing } = planBundleAssembly(chunksOf(wanted), chunksOf(file), [
           { path: "old", pieces: chunksOf(old) },
         ]);
         for (const { from, offset, length } of copies) old.copy(file, offset, from.offset, from.offset + length);
         for (const { offset, length } of missing) wanted.copy(file, offset, offset, offset + length);
         expect(file.equals(wanted)).toBe(true);
-        expect(wanted.length === 0 || piecesSchema.safeParse(chunksOf(wanted)).success).toBe(true);
+        expect(wanted.length === 0 || chunkListSchema.safeParse(chunksOf(wanted)).success).toBe(true);
       },
     ),
     SEEDED,
@@ -69,10 +69,10 @@ test("an insertion changes at most three chunks out of fifty", () => {
 test("the chunks do not depend on the read size", () => {
   fc.assert(
     fc.property(files, upTo(400_000), (file, more) => {
-      const chunks: Piece[] = [];
-      for (let at = 0; at < file.length; at = sizeOfPieces(chunks)) {
-        const end = at + LONGEST_PIECE_BYTES + more;
-        chunks.push(...cutPieces(file.subarray(at, end), end >= file.length));
+      const chunks: Chunk[] = [];
+      for (let at = 0; at < file.length; at = totalChunkBytes(chunks)) {
+        const end = at + MAX_CHUNK_BYTES + more;
+        chunks.push(...splitIntoChunks(file.subarray(at, end), end >= file.length));
       }
       expect(chunks).toEqual([...chunksOf(file)]);
     }),
@@ -81,12 +81,12 @@ test("the chunks do not depend on the read size", () => {
 });
 
 test.each([0, 1, 4 * 1024 * 1024, 4 * 1024 * 1024 + 1, undefined])("a device is read up to %p", async (limit) => {
-  const large = largeFilesOn(fakeHost({ files: { "/dev/slot": NOISE } }), () => 0);
-  expect(await readPieces(large, "/dev/slot", limit)).toEqual(ok(chunksOf(NOISE.subarray(0, limit))));
+  const large = fakeLargeFiles(fakeHost({ files: { "/dev/slot": NOISE } }), () => 0);
+  expect(await readChunks(large, "/dev/slot", limit)).toEqual(ok(chunksOf(NOISE.subarray(0, limit))));
 });
 
 test("no copy is longer than 4 MiB, since it is held in memory", () => {
   const chunks = chunksOf(NOISE);
-  const { copies } = planFill(chunks, [], [{ path: "old", pieces: chunks }]);
+  const { copies } = planBundleAssembly(chunks, [], [{ path: "old", pieces: chunks }]);
   expect([copies.length, copies.every(({ length }) => length <= 4 * 1024 * 1024)]).toEqual([3, true]);
 });

@@ -8,53 +8,53 @@ import { createHash } from "node:crypto";
 import { z } from "zod";
 
 /** The size limit for a bundle, which is more than any slot can hold. */
-export const LARGEST_BUNDLE_BYTES = 4 * 1024 ** 3;
+export const MAX_BUNDLE_BYTES = 4 * 1024 ** 3;
 
 /** A chunk of a file: its length in bytes and the first 128 bits of its SHA-256 in hex. */
-export type Piece = readonly [number, string];
+export type Chunk = readonly [number, string];
 
 const MARKER = Buffer.from([0xc0, 0x71]);
 const MIN_CHUNK_BYTES = 16 * 1024;
-export const LONGEST_PIECE_BYTES = 256 * 1024;
+export const MAX_CHUNK_BYTES = 256 * 1024;
 
-export const piecesSchema = z
-  .array(z.tuple([z.int().min(1).max(LONGEST_PIECE_BYTES), z.string().regex(/^[0-9a-f]{32}$/)]))
+export const chunkListSchema = z
+  .array(z.tuple([z.int().min(1).max(MAX_CHUNK_BYTES), z.string().regex(/^[0-9a-f]{32}$/)]))
   .min(1);
 /** The size limit for a chunk list as JSON. The list for a 4 GiB bundle takes 2.3 MiB. */
-export const MOST_PIECES_BYTES = 4 * 1024 * 1024;
+export const MAX_CHUNK_LIST_BYTES = 4 * 1024 * 1024;
 
-export const nameOfPiece = (bytes: Uint8Array): string => createHash("sha256").update(bytes).digest("hex").slice(0, 32);
+export const hashChunk = (bytes: Uint8Array): string => createHash("sha256").update(bytes).digest("hex").slice(0, 32);
 
 /**
  * Splits bytes into chunks. Unless `isEnd` is set, a remainder is left over, which the caller must pass again together
  * with the following bytes.
  */
-export function cutPieces(bytes: Uint8Array, isEnd: boolean): readonly Piece[] {
+export function splitIntoChunks(bytes: Uint8Array, isEnd: boolean): readonly Chunk[] {
   const all = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-  const chunks: Piece[] = [];
-  for (let at = 0; all.length - at >= (isEnd ? 1 : LONGEST_PIECE_BYTES);) {
-    const window = all.subarray(at, at + LONGEST_PIECE_BYTES);
+  const chunks: Chunk[] = [];
+  for (let at = 0; all.length - at >= (isEnd ? 1 : MAX_CHUNK_BYTES);) {
+    const window = all.subarray(at, at + MAX_CHUNK_BYTES);
     const found = window.indexOf(MARKER, MIN_CHUNK_BYTES);
     const chunk = found < 0 ? window : window.subarray(0, found + MARKER.length);
-    chunks.push([chunk.length, nameOfPiece(chunk)]);
+    chunks.push([chunk.length, hashChunk(chunk)]);
     at += chunk.length;
   }
   return chunks;
 }
 
-export const sizeOfPieces = (chunks: readonly Piece[]): number => chunks.reduce((sum, [length]) => sum + length, 0);
+export const totalChunkBytes = (chunks: readonly Chunk[]): number => chunks.reduce((sum, [length]) => sum + length, 0);
 
 /** The size of the big-endian length field that follows a chunk list in an image. */
-export const LIST_LENGTH_BYTES = 4;
+export const CHUNK_LIST_LENGTH_BYTES = 4;
 const BLOCK_BYTES = 4096;
 
 /**
  * Builds the block-aligned trailer that follows a squashfs in its image. It lists the squashfs's chunks so that a node
  * does not have to compute them.
  */
-export function listBehind(squashfs: Uint8Array): Uint8Array {
-  const list = Buffer.from(JSON.stringify(cutPieces(squashfs, true)));
-  const length = Buffer.alloc(LIST_LENGTH_BYTES);
+export function buildChunkListTrailer(squashfs: Uint8Array): Uint8Array {
+  const list = Buffer.from(JSON.stringify(splitIntoChunks(squashfs, true)));
+  const length = Buffer.alloc(CHUNK_LIST_LENGTH_BYTES);
   length.writeUInt32BE(list.length);
   const rest = (squashfs.length + list.length + length.length) % BLOCK_BYTES;
   return Buffer.concat([Buffer.alloc((BLOCK_BYTES - rest) % BLOCK_BYTES), list, length]);

@@ -9,8 +9,8 @@ import { realLargeFiles } from "../host/large-files.ts";
 import { realHost } from "../host/real.ts";
 import type { Exec } from "../core/ports.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { parseInfo, refusalOf } from "./parse.ts";
-import { checkBundle } from "./rauc.ts";
+import { parseRaucInfo, parseRaucError } from "./parse.ts";
+import { verifyBundle } from "./rauc.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -21,7 +21,7 @@ const directory = mkdtempSync(join(tmpdir(), "corium-bundle-"));
 afterAll(() => rmSync(directory, { recursive: true }));
 
 test("parses the release metadata of a bundle", () => {
-  expect(parseInfo(INFO)).toMatchObject({
+  expect(parseRaucInfo(INFO)).toMatchObject({
     value: {
       release: { version: "1.1.0", rootBytes: 5000 },
       documentSchema: { type: "object" },
@@ -29,12 +29,12 @@ test("parses the release metadata of a bundle", () => {
     },
   });
   for (const other of [captured("rauc-1.13-info-of-another.txt").toString(), INFO.replace("H4sI", "AAAA"), ""])
-    expect(parseInfo(other)).toMatchObject({ error: { code: "no-release" } });
+    expect(parseRaucInfo(other)).toMatchObject({ error: { code: "no-release" } });
 });
 
 test("classifies each RAUC error, and tells a damaged signature from an untrusted key", () => {
   const cases = captured("rauc-1.13-refusals.txt").toString().split(/^== /m).slice(1);
-  expect(Object.fromEntries(cases.map((text) => [text.split("\n")[0], refusalOf(text).code]))).toEqual({
+  expect(Object.fromEntries(cases.map((text) => [text.split("\n")[0], parseRaucError(text).code]))).toEqual({
     unsigned: "unsigned",
     cut: "truncated",
     "three-bytes": "truncated",
@@ -51,7 +51,7 @@ async function checkOutcome(bytes: Buffer, veritysetup: Exec): Promise<string> {
   const [path, rauc] = [join(directory, "bundle"), fakeHost({ programs: { rauc: () => INFO } }).exec];
   writeFileSync(path, bytes);
   const exec: Exec = (request) => (request.argv[0] === "rauc" ? rauc : veritysetup)(request);
-  const found = await checkBundle({ exec }, realLargeFiles, { path, sizeBytes: bytes.length });
+  const found = await verifyBundle({ exec }, realLargeFiles, { path, sizeBytes: bytes.length });
   return found.ok ? "whole" : found.error.code;
 }
 

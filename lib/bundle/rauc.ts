@@ -2,7 +2,7 @@
 import { type AppError, fail } from "../core/app-error.ts";
 import type { ExecResult, Host, LargeFiles } from "../core/ports.ts";
 import { err, ok, type Result } from "../core/result.ts";
-import { type BundleInfo, changedBundle, parseInfo, refusalOf } from "./parse.ts";
+import { type BundleInfo, damagedBundleError, parseRaucInfo, parseRaucError } from "./parse.ts";
 
 const HOUR_MS = 3_600_000;
 const BLOCK_BYTES = 4096;
@@ -16,14 +16,14 @@ const lastLine = ({ stderr, failure, exitCode }: ExecResult): string =>
  * Verifies a bundle's signature, then every byte against the signed hash tree. RAUC alone would notice a damaged
  * payload only while writing, with the slot half overwritten.
  */
-export async function checkBundle(
+export async function verifyBundle(
   host: Pick<Host, "exec">,
   files: LargeFiles,
   { path, sizeBytes }: { readonly path: string; readonly sizeBytes: number },
 ): Promise<Result<BundleInfo, AppError>> {
   const raucResult = await host.exec({ argv: ["rauc", "info", "--output-format=json-2", path] });
   if (raucResult.exitCode === null) return fail("rauc", `rauc could not be asked: ${lastLine(raucResult)}`);
-  const info = raucResult.exitCode === 0 ? parseInfo(raucResult.stdout) : err(refusalOf(raucResult.stderr));
+  const info = raucResult.exitCode === 0 ? parseRaucInfo(raucResult.stdout) : err(parseRaucError(raucResult.stderr));
   if (!info.ok) return info;
   const end = await files.readAt(path, sizeBytes - SIGNATURE_LENGTH_BYTES, SIGNATURE_LENGTH_BYTES);
   if (!end.ok) return end;
@@ -35,7 +35,7 @@ export async function checkBundle(
   if (verityResult.exitCode === 0) return info;
   if (verityResult.exitCode === null)
     return fail("veritysetup", `veritysetup could not be asked: ${lastLine(verityResult)}`);
-  return err(changedBundle([`veritysetup: ${lastLine(verityResult)}`]));
+  return err(damagedBundleError([`veritysetup: ${lastLine(verityResult)}`]));
 }
 
 const verify = (
@@ -62,7 +62,7 @@ export async function installBundle(host: Pick<Host, "exec">, path: string): Pro
  * Verifies a written root partition against its dm-verity hash. It flushes the kernel's cache first, so that the data
  * really comes from the disk.
  */
-export async function readRootBack(
+export async function verifyWrittenRoot(
   host: Pick<Host, "exec">,
   device: string,
   { hashOffsetBytes, digest }: { readonly hashOffsetBytes: number; readonly digest: string },

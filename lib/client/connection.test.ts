@@ -4,12 +4,12 @@ import { type Server, type TLSSocket, createServer } from "node:tls";
 import type { AddressInfo } from "node:net";
 import { realRandom } from "../host/random.ts";
 import { Secret } from "../core/secret.ts";
-import { issueClient, mintAuthority } from "../pki/issue.ts";
-import { mintServer } from "../../test/support/mint-server.ts";
+import { issueClientCertificate, createOperatorCa } from "../pki/issue.ts";
+import { createLegacyServerCertificate } from "../../test/support/mint-server.ts";
 import { fingerprintOfPem } from "../pki/fingerprint.ts";
 import type { KeyPair } from "../pki/model.ts";
 import type { NodeAddress } from "../core/node-address.ts";
-import { type HttpAnswer, type HttpCall, openConnection } from "./connection.ts";
+import { type NodeHttpResponse, type NodeHttpRequest, openNodeConnection } from "./connection.ts";
 import type { AppError } from "../core/app-error.ts";
 import type { Result } from "../core/result.ts";
 
@@ -22,9 +22,9 @@ let authority: KeyPair;
 let stranger: KeyPair;
 
 beforeAll(async () => {
-  node = await mintServer({ hostname: "node1", nowMs, random: realRandom });
-  authority = await mintAuthority({ commonName: "operators", nowMs, random: realRandom });
-  stranger = await mintAuthority({ commonName: "strangers", nowMs, random: realRandom });
+  node = await createLegacyServerCertificate({ hostname: "node1", nowMs, random: realRandom });
+  authority = await createOperatorCa({ commonName: "operators", nowMs, random: realRandom });
+  stranger = await createOperatorCa({ commonName: "strangers", nowMs, random: realRandom });
 });
 
 const servers: Server[] = [];
@@ -52,10 +52,10 @@ async function serve(
 }
 
 async function get(
-  options: Parameters<typeof openConnection>[0],
+  options: Parameters<typeof openNodeConnection>[0],
   onLine?: (line: string) => void,
-): Promise<Result<HttpAnswer, AppError>> {
-  const opened = await openConnection(options);
+): Promise<Result<NodeHttpResponse, AppError>> {
+  const opened = await openNodeConnection(options);
   if (!opened.ok) return opened;
   return opened.value.call({
     method: "GET",
@@ -67,7 +67,7 @@ async function get(
 
 const pinned = (): string => fingerprintOfPem(node.certificate) ?? "";
 const credentials = async (ca: KeyPair): Promise<{ certificate: string; key: Secret }> => {
-  const pair = await issueClient({ authority: ca, name: "ann", role: "admin", nowMs, random: realRandom });
+  const pair = await issueClientCertificate({ authority: ca, name: "ann", role: "admin", nowMs, random: realRandom });
   return { certificate: pair.certificate, key: new Secret("client.key", pair.privateKey) };
 };
 
@@ -80,7 +80,7 @@ describe("openConnection", () => {
   });
 
   test("connects to a node whose certificate was created with a 1970 clock", async () => {
-    const pair = await mintServer({ hostname: "node1", nowMs: 0, random: realRandom });
+    const pair = await createLegacyServerCertificate({ hostname: "node1", nowMs: 0, random: realRandom });
     const peer = await serve((socket) => socket.end("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"), {
       key: pair.privateKey,
       cert: pair.certificate,
@@ -94,7 +94,7 @@ describe("openConnection", () => {
     const peer = await serve((socket) => socket.end("HTTP/1.1 200 OK\r\n\r\n"));
     const expected = `SHA256:${"A".repeat(43)}`;
     for (let tries = 0; tries < 20; tries += 1) {
-      const opened = await openConnection({ address: peer.address, fingerprint: expected, timeoutMs: 2_000 });
+      const opened = await openNodeConnection({ address: peer.address, fingerprint: expected, timeoutMs: 2_000 });
       expect(!opened.ok && opened.error.code).toBe("wrong-peer");
       expect(!opened.ok && opened.error.details).toEqual([`wanted ${expected}`, `got    ${pinned()}`]);
     }
@@ -105,7 +105,7 @@ describe("openConnection", () => {
   test("refuses a fingerprint that differs in one character", async () => {
     const peer = await serve((socket) => socket.end());
     const wrong = pinned().replace(/.$/, (last) => (last === "A" ? "B" : "A"));
-    const opened = await openConnection({ address: peer.address, fingerprint: wrong, timeoutMs: 2_000 });
+    const opened = await openNodeConnection({ address: peer.address, fingerprint: wrong, timeoutMs: 2_000 });
     expect(opened.ok).toBe(false);
   });
 
@@ -197,9 +197,9 @@ async function readResponse(text: string, splitPoints: readonly number[] = [], i
 
 async function request(
   { address }: { address: NodeAddress },
-  call: Partial<HttpCall> = {},
-): Promise<Result<HttpAnswer, AppError>> {
-  const opened = await openConnection({ address, timeoutMs: 60_000 });
+  call: Partial<NodeHttpRequest> = {},
+): Promise<Result<NodeHttpResponse, AppError>> {
+  const opened = await openNodeConnection({ address, timeoutMs: 60_000 });
   return opened.ok ? opened.value.call({ method: "GET", path: "/", idleTimeoutMs: 60_000, ...call }) : opened;
 }
 

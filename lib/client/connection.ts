@@ -11,9 +11,9 @@ import { type ByteStream, type SizedStream, StreamError } from "../core/byte-str
 import { type Result, err, ok } from "../core/result.ts";
 import type { Secret } from "../core/secret.ts";
 import { fingerprintOfDer } from "../pki/fingerprint.ts";
-import { type NodeAddress, formatAddress } from "../core/node-address.ts";
+import { type NodeAddress, formatNodeAddress } from "../core/node-address.ts";
 
-export interface ConnectOptions {
+export interface NodeConnectOptions {
   readonly address: NodeAddress;
   /** The name of the node in messages. Defaults to its address. */
   readonly label?: string;
@@ -27,7 +27,7 @@ export interface ConnectOptions {
   readonly signal?: AbortSignal;
 }
 
-export interface HttpCall {
+export interface NodeHttpRequest {
   readonly method: "GET" | "POST" | "PUT" | "DELETE";
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
@@ -40,20 +40,20 @@ export interface HttpCall {
   readonly idleTimeoutMs: number;
 }
 
-export interface HttpAnswer {
+export interface NodeHttpResponse {
   readonly status: number;
   /** The response headers, with lower-case names. */
   readonly headers: ReadonlyMap<string, string>;
   readonly body: string;
 }
 
-export interface Connection {
+export interface NodeConnection {
   /** The fingerprint of the certificate that the peer presented. */
   readonly fingerprint: string;
   /** The peer's certificate in DER. */
   readonly certificate: Uint8Array;
   /** Sends one request and then closes the connection. */
-  readonly call: (call: HttpCall) => Promise<Result<HttpAnswer, AppError>>;
+  readonly call: (call: NodeHttpRequest) => Promise<Result<NodeHttpResponse, AppError>>;
   readonly close: () => void;
 }
 
@@ -66,10 +66,10 @@ const maxLineLength = 4 * 1024 * 1024;
  * Connects to a node and verifies its fingerprint. Error codes are `unreachable`, `wrong-peer`, `not-authorised`,
  * `protocol` and `interrupted`.
  */
-export async function openConnection(options: ConnectOptions): Promise<Result<Connection, AppError>> {
+export async function openNodeConnection(options: NodeConnectOptions): Promise<Result<NodeConnection, AppError>> {
   const { address, credentials } = options;
-  const where = options.label ?? formatAddress(address);
-  const opened = Promise.withResolvers<Result<Connection, AppError>>();
+  const where = options.label ?? formatNodeAddress(address);
+  const opened = Promise.withResolvers<Result<NodeConnection, AppError>>();
   const socket = connect({
     host: address.host,
     port: address.port,
@@ -80,7 +80,7 @@ export async function openConnection(options: ConnectOptions): Promise<Result<Co
     // The certificate chain is irrelevant here. The fingerprint is verified below, before the first write.
     rejectUnauthorized: false,
   });
-  const give = (result: Result<Connection, AppError>): void => {
+  const give = (result: Result<NodeConnection, AppError>): void => {
     clearTimeout(timer);
     options.signal?.removeEventListener("abort", interrupt);
     socket.off("error", onError);
@@ -114,7 +114,7 @@ export async function openConnection(options: ConnectOptions): Promise<Result<Co
       return;
     }
     const close = (): void => void socket.destroy();
-    const peer = { where, host: formatAddress(address) };
+    const peer = { where, host: formatNodeAddress(address) };
     give(
       ok({
         fingerprint,
@@ -130,11 +130,11 @@ export async function openConnection(options: ConnectOptions): Promise<Result<Co
 function runCall(
   socket: TLSSocket,
   { where, host }: { readonly where: string; readonly host: string },
-  call: HttpCall,
+  call: NodeHttpRequest,
   signal: AbortSignal | undefined,
-): Promise<Result<HttpAnswer, AppError>> {
-  const finished = Promise.withResolvers<Result<HttpAnswer, AppError>>();
-  const give = (result: Result<HttpAnswer, AppError>): void => {
+): Promise<Result<NodeHttpResponse, AppError>> {
+  const finished = Promise.withResolvers<Result<NodeHttpResponse, AppError>>();
+  const give = (result: Result<NodeHttpResponse, AppError>): void => {
     clearTimeout(timer);
     signal?.removeEventListener("abort", interrupt);
     socket.destroy();
@@ -215,8 +215,8 @@ async function writeRequestBody(
 
 interface CallEnd {
   readonly where: string;
-  readonly give: (result: Result<HttpAnswer, AppError>) => void;
-  readonly finished: Promise<Result<HttpAnswer, AppError>>;
+  readonly give: (result: Result<NodeHttpResponse, AppError>) => void;
+  readonly finished: Promise<Result<NodeHttpResponse, AppError>>;
 }
 
 /** Yields the response body. The request finishes when this stream ends or its reader stops. */
@@ -243,14 +243,14 @@ async function* streamResponseBody(
   if (!ended.ok) throw new StreamError(ended.error);
 }
 
-const responseHeaders = ({ headers }: IncomingMessage): HttpAnswer["headers"] =>
+const responseHeaders = ({ headers }: IncomingMessage): NodeHttpResponse["headers"] =>
   new Map(Object.entries(headers).map(([name, value]) => [name, String(value)]));
 
 function readResponse(
   response: IncomingMessage,
   where: string,
-  call: HttpCall,
-  give: (result: Result<HttpAnswer, AppError>) => void,
+  call: NodeHttpRequest,
+  give: (result: Result<NodeHttpResponse, AppError>) => void,
 ): void {
   const status = response.statusCode ?? 0;
   const headers = responseHeaders(response);
@@ -302,7 +302,7 @@ const connectionLost = (where: string, why: string): Result<never, AppError> =>
  * Builds the request headers. Values may come from flags, so they are sanitized: `request` throws on control characters
  * and on characters outside Latin-1.
  */
-function requestHeaders(call: HttpCall, host: string): Record<string, string> {
+function requestHeaders(call: NodeHttpRequest, host: string): Record<string, string> {
   const { body = "" } = call;
   const sizeBytes = typeof body === "string" || body instanceof Uint8Array ? Buffer.byteLength(body) : body.sizeBytes;
   const headers = {

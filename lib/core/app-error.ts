@@ -39,10 +39,10 @@ export function formatError(error: AppError): string {
 }
 
 /** Removes the full stop from a tool's message, so that more text can follow it. */
-export const withoutStop = (text: string): string => text.replace(/(?<=[a-z])\.$/, "");
+export const stripTrailingPeriod = (text: string): string => text.replace(/(?<=[a-z])\.$/, "");
 
-export const inOneLine = (error: AppError): string =>
+export const formatErrorOnOneLine = (error: AppError): string =>
   formatError(error)
     .split(/\n\s*(?:hint: )?/)
-    .map(withoutStop)
+    .map(stripTrailingPeriod)
     .join("; ");

@@ -15,7 +15,7 @@ export interface SizedStream {
 }
 
 /** Data of known length and SHA-256 that can be read more than once. */
-export interface Payload {
+export interface RereadablePayload {
   readonly sizeBytes: number;
   readonly sha256: string;
   readonly read: () => ByteStream;
@@ -37,13 +37,13 @@ export class StreamError extends Error {
 }
 
 /** For use in a stream: returns the result's value, or throws its error as a `StreamError`. */
-export function orThrow<T>(result: Result<T, AppError>): T {
+export function unwrapOrThrowStreamError<T>(result: Result<T, AppError>): T {
   if (!result.ok) throw new StreamError(result.error);
   return result.value;
 }
 
 /** For `catch`: returns the failure that a `StreamError` carries, and throws anything else again. */
-export function streamFailure(thrown: unknown): { readonly ok: false; readonly error: AppError } {
+export function streamErrorToResult(thrown: unknown): { readonly ok: false; readonly error: AppError } {
   if (thrown instanceof StreamError) return err(thrown.error);
   throw thrown;
 }

@@ -25,6 +25,6 @@ export interface CommandIo {
 export type Command = (argv: readonly string[], io: CommandIo) => Promise<number>;
 
 /** The abort reason that marks `signal` as aborted by SIGTERM. */
-export const TERMINATED = new DOMException("The operation was aborted.", "AbortError");
+export const SIGTERM_ABORT_REASON = new DOMException("The operation was aborted.", "AbortError");
 
-export const isCtrlC = (signal: AbortSignal): boolean => signal.aborted && signal.reason !== TERMINATED;
+export const isCtrlC = (signal: AbortSignal): boolean => signal.aborted && signal.reason !== SIGTERM_ABORT_REASON;

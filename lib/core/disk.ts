@@ -67,7 +67,7 @@ export interface Disk {
  * All disks and RAID arrays found on the machine. Each physical disk appears once, because multipath, dm and md devices
  * are resolved to their underlying disks.
  */
-export interface Inventory {
+export interface DiskInventory {
   readonly disks: readonly Disk[];
   /** All RAID arrays that are present, assembled or not. Each is identified by its UUID in mdadm's 8:8:8:8 form. */
   readonly arrays: readonly MdArray[];
@@ -91,7 +91,7 @@ export interface MdArray {
   readonly label?: string;
 }
 
-export function sameDisk(a: DiskIdentity, b: DiskIdentity): boolean {
+export function isSameDisk(a: DiskIdentity, b: DiskIdentity): boolean {
   if (a.sizeBytes !== b.sizeBytes) return false;
   if (a.wwn !== undefined && b.wwn !== undefined) return a.wwn === b.wwn;
   if (a.serial !== undefined && b.serial !== undefined) return a.serial === b.serial && a.model === b.model;
@@ -126,6 +126,6 @@ export interface OwnedStorage {
 }
 
 /** A reduced disk inventory that lists the disks and what uses them, but not their contents. */
-export interface DiskUse {
+export interface DiskUsageInventory {
   readonly disks: readonly Pick<Disk, "path" | "identity" | "users" | "isBootMedium">[];
 }

@@ -24,7 +24,7 @@ export const hasErrors = (findings: readonly Finding[]): boolean =>
  * Escapes control and invisible characters. Text from a document could otherwise control the terminal, or forge a
  * finding with a line break.
  */
-export const visible = (text: string): string =>
+export const escapeControlCharacters = (text: string): string =>
   // oxlint-disable-next-line no-control-regex -- exactly those are made visible
   text.replace(/[\u0000-\u001f\u007f-\u009f\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g, (character) => {
     return `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
@@ -35,5 +35,5 @@ export function formatFinding(finding: Finding): string {
   const place = [finding.file, finding.line, finding.column].filter((part) => part !== undefined).join(":");
   const head = [place, finding.severity, finding.path, finding.message].filter((part) => part !== "").join(": ");
   const below = [...(finding.details ?? []), ...(finding.hint === undefined ? [] : [`hint: ${finding.hint}`])];
-  return [visible(head), ...below.map((line) => `  ${visible(line)}`)].join("\n");
+  return [escapeControlCharacters(head), ...below.map((line) => `  ${escapeControlCharacters(line)}`)].join("\n");
 }

@@ -2,7 +2,7 @@
  * Creates a cache that keeps the most recent value for as long as the key stays the same. A call that throws is not
  * cached, and a NaN key never matches.
  */
-export function last<T>(): (key: unknown, make: () => T) => T {
+export function createLastValueCache<T>(): (key: unknown, make: () => T) => T {
   let cached: { readonly key: unknown; readonly value: T } | undefined;
   return (key, make) => (cached !== undefined && cached.key === key ? cached : (cached = { key, value: make() })).value;
 }
@@ -12,7 +12,7 @@ export function last<T>(): (key: unknown, make: () => T) => T {
  * events that made that code ready, such as a request or a process exit, happened before the call, so no caller can see
  * a stale result.
  */
-export function forNow<T>(compute: () => T): () => T {
+export function memoizeForCurrentTick<T>(compute: () => T): () => T {
   let cached: { readonly value: T } | undefined;
   const forget = (): void => void (cached = undefined);
   return () => {

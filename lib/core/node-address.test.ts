@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
-import { formatAddress, parseAddress } from "./node-address.ts";
+import { formatNodeAddress, parseNodeAddress } from "./node-address.ts";
 
 const read = (text: string): string => {
-  const parsed = parseAddress(text, 7443);
-  return parsed.ok ? formatAddress(parsed.value) : "refused";
+  const parsed = parseNodeAddress(text, 7443);
+  return parsed.ok ? formatNodeAddress(parsed.value) : "refused";
 };
 
 test.each([

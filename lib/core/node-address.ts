@@ -1,5 +1,5 @@
 /** The address of a node's API, written as `host`, `host:port`, `[v6]:port` or a bare IPv6 address. */
-import { nodeNet } from "./builtin.ts";
+import { loadNodeNet } from "./builtin.ts";
 import { type Result, err, ok } from "./result.ts";
 
 export interface NodeAddress {
@@ -8,10 +8,10 @@ export interface NodeAddress {
 }
 
 /** Matches the certificate fingerprint that identifies a node, whatever its address. */
-export const FINGERPRINT = /^SHA256:[A-Za-z0-9+/]{43}$/;
-export const isFingerprint = (text: string): boolean => FINGERPRINT.test(text);
+export const FINGERPRINT_PATTERN = /^SHA256:[A-Za-z0-9+/]{43}$/;
+export const isFingerprint = (text: string): boolean => FINGERPRINT_PATTERN.test(text);
 
-export function parseAddress(text: string, defaultPort: number): Result<NodeAddress, string> {
+export function parseNodeAddress(text: string, defaultPort: number): Result<NodeAddress, string> {
   const bracketed = /^\[([^\]]*:[^\]]*)\](?::(.*))?$/.exec(text);
   if (bracketed !== null) return withPort(bracketed[1] ?? "", bracketed[2], defaultPort, text);
   // With two or more colons and no brackets, the whole text is an IPv6 address, because a port could not be
@@ -24,7 +24,7 @@ export function parseAddress(text: string, defaultPort: number): Result<NodeAddr
 }
 
 /** Formats an address for storage and messages. The port is always included, so that each address has one spelling. */
-export function formatAddress({ host, port }: NodeAddress): string {
+export function formatNodeAddress({ host, port }: NodeAddress): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
@@ -34,7 +34,7 @@ function withPort(
   defaultPort: number,
   text: string,
 ): Result<NodeAddress, string> {
-  if (host.includes(":") ? !nodeNet().isIPv6(host) : !/^[A-Za-z0-9]([\w.-]*[A-Za-z0-9.])?$/.test(host))
+  if (host.includes(":") ? !loadNodeNet().isIPv6(host) : !/^[A-Za-z0-9]([\w.-]*[A-Za-z0-9.])?$/.test(host))
     return notAnAddress(text);
   if (port === undefined) return ok({ host: host.toLowerCase(), port: defaultPort });
   if (!/^[0-9]{1,5}$/.test(port) || Number(port) < 1 || Number(port) > 65535) {

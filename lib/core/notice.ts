@@ -8,11 +8,11 @@ import type { Result } from "./result.ts";
  * Why a part's files are being changed. `recovery` is a rollback by a process that has just started; like `re-render`,
  * it may run early in boot.
  */
-export type Reason = "first-boot" | "apply" | "undo" | "recovery" | "re-render";
+export type FileChangeReason = "first-boot" | "apply" | "undo" | "recovery" | "re-render";
 
-export interface NoticeContext {
+export interface FileChangeContext {
   readonly host: Host;
-  readonly reason: Reason;
+  readonly reason: FileChangeReason;
   /** Reports a problem that does not fail the change. */
   readonly warn: (message: string) => void;
 }
@@ -27,13 +27,13 @@ export interface ChangedFile {
   readonly next: string | undefined;
 }
 
-type FileChangeHook = (files: readonly ChangedFile[], context: NoticeContext) => Promise<Result<void, AppError>>;
+type FileChangeHook = (files: readonly ChangedFile[], context: FileChangeContext) => Promise<Result<void, AppError>>;
 
 /**
  * The hooks that run before and after a part's files are written. Both must be safe to run again after an interruption
  * at any point.
  */
-export interface Notice {
+export interface FileChangeHooks {
   /** Used by a dry run to detect what `before` would refuse on this machine. It changes nothing. */
   readonly check?: (files: readonly ChangedFile[], host: Host) => Promise<Result<void, AppError>>;
   readonly before?: FileChangeHook;

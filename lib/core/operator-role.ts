@@ -3,8 +3,8 @@ export type OperatorRole = "readonly" | "operator" | "admin";
 
 export const OPERATOR_ROLES: readonly OperatorRole[] = ["readonly", "operator", "admin"];
 
-export const ROLE_PREFIX = "corium:";
+export const OPERATOR_ROLE_PREFIX = "corium:";
 
 /** Returns true if the role `held` grants at least the permissions of `required`. */
-export const includesRole = (held: OperatorRole, required: OperatorRole): boolean =>
+export const roleSatisfies = (held: OperatorRole, required: OperatorRole): boolean =>
   OPERATOR_ROLES.indexOf(held) >= OPERATOR_ROLES.indexOf(required);

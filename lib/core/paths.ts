@@ -43,11 +43,11 @@ export interface Paths {
 }
 
 /** The subdirectories of the state directory at or below which nothing may be mounted. */
-export const STATE_FOLDERS = ["api", "by-hand", "etc", "luks", "ssh", "state", "tmp", "undo"] as const;
+export const RESERVED_STATE_DIRECTORIES = ["api", "by-hand", "etc", "luks", "ssh", "state", "tmp", "undo"] as const;
 
 /** All names that Corium uses in the state directory. Any other name is available to the user. */
-export const STATE_NAMES: readonly string[] = [
-  ...STATE_FOLDERS,
+export const RESERVED_STATE_NAMES: readonly string[] = [
+  ...RESERVED_STATE_DIRECTORIES,
   "bootstrapped",
   "corium.db",
   "corium.db-shm",
@@ -116,29 +116,29 @@ export interface BootFacts {
 }
 
 /** The directory on the data partition that holds an upgrade bundle while it is being received. */
-export const UPGRADE_FOLDER = "/var/corium/upgrade";
+export const UPGRADE_BUNDLE_DIRECTORY = "/var/corium/upgrade";
 
 /**
  * The directory on the data partition for image bundles received before the first boot, when the k0s directory may
  * still be moved to its own disk.
  */
-export const WAITING_IMAGES = "/var/corium/waiting-images";
+export const PENDING_IMAGES_DIRECTORY = "/var/corium/waiting-images";
 
 /**
  * The directory on the data partition for a backup that was uploaded for a restore. The backup is encrypted with a key
  * that exists only in memory.
  */
-export const RESTORE_UPLOADS = "/var/corium/restore";
+export const RESTORE_UPLOAD_DIRECTORY = "/var/corium/restore";
 
 /**
  * The site's CA certificates in PEM, trusted in addition to the system's when fetching secrets and releases and when
  * accessing the backup bucket. The file persists across reboots.
  */
-export const SITE_AUTHORITY = "/etc/corium/site-ca.pem";
+export const SITE_CA_PATH = "/etc/corium/site-ca.pem";
 
 /**
  * Returns true if the path is covered by the list of persistent paths. List entries are files, or directories with a
  * trailing slash.
  */
-export const isKept = (kept: readonly string[], path: string): boolean =>
+export const isPersistentPath = (kept: readonly string[], path: string): boolean =>
   kept.some((one) => (one.endsWith("/") ? `${path}/`.startsWith(one) : path === one));

@@ -3,7 +3,7 @@
  * them, and tests and dry runs use other implementations. No other code may access the outside world.
  */
 import type { AppError } from "./app-error.ts";
-import type { ByteRange, ByteStream, Payload } from "./byte-stream.ts";
+import type { ByteRange, ByteStream, RereadablePayload } from "./byte-stream.ts";
 import type { Result } from "./result.ts";
 import type { Secret } from "./secret.ts";
 
@@ -50,7 +50,7 @@ export interface FileStat {
   readonly mtimeMs: number;
 }
 
-export interface WriteOptions {
+export interface FileWriteOptions {
   readonly mode: number;
   /** The owner's user and group names. Defaults to root:root, and is left unchanged when not running as root. */
   readonly owner?: { readonly user: string; readonly group: string };
@@ -72,12 +72,12 @@ export interface Files {
   write(
     path: string,
     content: string | Uint8Array | ByteStream,
-    options: WriteOptions,
+    options: FileWriteOptions,
   ): Promise<Result<void, AppError>>;
   /** Removes a file, and succeeds if it does not exist. Removing a directory requires `recursive`. */
   remove(path: string, options?: { readonly recursive?: boolean }): Promise<Result<void, AppError>>;
   rename(from: string, to: string): Promise<Result<void, AppError>>;
-  mkdir(path: string, options: WriteOptions): Promise<Result<void, AppError>>;
+  mkdir(path: string, options: FileWriteOptions): Promise<Result<void, AppError>>;
   /** Returns the sorted names in a directory. Fails with ENOENT if the directory does not exist. */
   list(path: string): Promise<Result<readonly string[], AppError>>;
   /** Returns a file's metadata, or `null` if it does not exist. Follows symlinks unless `noFollow` is set. */
@@ -109,18 +109,18 @@ export interface LargeFiles {
 }
 
 /** A bucket in an S3-compatible store. Objects are written completely or not at all. */
-export interface Bucket {
+export interface S3Bucket {
   list(
     prefix: string,
     timeoutMs: number,
   ): Promise<Result<readonly { readonly key: string; readonly sizeBytes: number }[], AppError>>;
-  put(key: string, payload: Payload, timeoutMs: number): Promise<Result<void, AppError>>;
+  put(key: string, payload: RereadablePayload, timeoutMs: number): Promise<Result<void, AppError>>;
   get(key: string, timeoutMs: number): ByteStream;
   remove(key: string, timeoutMs: number): Promise<Result<void, AppError>>;
 }
 
 /** HTTP proxy settings. The URLs are secrets because they contain the password. */
-export interface Proxy {
+export interface ProxySettings {
   readonly http?: Secret;
   readonly https?: Secret;
   /** The hostnames, addresses and ranges that bypass the proxy. The machine's local networks bypass it too. */
@@ -128,21 +128,21 @@ export interface Proxy {
 }
 
 /** The trust and proxy settings for requests that leave the cluster. */
-export interface Outbound {
+export interface OutboundSettings {
   /** PEM certificates to trust in addition to the system's. */
   readonly trust?: string;
-  readonly proxy?: Proxy;
+  readonly proxy?: ProxySettings;
 }
 
-export type OpenBucket = (
-  where: Outbound & {
+export type OpenS3Bucket = (
+  where: OutboundSettings & {
     readonly endpoint: string;
     readonly region?: string;
     readonly bucket: string;
     readonly accessKeyId: string;
     readonly secretAccessKey: Secret;
   },
-) => Bucket;
+) => S3Bucket;
 
 export interface Clock {
   /** Returns the wall-clock time in milliseconds since the Unix epoch. */
@@ -189,7 +189,7 @@ export interface Systemd {
   journalTail(unit: string, lines: number): Promise<Result<readonly string[], AppError>>;
 }
 
-export interface HttpRequest extends Outbound {
+export interface HttpRequest extends OutboundSettings {
   readonly url: string;
   readonly headers?: Readonly<Record<string, string>>;
   /**
@@ -234,9 +234,9 @@ export interface HttpRequest extends Outbound {
  * HTTP status counts as success. Error codes are `dns`, `refused`, `timeout`, `tls`, `tls-not-yet-valid`,
  * `tls-expired`, `too-large`, `redirect` and `protocol`.
  */
-export type Http = (request: HttpRequest) => Promise<Result<HttpAnswer, AppError>>;
+export type Http = (request: HttpRequest) => Promise<Result<HttpClientResponse, AppError>>;
 
-export interface HttpAnswer {
+export interface HttpClientResponse {
   readonly status: number;
   readonly body: Uint8Array;
   /** The final URL after all redirects. */

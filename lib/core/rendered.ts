@@ -14,4 +14,5 @@ export interface RenderedFile {
  * Returns the secret's field path if the file consists of only a secret placeholder. The same placeholder inside a
  * user's manifest is ordinary text.
  */
-export const secretFieldOf = ({ content }: RenderedFile): string | undefined => /^<secret:(.+)>\n$/.exec(content)?.[1];
+export const findSecretPlaceholderField = ({ content }: RenderedFile): string | undefined =>
+  /^<secret:(.+)>\n$/.exec(content)?.[1];

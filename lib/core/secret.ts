@@ -29,8 +29,8 @@ export class Secret {
 }
 
 /** Matches keys in chart values, patches and manifests whose values are probably secrets. */
-export const SECRET_LIKE = /(?:password|passwd|passphrase|secret|token|api[_-]?key|private[_-]?key)$/i;
+export const SECRET_KEY_NAME_PATTERN = /(?:password|passwd|passphrase|secret|token|api[_-]?key|private[_-]?key)$/i;
 
 /** Replaces the query string of every URL in a text, because a signed URL carries its credentials there. */
-export const maskQueries = (text: string, mask: (query: string) => string): string =>
+export const maskUrlQueries = (text: string, mask: (query: string) => string): string =>
   text.replaceAll(/https?:\/\/[^\s"']+/gi, (url) => url.replace(/(?<=\?).+/, mask));

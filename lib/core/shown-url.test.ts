@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { shownUrl } from "./shown-url.ts";
+import { redactUrl } from "./shown-url.ts";
 
 test.each([
   ["https://user:pw@vault.example/a?token=x#y", "https://vault.example/a"],
@@ -9,9 +9,9 @@ test.each([
   ["user:pw@vault.example/a", "the given URL"],
   ["//user:pw@vault.example/a", "the given URL"],
 ])("hides the password in %s", (text, shown) => {
-  expect(shownUrl(text)).toBe(shown);
+  expect(redactUrl(text)).toBe(shown);
 });
 
 test.each(["/corium/node@1.yaml", "medium:/node.yaml", "node.yaml"])("leaves %s unchanged", (text) => {
-  expect(shownUrl(text)).toBe(text);
+  expect(redactUrl(text)).toBe(text);
 });

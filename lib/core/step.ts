@@ -53,4 +53,6 @@ export interface StepExecutor<S extends StepBase> {
 }
 
 /** Maps each `kind` in a domain's step union to its executor. */
-export type Executors<S extends StepBase> = { readonly [K in S["kind"]]: StepExecutor<Extract<S, { kind: K }>> };
+export type StepExecutorsByKind<S extends StepBase> = {
+  readonly [K in S["kind"]]: StepExecutor<Extract<S, { kind: K }>>;
+};

@@ -4,12 +4,13 @@
  */
 const SUFFIX = ".corium-tmp";
 
-export const temporaryName = (name: string, pid: number, count: number): string => `.${name}.${pid}-${count}${SUFFIX}`;
+export const formatTemporaryFileName = (name: string, pid: number, count: number): string =>
+  `.${name}.${pid}-${count}${SUFFIX}`;
 
-export const isTemporaryName = (name: string): boolean => name.endsWith(SUFFIX);
+export const isTemporaryFileName = (name: string): boolean => name.endsWith(SUFFIX);
 
 /** Returns the writer's PID from a temporary file name, or `undefined` for any other name. */
-export function temporaryWriter(name: string): number | undefined {
+export function parseTemporaryFilePid(name: string): number | undefined {
   const pid = /^\..+\.(\d+)-\d+\.corium-tmp$/s.exec(name)?.[1];
   return pid === undefined ? undefined : Number(pid);
 }

@@ -1,20 +1,20 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { testSeed } from "../../test/support/seed.ts";
-import { escapePath, escapeUnit } from "./unit-escape.ts";
-import { renderUnit } from "./unit-file.ts";
+import { escapeSystemdPath, escapeSystemdUnitName } from "./unit-escape.ts";
+import { renderUnitFile } from "./unit-file.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 describe("escapePath", () => {
   test("escapes typical mount points", () => {
-    expect(escapePath("/var/lib/k0s")).toBe("var-lib-k0s");
-    expect(escapePath("/srv/my-data")).toBe("srv-my\\x2ddata");
-    expect(escapePath("/srv/a b")).toBe("srv-a\\x20b");
-    expect(escapePath("/.hidden")).toBe("\\x2ehidden");
-    expect(escapePath("/")).toBe("-");
-    expect(escapePath("/srv/ü")).toBe("srv-\\xc3\\xbc");
+    expect(escapeSystemdPath("/var/lib/k0s")).toBe("var-lib-k0s");
+    expect(escapeSystemdPath("/srv/my-data")).toBe("srv-my\\x2ddata");
+    expect(escapeSystemdPath("/srv/a b")).toBe("srv-a\\x20b");
+    expect(escapeSystemdPath("/.hidden")).toBe("\\x2ehidden");
+    expect(escapeSystemdPath("/")).toBe("-");
+    expect(escapeSystemdPath("/srv/ü")).toBe("srv-\\xc3\\xbc");
   });
 
   test("agrees with systemd-escape", () => {
@@ -32,15 +32,15 @@ describe("escapePath", () => {
       const result = Bun.spawnSync([tool, ...args]);
       return result.stdout.toString().replace(/\n$/, "").split(" ");
     };
-    expect(texts.map(escapePath)).toEqual(real(["--path", "--", ...texts]));
+    expect(texts.map(escapeSystemdPath)).toEqual(real(["--path", "--", ...texts]));
     const names = texts.map((text) => text.slice(1));
-    expect(names.map(escapeUnit)).toEqual(real(["--", ...names]));
+    expect(names.map(escapeSystemdUnitName)).toEqual(real(["--", ...names]));
   });
 });
 
 test("a rendered unit file keeps the given order and omits empty sections", () => {
   expect(
-    renderUnit("Written by corium.", [
+    renderUnitFile("Written by corium.", [
       ["Unit", [["Description", "x"]]],
       ["Service", []],
       ["Install", [["WantedBy", ["a.target", "b.target"]]]],

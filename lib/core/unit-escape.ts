@@ -2,7 +2,7 @@
  * Escapes text like `systemd-escape`: `/` becomes `-`, and everything except ASCII letters, digits, `:`, `_` and `.`
  * becomes `\xNN`.
  */
-export function escapeUnit(text: string): string {
+export function escapeSystemdUnitName(text: string): string {
   let escaped = "";
   const bytes = new TextEncoder().encode(text);
   for (const [at, byte] of bytes.entries()) {
@@ -18,7 +18,7 @@ export function escapeUnit(text: string): string {
  * Escapes a path like `systemd-escape --path`. For example, `/srv/my data/` becomes `srv-my\x20data`, and `/` becomes
  * `-`.
  */
-export function escapePath(path: string): string {
+export function escapeSystemdPath(path: string): string {
   const parts = path.split("/").filter((part) => part !== "" && part !== ".");
-  return parts.length === 0 ? "-" : escapeUnit(parts.join("/"));
+  return parts.length === 0 ? "-" : escapeSystemdUnitName(parts.join("/"));
 }

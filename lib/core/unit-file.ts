@@ -1,11 +1,11 @@
 /** A `Key=value` line in a systemd unit file. A list of values produces one line per value. */
-export type UnitEntry = readonly [key: string, value: string | readonly string[]];
-export type UnitSection = readonly [name: string, entries: readonly UnitEntry[]];
+export type UnitFileEntry = readonly [key: string, value: string | readonly string[]];
+export type UnitFileSection = readonly [name: string, entries: readonly UnitFileEntry[]];
 
 /**
  * Renders a systemd unit, drop-in, netdev or network file. Sections keep the given order, and empty ones are omitted.
  */
-export function renderUnit(comment: string, sections: readonly UnitSection[]): string {
+export function renderUnitFile(comment: string, sections: readonly UnitFileSection[]): string {
   const blocks = sections
     .map(([name, entries]) => {
       const lines = entries.flatMap(([key, value]) =>

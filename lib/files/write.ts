@@ -9,7 +9,7 @@ import type { StepState } from "../core/step.ts";
  * The desired state of a file. Without content, the file must not exist. Byte content is used when a rollback restores
  * a file.
  */
-export type WantedFile =
+export type DesiredFile =
   | (Omit<RenderedFile, "content"> & { readonly content: string | Uint8Array })
   | { readonly path: string; readonly content?: undefined };
 
@@ -23,7 +23,7 @@ async function isUpToDate({ files }: Host, file: RenderedFile): Promise<Result<b
 }
 
 /** Returns the generated files that are missing on the machine or differ in content or mode. */
-export async function findUnwritten(
+export async function findOutdatedFiles(
   host: Host,
   files: readonly RenderedFile[],
 ): Promise<Result<readonly RenderedFile[], AppError>> {
@@ -36,8 +36,11 @@ export async function findUnwritten(
   return ok(outdated);
 }
 
-export async function checkFiles(host: Host, files: readonly RenderedFile[]): Promise<Result<StepState, AppError>> {
-  const outdated = await findUnwritten(host, files);
+export async function checkFilesUpToDate(
+  host: Host,
+  files: readonly RenderedFile[],
+): Promise<Result<StepState, AppError>> {
+  const outdated = await findOutdatedFiles(host, files);
   return outdated.ok ? ok(outdated.value.length === 0 ? "done" : "todo") : outdated;
 }
 
@@ -47,7 +50,7 @@ export async function checkFiles(host: Host, files: readonly RenderedFile[]): Pr
  */
 export async function writeFiles(
   { files }: Host,
-  desiredFiles: readonly WantedFile[],
+  desiredFiles: readonly DesiredFile[],
 ): Promise<Result<void, AppError>> {
   for (const file of desiredFiles) {
     const done = await (file.content === undefined
@@ -58,8 +61,8 @@ export async function writeFiles(
   return ok(undefined);
 }
 
-export async function writeUnwritten(host: Host, files: readonly RenderedFile[]): Promise<Result<void, AppError>> {
-  const outdated = await findUnwritten(host, files);
+export async function writeOutdatedFiles(host: Host, files: readonly RenderedFile[]): Promise<Result<void, AppError>> {
+  const outdated = await findOutdatedFiles(host, files);
   return outdated.ok ? writeFiles(host, outdated.value) : outdated;
 }
 

@@ -3,7 +3,7 @@ import * as fs from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { collect } from "../archive/stream.ts";
+import { collectStream } from "../archive/stream.ts";
 import { type ByteStream, StreamError } from "../core/byte-stream.ts";
 import { realFiles } from "./files.ts";
 
@@ -25,10 +25,12 @@ test("writes a stream completely or not at all, and reads back any range", async
   }
   expect(await files.write(path, source(true), { mode: 0o600 })).toEqual({ ok: false, error });
   expect(await fs.readdir(join(directory, "streamed"))).toEqual([]);
-  await expect(collect(files.readChunks(path))).rejects.toMatchObject({ error: { code: "ENOENT" } });
+  await expect(collectStream(files.readChunks(path))).rejects.toMatchObject({ error: { code: "ENOENT" } });
   await files.write(path, source(false), { mode: 0o600 });
-  expect(await collect(files.readChunks(path))).toEqual(bytes);
-  expect(await collect(files.readChunks(path, { offset: 5, sizeBytes: 300_000 }))).toEqual(bytes.subarray(5, 300_005));
+  expect(await collectStream(files.readChunks(path))).toEqual(bytes);
+  expect(await collectStream(files.readChunks(path, { offset: 5, sizeBytes: 300_000 }))).toEqual(
+    bytes.subarray(5, 300_005),
+  );
 });
 
 test("writes content and mode, creates parent directories and leaves no temporary file", async () => {

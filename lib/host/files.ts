@@ -5,13 +5,13 @@ import { basename, dirname, join } from "node:path";
 import type { AppError } from "../core/app-error.ts";
 import { appError } from "../core/app-error.ts";
 import { type ByteRange, type ByteStream, StreamError } from "../core/byte-stream.ts";
-import { isKept } from "../core/paths.ts";
-import type { FileStat, Files, WriteOptions } from "../core/ports.ts";
+import { isPersistentPath } from "../core/paths.ts";
+import type { FileStat, Files, FileWriteOptions } from "../core/ports.ts";
 import type { Result } from "../core/result.ts";
 import { err, ok } from "../core/result.ts";
-import { isTemporaryName, temporaryName } from "../core/temporary.ts";
+import { isTemporaryFileName, formatTemporaryFileName } from "../core/temporary.ts";
 
-export interface FilesOptions {
+export interface RealFilesOptions {
   /**
    * The paths under /etc that persist, and the directory that stores their copies, such as `/var/lib/corium/etc`. If
    * absent, nothing is persisted, as on the live system or a workstation.
@@ -28,7 +28,7 @@ export interface FilesOptions {
   readonly takesPipes?: true;
 }
 
-export function realFiles(options: FilesOptions = {}): Files {
+export function realFiles(options: RealFilesOptions = {}): Files {
   const etc = options.etc ?? "/etc";
   /**
    * Returns the path of a file's persistent copy, or undefined if it has none. That copy is always changed before the
@@ -37,14 +37,14 @@ export function realFiles(options: FilesOptions = {}): Files {
   const persistentCopyPath = (path: string): string | undefined => {
     if (options.keptEtc === undefined || !path.startsWith(`${etc}/`)) return undefined;
     const below = path.slice(etc.length);
-    return isKept(options.keptEtc.paths, `/etc${below}`) ? join(options.keptEtc.folder, below) : undefined;
+    return isPersistentPath(options.keptEtc.paths, `/etc${below}`) ? join(options.keptEtc.folder, below) : undefined;
   };
   const applyToBothCopies = async (
     path: string,
     change: (path: string) => Promise<void>,
   ): Promise<Result<void, AppError>> => {
     const kept = persistentCopyPath(path);
-    return attempt(path, async () => {
+    return tryFileOperation(path, async () => {
       if (kept !== undefined) await change(kept);
       await change(path);
     });
@@ -61,8 +61,9 @@ export function realFiles(options: FilesOptions = {}): Files {
   };
 
   return {
-    read: (path, callOptions) => attempt(path, () => read(path, callOptions?.maxBytes)),
-    readText: (path, callOptions) => attempt(path, async () => decoder.decode(await read(path, callOptions?.maxBytes))),
+    read: (path, callOptions) => tryFileOperation(path, () => read(path, callOptions?.maxBytes)),
+    readText: (path, callOptions) =>
+      tryFileOperation(path, async () => decoder.decode(await read(path, callOptions?.maxBytes))),
     async *readChunks(path, range) {
       try {
         await refusePipe(path);
@@ -90,7 +91,7 @@ export function realFiles(options: FilesOptions = {}): Files {
     async rename(from, to) {
       const keptFrom = persistentCopyPath(from);
       const keptTo = persistentCopyPath(to);
-      return attempt(from, async () => {
+      return tryFileOperation(from, async () => {
         if (keptFrom !== undefined && keptTo !== undefined) await renameDurably(keptFrom, keptTo);
         else if (keptTo !== undefined) await mirror(from, keptTo);
         await renameDurably(from, to);
@@ -102,7 +103,7 @@ export function realFiles(options: FilesOptions = {}): Files {
         await makeDirectories(at, writeOptions.mode);
         await setOwner(at, writeOptions);
       }),
-    list: (path) => attempt(path, async () => (await fs.readdir(path)).toSorted()),
+    list: (path) => tryFileOperation(path, async () => (await fs.readdir(path)).toSorted()),
     stat: async (path, callOptions) => {
       try {
         return ok(toStat(await (callOptions?.noFollow === true ? fs.lstat(path) : fs.stat(path))));
@@ -110,8 +111,8 @@ export function realFiles(options: FilesOptions = {}): Files {
         return isAbsent(thrown) ? ok(null) : err(fileError(path, thrown));
       }
     },
-    realpath: (path) => attempt(path, () => fs.realpath(path)),
-    readlink: (path) => attempt(path, () => fs.readlink(path)),
+    realpath: (path) => tryFileOperation(path, () => fs.realpath(path)),
+    readlink: (path) => tryFileOperation(path, () => fs.readlink(path)),
     symlink: (target, path) => applyToBothCopies(path, (at) => linkDurably(target, at)),
     async keep(path) {
       const kept = persistentCopyPath(path);
@@ -119,7 +120,7 @@ export function realFiles(options: FilesOptions = {}): Files {
       const upper = options.etcUpper;
       const isLayered = upper !== undefined && (await isDirectory(upper));
       const from = isLayered ? join(upper, path.slice(etc.length)) : path;
-      return attempt(path, () => mirror(from.replace(/\/$/, ""), kept));
+      return tryFileOperation(path, () => mirror(from.replace(/\/$/, ""), kept));
     },
   };
 }
@@ -173,12 +174,12 @@ let temporaryCount = 0;
 async function writeDurably(
   path: string,
   content: string | Uint8Array | ByteStream,
-  writeOptions: WriteOptions,
+  writeOptions: FileWriteOptions,
 ): Promise<void> {
   const directory = dirname(path);
   await makeDirectories(directory, 0o755);
   temporaryCount += 1;
-  const temporary = join(directory, temporaryName(basename(path), process.pid, temporaryCount));
+  const temporary = join(directory, formatTemporaryFileName(basename(path), process.pid, temporaryCount));
   try {
     // The final mode is set with chmod, because the umask restricts the mode given to open(2). The file is never more
     // permissive than requested, even briefly.
@@ -212,7 +213,7 @@ async function linkDurably(target: string, path: string): Promise<void> {
   const directory = dirname(path);
   await makeDirectories(directory, 0o755);
   temporaryCount += 1;
-  const temporary = join(directory, temporaryName(basename(path), process.pid, temporaryCount));
+  const temporary = join(directory, formatTemporaryFileName(basename(path), process.pid, temporaryCount));
   await fs.symlink(target, temporary);
   await fs.rename(temporary, path);
   await syncDirectory(directory);
@@ -247,7 +248,7 @@ async function mirror(from: string, to: string): Promise<void> {
   }
   if (stat.isDirectory()) {
     await makeDirectories(to, stat.mode & 0o7777);
-    const sourceNames = (await fs.readdir(from)).filter((name) => !isTemporaryName(name));
+    const sourceNames = (await fs.readdir(from)).filter((name) => !isTemporaryFileName(name));
     const present = await fs.readdir(to);
     for (const name of sourceNames) await mirror(join(from, name), join(to, name));
     for (const name of present.filter((other) => !sourceNames.includes(other))) {
@@ -296,7 +297,7 @@ async function syncDirectory(path: string): Promise<void> {
   }
 }
 
-async function setOwner(path: string, writeOptions: WriteOptions): Promise<void> {
+async function setOwner(path: string, writeOptions: FileWriteOptions): Promise<void> {
   if (process.getuid?.() !== 0) return;
   const { user, group } = writeOptions.owner ?? { user: "root", group: "root" };
   await fs.chown(path, await idOf("/etc/passwd", user), await idOf("/etc/group", group));
@@ -329,7 +330,7 @@ function kindOf(stat: Stats): FileStat["kind"] {
   return stat.isCharacterDevice() ? "char" : "other";
 }
 
-export async function attempt<T>(path: string, work: () => Promise<T>): Promise<Result<T, AppError>> {
+export async function tryFileOperation<T>(path: string, work: () => Promise<T>): Promise<Result<T, AppError>> {
   try {
     return ok(await work());
   } catch (thrown) {

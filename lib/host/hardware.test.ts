@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 
-import { hardwareReader } from "./hardware.ts";
+import { createHardwareReader } from "./hardware.ts";
 
 test("reports CPU and memory, and omits unknown values", async () => {
   let atMs = 0;
-  const read = hardwareReader({ monotonicMs: () => atMs });
+  const read = createHardwareReader({ monotonicMs: () => atMs });
   // Nothing is read during the first minute, while the machine is booting.
   expect(await read()).toBeUndefined();
   atMs = 60_000;

@@ -5,7 +5,7 @@ import type { Hardware } from "../core/hardware.ts";
  * Creates a function that reads the hardware details once and caches them. systeminformation is loaded on first use,
  * because that takes 40 ms.
  */
-export function hardwareReader(clock: Pick<Clock, "monotonicMs">): () => Promise<Hardware | undefined> {
+export function createHardwareReader(clock: Pick<Clock, "monotonicMs">): () => Promise<Hardware | undefined> {
   let cached: Promise<Hardware> | undefined;
   const createdMs = clock.monotonicMs();
   return async () => {

@@ -17,7 +17,7 @@ const collect = (): void => Bun.gc(true);
  * Runs `read` and, if the text is large, collects garbage before and after. A request parses a document several times,
  * and this frees each pass before the next.
  */
-export function collectingAround<T>(text: string, read: () => T): T {
+export function withGcForLargeText<T>(text: string, read: () => T): T {
   if (text.length < LARGE_CHARACTERS) return read();
   collect();
   const result = read();
@@ -29,7 +29,7 @@ export function collectingAround<T>(text: string, read: () => T): T {
  * Wraps an Exec to collect garbage after large output. Long output is read page by page, and this frees the previous
  * page before the next is parsed.
  */
-export const collectingExec =
+export const withGcAfterLargeOutput =
   (exec: Exec): Exec =>
   async (request) => {
     const result = await exec(request);

@@ -1,17 +1,17 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { type AddressInfo, connect, createServer } from "node:net";
-import type { Proxy } from "../core/ports.ts";
-import { payloadOf } from "../archive/archive.ts";
-import { collect } from "../archive/stream.ts";
+import type { ProxySettings } from "../core/ports.ts";
+import { payloadFromBytes } from "../archive/archive.ts";
+import { collectStream } from "../archive/stream.ts";
 import { Secret } from "../core/secret.ts";
-import { mintServer } from "../../test/support/mint-server.ts";
+import { createLegacyServerCertificate } from "../../test/support/mint-server.ts";
 import { realHttp } from "./http.ts";
-import { proxyFor } from "./http-proxy.ts";
+import { selectProxyUrl } from "./http-proxy.ts";
 import { realRandom } from "./random.ts";
-import { realBucket } from "./s3.ts";
+import { openS3Bucket } from "./s3.ts";
 
 const PASSWORD = "p@ss: /wörd%";
-const pair = await mintServer({ hostname: "localhost", nowMs: Date.now(), random: realRandom });
+const pair = await createLegacyServerCertificate({ hostname: "localhost", nowMs: Date.now(), random: realRandom });
 const server = Bun.serve({
   port: 0,
   hostname: "127.0.0.1",
@@ -38,13 +38,13 @@ const tunnel = createServer((client) =>
 beforeAll(() => new Promise<void>((resolve) => tunnel.listen(0, "127.0.0.1", resolve)));
 afterAll(() => Promise.all([server.stop(true), tunnel.close()]));
 
-function proxyWith(password: string, exceptions: readonly string[] = []): Proxy {
+function proxyWith(password: string, exceptions: readonly string[] = []): ProxySettings {
   const { port } = tunnel.address() as AddressInfo;
   const address = `http://site%5Cme:${encodeURIComponent(password)}@127.0.0.1:${port}`;
   return { https: new Secret("proxy.https", address), exceptions };
 }
 
-async function get(proxy: Proxy, trust: object = { trust: pair.certificate }) {
+async function get(proxy: ProxySettings, trust: object = { trust: pair.certificate }) {
   proxyRequests.length = 0;
   const response = await realHttp({ url, timeoutMs: 20_000, maxBytes: 100, proxy, ...trust });
   return [response.ok ? new TextDecoder().decode(response.value.body) : response.error.message, ...proxyRequests];
@@ -69,9 +69,9 @@ test("reports a wrong proxy password without printing it", async () => {
 test("S3 requests use the proxy too", async () => {
   proxyRequests.length = 0;
   const key = { bucket: "b", accessKeyId: "a", secretAccessKey: new Secret("key", "s") };
-  const bucket = realBucket({ endpoint: url, ...key, trust: pair.certificate, proxy: proxyWith(PASSWORD) });
-  expect(String(await collect(bucket.get("k", 20_000)))).toBe("here");
-  expect(await bucket.put("k", payloadOf(Buffer.from("there")), 20_000)).toMatchObject({ ok: true });
+  const bucket = openS3Bucket({ endpoint: url, ...key, trust: pair.certificate, proxy: proxyWith(PASSWORD) });
+  expect(String(await collectStream(bucket.get("k", 20_000)))).toBe("here");
+  expect(await bucket.put("k", payloadFromBytes(Buffer.from("there")), 20_000)).toMatchObject({ ok: true });
   expect(proxyRequests).toEqual([CONNECT, CONNECT]);
 });
 
@@ -91,6 +91,8 @@ test.each([
 ])(
   "%s with the exception %s, on 192.0.2.2/24 with an https proxy, uses the proxy: %p",
   (address, exception, usesProxy) => {
-    expect(proxyFor(new URL(address), proxyWith("x", [exception]), ["192.0.2.2/24"]) !== undefined).toBe(usesProxy);
+    expect(selectProxyUrl(new URL(address), proxyWith("x", [exception]), ["192.0.2.2/24"]) !== undefined).toBe(
+      usesProxy,
+    );
   },
 );

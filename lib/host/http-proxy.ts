@@ -1,10 +1,10 @@
 /** Decides whether a request uses the proxy. It follows Go's NO_PROXY rules, so that Corium and k0s agree. */
 import { BlockList, isIP } from "node:net";
 import { networkInterfaces } from "node:os";
-import type { Proxy } from "../core/ports.ts";
+import type { ProxySettings } from "../core/ports.ts";
 
 /** Returns the proxy URL for a request, including its password, or undefined if the host is contacted directly. */
-export function proxyFor(url: URL, proxy: Proxy, networks = localNetworks()): string | undefined {
+export function selectProxyUrl(url: URL, proxy: ProxySettings, networks = localNetworks()): string | undefined {
   const host = url.hostname.replace(/^\[|\]$/g, "");
   if ([...proxy.exceptions, ...networks].some((exception) => matchesException(exception, host))) return undefined;
   return (url.protocol === "https:" ? proxy.https : proxy.http)?.reveal();

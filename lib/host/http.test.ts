@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 
 import { Secret } from "../core/secret.ts";
-import { mintServer } from "../../test/support/mint-server.ts";
+import { createLegacyServerCertificate } from "../../test/support/mint-server.ts";
 import type { KeyPair } from "../pki/model.ts";
-import { fetchError, realHttp } from "./http.ts";
+import { describeFetchError, realHttp } from "./http.ts";
 import { realRandom } from "./random.ts";
 
 const DAY_MS = 86_400_000;
@@ -40,7 +40,7 @@ function serve(tls?: KeyPair): string {
 }
 
 beforeAll(async () => {
-  trusted = await mintServer({ hostname: "localhost", nowMs: Date.now(), random: realRandom });
+  trusted = await createLegacyServerCertificate({ hostname: "localhost", nowMs: Date.now(), random: realRandom });
   https = serve(trusted);
   other = serve(trusted);
   http = serve();
@@ -70,7 +70,11 @@ test("refuses an untrusted certificate unless the content is pinned", async () =
 });
 
 test("reports a certificate that is not valid yet with its own code, because the clock may be wrong", async () => {
-  const future = await mintServer({ hostname: "localhost", nowMs: Date.now() + 30 * DAY_MS, random: realRandom });
+  const future = await createLegacyServerCertificate({
+    hostname: "localhost",
+    nowMs: Date.now() + 30 * DAY_MS,
+    random: realRandom,
+  });
   expect(await get(`${serve(future)}/a`, { trust: future.certificate })).toMatchObject({ code: "tls-not-yet-valid" });
 });
 
@@ -102,7 +106,7 @@ test("returns distinct codes for an oversized body, a timeout, a refused connect
 test("describes a powered-off machine as unreachable, not as refusing the connection", () => {
   const url = new URL("https://192.0.2.77:6443/version");
   for (const code of ["EHOSTUNREACH", "ENETUNREACH"]) {
-    const { message, ...error } = fetchError(url, Object.assign(new TypeError(code), { code }));
+    const { message, ...error } = describeFetchError(url, Object.assign(new TypeError(code), { code }));
     // The code stays `refused`, because this failure is just as temporary.
     expect(error.code).toBe("refused");
     expect(message).toBe(`${url.href} can't be reached: it is off, or there is no way to it`);

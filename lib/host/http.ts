@@ -2,10 +2,10 @@ import { rootCertificates } from "node:tls";
 
 import type { AppError } from "../core/app-error.ts";
 import { appError } from "../core/app-error.ts";
-import type { Http, HttpAnswer, HttpRequest } from "../core/ports.ts";
+import type { Http, HttpClientResponse, HttpRequest } from "../core/ports.ts";
 import type { Result } from "../core/result.ts";
 import { err, ok } from "../core/result.ts";
-import { proxyFor } from "./http-proxy.ts";
+import { selectProxyUrl } from "./http-proxy.ts";
 
 const MAX_REDIRECTS = 5;
 
@@ -59,7 +59,7 @@ async function fetchFollowingRedirects(request: HttpRequest, signal: AbortSignal
   return err(appError("redirect", `${redactedUrl(url)} redirects more than ${MAX_REDIRECTS} times`));
 }
 
-interface FetchResult extends Omit<HttpAnswer, "url"> {
+interface FetchResult extends Omit<HttpClientResponse, "url"> {
   readonly location?: string;
 }
 
@@ -78,7 +78,7 @@ async function fetchOnce(
     headers.set("authorization", `Basic ${Buffer.from(request.basic.reveal()).toString("base64")}`);
   const [method, type] = request.isPatch === true ? ["PATCH", "merge-patch+json"] : ["POST", "json"];
   if (request.post !== undefined) headers.set("content-type", `application/${type}`);
-  const proxy = request.proxy && proxyFor(url, request.proxy);
+  const proxy = request.proxy && selectProxyUrl(url, request.proxy);
   try {
     const response = await fetch(url, {
       ...(request.proxy && { proxy: proxy ?? false }),
@@ -106,19 +106,19 @@ async function fetchOnce(
       await response.body?.cancel();
       return ok({ status: response.status, body: new Uint8Array(), location });
     }
-    const body = await readCapped(response, request);
+    const body = await readResponseBodyCapped(response, request);
     if (body === undefined) {
       return err(appError("too-large", `${redactedUrl(url)} is larger than ${request.maxBytes} bytes`));
     }
     const challenge = response.headers.get("www-authenticate");
     return ok({ status: response.status, body, ...(challenge === null ? {} : { challenge }) });
   } catch (thrown) {
-    return err(fetchError(url, thrown, proxy));
+    return err(describeFetchError(url, thrown, proxy));
   }
 }
 
 /** Reads a response body, or passes it to `take`. Returns undefined if it is larger than `maxBytes`. */
-export async function readCapped(
+export async function readResponseBodyCapped(
   response: Response,
   { maxBytes, take }: Pick<HttpRequest, "maxBytes" | "take">,
 ): Promise<Uint8Array | undefined> {
@@ -156,7 +156,7 @@ function proxyError(url: URL, proxy: string, status: number): AppError {
  * Converts an exception from `fetch` to an AppError. With a proxy, the message names both it and the host, because
  * either could be at fault.
  */
-export function fetchError(url: URL, thrown: unknown, proxy?: string): AppError {
+export function describeFetchError(url: URL, thrown: unknown, proxy?: string): AppError {
   const error = errorByCode(url, thrown);
   if (proxy === undefined) return error;
   // An error with a status means that the proxy did not open the tunnel.

@@ -2,12 +2,12 @@ import { constants } from "node:fs";
 import { type FileHandle, open, statfs } from "node:fs/promises";
 
 import type { LargeFiles } from "../core/ports.ts";
-import { attempt } from "./files.ts";
+import { tryFileOperation } from "./files.ts";
 
 const WRITING = constants.O_WRONLY | constants.O_CREAT | constants.O_NOFOLLOW;
 
 const withOpen = <T>(path: string, flags: number, use: (file: FileHandle) => Promise<T>) =>
-  attempt(path, async () => {
+  tryFileOperation(path, async () => {
     await using file = await open(path, flags, 0o600);
     return await use(file);
   });
@@ -32,12 +32,12 @@ export const realLargeFiles: LargeFiles = {
     }),
   resize: (path, sizeBytes) => withOpen(path, WRITING, (file) => file.truncate(sizeBytes)),
   freeBytes: (path) =>
-    attempt(path, async () => {
+    tryFileOperation(path, async () => {
       const { bavail, bsize } = await statfs(path);
       return bavail * bsize;
     }),
   sizeBytes: (path) =>
-    attempt(path, async () => {
+    tryFileOperation(path, async () => {
       const { blocks, bsize } = await statfs(path);
       return blocks * bsize;
     }),

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { realNotify } from "./notify.ts";
+import { createSystemdNotify } from "./notify.ts";
 
 const AF_UNIX = 1;
 const SOCK_DGRAM = 2;
@@ -33,13 +33,13 @@ function receive(path: string, send: () => void): string {
 test("sends notifications to a filesystem socket and to an abstract socket", () => {
   const directory = mkdtempSync(join(tmpdir(), "corium-notify-"));
   const path = join(directory, "notify");
-  expect(receive(path, () => realNotify(path)("READY=1"))).toBe("READY=1");
+  expect(receive(path, () => createSystemdNotify(path)("READY=1"))).toBe("READY=1");
   rmSync(directory, { recursive: true });
   const abstract = `@corium-test-${process.pid}`;
-  expect(receive(abstract, () => realNotify(abstract)("WATCHDOG=1"))).toBe("WATCHDOG=1");
+  expect(receive(abstract, () => createSystemdNotify(abstract)("WATCHDOG=1"))).toBe("WATCHDOG=1");
 });
 
 test("does nothing if there is no socket or no listener", () => {
-  realNotify(undefined)("READY=1");
-  realNotify("/nowhere/at/all")("READY=1");
+  createSystemdNotify(undefined)("READY=1");
+  createSystemdNotify("/nowhere/at/all")("READY=1");
 });

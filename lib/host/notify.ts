@@ -5,13 +5,13 @@ const SOCK_DGRAM_CLOEXEC = 2 | 0o2000000;
 const SUN_PATH_BYTES = 108;
 
 /** Sends a state such as `READY=1`, `WATCHDOG=1` or `STATUS=…` to systemd (sd_notify(3)). */
-export type Notify = (state: string) => void;
+export type SystemdNotify = (state: string) => void;
 
 /**
  * Creates an sd_notify sender that calls libc directly, because node:dgram has no Unix datagram sockets and
  * `systemd-notify` would start a process every few seconds. It does nothing without a socket, that is, outside systemd.
  */
-export function realNotify(socketPath: string | undefined): Notify {
+export function createSystemdNotify(socketPath: string | undefined): SystemdNotify {
   if (socketPath === undefined || socketPath === "") return () => {};
   const libc = dlopen("libc.so.6", {
     socket: { args: ["i32", "i32", "i32"], returns: "i32" },

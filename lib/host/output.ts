@@ -15,18 +15,18 @@ const pendingWrites = new Set<Promise<void>>();
 let failure: NodeJS.ErrnoException | undefined;
 
 /** Returns the stdout or stderr stream and disables direct writes, which could otherwise overtake buffered output. */
-export function streamOf(name: StreamName): NodeJS.WriteStream {
+export function getOutputStream(name: StreamName): NodeJS.WriteStream {
   if (directBytes >= 0) for (const stream of [process.stdout, process.stderr]) stream.on("error", onError);
   directBytes = -1;
   return process[name];
 }
 
-export function write(name: StreamName, text: string): void {
+export function writeOutput(name: StreamName, text: string): void {
   const rest = text.length <= directBytes ? writeDirectly(name, Buffer.from(text)) : text;
   if (rest.length === 0) return;
   // Track each write's own callback, because the callback of a later empty write would fire immediately.
   const written = new Promise<void>((resolve) => {
-    streamOf(name).write(rest, (error) => {
+    getOutputStream(name).write(rest, (error) => {
       if (error) onError(error);
       resolve();
     });
@@ -58,7 +58,7 @@ function onError(error: NodeJS.ErrnoException): void {
  * Waits until all output is written, and returns the first write error. Pipe writes are asynchronous, so exiting
  * earlier would truncate the output for a slow reader.
  */
-export async function allWritten(): Promise<NodeJS.ErrnoException | undefined> {
+export async function flushOutput(): Promise<NodeJS.ErrnoException | undefined> {
   while (pendingWrites.size > 0) await Promise.all(pendingWrites);
   return failure;
 }

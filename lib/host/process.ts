@@ -2,18 +2,18 @@
  * Connects a command to its process under Bun or Node: arguments, environment, signals, terminal prompts and exit
  * status.
  */
-import { type Command, type CommandIo, TERMINATED } from "../core/command.ts";
-import { allWritten, streamOf, write } from "./output.ts";
+import { type Command, type CommandIo, SIGTERM_ABORT_REASON } from "../core/command.ts";
+import { flushOutput, getOutputStream, writeOutput } from "./output.ts";
 
 const stopping = new AbortController();
 
 /** Runs a command with the process's arguments, and exits with the command's status. */
-export async function runProcess(program: string, command: Command): Promise<never> {
+export async function runCommandAndExit(program: string, command: Command): Promise<never> {
   for (const name of ["SIGTERM", "SIGINT"] as const) {
     // A second signal exits immediately, so that a command that ignores the abort signal can still be stopped.
     process.on(name, () => {
       if (stopping.signal.aborted) process.exit(130);
-      stopping.abort(name === "SIGTERM" ? TERMINATED : undefined);
+      stopping.abort(name === "SIGTERM" ? SIGTERM_ABORT_REASON : undefined);
     });
   }
   let status: number;
@@ -24,10 +24,10 @@ export async function runProcess(program: string, command: Command): Promise<nev
     io.err(`${program}: internal error: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}\n`);
     status = 70;
   }
-  const failure = await allWritten();
+  const failure = await flushOutput();
   if (failure !== undefined) {
     io.err(`${program}: the output could not be written: ${failure.code ?? failure.message}\n`);
-    await allWritten();
+    await flushOutput();
     if (status === 0) status = 1;
   }
   process.exit(status);
@@ -40,8 +40,8 @@ const isInteractive = (): boolean => process.stdin.isTTY === true && process.std
  * not need.
  */
 const io: CommandIo = {
-  out: (text) => write("stdout", text),
-  err: (text) => write("stderr", text),
+  out: (text) => writeOutput("stdout", text),
+  err: (text) => writeOutput("stderr", text),
   readStdin,
   get ask() {
     return isInteractive() ? ask : undefined;
@@ -76,14 +76,14 @@ async function readStdin(): Promise<string> {
   return new TextDecoder().decode(Buffer.concat(chunks));
 }
 
-const ask = async (question: string): Promise<string | undefined> => promptOn(question, streamOf("stderr"));
+const ask = async (question: string): Promise<string | undefined> => promptOn(question, getOutputStream("stderr"));
 
 /** Prompts without echo. In terminal mode readline does the echoing itself, and here its output is discarded. */
 async function askSecret(question: string): Promise<string | undefined> {
   const { Writable } = await import("node:stream");
-  streamOf("stderr").write(question);
+  getOutputStream("stderr").write(question);
   const answer = await promptOn("", new Writable({ write: (_chunk, _encoding, done) => done() }), true);
-  write("stderr", "\n");
+  writeOutput("stderr", "\n");
   return answer;
 }
 

@@ -98,7 +98,7 @@ async function listen(
  * Listens for IPv4 and IPv6 VRRP packets sent to 224.0.0.18, to ff02::12 or to this machine. It does not see unicast
  * packets for other machines.
  */
-export async function hearVrrp(
+export async function listenForVrrp(
   device: string,
   durationMs: number,
   onPacket: (packet: RawPacket) => void,
@@ -133,7 +133,7 @@ export async function hearVrrp(
  * Sends an ICMPv6 `message` to a multicast group twice, one second apart, and reports all ICMPv6 packets on the link
  * until one second after the last. The kernel fills in the checksum and the source address.
  */
-export async function askLink(
+export async function sendIcmpv6Probe(
   device: string,
   request: { readonly group: Uint8Array; readonly message: Uint8Array },
   onPacket: (packet: RawPacket) => void,

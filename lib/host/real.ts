@@ -1,7 +1,7 @@
 import type { Host } from "../core/ports.ts";
 import { realClock } from "./clock.ts";
 import { realExec } from "./exec.ts";
-import { type FilesOptions, realFiles } from "./files.ts";
+import { type RealFilesOptions, realFiles } from "./files.ts";
 import { realHttp } from "./http.ts";
 import { realLargeFiles } from "./large-files.ts";
 import { realRandom } from "./random.ts";
@@ -10,7 +10,7 @@ import { realSystemd } from "./systemd.ts";
 /** The overlay directory in which the initramfs places the changes to the image's /etc. */
 const ETC_UPPER = "/run/corium/etc/upper";
 
-export interface RealHostOptions extends Pick<FilesOptions, "keptEtc"> {
+export interface RealHostOptions extends Pick<RealFilesOptions, "keptEtc"> {
   /** The `PATH` for child processes. */
   readonly path?: string;
 }

@@ -9,20 +9,20 @@ import { rootCertificates } from "node:tls";
 import { z } from "zod";
 
 import { type AppError, fail } from "../core/app-error.ts";
-import { type Payload, StreamError } from "../core/byte-stream.ts";
-import type { OpenBucket } from "../core/ports.ts";
+import { type RereadablePayload, StreamError } from "../core/byte-stream.ts";
+import type { OpenS3Bucket } from "../core/ports.ts";
 import { ok, type Result } from "../core/result.ts";
 import { sha256Of } from "../core/sha256.ts";
-import { fetchError, readCapped } from "./http.ts";
-import { proxyFor } from "./http-proxy.ts";
+import { describeFetchError, readResponseBodyCapped } from "./http.ts";
+import { selectProxyUrl } from "./http-proxy.ts";
 
-type BucketConfig = Parameters<OpenBucket>[0];
+type BucketConfig = Parameters<OpenS3Bucket>[0];
 
 interface S3Request {
   readonly method: "GET" | "PUT" | "DELETE";
   readonly key?: string;
   readonly query?: Readonly<Record<string, string>>;
-  readonly body?: Payload;
+  readonly body?: RereadablePayload;
 }
 
 const MAX_PAGES = 100;
@@ -40,7 +40,7 @@ const pageSchema = z.object({
 });
 const errorSchema = z.object({ Error: z.object({ Code: z.string(), Message: z.string().default("") }) });
 
-export const realBucket: OpenBucket = (config) => {
+export const openS3Bucket: OpenS3Bucket = (config) => {
   const change = async (call: S3Request, timeoutMs: number): Promise<Result<void, AppError>> => {
     const result = await requestBody(config, call, AbortSignal.timeout(timeoutMs));
     return result.ok ? ok(undefined) : result;
@@ -69,7 +69,7 @@ export const realBucket: OpenBucket = (config) => {
       try {
         yield* response.value.body ?? [];
       } catch (thrown) {
-        throw new StreamError(fetchError(new URL(config.endpoint), thrown));
+        throw new StreamError(describeFetchError(new URL(config.endpoint), thrown));
       }
     },
     remove: (key, timeoutMs) => change({ method: "DELETE", key }, timeoutMs),
@@ -88,10 +88,10 @@ async function requestBody(
 
 async function readBody({ endpoint }: BucketConfig, response: Response): Promise<Result<Uint8Array, AppError>> {
   try {
-    const body = await readCapped(response, { maxBytes: PAGE_BYTES });
+    const body = await readResponseBodyCapped(response, { maxBytes: PAGE_BYTES });
     return body === undefined ? fail("s3", `${endpoint}: its answer is larger than ${PAGE_BYTES} bytes`) : ok(body);
   } catch (thrown) {
-    return { ok: false, error: fetchError(new URL(endpoint), thrown) };
+    return { ok: false, error: describeFetchError(new URL(endpoint), thrown) };
   }
 }
 
@@ -99,7 +99,7 @@ async function readBody({ endpoint }: BucketConfig, response: Response): Promise
 async function send(config: BucketConfig, call: S3Request, signal: AbortSignal): Promise<Result<Response, AppError>> {
   const { endpoint, trust } = config;
   const url = urlOf(config, call);
-  const proxy = config.proxy && proxyFor(new URL(url), config.proxy);
+  const proxy = config.proxy && selectProxyUrl(new URL(url), config.proxy);
   try {
     const headers = await signedHeaders(config, call, url);
     // Without a length the body would be sent in chunked encoding, which S3 refuses.
@@ -123,7 +123,7 @@ async function send(config: BucketConfig, call: S3Request, signal: AbortSignal):
   } catch (thrown) {
     return {
       ok: false,
-      error: thrown instanceof StreamError ? thrown.error : fetchError(new URL(endpoint), thrown, proxy),
+      error: thrown instanceof StreamError ? thrown.error : describeFetchError(new URL(endpoint), thrown, proxy),
     };
   }
 }

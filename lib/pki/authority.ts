@@ -10,7 +10,7 @@ import { fingerprintOfDer } from "./fingerprint.ts";
 import { x509 } from "./x509.ts";
 
 /** A parsed operator CA certificate, ready for verifying client certificates. */
-export interface Authority {
+export interface OperatorCa {
   readonly certificate: X509Certificate;
   readonly pem: string;
   readonly subject: string;
@@ -24,7 +24,7 @@ const MAX_PEM_CHARS = 64 * 1024;
  * Parses text that must be exactly one PEM CA certificate with keyCertSign. Expiry is not checked, because an already
  * trusted CA must stay readable. Use `validateNewOperatorCa` for a CA that is about to be trusted.
  */
-export function parseAuthority(pem: string): Result<Authority, AppError> {
+export function parseOperatorCa(pem: string): Result<OperatorCa, AppError> {
   if (pem.length > MAX_PEM_CHARS) return fail("ca-too-large", "the operator CA is larger than 64 KiB");
   if (/-----BEGIN [A-Z ]*PRIVATE KEY-----/.test(pem)) {
     return fail("ca-private-key", "the operator CA comes with a private key, which is compromised now", {
@@ -66,19 +66,19 @@ export function parseAuthority(pem: string): Result<Authority, AppError> {
  * Formats an expiry message with both the expiry time and the node's clock, so that the reader can tell if the clock is
  * wrong.
  */
-export const endedByClock = (what: string, notAfterMs: number, nowMs: number): string =>
+export const formatExpiredMessage = (what: string, notAfterMs: number, nowMs: number): string =>
   `${what} ended on ${iso(notAfterMs)}, and by this node's clock it is ${iso(nowMs)}`;
 
-export const SET_CLOCK = "set the clock: key s of the node's console";
+export const SET_CLOCK_HINT = "set the clock: key s of the node's console";
 
 const iso = (ms: number): string => new Date(ms).toISOString();
 
 /** Parses a CA that is about to be trusted, like `parseOperatorCa`, and also refuses it if it has expired. */
-export function checkAuthority(pem: string, nowMs: number): Result<Authority, AppError> {
-  const authority = parseAuthority(pem);
+export function validateNewOperatorCa(pem: string, nowMs: number): Result<OperatorCa, AppError> {
+  const authority = parseOperatorCa(pem);
   if (authority.ok && authority.value.notAfterMs <= nowMs) {
-    return fail("ca-expired", endedByClock("the operator CA", authority.value.notAfterMs, nowMs), {
-      hint: `if it is that late, make a new one; else ${SET_CLOCK}`,
+    return fail("ca-expired", formatExpiredMessage("the operator CA", authority.value.notAfterMs, nowMs), {
+      hint: `if it is that late, make a new one; else ${SET_CLOCK_HINT}`,
     });
   }
   return authority;

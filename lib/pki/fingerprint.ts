@@ -8,12 +8,12 @@ export function fingerprintOfDer(der: Uint8Array): string {
 }
 
 /** Returns the DER of the first certificate in a PEM text, or undefined if there is none. */
-export function derOfPem(pem: string): Uint8Array | undefined {
+export function pemCertificateToDer(pem: string): Uint8Array | undefined {
   const block = /-----BEGIN CERTIFICATE-----([A-Za-z0-9+/=\s]+)-----END CERTIFICATE-----/.exec(pem)?.[1];
   return block === undefined ? undefined : Buffer.from(block, "base64");
 }
 
 export function fingerprintOfPem(pem: string): string | undefined {
-  const der = derOfPem(pem);
+  const der = pemCertificateToDer(pem);
   return der === undefined ? undefined : fingerprintOfDer(der);
 }

@@ -1,10 +1,10 @@
 import { X509Certificate, generateKeyPairSync } from "node:crypto";
 import { expect, test } from "bun:test";
 import { realRandom } from "../host/random.ts";
-import { mintAuthority } from "./issue.ts";
+import { createOperatorCa } from "./issue.ts";
 import type { KeyPair } from "./model.ts";
 import { x509 } from "./x509.ts";
-import { issueReader, requestNode } from "./issue-joining.ts";
+import { issueTemporaryClusterClient, createKubeletCsr } from "./issue-joining.ts";
 
 const nowMs = Date.UTC(2026, 0, 1);
 
@@ -27,8 +27,16 @@ async function rsaAuthority(): Promise<KeyPair> {
 }
 
 test("issues a ten-minute client certificate from an RSA or ECDSA cluster CA", async () => {
-  for (const authority of [await rsaAuthority(), await mintAuthority({ commonName: "c", nowMs, random: realRandom })]) {
-    const { certificate } = await issueReader({ authority, name: "corium:joining:n2", nowMs, random: realRandom });
+  for (const authority of [
+    await rsaAuthority(),
+    await createOperatorCa({ commonName: "c", nowMs, random: realRandom }),
+  ]) {
+    const { certificate } = await issueTemporaryClusterClient({
+      authority,
+      name: "corium:joining:n2",
+      nowMs,
+      random: realRandom,
+    });
     const created = new X509Certificate(certificate);
     expect(created.verify(new X509Certificate(authority.certificate).publicKey)).toBe(true);
     expect(created.subject.split("\n").toSorted()).toEqual(["CN=corium:joining:n2", "O=system:masters"]);
@@ -37,7 +45,7 @@ test("issues a ten-minute client certificate from an RSA or ECDSA cluster CA", a
 });
 
 test("creates a kubelet CSR in the form that the cluster approves automatically", async () => {
-  const { request, privateKey } = await requestNode("n2");
+  const { request, privateKey } = await createKubeletCsr("n2");
   const read = new x509.Pkcs10CertificateRequest(request);
   expect(await read.verify()).toBe(true);
   expect([read.subjectName.getField("O"), read.subjectName.getField("CN")]).toEqual([

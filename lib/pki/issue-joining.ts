@@ -4,7 +4,7 @@
  */
 import { createPrivateKey } from "node:crypto";
 import type { Random } from "../core/ports.ts";
-import { generateKeys, newSerial, toPem } from "./issue.ts";
+import { generateP256KeyPair, generateCertificateSerial, exportPemKeyPair } from "./issue.ts";
 import type { KeyPair } from "./model.ts";
 import { x509 } from "./x509.ts";
 
@@ -16,19 +16,19 @@ const BACKDATE_MS = 60 * 60_000;
  * Issues a short-lived system:masters client certificate for reading the cluster. It is signed by the cluster CA, which
  * a controller token gives access to.
  */
-export async function issueReader(input: {
+export async function issueTemporaryClusterClient(input: {
   /** The k0s cluster CA. Its key may be RSA in PKCS #1, or another format that OpenSSL reads. */
   readonly authority: KeyPair;
   readonly name: string;
   readonly nowMs: number;
   readonly random: Random;
 }): Promise<KeyPair> {
-  const keys = await generateKeys();
+  const keys = await generateP256KeyPair();
   const issuer = new x509.X509Certificate(input.authority.certificate);
   const certificate = await x509.X509CertificateGenerator.create({
     subject: [{ CN: [input.name] }, { O: ["system:masters"] }],
     issuer: issuer.subjectName,
-    serialNumber: newSerial(input.random),
+    serialNumber: generateCertificateSerial(input.random),
     notBefore: new Date(input.nowMs - BACKDATE_MS),
     notAfter: new Date(input.nowMs + LIFETIME_MS),
     publicKey: keys.publicKey,
@@ -38,7 +38,7 @@ export async function issueReader(input: {
       new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.clientAuth], false),
     ],
   });
-  return toPem(certificate, keys.privateKey);
+  return exportPemKeyPair(certificate, keys.privateKey);
 }
 
 async function importAuthorityKey(pem: string): Promise<CryptoKey> {
@@ -55,13 +55,15 @@ async function importAuthorityKey(pem: string): Promise<CryptoKey> {
  * Creates a key and a certificate signing request for a kubelet with this name, in the form that the cluster approves
  * automatically.
  */
-export async function requestNode(name: string): Promise<{ readonly request: string; readonly privateKey: string }> {
-  const keys = await generateKeys();
+export async function createKubeletCsr(
+  name: string,
+): Promise<{ readonly request: string; readonly privateKey: string }> {
+  const keys = await generateP256KeyPair();
   const request = await x509.Pkcs10CertificateRequestGenerator.create({
     name: [{ O: ["system:nodes"] }, { CN: [`system:node:${name}`] }],
     keys,
     signingAlgorithm: { name: "ECDSA", hash: "SHA-256" },
   });
-  const { privateKey } = await toPem(request, keys.privateKey);
+  const { privateKey } = await exportPemKeyPair(request, keys.privateKey);
   return { request: `${request.toString("pem")}\n`, privateKey };
 }

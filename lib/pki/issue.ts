@@ -1,5 +1,5 @@
 import type { OperatorRole } from "../core/operator-role.ts";
-import { ROLE_PREFIX } from "../core/operator-role.ts";
+import { OPERATOR_ROLE_PREFIX } from "../core/operator-role.ts";
 import type { Random } from "../core/ports.ts";
 import type { KeyPair } from "./model.ts";
 import { x509 } from "./x509.ts";
@@ -10,22 +10,22 @@ const YEAR_MS = 365.25 * DAY_MS;
 /** Certificates are backdated because the clocks of nodes and operators may lag. */
 const BACKDATE_MS = DAY_MS;
 
-export const AUTHORITY_YEARS = 10;
-export const SERVER_YEARS = 20;
-export const CLIENT_LIFETIME_MS = 90 * DAY_MS;
+export const OPERATOR_CA_LIFETIME_YEARS = 10;
+export const SERVER_CERTIFICATE_LIFETIME_YEARS = 20;
+export const CLIENT_CERTIFICATE_LIFETIME_MS = 90 * DAY_MS;
 
 /** Creates a self-signed operator CA. Its path length is 0, so it cannot sign intermediate CAs. */
-export async function mintAuthority(input: {
+export async function createOperatorCa(input: {
   readonly commonName: string;
   readonly nowMs: number;
   readonly random: Random;
 }): Promise<KeyPair> {
-  const keys = await generateKeys();
+  const keys = await generateP256KeyPair();
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
     name: [{ CN: [input.commonName] }],
-    serialNumber: newSerial(input.random),
+    serialNumber: generateCertificateSerial(input.random),
     notBefore: new Date(input.nowMs - BACKDATE_MS),
-    notAfter: new Date(input.nowMs + AUTHORITY_YEARS * YEAR_MS),
+    notAfter: new Date(input.nowMs + OPERATOR_CA_LIFETIME_YEARS * YEAR_MS),
     signingAlgorithm: ALGORITHM,
     keys,
     extensions: [
@@ -34,10 +34,10 @@ export async function mintAuthority(input: {
       await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
     ],
   });
-  return toPem(certificate, keys.privateKey);
+  return exportPemKeyPair(certificate, keys.privateKey);
 }
 
-export interface ClientRequest {
+export interface ClientCertificateOptions {
   readonly authority: KeyPair;
   readonly name: string;
   readonly role: OperatorRole;
@@ -47,15 +47,17 @@ export interface ClientRequest {
 }
 
 /** Issues an operator's client certificate. Rejects if the CA was not created by `createOperatorCa`. */
-export async function issueClient(request: ClientRequest): Promise<KeyPair> {
-  const keys = await generateKeys();
+export async function issueClientCertificate(request: ClientCertificateOptions): Promise<KeyPair> {
+  const keys = await generateP256KeyPair();
   const issuer = new x509.X509Certificate(request.authority.certificate);
   const certificate = await x509.X509CertificateGenerator.create({
-    subject: [{ CN: [request.name] }, { O: [`${ROLE_PREFIX}${request.role}`] }],
+    subject: [{ CN: [request.name] }, { O: [`${OPERATOR_ROLE_PREFIX}${request.role}`] }],
     issuer: issuer.subjectName,
-    serialNumber: newSerial(request.random),
+    serialNumber: generateCertificateSerial(request.random),
     notBefore: new Date(request.nowMs - BACKDATE_MS),
-    notAfter: new Date(Math.min(request.nowMs + (request.lifetimeMs ?? CLIENT_LIFETIME_MS), issuer.notAfter.getTime())),
+    notAfter: new Date(
+      Math.min(request.nowMs + (request.lifetimeMs ?? CLIENT_CERTIFICATE_LIFETIME_MS), issuer.notAfter.getTime()),
+    ),
     signingAlgorithm: ALGORITHM,
     publicKey: keys.publicKey,
     signingKey: await importKey(request.authority.privateKey),
@@ -67,10 +69,10 @@ export async function issueClient(request: ClientRequest): Promise<KeyPair> {
       await x509.AuthorityKeyIdentifierExtension.create(issuer.publicKey),
     ],
   });
-  return toPem(certificate, keys.privateKey);
+  return exportPemKeyPair(certificate, keys.privateKey);
 }
 
-export interface ServerRequest {
+export interface ServerCertificateOptions {
   readonly hostname: string;
   readonly nowMs: number;
   readonly random: Random;
@@ -81,25 +83,25 @@ export interface ServerRequest {
  * is created once, before the node has a hostname, address or reliable clock, so it uses a random name and is valid
  * from the year 2000.
  */
-export function mintNode(input: ServerRequest): Promise<KeyPair> {
+export function createNodeCertificate(input: ServerCertificateOptions): Promise<KeyPair> {
   const name = `${Buffer.from(input.random.bytes(8)).toString("hex")}.corium.internal`;
-  return selfSigned(input, { name, also: [input.hostname], notBeforeMs: Date.UTC(2000, 0, 1) });
+  return createSelfSignedServerCertificate(input, { name, also: [input.hostname], notBeforeMs: Date.UTC(2000, 0, 1) });
 }
 
-export async function selfSigned(
-  input: ServerRequest,
+export async function createSelfSignedServerCertificate(
+  input: ServerCertificateOptions,
   {
     name,
     also,
     notBeforeMs,
   }: { readonly name: string; readonly also: readonly string[]; readonly notBeforeMs: number },
 ): Promise<KeyPair> {
-  const keys = await generateKeys();
+  const keys = await generateP256KeyPair();
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
     name: [{ CN: [name] }],
-    serialNumber: newSerial(input.random),
+    serialNumber: generateCertificateSerial(input.random),
     notBefore: new Date(Math.min(notBeforeMs, input.nowMs)),
-    notAfter: new Date(input.nowMs + SERVER_YEARS * YEAR_MS),
+    notAfter: new Date(input.nowMs + SERVER_CERTIFICATE_LIFETIME_YEARS * YEAR_MS),
     signingAlgorithm: ALGORITHM,
     keys,
     extensions: [
@@ -109,11 +111,11 @@ export async function selfSigned(
       new x509.SubjectAlternativeNameExtension([name, ...also].map((value) => ({ type: "dns", value }))),
     ],
   });
-  return toPem(certificate, keys.privateKey);
+  return exportPemKeyPair(certificate, keys.privateKey);
 }
 
 /** Generates an exportable P-256 key pair. */
-export async function generateKeys(): Promise<CryptoKeyPair> {
+export async function generateP256KeyPair(): Promise<CryptoKeyPair> {
   const keys = await crypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"]);
   if (!("privateKey" in keys)) throw new Error("ECDSA gave no key pair");
   return keys;
@@ -127,13 +129,16 @@ async function importKey(pem: string): Promise<CryptoKey> {
  * Generates a serial number of 16 random bytes. The first byte is 0x40–0x7f, so the number is positive and DER never
  * shortens it.
  */
-export function newSerial(random: Random): string {
+export function generateCertificateSerial(random: Random): string {
   const bytes = random.bytes(16);
   bytes[0] = 0x40 | ((bytes[0] ?? 0) & 0x3f);
   return Buffer.from(bytes).toString("hex");
 }
 
-export async function toPem(certificate: { toString(format: "pem"): string }, key: CryptoKey): Promise<KeyPair> {
+export async function exportPemKeyPair(
+  certificate: { toString(format: "pem"): string },
+  key: CryptoKey,
+): Promise<KeyPair> {
   const der = await crypto.subtle.exportKey("pkcs8", key);
   return {
     certificate: `${certificate.toString("pem")}\n`,

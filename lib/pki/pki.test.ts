@@ -4,13 +4,13 @@ import type * as types from "@peculiar/x509";
 import { beforeAll, expect, test } from "bun:test";
 
 import { realRandom } from "../host/random.ts";
-import { includesRole } from "../core/operator-role.ts";
-import { checkAuthority, parseAuthority } from "./authority.ts";
-import { issueClient, mintAuthority } from "./issue.ts";
-import { mintServer } from "../../test/support/mint-server.ts";
+import { roleSatisfies } from "../core/operator-role.ts";
+import { validateNewOperatorCa, parseOperatorCa } from "./authority.ts";
+import { issueClientCertificate, createOperatorCa } from "./issue.ts";
+import { createLegacyServerCertificate } from "../../test/support/mint-server.ts";
 import { fingerprintOfPem } from "./fingerprint.ts";
 import type { KeyPair } from "./model.ts";
-import { checkStanding, readClient } from "./verify.ts";
+import { checkExpiryAndRevocation, verifyClientCertificate } from "./verify.ts";
 import { x509 } from "./x509.ts";
 
 const NOW = Date.UTC(2026, 5, 1);
@@ -20,15 +20,21 @@ let other: KeyPair;
 let client: KeyPair;
 
 beforeAll(async () => {
-  ca = await mintAuthority({ commonName: "operators", nowMs: NOW, random: realRandom });
+  ca = await createOperatorCa({ commonName: "operators", nowMs: NOW, random: realRandom });
   // This CA has the same name as the first and differs only in its key.
-  other = await mintAuthority({ commonName: "operators", nowMs: NOW, random: realRandom });
-  client = await issueClient({ authority: ca, name: "alice", role: "admin", nowMs: NOW, random: realRandom });
+  other = await createOperatorCa({ commonName: "operators", nowMs: NOW, random: realRandom });
+  client = await issueClientCertificate({
+    authority: ca,
+    name: "alice",
+    role: "admin",
+    nowMs: NOW,
+    random: realRandom,
+  });
 });
 
 const der = (pem: string): Uint8Array => new Uint8Array(new X509Certificate(pem).raw);
 const authority = (pem = ca.certificate) => {
-  const parsed = parseAuthority(pem);
+  const parsed = parseOperatorCa(pem);
   if (!parsed.ok) throw new Error(parsed.error.message);
   return parsed.value;
 };
@@ -62,7 +68,7 @@ test("the operator CA uses P-256, has path length 0 and is valid for ten years",
 });
 
 test("a client certificate gives its name and role, and is backdated a day", () => {
-  const identity = readClient(der(client.certificate), authority());
+  const identity = verifyClientCertificate(der(client.certificate), authority());
   expect(identity.ok && identity.value).toMatchObject({ name: "alice", role: "admin" });
   expect(identity.ok && identity.value.fingerprint).toBe(fingerprintOfPem(client.certificate) ?? "");
   expect(new X509Certificate(client.certificate).validFromDate.getTime()).toBe(NOW - 86_400_000);
@@ -70,7 +76,7 @@ test("a client certificate gives its name and role, and is backdated a day", () 
 
 test("the server certificate carries the hostname for twenty years", async () => {
   const server = new x509.X509Certificate(
-    (await mintServer({ hostname: "node-a", nowMs: NOW, random: realRandom })).certificate,
+    (await createLegacyServerCertificate({ hostname: "node-a", nowMs: NOW, random: realRandom })).certificate,
   );
   expect(server.subjectName.getField("CN")).toEqual(["node-a"]);
   expect(server.notAfter.getTime()).toBe(NOW + 20 * YEAR);
@@ -84,8 +90,14 @@ test("the fingerprint is what openssl prints, in base64 without padding", () => 
 });
 
 test("refuses a certificate from another CA with the same name", async () => {
-  const rogue = await issueClient({ authority: other, name: "alice", role: "admin", nowMs: NOW, random: realRandom });
-  expect(codeOf(readClient(der(rogue.certificate), authority()))).toBe("wrong-ca");
+  const rogue = await issueClientCertificate({
+    authority: other,
+    name: "alice",
+    role: "admin",
+    nowMs: NOW,
+    random: realRandom,
+  });
+  expect(codeOf(verifyClientCertificate(der(rogue.certificate), authority()))).toBe("wrong-ca");
 });
 
 test("refuses a certificate from our CA that is not for client authentication, and names the missing usage", async () => {
@@ -93,58 +105,62 @@ test("refuses a certificate from our CA that is not for client authentication, a
   const client_ = new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.clientAuth]);
   const isCa = new x509.BasicConstraintsExtension(true, 0, true);
   const strange = new x509.Extension("1.2.3.4.5", true, new Uint8Array([5, 0]));
-  const lacking = readClient(await craft({ extensions: [] }), authority());
+  const lacking = verifyClientCertificate(await craft({ extensions: [] }), authority());
   expect(codeOf(lacking)).toBe("no-client-auth");
   expect(JSON.stringify(lacking)).toContain("clientAuth");
   expect(JSON.stringify(lacking)).toContain("cctl pki issue");
-  expect(codeOf(readClient(await craft({ extensions: [server] }), authority()))).toBe("no-client-auth");
-  expect(codeOf(readClient(await craft({ extensions: [client_, isCa] }), authority()))).toBe("not-a-client");
-  expect(codeOf(readClient(await craft({ extensions: [client_, strange] }), authority()))).toBe("unknown-extension");
-  expect(codeOf(readClient(await craft({ extensions: [client_] }), authority()))).toBe("ok");
-  expect(codeOf(readClient(der(ca.certificate), authority()))).toBe("not-a-client");
-  expect(codeOf(readClient(new Uint8Array([1, 2, 3]), authority()))).toBe("certificate-unreadable");
+  expect(codeOf(verifyClientCertificate(await craft({ extensions: [server] }), authority()))).toBe("no-client-auth");
+  expect(codeOf(verifyClientCertificate(await craft({ extensions: [client_, isCa] }), authority()))).toBe(
+    "not-a-client",
+  );
+  expect(codeOf(verifyClientCertificate(await craft({ extensions: [client_, strange] }), authority()))).toBe(
+    "unknown-extension",
+  );
+  expect(codeOf(verifyClientCertificate(await craft({ extensions: [client_] }), authority()))).toBe("ok");
+  expect(codeOf(verifyClientCertificate(der(ca.certificate), authority()))).toBe("not-a-client");
+  expect(codeOf(verifyClientCertificate(new Uint8Array([1, 2, 3]), authority()))).toBe("certificate-unreadable");
 });
 
 test("refuses a certificate that was modified after signing", () => {
   const bytes = der(client.certificate);
   const at = Buffer.from(bytes).indexOf("alice");
   bytes[at] = "b".charCodeAt(0);
-  expect(codeOf(readClient(bytes, authority()))).toBe("wrong-ca");
+  expect(codeOf(verifyClientCertificate(bytes, authority()))).toBe("wrong-ca");
 });
 
 test("uses the highest role in the subject and ignores near matches", async () => {
   const eku = new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.clientAuth]);
   const roleOf = async (subject: types.JsonName): Promise<string | undefined> => {
-    const identity = readClient(await craft({ subject, extensions: [eku] }), authority());
+    const identity = verifyClientCertificate(await craft({ subject, extensions: [eku] }), authority());
     return identity.ok ? identity.value.role : undefined;
   };
   expect(await roleOf([{ CN: ["x"] }, { O: ["corium:readonly", "corium:operator"] }])).toBe("operator");
   expect(await roleOf([{ CN: ["x"] }, { O: ["corium:operator"] }, { O: ["corium:readonly"] }])).toBe("operator");
   expect(await roleOf([{ CN: ["x"] }, { O: ["corium:root", "Corium:admin", "corium:admin "] }])).toBeUndefined();
   expect(await roleOf([{ CN: ["O=corium:admin\nO=corium:admin, O=corium:admin"] }])).toBeUndefined();
-  expect(includesRole("operator", "readonly") && !includesRole("operator", "admin")).toBe(true);
+  expect(roleSatisfies("operator", "readonly") && !roleSatisfies("operator", "admin")).toBe(true);
 });
 
 test("checks expiry and revocation on every call, but ignores notBefore", () => {
-  const identity = readClient(der(client.certificate), authority());
+  const identity = verifyClientCertificate(der(client.certificate), authority());
   if (!identity.ok) throw new Error("unreadable");
   const at = (nowMs: number, revoked = false): string =>
-    codeOf(checkStanding(identity.value, authority(), { nowMs, isRevoked: () => revoked }));
+    codeOf(checkExpiryAndRevocation(identity.value, authority(), { nowMs, isRevoked: () => revoked }));
   expect(at(NOW - 10 * YEAR)).toBe("ok");
   expect(at(NOW + 91 * 86_400_000)).toBe("certificate-expired");
   expect(at(NOW, true)).toBe("revoked");
 });
 
 test("refuses an unsuitable CA with a specific code, and reports an included key as compromised", async () => {
-  expect(codeOf(checkAuthority(ca.certificate, NOW))).toBe("ok");
-  expect(codeOf(checkAuthority(ca.certificate, NOW + 11 * YEAR))).toBe("ca-expired");
-  expect(codeOf(checkAuthority(client.certificate, NOW))).toBe("ca-not-ca");
-  expect(codeOf(checkAuthority(ca.certificate + other.certificate, NOW))).toBe("ca-count");
-  expect(codeOf(checkAuthority("hello", NOW))).toBe("ca-count");
-  expect(codeOf(checkAuthority("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n", NOW))).toBe(
+  expect(codeOf(validateNewOperatorCa(ca.certificate, NOW))).toBe("ok");
+  expect(codeOf(validateNewOperatorCa(ca.certificate, NOW + 11 * YEAR))).toBe("ca-expired");
+  expect(codeOf(validateNewOperatorCa(client.certificate, NOW))).toBe("ca-not-ca");
+  expect(codeOf(validateNewOperatorCa(ca.certificate + other.certificate, NOW))).toBe("ca-count");
+  expect(codeOf(validateNewOperatorCa("hello", NOW))).toBe("ca-count");
+  expect(codeOf(validateNewOperatorCa("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n", NOW))).toBe(
     "ca-unreadable",
   );
-  const withKey = checkAuthority(ca.certificate + ca.privateKey, NOW);
+  const withKey = validateNewOperatorCa(ca.certificate + ca.privateKey, NOW);
   expect(codeOf(withKey)).toBe("ca-private-key");
   expect(JSON.stringify(withKey)).toContain("compromised");
   expect(JSON.stringify(withKey)).not.toContain(ca.privateKey.split("\n")[1] ?? "-");

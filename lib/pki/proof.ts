@@ -5,10 +5,10 @@
 import { createPrivateKey, sign, verify, X509Certificate } from "node:crypto";
 import { type AppError, fail } from "../core/app-error.ts";
 import { ok, type Result } from "../core/result.ts";
-import { type Authority, checkAuthority } from "./authority.ts";
-import { checkStanding, readClient, type ValidityContext } from "./verify.ts";
+import { type OperatorCa, validateNewOperatorCa } from "./authority.ts";
+import { checkExpiryAndRevocation, verifyClientCertificate, type CertificateValidityContext } from "./verify.ts";
 
-export interface Proof {
+export interface CaRotationProof {
   /** The admin certificate in PEM. */
   readonly certificate: string;
   /** The ECDSA signature with SHA-256, as base64 of its DER encoding. */
@@ -18,10 +18,10 @@ export interface Proof {
 /** Prefixes the nonce, so that a signature made for another purpose cannot be reused here. */
 const messageToSign = (nonce: string): Buffer => Buffer.from(`corium ca rotate ${nonce}`);
 
-export const signProof = (
+export const signCaRotationProof = (
   nonce: string,
   { certificate, privateKey }: { readonly certificate: string; readonly privateKey: string },
-): Proof => ({
+): CaRotationProof => ({
   certificate,
   signature: sign("sha256", messageToSign(nonce), createPrivateKey(privateKey)).toString("base64"),
 });
@@ -30,11 +30,15 @@ const ADMIN_CERTIFICATE_HINT =
   "give the certificate of an admin of the new CA: cctl pki issue --role admin, with that CA";
 
 /** Verifies that an admin of the new CA requested the rotation, and returns that CA. */
-export function checkProof(
-  { operatorCA, proof, nonce }: { readonly operatorCA: string; readonly proof: Proof; readonly nonce: string },
-  validity: ValidityContext,
-): Result<Authority, AppError> {
-  const authority = checkAuthority(operatorCA, validity.nowMs);
+export function verifyCaRotationProof(
+  {
+    operatorCA,
+    proof,
+    nonce,
+  }: { readonly operatorCA: string; readonly proof: CaRotationProof; readonly nonce: string },
+  validity: CertificateValidityContext,
+): Result<OperatorCa, AppError> {
+  const authority = validateNewOperatorCa(operatorCA, validity.nowMs);
   if (!authority.ok) return authority;
   let certificate: X509Certificate;
   try {
@@ -42,12 +46,12 @@ export function checkProof(
   } catch {
     return fail("proof", "proof.certificate is no certificate in PEM", { hint: ADMIN_CERTIFICATE_HINT });
   }
-  const identity = readClient(new Uint8Array(certificate.raw), authority.value);
+  const identity = verifyClientCertificate(new Uint8Array(certificate.raw), authority.value);
   if (!identity.ok)
     return fail("proof", `proof.certificate is not of the new CA: ${identity.error.message}`, {
       hint: ADMIN_CERTIFICATE_HINT,
     });
-  const stillValid = checkStanding(identity.value, authority.value, validity);
+  const stillValid = checkExpiryAndRevocation(identity.value, authority.value, validity);
   if (!stillValid.ok)
     return fail("proof", `proof.certificate does not count: ${stillValid.error.message}`, {
       hint: ADMIN_CERTIFICATE_HINT,

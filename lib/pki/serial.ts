@@ -5,7 +5,7 @@ const SERIAL = /^[0-9a-f]{1,42}$/;
  * Normalizes a certificate serial number from any tool's format to lower-case hex in whole bytes, without leading zero
  * bytes. Returns undefined if it is invalid.
  */
-export function spellSerial(text: string): string | undefined {
+export function normalizeCertificateSerial(text: string): string | undefined {
   const hex = text
     .trim()
     .toLowerCase()

@@ -5,14 +5,14 @@ import type * as types from "@peculiar/x509";
 import type { AppError } from "../core/app-error.ts";
 import { fail } from "../core/app-error.ts";
 import type { OperatorRole } from "../core/operator-role.ts";
-import { OPERATOR_ROLES, ROLE_PREFIX } from "../core/operator-role.ts";
+import { OPERATOR_ROLES, OPERATOR_ROLE_PREFIX } from "../core/operator-role.ts";
 import type { Result } from "../core/result.ts";
 import { ok } from "../core/result.ts";
-import type { Authority } from "./authority.ts";
-import { endedByClock, SET_CLOCK } from "./authority.ts";
+import type { OperatorCa } from "./authority.ts";
+import { formatExpiredMessage, SET_CLOCK_HINT } from "./authority.ts";
 import { fingerprintOfDer } from "./fingerprint.ts";
 import type { ClientIdentity } from "./model.ts";
-import { spellSerial } from "./serial.ts";
+import { normalizeCertificateSerial } from "./serial.ts";
 import { x509 } from "./x509.ts";
 
 const CLIENT_AUTH = "1.3.6.1.5.5.7.3.2";
@@ -28,7 +28,7 @@ const REISSUE_HINT = "issue a new one with `cctl pki issue`";
  * the purpose and the format. The runtime's `authorized` flag is not used, because it has been wrong before. The
  * subject is read only after the signature is verified. notBefore is ignored because node clocks may lag.
  */
-export function readClient(der: Uint8Array, authority: Authority): Result<ClientIdentity, AppError> {
+export function verifyClientCertificate(der: Uint8Array, authority: OperatorCa): Result<ClientIdentity, AppError> {
   let certificate: X509Certificate;
   let parsed: types.X509Certificate;
   try {
@@ -76,12 +76,12 @@ export function readClient(der: Uint8Array, authority: Authority): Result<Client
     ...(role === undefined ? {} : { role }),
     fingerprint: fingerprintOfDer(certificate.raw),
     issuer: parsed.issuer,
-    serial: spellSerial(parsed.serialNumber) ?? parsed.serialNumber.toLowerCase(),
+    serial: normalizeCertificateSerial(parsed.serialNumber) ?? parsed.serialNumber.toLowerCase(),
     notAfterMs: parsed.notAfter.getTime(),
   });
 }
 
-export interface ValidityContext {
+export interface CertificateValidityContext {
   /**
    * The later of the wall clock and the recorded time floor, so that setting the clock back cannot revive an expired
    * certificate.
@@ -91,19 +91,23 @@ export interface ValidityContext {
 }
 
 /** Checks expiry and revocation, which can change between two requests on the same connection. */
-export function checkStanding(
+export function checkExpiryAndRevocation(
   identity: ClientIdentity,
-  authority: Authority,
-  validity: ValidityContext,
+  authority: OperatorCa,
+  validity: CertificateValidityContext,
 ): Result<void, AppError> {
   if (identity.notAfterMs <= validity.nowMs) {
-    return fail("certificate-expired", endedByClock("the client certificate", identity.notAfterMs, validity.nowMs), {
-      hint: `if it is that late, ${REISSUE_HINT}; else ${SET_CLOCK}`,
-    });
+    return fail(
+      "certificate-expired",
+      formatExpiredMessage("the client certificate", identity.notAfterMs, validity.nowMs),
+      {
+        hint: `if it is that late, ${REISSUE_HINT}; else ${SET_CLOCK_HINT}`,
+      },
+    );
   }
   if (authority.notAfterMs <= validity.nowMs) {
-    return fail("ca-expired", endedByClock("this node's operator CA", authority.notAfterMs, validity.nowMs), {
-      hint: `if it is that late, pin a new CA at the console; else ${SET_CLOCK}`,
+    return fail("ca-expired", formatExpiredMessage("this node's operator CA", authority.notAfterMs, validity.nowMs), {
+      hint: `if it is that late, pin a new CA at the console; else ${SET_CLOCK_HINT}`,
     });
   }
   if (validity.isRevoked(identity.issuer, identity.serial)) {
@@ -116,15 +120,15 @@ export function checkStanding(
  * Returns the role that a certificate states, without verifying it. A node trusts the role only after
  * `verifyClientCertificate`.
  */
-export const claimedRole = (pem: string): OperatorRole | undefined =>
+export const readUnverifiedRole = (pem: string): OperatorRole | undefined =>
   highestRole(new x509.X509Certificate(pem).subjectName.getField("O"));
 
 function highestRole(organizations: readonly string[]): OperatorRole | undefined {
-  return OPERATOR_ROLES.findLast((role) => organizations.includes(`${ROLE_PREFIX}${role}`));
+  return OPERATOR_ROLES.findLast((role) => organizations.includes(`${OPERATOR_ROLE_PREFIX}${role}`));
 }
 
 /** Returns true if the PEM private key belongs to the PEM certificate. */
-export function isKeyOf(certificate: string, privateKey: string): boolean {
+export function keyMatchesCertificate(certificate: string, privateKey: string): boolean {
   try {
     return new X509Certificate(certificate).checkPrivateKey(createPrivateKey(privateKey));
   } catch {

@@ -1,7 +1,7 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { judgeClock, unsyncedLimitMs } from "./clock.ts";
+import { evaluateClock, ntpSyncWaitMs } from "./clock.ts";
 import { waitForClock } from "./gather.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -10,7 +10,7 @@ setDefaultTimeout(120_000);
 const imageBuiltMs = Date.UTC(2026, 5, 1);
 const startOf = (year: number, month = 0): number => Date.UTC(year, month, 1);
 const evaluate = (nowMs: number, options: { isSynced?: boolean; waitedMs?: number; lastSeenMs?: number } = {}) =>
-  judgeClock({
+  evaluateClock({
     nowMs,
     floor: { imageMs: imageBuiltMs, ...(options.lastSeenMs === undefined ? {} : { lastSeenMs: options.lastSeenMs }) },
     isSynced: options.isSynced ?? false,
@@ -20,21 +20,21 @@ const evaluate = (nowMs: number, options: { isSynced?: boolean; waitedMs?: numbe
 describe("clock plausibility", () => {
   test("waits indefinitely and shows the date if the clock says 1970 or 2000", () => {
     for (const year of [1970, 2000]) {
-      const verdict = evaluate(startOf(year), { waitedMs: 10 * unsyncedLimitMs, isSynced: year === 2000 });
+      const verdict = evaluate(startOf(year), { waitedMs: 10 * ntpSyncWaitMs, isSynced: year === 2000 });
       expect(verdict.kind).toBe("wait");
       expect(verdict.kind === "wait" ? verdict.message : "").toContain(`${year}-01-01T00:00Z`);
     }
   });
 
   test("trusts a clock that says 2040 only if it is synchronised by NTP", () => {
-    expect(evaluate(startOf(2040), { waitedMs: 10 * unsyncedLimitMs }).kind).toBe("wait");
+    expect(evaluate(startOf(2040), { waitedMs: 10 * ntpSyncWaitMs }).kind).toBe("wait");
     expect(evaluate(startOf(2040), { isSynced: true }).kind).toBe("ok");
   });
 
   test("waits two minutes for NTP, then accepts a plausible clock with a warning", () => {
     expect(evaluate(startOf(2026, 8)).kind).toBe("wait");
-    expect(evaluate(startOf(2026, 8), { waitedMs: unsyncedLimitMs - 1 }).kind).toBe("wait");
-    expect(evaluate(startOf(2026, 8), { waitedMs: unsyncedLimitMs }).kind).toBe("warn");
+    expect(evaluate(startOf(2026, 8), { waitedMs: ntpSyncWaitMs - 1 }).kind).toBe("wait");
+    expect(evaluate(startOf(2026, 8), { waitedMs: ntpSyncWaitMs }).kind).toBe("warn");
     expect(evaluate(startOf(2026, 8), { isSynced: true }).kind).toBe("ok");
   });
 
@@ -57,7 +57,7 @@ describe("clock plausibility", () => {
 
   test("changes the waiting message at most every 30 seconds, for slow serial consoles", () => {
     const messages = new Set<string>();
-    for (let waitedMs = 0; waitedMs < unsyncedLimitMs; waitedMs += 1000) {
+    for (let waitedMs = 0; waitedMs < ntpSyncWaitMs; waitedMs += 1000) {
       const verdict = evaluate(startOf(2026, 8) + waitedMs, { waitedMs });
       if (verdict.kind === "wait") messages.add(verdict.message);
     }
@@ -74,7 +74,7 @@ describe("waiting for the clock", () => {
     const report = (message: string): void => void messages.push(message);
     const first = await waitForClock(host, { imageMs: at2026 - 1000 }, { report });
     expect(first.ok && first.value).toContain("no time server answered");
-    expect(host.clock.monotonicMs()).toBeLessThan(unsyncedLimitMs + 5_000);
+    expect(host.clock.monotonicMs()).toBeLessThan(ntpSyncWaitMs + 5_000);
     expect(messages.length).toBeGreaterThan(2);
     messages.length = 0;
     expect((await waitForClock(host, { imageMs: at2026 - 1000 }, { report })).ok).toBe(true);

@@ -18,41 +18,41 @@ export type ClockVerdict =
 const yearMs = 365.25 * 24 * 3600 * 1000;
 /** A time this far past the floor more likely comes from a broken clock than from a very old image. */
 const maxPlausibleAgeMs = 10 * yearMs;
-export const unsyncedLimitMs = 120_000;
+export const ntpSyncWaitMs = 120_000;
 
-export const floorOf = (floor: ClockFloor): number => Math.max(floor.imageMs, floor.lastSeenMs ?? 0);
+export const getClockFloorMs = (floor: ClockFloor): number => Math.max(floor.imageMs, floor.lastSeenMs ?? 0);
 
 /**
  * The prefix of every message that says the clock must be fixed by an operator or NTP. When it appears, the console
  * offers its key for setting the time.
  */
-export const CLOCK_IS_WRONG = "waiting for the right time";
+export const WRONG_CLOCK_MESSAGE_PREFIX = "waiting for the right time";
 
-export function judgeClock(input: {
+export function evaluateClock(input: {
   readonly nowMs: number;
   readonly floor: ClockFloor;
   readonly isSynced: boolean;
   /** How long the node has already waited for NTP. */
   readonly waitedMs: number;
 }): ClockVerdict {
-  const floor = floorOf(input.floor);
+  const floor = getClockFloorMs(input.floor);
   const now = formatIsoMinute(input.nowMs);
   const hint = "a time server (corium.ntp=), the key s of the console or 'cctl time set' is needed";
   if (input.nowMs < floor) {
     return {
       kind: "wait",
-      message: `${CLOCK_IS_WRONG}: the clock says ${now}, it is after ${formatIsoMinute(floor)}; ${hint}`,
+      message: `${WRONG_CLOCK_MESSAGE_PREFIX}: the clock says ${now}, it is after ${formatIsoMinute(floor)}; ${hint}`,
     };
   }
   if (input.isSynced) return { kind: "ok" };
   if (input.nowMs > floor + maxPlausibleAgeMs) {
     return {
       kind: "wait",
-      message: `${CLOCK_IS_WRONG}: the clock says ${now}, years after ${formatIsoMinute(floor)}; ${hint}`,
+      message: `${WRONG_CLOCK_MESSAGE_PREFIX}: the clock says ${now}, years after ${formatIsoMinute(floor)}; ${hint}`,
     };
   }
-  if (input.waitedMs < unsyncedLimitMs) {
-    const remainingSeconds = Math.ceil((unsyncedLimitMs - input.waitedMs) / 1000);
+  if (input.waitedMs < ntpSyncWaitMs) {
+    const remainingSeconds = Math.ceil((ntpSyncWaitMs - input.waitedMs) / 1000);
     // The remaining time is rounded so that a slow console is not redrawn every second.
     return {
       kind: "wait",

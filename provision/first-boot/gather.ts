@@ -6,25 +6,31 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Document, SecretSource } from "../../config/document.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
-import type { Attempt } from "../machine/secrets.ts";
+import type { SecretFetchAttempt } from "../machine/secrets.ts";
 import type { ClockFloor } from "./clock.ts";
 import type { MachineFacts } from "../machine/facts.ts";
 import { callK0s } from "../../k0s/call.ts";
 import { appError, fail } from "../../lib/core/app-error.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { shownUrl } from "../../lib/core/shown-url.ts";
+import { redactUrl } from "../../lib/core/shown-url.ts";
 import { parseDuration } from "../../config/duration.ts";
-import { judgeClock } from "./clock.ts";
-import { parseMemory, parseNameservers } from "../machine/facts.ts";
-import { backoffMs, judgeFileError, judgeHttpError, judgeStatus, judgeText } from "../machine/secrets.ts";
-import { outboundOf, readOutbound } from "../outbound/read.ts";
+import { evaluateClock } from "./clock.ts";
+import { parseMemTotalBytes, parseNameservers } from "../machine/facts.ts";
+import {
+  secretRetryBackoffMs,
+  classifySecretFileError,
+  classifySecretHttpError,
+  classifySecretResponse,
+  classifySecretText,
+} from "../machine/secrets.ts";
+import { resolveOutboundSettings, readOutboundSettings } from "../outbound/read.ts";
 import { readNetwork } from "../network/read.ts";
 
 /** The poll interval is long enough for a slow console and short enough to feel responsive. */
 const pollMs = 1_000;
 
-export async function readFacts(host: Host): Promise<Result<MachineFacts, AppError>> {
+export async function readMachineFacts(host: Host): Promise<Result<MachineFacts, AppError>> {
   const network = await readNetwork(host);
   if (!network.ok) return network;
   const cgroups = await host.files.stat("/sys/fs/cgroup/cgroup.controllers");
@@ -36,7 +42,7 @@ export async function readFacts(host: Host): Promise<Result<MachineFacts, AppErr
     ...(systemUuid === "" ? {} : { systemUuid }),
     ...network.value,
     nameservers: await readNameservers(host),
-    memoryBytes: parseMemory(await readTextOrEmpty(host, "/proc/meminfo")),
+    memoryBytes: parseMemTotalBytes(await readTextOrEmpty(host, "/proc/meminfo")),
     kernel: (await readTextOrEmpty(host, "/proc/sys/kernel/osrelease")).trim(),
     hasCgroup2: cgroups.ok && cgroups.value !== null,
     oldK0s: await findOldK0sData(host),
@@ -76,7 +82,7 @@ async function readK0sVersion(host: Host): Promise<string | undefined> {
  * Returns the image's build time, a lower bound for the clock. systemd stores it as a file's mtime
  * (systemd-timesyncd(8), "clock-epoch").
  */
-export async function readImageTime(host: Host): Promise<number> {
+export async function readImageBuildTimeMs(host: Host): Promise<number> {
   for (const path of ["/usr/lib/clock-epoch", "/usr/lib/os-release"]) {
     const stat = await host.files.stat(path);
     if (stat.ok && stat.value !== null) return stat.value.mtimeMs;
@@ -94,7 +100,7 @@ export async function isClockSynced(host: Host): Promise<boolean> {
   return result.stdout.trim() === "yes";
 }
 
-export interface Waiting {
+export interface WaitOptions {
   /** This callback receives progress messages. It is called only when the message changes. */
   readonly report: (message: string) => void;
   readonly signal?: AbortSignal;
@@ -107,14 +113,14 @@ export interface Waiting {
 export async function waitForClock(
   host: Host,
   floor: ClockFloor | (() => Promise<ClockFloor>),
-  { report, signal }: Waiting,
+  { report, signal }: WaitOptions,
   shouldRestartWait = false,
 ): Promise<Result<string | undefined, AppError>> {
   // The wait normally counts from boot, because NTP has been trying since then. A retry therefore does not wait again.
   const sinceMs = shouldRestartWait ? host.clock.monotonicMs() : 0;
   let lastMessage = "";
   for (;;) {
-    const verdict = judgeClock({
+    const verdict = evaluateClock({
       nowMs: host.clock.nowMs(),
       floor: typeof floor === "function" ? await floor() : floor,
       isSynced: await isClockSynced(host),
@@ -142,7 +148,7 @@ export interface SecretSourceField {
   readonly isFromSource?: (stored: string) => boolean;
 }
 
-export interface Fetching extends Waiting {
+export interface SecretFetchOptions extends WaitOptions {
   /** The document whose CAs and proxy to use. If it is absent, the node's current settings are used. */
   readonly document?: Document;
 }
@@ -153,7 +159,7 @@ export interface Fetching extends Waiting {
 export async function resolveSecrets(
   host: Host,
   fields: readonly SecretSourceField[],
-  options: Fetching,
+  options: SecretFetchOptions,
 ): Promise<Result<ReadonlyMap<string, Secret>, AppError>> {
   const outcomes = await Promise.all(
     fields.map(async (field) => ({ field, got: await resolveSecret(host, field, options) })),
@@ -177,7 +183,7 @@ export async function resolveSecrets(
 async function resolveSecret(
   host: Host,
   field: SecretSourceField,
-  { report, signal, document }: Fetching,
+  { report, signal, document }: SecretFetchOptions,
 ): Promise<Result<Secret, AppError>> {
   const { source } = field;
   const stored = field.fallbackFile === undefined ? undefined : await host.files.readText(field.fallbackFile);
@@ -195,25 +201,32 @@ async function resolveSecret(
     const reason = outcome.error.cause?.message ?? outcome.error.message;
     const hint = outcome.error.hint === undefined ? "" : `; ${outcome.error.hint}`;
     report(`waiting up to ${source.waitFor ?? ""} for ${field.path}: ${reason}${hint}`);
-    await host.clock.sleep(Math.min(backoffMs(attempt), leftMs), signal);
+    await host.clock.sleep(Math.min(secretRetryBackoffMs(attempt), leftMs), signal);
     if (signal?.aborted === true) return fail("stopped", `stopped while waiting for ${field.path}`);
   }
 }
 
-async function attemptSecret(host: Host, { path, source }: SecretSourceField, document?: Document): Promise<Attempt> {
+async function attemptSecret(
+  host: Host,
+  { path, source }: SecretSourceField,
+  document?: Document,
+): Promise<SecretFetchAttempt> {
   if (source.file !== undefined) {
     const text = await host.files.readText(source.file, { maxBytes: 1_048_576 });
-    return text.ok ? judgeText(text.value, source.file) : judgeFileError(text.error, source.file);
+    return text.ok ? classifySecretText(text.value, source.file) : classifySecretFileError(text.error, source.file);
   }
   let bearer: Secret | undefined;
   if (source.authFile !== undefined) {
     const text = await host.files.readText(source.authFile, { maxBytes: 65_536 });
-    const auth = text.ok ? judgeText(text.value, source.authFile) : judgeFileError(text.error, source.authFile);
+    const auth = text.ok
+      ? classifySecretText(text.value, source.authFile)
+      : classifySecretFileError(text.error, source.authFile);
     if (auth.kind !== "value") return auth;
     bearer = new Secret(`${path}.authFile`, auth.text);
   }
   const url = source.url ?? "";
-  const outbound = document === undefined ? ok(await readOutbound(host)) : await outboundOf(host, document);
+  const outbound =
+    document === undefined ? ok(await readOutboundSettings(host)) : await resolveOutboundSettings(host, document);
   // Retry later, because the operator may supply the proxy password during the wait.
   if (!outbound.ok) return { kind: "later", error: outbound.error };
   const response = await host.http({
@@ -223,6 +236,6 @@ async function attemptSecret(host: Host, { path, source }: SecretSourceField, do
     ...(bearer === undefined ? {} : { bearer }),
     ...outbound.value,
   });
-  if (!response.ok) return judgeHttpError(response.error, shownUrl(url), await isClockSynced(host));
-  return judgeStatus(response.value.status, new TextDecoder().decode(response.value.body), shownUrl(url));
+  if (!response.ok) return classifySecretHttpError(response.error, redactUrl(url), await isClockSynced(host));
+  return classifySecretResponse(response.value.status, new TextDecoder().decode(response.value.body), redactUrl(url));
 }

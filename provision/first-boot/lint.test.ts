@@ -1,17 +1,17 @@
 import { describe, expect, test } from "bun:test";
 import type { Document } from "../../config/document.ts";
 import { parseDocument } from "../../config/load.ts";
-import type { Link, LinkAddress, MachineFacts } from "../machine/facts.ts";
+import type { NetworkLink, LinkAddress, MachineFacts } from "../machine/facts.ts";
 import { renderK0s } from "../../k0s/render.ts";
 import { makeDocument } from "../../test/support/document-fixture.ts";
-import { goneAddresses, recordAddresses } from "../machine/addresses.ts";
-import { lintBootstrap, type Probes } from "./lint.ts";
+import { findMissingAddresses, selectNodeAddresses } from "../machine/addresses.ts";
+import { lintBootstrap, type NetworkProbeResults } from "./lint.ts";
 
 const address = (cidr: string, isDynamic = false): LinkAddress => {
   const [ip = "", prefix = "24"] = cidr.split("/");
   return { family: ip.includes(":") ? 6 : 4, address: ip, prefix: Number(prefix), scope: "global", isDynamic };
 };
-const nic = (name: string, ...cidrs: string[]): Link => ({
+const nic = (name: string, ...cidrs: string[]): NetworkLink => ({
   name,
   mac: "52:54:00:00:00:01",
   mtu: 1500,
@@ -33,8 +33,12 @@ const machineFacts = (changes: Partial<MachineFacts> = {}): MachineFacts => ({
   k0sVersion: "v1.36.4+k0s.1-sim",
   ...changes,
 });
-const lint = (document: Document, facts = machineFacts(), probes: Probes = { answering: [] }, hasK0sRecord = false) =>
-  lintBootstrap({ document, facts, probes, hasK0sRecord });
+const lint = (
+  document: Document,
+  facts = machineFacts(),
+  probes: NetworkProbeResults = { answering: [] },
+  hasK0sRecord = false,
+) => lintBootstrap({ document, facts, probes, hasK0sRecord });
 const findingCodes = (...args: Parameters<typeof lint>): string[] => lint(...args).map(({ code }) => code);
 
 const haDocument = (virtualIP: string, overrides: Partial<Document["ha"]> = {}): Document =>
@@ -245,7 +249,7 @@ describe("recorded addresses", () => {
     const holder = machineFacts({
       links: [nic("eth0", "192.168.1.50/24", "192.168.1.10/24"), nic("eth1", "10.0.0.10/24")],
     });
-    const recorded = recordAddresses(haDocument("192.168.1.50/24", { unicastPeers: ["192.168.1.11"] }), holder);
+    const recorded = selectNodeAddresses(haDocument("192.168.1.50/24", { unicastPeers: ["192.168.1.11"] }), holder);
     expect(recorded).toEqual({
       apiAddress: "192.168.1.10",
       peerAddress: "192.168.1.10",
@@ -256,7 +260,7 @@ describe("recorded addresses", () => {
 
   test("never records an IPv6 virtual IP, in any notation", () => {
     const holder = machineFacts({ links: [nic("eth0", "fd00:0::50/64", "fd00::10/64"), nic("eth1", "10.0.0.10/24")] });
-    const recorded = recordAddresses(haDocument("fd00::50/64", { unicastPeers: ["fd00::11"] }), holder);
+    const recorded = selectNodeAddresses(haDocument("fd00::50/64", { unicastPeers: ["fd00::11"] }), holder);
     expect(new Set(Object.values(recorded))).toEqual(new Set(["fd00::10"]));
     expect(Object.keys(recorded).toSorted()).toEqual(["apiAddress", "nodeIp", "peerAddress", "unicastSourceIp"]);
   });
@@ -264,27 +268,27 @@ describe("recorded addresses", () => {
   test("prefers a stable address to a temporary or deprecated one", () => {
     const temporary = { ...address("fd00::99/64"), isPassing: true as const };
     const link = { ...nic("eth0"), addresses: [temporary, address("fd00::10/64")] };
-    expect(recordAddresses(haDocument("fd00::50/64"), machineFacts({ links: [link] })).nodeIp).toBe("fd00::10");
+    expect(selectNodeAddresses(haDocument("fd00::50/64"), machineFacts({ links: [link] })).nodeIp).toBe("fd00::10");
     const only = machineFacts({ links: [{ ...link, addresses: [temporary] }] });
-    expect(recordAddresses(haDocument("fd00::50/64"), only).nodeIp).toBe("fd00::99");
+    expect(selectNodeAddresses(haDocument("fd00::50/64"), only).nodeIp).toBe("fd00::99");
   });
 
   test("finds recorded addresses that are no longer on any interface", () => {
     const recorded = { apiAddress: "192.168.1.10", peerAddress: "192.168.1.10", nodeIp: "fd00::10" };
-    expect(goneAddresses(recorded, ["192.168.1.10", "fd00:0:0::10"])).toEqual([]);
-    expect(goneAddresses(recorded, ["192.168.1.11", "fd00::10"])).toEqual(["192.168.1.10"]);
-    expect(goneAddresses({}, ["192.168.1.11"])).toEqual([]);
+    expect(findMissingAddresses(recorded, ["192.168.1.10", "fd00:0:0::10"])).toEqual([]);
+    expect(findMissingAddresses(recorded, ["192.168.1.11", "fd00::10"])).toEqual(["192.168.1.10"]);
+    expect(findMissingAddresses({}, ["192.168.1.11"])).toEqual([]);
   });
 
   test("pins the kubelet's address in its unit, so that an address added later has no effect", () => {
     const document = haDocument("192.168.1.50/24", { unicastPeers: ["192.168.1.11"] });
-    const recorded = recordAddresses(document, machineFacts());
+    const recorded = selectNodeAddresses(document, machineFacts());
     expect(recorded.nodeIp).toBe("192.168.1.10");
     expect(renderK0s({ document, addresses: recorded }).installArgv).toContain("--node-ip=192.168.1.10");
     const later = machineFacts({ links: [nic("eth0", "10.0.0.99/24", "192.168.1.50/24", "192.168.1.10/24")] });
     // A node in service renders from the recorded addresses, not from those the machine has now.
     expect(
-      goneAddresses(
+      findMissingAddresses(
         recorded,
         later.links.flatMap(({ addresses }) => addresses.map((each) => each.address)),
       ),
@@ -292,8 +296,8 @@ describe("recorded addresses", () => {
   });
 
   test("lets k0s choose with one NIC, and uses the default route's address with several", () => {
-    expect(recordAddresses(makeDocument(), machineFacts())).toEqual({});
-    expect(recordAddresses(makeDocument({ role: "worker" }), twoNicMachine)).toEqual({ nodeIp: "192.168.1.10" });
+    expect(selectNodeAddresses(makeDocument(), machineFacts())).toEqual({});
+    expect(selectNodeAddresses(makeDocument({ role: "worker" }), twoNicMachine)).toEqual({ nodeIp: "192.168.1.10" });
   });
 
   test("records both stable addresses of the default route's link for a dual-stack cluster", () => {
@@ -304,12 +308,12 @@ describe("recorded addresses", () => {
     const temporary = { ...address("fd00::99/64"), isPassing: true as const };
     const link = { ...nic("eth0"), addresses: [address("192.168.1.10/24"), temporary, address("fd00::10/64")] };
     const expected = { nodeIp: "192.168.1.10", secondNodeIp: "fd00::10" };
-    expect(recordAddresses(dual, machineFacts({ links: [link] }))).toEqual(expected);
-    expect(recordAddresses(dual, machineFacts({ links: [link, nic("eth1", "10.0.0.10/24", "fd01::10/64")] }))).toEqual(
-      expected,
-    );
-    expect(recordAddresses(dual, machineFacts())).toEqual({ nodeIp: "192.168.1.10" });
-    expect(recordAddresses(makeDocument({ role: "worker" }), machineFacts({ links: [link] }))).toEqual({});
+    expect(selectNodeAddresses(dual, machineFacts({ links: [link] }))).toEqual(expected);
+    expect(
+      selectNodeAddresses(dual, machineFacts({ links: [link, nic("eth1", "10.0.0.10/24", "fd01::10/64")] })),
+    ).toEqual(expected);
+    expect(selectNodeAddresses(dual, machineFacts())).toEqual({ nodeIp: "192.168.1.10" });
+    expect(selectNodeAddresses(makeDocument({ role: "worker" }), machineFacts({ links: [link] }))).toEqual({});
   });
 
   test("prefers the address of an overlay that sets nodeAddress", () => {
@@ -320,7 +324,7 @@ describe("recorded addresses", () => {
       generateKey: true,
       peers: [],
     };
-    expect(recordAddresses(makeDocument({ role: "controller", wireguard: [overlay] }), twoNicMachine).nodeIp).toBe(
+    expect(selectNodeAddresses(makeDocument({ role: "controller", wireguard: [overlay] }), twoNicMachine).nodeIp).toBe(
       "10.10.0.2",
     );
   });

@@ -3,65 +3,65 @@
  * checks are pure; read-inputs.ts reads the facts. Problems within one domain (disks, tokens) are reported by that
  * domain's planner.
  */
-import { K0S_ROUTER_ID } from "../../config/schema/service.ts";
+import { K0S_DEFAULT_VRRP_ROUTER_ID } from "../../config/schema/service.ts";
 import type { Document } from "../../config/document.ts";
 import type { Finding } from "../../lib/core/finding.ts";
-import type { Advertisement } from "../../k0s/vip/parse.ts";
-import type { Link, MachineFacts } from "../machine/facts.ts";
-import type { PlanningCode } from "../machine/finding-codes.ts";
-import { takesRegistries } from "../outbound/render-registries.ts";
-import type { ResolvedName } from "../machine/secrets.ts";
+import type { VrrpAdvertisement } from "../../k0s/vip/parse.ts";
+import type { NetworkLink, MachineFacts } from "../machine/facts.ts";
+import type { PlanningFindingCode } from "../machine/finding-codes.ts";
+import { k0sSupportsRegistries } from "../outbound/render-registries.ts";
+import type { ResolvedHostName } from "../machine/secrets.ts";
 import {
-  boundaryAddresses,
-  familyOf,
+  getSubnetBounds,
+  getIpFamily,
   isSameAddress,
   rangesOverlap,
-  recordAddresses,
-  vrrpLink,
-  vrrpLinks,
+  selectNodeAddresses,
+  findVrrpLink,
+  listVrrpLinkCandidates,
 } from "../machine/addresses.ts";
-import { defaultRoute, globalAddresses, siteLinks } from "../machine/facts.ts";
+import { findDefaultRoute, listGlobalAddresses, listUplinks } from "../machine/facts.ts";
 import { splitEndpoint } from "../../wireguard/endpoints.ts";
-import { DEFAULT_MTU } from "../../wireguard/peers.ts";
+import { WIREGUARD_DEFAULT_MTU } from "../../wireguard/peers.ts";
 
 /** The results of probing the network, before planning, for conflicts with the cluster that the document describes. */
-export interface Probes {
+export interface NetworkProbeResults {
   /** The MAC addresses that respond for the virtual IP. The field is absent if the probe could not run. */
   readonly holders?: readonly string[];
   /**
    * The VRRP advertisements received in four seconds on the virtual IP's link. The field is absent if listening failed.
    */
-  readonly heard?: readonly Pick<Advertisement, "from" | "virtualRouterId">[];
+  readonly heard?: readonly Pick<VrrpAdvertisement, "from" | "virtualRouterId">[];
   /** The resolved addresses of overlay peers that are given by host name. */
-  readonly overlayEndpoints?: readonly ResolvedName[];
+  readonly overlayEndpoints?: readonly ResolvedHostName[];
   /**
    * The resolved host names of secret servers. They are resolved only if the document has an overlay that may route to
    * them.
    */
-  readonly secretServers?: readonly ResolvedName[];
+  readonly secretServers?: readonly ResolvedHostName[];
   /** The endpoints, such as `10.0.0.9:6443`, where an API server already responds. */
   readonly answering: readonly string[];
   /** The resolved addresses of cluster.endpoint. The field is absent if the endpoint is an IP address. */
   readonly endpointAddresses?: readonly string[];
 }
 
-export interface LintInput {
+export interface BootstrapLintInput {
   readonly document: Document;
   readonly facts: MachineFacts;
-  readonly probes: Probes;
+  readonly probes: NetworkProbeResults;
   /** True if an earlier first-boot attempt on this node reached the k0s steps. */
   readonly hasK0sRecord: boolean;
 }
 
 const MIB = 1024 * 1024;
 
-export function lintBootstrap(input: LintInput): readonly Finding[] {
+export function lintBootstrap(input: BootstrapLintInput): readonly Finding[] {
   const { document, facts } = input;
   return [
     ...lintMachine(document, facts),
     ...lintOldK0sData(input),
     ...lintRanges(document, facts),
-    ...lintOverlay(document, facts, input.probes),
+    ...lintOverlayAllowedIps(document, facts, input.probes),
     ...lintOverlayMtu(document, facts),
     ...lintOverlayNames(document, facts),
     ...lintHa(input),
@@ -69,14 +69,14 @@ export function lintBootstrap(input: LintInput): readonly Finding[] {
   ];
 }
 
-const error = (code: PlanningCode, path: string, message: string, hint?: string): Finding => ({
+const error = (code: PlanningFindingCode, path: string, message: string, hint?: string): Finding => ({
   severity: "error",
   code,
   path,
   message,
   ...(hint === undefined ? {} : { hint }),
 });
-const warning = (code: PlanningCode, path: string, message: string, hint?: string): Finding => ({
+const warning = (code: PlanningFindingCode, path: string, message: string, hint?: string): Finding => ({
   ...error(code, path, message, hint),
   severity: "warning",
 });
@@ -109,14 +109,14 @@ function lintMachine(document: Document, facts: MachineFacts): Finding[] {
       ),
     );
   }
-  if (found !== undefined && !takesRegistries(found) && (document.registries ?? []).length > 0) {
+  if (found !== undefined && !k0sSupportsRegistries(found) && (document.registries ?? []).length > 0) {
     const message = `registries need k0s 1.36 or later, this image holds ${found}`;
     findings.push(error("k0s-too-old", "registries", message, "install a newer image, or take registries out"));
   }
   return findings;
 }
 
-function lintOldK0sData({ facts, hasK0sRecord }: LintInput): Finding[] {
+function lintOldK0sData({ facts, hasK0sRecord }: BootstrapLintInput): Finding[] {
   if (facts.oldK0s.length === 0 || hasK0sRecord) return [];
   return [
     error(
@@ -148,8 +148,8 @@ function lintOverlayNames(document: Document, { links }: MachineFacts): Finding[
 }
 
 /** Returns the links other than the document's overlays, which come up later and have their own checks. */
-const nonOverlayLinks = (document: Document, facts: Pick<MachineFacts, "links">): readonly Link[] =>
-  siteLinks(document, facts).filter((link) => !document.wireguard.some((overlay) => overlay.name === link.name));
+const nonOverlayLinks = (document: Document, facts: Pick<MachineFacts, "links">): readonly NetworkLink[] =>
+  listUplinks(document, facts).filter((link) => !document.wireguard.some((overlay) => overlay.name === link.name));
 
 /**
  * Refuses a pod or service range that overlaps the node's own network, because packets for the gateway would go to a
@@ -159,7 +159,7 @@ function lintRanges(document: Document, facts: MachineFacts): Finding[] {
   const findings: Finding[] = [];
   const localRanges = [
     ...nonOverlayLinks(document, facts).flatMap((link) =>
-      globalAddresses(link).map(({ address, prefix }) => ({
+      listGlobalAddresses(link).map(({ address, prefix }) => ({
         what: `the network of ${link.name}`,
         range: `${address}/${prefix}`,
       })),
@@ -188,15 +188,15 @@ function lintRanges(document: Document, facts: MachineFacts): Finding[] {
  * Refuses allowedIPs that route the node's own network, the service range, the virtual IP or a peer's endpoint into the
  * tunnel, which would cut the node off.
  */
-export function lintOverlay(
+export function lintOverlayAllowedIps(
   document: Document,
   facts: Pick<MachineFacts, "links">,
-  { overlayEndpoints = [] }: Probes,
+  { overlayEndpoints = [] }: NetworkProbeResults,
 ): Finding[] {
   const findings: Finding[] = [];
   const vip = document.ha.virtualIP?.split("/")[0];
   const localRanges = nonOverlayLinks(document, facts).flatMap((link) =>
-    globalAddresses(link).map(({ address, prefix }) => ({
+    listGlobalAddresses(link).map(({ address, prefix }) => ({
       what: `the network of ${link.name}`,
       range: `${address}/${prefix}`,
     })),
@@ -234,9 +234,9 @@ export function lintOverlay(
 const WIREGUARD_OVERHEAD_BYTES = { 4: 60, 6: 80 } as const;
 
 function lintOverlayMtu(document: Document, facts: MachineFacts): Finding[] {
-  const link = facts.links.find(({ name }) => name === defaultRoute(facts.routes)?.device);
+  const link = facts.links.find(({ name }) => name === findDefaultRoute(facts.routes)?.device);
   if (link === undefined || link.mtu === 0) return [];
-  return document.wireguard.flatMap(({ name, mtu = DEFAULT_MTU, peers }, index) => {
+  return document.wireguard.flatMap(({ name, mtu = WIREGUARD_DEFAULT_MTU, peers }, index) => {
     const hosts = peers.flatMap(({ endpoint }) => splitEndpoint(endpoint ?? "")?.host ?? []);
     // A host name may resolve to either family, so IPv6 overhead is assumed only for a literal IPv6 address.
     const overheadBytes = hosts.some((host) => host.includes(":"))
@@ -250,17 +250,17 @@ function lintOverlayMtu(document: Document, facts: MachineFacts): Finding[] {
   });
 }
 
-function lintHa({ document, facts, probes, hasK0sRecord }: LintInput): Finding[] {
+function lintHa({ document, facts, probes, hasK0sRecord }: BootstrapLintInput): Finding[] {
   const { ha, cluster } = document;
   if (!ha.enabled || ha.virtualIP === undefined) return [];
   const findings: Finding[] = [];
   const vip = ha.virtualIP.split("/")[0] ?? "";
-  const link = vrrpLink(document, facts);
+  const link = findVrrpLink(document, facts);
   const path = "ha.virtualIP";
   if (link === undefined) {
     const problem =
       ha.interface === undefined ? "there is no default route" : `there is no interface '${ha.interface}'`;
-    const candidates = vrrpLinks(document, facts).map(({ name }) => name);
+    const candidates = listVrrpLinkCandidates(document, facts).map(({ name }) => name);
     if (candidates.length > 0) {
       const message = `${candidates.length} links have the address '${ha.interface}': ${candidates.join(", ")}`;
       return [error("no-link", "ha.interface", message, "name the one that is to hold the virtual address")];
@@ -270,7 +270,7 @@ function lintHa({ document, facts, probes, hasK0sRecord }: LintInput): Finding[]
       error("no-link", "ha.interface", `${problem} to hold the virtual address`, `present: ${present.join(", ")}`),
     ];
   }
-  const networks = globalAddresses(link, familyOf(vip));
+  const networks = listGlobalAddresses(link, getIpFamily(vip));
   const network = networks.find(({ address, prefix }) => rangesOverlap(`${address}/${prefix}`, vip));
   if (network === undefined) {
     const found = networks.map(({ address, prefix }) => `${address}/${prefix}`).join(", ");
@@ -283,10 +283,10 @@ function lintHa({ document, facts, probes, hasK0sRecord }: LintInput): Finding[]
       ),
     );
   } else {
-    const { first, last } = boundaryAddresses(`${network.address}/${network.prefix}`);
+    const { first, last } = getSubnetBounds(`${network.address}/${network.prefix}`);
     // IPv6 has no broadcast address, and its first address is the subnet-router anycast address (RFC 4291, section
     // 2.6.1).
-    const bits = familyOf(vip) === 4 ? 32 : 128;
+    const bits = getIpFamily(vip) === 4 ? 32 : 128;
     const taken = bits === 32 ? [first, last] : [first];
     if (network.prefix < bits - 1 && taken.some((each) => isSameAddress(each, vip))) {
       findings.push(error("vip-boundary", path, `'${vip}' is the network or broadcast address of ${link.name}`));
@@ -331,7 +331,11 @@ function lintHa({ document, facts, probes, hasK0sRecord }: LintInput): Finding[]
 /**
  * Refuses to create a new cluster if its virtual IP or router id is in use, because two clusters would then share it.
  */
-function lintNewCluster(document: Document, vip: string, { answering, holders = [], heard = [] }: Probes): Finding[] {
+function lintNewCluster(
+  document: Document,
+  vip: string,
+  { answering, holders = [], heard = [] }: NetworkProbeResults,
+): Finding[] {
   if (document.join !== undefined) return [];
   if (answering.length > 0) {
     const message = `this cluster exists already: ${answering.join(", ")} answers`;
@@ -342,7 +346,7 @@ function lintNewCluster(document: Document, vip: string, { answering, holders = 
     const message = `somebody answers for '${vip}' already: ${holders.join(", ")}`;
     findings.push(error("vip-taken", "ha.virtualIP", message, "choose a free address"));
   }
-  const id = document.ha.virtualRouterID ?? K0S_ROUTER_ID;
+  const id = document.ha.virtualRouterID ?? K0S_DEFAULT_VRRP_ROUTER_ID;
   const others = heard.filter(({ virtualRouterId }) => virtualRouterId === id).map(({ from }) => from);
   if (others.length > 0) {
     const message = `virtual router ${id} is in use on this network: ${others.join(", ")} announces it`;
@@ -359,11 +363,11 @@ function lintNewCluster(document: Document, vip: string, { answering, holders = 
  */
 function lintLease(document: Document, facts: MachineFacts): Finding[] {
   if (document.role === "worker" || document.role === "single" || document.role === undefined) return [];
-  const recorded = recordAddresses(document, facts);
-  const device = defaultRoute(facts.routes)?.device;
+  const recorded = selectNodeAddresses(document, facts);
+  const device = findDefaultRoute(facts.routes)?.device;
   const leased = facts.links
     .filter((link) => recorded.nodeIp !== undefined || link.name === device)
-    .flatMap((link) => globalAddresses(link).filter((address) => address.isDynamic))
+    .flatMap((link) => listGlobalAddresses(link).filter((address) => address.isDynamic))
     .find(({ address }) => recorded.nodeIp === undefined || isSameAddress(address, recorded.nodeIp));
   if (leased === undefined) return [];
   return [

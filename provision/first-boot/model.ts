@@ -4,11 +4,11 @@
  */
 import type { RecordedAddresses } from "../../lib/core/addresses.ts";
 import type { StepBase } from "../../lib/core/step.ts";
-import type { Joining } from "./join/judge.ts";
+import type { JoiningNodeIdentity } from "./join/judge.ts";
 import type { PartStep } from "../parts/model.ts";
 
 /** A step that waits until the system clock can be trusted. */
-export interface ClockStep extends StepBase {
+export interface WaitForClockStep extends StepBase {
   readonly kind: "node:clock";
   /**
    * True if the document sets the NTP servers or the network that reaches them. The wait then starts again, because the
@@ -18,22 +18,22 @@ export interface ClockStep extends StepBase {
 }
 
 /** A step that fetches secrets from the sources that the document names. */
-export interface SecretsStep extends StepBase {
+export interface ResolveSecretsStep extends StepBase {
   readonly kind: "node:secrets";
   /** The paths of the secret fields in the document, such as `join.tokenFrom`. */
   readonly fields: readonly string[];
 }
 
 /** A read-only step that checks whether the cluster will accept this node under its name. */
-export interface JoinStep extends StepBase {
+export interface CheckJoinStep extends StepBase {
   readonly kind: "node:join";
   /** The key of the join token in the map of resolved secrets. */
   readonly tokenField: string;
-  readonly joining: Joining;
+  readonly joining: JoiningNodeIdentity;
 }
 
 /** A read-only step that checks that the cluster this node would create does not exist already. */
-export interface FoundStep extends StepBase {
+export interface CheckNoExistingClusterStep extends StepBase {
   readonly kind: "node:found";
   /** The URL of cluster.endpoint, as `https://HOST:PORT`. */
   readonly server: string;
@@ -43,12 +43,12 @@ export interface FoundStep extends StepBase {
  * A step that moves a manifest stack out of k0s's directory if the join step found that the cluster has handed it over
  * to GitOps.
  */
-export interface HandoverStep extends StepBase {
+export interface SkipHandedOverStackStep extends StepBase {
   readonly kind: "node:handover";
 }
 
 /** A step that removes what an earlier document wrote during this first boot and the current document does not want. */
-export interface EarlierStep extends StepBase {
+export interface RemoveLeftoversStep extends StepBase {
   readonly kind: "node:earlier";
   readonly files: readonly string[];
   /** The WireGuard interfaces that the removed files defined. */
@@ -59,7 +59,7 @@ export interface EarlierStep extends StepBase {
 }
 
 /** A step that records the node's configuration as the baseline that it runs from now on. */
-export interface BaselineStep extends StepBase {
+export interface RecordBaselineStep extends StepBase {
   readonly kind: "node:baseline";
   readonly documentSha256: string;
   readonly hostname: string;
@@ -71,10 +71,18 @@ export interface BaselineStep extends StepBase {
 }
 
 /** The final step, which writes the marker file that says bootstrap is complete. */
-export interface MarkerStep extends StepBase {
+export interface WriteBootstrapMarkerStep extends StepBase {
   readonly kind: "node:marker";
   readonly path: string;
 }
 
-export type NodeStep =
-  ClockStep | SecretsStep | JoinStep | FoundStep | HandoverStep | EarlierStep | PartStep | BaselineStep | MarkerStep;
+export type FirstBootNodeStep =
+  | WaitForClockStep
+  | ResolveSecretsStep
+  | CheckJoinStep
+  | CheckNoExistingClusterStep
+  | SkipHandedOverStackStep
+  | RemoveLeftoversStep
+  | PartStep
+  | RecordBaselineStep
+  | WriteBootstrapMarkerStep;

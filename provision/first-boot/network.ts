@@ -3,33 +3,33 @@
  * them, so the node checks them itself and rolls back links that work worse than those it booted with.
  */
 import type { Document } from "../../config/document.ts";
-import { findUnwritten } from "../../lib/files/write.ts";
-import { whoAnswers } from "../../k0s/vip/ask.ts";
+import { findOutdatedFiles } from "../../lib/files/write.ts";
+import { probeAddressOwners } from "../../k0s/vip/ask.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { ownAddressOn } from "../machine/addresses.ts";
-import { findEarlier } from "./earlier/remove.ts";
-import { defaultRoute, globalAddresses, isNic, type Link } from "../machine/facts.ts";
+import { findOwnAddressOnLink } from "../machine/addresses.ts";
+import { findDocumentLeftovers } from "./earlier/remove.ts";
+import { findDefaultRoute, listGlobalAddresses, isPhysicalNic, type NetworkLink } from "../machine/facts.ts";
 import { readNetwork } from "../network/read.ts";
-import { changeParts } from "../parts/change.ts";
-import { lintCards } from "../network/lint.ts";
-import { readLacks, waitUntilNothingLacks } from "../network/notices.ts";
-import { findLink, parseWantedLink, type WantedLink } from "../network/parse.ts";
+import { applyPartFiles } from "../parts/change.ts";
+import { lintNetworkInterfaces } from "../network/lint.ts";
+import { readUnmetLinkConditions, waitForNetworkConditions } from "../network/notices.ts";
+import { findLinkById, parseDesiredLinkState, type DesiredLinkState } from "../network/parse.ts";
 import {
-  DNS_FILE,
-  LINK_PREFIX,
-  NETWORK_FOLDER,
-  renderDns,
-  renderLinks,
-  renderTime,
-  TIME_FILE,
+  RESOLVED_CONFIG_FILE,
+  LINK_FILE_PREFIX,
+  NETWORKD_DIRECTORY,
+  renderDnsFiles,
+  renderLinkFiles,
+  renderNtpFiles,
+  TIMESYNCD_CONFIG_FILE,
 } from "../network/render.ts";
 
-export interface NetworkPorts {
+export interface FirstBootNetworkDependencies {
   readonly host: Host;
   readonly paths: Pick<Paths, "stateDir">;
   readonly report: (message: string) => void;
@@ -39,13 +39,14 @@ export interface NetworkPorts {
 type AsyncResult = Promise<Result<void, AppError>>;
 
 /** This marker file exists from just before the link files are written until they have been verified. */
-const unverifiedMarkerPath = ({ paths }: NetworkPorts): string => `${paths.stateDir}/state/links-on-trial`;
+const unverifiedMarkerPath = ({ paths }: FirstBootNetworkDependencies): string =>
+  `${paths.stateDir}/state/links-on-trial`;
 
 /**
  * Removes link files that a power loss left unverified, because the document itself may be reachable only over the
  * network that the machine booted with.
  */
-export async function dropUnjudgedLinks(ports: NetworkPorts): AsyncResult {
+export async function removeUnverifiedLinks(ports: FirstBootNetworkDependencies): AsyncResult {
   const marker = await ports.host.files.stat(unverifiedMarkerPath(ports));
   if (!marker.ok || marker.value === null) return marker.ok ? ok(undefined) : marker;
   const dropped = await replaceLinkFiles(ports, []);
@@ -56,7 +57,7 @@ export async function dropUnjudgedLinks(ports: NetworkPorts): AsyncResult {
  * Verifies the link files that a reset left in place and rolls them back if they fail, because the machine may have
  * moved to another site since.
  */
-export async function judgeKeptLinks(ports: NetworkPorts): AsyncResult {
+export async function verifyLinksKeptByReset(ports: FirstBootNetworkDependencies): AsyncResult {
   const paths = await listLinkFiles(ports.host);
   if (!paths.ok || paths.value.length === 0) return paths.ok ? ok(undefined) : paths;
   const files: RenderedFile[] = [];
@@ -74,26 +75,28 @@ export async function judgeKeptLinks(ports: NetworkPorts): AsyncResult {
  * Applies the document's links, DNS and NTP settings, and removes those of an earlier document in this first boot. It
  * is safe to run again.
  */
-export async function raiseNetwork(ports: NetworkPorts, document: Document): AsyncResult {
+export async function applyFirstBootNetwork(ports: FirstBootNetworkDependencies, document: Document): AsyncResult {
   const { host, warn } = ports;
-  const links = renderLinks(document);
+  const links = renderLinkFiles(document);
   const applied =
     links.length === 0 ? await replaceLinkFiles(ports, []) : await applyDocumentLinks(ports, document, links);
   if (!applied.ok) return applied;
-  const files = [...renderDns(document), ...renderTime(document)];
-  const unwanted = [DNS_FILE, TIME_FILE].filter((path) => !files.some((file) => file.path === path));
-  const leftovers = await findEarlier(host, { files: unwanted, volumes: [] });
-  return changeParts({ host, reason: "first-boot", warn }, [...files, ...leftovers.files.map((path) => ({ path }))]);
+  const files = [...renderDnsFiles(document), ...renderNtpFiles(document)];
+  const unwanted = [RESOLVED_CONFIG_FILE, TIMESYNCD_CONFIG_FILE].filter(
+    (path) => !files.some((file) => file.path === path),
+  );
+  const leftovers = await findDocumentLeftovers(host, { files: unwanted, volumes: [] });
+  return applyPartFiles({ host, reason: "first-boot", warn }, [...files, ...leftovers.files.map((path) => ({ path }))]);
 }
 
 async function applyDocumentLinks(
-  ports: NetworkPorts,
+  ports: FirstBootNetworkDependencies,
   document: Document,
   files: readonly RenderedFile[],
 ): AsyncResult {
   const { host, report } = ports;
   // A network interface with a slow driver may appear after this program has started.
-  const problems = await waitUntilNothingLacks(host, () => findInterfaceProblems(host, document), report);
+  const problems = await waitForNetworkConditions(host, () => findInterfaceProblems(host, document), report);
   if (problems.length > 0) {
     return fail("refused", "this machine can't have the document's links, nothing was changed", {
       details: problems.flatMap((finding) => finding.split("\n")),
@@ -110,7 +113,9 @@ async function applyDocumentLinks(
 
 async function findInterfaceProblems(host: Host, document: Document): Promise<readonly string[]> {
   const network = await readNetwork(host);
-  return network.ok ? lintCards(document, network.value).map((one) => formatFinding(one)) : [network.error.message];
+  return network.ok
+    ? lintNetworkInterfaces(document, network.value).map((one) => formatFinding(one))
+    : [network.error.message];
 }
 
 /**
@@ -118,24 +123,24 @@ async function findInterfaceProblems(host: Host, document: Document): Promise<re
  * An outer error means that they may be left partly applied.
  */
 async function applyLinksOrRevert(
-  ports: NetworkPorts,
+  ports: FirstBootNetworkDependencies,
   files: readonly RenderedFile[],
 ): Promise<Result<Awaited<AsyncResult>, AppError>> {
   const { host, report, warn } = ports;
-  const wanted = files.map(({ content }) => parseWantedLink(content));
-  const waitForLinks = () => waitUntilNothingLacks(host, () => readLacks(host, wanted), report);
+  const wanted = files.map(({ content }) => parseDesiredLinkState(content));
+  const waitForLinks = () => waitForNetworkConditions(host, () => readUnmetLinkConditions(host, wanted), report);
   report("setting the document's links");
   const set = await replaceLinkFiles(ports, files);
   if (!set.ok) return set;
   const down = await waitForLinks();
   const unmet =
-    down.length > 0 ? down : await waitUntilNothingLacks(host, () => findUnreachableGateways(host, wanted), report);
+    down.length > 0 ? down : await waitForNetworkConditions(host, () => findUnreachableGateways(host, wanted), report);
   if (unmet.length === 0) return ok(ok(undefined));
   const reason = unmet.join("; ");
   const reverted = await replaceLinkFiles(ports, []);
   if (!reverted.ok) return reverted;
   const trying = `${reason}: trying the network that the machine was booted with`;
-  const bootNetworkProblems = await waitUntilNothingLacks(
+  const bootNetworkProblems = await waitForNetworkConditions(
     host,
     () => findBootNetworkProblems(host, down.length === 0),
     () => report(trying),
@@ -157,37 +162,46 @@ async function applyLinksOrRevert(
 /**
  * Makes these the only link files. Files that are already correct are not rewritten, so their links are not disturbed.
  */
-async function replaceLinkFiles({ host, warn }: NetworkPorts, files: readonly RenderedFile[]): AsyncResult {
+async function replaceLinkFiles(
+  { host, warn }: FirstBootNetworkDependencies,
+  files: readonly RenderedFile[],
+): AsyncResult {
   const existing = await listLinkFiles(host);
   if (!existing.ok) return existing;
   const removals = existing.value.filter((path) => !files.some((file) => file.path === path)).map((path) => ({ path }));
-  const unwritten = await findUnwritten(host, files);
+  const unwritten = await findOutdatedFiles(host, files);
   return unwritten.ok
-    ? changeParts({ host, reason: "first-boot", warn }, [...unwritten.value, ...removals])
+    ? applyPartFiles({ host, reason: "first-boot", warn }, [...unwritten.value, ...removals])
     : unwritten;
 }
 
 async function listLinkFiles({ files }: Host): Promise<Result<readonly string[], AppError>> {
-  const names = await files.list(NETWORK_FOLDER);
+  const names = await files.list(NETWORKD_DIRECTORY);
   if (!names.ok) return names.error.code === "ENOENT" ? ok([]) : names;
-  return ok(names.value.filter((name) => name.startsWith(LINK_PREFIX)).map((name) => `${NETWORK_FOLDER}/${name}`));
+  return ok(
+    names.value.filter((name) => name.startsWith(LINK_FILE_PREFIX)).map((name) => `${NETWORKD_DIRECTORY}/${name}`),
+  );
 }
 
 /** Checks reachability by ARP or neighbour discovery, which a router responds to even if it drops pings. */
-async function isNeighbourReachable(host: Host, link: Link | undefined, address: string): Promise<boolean> {
+async function isNeighbourReachable(host: Host, link: NetworkLink | undefined, address: string): Promise<boolean> {
   if (link === undefined) return false;
-  const own = ownAddressOn(link, address);
-  const responders = await whoAnswers(host, { device: link.name, address, ...(own === undefined ? {} : { own }) });
+  const own = findOwnAddressOnLink(link, address);
+  const responders = await probeAddressOwners(host, {
+    device: link.name,
+    address,
+    ...(own === undefined ? {} : { own }),
+  });
   return responders !== undefined && responders.length > 0;
 }
 
-async function findUnreachableGateways(host: Host, wanted: readonly WantedLink[]): Promise<readonly string[]> {
+async function findUnreachableGateways(host: Host, wanted: readonly DesiredLinkState[]): Promise<readonly string[]> {
   const network = await readNetwork(host);
   if (!network.ok) return [network.error.message];
   const problems: string[] = [];
   for (const { id, gateways } of wanted.filter(({ isRequired }) => isRequired)) {
     for (const gateway of gateways) {
-      if (await isNeighbourReachable(host, findLink(network.value, id), gateway)) continue;
+      if (await isNeighbourReachable(host, findLinkById(network.value, id), gateway)) continue;
       problems.push(`the gateway ${gateway} does not answer on ${id}`);
     }
   }
@@ -202,10 +216,11 @@ async function findBootNetworkProblems(host: Host, needsGateway: boolean): Promi
   const network = await readNetwork(host);
   if (!network.ok) return [network.error.message];
   const { links, routes } = network.value;
-  if (!links.some((link) => isNic(link) && link.hasCarrier && globalAddresses(link).length > 0)) return ["an address"];
+  if (!links.some((link) => isPhysicalNic(link) && link.hasCarrier && listGlobalAddresses(link).length > 0))
+    return ["an address"];
   if (!needsGateway) return [];
-  const { device = "", gateway } = defaultRoute(routes) ?? {};
-  return gateway !== undefined && (await isNeighbourReachable(host, findLink(network.value, device), gateway))
+  const { device = "", gateway } = findDefaultRoute(routes) ?? {};
+  return gateway !== undefined && (await isNeighbourReachable(host, findLinkById(network.value, device), gateway))
     ? []
     : ["a gateway"];
 }

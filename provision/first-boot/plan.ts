@@ -5,43 +5,49 @@
 import { isIP } from "node:net";
 import type { Document, SecretSource } from "../../config/document.ts";
 import type { RecordedAddresses } from "../../lib/core/addresses.ts";
-import type { Inventory, OwnedStorage, ReplacedDisk } from "../../lib/core/disk.ts";
+import type { DiskInventory, OwnedStorage, ReplacedDisk } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { StepBase } from "../../lib/core/step.ts";
-import type { Intent } from "../../state/model.ts";
-import type { Restored } from "../../state/restored.ts";
+import type { StepIntent } from "../../state/model.ts";
+import type { RestoreRecord } from "../../state/restored.ts";
 import type { K0sStep } from "../../k0s/model.ts";
 import type { MachineFacts } from "../machine/facts.ts";
-import type { Probes } from "./lint.ts";
-import type { NodeStep } from "./model.ts";
-import type { WrittenMount } from "../storage/mount-plan.ts";
+import type { NetworkProbeResults } from "./lint.ts";
+import type { FirstBootNodeStep } from "./model.ts";
+import type { InstalledMountUnit } from "../storage/mount-plan.ts";
 import type { RenderedNode } from "../parts/render.ts";
-import type { VolumeFacts } from "../storage/part-plan.ts";
+import type { LuksVolumeFacts } from "../storage/part-plan.ts";
 import type { StorageStep } from "../storage/plan.ts";
 import type { WireguardStep } from "../../wireguard/model.ts";
-import { readJoinToken } from "../../config/token.ts";
+import { parseJoinToken } from "../../config/token.ts";
 import { valueAt } from "../../k0s/merge.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
 import { planK0s } from "../../k0s/plan.ts";
 import { renderK0s } from "../../k0s/render.ts";
 import { hasErrors } from "../../lib/core/finding.ts";
 import { planWireguard } from "../../wireguard/plan.ts";
-import { isSameAddress, recordAddresses, virtualAddressOf } from "../machine/addresses.ts";
-import { type Earlier, planEarlier } from "./earlier/plan.ts";
-import { lintInstalled } from "../storage/installed-lint.ts";
+import { isSameAddress, selectNodeAddresses, getVirtualIp } from "../machine/addresses.ts";
+import { type DocumentLeftovers, planLeftoverCleanup } from "./earlier/plan.ts";
+import { lintAgainstInstalledSystem } from "../storage/installed-lint.ts";
 import { lintBootstrap } from "./lint.ts";
-import { lintCards } from "../network/lint.ts";
-import { setsNetwork } from "../network/render.ts";
+import { lintNetworkInterfaces } from "../network/lint.ts";
+import { hasNetworkSettings } from "../network/render.ts";
 import { renderNode } from "../parts/render.ts";
 import { isBehindOverlay } from "../machine/secrets.ts";
-import { aroundK0s, lintJoin, lintRestore, REPLACED, type RestoreStep } from "./restore-plan.ts";
+import {
+  withRestoreSteps,
+  lintJoinOnRestore,
+  lintRestore,
+  K0S_PATHS_REPLACED_BY_RESTORE,
+  type RestoreStep,
+} from "./restore-plan.ts";
 import { planStorage } from "../storage/plan.ts";
-import { type Part, PARTS, partStep } from "../parts/table.ts";
+import { type NodeConfigPart, NODE_CONFIG_PARTS, planPartStep } from "../parts/table.ts";
 
-export type ProvisionStep = NodeStep | StorageStep | WireguardStep | K0sStep | RestoreStep;
+export type ProvisionStep = FirstBootNodeStep | StorageStep | WireguardStep | K0sStep | RestoreStep;
 
 /** A secret that the document refers to by its source instead of containing it. */
-export interface NamedSecret {
+export interface SecretReference {
   readonly path: string;
   readonly source: SecretSource;
 }
@@ -50,21 +56,21 @@ export interface BootstrapInput {
   readonly document: Document;
   readonly documentSha256: string;
   readonly facts: MachineFacts;
-  readonly probes: Probes;
-  readonly inventory: Inventory;
+  readonly probes: NetworkProbeResults;
+  readonly inventory: DiskInventory;
   readonly owned: readonly OwnedStorage[];
   readonly replaced?: readonly ReplacedDisk[];
-  readonly intents: readonly Intent[];
-  readonly secrets: readonly NamedSecret[];
+  readonly intents: readonly StepIntent[];
+  readonly secrets: readonly SecretReference[];
   /** True if an earlier first-boot attempt on this node reached the k0s steps. */
   readonly hasK0sRecord: boolean;
   readonly marker: string;
   /** This field is present only if the document has encrypted volumes. */
-  readonly volumes?: VolumeFacts;
+  readonly volumes?: LuksVolumeFacts;
   /** The mount units that this node's documents have created. */
-  readonly written?: readonly WrittenMount[];
+  readonly written?: readonly InstalledMountUnit[];
   /** The leftovers of earlier documents in this first boot that still exist and that this document does not want. */
-  readonly earlier?: Earlier;
+  readonly earlier?: DocumentLeftovers;
   /** The files in each of the document's mount points while nothing is mounted there, which a mount would hide. */
   readonly hidden?: ReadonlyMap<string, readonly string[]>;
   readonly uuid: () => string;
@@ -73,7 +79,7 @@ export interface BootstrapInput {
    */
   readonly ownLossSinceMs?: number;
   /** The backup that the node is restored from. Its data replaces any datastore that k0s left here. */
-  readonly restored?: Restored;
+  readonly restored?: RestoreRecord;
   /**
    * The manifest stack that, as an earlier attempt found, was handed over to GitOps in the cluster that k0s has started
    * to join.
@@ -93,9 +99,10 @@ export interface BootstrapPlan {
 
 export function planBootstrap(input: BootstrapInput): BootstrapPlan {
   const { document, probes, hasK0sRecord, restored } = input;
-  const isReplaced = (name: string): boolean => restored !== undefined && REPLACED.includes(`${K0S_DATA}/${name}`);
+  const isReplaced = (name: string): boolean =>
+    restored !== undefined && K0S_PATHS_REPLACED_BY_RESTORE.includes(`${K0S_DATA}/${name}`);
   const facts = { ...input.facts, oldK0s: input.facts.oldK0s.filter((name) => !isReplaced(name)) };
-  const addresses = recordAddresses(document, facts);
+  const addresses = selectNodeAddresses(document, facts);
   const handedOver = restored?.firstBoot?.handedOver?.stack ?? input.handedOver;
   const rendered = renderNode({
     document,
@@ -106,14 +113,14 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
   });
   const storage = planStorage(input);
   const overlays = planWireguard(document);
-  const leftovers = planEarlier(input.earlier ?? { files: [], volumes: [] }, hasK0sRecord);
+  const leftovers = planLeftoverCleanup(input.earlier ?? { files: [], volumes: [] }, hasK0sRecord);
   const findings = [
     ...lintRole(document),
-    ...(restored === undefined ? [] : [...lintRestore(document, restored), ...lintJoin(document)]),
+    ...(restored === undefined ? [] : [...lintRestore(document, restored), ...lintJoinOnRestore(document)]),
     ...lintLateSecrets(input),
     ...lintBootstrap({ document, facts, probes, hasK0sRecord }),
-    ...lintCards(document, facts),
-    ...lintInstalled(document, input.inventory),
+    ...lintNetworkInterfaces(document, facts),
+    ...lintAgainstInstalledSystem(document, input.inventory),
     ...storage.findings,
     ...overlays.findings,
     ...leftovers.findings,
@@ -125,8 +132,8 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
   const clusterChecks = [...joinSteps(input, rendered.hostname, addresses), ...existingClusterCheckSteps(input)];
   const needsOverlayForChecks = isClusterCheckedThroughOverlay(input);
   const k0s = planK0s(document, renderK0s({ document, addresses }));
-  const stepsOf = (part: Part): readonly ProvisionStep[] => {
-    const step = partStep(part, rendered.files, rendered.hostname);
+  const stepsOf = (part: NodeConfigPart): readonly ProvisionStep[] => {
+    const step = planPartStep(part, rendered.files, rendered.hostname);
     // A part that is not listed here gets one generic step that writes its files and runs its hooks, or no step if it
     // has no files.
     const stepsByPart: Readonly<Record<string, readonly ProvisionStep[]>> = {
@@ -141,7 +148,7 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
         ...(needsOverlayForChecks ? clusterChecks : []),
       ],
       manifests: step.files.length === 0 ? [] : [step, ...handoverSteps(input)],
-      "k0s-service": aroundK0s(k0s, document, rendered.hostname, restored),
+      "k0s-service": withRestoreSteps(k0s, document, rendered.hostname, restored),
       timers: [step],
     };
     return stepsByPart[part.name] ?? (step.files.length === 0 ? [] : [step]);
@@ -151,11 +158,11 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
       kind: "node:clock",
       id: "clock",
       title: "make sure of the time",
-      ...(setsNetwork(document) ? { isAskedAnew: true } : {}),
+      ...(hasNetworkSettings(document) ? { isAskedAnew: true } : {}),
     },
     ...secretsStep("secrets", direct, ""),
     ...(needsOverlayForChecks ? [] : clusterChecks),
-    ...PARTS.flatMap(stepsOf),
+    ...NODE_CONFIG_PARTS.flatMap(stepsOf),
     ...finalSteps(input, rendered, addresses),
   ];
   return { ...base, steps };
@@ -199,15 +206,19 @@ function splitSecrets({
   document,
   secrets,
   probes,
-}: BootstrapInput): readonly [readonly NamedSecret[], readonly NamedSecret[]] {
-  const needsOverlay = ({ path, source }: NamedSecret): boolean =>
+}: BootstrapInput): readonly [readonly SecretReference[], readonly SecretReference[]] {
+  const needsOverlay = ({ path, source }: SecretReference): boolean =>
     source.url !== undefined &&
     !path.startsWith("wireguard") &&
     isBehindOverlay(source.url, document, probes.secretServers);
   return [secrets.filter((secret) => !needsOverlay(secret)), secrets.filter(needsOverlay)];
 }
 
-function secretsStep(id: string, secrets: readonly NamedSecret[], titleSuffix: string): readonly NodeStep[] {
+function secretsStep(
+  id: string,
+  secrets: readonly SecretReference[],
+  titleSuffix: string,
+): readonly FirstBootNodeStep[] {
   if (secrets.length === 0) return [];
   const fields = secrets.map(({ path }) => path);
   return [{ kind: "node:secrets", id, title: `get ${fields.join(", ")}${titleSuffix}`, fields }];
@@ -221,7 +232,7 @@ function joinSteps(
   { document, facts, hasK0sRecord }: BootstrapInput,
   hostname: string,
   { peerAddress }: RecordedAddresses,
-): readonly NodeStep[] {
+): readonly FirstBootNodeStep[] {
   if (document.join === undefined || hasK0sRecord) return [];
   const { machineId, systemUuid, k0sVersion } = facts;
   const node = hostname.toLowerCase();
@@ -242,13 +253,13 @@ function joinSteps(
   ];
 }
 
-function handoverSteps({ document, hasK0sRecord }: BootstrapInput): readonly NodeStep[] {
+function handoverSteps({ document, hasK0sRecord }: BootstrapInput): readonly FirstBootNodeStep[] {
   if (document.join === undefined || document.network.cni !== "custom" || hasK0sRecord) return [];
   return [{ kind: "node:handover", id: "handover", title: "leave out the CNI's stack if it was handed over" }];
 }
 
 /** The check is skipped once k0s has started here, because the cluster that responds may then be this node's own. */
-function existingClusterCheckSteps({ document, hasK0sRecord }: BootstrapInput): readonly NodeStep[] {
+function existingClusterCheckSteps({ document, hasK0sRecord }: BootstrapInput): readonly FirstBootNodeStep[] {
   const server = newClusterServerUrl(document);
   if (server === undefined || hasK0sRecord) return [];
   return [{ kind: "node:found", id: "found", title: `make sure no cluster answers at ${server}`, server }];
@@ -260,7 +271,7 @@ function existingClusterCheckSteps({ document, hasK0sRecord }: BootstrapInput): 
  */
 function newClusterServerUrl({ cluster: { endpoint }, join, ha, k0s }: Document): string | undefined {
   if (endpoint === undefined || join !== undefined) return undefined;
-  const vip = virtualAddressOf(ha);
+  const vip = getVirtualIp(ha);
   if (vip !== undefined && (isIP(endpoint) === 0 || isSameAddress(endpoint, vip))) return undefined;
   const port = valueAt(k0s.patch, ["spec", "api", "port"]);
   const server = `https://${isIP(endpoint) === 6 ? `[${endpoint}]` : endpoint}:${typeof port === "number" ? port : 6443}`;
@@ -271,13 +282,17 @@ function newClusterServerUrl({ cluster: { endpoint }, join, ha, k0s }: Document)
 function isClusterCheckedThroughOverlay({ document }: BootstrapInput): boolean {
   if (document.wireguard.length === 0) return false;
   const token = document.join?.token;
-  const server = token === undefined ? newClusterServerUrl(document) : readJoinToken(token)?.server;
+  const server = token === undefined ? newClusterServerUrl(document) : parseJoinToken(token)?.server;
   return server === undefined || !isIpUrl(server) || isBehindOverlay(server, document);
 }
 
 const isIpUrl = (url: string): boolean => isIP(new URL(url).hostname.replace(/^\[|\]$/g, "")) !== 0;
 
-function finalSteps(input: BootstrapInput, rendered: RenderedNode, addresses: RecordedAddresses): readonly NodeStep[] {
+function finalSteps(
+  input: BootstrapInput,
+  rendered: RenderedNode,
+  addresses: RecordedAddresses,
+): readonly FirstBootNodeStep[] {
   return [
     {
       kind: "node:baseline",
@@ -295,7 +310,7 @@ function finalSteps(input: BootstrapInput, rendered: RenderedNode, addresses: Re
 }
 
 /** Formats a plan as one `id: title` line for each step, followed by the step's commands, indented. */
-export function describePlan<S extends StepBase>(
+export function formatPlanSteps<S extends StepBase>(
   steps: readonly S[],
   argvOf: (step: S) => readonly (readonly string[])[],
 ): string {

@@ -4,10 +4,10 @@ import { appError } from "../../lib/core/app-error.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import { makeDocument } from "../../test/support/document-fixture.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import type { Network } from "../machine/facts.ts";
+import type { NetworkState } from "../machine/facts.ts";
 import { probeNetwork } from "./probe-network.ts";
 
-const network: Network = {
+const network: NetworkState = {
   links: [
     {
       name: "eth0",

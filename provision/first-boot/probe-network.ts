@@ -3,14 +3,14 @@
  * Nothing is changed.
  */
 import type { Document } from "../../config/document.ts";
-import { secretFields } from "../../config/secrets.ts";
+import { listSecretFields } from "../../config/secrets.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import { hearAdvertisements, whoAnswers } from "../../k0s/vip/ask.ts";
+import { captureVrrpAdvertisements, probeAddressOwners } from "../../k0s/vip/ask.ts";
 import { splitEndpoint } from "../../wireguard/endpoints.ts";
-import { ownAddressOn, virtualAddressOf, vrrpLink } from "../machine/addresses.ts";
-import type { Network } from "../machine/facts.ts";
-import type { Probes } from "./lint.ts";
-import type { ResolvedName } from "../machine/secrets.ts";
+import { findOwnAddressOnLink, getVirtualIp, findVrrpLink } from "../machine/addresses.ts";
+import type { NetworkState } from "../machine/facts.ts";
+import type { NetworkProbeResults } from "./lint.ts";
+import type { ResolvedHostName } from "../machine/secrets.ts";
 
 /**
  * Probes the network, which takes a few seconds at most. It looks for an existing cluster only if `isCreatingCluster`
@@ -19,9 +19,9 @@ import type { ResolvedName } from "../machine/secrets.ts";
 export async function probeNetwork(
   host: Host,
   document: Document,
-  network: Network,
+  network: NetworkState,
   isCreatingCluster: boolean,
-): Promise<Probes> {
+): Promise<NetworkProbeResults> {
   const [endpointAddresses, overlayEndpoints, secretServers] = await Promise.all([
     resolveEndpoint(host, document),
     resolveNames(host, peerNames(document)),
@@ -32,16 +32,18 @@ export async function probeNetwork(
     ...(endpointAddresses === undefined ? {} : { endpointAddresses }),
     ...(secretServers.length === 0 ? {} : { secretServers }),
   };
-  const vip = virtualAddressOf(document.ha);
+  const vip = getVirtualIp(document.ha);
   if (vip === undefined || !isCreatingCluster) return { answering: [], ...resolved };
   const targets = [vip, ...document.ha.unicastPeers].flatMap((address) =>
     [6443, 9443].map((port) => (address.includes(":") ? `[${address}]:${port}` : `${address}:${port}`)),
   );
-  const link = vrrpLink(document, network);
+  const link = findVrrpLink(document, network);
   const [isResponding, holders, heard] = await Promise.all([
-    Promise.all(targets.map((target) => isAnswering(host, target))),
-    link === undefined ? undefined : whoAnswers(host, neighbourQuery(link.name, vip, ownAddressOn(link, vip))),
-    link === undefined ? undefined : hearAdvertisements(host, link.name),
+    Promise.all(targets.map((target) => isEndpointResponding(host, target))),
+    link === undefined
+      ? undefined
+      : probeAddressOwners(host, neighbourQuery(link.name, vip, findOwnAddressOnLink(link, vip))),
+    link === undefined ? undefined : captureVrrpAdvertisements(host, link.name),
   ]);
   return {
     answering: targets.filter((_, index) => isResponding[index] === true),
@@ -72,19 +74,19 @@ const peerNames = ({ wireguard }: Document): readonly string[] =>
 const secretServerNames = (document: Document): readonly string[] =>
   document.wireguard.length === 0
     ? []
-    : secretFields(document).flatMap(({ source }) => URL.parse(source?.url ?? "")?.hostname ?? []);
+    : listSecretFields(document).flatMap(({ source }) => URL.parse(source?.url ?? "")?.hostname ?? []);
 
 /**
  * Resolves the host names among `hosts`. A name that does not resolve is not an error, because an overlay comes up
  * without it.
  */
-async function resolveNames(host: Host, hosts: readonly string[]): Promise<readonly ResolvedName[]> {
+async function resolveNames(host: Host, hosts: readonly string[]): Promise<readonly ResolvedHostName[]> {
   const names = new Set(hosts.filter(isHostName));
   return Promise.all([...names].map(async (name) => ({ name, addresses: await resolveName(host, name, 5_000) })));
 }
 
 /** Returns true if anything responds at the endpoint, even with broken TLS. */
-export async function isAnswering(host: Host, target: string): Promise<boolean> {
+export async function isEndpointResponding(host: Host, target: string): Promise<boolean> {
   const response = await host.http({ url: `https://${target}/version`, timeoutMs: 3_000, maxBytes: 65_536 });
   return response.ok || !["refused", "timeout", "dns", "unreachable"].includes(response.error.code);
 }
@@ -94,7 +96,7 @@ export async function isAnswering(host: Host, target: string): Promise<boolean> 
  * client. Accepting the connection is not enough, because a load balancer without backends does that too. The CA is not
  * known here, so the request carries no credentials.
  */
-export async function isKubernetesAt(host: Host, server: string): Promise<boolean> {
+export async function isKubernetesApiResponding(host: Host, server: string): Promise<boolean> {
   const response = await host.http({ url: `${server}/version`, isPinned: true, timeoutMs: 10_000, maxBytes: 65_536 });
   return response.ok && /"gitVersion"\s*:|"kind"\s*:\s*"Status"/.test(new TextDecoder().decode(response.value.body));
 }

@@ -3,55 +3,61 @@
  * first boot.
  */
 import type { Document } from "../../config/document.ts";
-import { mountPointsOf } from "../../config/mount-points.ts";
-import { joins } from "../../k0s/argv.ts";
+import { listMountPoints } from "../../config/mount-points.ts";
+import { joinsExistingCluster } from "../../k0s/argv.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { StepBase } from "../../lib/core/step.ts";
-import type { Restored } from "../../state/restored.ts";
+import type { RestoreRecord } from "../../state/restored.ts";
 
-export interface UnpackStep extends StepBase {
+export interface RestoreUnpackStep extends StepBase {
   readonly kind: "restore:unpack";
-  readonly restored: Restored;
+  readonly restored: RestoreRecord;
   /** The names of the document's manifest stacks. */
   readonly stacks: readonly string[];
 }
 
-export interface TidyStep extends StepBase {
+export interface RestoreCleanupStep extends StepBase {
   readonly kind: "restore:tidy";
-  readonly restored: Restored;
+  readonly restored: RestoreRecord;
   readonly hostname: string;
 }
 
-export type RestoreStep = UnpackStep | TidyStep;
+export type RestoreStep = RestoreUnpackStep | RestoreCleanupStep;
 
 /**
  * The whole `db` directory is replaced, because an old SQLite log would corrupt the restored database and k0s does not
  * detect that.
  */
-export const REPLACED = ["etcd", "db", "pki"].map((name) => `${K0S_DATA}/${name}`);
+export const K0S_PATHS_REPLACED_BY_RESTORE = ["etcd", "db", "pki"].map((name) => `${K0S_DATA}/${name}`);
 
-export const UNPACK = { id: "restore:unpack", title: "put the backup's datastore and certificates in place" } as const;
-export const TIDY = { id: "restore:tidy", title: "delete what the former controllers left in the cluster" } as const;
+export const RESTORE_UNPACK_STEP = {
+  id: "restore:unpack",
+  title: "put the backup's datastore and certificates in place",
+} as const;
+export const RESTORE_CLEANUP_STEP = {
+  id: "restore:tidy",
+  title: "delete what the former controllers left in the cluster",
+} as const;
 
 /**
  * If a backup is being restored, adds the unpack step before and the cleanup step after the steps that install and
  * start k0s.
  */
-export function aroundK0s<S>(
+export function withRestoreSteps<S>(
   k0sSteps: readonly S[],
   document: Document,
   hostname: string,
-  restored?: Restored,
+  restored?: RestoreRecord,
 ): readonly (S | RestoreStep)[] {
   if (restored === undefined) return k0sSteps;
   const stacks = document.manifests
     .map(({ name }) => name)
     .filter((name) => name !== restored.firstBoot?.handedOver?.stack);
   return [
-    { kind: UNPACK.id, ...UNPACK, restored, stacks },
+    { kind: RESTORE_UNPACK_STEP.id, ...RESTORE_UNPACK_STEP, restored, stacks },
     ...k0sSteps,
-    { kind: TIDY.id, ...TIDY, restored, hostname },
+    { kind: RESTORE_CLEANUP_STEP.id, ...RESTORE_CLEANUP_STEP, restored, hostname },
   ];
 }
 
@@ -59,8 +65,8 @@ export function aroundK0s<S>(
  * Returns true if k0s's data directory is on a data disk. A reset then leaves that data in place unless it wipes the
  * disks.
  */
-export const isOnDataDisk = (document: Document): boolean =>
-  mountPointsOf(document).some((mountPoint) => `${K0S_DATA}/`.startsWith(`${mountPoint}/`));
+export const isK0sDataOnDataDisk = (document: Document): boolean =>
+  listMountPoints(document).some((mountPoint) => `${K0S_DATA}/`.startsWith(`${mountPoint}/`));
 
 const restoreUnfitError = (path: string, message: string, hint: string): Finding => ({
   severity: "error",
@@ -70,7 +76,7 @@ const restoreUnfitError = (path: string, message: string, hint: string): Finding
   hint,
 });
 
-export function lintRestore(document: Document, { datastore }: Pick<Restored, "datastore">): readonly Finding[] {
+export function lintRestore(document: Document, { datastore }: Pick<RestoreRecord, "datastore">): readonly Finding[] {
   if (document.role === "worker" || document.role === undefined) {
     return [
       restoreUnfitError(
@@ -81,8 +87,8 @@ export function lintRestore(document: Document, { datastore }: Pick<Restored, "d
     ];
   }
   const { type } = document.storage;
-  const mountPoints = mountPointsOf(document).filter((mountPoint) =>
-    REPLACED.some((path) => `${mountPoint}/`.startsWith(`${path}/`)),
+  const mountPoints = listMountPoints(document).filter((mountPoint) =>
+    K0S_PATHS_REPLACED_BY_RESTORE.some((path) => `${mountPoint}/`.startsWith(`${path}/`)),
   );
   return [
     ...(type === datastore
@@ -105,7 +111,7 @@ export function lintRestore(document: Document, { datastore }: Pick<Restored, "d
 }
 
 /** Refuses `join` in a restore, because at first boot k0s would use the token to get its data instead of the backup. */
-export const lintJoin = (document: Document): readonly Finding[] =>
-  joins(document)
+export const lintJoinOnRestore = (document: Document): readonly Finding[] =>
+  joinsExistingCluster(document)
     ? [restoreUnfitError("join", "a restored controller founds its cluster, and joins none", "take join out")]
     : [];

@@ -7,21 +7,21 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
-import type { Executors } from "../../lib/core/step.ts";
+import type { StepExecutorsByKind } from "../../lib/core/step.ts";
 import type { RenderedDigests } from "../../state/model.ts";
 import type { ClockFloor } from "./clock.ts";
 import type { SecretSourceField } from "./gather.ts";
-import type { BaselineStep, NodeStep } from "./model.ts";
+import type { RecordBaselineStep, FirstBootNodeStep } from "./model.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { resolveSecrets, waitForClock } from "./gather.ts";
-import { earlierExecutor } from "./earlier/remove.ts";
-import { askCluster } from "./join/ask.ts";
-import { isKubernetesAt } from "./probe-network.ts";
+import { leftoverCleanupExecutor } from "./earlier/remove.ts";
+import { checkClusterAcceptsNode } from "./join/ask.ts";
+import { isKubernetesApiResponding } from "./probe-network.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { partExecutor } from "../parts/change.ts";
+import { createPartStepExecutor } from "../parts/change.ts";
 
-export interface NodePorts {
+export interface NodeStepDependencies {
   readonly clockFloor: () => Promise<ClockFloor>;
   /** Records that an NTP server has confirmed the clock. */
   readonly clockConfirmed: () => void;
@@ -48,8 +48,8 @@ export interface NodePorts {
   };
   readonly baseline: {
     /** Returns true if the baseline of this same node is already recorded. */
-    isRecorded(step: BaselineStep): boolean;
-    record(step: BaselineStep, rendered: RenderedDigests): Result<void, AppError>;
+    isRecorded(step: RecordBaselineStep): boolean;
+    record(step: RecordBaselineStep, rendered: RenderedDigests): Result<void, AppError>;
   };
   /**
    * Records completion in the database after the marker file is written, so that losing only one of them does not make
@@ -58,7 +58,7 @@ export interface NodePorts {
   readonly recordMarker: (atMs: number) => void;
 }
 
-export function nodeExecutors(ports: NodePorts): Executors<NodeStep> {
+export function createNodeStepExecutors(ports: NodeStepDependencies): StepExecutorsByKind<FirstBootNodeStep> {
   let isClockAccepted = false;
   let isClusterChecked = false;
   let isStackChecked = false;
@@ -98,7 +98,7 @@ export function nodeExecutors(ports: NodePorts): Executors<NodeStep> {
       run: async ({ tokenField, joining }, { host, secrets, report }) => {
         const token = secrets.get(tokenField);
         if (token === undefined) return fail("secret", `no value for ${tokenField}`);
-        const joinCheck = await askCluster(
+        const joinCheck = await checkClusterAcceptsNode(
           host,
           { token, joining, onHandedOver: (stack) => ports.handover.record(stack) },
           report,
@@ -113,7 +113,7 @@ export function nodeExecutors(ports: NodePorts): Executors<NodeStep> {
       argv: () => [],
       check: async () => ok(isClusterChecked ? "done" : "todo"),
       run: async ({ server }, { host }) => {
-        if (await isKubernetesAt(host, server)) {
+        if (await isKubernetesApiResponding(host, server)) {
           return fail("cluster-exists", `cluster.endpoint: this cluster exists already: ${server} answers`, {
             hint: "give this node a join token; or another cluster.endpoint, if it is to found a cluster of its own",
           });
@@ -131,13 +131,13 @@ export function nodeExecutors(ports: NodePorts): Executors<NodeStep> {
         return moved;
       },
     },
-    "node:earlier": earlierExecutor,
-    "node:part": partExecutor(ports.warn),
+    "node:earlier": leftoverCleanupExecutor,
+    "node:part": createPartStepExecutor(ports.warn),
     "node:baseline": {
       argv: () => [],
       check: async (step) => ok(ports.baseline.isRecorded(step) ? "done" : "todo"),
       run: async (step, { host }) => {
-        const digests = await digestFiles(
+        const digests = await readFileDigests(
           host,
           step.rendered.filter((path) => !ports.handover.isSetAside(path)),
         );
@@ -165,7 +165,10 @@ export function nodeExecutors(ports: NodePorts): Executors<NodeStep> {
  * Computes the digests of files as they are on the node, with secrets filled in. Drift is detected against these
  * digests.
  */
-export async function digestFiles(host: Host, paths: readonly string[]): Promise<Result<RenderedDigests, AppError>> {
+export async function readFileDigests(
+  host: Host,
+  paths: readonly string[],
+): Promise<Result<RenderedDigests, AppError>> {
   const digests: Record<string, string> = {};
   for (const path of [...paths].sort()) {
     const bytes = await host.files.read(path);

@@ -6,46 +6,55 @@ import type { Document } from "../../config/document.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
 import { fail } from "../../lib/core/app-error.ts";
 
-export interface Bundle {
+export interface ImageBundle {
   readonly name: string;
   readonly sha256: string;
 }
 
-export type NamedBundle = NonNullable<Document["images"]>[number];
+export type DeclaredImageBundle = NonNullable<Document["images"]>[number];
 
-export const LARGEST_IMAGES_BYTES = 32 * 1024 ** 3;
+export const MAX_IMAGE_BUNDLE_BYTES = 32 * 1024 ** 3;
 
 /**
  * The directory for bundles that are still being transferred. It is on the same filesystem as k0s's images, so a rename
  * moves a bundle into place, but k0s does not read it.
  */
-export const INCOMING = `${K0S_DATA}/incoming-images`;
+export const INCOMING_IMAGES_DIRECTORY = `${K0S_DATA}/incoming-images`;
 
 /**
  * The extension shows a bundle file's state: `tar` is complete, `part` is being pushed, and `fetch` is being fetched
  * for a document.
  */
-export type Ending = "tar" | "part" | "fetch";
+export type BundleFileExtension = "tar" | "part" | "fetch";
 
-export const pathIn = (directory: string, { name, sha256 }: Bundle, ending: Ending = "tar"): string =>
-  `${directory}/${name}-${sha256}.${ending}`;
+export const imageBundlePath = (
+  directory: string,
+  { name, sha256 }: ImageBundle,
+  ending: BundleFileExtension = "tar",
+): string => `${directory}/${name}-${sha256}.${ending}`;
 
 /** Parses a bundle's file name. Returns undefined for a file that Corium did not create. */
-export function bundleOfFile(file: string): (Bundle & { readonly ending: Ending }) | undefined {
+export function parseBundleFileName(
+  file: string,
+): (ImageBundle & { readonly ending: BundleFileExtension }) | undefined {
   const [, name, sha256, ending] = /^([a-z0-9-]+)-([0-9a-f]{64})\.(tar|part|fetch)$/.exec(file) ?? [];
-  return name === undefined || sha256 === undefined ? undefined : { name, sha256, ending: ending as Ending };
+  return name === undefined || sha256 === undefined
+    ? undefined
+    : { name, sha256, ending: ending as BundleFileExtension };
 }
 
-export const isSameBundle = (a: Bundle, b: Bundle): boolean => a.name === b.name && a.sha256 === b.sha256;
+export const isSameBundle = (a: ImageBundle, b: ImageBundle): boolean => a.name === b.name && a.sha256 === b.sha256;
 
 export const TAR_HEADER_BYTES = 512;
 
 /** Checks the first bytes of a file for the tar signature. */
-export const isTar = (start: Uint8Array): boolean => String.fromCharCode(...start.subarray(257, 262)) === "ustar";
+export const hasTarMagic = (start: Uint8Array): boolean => String.fromCharCode(...start.subarray(257, 262)) === "ustar";
 
-export const notTar = (subject: string) =>
+export const notTarError = (subject: string) =>
   fail("not-tar", `${subject} is no plain tar`, { hint: "decompress it, if it is compressed" });
 
 /** A pure controller gets no bundles, because only the k0s worker imports them. */
-export const bundlesOf = ({ role, images = [] }: Partial<Pick<Document, "role" | "images">>): readonly NamedBundle[] =>
-  role === "controller" ? [] : images;
+export const listBundlesToImport = ({
+  role,
+  images = [],
+}: Partial<Pick<Document, "role" | "images">>): readonly DeclaredImageBundle[] => (role === "controller" ? [] : images);

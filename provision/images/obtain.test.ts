@@ -3,21 +3,21 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { K0S_IMAGES } from "../../k0s/paths.ts";
 import { fail, formatError } from "../../lib/core/app-error.ts";
-import type { Reason } from "../../lib/core/notice.ts";
-import { WAITING_IMAGES } from "../../lib/core/paths.ts";
+import type { FileChangeReason } from "../../lib/core/notice.ts";
+import { PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
 import type { Http } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { fakeHost, type FakeHostOptions, MachineDied } from "../../test/support/fake-host.ts";
-import { imagePrograms, sampleBundle } from "../../test/support/fake-images.ts";
-import { mediaFiles, mediaPrograms } from "../../test/support/fake-media.ts";
-import { checkSeeds, imagesExecutor } from "../install/carry-images.ts";
-import { changeParts } from "../parts/change.ts";
-import { INCOMING, type NamedBundle, pathIn } from "./model.ts";
-import { IMAGE_LIST } from "./render.ts";
+import { fakeImageBundlePrograms, sampleImageBundle } from "../../test/support/fake-images.ts";
+import { fakeMediaHostFiles, fakeMediaPrograms } from "../../test/support/fake-media.ts";
+import { verifySeedBundles, createCopyImagesExecutor } from "../install/carry-images.ts";
+import { applyPartFiles } from "../parts/change.ts";
+import { INCOMING_IMAGES_DIRECTORY, type DeclaredImageBundle, imageBundlePath } from "./model.ts";
+import { IMAGE_BUNDLE_LIST_PATH } from "./render.ts";
 
 const lsblk = readFileSync(join(import.meta.dir, "../seed/testdata/lsblk-json-b-O-stick-disc-virtio.txt"), "utf8");
-const [k0s, shop] = [sampleBundle("k0s"), sampleBundle("shop")];
+const [k0s, shop] = [sampleImageBundle("k0s"), sampleImageBundle("shop")];
 const SEEDED = { name: "k0s", sha256: k0s.sha256, seed: "k0s.tar" };
 const SERVED = { name: "shop", sha256: shop.sha256, url: "http://depot.lan/shop.tar?key=hidden" };
 
@@ -41,12 +41,15 @@ function createMachine(
   const host = fakeHost({
     http: flakyServer(shop.content),
     ...options,
-    files: { ...mediaFiles, ...options.files },
-    programs: { ...mediaPrograms(() => lsblk, media), ...imagePrograms },
+    files: { ...fakeMediaHostFiles, ...options.files },
+    programs: { ...fakeMediaPrograms(() => lsblk, media), ...fakeImageBundlePrograms },
   });
-  const change = async (bundles: readonly NamedBundle[], reason: Reason = "apply"): Promise<string> => {
-    const file = { path: IMAGE_LIST, mode: 0o600, content: JSON.stringify(bundles) };
-    const result = await changeParts({ host, reason, warn: () => {} }, [file]);
+  const change = async (
+    bundles: readonly DeclaredImageBundle[],
+    reason: FileChangeReason = "apply",
+  ): Promise<string> => {
+    const file = { path: IMAGE_BUNDLE_LIST_PATH, mode: 0o600, content: JSON.stringify(bundles) };
+    const result = await applyPartFiles({ host, reason, warn: () => {} }, [file]);
     return result.ok ? "done" : formatError(result.error);
   };
   const filesIn = (directory: string) =>
@@ -87,7 +90,7 @@ test.each([
     "no seed medium has a file shop.tar",
   ],
   ["bundle not pushed", {}, { name: "shop", sha256: shop.sha256 }, "cctl images push NODE FILE --name shop"],
-] satisfies [string, FakeHostOptions, NamedBundle, string][])(
+] satisfies [string, FakeHostOptions, DeclaredImageBundle, string][])(
   "%s: reports the error and does not install the valid bundle either",
   async (_, options, bad, expectedMessage) => {
     const { change, filesIn } = createMachine(options);
@@ -112,13 +115,13 @@ test("fetches nothing on undo or boot, and keeps a bundle that the document no l
 });
 
 test("after a power loss at any call, k0s sees only complete bundles and the first boot installs all of them", async () => {
-  const carried = sampleBundle("carried");
+  const carried = sampleImageBundle("carried");
   const wanted = [SEEDED, SERVED, { name: "carried", sha256: carried.sha256, seed: "gone.tar" }];
   const contents = new Map([k0s, shop, carried].map(({ path, content }) => [path, content]));
   let powerLosses = 0;
   for (let wasInterrupted = true; wasInterrupted; powerLosses += 1) {
     const { host, change, filesIn } = createMachine();
-    host.put(pathIn(WAITING_IMAGES, carried), carried.content);
+    host.put(imageBundlePath(PENDING_IMAGES_DIRECTORY, carried), carried.content);
     host.sync();
     host.dieAt(1 + Math.floor(powerLosses / 2), powerLosses % 2 === 0 ? "before" : "after");
     wasInterrupted = await change(wanted, "first-boot").then(
@@ -130,7 +133,7 @@ test("after a power loss at any call, k0s sees only complete bundles and the fir
     for (const path of filesIn(K0S_IMAGES)) expect(host.text(path)).toBe(contents.get(path));
     expect(await change(wanted, "first-boot")).toBe("done");
     expect(new Map(filesIn(K0S_IMAGES).map((path) => [path, host.text(path)]))).toEqual(contents);
-    expect([...filesIn(INCOMING), ...filesIn(WAITING_IMAGES)]).toEqual([]);
+    expect([...filesIn(INCOMING_IMAGES_DIRECTORY), ...filesIn(PENDING_IMAGES_DIRECTORY)]).toEqual([]);
   }
   expect(powerLosses).toBeGreaterThan(50);
 }, 120_000);
@@ -139,15 +142,15 @@ test("an installation copies a bundle from the boot media, and detects a wrong h
   const boot = { mode: "live", medium: { device: "/dev/sr0", mountPoint: "/run/corium/medium" } } as const;
   const { host } = createMachine({ files: { "/run/corium/medium/corium/k0s.tar": k0s.content } }, {});
   const step = { kind: "install:images", id: "i", title: "", dataPath: "/dev/data", bundles: [SEEDED] } as const;
-  const wrong = await checkSeeds(host, { ...step, bundles: [{ ...SEEDED, sha256: shop.sha256 }] }, boot);
+  const wrong = await verifySeedBundles(host, { ...step, bundles: [{ ...SEEDED, sha256: shop.sha256 }] }, boot);
   expect(wrong.ok ? "" : formatError(wrong.error)).toContain(`has the SHA-256 ${k0s.sha256}`);
-  expect(await checkSeeds(host, step, boot)).toEqual(ok(undefined));
+  expect(await verifySeedBundles(host, step, boot)).toEqual(ok(undefined));
 
   for (const name of ["mkdir", "mount", "umount", "blockdev"]) host.programs.set(name, () => "");
   const context = { host, secrets: new Map(), report: () => {} };
-  const executor = imagesExecutor(boot);
+  const executor = createCopyImagesExecutor(boot);
   expect(await executor.check(step, context)).toEqual(ok("todo"));
   expect(await executor.run(step, context)).toEqual(ok(undefined));
   expect(await executor.check(step, context)).toEqual(ok("done"));
-  expect(host.text(pathIn("/run/corium/install/data/corium/waiting-images", k0s))).toBe(k0s.content);
+  expect(host.text(imageBundlePath("/run/corium/install/data/corium/waiting-images", k0s))).toBe(k0s.content);
 });

@@ -4,17 +4,30 @@
  */
 import { K0S_IMAGES } from "../../k0s/paths.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import type { Notice } from "../../lib/core/notice.ts";
-import { type BootFacts, WAITING_IMAGES } from "../../lib/core/paths.ts";
+import type { FileChangeHooks } from "../../lib/core/notice.ts";
+import { type BootFacts, PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { fetchStretch, SILENCE_MS } from "../machine/fetch-stretch.ts";
-import { readOutbound } from "../outbound/read.ts";
+import { downloadByteRange, DOWNLOAD_IDLE_TIMEOUT_MS } from "../machine/fetch-stretch.ts";
+import { readOutboundSettings } from "../outbound/read.ts";
 import { withSeedFile } from "../seed/read.ts";
-import { type Bundle, INCOMING, isSameBundle, LARGEST_IMAGES_BYTES, type NamedBundle, pathIn } from "./model.ts";
-import { placeBundle, preferBundle } from "./order.ts";
-import { parseImageList } from "./render.ts";
-import { copyBundle, makeRoom, removeBundles, sealBundle, sizeOf } from "./store.ts";
+import {
+  type ImageBundle,
+  INCOMING_IMAGES_DIRECTORY,
+  isSameBundle,
+  MAX_IMAGE_BUNDLE_BYTES,
+  type DeclaredImageBundle,
+  imageBundlePath,
+} from "./model.ts";
+import { installImageBundle, prioritizeImageBundle } from "./order.ts";
+import { parseImageBundleList } from "./render.ts";
+import {
+  copyImageBundle,
+  ensureSpaceForBundle,
+  removeImageBundles,
+  verifyAndSyncBundle,
+  readFileSizeBytes,
+} from "./store.ts";
 
 const SEED_MOUNT = "/run/corium/seed/images";
 
@@ -22,11 +35,12 @@ const SEED_MOUNT = "/run/corium/seed/images";
  * These hooks never remove an installed bundle, so an undo needs neither the USB drive nor the server, and a boot waits
  * for neither.
  */
-export const imagesNotice: Notice = {
+export const imageBundleHooks: FileChangeHooks = {
   async after([file], { host, reason, warn }) {
-    const removePartialFetches = () => removeBundles(host, INCOMING, ({ ending }) => ending === "fetch");
+    const removePartialFetches = () =>
+      removeImageBundles(host, INCOMING_IMAGES_DIRECTORY, ({ ending }) => ending === "fetch");
     const dropped = await removePartialFetches();
-    const [before, wanted] = [parseImageList(file?.old), parseImageList(file?.next)];
+    const [before, wanted] = [parseImageBundleList(file?.old), parseImageBundleList(file?.next)];
     if (reason !== "apply" && reason !== "first-boot") {
       const preferred = await preferReaddedBundles(host, before, wanted);
       if (!preferred.ok) warn(preferred.error.message);
@@ -39,52 +53,54 @@ export const imagesNotice: Notice = {
     }
     const preferred = await preferReaddedBundles(host, before, wanted);
     if (!preferred.ok) return preferred;
-    return removeBundles(host, WAITING_IMAGES, (bundle) => wanted.some((each) => isSameBundle(each, bundle)));
+    return removeImageBundles(host, PENDING_IMAGES_DIRECTORY, (bundle) =>
+      wanted.some((each) => isSameBundle(each, bundle)),
+    );
   },
 };
 
 /** If a document returns to a bundle that is still installed, makes that bundle's images take precedence again. */
 async function preferReaddedBundles(
   host: Host,
-  before: readonly Bundle[],
-  wanted: readonly Bundle[],
+  before: readonly ImageBundle[],
+  wanted: readonly ImageBundle[],
 ): Promise<Result<void, AppError>> {
-  const without = (all: readonly Bundle[], others: readonly Bundle[]): readonly Bundle[] =>
+  const without = (all: readonly ImageBundle[], others: readonly ImageBundle[]): readonly ImageBundle[] =>
     all.filter((bundle) => !others.some((other) => isSameBundle(other, bundle)));
   for (const bundle of without(wanted, before)) {
-    const preferred = await preferBundle(host, bundle, without(before, wanted));
+    const preferred = await prioritizeImageBundle(host, bundle, without(before, wanted));
     if (!preferred.ok) return preferred;
   }
   return ok(undefined);
 }
 
-async function installAllBundles(host: Host, wanted: readonly NamedBundle[]): Promise<Result<void, AppError>> {
-  const fetched: NamedBundle[] = [];
+async function installAllBundles(host: Host, wanted: readonly DeclaredImageBundle[]): Promise<Result<void, AppError>> {
+  const fetched: DeclaredImageBundle[] = [];
   for (const bundle of wanted) {
-    if ((await sizeOf(host, pathIn(K0S_IMAGES, bundle))) !== undefined) continue;
-    const path = pathIn(INCOMING, bundle, "fetch");
+    if ((await readFileSizeBytes(host, imageBundlePath(K0S_IMAGES, bundle))) !== undefined) continue;
+    const path = imageBundlePath(INCOMING_IMAGES_DIRECTORY, bundle, "fetch");
     const result = await fetchBundle(host, bundle, path);
-    const sealed = result.ok ? await sealBundle(host, path, bundle) : result;
-    if (!sealed.ok) return notHad(bundle, sealed.error);
+    const sealed = result.ok ? await verifyAndSyncBundle(host, path, bundle) : result;
+    if (!sealed.ok) return bundleUnavailableError(bundle, sealed.error);
     fetched.push(bundle);
   }
   for (const bundle of fetched) {
-    const moved = await placeBundle(host, pathIn(INCOMING, bundle, "fetch"), bundle);
-    if (!moved.ok) return notHad(bundle, moved.error);
+    const moved = await installImageBundle(host, imageBundlePath(INCOMING_IMAGES_DIRECTORY, bundle, "fetch"), bundle);
+    if (!moved.ok) return bundleUnavailableError(bundle, moved.error);
   }
   return ok(undefined);
 }
 
-export const notHad = ({ name }: NamedBundle, { hint, ...cause }: AppError) =>
+export const bundleUnavailableError = ({ name }: DeclaredImageBundle, { hint, ...cause }: AppError) =>
   fail("images", `images: the bundle ${name} can't be had`, { cause, ...(hint !== undefined && { hint }) });
 
-async function fetchBundle(host: Host, bundle: NamedBundle, path: string): Promise<Result<void, AppError>> {
-  const waiting = pathIn(WAITING_IMAGES, bundle);
-  const waitingBytes = await sizeOf(host, waiting);
-  if (waitingBytes !== undefined) return copyBundle(host, waiting, path, waitingBytes);
+async function fetchBundle(host: Host, bundle: DeclaredImageBundle, path: string): Promise<Result<void, AppError>> {
+  const waiting = imageBundlePath(PENDING_IMAGES_DIRECTORY, bundle);
+  const waitingBytes = await readFileSizeBytes(host, waiting);
+  if (waitingBytes !== undefined) return copyImageBundle(host, waiting, path, waitingBytes);
   if (bundle.url !== undefined) return download(host, bundle.url, path);
   if (bundle.seed !== undefined)
-    return fromSeed(host, bundle.seed, (from, sizeBytes) => copyBundle(host, from, path, sizeBytes));
+    return withSeedBundleFile(host, bundle.seed, (from, sizeBytes) => copyImageBundle(host, from, path, sizeBytes));
   return fail("not-pushed", "it has neither seed nor url, and none with this name and hash was sent", {
     hint: `cctl images push NODE FILE --name ${bundle.name}`,
   });
@@ -94,7 +110,7 @@ async function fetchBundle(host: Host, bundle: NamedBundle, path: string): Promi
  * Runs `use` on a file from the seed media, and fails if none has it. Pass `boot` on a live system to search its boot
  * media too.
  */
-export async function fromSeed(
+export async function withSeedBundleFile(
   host: Host,
   file: string,
   use: (path: string, sizeBytes: number) => Promise<Result<void, AppError>>,
@@ -113,14 +129,20 @@ export async function fromSeed(
  * The size is known only at the end.
  */
 async function download(host: Host, url: string, path: string): Promise<Result<void, AppError>> {
-  const outbound = await readOutbound(host);
-  const request = { url, timeoutMs: SILENCE_MS, maxBytes: LARGEST_IMAGES_BYTES, isPinned: true, ...outbound };
-  const result = await fetchStretch(
+  const outbound = await readOutboundSettings(host);
+  const request = {
+    url,
+    timeoutMs: DOWNLOAD_IDLE_TIMEOUT_MS,
+    maxBytes: MAX_IMAGE_BUNDLE_BYTES,
+    isPinned: true,
+    ...outbound,
+  };
+  const result = await downloadByteRange(
     host,
     request,
-    { offset: 0, length: LARGEST_IMAGES_BYTES },
+    { offset: 0, length: MAX_IMAGE_BUNDLE_BYTES },
     async (offset, bytes) => {
-      const space = await makeRoom(host, INCOMING, offset + bytes.length, offset);
+      const space = await ensureSpaceForBundle(host, INCOMING_IMAGES_DIRECTORY, offset + bytes.length, offset);
       return space.ok ? host.large.writeAt(path, offset, bytes) : space;
     },
   );

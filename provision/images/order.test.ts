@@ -1,22 +1,23 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { K0S_IMAGES } from "../../k0s/paths.ts";
-import type { Reason } from "../../lib/core/notice.ts";
-import { WAITING_IMAGES } from "../../lib/core/paths.ts";
+import type { FileChangeReason } from "../../lib/core/notice.ts";
+import { PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
 import { type FakeHost, fakeHost, MachineDied } from "../../test/support/fake-host.ts";
-import { imagePrograms, sampleBundle } from "../../test/support/fake-images.ts";
-import { changeParts } from "../parts/change.ts";
-import { pathIn } from "./model.ts";
-import { removeDanglingLinks, repairOrder } from "./order.ts";
-import { advancePush, receivePart } from "./push.ts";
-import { IMAGE_LIST } from "./render.ts";
+import { fakeImageBundlePrograms, sampleImageBundle } from "../../test/support/fake-images.ts";
+import { applyPartFiles } from "../parts/change.ts";
+import { imageBundlePath } from "./model.ts";
+import { removeDanglingBundleLinks, repairBundleImportOrder } from "./order.ts";
+import { advanceBundlePush, writeBundleChunk } from "./push.ts";
+import { IMAGE_BUNDLE_LIST_PATH } from "./render.ts";
 
-type Sample = ReturnType<typeof sampleBundle>;
+type Sample = ReturnType<typeof sampleImageBundle>;
 
 /** Four bundles sorted by file name. Three of them share a bundle name. */
-const BUNDLES = [...["1", "2", "3"].map((layers) => sampleBundle("shop", layers)), sampleBundle("web")].toSorted(
-  (a, b) => (a.path < b.path ? -1 : 1),
-);
+const BUNDLES = [
+  ...["1", "2", "3"].map((layers) => sampleImageBundle("shop", layers)),
+  sampleImageBundle("web"),
+].toSorted((a, b) => (a.path < b.path ? -1 : 1));
 const [first, second] = BUNDLES as [Sample, Sample];
 const anyOrder = fc.shuffledSubarray(BUNDLES, { minLength: 1 });
 const pathsOf = (bundles: readonly Sample[]): string[] => bundles.map(({ path }) => path);
@@ -35,21 +36,23 @@ async function importOrder(host: FakeHost): Promise<string[]> {
 async function push(host: FakeHost, bundle: Sample): Promise<void> {
   const bytes = Buffer.from(bundle.content);
   const pushed = { ...bundle, sizeBytes: bytes.length, isInService: true };
-  const started = await advancePush(host, pushed);
-  if (started.ok && started.value.state === "partial") await receivePart(host, pushed, 0, bytes);
-  expect(await advancePush(host, pushed)).toMatchObject({ value: { state: "in-place" } });
+  const started = await advanceBundlePush(host, pushed);
+  if (started.ok && started.value.state === "partial") await writeBundleChunk(host, pushed, 0, bytes);
+  expect(await advanceBundlePush(host, pushed)).toMatchObject({ value: { state: "in-place" } });
 }
 
-async function declareBundle(host: FakeHost, bundle: Sample, reason: Reason): Promise<void> {
-  host.put(pathIn(WAITING_IMAGES, bundle), bundle.content);
+async function declareBundle(host: FakeHost, bundle: Sample, reason: FileChangeReason): Promise<void> {
+  host.put(imageBundlePath(PENDING_IMAGES_DIRECTORY, bundle), bundle.content);
   const content = JSON.stringify([{ name: bundle.name, sha256: bundle.sha256 }]);
-  const result = await changeParts({ host, reason, warn: () => {} }, [{ path: IMAGE_LIST, mode: 0o600, content }]);
+  const result = await applyPartFiles({ host, reason, warn: () => {} }, [
+    { path: IMAGE_BUNDLE_LIST_PATH, mode: 0o600, content },
+  ]);
   expect(result.ok).toBe(true);
 }
 
 /** Creates a node as an earlier release left it, with bundle files but no ordering links. */
 async function nodeFromEarlierRelease(bundles: readonly Sample[]): Promise<FakeHost> {
-  const host = fakeHost({ programs: imagePrograms });
+  const host = fakeHost({ programs: fakeImageBundlePrograms });
   for (const { path, content } of bundles) {
     host.put(path, content);
     await host.clock.sleep(1_000);
@@ -87,9 +90,9 @@ test("bundles that an earlier release left are ordered by age, also if the repai
     fc.asyncProperty(anyOrder, fc.integer({ min: 1, max: 10 }), async (bundles, call) => {
       const host = await nodeFromEarlierRelease(bundles);
       host.dieAt(call, "after");
-      await repairOrder(host).catch((error: unknown) => expect(error).toBeInstanceOf(MachineDied));
+      await repairBundleImportOrder(host).catch((error: unknown) => expect(error).toBeInstanceOf(MachineDied));
       host.boot();
-      await repairOrder(host);
+      await repairBundleImportOrder(host);
       expect(await importOrder(host)).toEqual(pathsOf(bundles));
     }),
   ));
@@ -100,6 +103,6 @@ test("creates no link for bundles that already sort in order, and removes the li
   expect(host.paths(`${K0S_IMAGES}/`)).toEqual(pathsOf([first, second]));
   await push(host, first);
   await host.files.remove(first.path);
-  await removeDanglingLinks(host);
+  await removeDanglingBundleLinks(host);
   expect(host.paths(`${K0S_IMAGES}/`)).toEqual([second.path]);
 });

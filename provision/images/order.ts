@@ -8,17 +8,17 @@ import { K0S_IMAGES } from "../../k0s/paths.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { type Bundle, bundleOfFile, isSameBundle, pathIn } from "./model.ts";
+import { type ImageBundle, parseBundleFileName, isSameBundle, imageBundlePath } from "./model.ts";
 
 /** Links are numbered up and down from here, and always have nine digits. */
 const MIDDLE_NUMBER = 500_000_000;
 
-interface BundleFile extends Bundle {
+interface BundleFile extends ImageBundle {
   readonly path: string;
   readonly mtimeMs: number;
 }
 
-interface BundleLink extends Bundle {
+interface BundleLink extends ImageBundle {
   readonly path: string;
   readonly number: number;
 }
@@ -38,7 +38,7 @@ async function readDirectory(host: Host): Promise<Result<ImageDirectory, AppErro
   const links: BundleLink[] = [];
   for (const entry of listed.value) {
     const [, number, target = entry] = /^~(\d{9})-(.+)$/.exec(entry) ?? [];
-    const [bundle, path] = [bundleOfFile(target), `${K0S_IMAGES}/${entry}`];
+    const [bundle, path] = [parseBundleFileName(target), `${K0S_IMAGES}/${entry}`];
     if (bundle?.ending !== "tar") continue;
     if (number !== undefined) {
       links.push({ ...bundle, path, number: Number(number) });
@@ -51,11 +51,14 @@ async function readDirectory(host: Host): Promise<Result<ImageDirectory, AppErro
   return ok({ files, links });
 }
 
-const includes = (bundles: readonly Bundle[], bundle: Bundle): boolean =>
+const includes = (bundles: readonly ImageBundle[], bundle: ImageBundle): boolean =>
   bundles.some((each) => isSameBundle(each, bundle));
 
-const addLink = (host: Host, bundle: Bundle, number: number): AsyncResult =>
-  host.files.symlink(pathIn(K0S_IMAGES, bundle), `${K0S_IMAGES}/~${number}-${bundle.name}-${bundle.sha256}.tar`);
+const addLink = (host: Host, bundle: ImageBundle, number: number): AsyncResult =>
+  host.files.symlink(
+    imageBundlePath(K0S_IMAGES, bundle),
+    `${K0S_IMAGES}/~${number}-${bundle.name}-${bundle.sha256}.tar`,
+  );
 
 async function removeLinks(host: Host, links: readonly BundleLink[]): AsyncResult {
   for (const { path } of links) {
@@ -69,7 +72,7 @@ async function removeLinks(host: Host, links: readonly BundleLink[]): AsyncResul
  * Adds ordering links, by file age, for bundles that an earlier release left without any. Returns the resulting
  * directory contents.
  */
-export async function repairOrder(host: Host): Promise<Result<ImageDirectory, AppError>> {
+export async function repairBundleImportOrder(host: Host): Promise<Result<ImageDirectory, AppError>> {
   const read = await readDirectory(host);
   if (!read.ok) return read;
   const { files, links } = read.value;
@@ -85,7 +88,7 @@ export async function repairOrder(host: Host): Promise<Result<ImageDirectory, Ap
 }
 
 /** Links a bundle so that it is imported last. A running k0s imports the new link within seconds. */
-async function linkLast(host: Host, bundle: Bundle, { links }: ImageDirectory): AsyncResult {
+async function linkLast(host: Host, bundle: ImageBundle, { links }: ImageDirectory): AsyncResult {
   const linked = await addLink(host, bundle, (links.at(-1)?.number ?? MIDDLE_NUMBER) + 1);
   const earlier = links.filter((link) => isSameBundle(link, bundle));
   return linked.ok ? removeLinks(host, earlier) : linked;
@@ -95,12 +98,12 @@ async function linkLast(host: Host, bundle: Bundle, { links }: ImageDirectory): 
  * Moves a verified bundle into k0s's directory as the newest. The link is created first, which is safe because k0s
  * skips dangling links.
  */
-export async function placeBundle(host: Host, from: string, bundle: Bundle): AsyncResult {
-  const directory = await repairOrder(host);
+export async function installImageBundle(host: Host, from: string, bundle: ImageBundle): AsyncResult {
+  const directory = await repairBundleImportOrder(host);
   if (!directory.ok) return directory;
   const stat = await host.files.stat(from);
   if (!stat.ok) return stat;
-  const [to, mtimeMs] = [pathIn(K0S_IMAGES, bundle), stat.value?.mtimeMs ?? 0];
+  const [to, mtimeMs] = [imageBundlePath(K0S_IMAGES, bundle), stat.value?.mtimeMs ?? 0];
   const { files, links } = directory.value;
   const sortsLast = links.length === 0 && files.every((file) => file.path < to && file.mtimeMs <= mtimeMs);
   const linked = sortsLast ? ok(undefined) : await linkLast(host, bundle, directory.value);
@@ -111,8 +114,12 @@ export async function placeBundle(host: Host, from: string, bundle: Bundle): Asy
  * Makes an installed bundle the last to be imported, if one of `competitors` (by default any bundle) is imported after
  * it.
  */
-export async function preferBundle(host: Host, bundle: Bundle, competitors?: readonly Bundle[]): AsyncResult {
-  const directory = await repairOrder(host);
+export async function prioritizeImageBundle(
+  host: Host,
+  bundle: ImageBundle,
+  competitors?: readonly ImageBundle[],
+): AsyncResult {
+  const directory = await repairBundleImportOrder(host);
   if (!directory.ok) return directory;
   const { files, links } = directory.value;
   const imports = [...files, ...links.filter((link) => includes(files, link))];
@@ -123,7 +130,7 @@ export async function preferBundle(host: Host, bundle: Bundle, competitors?: rea
 }
 
 /** Removes the links of deleted bundles. It must not run while a bundle is being installed. */
-export async function removeDanglingLinks(host: Host): AsyncResult {
+export async function removeDanglingBundleLinks(host: Host): AsyncResult {
   const directory = await readDirectory(host);
   if (!directory.ok) return directory;
   const { files, links } = directory.value;

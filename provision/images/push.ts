@@ -5,57 +5,63 @@
 import type { PushAnswer } from "../../api/images.ts";
 import { K0S_IMAGES } from "../../k0s/paths.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { WAITING_IMAGES } from "../../lib/core/paths.ts";
+import { PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { type Bundle, INCOMING, isSameBundle, pathIn } from "./model.ts";
-import { placeBundle, preferBundle } from "./order.ts";
-import { makeRoom, removeBundles, sealBundle, sizeOf } from "./store.ts";
+import { type ImageBundle, INCOMING_IMAGES_DIRECTORY, isSameBundle, imageBundlePath } from "./model.ts";
+import { installImageBundle, prioritizeImageBundle } from "./order.ts";
+import { ensureSpaceForBundle, removeImageBundles, verifyAndSyncBundle, readFileSizeBytes } from "./store.ts";
 
-export interface Push extends Bundle {
+export interface ImageBundlePush extends ImageBundle {
   readonly sizeBytes: number;
   readonly isInService: boolean;
 }
 
-const pushDirectories = ({ isInService }: Push) =>
+const pushDirectories = ({ isInService }: ImageBundlePush) =>
   isInService
-    ? ({ partial: INCOMING, whole: K0S_IMAGES, state: "in-place" } as const)
-    : ({ partial: WAITING_IMAGES, whole: WAITING_IMAGES, state: "waiting" } as const);
+    ? ({ partial: INCOMING_IMAGES_DIRECTORY, whole: K0S_IMAGES, state: "in-place" } as const)
+    : ({ partial: PENDING_IMAGES_DIRECTORY, whole: PENDING_IMAGES_DIRECTORY, state: "waiting" } as const);
 
 /**
  * Reports the progress of a push, and verifies and installs the bundle once all bytes have arrived. Refuses an
  * incomplete push if there is no space for the rest.
  */
-export async function advancePush(host: Host, push: Push): Promise<Result<PushAnswer, AppError>> {
+export async function advanceBundlePush(host: Host, push: ImageBundlePush): Promise<Result<PushAnswer, AppError>> {
   const { partial, whole, state } = pushDirectories(push);
   const completed = ok({ reached: push.sizeBytes, state });
-  if ((await sizeOf(host, pathIn(whole, push))) !== undefined) {
-    const preferred = push.isInService ? await preferBundle(host, push) : ok(undefined);
+  if ((await readFileSizeBytes(host, imageBundlePath(whole, push))) !== undefined) {
+    const preferred = push.isInService ? await prioritizeImageBundle(host, push) : ok(undefined);
     return preferred.ok ? completed : preferred;
   }
-  const path = pathIn(partial, push, "part");
-  const cleared = await removeBundles(host, partial, (each) => each.ending === "part" && !isSameBundle(each, push));
+  const path = imageBundlePath(partial, push, "part");
+  const cleared = await removeImageBundles(
+    host,
+    partial,
+    (each) => each.ending === "part" && !isSameBundle(each, push),
+  );
   if (!cleared.ok) return cleared;
-  const reached = (await sizeOf(host, path)) ?? 0;
+  const reached = (await readFileSizeBytes(host, path)) ?? 0;
   if (reached < push.sizeBytes) {
-    const space = await makeRoom(host, partial, push.sizeBytes, reached);
+    const space = await ensureSpaceForBundle(host, partial, push.sizeBytes, reached);
     return space.ok ? ok({ reached, state: "partial" }) : space;
   }
-  const sealed = await sealBundle(host, path, push);
+  const sealed = await verifyAndSyncBundle(host, path, push);
   if (!sealed.ok) return sealed;
-  const moved = await (push.isInService ? placeBundle(host, path, push) : host.files.rename(path, pathIn(whole, push)));
+  const moved = await (push.isInService
+    ? installImageBundle(host, path, push)
+    : host.files.rename(path, imageBundlePath(whole, push)));
   return moved.ok ? completed : moved;
 }
 
 /** Writes one chunk of a pushed bundle. Bytes that the node already has may be sent again, but a gap is refused. */
-export async function receivePart(
+export async function writeBundleChunk(
   host: Host,
-  push: Push,
+  push: ImageBundlePush,
   offset: number,
   bytes: Uint8Array,
 ): Promise<Result<void, AppError>> {
-  const path = pathIn(pushDirectories(push).partial, push, "part");
-  const reached = (await sizeOf(host, path)) ?? 0;
+  const path = imageBundlePath(pushDirectories(push).partial, push, "part");
+  const reached = (await readFileSizeBytes(host, path)) ?? 0;
   if (offset <= reached) return host.large.writeAt(path, offset, bytes);
   return fail("offset", `the node has ${reached} bytes of this bundle, and the part begins at ${offset}`, {
     hint: "send it again, and one bundle at a time",

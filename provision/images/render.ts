@@ -2,20 +2,20 @@
 import type { Document } from "../../config/document.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
-import { bundlesOf, type NamedBundle } from "./model.ts";
+import { listBundlesToImport, type DeclaredImageBundle } from "./model.ts";
 
-export const IMAGE_LIST = "/etc/corium/images.json";
+export const IMAGE_BUNDLE_LIST_PATH = "/etc/corium/images.json";
 
-export function renderImages(document: Document): readonly RenderedFile[] {
-  const bundles = bundlesOf(document)
+export function renderImageBundleList(document: Document): readonly RenderedFile[] {
+  const bundles = listBundlesToImport(document)
     .map(({ name, sha256, seed, url }) => ({ name, sha256, seed, url }))
     .toSorted((a, b) => (a.name < b.name ? -1 : 1));
   return bundles.length === 0
     ? []
-    : [{ path: IMAGE_LIST, mode: 0o600, content: `${JSON.stringify(bundles, null, 2)}\n` }];
+    : [{ path: IMAGE_BUNDLE_LIST_PATH, mode: 0o600, content: `${JSON.stringify(bundles, null, 2)}\n` }];
 }
 
-export function parseImageList(text = ""): readonly NamedBundle[] {
+export function parseImageBundleList(text = ""): readonly DeclaredImageBundle[] {
   const list = parseJson(text);
   return Array.isArray(list) ? list.filter((entry) => typeof entry?.name === "string") : [];
 }

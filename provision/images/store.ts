@@ -1,60 +1,60 @@
 /** Lists, verifies, copies and removes image bundle files, and checks for free space. */
 import { formatSize } from "../../disks/describe.ts";
-import { minuteMs, outcomeOf, tool } from "../../disks/tool.ts";
+import { ONE_MINUTE_MS, checkExitStatus, runCommand } from "../../disks/tool.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import {
-  type Bundle,
-  bundleOfFile,
-  type Ending,
-  isTar,
-  LARGEST_IMAGES_BYTES,
-  notTar,
+  type ImageBundle,
+  parseBundleFileName,
+  type BundleFileExtension,
+  hasTarMagic,
+  MAX_IMAGE_BUNDLE_BYTES,
+  notTarError,
   TAR_HEADER_BYTES,
 } from "./model.ts";
 
 /** This is long enough to read or write the largest bundle on a slow USB drive. */
-const WHOLE_FILE_TIMEOUT_MS = 60 * minuteMs;
+const WHOLE_FILE_TIMEOUT_MS = 60 * ONE_MINUTE_MS;
 
 /** A bundle takes up space three times: as the file, as containerd's copy, and as unpacked layers. */
 const COPIES_ON_DISK = 3;
 /** This much space is kept free for the journal, the datastore and pods. */
 const RESERVED_BYTES = 256 * 1024 * 1024;
 
-export interface StoredBundle extends Bundle {
-  readonly ending: Ending;
+export interface StoredImageBundle extends ImageBundle {
+  readonly ending: BundleFileExtension;
   readonly path: string;
   readonly sizeBytes: number;
 }
 
-export async function bundlesIn(
+export async function listImageBundles(
   { files }: Host,
   directory: string,
-): Promise<Result<readonly StoredBundle[], AppError>> {
+): Promise<Result<readonly StoredImageBundle[], AppError>> {
   const listed = await files.list(directory);
   if (!listed.ok) return listed.error.code === "ENOENT" ? ok([]) : listed;
-  const found: StoredBundle[] = [];
+  const found: StoredImageBundle[] = [];
   for (const file of listed.value) {
-    const [bundle, path] = [bundleOfFile(file), `${directory}/${file}`];
-    const sizeBytes = await sizeOf({ files }, path);
+    const [bundle, path] = [parseBundleFileName(file), `${directory}/${file}`];
+    const sizeBytes = await readFileSizeBytes({ files }, path);
     if (bundle !== undefined && sizeBytes !== undefined) found.push({ ...bundle, path, sizeBytes });
   }
   return ok(found);
 }
 
 /** Returns a file's size, or undefined if the file does not exist. */
-export async function sizeOf({ files }: Pick<Host, "files">, path: string): Promise<number | undefined> {
+export async function readFileSizeBytes({ files }: Pick<Host, "files">, path: string): Promise<number | undefined> {
   const stat = await files.stat(path);
   return stat.ok ? stat.value?.sizeBytes : undefined;
 }
 
-export async function removeBundles(
+export async function removeImageBundles(
   host: Host,
   directory: string,
-  shouldRemove: (bundle: StoredBundle) => boolean,
+  shouldRemove: (bundle: StoredImageBundle) => boolean,
 ): Promise<Result<void, AppError>> {
-  const found = await bundlesIn(host, directory);
+  const found = await listImageBundles(host, directory);
   if (!found.ok) return found;
   for (const { path } of found.value.filter(shouldRemove)) {
     const removed = await host.files.remove(path);
@@ -67,14 +67,14 @@ export async function removeBundles(
  * Creates the directory and fails unless it has space for a bundle of this size, of which `writtenBytes` are already
  * stored.
  */
-export async function makeRoom(
+export async function ensureSpaceForBundle(
   host: Host,
   directory: string,
   sizeBytes: number,
   writtenBytes = 0,
 ): Promise<Result<void, AppError>> {
-  if (sizeBytes > LARGEST_IMAGES_BYTES)
-    return fail("too-large", `an image bundle has at most ${formatSize(LARGEST_IMAGES_BYTES)}`);
+  if (sizeBytes > MAX_IMAGE_BUNDLE_BYTES)
+    return fail("too-large", `an image bundle has at most ${formatSize(MAX_IMAGE_BUNDLE_BYTES)}`);
   const created = await host.files.mkdir(directory, { mode: 0o700 });
   const free = created.ok ? await host.large.freeBytes(directory) : created;
   if (!free.ok) return free;
@@ -89,9 +89,13 @@ export async function makeRoom(
   );
 }
 
-export async function checkBundle(host: Host, path: string, { sha256 }: Bundle): Promise<Result<void, AppError>> {
+export async function verifyImageBundle(
+  host: Host,
+  path: string,
+  { sha256 }: ImageBundle,
+): Promise<Result<void, AppError>> {
   const result = await host.exec({ argv: ["sha256sum", path], timeoutMs: WHOLE_FILE_TIMEOUT_MS });
-  const hashed = outcomeOf(result);
+  const hashed = checkExitStatus(result);
   if (!hashed.ok) return hashed;
   const found = result.stdout.slice(0, 64);
   if (found !== sha256) {
@@ -101,28 +105,32 @@ export async function checkBundle(host: Host, path: string, { sha256 }: Bundle):
   }
   const start = await host.large.readAt(path, 0, TAR_HEADER_BYTES);
   if (!start.ok) return start;
-  return isTar(start.value) ? ok(undefined) : notTar("the file");
+  return hasTarMagic(start.value) ? ok(undefined) : notTarError("the file");
 }
 
 /** Verifies a bundle file and syncs it to disk. If either fails, the file is removed. */
-export async function sealBundle(host: Host, path: string, bundle: Bundle): Promise<Result<void, AppError>> {
-  const checked = await checkBundle(host, path, bundle);
-  const synced = checked.ok ? await tool(host, ["sync", path], { timeoutMs: WHOLE_FILE_TIMEOUT_MS }) : checked;
+export async function verifyAndSyncBundle(
+  host: Host,
+  path: string,
+  bundle: ImageBundle,
+): Promise<Result<void, AppError>> {
+  const checked = await verifyImageBundle(host, path, bundle);
+  const synced = checked.ok ? await runCommand(host, ["sync", path], { timeoutMs: WHOLE_FILE_TIMEOUT_MS }) : checked;
   if (synced.ok) return ok(undefined);
   await host.files.remove(path);
   return synced;
 }
 
-export async function copyBundle(
+export async function copyImageBundle(
   host: Host,
   from: string,
   to: string,
   sizeBytes: number,
 ): Promise<Result<void, AppError>> {
   const removed = await host.files.remove(to);
-  const space = removed.ok ? await makeRoom(host, to.slice(0, to.lastIndexOf("/")), sizeBytes) : removed;
+  const space = removed.ok ? await ensureSpaceForBundle(host, to.slice(0, to.lastIndexOf("/")), sizeBytes) : removed;
   const copied = space.ok
-    ? await tool(host, ["cp", "--no-preserve=mode", from, to], { timeoutMs: WHOLE_FILE_TIMEOUT_MS })
+    ? await runCommand(host, ["cp", "--no-preserve=mode", from, to], { timeoutMs: WHOLE_FILE_TIMEOUT_MS })
     : space;
   return copied.ok ? ok(undefined) : copied;
 }

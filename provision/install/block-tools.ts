@@ -4,14 +4,14 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepState } from "../../lib/core/step.ts";
 import { ok } from "../../lib/core/result.ts";
-import { minuteMs, tool } from "../../disks/tool.ts";
-import { withMount } from "../../disks/with-mount.ts";
+import { ONE_MINUTE_MS, runCommand } from "../../disks/tool.ts";
+import { withTemporaryMount } from "../../disks/with-mount.ts";
 
 /** FAT does not store execute bits, and the kernel refuses a chmod that would clear them. */
-export const vfatMode = 0o755;
+export const vfatFileMode = 0o755;
 
 /** `iflag=fullblock` is needed because a read from a pipe may return less than a block. */
-export const ddStdinArgv = (to: string): readonly string[] => [
+export const ddFromStdinArgv = (to: string): readonly string[] => [
   "dd",
   `of=${to}`,
   "bs=64K",
@@ -20,32 +20,32 @@ export const ddStdinArgv = (to: string): readonly string[] => [
   "status=none",
 ];
 
-export const partitionPath = (partUuid: string): string => `/dev/disk/by-partuuid/${partUuid}`;
+export const partitionPathByUuid = (partUuid: string): string => `/dev/disk/by-partuuid/${partUuid}`;
 
-export async function isEqual(host: Host, a: string, b: string, bytes?: number): Promise<boolean> {
+export async function haveEqualContents(host: Host, a: string, b: string, bytes?: number): Promise<boolean> {
   const limit = bytes === undefined ? [] : [`--bytes=${bytes}`];
-  return (await host.exec({ argv: ["cmp", "--silent", ...limit, a, b], timeoutMs: 30 * minuteMs })).exitCode === 0;
+  return (await host.exec({ argv: ["cmp", "--silent", ...limit, a, b], timeoutMs: 30 * ONE_MINUTE_MS })).exitCode === 0;
 }
 
 /** Mounts a filesystem read-only to check whether a step is done. If it cannot be mounted, the step is not done. */
-export async function whenMounted(
+export async function checkMountedFilesystem(
   host: Host,
   device: string,
   type: "ext4" | "vfat",
   isComplete: (root: string) => Promise<boolean>,
 ): Promise<Result<StepState, AppError>> {
-  const result = await withMount(host, device, type, "ro", async (root) => ok(await isComplete(root)));
+  const result = await withTemporaryMount(host, device, type, "ro", async (root) => ok(await isComplete(root)));
   return ok(result.ok && result.value ? "done" : "todo");
 }
 
 /** Flushes a device and waits for udev, because the by-partuuid links exist only after udev has seen the new table. */
-export async function settle(host: Host, path: string): Promise<Result<void, AppError>> {
+export async function flushAndSettleDevice(host: Host, path: string): Promise<Result<void, AppError>> {
   for (const argv of [
     ["blockdev", "--flushbufs", path],
     // Wait longer than udev's three-minute limit for one event, so that a slow machine does not fail the installation.
     ["udevadm", "settle", "--timeout=200"],
   ]) {
-    const result = await tool(host, argv, { timeoutMs: 4 * minuteMs });
+    const result = await runCommand(host, argv, { timeoutMs: 4 * ONE_MINUTE_MS });
     if (!result.ok) return result;
   }
   return ok(undefined);

@@ -6,14 +6,14 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepContext, StepExecutor, StepState } from "../../lib/core/step.ts";
-import { minuteMs, tool } from "../../disks/tool.ts";
-import type { ArraysStep, SystemArray } from "./model.ts";
-import { arrayPath } from "../../raid/argv.ts";
-import { parseDetailExport, parseExamineUuid } from "../../raid/parse.ts";
+import { ONE_MINUTE_MS, runCommand } from "../../disks/tool.ts";
+import type { InstallArraysStep, SystemArray } from "./model.ts";
+import { arrayDevicePath } from "../../raid/argv.ts";
+import { parseMdadmDetailExport, parseMemberArrayUuid } from "../../raid/parse.ts";
 import { ok } from "../../lib/core/result.ts";
-import { partitionPath, settle } from "./block-tools.ts";
+import { partitionPathByUuid, flushAndSettleDevice } from "./block-tools.ts";
 
-export const arraysExecutor: StepExecutor<ArraysStep> = {
+export const systemArraysExecutor: StepExecutor<InstallArraysStep> = {
   argv: ({ arrays }) => arrays.flatMap((array) => createArrayCommands(array)),
   check: async ({ arrays }, { host }) => {
     for (const array of arrays) if (!(await isRunning(host, array))) return ok<StepState>("todo");
@@ -41,46 +41,52 @@ const createArgv = ({ name, uuid, members }: SystemArray): readonly string[] => 
   "--bitmap=internal",
   "--assume-clean",
   "--run",
-  ...members.map(partitionPath),
+  ...members.map(partitionPathByUuid),
 ];
 
-export const assembleArgv = ({ name, uuid, members }: SystemArray): readonly string[] => [
+export const assembleSystemArrayArgv = ({ name, uuid, members }: SystemArray): readonly string[] => [
   "mdadm",
   "--assemble",
   `/dev/md/${name}`,
   "--config=none",
   `--uuid=${uuid}`,
-  ...members.map(partitionPath),
+  ...members.map(partitionPathByUuid),
 ];
 
 /**
  * Returns true only if the array runs with all its members, because an installation never starts on a degraded mirror.
  */
 async function isRunning(host: Host, { uuid, members }: SystemArray): Promise<boolean> {
-  const detail = await host.exec({ argv: ["mdadm", "--detail", "--export", arrayPath(uuid)], timeoutMs: minuteMs });
+  const detail = await host.exec({
+    argv: ["mdadm", "--detail", "--export", arrayDevicePath(uuid)],
+    timeoutMs: ONE_MINUTE_MS,
+  });
   if (detail.exitCode !== 0) return false;
-  const found = parseDetailExport(detail.stdout);
+  const found = parseMdadmDetailExport(detail.stdout);
   return found.uuid === uuid && found.members.length === members.length;
 }
 
 async function isMember(host: Host, partUuid: string, uuid: string): Promise<boolean> {
-  const argv = ["mdadm", "--examine", "--export", partitionPath(partUuid)];
-  const examined = await host.exec({ argv, timeoutMs: minuteMs });
-  return examined.exitCode === 0 && parseExamineUuid(examined.stdout) === uuid;
+  const argv = ["mdadm", "--examine", "--export", partitionPathByUuid(partUuid)];
+  const examined = await host.exec({ argv, timeoutMs: ONE_MINUTE_MS });
+  return examined.exitCode === 0 && parseMemberArrayUuid(examined.stdout) === uuid;
 }
 
-async function createArrays({ arrays }: ArraysStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
+async function createArrays(
+  { arrays }: InstallArraysStep,
+  { host, report }: StepContext,
+): Promise<Result<void, AppError>> {
   for (const array of arrays) {
     if (await isRunning(host, array)) continue;
     report(`making array ${array.name}`);
     const members = await Promise.all(array.members.map((member) => isMember(host, member, array.uuid)));
     const path = `/dev/md/${array.name}`;
-    const commands = members.every(Boolean) ? [assembleArgv(array)] : createArrayCommands(array);
+    const commands = members.every(Boolean) ? [assembleSystemArrayArgv(array)] : createArrayCommands(array);
     for (const argv of commands) {
-      const result = await tool(host, argv, { timeoutMs: 5 * minuteMs });
+      const result = await runCommand(host, argv, { timeoutMs: 5 * ONE_MINUTE_MS });
       if (!result.ok) return result;
     }
-    const settled = await settle(host, path);
+    const settled = await flushAndSettleDevice(host, path);
     if (!settled.ok) return settled;
   }
   return ok(undefined);
@@ -94,7 +100,7 @@ const createArrayCommands = (array: SystemArray): readonly (readonly string[])[]
   ...array.members.map((member) => [
     "dd",
     "if=/dev/zero",
-    `of=${partitionPath(member)}`,
+    `of=${partitionPathByUuid(member)}`,
     "bs=1M",
     "count=1",
     "conv=notrunc,fsync",

@@ -9,10 +9,10 @@ import type { Disk } from "../../lib/core/disk.ts";
 
 const MARKER_PREFIX = "corium is being installed here: ";
 
-export const installingMark = (installation: string): string => `${MARKER_PREFIX}${installation}\n`;
+export const renderInstallMarker = (installation: string): string => `${MARKER_PREFIX}${installation}\n`;
 
 /** Returns the installation id from the marker in a disk's first bytes, if there is one. */
-export function readMark(text: string): string | undefined {
+export function parseInstallMarker(text: string): string | undefined {
   const id = text.startsWith(MARKER_PREFIX) ? text.slice(MARKER_PREFIX.length, MARKER_PREFIX.length + 33) : "";
   return /^[0-9a-f]{32}\n$/.test(id) ? id.trimEnd() : undefined;
 }
@@ -22,7 +22,7 @@ export function readMark(text: string): string | undefined {
  * command line it needs no MBR), but without names, because udev reads those only from a complete table. Any data in
  * those partitions was already there, invisible, when the disk was found to be blank.
  */
-export const hasTornTable = (disk: Disk): boolean => {
+export const hasPartialGpt = (disk: Disk): boolean => {
   const diskSignatures = disk.signatures.filter(({ device }) => device === disk.path);
   return (
     diskSignatures.length > 0 &&

@@ -3,14 +3,14 @@
  * nothing across reboots.
  */
 import type { Slot } from "../../boot/bootenv.ts";
-import type { Layout } from "../../boot/layout.ts";
+import type { DiskLayout } from "../../boot/layout.ts";
 import type { DiskIdentity } from "../../lib/core/disk.ts";
 import type { StepBase } from "../../lib/core/step.ts";
 import type { DiskWipeStep, StepDevice } from "../../disks/model.ts";
-import type { Bundle } from "../images/model.ts";
+import type { ImageBundle } from "../images/model.ts";
 
 /** The location and properties of the OS image that the live system installs. */
-export interface ImageSource {
+export interface InstallImageSource {
   /** This directory holds `root.img` (squashfs with its dm-verity tree), `vmlinuz` and `initrd`. */
   readonly directory: string;
   readonly rootBytes: number;
@@ -18,10 +18,10 @@ export interface ImageSource {
   readonly hashOffsetBytes: number;
 }
 
-export interface PartitionStep extends StepBase {
+export interface InstallPartitionStep extends StepBase {
   readonly kind: "install:partition";
   readonly device: StepDevice;
-  readonly layout: Layout;
+  readonly layout: DiskLayout;
   readonly destroys: readonly DiskIdentity[];
 }
 
@@ -34,15 +34,15 @@ export interface SystemArray {
   readonly members: readonly string[];
 }
 
-export interface ArraysStep extends StepBase {
+export interface InstallArraysStep extends StepBase {
   readonly kind: "install:arrays";
   readonly arrays: readonly SystemArray[];
 }
 
-export interface SlotStep extends StepBase {
+export interface InstallSlotStep extends StepBase {
   readonly kind: "install:slot";
   readonly slot: Slot;
-  readonly image: ImageSource;
+  readonly image: InstallImageSource;
   /** The path of the root partition, or of its array on a mirrored system. */
   readonly rootPath: string;
   readonly bootPath: string;
@@ -52,7 +52,7 @@ export interface SlotStep extends StepBase {
   readonly slotEnv: string;
 }
 
-export interface LoaderStep extends StepBase {
+export interface InstallBootloaderStep extends StepBase {
   readonly kind: "install:loader";
   readonly device: StepDevice;
   readonly biosPartUuid: string;
@@ -63,24 +63,24 @@ export interface LoaderStep extends StepBase {
   readonly installation: string;
 }
 
-export interface StateFilesystem {
+export interface SystemFilesystem {
   readonly path: string;
   readonly uuid: string;
   readonly label: string;
 }
 
-export interface StateStep extends StepBase {
+export interface InstallFilesystemsStep extends StepBase {
   readonly kind: "install:state";
-  readonly filesystems: readonly StateFilesystem[];
+  readonly filesystems: readonly SystemFilesystem[];
 }
 
-export interface ImagesStep extends StepBase {
+export interface InstallImagesStep extends StepBase {
   readonly kind: "install:images";
   readonly dataPath: string;
-  readonly bundles: readonly (Bundle & { readonly seed: string })[];
+  readonly bundles: readonly (ImageBundle & { readonly seed: string })[];
 }
 
-export interface DocumentStep extends StepBase {
+export interface InstallDocumentStep extends StepBase {
   readonly kind: "install:document";
   readonly statePath: string;
   readonly installation: string;
@@ -88,11 +88,19 @@ export interface DocumentStep extends StepBase {
   readonly documentSha256: string;
 }
 
-export interface BootStep extends StepBase {
+export interface MakeBootableStep extends StepBase {
   readonly kind: "install:boot";
   readonly disks: readonly { readonly device: StepDevice; readonly espPartUuid: string }[];
   readonly installation: string;
 }
 
 export type InstallStep =
-  DiskWipeStep | PartitionStep | ArraysStep | SlotStep | LoaderStep | StateStep | ImagesStep | DocumentStep | BootStep;
+  | DiskWipeStep
+  | InstallPartitionStep
+  | InstallArraysStep
+  | InstallSlotStep
+  | InstallBootloaderStep
+  | InstallFilesystemsStep
+  | InstallImagesStep
+  | InstallDocumentStep
+  | MakeBootableStep;

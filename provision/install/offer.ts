@@ -3,28 +3,28 @@
  * chooses from this list. These functions are pure.
  */
 import type { DeviceRef } from "../../config/document.ts";
-import type { Disk, Inventory } from "../../lib/core/disk.ts";
-import { describeContent, describeDisk, holdsData } from "../../disks/describe.ts";
-import { resolveDevice } from "../../disks/select.ts";
+import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
+import { describeDiskContent, describeDisk, diskHoldsData } from "../../disks/describe.ts";
+import { resolveDiskRef } from "../../disks/select.ts";
 import type { InstallInput } from "./plan.ts";
 import { planInstall } from "./plan.ts";
-import { standingOf } from "./standing.ts";
+import { getDiskInstallState } from "./standing.ts";
 import type { InstallOffer, InstallOffersAnswer } from "../../api/wire.ts";
 
-export type OfferInput = Pick<
+export type InstallOfferInput = Pick<
   InstallInput,
   "inventory" | "image" | "version" | "args" | "intents" | "marks" | "firmware"
 >;
 
 /** Evaluates each disk by running the real install planner on it, with every consent given. */
-export function offerDisks(input: OfferInput): InstallOffersAnswer {
+export function listInstallOffers(input: InstallOfferInput): InstallOffersAnswer {
   const { inventory } = input;
   const disks = inventory.disks.map((disk) => evaluateDisk(disk, input));
   const canMirror = disks.filter(({ ref, isAccepted }) => isAccepted && ref !== undefined).length > 1;
   return { disks, canMirror };
 }
 
-function evaluateDisk(disk: Disk, input: OfferInput): InstallOffer {
+function evaluateDisk(disk: Disk, input: InstallOfferInput): InstallOffer {
   const { model, serial, wwn } = disk.identity;
   const ref = findStableReference(disk, input.inventory);
   const problems =
@@ -39,14 +39,14 @@ function evaluateDisk(disk: Disk, input: OfferInput): InstallOffer {
     ...(wwn === undefined ? {} : { wwn }),
     ...(ref === undefined ? {} : { ref }),
     isAccepted: reasons.length === 0,
-    consent: consentFor(disk),
-    content: describeContent(disk),
+    consent: getRequiredWipeConsent(disk),
+    content: describeDiskContent(disk),
     reason: reasons.join("; "),
   };
 }
 
 /** Finds a reference to the disk by serial or WWN, or else by its port. The kernel name is never used. */
-function findStableReference(disk: Disk, inventory: Inventory): DeviceRef | undefined {
+function findStableReference(disk: Disk, inventory: DiskInventory): DeviceRef | undefined {
   const { serial, wwn } = disk.identity;
   const refs: readonly DeviceRef[] = [
     ...(serial === undefined ? [] : [{ serial }]),
@@ -54,25 +54,25 @@ function findStableReference(disk: Disk, inventory: Inventory): DeviceRef | unde
     ...disk.links.filter((link) => link.startsWith("/dev/disk/by-path/")),
   ];
   return refs.find((ref) => {
-    const found = resolveDevice(ref, inventory);
+    const found = resolveDiskRef(ref, inventory);
     return found.ok && found.value === disk;
   });
 }
 
-function explainMissingReference(disk: Disk, inventory: Inventory): string {
-  const found = resolveDevice(disk.path, inventory);
+function explainMissingReference(disk: Disk, inventory: DiskInventory): string {
+  const found = resolveDiskRef(disk.path, inventory);
   if (found.ok) return "it has no serial, no wwn and no place by which a document could name it";
   const line = found.error.details?.find((each) => each.startsWith(`${disk.path} `)) ?? found.error.message;
   return line.slice(line.lastIndexOf("bytes: ") + (line.includes("bytes: ") ? "bytes: ".length : 1));
 }
 
-function installErrors(install: { readonly disk: DeviceRef }, input: OfferInput): string[] {
+function installErrors(install: { readonly disk: DeviceRef }, input: InstallOfferInput): string[] {
   return planWithFullConsent(install, input)
     .findings.filter(({ severity }) => severity === "error")
     .map(({ message }) => message);
 }
 
-const planWithFullConsent = (install: { readonly disk: DeviceRef }, input: OfferInput) =>
+const planWithFullConsent = (install: { readonly disk: DeviceRef }, input: InstallOfferInput) =>
   planInstall({
     ...input,
     document: { install: { ...install, wipe: true } },
@@ -81,8 +81,8 @@ const planWithFullConsent = (install: { readonly disk: DeviceRef }, input: Offer
     mayGiveUp: () => true,
   });
 
-export function consentFor(disk: Disk): InstallOffer["consent"] {
-  const installState = standingOf(disk);
+export function getRequiredWipeConsent(disk: Disk): InstallOffer["consent"] {
+  const installState = getDiskInstallState(disk);
   if (installState === "installed") return "wipe-own";
-  return installState === "other" && (holdsData(disk) || disk.users.length > 0) ? "wipe" : "none";
+  return installState === "other" && (diskHoldsData(disk) || disk.users.length > 0) ? "wipe" : "none";
 }

@@ -2,15 +2,20 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import type { DeviceRef } from "../../config/document.ts";
 import { describeDisk } from "../../disks/describe.ts";
-import type { Disk, Inventory } from "../../lib/core/disk.ts";
+import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import type { InstallInput } from "./plan.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
-import { neededBytes, PARTITIONS, partitionOf } from "../../boot/layout.ts";
-import type { Layout } from "../../boot/layout.ts";
-import { guidOf, partUuidsOf, twinOf } from "../../boot/uuids.ts";
-import { carriedArguments, planInstall } from "./plan.ts";
-import { standingOf } from "./standing.ts";
-import { INSTALLING, installingScript, isTable, stateName } from "./table.ts";
+import { minimumDiskSizeBytes, SYSTEM_PARTITIONS, getPartitionByRole } from "../../boot/layout.ts";
+import type { DiskLayout } from "../../boot/layout.ts";
+import { formatHexAsGuid, derivePartitionUuids, deriveMirrorTwinId } from "../../boot/uuids.ts";
+import { selectPersistentKernelArguments, planInstall } from "./plan.ts";
+import { getDiskInstallState } from "./standing.ts";
+import {
+  INSTALLING_PARTITION_NAME,
+  renderInstallingSfdiskScript,
+  matchesDiskLayout,
+  parseStatePartitionName,
+} from "./table.ts";
 import { blankDisk } from "../../test/support/disks.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -25,18 +30,18 @@ const ext4 = { type: "ext4", device: "/dev/a", where: "the whole disk at 0x438" 
 /** Creates a disk as it looks after sfdisk has partitioned it. */
 const partitioned = (serial: string, installation: string, state: string): Disk =>
   disk(serial, {
-    partitions: PARTITIONS.map(({ role, number, name }) => ({
+    partitions: SYSTEM_PARTITIONS.map(({ role, number, name }) => ({
       path: `/dev/${serial}${number}`,
       number,
       sizeBytes: MIB,
-      partUuid: partUuidsOf(installation)[role],
+      partUuid: derivePartitionUuids(installation)[role],
       label: role === "state" ? state : name,
     })),
     signatures: [{ type: "gpt", device: `/dev/${serial}`, where: "the whole disk at 0x200" }],
   });
-const inventory = (...disks: Disk[]): Inventory => ({ disks, arrays: [], unknown: [] });
+const inventory = (...disks: Disk[]): DiskInventory => ({ disks, arrays: [], unknown: [] });
 const id = "0123456789abcdef0123456789abcdef";
-const plan = (machine: Inventory, more: Partial<InstallInput> & { wipe?: boolean; disk?: string } = {}) =>
+const plan = (machine: DiskInventory, more: Partial<InstallInput> & { wipe?: boolean; disk?: string } = {}) =>
   planInstall({
     document: { install: { disk: more.disk ?? "/dev/a", wipe: more.wipe ?? false } },
     documentSha256: "0",
@@ -150,7 +155,7 @@ describe("planInstall", () => {
   });
 
   test("resumes an interrupted installation with the same UUIDs and needs no consent", () => {
-    const { steps, findings } = plan(inventory(partitioned("a", id, INSTALLING)));
+    const { steps, findings } = plan(inventory(partitioned("a", id, INSTALLING_PARTITION_NAME)));
     expect(findings).toEqual([]);
     const [first] = steps;
     expect(first?.kind === "install:partition" && first.layout.diskGuid).toBe("01234567-89ab-cdef-0123-456789abcdef");
@@ -158,18 +163,18 @@ describe("planInstall", () => {
   });
 
   test("does not treat a disk as its own because of a partition name alone", () => {
-    const forged = partitioned("a", id, INSTALLING);
+    const forged = partitioned("a", id, INSTALLING_PARTITION_NAME);
     const partitions = forged.partitions.map((part) =>
       part.number === 8 ? { ...part, partUuid: "99999999-9999-4999-8999-999999999999" } : part,
     );
-    expect(standingOf({ ...forged, partitions })).toBe("other");
+    expect(getDiskInstallState({ ...forged, partitions })).toBe("other");
     expect(codes(inventory({ ...forged, partitions }))).toEqual(["holds-data"]);
   });
 
   test("refuses a disk that is in use, even with wipe or a partial installation", () => {
     const users = [{ kind: "mount" as const, name: "/srv", isBusy: true }];
     expect(codes(inventory(disk("a", { users })), { wipe: true })).toEqual(["in-use"]);
-    expect(codes(inventory({ ...partitioned("a", id, INSTALLING), users }))).toEqual(["in-use"]);
+    expect(codes(inventory({ ...partitioned("a", id, INSTALLING_PARTITION_NAME), users }))).toEqual(["in-use"]);
   });
 
   test("never selects the boot media", () => {
@@ -179,7 +184,7 @@ describe("planInstall", () => {
   test("refuses a disk that is too small and reports the required and actual size", () => {
     const [finding] = plan(inventory(disk("a", { sizeBytes: 4300 * MIB }))).findings;
     expect(finding?.message).toContain(`${4300 * MIB} bytes`);
-    expect(finding?.message).toContain(String(neededBytes(image.rootBytes, 512)));
+    expect(finding?.message).toContain(String(minimumDiskSizeBytes(image.rootBytes, 512)));
   });
 
   test("keeps the chosen UUIDs on a retry in the same boot, even if no table was written yet", () => {
@@ -199,23 +204,23 @@ describe("planInstall", () => {
   test("derives distinct UUIDs from the installation id alone", () => {
     fc.assert(
       fc.property(fc.stringMatching(/^[0-9a-f]{32}$/), (installation) => {
-        const uuids = Object.values(partUuidsOf(installation));
+        const uuids = Object.values(derivePartitionUuids(installation));
         expect(new Set(uuids).size).toBe(8);
         for (const uuid of uuids) expect(uuid).toMatch(/^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/);
-        expect(standingOf(partitioned("a", installation, INSTALLING))).toBe("half-made");
+        expect(getDiskInstallState(partitioned("a", installation, INSTALLING_PARTITION_NAME))).toBe("half-made");
       }),
     );
   });
 });
 
 describe("install.mirror", () => {
-  const pair = (first: Partial<Disk> = {}, second: Partial<Disk> = {}): Inventory =>
+  const pair = (first: Partial<Disk> = {}, second: Partial<Disk> = {}): DiskInventory =>
     inventory(disk("a", first), disk("b", second));
-  const mirrored = (machine: Inventory, wipe = false, more: Partial<InstallInput> = {}) =>
+  const mirrored = (machine: DiskInventory, wipe = false, more: Partial<InstallInput> = {}) =>
     plan(machine, { document: { install: { disk: "/dev/a", mirror: "/dev/b", wipe } }, ...more });
   const refusals = (...args: Parameters<typeof mirrored>): string[] =>
     mirrored(...args).findings.map(({ code, path }) => `${code} ${path}`);
-  const layouts = (...args: Parameters<typeof mirrored>): readonly Layout[] =>
+  const layouts = (...args: Parameters<typeof mirrored>): readonly DiskLayout[] =>
     mirrored(...args).steps.flatMap((step) => (step.kind === "install:partition" ? [step.layout] : []));
 
   test("partitions both disks alike, mirrors all but the firmware partitions, and installs both bootloaders", () => {
@@ -242,7 +247,8 @@ describe("install.mirror", () => {
       "corium-data",
     ]);
     const [first, second] = layouts(pair());
-    const extents = (layout?: Layout) => layout?.partitions.map(({ startBytes, sizeBytes }) => [startBytes, sizeBytes]);
+    const extents = (layout?: DiskLayout) =>
+      layout?.partitions.map(({ startBytes, sizeBytes }) => [startBytes, sizeBytes]);
     expect(extents(first)).toEqual(extents(second) ?? []);
     const uuids = [first, second].flatMap((each) => each?.partitions.map(({ partUuid }) => partUuid) ?? []);
     expect(new Set([...uuids, ...arrays.map(({ uuid }) => uuid)]).size).toBe(22);
@@ -258,7 +264,7 @@ describe("install.mirror", () => {
     const sizes = [{ sizeBytes: small }, {}] as const;
     for (const [first, second] of [sizes, sizes.toReversed()]) {
       for (const layout of layouts(pair(first, second))) {
-        const data = partitionOf(layout, "data");
+        const data = getPartitionByRole(layout, "data");
         expect(data.startBytes + data.sizeBytes).toBeLessThan(small);
         expect(data.startBytes + data.sizeBytes).toBeGreaterThan(small - 3 * MIB);
       }
@@ -307,13 +313,16 @@ describe("install.mirror", () => {
   test("resumes an interrupted mirrored installation with the same UUIDs, whichever disk was partitioned", () => {
     fc.assert(
       fc.property(fc.stringMatching(/^[0-9a-f]{32}$/), (installation) => {
-        const name = guidOf(installation);
-        const first = partitioned("a", installation, INSTALLING);
-        const second = partitioned("b", twinOf(installation), INSTALLING);
-        expect(twinOf(twinOf(installation))).toBe(installation);
+        const name = formatHexAsGuid(installation);
+        const first = partitioned("a", installation, INSTALLING_PARTITION_NAME);
+        const second = partitioned("b", deriveMirrorTwinId(installation), INSTALLING_PARTITION_NAME);
+        expect(deriveMirrorTwinId(deriveMirrorTwinId(installation))).toBe(installation);
         for (const found of [inventory(first, second), inventory(first, disk("b")), inventory(disk("a"), second)]) {
           expect(refusals(found)).toEqual([]);
-          expect(layouts(found).map(({ diskGuid }) => diskGuid)).toEqual([name, guidOf(twinOf(installation))]);
+          expect(layouts(found).map(({ diskGuid }) => diskGuid)).toEqual([
+            name,
+            formatHexAsGuid(deriveMirrorTwinId(installation)),
+          ]);
         }
       }),
     );
@@ -321,9 +330,9 @@ describe("install.mirror", () => {
 
   test("refuses to install again once either disk is complete", () => {
     const installed = partitioned("a", id, "corium-state");
-    expect(refusals(inventory(installed, partitioned("b", twinOf(id), INSTALLING)), true)).toEqual([
-      "installed install.disk",
-    ]);
+    expect(
+      refusals(inventory(installed, partitioned("b", deriveMirrorTwinId(id), INSTALLING_PARTITION_NAME)), true),
+    ).toEqual(["installed install.disk"]);
   });
 
   test("plans no second disk and no array without install.mirror", () => {
@@ -354,16 +363,19 @@ describe("the partition table", () => {
     });
 
   test("is recognised whether or not the installation is complete, and other tables are not", () => {
-    for (const name of ["corium-state", INSTALLING]) expect(isTable(dump(name), layout)).toBe(true);
-    expect(isTable(dump("data"), layout)).toBe(false);
-    expect(isTable(dump(INSTALLING, 1), layout)).toBe(false);
-    for (const junk of ["", "{}", "[]", "null"]) expect(isTable(junk, layout)).toBe(false);
-    expect(stateName(dump(INSTALLING))).toBe(INSTALLING);
+    for (const name of ["corium-state", INSTALLING_PARTITION_NAME])
+      expect(matchesDiskLayout(dump(name), layout)).toBe(true);
+    expect(matchesDiskLayout(dump("data"), layout)).toBe(false);
+    expect(matchesDiskLayout(dump(INSTALLING_PARTITION_NAME, 1), layout)).toBe(false);
+    for (const junk of ["", "{}", "[]", "null"]) expect(matchesDiskLayout(junk, layout)).toBe(false);
+    expect(parseStatePartitionName(dump(INSTALLING_PARTITION_NAME))).toBe(INSTALLING_PARTITION_NAME);
   });
 
   test("is written with the state partition named corium-installing", () => {
-    const script = installingScript(layout);
-    expect(script).toContain(`uuid=${partitionOf(layout, "state").partUuid}, name="${INSTALLING}"`);
+    const script = renderInstallingSfdiskScript(layout);
+    expect(script).toContain(
+      `uuid=${getPartitionByRole(layout, "state").partUuid}, name="${INSTALLING_PARTITION_NAME}"`,
+    );
     expect(script).not.toContain("corium-state");
   });
 });
@@ -371,7 +383,7 @@ describe("the partition table", () => {
 test("carries over only the kernel arguments that configure the machine", () => {
   const cmdline =
     "BOOT_IMAGE=/x boot=corium quiet ip=10.0.0.2::10.0.0.1:255.255.255.0::eth0:off console=tty0 console=ttyS1,115200 corium.config=https://x/ corium.ntp=10.0.0.1 hostname=n1 norandmaps corium.luks-pcr7=acknowledged corium.mode=live";
-  expect(carriedArguments(cmdline)).toBe(
+  expect(selectPersistentKernelArguments(cmdline)).toBe(
     "ip=10.0.0.2::10.0.0.1:255.255.255.0::eth0:off console=tty0 console=ttyS1,115200 corium.ntp=10.0.0.1 hostname=n1 norandmaps corium.luks-pcr7=acknowledged",
   );
 });

@@ -10,35 +10,49 @@
  * directly becomes a RAID 1 array. All later steps write to the arrays.
  */
 import type { DeviceRef, Document } from "../../config/document.ts";
-import type { Layout, PartitionRole } from "../../boot/layout.ts";
-import type { Disk, Inventory } from "../../lib/core/disk.ts";
+import type { DiskLayout, PartitionRole } from "../../boot/layout.ts";
+import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
-import type { Intent } from "../../state/model.ts";
+import type { StepIntent } from "../../state/model.ts";
 import type { Result } from "../../lib/core/result.ts";
-import type { ArraysStep, ImageSource, InstallStep, LoaderStep, PartitionStep } from "./model.ts";
-import { describeDisk, describeUser, holdsData } from "../../disks/describe.ts";
-import { lintClaims } from "../../disks/lint.ts";
-import { stepDevice, wipeStep } from "../../disks/plan.ts";
-import { resolveDevice } from "../../disks/select.ts";
+import type {
+  InstallArraysStep,
+  InstallImageSource,
+  InstallStep,
+  InstallBootloaderStep,
+  InstallPartitionStep,
+} from "./model.ts";
+import { describeDisk, describeDiskUser, diskHoldsData } from "../../disks/describe.ts";
+import { lintDiskClaims } from "../../disks/lint.ts";
+import { toStepDevice, planDiskWipeStep } from "../../disks/plan.ts";
+import { resolveDiskRef } from "../../disks/select.ts";
 import { encodeSlotEnv } from "../../boot/bootenv.ts";
-import { partitionOf, planLayout } from "../../boot/layout.ts";
+import { getPartitionByRole, planDiskLayout } from "../../boot/layout.ts";
 import type { MirroredRole } from "../../boot/uuids.ts";
-import { arrayNameOf, arrayUuidOf, bare, guidOf, MIRRORED_ROLES, partUuidsOf, twinOf } from "../../boot/uuids.ts";
+import {
+  getSystemArrayName,
+  deriveSystemArrayUuid,
+  stripUuidDashes,
+  formatHexAsGuid,
+  MIRRORED_ROLES,
+  derivePartitionUuids,
+  deriveMirrorTwinId,
+} from "../../boot/uuids.ts";
 import { hasErrors } from "../../lib/core/finding.ts";
 import { err, ok } from "../../lib/core/result.ts";
-import { arrayPath } from "../../raid/argv.ts";
-import { bundlesOf } from "../images/model.ts";
-import { hasTornTable } from "./mark.ts";
-import type { DataBlocks } from "./purpose-lint.ts";
-import { lintPurposes } from "./purpose-lint.ts";
-import type { InstallMark } from "./standing.ts";
-import { begunOn, installationOf, standingOf } from "./standing.ts";
+import { arrayDevicePath } from "../../raid/argv.ts";
+import { listBundlesToImport } from "../images/model.ts";
+import { hasPartialGpt } from "./mark.ts";
+import type { DataStorageSections } from "./purpose-lint.ts";
+import { lintSystemDiskNotUsedForData } from "./purpose-lint.ts";
+import type { DiskInstallState } from "./standing.ts";
+import { findPendingInstallationId, getDiskInstallationId, getDiskInstallState } from "./standing.ts";
 
 export interface InstallInput {
-  readonly document: Pick<Document, "install" | "role" | "images"> & DataBlocks;
+  readonly document: Pick<Document, "install" | "role" | "images"> & DataStorageSections;
   readonly documentSha256: string;
-  readonly inventory: Inventory;
-  readonly image: ImageSource;
+  readonly inventory: DiskInventory;
+  readonly image: InstallImageSource;
   readonly version: string;
   /** The kernel arguments to carry over to the installed system. */
   readonly args: string;
@@ -47,7 +61,7 @@ export interface InstallInput {
    * The unfinished intents of this boot. With them, an installation that failed before writing the table resumes under
    * the same id.
    */
-  readonly intents: readonly Intent[];
+  readonly intents: readonly StepIntent[];
   /**
    * Returns true if `--wipe-own` allows destroying the Corium installation on this disk. The document must also set
    * `wipe`.
@@ -58,10 +72,10 @@ export interface InstallInput {
    */
   readonly marks?: ReadonlyMap<string, string>;
   /** The firmware that booted this machine, if known. */
-  readonly firmware?: Firmware;
+  readonly firmware?: FirmwareType;
 }
 
-export type Firmware = "bios" | "uefi";
+export type FirmwareType = "bios" | "uefi";
 
 export interface InstallPlan {
   readonly steps: readonly InstallStep[];
@@ -97,9 +111,11 @@ export function planInstall(input: InstallInput): InstallPlan {
     ...lintTargets(targets, install.wipe, input.inventory),
     ...lintSectors(targets),
     ...lintFirmware(targets, input.firmware),
-    ...lintPurposes(input.document, listTargets(targets), input.inventory),
+    ...lintSystemDiskNotUsedForData(input.document, listTargets(targets), input.inventory),
   ];
-  const installation = bare(findResumedInstallationId(targets) ?? begunOn(first.disk, input.intents) ?? input.uuid());
+  const installation = stripUuidDashes(
+    findResumedInstallationId(targets) ?? findPendingInstallationId(first.disk, input.intents) ?? input.uuid(),
+  );
   const planned = planTargetLayouts(targets, installation, input.image.rootBytes);
   if (!planned.ok) findings.push(planned.error);
   const summary = { findings, disk: first.disk };
@@ -111,7 +127,7 @@ export function planInstall(input: InstallInput): InstallPlan {
 interface Target {
   readonly field: "install.disk" | "install.mirror";
   readonly disk: Disk;
-  readonly standing: InstallMark;
+  readonly standing: DiskInstallState;
   /** The id on a partly installed disk: the installation id on the first disk, or its twin id on the second. */
   readonly name?: string;
 }
@@ -121,7 +137,7 @@ type Targets = readonly [Target, Target?];
 
 interface TargetWithLayout {
   readonly disk: Disk;
-  readonly layout: Layout;
+  readonly layout: DiskLayout;
 }
 
 function resolveTarget(
@@ -129,12 +145,12 @@ function resolveTarget(
   ref: DeviceRef,
   { inventory, marks }: InstallInput,
 ): Target | { readonly finding: Finding } {
-  const found = resolveDevice(ref, inventory);
+  const found = resolveDiskRef(ref, inventory);
   if (found.ok) {
     const disk = found.value;
-    const marker = hasTornTable(disk) ? marks?.get(disk.path) : undefined;
-    const standing = marker === undefined ? standingOf(disk) : "half-made";
-    return { field, disk, standing, ...(standing === "half-made" && { name: marker ?? installationOf(disk) }) };
+    const marker = hasPartialGpt(disk) ? marks?.get(disk.path) : undefined;
+    const standing = marker === undefined ? getDiskInstallState(disk) : "half-made";
+    return { field, disk, standing, ...(standing === "half-made" && { name: marker ?? getDiskInstallationId(disk) }) };
   }
   const { code, message, details, hint } = found.error;
   const finding = refusal(code, field, message, hint);
@@ -142,7 +158,7 @@ function resolveTarget(
 }
 
 /** `wipe` applies to the whole installation, so it gives consent for both disks. */
-function lintTargets(targets: Targets, wipe: boolean, inventory: Inventory): Finding[] {
+function lintTargets(targets: Targets, wipe: boolean, inventory: DiskInventory): Finding[] {
   const claims = listTargets(targets).map(({ field, disk, standing }) => ({
     disk,
     field,
@@ -152,9 +168,9 @@ function lintTargets(targets: Targets, wipe: boolean, inventory: Inventory): Fin
   const busy = claims.flatMap(({ disk, field, isOurs }) => {
     const user = isOurs ? disk.users.find(({ isBusy }) => isBusy) : undefined;
     if (user === undefined) return [];
-    return [refusal("in-use", field, `disk ${describeDisk(disk)} is in use by ${describeUser(user, inventory)}`)];
+    return [refusal("in-use", field, `disk ${describeDisk(disk)} is in use by ${describeDiskUser(user, inventory)}`)];
   });
-  return [...lintClaims(claims, inventory), ...busy];
+  return [...lintDiskClaims(claims, inventory), ...busy];
 }
 
 /**
@@ -176,7 +192,7 @@ function lintSectors([first, second]: Targets): Finding[] {
 }
 
 /** A BIOS boot needs 512-byte sectors, because INT 13h and GRUB's stages before core.img count in those. */
-function lintFirmware(targets: Targets, firmware: Firmware | undefined): Finding[] {
+function lintFirmware(targets: Targets, firmware: FirmwareType | undefined): Finding[] {
   if (firmware !== "bios") return [];
   return listTargets(targets)
     .filter(({ disk }) => disk.logicalSectorBytes !== 512)
@@ -203,13 +219,13 @@ function planTargetLayouts(
   const smallest = disks.reduce((least, each) => (each.disk.sizeBytes < least.disk.sizeBytes ? each : least));
   const layouts: TargetWithLayout[] = [];
   for (const [index, { disk }] of disks.entries()) {
-    const name = index === 0 ? installation : twinOf(installation);
-    const layout = planLayout({
+    const name = index === 0 ? installation : deriveMirrorTwinId(installation);
+    const layout = planDiskLayout({
       diskSizeBytes: smallest.disk.sizeBytes,
       sectorBytes: disk.logicalSectorBytes,
       rootImageBytes,
-      diskGuid: guidOf(name),
-      partUuids: partUuidsOf(name),
+      diskGuid: formatHexAsGuid(name),
+      partUuids: derivePartitionUuids(name),
     });
     if (!layout.ok) {
       const { code, message, hint } = layout.error;
@@ -225,13 +241,13 @@ const listTargets = (targets: Targets): readonly Target[] => targets.filter((eac
 /** Returns the installation id of a partly installed target, from the first disk's id or the second disk's twin id. */
 function findResumedInstallationId([first, second]: Targets): string | undefined {
   if (first.name !== undefined) return first.name;
-  return second?.name === undefined ? undefined : twinOf(second.name);
+  return second?.name === undefined ? undefined : deriveMirrorTwinId(second.name);
 }
 
 const wipeSteps = (targets: Targets): readonly InstallStep[] =>
   listTargets(targets).flatMap(({ disk, field, standing }) =>
-    standing !== "half-made" && (holdsData(disk) || disk.users.length > 0)
-      ? [wipeStep(field === "install.disk" ? "install:wipe" : "install:wipe:mirror", disk)]
+    standing !== "half-made" && (diskHoldsData(disk) || disk.users.length > 0)
+      ? [planDiskWipeStep(field === "install.disk" ? "install:wipe" : "install:wipe:mirror", disk)]
       : [],
   );
 
@@ -244,16 +260,16 @@ function installSteps(
   const [first] = layouts;
   if (first === undefined) return [];
   const isMirror = layouts.length > 1;
-  const uuidOf = (role: PartitionRole): string => partitionOf(first.layout, role).partUuid;
+  const uuidOf = (role: PartitionRole): string => getPartitionByRole(first.layout, role).partUuid;
   const pathOf = (role: MirroredRole): string =>
-    isMirror ? arrayPath(arrayUuidOf(installation, role)) : `/dev/disk/by-partuuid/${uuidOf(role)}`;
+    isMirror ? arrayDevicePath(deriveSystemArrayUuid(installation, role)) : `/dev/disk/by-partuuid/${uuidOf(role)}`;
   const slotEnv = encodeSlotEnv({ version, args, rootHash: image.rootHash, hashOffsetBytes: image.hashOffsetBytes });
   return [
-    ...layouts.map((target, index): PartitionStep => ({
+    ...layouts.map((target, index): InstallPartitionStep => ({
       kind: "install:partition",
       id: `install:partition${suffixOf(index)}`,
       title: `partition ${describeDisk(target.disk)}`,
-      device: stepDevice(target.disk),
+      device: toStepDevice(target.disk),
       layout: target.layout,
       destroys: [target.disk.identity],
     })),
@@ -293,8 +309,8 @@ function installSteps(
       id: "install:boot",
       title: isMirror ? "make both disks bootable" : "make the disk bootable",
       disks: layouts.map(({ disk, layout }) => ({
-        device: stepDevice(disk),
-        espPartUuid: partitionOf(layout, "esp").partUuid,
+        device: toStepDevice(disk),
+        espPartUuid: getPartitionByRole(layout, "esp").partUuid,
       })),
       installation,
     },
@@ -302,7 +318,7 @@ function installSteps(
 }
 
 function imagesSteps({ document }: InstallInput, dataPath: string): readonly InstallStep[] {
-  const bundles = bundlesOf(document).flatMap(({ name, sha256, seed }) =>
+  const bundles = listBundlesToImport(document).flatMap(({ name, sha256, seed }) =>
     seed === undefined ? [] : [{ name, sha256, seed }],
   );
   if (bundles.length === 0) return [];
@@ -311,14 +327,14 @@ function imagesSteps({ document }: InstallInput, dataPath: string): readonly Ins
 
 const suffixOf = (index: number): string => (index === 0 ? "" : ":mirror");
 
-const arraysStep = (layouts: readonly TargetWithLayout[], installation: string): ArraysStep => ({
+const arraysStep = (layouts: readonly TargetWithLayout[], installation: string): InstallArraysStep => ({
   kind: "install:arrays",
   id: "install:arrays",
   title: "mirror the two disks",
   arrays: MIRRORED_ROLES.map((role) => ({
-    name: arrayNameOf(role),
-    uuid: arrayUuidOf(installation, role),
-    members: layouts.map(({ layout }) => partitionOf(layout, role).partUuid),
+    name: getSystemArrayName(role),
+    uuid: deriveSystemArrayUuid(installation, role),
+    members: layouts.map(({ layout }) => getPartitionByRole(layout, role).partUuid),
   })),
 });
 
@@ -327,24 +343,24 @@ function loaderStep(
   index: number,
   isMirror: boolean,
   installation: string,
-): LoaderStep {
-  const bios = partitionOf(layout, "bios");
+): InstallBootloaderStep {
+  const bios = getPartitionByRole(layout, "bios");
   return {
     kind: "install:loader",
     id: `install:loader${suffixOf(index)}`,
     title: `write the boot loader for BIOS and UEFI${isMirror ? ` to ${describeDisk(disk)}` : ""}`,
-    device: stepDevice(disk),
+    device: toStepDevice(disk),
     biosPartUuid: bios.partUuid,
     biosStartBytes: bios.startBytes,
     biosSizeBytes: bios.sizeBytes,
-    espPartUuid: partitionOf(layout, "esp").partUuid,
+    espPartUuid: getPartitionByRole(layout, "esp").partUuid,
     sectorBytes: layout.sectorBytes,
     installation,
   };
 }
 
 /** Returns the kernel arguments that configure the machine rather than this one boot, in their original order. */
-export function carriedArguments(cmdline: string): string {
+export function selectPersistentKernelArguments(cmdline: string): string {
   const carried = /^(ip|nameserver|hostname|console|corium\.ntp|corium\.luks-pcr7|rd\.route|vlan|bond)=/;
   return cmdline
     .split(/\s+/)

@@ -1,26 +1,27 @@
 /** Checks that the document does not use an installation target as a data disk too. */
-import { arrayName, isUnstableDevice } from "../../config/device.ts";
+import { parseRaidArrayName, isUnstableDeviceName } from "../../config/device.ts";
 import type { DeviceRef, Document } from "../../config/document.ts";
 import { describeDisk } from "../../disks/describe.ts";
-import { resolveDevice } from "../../disks/select.ts";
-import type { Disk, Inventory } from "../../lib/core/disk.ts";
+import { resolveDiskRef } from "../../disks/select.ts";
+import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 
-export type DataBlocks = Partial<Pick<Document, "disks" | "raid" | "luks" | "zfs">>;
+export type DataStorageSections = Partial<Pick<Document, "disks" | "raid" | "luks" | "zfs">>;
 
 /**
  * Refuses a data device that resolves to an installation target. The first boot would otherwise detect the conflict
  * only after the disk's contents were destroyed. A selector that also matches another disk is accepted, because it will
  * mean that disk after the installation; so is a kernel name, which may change.
  */
-export function lintPurposes(
-  document: DataBlocks,
+export function lintSystemDiskNotUsedForData(
+  document: DataStorageSections,
   targets: readonly { readonly field: string; readonly disk: Disk }[],
-  inventory: Inventory,
+  inventory: DiskInventory,
 ): readonly Finding[] {
   return dataDevices(document).flatMap(({ path, device }): Finding[] => {
-    if (typeof device === "string" && (isUnstableDevice(device) || arrayName(device) !== undefined)) return [];
-    const found = resolveDevice(device, inventory);
+    if (typeof device === "string" && (isUnstableDeviceName(device) || parseRaidArrayName(device) !== undefined))
+      return [];
+    const found = resolveDiskRef(device, inventory);
     const target = found.ok ? targets.find(({ disk }) => disk === found.value) : undefined;
     if (target === undefined) return [];
     const message = `disk ${describeDisk(target.disk)} is claimed already by ${target.field}`;
@@ -28,7 +29,7 @@ export function lintPurposes(
   });
 }
 
-function dataDevices(document: DataBlocks): readonly { readonly path: string; readonly device: DeviceRef }[] {
+function dataDevices(document: DataStorageSections): readonly { readonly path: string; readonly device: DeviceRef }[] {
   const { disks = [], raid = [], luks = [], zfs = [] } = document;
   const list = (path: string, devices: readonly DeviceRef[]) =>
     devices.map((device, index) => ({ path: `${path}[${index}]`, device }));

@@ -2,54 +2,54 @@
  * Executors for the steps that write Corium to a disk. Buffers are flushed after every write, so each check reads the
  * disk and not the page cache.
  */
-import { withMount } from "../../disks/with-mount.ts";
+import { withTemporaryMount } from "../../disks/with-mount.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
-import type { Executors } from "../../lib/core/step.ts";
+import type { StepExecutorsByKind } from "../../lib/core/step.ts";
 import type { DiskWipeStep } from "../../disks/model.ts";
-import type { DocumentStep, InstallStep } from "./model.ts";
+import type { InstallDocumentStep, InstallStep } from "./model.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
-import { imagesExecutor } from "./carry-images.ts";
-import { arraysExecutor } from "./make-arrays.ts";
-import { loaderExecutor } from "./write-loader.ts";
-import { slotExecutor } from "./write-slot.ts";
-import { stateExecutor } from "./make-filesystems.ts";
-import { bootExecutor, partitionExecutor } from "./write-table.ts";
+import { createCopyImagesExecutor } from "./carry-images.ts";
+import { systemArraysExecutor } from "./make-arrays.ts";
+import { createBootloaderInstallExecutor } from "./write-loader.ts";
+import { writeSlotExecutor } from "./write-slot.ts";
+import { systemFilesystemsExecutor } from "./make-filesystems.ts";
+import { makeBootableExecutor, writePartitionTableExecutor } from "./write-table.ts";
 
-export const imageBootFiles = "/usr/share/corium/boot";
+export const bootloaderFilesDirectory = "/usr/share/corium/boot";
 
 /** Copies the live system's state that the installed system needs into `root`, the mounted state partition. */
-export interface CarryOver {
+export interface InstallStateCopier {
   /** Returns false until the state has been copied completely. */
-  isComplete(root: string, step: DocumentStep): Promise<Result<boolean, AppError>>;
-  copy(root: string, step: DocumentStep): Promise<Result<void, AppError>>;
+  isComplete(root: string, step: InstallDocumentStep): Promise<Result<boolean, AppError>>;
+  copy(root: string, step: InstallDocumentStep): Promise<Result<void, AppError>>;
 }
 
 type NonWipeStep = Exclude<InstallStep, DiskWipeStep>;
 
-export function installExecutors(
-  stateCopier: CarryOver,
-  bootFiles = imageBootFiles,
+export function createInstallExecutors(
+  stateCopier: InstallStateCopier,
+  bootFiles = bootloaderFilesDirectory,
   boot?: BootFacts,
-): Executors<NonWipeStep> {
+): StepExecutorsByKind<NonWipeStep> {
   return {
-    "install:partition": partitionExecutor,
-    "install:arrays": arraysExecutor,
-    "install:slot": slotExecutor,
-    "install:loader": loaderExecutor(bootFiles),
-    "install:state": stateExecutor,
-    "install:images": imagesExecutor(boot),
+    "install:partition": writePartitionTableExecutor,
+    "install:arrays": systemArraysExecutor,
+    "install:slot": writeSlotExecutor,
+    "install:loader": createBootloaderInstallExecutor(bootFiles),
+    "install:state": systemFilesystemsExecutor,
+    "install:images": createCopyImagesExecutor(boot),
     "install:document": {
       argv: () => [],
       check: async (step, { host }) =>
-        withMount(host, step.statePath, "ext4", "ro", async (root) => {
+        withTemporaryMount(host, step.statePath, "ext4", "ro", async (root) => {
           const complete = await stateCopier.isComplete(root, step);
           return complete.ok ? ok(complete.value ? ("done" as const) : ("todo" as const)) : complete;
         }),
       run: async (step, { host }) =>
-        withMount(host, step.statePath, "ext4", "rw", (root) => stateCopier.copy(root, step)),
+        withTemporaryMount(host, step.statePath, "ext4", "rw", (root) => stateCopier.copy(root, step)),
     },
-    "install:boot": bootExecutor,
+    "install:boot": makeBootableExecutor,
   };
 }

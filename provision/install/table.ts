@@ -1,17 +1,17 @@
 /** Pure functions that render sfdisk input and parse sfdisk output for the system partition table. */
 import { z } from "zod";
-import type { Layout } from "../../boot/layout.ts";
-import { PARTITIONS, sfdiskScript } from "../../boot/layout.ts";
+import type { DiskLayout } from "../../boot/layout.ts";
+import { SYSTEM_PARTITIONS, renderSfdiskScript } from "../../boot/layout.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
 /** The name of the state partition until the installation is complete. */
-export const INSTALLING = "corium-installing";
+export const INSTALLING_PARTITION_NAME = "corium-installing";
 
-export const STATE_NUMBER = PARTITIONS.find(({ role }) => role === "state")?.number ?? 7;
-export const STATE_NAME = PARTITIONS.find(({ role }) => role === "state")?.name ?? "corium-state";
+export const STATE_PARTITION_NUMBER = SYSTEM_PARTITIONS.find(({ role }) => role === "state")?.number ?? 7;
+export const STATE_PARTITION_NAME = SYSTEM_PARTITIONS.find(({ role }) => role === "state")?.name ?? "corium-state";
 
-export const installingScript = (layout: Layout): string =>
-  sfdiskScript(layout).replace(`name="${STATE_NAME}"`, `name="${INSTALLING}"`);
+export const renderInstallingSfdiskScript = (layout: DiskLayout): string =>
+  renderSfdiskScript(layout).replace(`name="${STATE_PARTITION_NAME}"`, `name="${INSTALLING_PARTITION_NAME}"`);
 
 const sfdiskDumpSchema = z.looseObject({
   partitiontable: z.looseObject({
@@ -36,13 +36,14 @@ const sfdiskDumpSchema = z.looseObject({
  * Returns true if the output of `sfdisk --json DISK` shows exactly this layout, whether or not the installation is
  * complete.
  */
-export function isTable(json: string, layout: Layout): boolean {
+export function matchesDiskLayout(json: string, layout: DiskLayout): boolean {
   const table = parseSfdiskDump(json);
   if (table === undefined || table.label !== "gpt" || table.id.toLowerCase() !== layout.diskGuid) return false;
   if (table.partitions.length !== layout.partitions.length) return false;
   return layout.partitions.every((expected, index) => {
     const found = table.partitions[index];
-    const names = expected.name === STATE_NAME ? [STATE_NAME, INSTALLING] : [expected.name];
+    const names =
+      expected.name === STATE_PARTITION_NAME ? [STATE_PARTITION_NAME, INSTALLING_PARTITION_NAME] : [expected.name];
     return (
       found !== undefined &&
       found.start * table.sectorsize === expected.startBytes &&
@@ -58,8 +59,8 @@ export function isTable(json: string, layout: Layout): boolean {
  * Returns the name of the state partition from `sfdisk --json` output. The name shows whether the installation is
  * complete.
  */
-export const stateName = (json: string): string | undefined =>
-  parseSfdiskDump(json)?.partitions[STATE_NUMBER - 1]?.name;
+export const parseStatePartitionName = (json: string): string | undefined =>
+  parseSfdiskDump(json)?.partitions[STATE_PARTITION_NUMBER - 1]?.name;
 
 function parseSfdiskDump(json: string): z.infer<typeof sfdiskDumpSchema>["partitiontable"] | undefined {
   return sfdiskDumpSchema.safeParse(parseJson(json)).data?.partitiontable;

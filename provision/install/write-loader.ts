@@ -1,22 +1,29 @@
 /**
  * Writes the bootloader of one disk: the boot code and core image for BIOS, and the ESP for UEFI and GRUB's own files.
  */
-import { withMount } from "../../disks/with-mount.ts";
+import { withTemporaryMount } from "../../disks/with-mount.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepContext, StepExecutor, StepState } from "../../lib/core/step.ts";
-import { minuteMs, tool } from "../../disks/tool.ts";
-import type { LoaderStep } from "./model.ts";
-import { confirmDevices } from "../../disks/run-steps.ts";
-import type { BootSectors } from "../../boot/loader.ts";
-import { bootSectors, KERNEL_SECTOR_OFFSET } from "../../boot/loader.ts";
+import { ONE_MINUTE_MS, runCommand } from "../../disks/tool.ts";
+import type { InstallBootloaderStep } from "./model.ts";
+import { verifyDeviceIdentities } from "../../disks/run-steps.ts";
+import type { BiosBootImages } from "../../boot/loader.ts";
+import { patchBiosBootImages, GRUB_KERNEL_SECTOR_OFFSET } from "../../boot/loader.ts";
 import { ok } from "../../lib/core/result.ts";
-import { ddStdinArgv, isEqual, partitionPath, settle, vfatMode, whenMounted } from "./block-tools.ts";
+import {
+  ddFromStdinArgv,
+  haveEqualContents,
+  partitionPathByUuid,
+  flushAndSettleDevice,
+  vfatFileMode,
+  checkMountedFilesystem,
+} from "./block-tools.ts";
 
 /** `bootFiles` is the directory in which the image build puts everything that the bootloader needs. */
-export const loaderExecutor = (bootFiles: string): StepExecutor<LoaderStep> => ({
-  argv: (step) => [espMkfs(step)],
+export const createBootloaderInstallExecutor = (bootFiles: string): StepExecutor<InstallBootloaderStep> => ({
+  argv: (step) => [formatEspArgv(step)],
   check: (step, context) => checkLoader(step, context, bootFiles),
   run: (step, context) => writeLoader(step, context, bootFiles),
 });
@@ -25,13 +32,17 @@ export const loaderExecutor = (bootFiles: string): StepExecutor<LoaderStep> => (
  * Updates the bootloader on a disk that must stay bootable at every moment. Only files that differ are written, and the
  * boot environment is kept. If the ESP cannot be updated that way, it is reformatted.
  */
-export const refreshingLoaderExecutor = (bootFiles: string): StepExecutor<LoaderStep> => ({
-  ...loaderExecutor(bootFiles),
+export const createBootloaderUpdateExecutor = (bootFiles: string): StepExecutor<InstallBootloaderStep> => ({
+  ...createBootloaderInstallExecutor(bootFiles),
   run: async (step, { host }) => {
     const bootCodeWritten = await refreshBootCode(host, step, bootFiles);
     if (!bootCodeWritten.ok) return bootCodeWritten;
-    const refreshed = await withMount(host, partitionPath(step.espPartUuid), "vfat", "rw", (mountPoint) =>
-      refreshFiles(host, step, bootFiles, mountPoint),
+    const refreshed = await withTemporaryMount(
+      host,
+      partitionPathByUuid(step.espPartUuid),
+      "vfat",
+      "rw",
+      (mountPoint) => refreshFiles(host, step, bootFiles, mountPoint),
     );
     return refreshed.ok ? refreshed : writeEsp(host, step, bootFiles);
   },
@@ -40,10 +51,10 @@ export const refreshingLoaderExecutor = (bootFiles: string): StepExecutor<Loader
 /**
  * The FAT volume id has 32 bits. The sector size must match the disk's, or the firmware finds nothing on a 4Kn disk.
  */
-export const espMkfs = ({
+export const formatEspArgv = ({
   espPartUuid,
   sectorBytes,
-}: Pick<LoaderStep, "espPartUuid" | "sectorBytes">): readonly string[] => [
+}: Pick<InstallBootloaderStep, "espPartUuid" | "sectorBytes">): readonly string[] => [
   "mkfs.vfat",
   "-F",
   "32",
@@ -53,7 +64,7 @@ export const espMkfs = ({
   espPartUuid.slice(0, 8),
   "-n",
   "CORIUM-ESP",
-  partitionPath(espPartUuid),
+  partitionPathByUuid(espPartUuid),
 ];
 
 /**
@@ -71,19 +82,19 @@ const ID_PATH = "corium/id.cfg";
 const idConfig = (installation: string): string => `set installation=${installation}\n`;
 
 /** The BIOS boot partition holds two core images, so that a new one can be written beside the active one. */
-const coreOffsets = ({ biosSizeBytes }: LoaderStep): readonly [number, number] => [0, biosSizeBytes / 2];
+const coreOffsets = ({ biosSizeBytes }: InstallBootloaderStep): readonly [number, number] => [0, biosSizeBytes / 2];
 
 async function readSectors(
   host: Host,
-  step: LoaderStep,
+  step: InstallBootloaderStep,
   bootFiles: string,
   offset: number,
-): Promise<Result<BootSectors, AppError>> {
+): Promise<Result<BiosBootImages, AppError>> {
   const boot = await host.files.read(`${bootFiles}/boot.img`);
   if (!boot.ok) return boot;
   const core = await host.files.read(`${bootFiles}/core.img`);
   if (!core.ok) return core;
-  return bootSectors(boot.value, core.value, step.biosStartBytes + offset, step.biosSizeBytes / 2);
+  return patchBiosBootImages(boot.value, core.value, step.biosStartBytes + offset, step.biosSizeBytes / 2);
 }
 
 async function containsBytesAt(host: Host, path: string, offset: number, bytes: Uint8Array): Promise<boolean> {
@@ -92,43 +103,51 @@ async function containsBytesAt(host: Host, path: string, offset: number, bytes: 
   return (await host.exec({ argv, stdin: bytes })).exitCode === 0;
 }
 
-async function hasBootCode(host: Host, step: LoaderStep, bootFiles: string): Promise<Result<boolean, AppError>> {
+async function hasBootCode(
+  host: Host,
+  step: InstallBootloaderStep,
+  bootFiles: string,
+): Promise<Result<boolean, AppError>> {
   for (const offset of coreOffsets(step)) {
     const sectors = await readSectors(host, step, bootFiles, offset);
     if (!sectors.ok) return sectors;
     const { bootCode, core } = sectors.value;
     if (await containsBytesAt(host, step.device.path, 0, bootCode))
-      return ok(await containsBytesAt(host, partitionPath(step.biosPartUuid), offset, core));
+      return ok(await containsBytesAt(host, partitionPathByUuid(step.biosPartUuid), offset, core));
   }
   return ok(false);
 }
 
 async function checkLoader(
-  step: LoaderStep,
+  step: InstallBootloaderStep,
   { host }: StepContext,
   bootFiles: string,
 ): Promise<Result<StepState, AppError>> {
   const hasCode = await hasBootCode(host, step, bootFiles);
   if (!hasCode.ok) return hasCode;
   if (!hasCode.value) return ok("todo");
-  return whenMounted(host, partitionPath(step.espPartUuid), "vfat", async (mountPoint) => {
+  return checkMountedFilesystem(host, partitionPathByUuid(step.espPartUuid), "vfat", async (mountPoint) => {
     for (const [to, from] of Object.entries(espFiles)) {
-      if (!(await isEqual(host, `${bootFiles}/${from}`, `${mountPoint}/${to}`))) return false;
+      if (!(await haveEqualContents(host, `${bootFiles}/${from}`, `${mountPoint}/${to}`))) return false;
     }
     return hasId(host, step, mountPoint);
   });
 }
 
-async function hasId(host: Host, { installation }: LoaderStep, mountPoint: string): Promise<boolean> {
+async function hasId(host: Host, { installation }: InstallBootloaderStep, mountPoint: string): Promise<boolean> {
   const id = await host.files.readText(`${mountPoint}/${ID_PATH}`);
   return id.ok && id.value === idConfig(installation);
 }
 
-const writeId = (host: Host, { installation }: LoaderStep, mountPoint: string): Promise<Result<void, AppError>> =>
-  host.files.write(`${mountPoint}/${ID_PATH}`, idConfig(installation), { mode: vfatMode });
+const writeId = (
+  host: Host,
+  { installation }: InstallBootloaderStep,
+  mountPoint: string,
+): Promise<Result<void, AppError>> =>
+  host.files.write(`${mountPoint}/${ID_PATH}`, idConfig(installation), { mode: vfatFileMode });
 
 async function writeLoader(
-  step: LoaderStep,
+  step: InstallBootloaderStep,
   { host }: StepContext,
   bootFiles: string,
 ): Promise<Result<void, AppError>> {
@@ -139,51 +158,55 @@ async function writeLoader(
 /** Writes the core image first. The single-sector write of the boot code then switches between the two core images. */
 async function writeBootCode(
   host: Host,
-  step: LoaderStep,
+  step: InstallBootloaderStep,
   bootFiles: string,
   offset: number,
 ): Promise<Result<void, AppError>> {
   const sectors = await readSectors(host, step, bootFiles, offset);
   if (!sectors.ok) return sectors;
-  const confirmed = await confirmDevices(host, [step.device]);
+  const confirmed = await verifyDeviceIdentities(host, [step.device]);
   if (!confirmed.ok) return confirmed;
   const { bootCode, core } = sectors.value;
   for (const [bytes, path, seek] of [
-    [core, partitionPath(step.biosPartUuid), offset === 0 ? [] : ["oflag=seek_bytes", `seek=${offset}`]],
+    [core, partitionPathByUuid(step.biosPartUuid), offset === 0 ? [] : ["oflag=seek_bytes", `seek=${offset}`]],
     [bootCode, step.device.path, []],
   ] as const) {
-    const written = await tool(host, [...ddStdinArgv(path), ...seek], { stdin: bytes });
+    const written = await runCommand(host, [...ddFromStdinArgv(path), ...seek], { stdin: bytes });
     if (!written.ok) return written;
-    const flushed = await tool(host, ["blockdev", "--flushbufs", path]);
+    const flushed = await runCommand(host, ["blockdev", "--flushbufs", path]);
     if (!flushed.ok) return flushed;
   }
   // udev rereads the partition table after a write to the whole disk, and the partitions and their links disappear
   // meanwhile.
-  return settle(host, step.device.path);
+  return flushAndSettleDevice(host, step.device.path);
 }
 
-async function refreshBootCode(host: Host, step: LoaderStep, bootFiles: string): Promise<Result<void, AppError>> {
+async function refreshBootCode(
+  host: Host,
+  step: InstallBootloaderStep,
+  bootFiles: string,
+): Promise<Result<void, AppError>> {
   const hasCode = await hasBootCode(host, step, bootFiles);
   if (!hasCode.ok) return hasCode;
   if (hasCode.value) return ok(undefined);
   const [first, second] = coreOffsets(step);
   const sectors = await readSectors(host, step, bootFiles, first);
   if (!sectors.ok) return sectors;
-  const pointer = sectors.value.bootCode.subarray(KERNEL_SECTOR_OFFSET, KERNEL_SECTOR_OFFSET + 8);
-  const isFirstInUse = await containsBytesAt(host, step.device.path, KERNEL_SECTOR_OFFSET, pointer);
+  const pointer = sectors.value.bootCode.subarray(GRUB_KERNEL_SECTOR_OFFSET, GRUB_KERNEL_SECTOR_OFFSET + 8);
+  const isFirstInUse = await containsBytesAt(host, step.device.path, GRUB_KERNEL_SECTOR_OFFSET, pointer);
   return writeBootCode(host, step, bootFiles, isFirstInUse ? second : first);
 }
 
-async function writeEsp(host: Host, step: LoaderStep, bootFiles: string): Promise<Result<void, AppError>> {
-  const formatted = await tool(host, espMkfs(step), { timeoutMs: 10 * minuteMs });
+async function writeEsp(host: Host, step: InstallBootloaderStep, bootFiles: string): Promise<Result<void, AppError>> {
+  const formatted = await runCommand(host, formatEspArgv(step), { timeoutMs: 10 * ONE_MINUTE_MS });
   if (!formatted.ok) return formatted;
-  return withMount(host, partitionPath(step.espPartUuid), "vfat", "rw", async (mountPoint) => {
+  return withTemporaryMount(host, partitionPathByUuid(step.espPartUuid), "vfat", "rw", async (mountPoint) => {
     for (const directory of ["EFI/BOOT", "EFI/debian", "corium"]) {
-      const created = await tool(host, ["mkdir", "-p", `${mountPoint}/${directory}`]);
+      const created = await runCommand(host, ["mkdir", "-p", `${mountPoint}/${directory}`]);
       if (!created.ok) return created;
     }
     for (const [to, from] of Object.entries(espFiles)) {
-      const copied = await tool(host, ["cp", `${bootFiles}/${from}`, `${mountPoint}/${to}`]);
+      const copied = await runCommand(host, ["cp", `${bootFiles}/${from}`, `${mountPoint}/${to}`]);
       if (!copied.ok) return copied;
     }
     return writeId(host, step, mountPoint);
@@ -195,16 +218,18 @@ async function writeEsp(host: Host, step: LoaderStep, bootFiles: string): Promis
  */
 async function refreshFiles(
   host: Host,
-  step: LoaderStep,
+  step: InstallBootloaderStep,
   bootFiles: string,
   mountPoint: string,
 ): Promise<Result<void, AppError>> {
   const idWritten = (await hasId(host, step, mountPoint)) ? ok(undefined) : await writeId(host, step, mountPoint);
   if (!idWritten.ok) return idWritten;
   for (const [to, from] of Object.entries(espFiles)) {
-    if (await isEqual(host, `${bootFiles}/${from}`, `${mountPoint}/${to}`)) continue;
+    if (await haveEqualContents(host, `${bootFiles}/${from}`, `${mountPoint}/${to}`)) continue;
     const bytes = await host.files.read(`${bootFiles}/${from}`);
-    const written = bytes.ok ? await host.files.write(`${mountPoint}/${to}`, bytes.value, { mode: vfatMode }) : bytes;
+    const written = bytes.ok
+      ? await host.files.write(`${mountPoint}/${to}`, bytes.value, { mode: vfatFileMode })
+      : bytes;
     if (!written.ok) return written;
   }
   return ok(undefined);

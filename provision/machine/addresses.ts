@@ -1,14 +1,14 @@
 /** Pure functions that choose the addresses to record when the node enters service (provision: Addresses). */
 import { Address4, Address6 } from "ip-address";
 import type { Document } from "../../config/document.ts";
-import { isMac } from "../../config/names.ts";
+import { isMacAddress } from "../../config/names.ts";
 import type { RecordedAddresses } from "../../lib/core/addresses.ts";
-import type { Link, LinkAddress, Network } from "./facts.ts";
+import type { NetworkLink, LinkAddress, NetworkState } from "./facts.ts";
 import { addressesToRecord, isDualStack } from "../../k0s/addresses.ts";
-import { defaultRoute, globalAddresses, siteLinks } from "./facts.ts";
+import { findDefaultRoute, listGlobalAddresses, listUplinks } from "./facts.ts";
 
 /** Returns the virtual IP without its prefix length, or undefined if HA is off. */
-export const virtualAddressOf = (ha: Document["ha"] | undefined): string | undefined =>
+export const getVirtualIp = (ha: Document["ha"] | undefined): string | undefined =>
   ha?.enabled === true ? ha.virtualIP?.split("/")[0] : undefined;
 
 /**
@@ -18,19 +18,23 @@ export const virtualAddressOf = (ha: Document["ha"] | undefined): string | undef
  * also the default route's, or the first static address if there is no such route. The virtual IP is never chosen,
  * because it moves between nodes.
  */
-export function recordAddresses(document: Document, facts: Network): RecordedAddresses {
+export function selectNodeAddresses(document: Document, facts: NetworkState): RecordedAddresses {
   const vip = document.ha.virtualIP?.split("/")[0];
   const nodeAddress = document.ha.enabled ? vrrpAddress(document, facts, vip) : multiHomedAddress(document, facts, vip);
-  return addressesAt(document, facts, nodeAddress);
+  return deriveNodeAddresses(document, facts, nodeAddress);
 }
 
 /** Returns the addresses to record for a node with the given main address. */
-export function addressesAt(document: Document, facts: Network, nodeAddress: string | undefined): RecordedAddresses {
+export function deriveNodeAddresses(
+  document: Document,
+  facts: NetworkState,
+  nodeAddress: string | undefined,
+): RecordedAddresses {
   if (!isDualStack(document) || nodeAddress === undefined) return addressesToRecord(document, nodeAddress);
   const link = facts.links.find(({ addresses }) =>
     addresses.some(({ address }) => isSameAddress(address, nodeAddress)),
   );
-  const other = link === undefined ? [] : globalAddresses(link, familyOf(nodeAddress) === 4 ? 6 : 4);
+  const other = link === undefined ? [] : listGlobalAddresses(link, getIpFamily(nodeAddress) === 4 ? 6 : 4);
   return addressesToRecord(
     document,
     nodeAddress,
@@ -39,8 +43,8 @@ export function addressesAt(document: Document, facts: Network, nodeAddress: str
 }
 
 /** Returns the interface that VRRP runs on: the one in the document, or else the default route's (as k0s chooses). */
-export function vrrpLink(document: Document, facts: Network): Link | undefined {
-  const [link, ...others] = vrrpLinks(document, facts);
+export function findVrrpLink(document: Document, facts: NetworkState): NetworkLink | undefined {
+  const [link, ...others] = listVrrpLinkCandidates(document, facts);
   return others.length === 0 ? link : undefined;
 }
 
@@ -48,46 +52,48 @@ export function vrrpLink(document: Document, facts: Network): Link | undefined {
  * Lists the links that match the VRRP interface. Several match if it is given as a MAC address that a bridge, bond or
  * VLAN shares with its underlying link.
  */
-export function vrrpLinks({ ha }: Document, { links, routes }: Network): readonly Link[] {
-  const wanted = ha.interface ?? defaultRoute(routes)?.device;
+export function listVrrpLinkCandidates({ ha }: Document, { links, routes }: NetworkState): readonly NetworkLink[] {
+  const wanted = ha.interface ?? findDefaultRoute(routes)?.device;
   if (wanted === undefined) return [];
   return links.filter(({ name, mac }) =>
-    isMac(wanted) ? mac.toLowerCase() === wanted.toLowerCase() : name === wanted,
+    isMacAddress(wanted) ? mac.toLowerCase() === wanted.toLowerCase() : name === wanted,
   );
 }
 
-function vrrpAddress(document: Document, facts: Network, vip: string | undefined): string | undefined {
-  const link = vrrpLink(document, facts);
-  return link === undefined || vip === undefined ? undefined : ownAddressOn(link, vip);
+function vrrpAddress(document: Document, facts: NetworkState, vip: string | undefined): string | undefined {
+  const link = findVrrpLink(document, facts);
+  return link === undefined || vip === undefined ? undefined : findOwnAddressOnLink(link, vip);
 }
 
 /** Returns the link's own address in the virtual IP's family, never the virtual IP itself. */
-export const ownAddressOn = (link: Link, vip: string): string | undefined =>
-  pickStableAddress(globalAddresses(link, familyOf(vip)), vip)?.address;
+export const findOwnAddressOnLink = (link: NetworkLink, vip: string): string | undefined =>
+  pickStableAddress(listGlobalAddresses(link, getIpFamily(vip)), vip)?.address;
 
 /** Returns the address on the default route's interface or, without such a route, the first global address. */
-export function routedAddress({ links, routes }: Network): string | undefined {
-  const route = defaultRoute(routes);
+export function findDefaultRouteAddress({ links, routes }: NetworkState): string | undefined {
+  const route = findDefaultRoute(routes);
   const candidates = links.filter(({ name }) => route === undefined || name === route.device);
   return pickStableAddress(
-    candidates.flatMap((link) => globalAddresses(link, route?.family)),
+    candidates.flatMap((link) => listGlobalAddresses(link, route?.family)),
     undefined,
   )?.address;
 }
 
-function multiHomedAddress(document: Document, facts: Network, vip: string | undefined): string | undefined {
-  const nics = siteLinks(document, facts).filter((link) => globalAddresses(link).length > 0);
+function multiHomedAddress(document: Document, facts: NetworkState, vip: string | undefined): string | undefined {
+  const nics = listUplinks(document, facts).filter((link) => listGlobalAddresses(link).length > 0);
   const fixed = (document.links ?? [])
     .flatMap(({ optional, addresses }) => (optional ? [] : addresses.map((cidr) => cidr.split("/")[0] ?? cidr)))
-    .find((address) => nics.some((link) => globalAddresses(link).some((own) => isSameAddress(own.address, address))));
+    .find((address) =>
+      nics.some((link) => listGlobalAddresses(link).some((own) => isSameAddress(own.address, address))),
+    );
   if (fixed === undefined && nics.length < (isDualStack(document) ? 1 : 2)) return undefined;
-  const route = defaultRoute(facts.routes);
+  const route = findDefaultRoute(facts.routes);
   const link = nics.find((candidate) => candidate.name === route?.device);
-  return link === undefined ? fixed : pickStableAddress(globalAddresses(link, route?.family), vip)?.address;
+  return link === undefined ? fixed : pickStableAddress(listGlobalAddresses(link, route?.family), vip)?.address;
 }
 
 /** Returns the recorded addresses, including overlay addresses, that are no longer on any interface. */
-export function goneAddresses(recorded: RecordedAddresses, present: readonly string[]): readonly string[] {
+export function findMissingAddresses(recorded: RecordedAddresses, present: readonly string[]): readonly string[] {
   const expected = new Set(Object.values(recorded).filter((address): address is string => address !== undefined));
   return [...expected].filter((address) => !present.some((other) => isSameAddress(address, other)));
 }
@@ -98,25 +104,25 @@ function pickStableAddress(addresses: readonly LinkAddress[], vip: string | unde
   return candidates.find(({ isPassing }) => isPassing !== true) ?? candidates[0];
 }
 
-export const familyOf = (addressOrCidr: string): 4 | 6 => (addressOrCidr.includes(":") ? 6 : 4);
+export const getIpFamily = (addressOrCidr: string): 4 | 6 => (addressOrCidr.includes(":") ? 6 : 4);
 
 /** Compares two IP addresses regardless of notation, so `fd00::1` equals `fd00:0::1`. */
 export function isSameAddress(a: string, b: string): boolean {
-  if (familyOf(a) !== familyOf(b)) return false;
-  return familyOf(a) === 4
+  if (getIpFamily(a) !== getIpFamily(b)) return false;
+  return getIpFamily(a) === 4
     ? new Address4(a).correctForm() === new Address4(b).correctForm()
     : new Address6(a).correctForm() === new Address6(b).correctForm();
 }
 
 /** Returns true if two CIDRs or addresses have any address in common. Different families never overlap. */
 export function rangesOverlap(a: string, b: string): boolean {
-  if (familyOf(a) !== familyOf(b)) return false;
-  const [x, y] = familyOf(a) === 4 ? [new Address4(a), new Address4(b)] : [new Address6(a), new Address6(b)];
+  if (getIpFamily(a) !== getIpFamily(b)) return false;
+  const [x, y] = getIpFamily(a) === 4 ? [new Address4(a), new Address4(b)] : [new Address6(a), new Address6(b)];
   return x.isInSubnet(y as never) || y.isInSubnet(x as never);
 }
 
 /** Returns the first and last address of the subnet that a CIDR address lies in. */
-export function boundaryAddresses(cidr: string): { readonly first: string; readonly last: string } {
-  const address = familyOf(cidr) === 4 ? new Address4(cidr) : new Address6(cidr);
+export function getSubnetBounds(cidr: string): { readonly first: string; readonly last: string } {
+  const address = getIpFamily(cidr) === 4 ? new Address4(cidr) : new Address6(cidr);
   return { first: address.startAddress().correctForm(), last: address.endAddress().correctForm() };
 }

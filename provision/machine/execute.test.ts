@@ -1,15 +1,15 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import type { AppError } from "../../lib/core/app-error.ts";
-import type { DiskIdentity, Inventory } from "../../lib/core/disk.ts";
+import type { DiskIdentity, DiskInventory } from "../../lib/core/disk.ts";
 import type { ExecRequest, ExecResult, Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
-import type { Executors, StepBase } from "../../lib/core/step.ts";
-import type { Intent } from "../../state/model.ts";
-import type { Execution, Journal } from "./execute.ts";
+import type { StepExecutorsByKind, StepBase } from "../../lib/core/step.ts";
+import type { StepIntent } from "../../state/model.ts";
+import type { StepExecutionOptions, IntentJournal } from "./execute.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
-import { execute } from "./execute.ts";
+import { executeSteps } from "./execute.ts";
 import { blankDisk } from "../../test/support/disks.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -54,7 +54,7 @@ const touch = (path: string): TouchStep => ({ kind: "file:touch", id: `touch:${p
 
 const serialOf = (step: FormatStep): string => step.destroys?.[0]?.serial ?? "";
 
-const executors: Executors<TestStep> = {
+const executors: StepExecutorsByKind<TestStep> = {
   "disk:format": {
     argv: (step) => [["mkfs", serialOf(step), step.uuid]],
     check: async (step, { host }) => {
@@ -81,7 +81,7 @@ const executors: Executors<TestStep> = {
  * `failAt` selects when power is lost: an even value 2n fails before call n has an effect, and 2n+1 fails in the middle
  * of it.
  */
-function createExecution(machine: FakeMachine, intents: Map<string, Intent>, failAt = Number.POSITIVE_INFINITY) {
+function createExecution(machine: FakeMachine, intents: Map<string, StepIntent>, failAt = Number.POSITIVE_INFINITY) {
   let calls = 0;
   const tick = (effect: (isTorn: boolean) => void): void => {
     const call = calls++;
@@ -113,7 +113,7 @@ function createExecution(machine: FakeMachine, intents: Map<string, Intent>, fai
       durationMs: 1,
     };
   };
-  const journal: Journal = {
+  const journal: IntentJournal = {
     intents: () => [...intents.values()],
     open: (intent) => tick((isTorn) => void (isTorn || intents.set(intent.stepId, intent))),
     close: (stepId, atMs) =>
@@ -122,7 +122,7 @@ function createExecution(machine: FakeMachine, intents: Map<string, Intent>, fai
         if (!isTorn && intent !== undefined) intents.set(stepId, { ...intent, closedAtMs: atMs });
       }),
   };
-  const inventory = async (): Promise<Result<Inventory, AppError>> =>
+  const inventory = async (): Promise<Result<DiskInventory, AppError>> =>
     ok({
       disks: [...machine.disks.entries()].map(([serial, disk], index) => ({
         ...blankDisk(`/dev/sd${String.fromCharCode(97 + index)}`, disk.identity),
@@ -135,16 +135,16 @@ function createExecution(machine: FakeMachine, intents: Map<string, Intent>, fai
     exec,
     clock: { nowMs: () => 1, monotonicMs: () => 1, sleep: async () => undefined },
   } as unknown as Host;
-  const execution: Execution = { host, secrets: new Map(), journal, inventory };
+  const execution: StepExecutionOptions = { host, secrets: new Map(), journal, inventory };
   return { execution, calls: () => calls };
 }
 
 async function runUntilPowerLoss(
   steps: readonly TestStep[],
-  execution: Execution,
+  execution: StepExecutionOptions,
 ): Promise<Result<void, AppError> | "power cut"> {
   try {
-    return await execute(steps, executors, execution);
+    return await executeSteps(steps, executors, execution);
   } catch (error) {
     if (error instanceof PowerLoss) return "power cut";
     throw error;
@@ -163,7 +163,7 @@ describe("the step engine", () => {
     const { execution } = createExecution(machine, new Map());
     const seen: string[] = [];
     const messages: (string | undefined)[] = [];
-    const result = await execute(plan, executors, {
+    const result = await executeSteps(plan, executors, {
       ...execution,
       onStep: (step, state) => seen.push(`${step.id} ${state}`),
       onMessage: (message) => messages.push(message),
@@ -182,14 +182,14 @@ describe("the step engine", () => {
   test("reaches the same state after two power losses at any calls, and never reformats a finished disk", async () => {
     const total = await (async () => {
       const { execution, calls } = createExecution(createMachine("1", "2"), new Map());
-      await execute(plan, executors, execution);
+      await executeSteps(plan, executors, execution);
       return calls() * 2;
     })();
     expect(total).toBeGreaterThan(20);
     for (let first = 0; first < total; first++) {
       for (let second = 0; second < total; second += 5) {
         const machine = createMachine("1", "2", "3");
-        const intents = new Map<string, Intent>();
+        const intents = new Map<string, StepIntent>();
         for (const failAt of [first, second])
           await runUntilPowerLoss(plan, createExecution(machine, intents, failAt).execution);
         const last = await runUntilPowerLoss(plan, createExecution(machine, intents).execution);
@@ -206,7 +206,7 @@ describe("the step engine", () => {
 
   test("journals the intent before the first destructive call", async () => {
     const machine = createMachine("1");
-    const intents = new Map<string, Intent>();
+    const intents = new Map<string, StepIntent>();
     for (let failAt = 0; machine.runs.length === 0; failAt++)
       await runUntilPowerLoss([format("1")], createExecution(machine, intents, failAt).execution);
     expect(intents.get("disk:1:format")?.disks).toEqual([identity("1")]);
@@ -214,7 +214,7 @@ describe("the step engine", () => {
 
   test("does not format a disk that replaced the original after a power loss", async () => {
     const machine = createMachine("1", "9");
-    const intents = new Map<string, Intent>();
+    const intents = new Map<string, StepIntent>();
     intents.set("disk:1:format", {
       stepId: "disk:1:format",
       step: format("1"),
@@ -233,8 +233,8 @@ describe("the step engine", () => {
 
   test("does not repeat a finished destructive step whose result has disappeared", async () => {
     const machine = createMachine("1");
-    const intents = new Map<string, Intent>();
-    await execute([format("1")], executors, createExecution(machine, intents).execution);
+    const intents = new Map<string, StepIntent>();
+    await executeSteps([format("1")], executors, createExecution(machine, intents).execution);
     const disk = machine.disks.get("1");
     if (disk !== undefined) disk.content = "somebody's data";
     expect(causeCode(await runUntilPowerLoss([format("1")], createExecution(machine, intents).execution))).toBe(
@@ -245,7 +245,7 @@ describe("the step engine", () => {
 
   test("refuses to resume a step with different UUIDs", async () => {
     const machine = createMachine("1");
-    const intents = new Map<string, Intent>();
+    const intents = new Map<string, StepIntent>();
     for (let failAt = 0; machine.runs.length === 0; failAt++)
       await runUntilPowerLoss([format("1")], createExecution(machine, intents, failAt).execution);
     const other = format("1", uuidOf("77"));
@@ -279,7 +279,7 @@ describe("the step engine", () => {
         fc.array(fc.integer({ min: 0, max: 60 }), { maxLength: 4 }),
         async (wanted, failurePoints) => {
           const machine = createMachine(...Array.from({ length: 9 }, (_, index) => String(index + 1)));
-          const intents = new Map<string, Intent>();
+          const intents = new Map<string, StepIntent>();
           const steps = wanted.map((serial) => format(String(serial)));
           for (const failAt of failurePoints)
             await runUntilPowerLoss(steps, createExecution(machine, intents, failAt).execution);
@@ -293,13 +293,13 @@ describe("the step engine", () => {
   });
 
   test("stops at a failing step, reports its cause and leaves the intent open", async () => {
-    const intents = new Map<string, Intent>();
-    const broken: Executors<TestStep> = {
+    const intents = new Map<string, StepIntent>();
+    const broken: StepExecutorsByKind<TestStep> = {
       ...executors,
       "disk:format": { ...executors["disk:format"], run: async () => fail("mkfs", "the device is write-protected") },
     };
     const { execution } = createExecution(createMachine("1"), intents);
-    const result = await execute([format("1"), touch("marker")], broken, execution);
+    const result = await executeSteps([format("1"), touch("marker")], broken, execution);
     expect(result.ok ? "" : `${result.error.message}: ${result.error.cause?.message}`).toBe(
       "could not format 1 (disk:1:format): the device is write-protected",
     );
@@ -307,11 +307,11 @@ describe("the step engine", () => {
   });
 
   test("fails a step that reports success but has no effect", async () => {
-    const falselySucceeding: Executors<TestStep> = {
+    const falselySucceeding: StepExecutorsByKind<TestStep> = {
       ...executors,
       "file:touch": { ...executors["file:touch"], run: async () => ok(undefined) },
     };
-    const result = await execute(
+    const result = await executeSteps(
       [touch("x")],
       falselySucceeding,
       createExecution(createMachine(), new Map()).execution,

@@ -7,36 +7,36 @@
  * decides what may be destroyed.
  */
 import type { AppError } from "../../lib/core/app-error.ts";
-import type { DiskIdentity, DiskUse } from "../../lib/core/disk.ts";
+import type { DiskIdentity, DiskUsageInventory } from "../../lib/core/disk.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
-import type { Executors, StepBase, StepContext, StepExecutor } from "../../lib/core/step.ts";
-import type { Intent, OperationStep } from "../../state/model.ts";
+import type { StepExecutorsByKind, StepBase, StepContext, StepExecutor } from "../../lib/core/step.ts";
+import type { StepIntent, OperationStep } from "../../state/model.ts";
 import { appError, fail } from "../../lib/core/app-error.ts";
-import { sameDisk } from "../../lib/core/disk.ts";
-import { describeIdentity, sameDisks } from "./disk-identity.ts";
+import { isSameDisk } from "../../lib/core/disk.ts";
+import { formatDiskIdentity, areSameDisks } from "./disk-identity.ts";
 import { err, ok } from "../../lib/core/result.ts";
 
 /**
  * Records the intents of destructive steps. A change is durable once `open` or `close` returns. Opening an id again
  * replaces its row.
  */
-export interface Journal {
-  intents(): readonly Intent[];
-  open(intent: Intent): void;
+export interface IntentJournal {
+  intents(): readonly StepIntent[];
+  open(intent: StepIntent): void;
   close(stepId: string, atMs: number): void;
 }
 
-export interface Execution {
+export interface StepExecutionOptions {
   readonly host: Host;
   readonly secrets: ReadonlyMap<string, Secret>;
-  readonly journal: Journal;
+  readonly journal: IntentJournal;
   /**
    * Reads the disk inventory. It is called before each destructive step, so a disk is touched only if it is found by
    * its identity.
    */
-  readonly inventory: () => Promise<Result<DiskUse, AppError>>;
+  readonly inventory: () => Promise<Result<DiskUsageInventory, AppError>>;
   readonly onStep?: (step: StepBase, state: OperationStep["state"]) => void;
   /** Receives a description of the current work or wait. `undefined` clears it. */
   readonly onMessage?: (message: string | undefined) => void;
@@ -45,22 +45,22 @@ export interface Execution {
    * another role, are then a new decision for which the planner has consent. Otherwise they are treated as a mix-up and
    * refused.
    */
-  readonly isSuperseded?: (intent: Intent) => boolean;
+  readonly isSuperseded?: (intent: StepIntent) => boolean;
   /** The signal is checked only between steps, so a step that has started runs to completion. */
   readonly signal?: AbortSignal;
 }
 
 /** Runs the steps in order until one fails. The error names that step and carries its cause. */
-export async function execute<S extends StepBase>(
+export async function executeSteps<S extends StepBase>(
   steps: readonly S[],
-  executors: Executors<S>,
-  execution: Execution,
+  executors: StepExecutorsByKind<S>,
+  execution: StepExecutionOptions,
 ): Promise<Result<void, AppError>> {
   for (const step of steps) {
     if (execution.signal?.aborted === true) return fail("stopped", "stopped between two steps");
     execution.onStep?.(step, "running");
     execution.onMessage?.(step.title);
-    const outcome = await executeStep(step, executorOf(executors, step), execution);
+    const outcome = await executeStep(step, getStepExecutor(executors, step), execution);
     execution.onMessage?.(undefined);
     execution.onStep?.(step, outcome.ok ? outcome.value : "failed");
     if (!outcome.ok)
@@ -70,14 +70,14 @@ export async function execute<S extends StepBase>(
 }
 
 /** Returns a step's executor. The lookup cannot fail, because the record has an executor for every step kind. */
-export function executorOf<S extends StepBase>(executors: Executors<S>, step: S): StepExecutor<S> {
+export function getStepExecutor<S extends StepBase>(executors: StepExecutorsByKind<S>, step: S): StepExecutor<S> {
   return executors[step.kind as S["kind"]] as unknown as StepExecutor<S>;
 }
 
 async function executeStep<S extends StepBase>(
   step: S,
   executor: StepExecutor<S>,
-  execution: Execution,
+  execution: StepExecutionOptions,
 ): Promise<Result<"done" | "skipped", AppError>> {
   const { host, journal, secrets } = execution;
   const context: StepContext = { host, secrets, report: (message) => execution.onMessage?.(message) };
@@ -94,7 +94,7 @@ async function executeStep<S extends StepBase>(
   if (destroys.length > 0) {
     const allowed = await checkSafeToDestroy(step, destroys, intent, execution);
     if (!allowed.ok) return allowed;
-    const isResumed = intent !== undefined && intent.closedAtMs === undefined && sameDisks(intent.disks, destroys);
+    const isResumed = intent !== undefined && intent.closedAtMs === undefined && areSameDisks(intent.disks, destroys);
     if (!isResumed) journal.open({ stepId: step.id, step, disks: destroys, openedAtMs: host.clock.nowMs() });
   }
 
@@ -115,8 +115,8 @@ async function executeStep<S extends StepBase>(
 async function checkSafeToDestroy(
   step: StepBase,
   destroys: readonly DiskIdentity[],
-  intent: Intent | undefined,
-  execution: Execution,
+  intent: StepIntent | undefined,
+  execution: StepExecutionOptions,
 ): Promise<Result<void, AppError>> {
   if (intent !== undefined && execution.isSuperseded?.(intent) !== true) {
     const matched = matchesIntent(step, destroys, intent);
@@ -125,30 +125,30 @@ async function checkSafeToDestroy(
   const inventory = await execution.inventory();
   if (!inventory.ok) return inventory;
   for (const identity of destroys) {
-    const found = inventory.value.disks.filter((disk) => sameDisk(disk.identity, identity));
+    const found = inventory.value.disks.filter((disk) => isSameDisk(disk.identity, identity));
     const [disk] = found;
     if (disk === undefined)
-      return fail("disk-gone", `disk ${describeIdentity(identity)} is not there`, {
+      return fail("disk-gone", `disk ${formatDiskIdentity(identity)} is not there`, {
         hint: "nothing was written; put the disk back, or give a corrected document",
       });
     if (found.length > 1)
-      return fail("disk-ambiguous", `disk ${describeIdentity(identity)} is there more than once`, {
+      return fail("disk-ambiguous", `disk ${formatDiskIdentity(identity)} is there more than once`, {
         details: found.map((each) => each.path),
       });
     if (disk.isBootMedium) return fail("boot-medium", `${disk.path} is the medium that this system came from`);
     const user = disk.users.find((each) => each.isBusy);
     if (user !== undefined)
-      return fail("disk-busy", `${disk.path} (${describeIdentity(identity)}) is in use by ${user.kind} ${user.name}`);
+      return fail("disk-busy", `${disk.path} (${formatDiskIdentity(identity)}) is in use by ${user.kind} ${user.name}`);
   }
   return ok(undefined);
 }
 
-function matchesIntent(step: StepBase, destroys: readonly DiskIdentity[], intent: Intent): Result<void, AppError> {
-  if (!sameDisks(intent.disks, destroys))
+function matchesIntent(step: StepBase, destroys: readonly DiskIdentity[], intent: StepIntent): Result<void, AppError> {
+  if (!areSameDisks(intent.disks, destroys))
     return fail("intent-disks", "it was begun on other disks than it is planned for now", {
       details: [
-        `begun on: ${intent.disks.map(describeIdentity).join(", ")}`,
-        `planned for: ${destroys.map(describeIdentity).join(", ")}`,
+        `begun on: ${intent.disks.map(formatDiskIdentity).join(", ")}`,
+        `planned for: ${destroys.map(formatDiskIdentity).join(", ")}`,
       ],
       hint: "put the disks back as they were, or give a corrected document",
     });

@@ -20,7 +20,7 @@ export interface LinkAddress {
   readonly isPassing?: true;
 }
 
-export interface Link {
+export interface NetworkLink {
   readonly name: string;
   readonly mac: string;
   /** The interface's hardware MAC address, if it currently uses another one, as it does in a bond. */
@@ -34,7 +34,7 @@ export interface Link {
   readonly addresses: readonly LinkAddress[];
 }
 
-export interface Route {
+export interface NetworkRoute {
   readonly family: 4 | 6;
   /** The destination, which is `default` or a CIDR. */
   readonly destination: string;
@@ -44,12 +44,12 @@ export interface Route {
 }
 
 /** The machine's links and routes, which may change while the node runs. */
-export interface Network {
-  readonly links: readonly Link[];
-  readonly routes: readonly Route[];
+export interface NetworkState {
+  readonly links: readonly NetworkLink[];
+  readonly routes: readonly NetworkRoute[];
 }
 
-export interface MachineFacts extends Network {
+export interface MachineFacts extends NetworkState {
   readonly hostname: string;
   readonly machineId: string;
   /** The system UUID from the firmware, if it provides one. */
@@ -117,17 +117,17 @@ const ipRouteSchema = z.array(
 /**
  * The name that systemd gives a container's interface. It is a veth device, but it takes the place of a physical NIC.
  */
-export const CONTAINER_NIC = "host0";
+export const CONTAINER_NIC_NAME = "host0";
 
 /**
  * Parses the output of `ip -j -d addr`. It skips the `{}` that `ip` prints for a link that vanished during the listing.
  */
-export function parseLinks(json: string): Result<readonly Link[], AppError> {
+export function parseIpLinks(json: string): Result<readonly NetworkLink[], AppError> {
   const parsed = parseJson(json, ipAddrSchema, "ip -j -d addr");
   if (!parsed.ok) return parsed;
   return ok(
-    parsed.value.map((link): Link => {
-      const isContainerNic = link.ifname === CONTAINER_NIC && link.linkinfo?.info_kind === "veth";
+    parsed.value.map((link): NetworkLink => {
+      const isContainerNic = link.ifname === CONTAINER_NIC_NAME && link.linkinfo?.info_kind === "veth";
       const kind = isContainerNic ? undefined : link.linkinfo?.info_kind;
       return {
         name: link.ifname,
@@ -161,11 +161,11 @@ export function parseLinks(json: string): Result<readonly Link[], AppError> {
  * Parses the output of `ip -j -4 route` or `ip -j -6 route`. It returns only unicast routes that have a device, one for
  * each next hop.
  */
-export function parseRoutes(json: string, family: 4 | 6): Result<readonly Route[], AppError> {
+export function parseIpRoutes(json: string, family: 4 | 6): Result<readonly NetworkRoute[], AppError> {
   const parsed = parseJson(json, ipRouteSchema, `ip -j -${family} route`);
   if (!parsed.ok) return parsed;
   return ok(
-    parsed.value.flatMap(({ dst, metric, type, nexthops, ...singleHop }): Route[] => {
+    parsed.value.flatMap(({ dst, metric, type, nexthops, ...singleHop }): NetworkRoute[] => {
       if (type !== undefined && type !== "unicast") return [];
       return (nexthops.length > 0 ? nexthops : [singleHop]).flatMap(({ dev, gateway: router, via }) => {
         const gateway = router ?? via?.host;
@@ -181,23 +181,27 @@ export const parseNameservers = (text: string): readonly string[] =>
   [...text.matchAll(/^\s*nameserver\s+(\S+)/gm)].map((match) => match[1] ?? "");
 
 /** Returns `MemTotal` from `/proc/meminfo` in bytes, or 0 if it is missing. */
-export const parseMemory = (text: string): number => Number(/^MemTotal:\s+(\d+) kB/m.exec(text)?.[1] ?? 0) * 1024;
+export const parseMemTotalBytes = (text: string): number =>
+  Number(/^MemTotal:\s+(\d+) kB/m.exec(text)?.[1] ?? 0) * 1024;
 
 /** Returns true for a physical network interface, and false for loopback and virtual links. */
-export const isNic = (link: Link): boolean => !link.isLoopback && link.kind === undefined;
+export const isPhysicalNic = (link: NetworkLink): boolean => !link.isLoopback && link.kind === undefined;
 
 /** Bonds and VLANs are the kinds of link that a document's `links` can create. */
-export const isBondOrVlan = ({ kind }: Link): boolean => kind === "bond" || kind === "vlan";
+export const isBondOrVlan = ({ kind }: NetworkLink): boolean => kind === "bond" || kind === "vlan";
 
 /** Lists the links to the site's network: the physical NICs, and the document's bonds and VLANs. */
-export const siteLinks = (document: Pick<Document, "links">, { links }: Pick<Network, "links">): readonly Link[] =>
-  links.filter((link) => isNic(link) || document.links?.some(({ name }) => name === link.name) === true);
+export const listUplinks = (
+  document: Pick<Document, "links">,
+  { links }: Pick<NetworkState, "links">,
+): readonly NetworkLink[] =>
+  links.filter((link) => isPhysicalNic(link) || document.links?.some(({ name }) => name === link.name) === true);
 
-export const globalAddresses = (link: Link, family?: 4 | 6): readonly LinkAddress[] =>
+export const listGlobalAddresses = (link: NetworkLink, family?: 4 | 6): readonly LinkAddress[] =>
   link.addresses.filter((address) => address.scope === "global" && (family === undefined || address.family === family));
 
 /** Returns the preferred default route: IPv4 before IPv6, then the lowest metric. */
-export function defaultRoute(all: readonly Route[]): Route | undefined {
+export function findDefaultRoute(all: readonly NetworkRoute[]): NetworkRoute | undefined {
   return [...all]
     .filter((route) => route.destination === "default")
     .sort((a, b) => a.family - b.family || a.metric - b.metric)[0];

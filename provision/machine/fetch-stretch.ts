@@ -1,27 +1,27 @@
 /** Downloads files that are too large for memory, and resumes after a broken connection. */
-import type { Stretch } from "../../lib/bundle/fill.ts";
+import type { BundleByteRange } from "../../lib/bundle/fill.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host, HttpRequest } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { shownUrl } from "../../lib/core/shown-url.ts";
+import { redactUrl } from "../../lib/core/shown-url.ts";
 
 /** A request fails if the server sends nothing for this long. */
-export const SILENCE_MS = 60_000;
+export const DOWNLOAD_IDLE_TIMEOUT_MS = 60_000;
 /** The download fails after this many consecutive attempts that receive no data. */
 const MAX_ATTEMPTS_WITHOUT_PROGRESS = 5;
 const RETRY_DELAY_MS = 10_000;
 
-export type Write = (offset: number, bytes: Uint8Array) => Promise<Result<void, AppError>>;
+export type WriteAtOffset = (offset: number, bytes: Uint8Array) => Promise<Result<void, AppError>>;
 
 /**
  * Downloads a byte range, resuming after broken connections. Returns `part` when the range is complete, `whole` if the
  * server ignored the range and sent the entire file, and `short` if the file ends before the range does.
  */
-export async function fetchStretch(
+export async function downloadByteRange(
   host: Pick<Host, "http" | "clock">,
   request: HttpRequest,
-  { offset, length }: Stretch,
-  write: Write,
+  { offset, length }: BundleByteRange,
+  write: WriteAtOffset,
 ): Promise<Result<"part" | "whole" | "short", AppError>> {
   for (let [reached, attemptsWithoutProgress] = [offset, 0]; ;) {
     const from = reached;
@@ -50,4 +50,4 @@ export async function fetchStretch(
   }
 }
 
-const statusError = (url: string, status: number) => fail("download", `${shownUrl(url)} answers ${status}`);
+const statusError = (url: string, status: number) => fail("download", `${redactUrl(url)} answers ${status}`);

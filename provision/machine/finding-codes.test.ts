@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { PLANNING_CODES } from "./finding-codes.ts";
+import { PLANNING_FINDING_CODES } from "./finding-codes.ts";
 
 test("the catalogue lists every finding code that the planners use", async () => {
   const root = `${import.meta.dir}/../..`;
@@ -12,5 +12,5 @@ test("the catalogue lists every finding code that the planners use", async () =>
     }
   }
   expect(usedCodes.size).toBeGreaterThan(25);
-  expect([...usedCodes].filter((code) => !Object.hasOwn(PLANNING_CODES, code))).toEqual([]);
+  expect([...usedCodes].filter((code) => !Object.hasOwn(PLANNING_FINDING_CODES, code))).toEqual([]);
 });

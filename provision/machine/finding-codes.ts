@@ -2,7 +2,7 @@
  * The catalogue of finding codes that a node reports during planning, when the document is valid but may not fit this
  * machine. As in config/messages/codes.ts, the codes are a contract: a code never changes its meaning.
  */
-export const PLANNING_CODES = {
+export const PLANNING_FINDING_CODES = {
   "disk-not-found": {
     meaning: "no disk of this machine is the one that the document means",
     cure: "cctl disks lists every disk with the reason why not; correct the path or the selector",
@@ -294,4 +294,4 @@ export const PLANNING_CODES = {
   },
 } as const satisfies Readonly<Record<string, { readonly meaning: string; readonly cure: string }>>;
 
-export type PlanningCode = keyof typeof PLANNING_CODES;
+export type PlanningFindingCode = keyof typeof PLANNING_FINDING_CODES;

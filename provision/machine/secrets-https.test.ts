@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "
 import { realHttp } from "../../lib/host/http.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { formatError } from "../../lib/core/app-error.ts";
-import { mintServer } from "../../test/support/mint-server.ts";
+import { createLegacyServerCertificate } from "../../test/support/mint-server.ts";
 import type { KeyPair } from "../../lib/pki/model.ts";
 import { type FakeHost, fakeHost } from "../../test/support/fake-host.ts";
 import { resolveSecrets } from "../first-boot/gather.ts";
@@ -35,7 +35,7 @@ function serve(handler: Handler, tls = trusted, port = 0): string {
 }
 
 beforeAll(async () => {
-  const mint = (nowMs: number) => mintServer({ hostname: "localhost", nowMs, random: realRandom });
+  const mint = (nowMs: number) => createLegacyServerCertificate({ hostname: "localhost", nowMs, random: realRandom });
   trusted = await mint(Date.now());
   untrusted = await mint(Date.now());
   future = await mint(Date.now() + 30 * DAY_MS);

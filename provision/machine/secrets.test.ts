@@ -4,28 +4,38 @@ import { err, ok } from "../../lib/core/result.ts";
 import { makeDocument } from "../../test/support/document-fixture.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { resolveSecrets } from "../first-boot/gather.ts";
-import { backoffMs, isBehindOverlay, judgeHttpError, judgeStatus, judgeText } from "./secrets.ts";
+import {
+  secretRetryBackoffMs,
+  isBehindOverlay,
+  classifySecretHttpError,
+  classifySecretResponse,
+  classifySecretText,
+} from "./secrets.ts";
 
 describe("classifying an attempt to fetch a secret", () => {
   test("retries temporary failures and no others", () => {
-    for (const status of [404, 408, 425, 429, 502, 503, 504]) expect(judgeStatus(status, "", "u").kind).toBe("later");
-    for (const status of [400, 401, 403, 405, 410, 500]) expect(judgeStatus(status, "", "u").kind).toBe("never");
+    for (const status of [404, 408, 425, 429, 502, 503, 504])
+      expect(classifySecretResponse(status, "", "u").kind).toBe("later");
+    for (const status of [400, 401, 403, 405, 410, 500])
+      expect(classifySecretResponse(status, "", "u").kind).toBe("never");
     for (const code of ["dns", "refused", "timeout"])
-      expect(judgeHttpError(appError(code, "x"), "u", true).kind).toBe("later");
+      expect(classifySecretHttpError(appError(code, "x"), "u", true).kind).toBe("later");
     for (const code of ["tls", "too-large", "redirect"])
-      expect(judgeHttpError(appError(code, "x"), "u", false).kind).toBe("never");
-    expect(judgeText(" \n", "u").kind).toBe("later");
-    expect(judgeText("token\n", "u")).toEqual({ kind: "value", text: "token" });
+      expect(classifySecretHttpError(appError(code, "x"), "u", false).kind).toBe("never");
+    expect(classifySecretText(" \n", "u").kind).toBe("later");
+    expect(classifySecretText("token\n", "u")).toEqual({ kind: "value", text: "token" });
   });
 
   test("retries a certificate that is not valid yet only while the clock is unsynchronised", () => {
     const error = appError("tls-not-yet-valid", "x");
-    expect(judgeHttpError(error, "u", false).kind).toBe("later");
-    expect(judgeHttpError(error, "u", true).kind).toBe("never");
+    expect(classifySecretHttpError(error, "u", false).kind).toBe("later");
+    expect(classifySecretHttpError(error, "u", true).kind).toBe("never");
   });
 
   test("backs off from 2 s, doubling up to 32 s", () => {
-    expect([0, 1, 2, 3, 4, 5, 50].map(backoffMs)).toEqual([2000, 4000, 8000, 16_000, 32_000, 32_000, 32_000]);
+    expect([0, 1, 2, 3, 4, 5, 50].map(secretRetryBackoffMs)).toEqual([
+      2000, 4000, 8000, 16_000, 32_000, 32_000, 32_000,
+    ]);
   });
 
   test("treats a URL as behind the overlay only if all its addresses are routed into the tunnel", () => {

@@ -5,36 +5,36 @@
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Document } from "../../config/document.ts";
 import { appError } from "../../lib/core/app-error.ts";
-import { howToGive } from "../../config/secret-files.ts";
+import { formatSecretUploadCommand } from "../../config/secret-files.ts";
 import { rangesOverlap } from "./addresses.ts";
 
-export type Attempt =
+export type SecretFetchAttempt =
   | { readonly kind: "value"; readonly text: string }
   /** The failure may be temporary, so a retry can succeed. */
   | { readonly kind: "later"; readonly error: AppError }
   | { readonly kind: "never"; readonly error: AppError };
 
 /** Returns the delay before the next attempt, which starts at 2 s and doubles up to 32 s. */
-export const backoffMs = (attempt: number): number => Math.min(2_000 * 2 ** Math.min(attempt, 10), 32_000);
+export const secretRetryBackoffMs = (attempt: number): number => Math.min(2_000 * 2 ** Math.min(attempt, 10), 32_000);
 
 /** Trims the text, because a trailing newline is not part of the secret. Blank text is retried. */
-export function judgeText(text: string, source: string): Attempt {
+export function classifySecretText(text: string, source: string): SecretFetchAttempt {
   const trimmed = text.trim();
   if (trimmed === "") return { kind: "later", error: appError("secret-blank", `${source} is blank`) };
   return { kind: "value", text: trimmed };
 }
 
-export function judgeFileError(error: AppError, path: string): Exclude<Attempt, { kind: "value" }> {
+export function classifySecretFileError(error: AppError, path: string): Exclude<SecretFetchAttempt, { kind: "value" }> {
   const kind = error.code === "ENOENT" ? "later" : "never";
-  const command = kind === "later" ? howToGive(path) : undefined;
+  const command = kind === "later" ? formatSecretUploadCommand(path) : undefined;
   const hint = command === undefined ? {} : { hint: `give it with \`${command}\`` };
   return { kind, error: appError("secret-file", `cannot read ${path}`, { cause: error, ...hint }) };
 }
 
 const retryableStatuses = new Set([404, 408, 425, 429, 502, 503, 504]);
 
-export function judgeStatus(status: number, body: string, source: string): Attempt {
-  if (status === 200) return judgeText(body, source);
+export function classifySecretResponse(status: number, body: string, source: string): SecretFetchAttempt {
+  if (status === 200) return classifySecretText(body, source);
   const error = appError("secret-status", `${source} answered with status ${status}`);
   return { kind: retryableStatuses.has(status) ? "later" : "never", error };
 }
@@ -42,7 +42,7 @@ export function judgeStatus(status: number, body: string, source: string): Attem
 const retryableErrorCodes = new Set(["dns", "refused", "timeout"]);
 
 /** A certificate that is not valid *yet* is a temporary failure as long as the clock is not synchronised. */
-export function judgeHttpError(error: AppError, source: string, isClockSynced: boolean): Attempt {
+export function classifySecretHttpError(error: AppError, source: string, isClockSynced: boolean): SecretFetchAttempt {
   const isRetryable = retryableErrorCodes.has(error.code) || (error.code === "tls-not-yet-valid" && !isClockSynced);
   return {
     kind: isRetryable ? "later" : "never",
@@ -51,7 +51,7 @@ export function judgeHttpError(error: AppError, source: string, isClockSynced: b
 }
 
 /** A host name with the addresses it resolves to. */
-export interface ResolvedName {
+export interface ResolvedHostName {
   readonly name: string;
   readonly addresses: readonly string[];
 }
@@ -61,7 +61,7 @@ export interface ResolvedName {
  * after the overlay is up. A host name counts only if all its addresses are in the overlay; one that does not resolve
  * counts as outside.
  */
-export function isBehindOverlay(url: string, document: Document, names: readonly ResolvedName[] = []): boolean {
+export function isBehindOverlay(url: string, document: Document, names: readonly ResolvedHostName[] = []): boolean {
   const host = (URL.parse(url)?.hostname ?? "").replace(/^\[|\]$/g, "");
   const isAddress = /^[0-9.]+$/.test(host) || host.includes(":");
   const addresses = isAddress ? [host] : (names.find(({ name }) => name === host)?.addresses ?? []);

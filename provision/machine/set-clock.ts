@@ -13,7 +13,7 @@ const TIMESYNC_CLOCK_FILE = "/var/lib/systemd/timesync/clock";
  * Sets the clock through systemd, because the API process may not do so itself. timesyncd is stopped meanwhile, because
  * systemd refuses while it runs, even if no NTP server responds.
  */
-export async function setClock(host: Host, toMs: number): Promise<Result<void, AppError>> {
+export async function setSystemClock(host: Host, toMs: number): Promise<Result<void, AppError>> {
   const startedAtMs = host.clock.monotonicMs();
   const stopped = await host.systemd.stop(TIME_SERVICE);
   if (!stopped.ok) return stopped;

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import type { Files } from "../../lib/core/ports.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { finishSecrets, presentSecrets, storeSecrets, takeSeedSecrets } from "./store-secrets.ts";
+import { finishPendingSecretChange, snapshotSecrets, storeSecrets, importSeedSecrets } from "./store-secrets.ts";
 
 const secretFile = (name: string): string => `/etc/corium/secrets/${name}`;
 
@@ -33,8 +33,8 @@ test("stores all secrets of a change or none after a power loss at any write", a
       remove: (...args) => unlessDead(() => host.files.remove(...args)),
     };
     await Promise.race([storeSecrets({ files }, change), powerLoss.promise]);
-    expect(await finishSecrets(host)).toMatchObject({ ok: true });
-    const current = await presentSecrets(host, ["a", "b"]);
+    expect(await finishPendingSecretChange(host)).toMatchObject({ ok: true });
+    const current = await snapshotSecrets(host, ["a", "b"]);
     const found = JSON.stringify(current.ok ? current.value : current.error);
     expect([JSON.stringify(old), JSON.stringify(change)]).toContain(found);
     expect(host.paths("/etc/corium/secrets/.")).toEqual([]);
@@ -45,7 +45,7 @@ test("stores all secrets of a change or none after a power loss at any write", a
 
 test("an unchanged seed drive does not overwrite a corrected secret, but a changed one does", async () => {
   const host = fakeHost();
-  const bootWithSeed = (text: string) => takeSeedSecrets(host, new Map([["vrrp", new Secret("vrrp", text)]]));
+  const bootWithSeed = (text: string) => importSeedSecrets(host, new Map([["vrrp", new Secret("vrrp", text)]]));
   await bootWithSeed("wrong");
   await storeSecrets(host, { vrrp: "right" });
   await bootWithSeed("wrong");

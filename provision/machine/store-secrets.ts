@@ -2,7 +2,7 @@
  * Stores secrets that were given to this node in the files that its document refers to. Several secrets change
  * atomically: they are first written together to one file, and the next start after a power loss completes the change.
  */
-import { MAX_SECRET_BYTES, SECRETS_FOLDER, secretPath } from "../../config/secret-files.ts";
+import { MAX_SECRET_BYTES, NODE_SECRETS_DIRECTORY, secretFilePath } from "../../config/secret-files.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
@@ -13,9 +13,9 @@ import { sha256Of } from "../../lib/core/sha256.ts";
 export type SecretChange = Readonly<Record<string, string | null>>;
 
 /** This file cannot clash with a secret, because secret names never start with a dot. */
-const PENDING_CHANGE_FILE = `${SECRETS_FOLDER}/.begun`;
+const PENDING_CHANGE_FILE = `${NODE_SECRETS_DIRECTORY}/.begun`;
 /** This file holds hashes of the secrets from the last seed media. */
-const SEED_HASHES_FILE = `${SECRETS_FOLDER}/.seed`;
+const SEED_HASHES_FILE = `${NODE_SECRETS_DIRECTORY}/.seed`;
 const MODE = { mode: 0o600 } as const;
 
 type Files = Pick<Host, "files">;
@@ -23,7 +23,7 @@ type Files = Pick<Host, "files">;
 export async function storeSecrets(host: Files, change: SecretChange): Promise<Result<void, AppError>> {
   const count = Object.keys(change).length;
   if (count === 0) return ok(undefined);
-  const created = await host.files.mkdir(SECRETS_FOLDER, { mode: 0o700 });
+  const created = await host.files.mkdir(NODE_SECRETS_DIRECTORY, { mode: 0o700 });
   if (!created.ok) return created;
   if (count === 1) return writeEach(host, change);
   const journalled = await host.files.write(PENDING_CHANGE_FILE, JSON.stringify(change), MODE);
@@ -37,7 +37,7 @@ export async function storeSecrets(host: Files, change: SecretChange): Promise<R
 
 async function writeEach({ files }: Files, change: SecretChange): Promise<Result<void, AppError>> {
   for (const [name, text] of Object.entries(change)) {
-    const path = secretPath(name);
+    const path = secretFilePath(name);
     const written = text === null ? await files.remove(path) : await files.write(path, text, MODE);
     if (!written.ok) return written;
   }
@@ -47,7 +47,7 @@ async function writeEach({ files }: Files, change: SecretChange): Promise<Result
 /**
  * Completes a change of secrets that a power loss interrupted. Every process that reads secrets calls this at startup.
  */
-export async function finishSecrets(host: Files): Promise<Result<void, AppError>> {
+export async function finishPendingSecretChange(host: Files): Promise<Result<void, AppError>> {
   const text = await host.files.readText(PENDING_CHANGE_FILE);
   if (!text.ok) return text.error.code === "ENOENT" || text.error.code === "ENOTDIR" ? ok(undefined) : text;
   let change: SecretChange;
@@ -64,14 +64,14 @@ export async function finishSecrets(host: Files): Promise<Result<void, AppError>
  * Imports each secret from the seed media once. A value that an operator has set since is kept, unless the value on the
  * media has changed.
  */
-export async function takeSeedSecrets(
+export async function importSeedSecrets(
   host: Files,
   secrets: ReadonlyMap<string, Secret> = new Map(),
 ): Promise<Result<void, AppError>> {
   if (secrets.size === 0) return ok(undefined);
   const known = await host.files.readText(SEED_HASHES_FILE);
   const imported = new Set(known.ok ? known.value.split("\n") : []);
-  const missing = await missingSecrets(host, [...secrets.keys()]);
+  const missing = await findMissingSecrets(host, [...secrets.keys()]);
   const isNew = ([name, secret]: readonly [string, Secret]): boolean =>
     missing.includes(name) || !imported.has(fingerprintOf(name, secret));
   const fresh = [...secrets].filter(isNew);
@@ -88,13 +88,13 @@ export async function takeSeedSecrets(
 const fingerprintOf = (name: string, secret: Secret): string => `${name} ${sha256Of(secret.reveal())}`;
 
 /** Reads the current values of these secrets, as a change that would restore them. */
-export async function presentSecrets(
+export async function snapshotSecrets(
   { files }: Files,
   names: readonly string[],
 ): Promise<Result<SecretChange, AppError>> {
   const present: Record<string, string | null> = {};
   for (const name of names) {
-    const text = await files.readText(secretPath(name), { maxBytes: 2 * MAX_SECRET_BYTES });
+    const text = await files.readText(secretFilePath(name), { maxBytes: 2 * MAX_SECRET_BYTES });
     if (!text.ok && text.error.code !== "ENOENT") return text;
     present[name] = text.ok ? text.value : null;
   }
@@ -102,10 +102,10 @@ export async function presentSecrets(
 }
 
 /** Returns those of the names for which no secret is stored. */
-export async function missingSecrets({ files }: Files, names: readonly string[]): Promise<readonly string[]> {
+export async function findMissingSecrets({ files }: Files, names: readonly string[]): Promise<readonly string[]> {
   const missing: string[] = [];
   for (const name of names) {
-    const found = await files.stat(secretPath(name));
+    const found = await files.stat(secretFilePath(name));
     if (found.ok && found.value === null) missing.push(name);
   }
   return missing;

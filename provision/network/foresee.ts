@@ -3,11 +3,11 @@
  * leases cannot be predicted.
  */
 import type { Document } from "../../config/document.ts";
-import { ETHERNET_MTU, ROUTE_METRIC } from "../../config/schema/links.ts";
-import { familyOf } from "../machine/addresses.ts";
-import type { Link, LinkAddress, Network, Route } from "../machine/facts.ts";
-import { findLink, isCalled } from "./parse.ts";
-import { idOf } from "./render.ts";
+import { ETHERNET_MTU, DEFAULT_ROUTE_METRIC } from "../../config/schema/links.ts";
+import { getIpFamily } from "../machine/addresses.ts";
+import type { NetworkLink, LinkAddress, NetworkState, NetworkRoute } from "../machine/facts.ts";
+import { findLinkById, linkMatchesId } from "./parse.ts";
+import { getLinkId } from "./render.ts";
 
 const NEW_LINK_DEFAULTS = {
   mac: "",
@@ -20,30 +20,35 @@ const NEW_LINK_DEFAULTS = {
 
 function staticAddress(cidr: string): LinkAddress {
   const [address = "", prefix] = cidr.split("/");
-  return { family: familyOf(address), address, prefix: Number(prefix), scope: "global", isDynamic: false };
+  return { family: getIpFamily(address), address, prefix: Number(prefix), scope: "global", isDynamic: false };
 }
 
-export function foreseeNetwork({ links: entries = [] }: Pick<Document, "links">, network: Network): Network {
+export function predictNetworkState(
+  { links: entries = [] }: Pick<Document, "links">,
+  network: NetworkState,
+): NetworkState {
   let { links, routes } = network;
   for (const entry of entries) {
-    const name = idOf(entry);
-    const newLink: Link = { ...NEW_LINK_DEFAULTS, name, kind: entry.bond === undefined ? "vlan" : "bond" };
-    const link = findLink({ links }, name) ?? (entry.match === undefined ? newLink : undefined);
+    const name = getLinkId(entry);
+    const newLink: NetworkLink = { ...NEW_LINK_DEFAULTS, name, kind: entry.bond === undefined ? "vlan" : "bond" };
+    const link = findLinkById({ links }, name) ?? (entry.match === undefined ? newLink : undefined);
     if (link === undefined) continue;
     const isLeased = (family: 4 | 6): boolean => (family === 4 ? entry.dhcp4 : entry.dhcp6);
-    const members = links.filter((candidate) => entry.bond?.members.some((id) => isCalled(candidate, id)) === true);
+    const members = links.filter(
+      (candidate) => entry.bond?.members.some((id) => linkMatchesId(candidate, id)) === true,
+    );
     const leases = link.addresses.filter(({ family, isDynamic }) => isDynamic && isLeased(family));
     links = [
       ...links.filter((other) => other !== link && !members.includes(other)),
       ...members.map((member) => ({ ...member, addresses: [] })),
       { ...link, mtu: entry.mtu ?? link.mtu, addresses: [...entry.addresses.map(staticAddress), ...leases] },
     ];
-    const isRouteKept = ({ device, family }: Route): boolean =>
+    const isRouteKept = ({ device, family }: NetworkRoute): boolean =>
       device === link.name ? isLeased(family) : members.every((member) => member.name !== device);
-    const route = { destination: "default", device: link.name, metric: ROUTE_METRIC };
+    const route = { destination: "default", device: link.name, metric: DEFAULT_ROUTE_METRIC };
     routes = [
       ...routes.filter(isRouteKept),
-      ...entry.gateway.map((gateway) => ({ ...route, gateway, family: familyOf(gateway) })),
+      ...entry.gateway.map((gateway) => ({ ...route, gateway, family: getIpFamily(gateway) })),
     ];
   }
   return { links, routes };

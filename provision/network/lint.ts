@@ -2,13 +2,20 @@
 import type { Document, LinkSpec } from "../../config/document.ts";
 import type { RecordedAddresses } from "../../lib/core/addresses.ts";
 import type { Finding } from "../../lib/core/finding.ts";
-import { familyOf, isSameAddress } from "../machine/addresses.ts";
-import { defaultRoute, globalAddresses, isBondOrVlan, isNic, type Link, type Network } from "../machine/facts.ts";
-import type { PlanningCode } from "../machine/finding-codes.ts";
-import { findLink, isCalled } from "./parse.ts";
-import { idOf } from "./render.ts";
+import { getIpFamily, isSameAddress } from "../machine/addresses.ts";
+import {
+  findDefaultRoute,
+  listGlobalAddresses,
+  isBondOrVlan,
+  isPhysicalNic,
+  type NetworkLink,
+  type NetworkState,
+} from "../machine/facts.ts";
+import type { PlanningFindingCode } from "../machine/finding-codes.ts";
+import { findLinkById, linkMatchesId } from "./parse.ts";
+import { getLinkId } from "./render.ts";
 
-const error = (code: PlanningCode, path: string, message: string, hint: string): Finding => ({
+const error = (code: PlanningFindingCode, path: string, message: string, hint: string): Finding => ({
   severity: "error",
   code,
   path,
@@ -23,15 +30,18 @@ const interfaceIdsOf = ({ match, bond }: LinkSpec): readonly string[] =>
  * Checks that each network interface exists and is named only once, and that no bond or VLAN takes the name of another
  * link.
  */
-export function lintCards({ links = [] }: Pick<Document, "links">, network: Network): readonly Finding[] {
-  const nics = network.links.filter(isNic);
+export function lintNetworkInterfaces(
+  { links = [] }: Pick<Document, "links">,
+  network: NetworkState,
+): readonly Finding[] {
+  const nics = network.links.filter(isPhysicalNic);
   const present = `present: ${nics.map(({ name, mac, permanentMac }) => `${name} (${permanentMac ?? mac})`).join(", ")}`;
   const taken = new Map<string, string>();
   const findings: Finding[] = [];
   for (const [index, link] of links.entries()) {
     const path = `links[${index}].${link.bond === undefined ? "match" : "bond.members"}`;
     for (const id of interfaceIdsOf(link)) {
-      const nic = findLink({ links: nics }, id);
+      const nic = findLinkById({ links: nics }, id);
       if (nic === undefined) {
         if (!link.optional) findings.push(error("no-card", path, `this machine has no card '${id}'`, present));
         continue;
@@ -52,30 +62,30 @@ interface LinksChange {
   readonly running: Document;
   readonly proposal: Document;
   readonly recorded: RecordedAddresses;
-  readonly network: Network;
+  readonly network: NetworkState;
 }
 
 const hasStaticAddress = ({ addresses }: LinkSpec, address: string): boolean =>
   addresses.some((cidr) => isSameAddress(cidr.split("/")[0] ?? "", address));
 
 /** Returns the `links` entry that configures a link or has it as a bond member. */
-const entryOf = ({ links = [] }: Document, link: Link): LinkSpec | undefined =>
-  links.find((entry) => [idOf(entry), ...interfaceIdsOf(entry)].some((id) => isCalled(link, id)));
+const entryOf = ({ links = [] }: Document, link: NetworkLink): LinkSpec | undefined =>
+  links.find((entry) => [getLinkId(entry), ...interfaceIdsOf(entry)].some((id) => linkMatchesId(link, id)));
 
 /** Returns the address that k0s chooses for a node with no recorded address: the one on the default route's link. */
-export function chosenByK0s(network: Network): string | undefined {
-  const route = defaultRoute(network.routes);
-  const routed = route && findLink(network, route.device);
-  return routed && globalAddresses(routed, route?.family).find(({ isPassing }) => isPassing !== true)?.address;
+export function findAddressChosenByK0s(network: NetworkState): string | undefined {
+  const route = findDefaultRoute(network.routes);
+  const routed = route && findLinkById(network, route.device);
+  return routed && listGlobalAddresses(routed, route?.family).find(({ isPassing }) => isPassing !== true)?.address;
 }
 
 /**
  * Refuses a change of links that would remove or change the node's address, which is in certificates, in etcd and in
  * its Node. If no address was recorded, k0s chose the default route's and would choose again at its next start.
  */
-export function lintKnownAddresses(change: LinksChange): readonly Finding[] {
+export function lintNodeAddressesKept(change: LinksChange): readonly Finding[] {
   const { running, proposal, recorded, network } = change;
-  const chosen = Object.keys(recorded).length === 0 ? chosenByK0s(network) : undefined;
+  const chosen = Object.keys(recorded).length === 0 ? findAddressChosenByK0s(network) : undefined;
   return [...new Set<string | undefined>([...Object.values(recorded), chosen])].flatMap((address) => {
     if (address === undefined) return [];
     const link = network.links.find(({ addresses }) => addresses.some((own) => isSameAddress(own.address, address)));
@@ -94,14 +104,14 @@ export function lintKnownAddresses(change: LinksChange): readonly Finding[] {
       );
     }
     if (link === undefined) return [];
-    if (proposal.ha.enabled && staticEntry !== undefined && !isCalled(link, idOf(staticEntry))) {
+    if (proposal.ha.enabled && staticEntry !== undefined && !linkMatchesId(link, getLinkId(staticEntry))) {
       return refuse(`and the virtual address lives beside it on ${link.name}`, `keep it on ${link.name}`);
     }
     const gatewayEntry = proposal.links?.find(({ gateway }) =>
-      gateway.some((via) => familyOf(via) === familyOf(address)),
+      gateway.some((via) => getIpFamily(via) === getIpFamily(address)),
     );
     if (address === chosen && gatewayEntry !== undefined && gatewayEntry !== (staticEntry ?? entryOf(proposal, link))) {
-      const reason = `which k0s chose by the default route, and would not choose with a gateway on ${idOf(gatewayEntry)}`;
+      const reason = `which k0s chose by the default route, and would not choose with a gateway on ${getLinkId(gatewayEntry)}`;
       return refuse(
         reason,
         "give that link routes instead of a gateway, or move the node: cctl cluster move ADDR --file FILE",
@@ -115,10 +125,10 @@ export function lintKnownAddresses(change: LinksChange): readonly Finding[] {
  * An address that no entry lists survives if its link is not reconfigured, or if it is a lease and the link keeps using
  * DHCP.
  */
-function keepsUndeclaredAddress({ running, proposal }: LinksChange, link: Link, address: string): boolean {
+function keepsUndeclaredAddress({ running, proposal }: LinksChange, link: NetworkLink, address: string): boolean {
   const [before, after] = [entryOf(running, link), entryOf(proposal, link)];
   if (before === undefined && after === undefined) return true;
   if (!link.addresses.some((own) => own.isDynamic && isSameAddress(own.address, address))) return false;
-  if (after === undefined) return isNic(link);
-  return isCalled(link, idOf(after)) && (familyOf(address) === 4 ? after.dhcp4 : after.dhcp6);
+  if (after === undefined) return isPhysicalNic(link);
+  return linkMatchesId(link, getLinkId(after)) && (getIpFamily(address) === 4 ? after.dhcp4 : after.dhcp6);
 }

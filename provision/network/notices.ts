@@ -3,13 +3,13 @@
  */
 import { ETHERNET_MTU } from "../../config/schema/links.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import type { ChangedFile, Notice } from "../../lib/core/notice.ts";
+import type { ChangedFile, FileChangeHooks } from "../../lib/core/notice.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { isBondOrVlan } from "../machine/facts.ts";
 import { readNetwork } from "./read.ts";
-import { findLink, lacksOf, parseWantedLink, type WantedLink } from "./parse.ts";
-import { DNS_FILE, LINK_PREFIX, NETWORK_FOLDER, TIME_FILE } from "./render.ts";
+import { findLinkById, listUnmetLinkConditions, parseDesiredLinkState, type DesiredLinkState } from "./parse.ts";
+import { RESOLVED_CONFIG_FILE, LINK_FILE_PREFIX, NETWORKD_DIRECTORY, TIMESYNCD_CONFIG_FILE } from "./render.ts";
 
 const NETWORKD = "systemd-networkd.service";
 /** A switch with spanning tree blocks traffic for 30 s after a link comes up, and DHCP has backed off by then. */
@@ -17,18 +17,20 @@ const LINKS_UP_TIMEOUT_MS = 90_000;
 /** networkd responds before it has acted, so for a moment the links still have their old configuration. */
 const SETTLE_MS = 2_000;
 
-export const linksNotice: Notice = {
+export const networkLinkHooks: FileChangeHooks = {
   /**
    * Resets an MTU that the new file no longer sets, because networkd would keep it. Only the old file shows that one
    * was set.
    */
   async before(files, { host, warn }) {
-    const hasMtu = (text = ""): boolean => parseWantedLink(text).hasMtu;
+    const hasMtu = (text = ""): boolean => parseDesiredLinkState(text).hasMtu;
     const dropped = files.filter(({ old, next }) => hasMtu(old) && !hasMtu(next));
     if (dropped.length === 0) return ok(undefined);
     const network = await readNetwork(host);
     if (!network.ok) return network;
-    for (const { name } of dropped.flatMap(({ old = "" }) => findLink(network.value, parseWantedLink(old).id) ?? [])) {
+    for (const { name } of dropped.flatMap(
+      ({ old = "" }) => findLinkById(network.value, parseDesiredLinkState(old).id) ?? [],
+    )) {
       const set = await runCommand(host, ["ip", "link", "set", "dev", name, "mtu", String(ETHERNET_MTU)]);
       if (!set.ok) warn(`${set.error.message}; it stays as it is until the next boot`);
     }
@@ -51,8 +53,8 @@ export const linksNotice: Notice = {
     const cleared = await deleteDevices(host, removedFiles);
     if (!cleared.ok || reason !== "apply") return cleared;
     // Wait for the links, so that the operator is not asked to confirm a change that is not in effect yet.
-    const wanted = files.flatMap(({ next }) => (next === undefined ? [] : parseWantedLink(next)));
-    const unmet = await waitUntilNothingLacks(host, () => readLacks(host, wanted), warn);
+    const wanted = files.flatMap(({ next }) => (next === undefined ? [] : parseDesiredLinkState(next)));
+    const unmet = await waitForNetworkConditions(host, () => readUnmetLinkConditions(host, wanted), warn);
     if (unmet.length === 0) return ok(undefined);
     return fail("links", `links: ${unmet.join("; ")}`, {
       hint: "look at cables and switch; nothing waits for a link with optional: true",
@@ -66,7 +68,7 @@ export const linksNotice: Notice = {
  */
 async function deleteDevices(host: Host, files: readonly ChangedFile[]): Promise<Result<void, AppError>> {
   for (const { path } of files.filter((file) => file.path.endsWith(".netdev"))) {
-    const name = path.slice(`${NETWORK_FOLDER}/${LINK_PREFIX}`.length, -".netdev".length);
+    const name = path.slice(`${NETWORKD_DIRECTORY}/${LINK_FILE_PREFIX}`.length, -".netdev".length);
     // Read the links again each time, because deleting a bond also deletes its VLANs.
     const network = await readNetwork(host);
     if (!network.ok) return network;
@@ -80,13 +82,16 @@ async function deleteDevices(host: Host, files: readonly ChangedFile[]): Promise
   return ok(undefined);
 }
 
-export async function readLacks(host: Host, wanted: readonly WantedLink[]): Promise<readonly string[]> {
+export async function readUnmetLinkConditions(
+  host: Host,
+  wanted: readonly DesiredLinkState[],
+): Promise<readonly string[]> {
   const network = await readNetwork(host);
-  return network.ok ? lacksOf(wanted, network.value) : [network.error.message];
+  return network.ok ? listUnmetLinkConditions(wanted, network.value) : [network.error.message];
 }
 
 /** Polls until all network conditions are met or the timeout expires. Returns the conditions that are still unmet. */
-export async function waitUntilNothingLacks(
+export async function waitForNetworkConditions(
   host: Host,
   readUnmet: () => Promise<readonly string[]>,
   report: (message: string) => void,
@@ -104,13 +109,13 @@ export async function waitUntilNothingLacks(
 }
 
 /** Restarts a service only if it is running. One that has not started yet reads the file when it does. */
-const restartOnChange = (unit: string, file: string): Notice => ({
+const restartOnChange = (unit: string, file: string): FileChangeHooks => ({
   after: async (files, { host }) =>
     files.some(({ path }) => path === file) ? runCommand(host, ["systemctl", "try-restart", unit]) : ok(undefined),
 });
 
-export const dnsNotice = restartOnChange("systemd-resolved.service", DNS_FILE);
-export const timeNotice = restartOnChange("systemd-timesyncd.service", TIME_FILE);
+export const dnsHooks = restartOnChange("systemd-resolved.service", RESOLVED_CONFIG_FILE);
+export const ntpHooks = restartOnChange("systemd-timesyncd.service", TIMESYNCD_CONFIG_FILE);
 
 async function runCommand(host: Host, argv: readonly string[]): Promise<Result<void, AppError>> {
   const result = await host.exec({ argv, timeoutMs: 60_000 });

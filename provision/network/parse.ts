@@ -2,11 +2,11 @@
  * The state that a rendered networkd file requires of its link. It is parsed from the file because change hooks see
  * files, not documents.
  */
-import { ROUTE_METRIC } from "../../config/schema/links.ts";
+import { DEFAULT_ROUTE_METRIC } from "../../config/schema/links.ts";
 import { isSameAddress } from "../machine/addresses.ts";
-import { globalAddresses, isNic, type Link, type Network } from "../machine/facts.ts";
+import { listGlobalAddresses, isPhysicalNic, type NetworkLink, type NetworkState } from "../machine/facts.ts";
 
-export interface WantedLink {
+export interface DesiredLinkState {
   /** The link's name, or the permanent MAC address of a network interface. */
   readonly id: string;
   readonly isRequired: boolean;
@@ -17,33 +17,33 @@ export interface WantedLink {
   readonly hasMtu: boolean;
 }
 
-export function parseWantedLink(text: string): WantedLink {
+export function parseDesiredLinkState(text: string): DesiredLinkState {
   const matchAll = (pattern: RegExp): string[] => [...text.matchAll(pattern)].map(([, value = ""]) => value);
   return {
     id: matchAll(/^(?:Name|PermanentMACAddress)=(.+)$/gm)[0] ?? "",
     isRequired: /^RequiredForOnline=yes$/m.test(text),
     addresses: matchAll(/^Address=(.+)\//gm),
     lease: /^DHCP=(?:yes|ipv4)$/m.test(text) ? 4 : /^DHCP=ipv6$/m.test(text) ? 6 : undefined,
-    gateways: matchAll(new RegExp(`^Destination=.+/0\nGateway=(.+)\nMetric=${ROUTE_METRIC}$`, "gm")),
+    gateways: matchAll(new RegExp(`^Destination=.+/0\nGateway=(.+)\nMetric=${DEFAULT_ROUTE_METRIC}$`, "gm")),
     hasMtu: /^MTUBytes=/m.test(text),
   };
 }
 
-export const isCalled = (link: Link, id: string): boolean =>
-  link.name === id || (isNic(link) && (link.permanentMac ?? link.mac) === id);
+export const linkMatchesId = (link: NetworkLink, id: string): boolean =>
+  link.name === id || (isPhysicalNic(link) && (link.permanentMac ?? link.mac) === id);
 
-export const findLink = ({ links }: Pick<Network, "links">, id: string): Link | undefined =>
-  links.find((link) => isCalled(link, id));
+export const findLinkById = ({ links }: Pick<NetworkState, "links">, id: string): NetworkLink | undefined =>
+  links.find((link) => linkMatchesId(link, id));
 
 /** Describes what each required link is still missing. The list is empty when all of them are up. */
-export function lacksOf(wanted: readonly WantedLink[], network: Network): readonly string[] {
+export function listUnmetLinkConditions(wanted: readonly DesiredLinkState[], network: NetworkState): readonly string[] {
   return wanted.flatMap(({ id, isRequired, addresses, lease }) => {
     if (!isRequired) return [];
-    const link = findLink(network, id);
+    const link = findLinkById(network, id);
     if (link === undefined) return [`${id} is not there`];
     if (!link.hasCarrier) return [`${id} has no carrier`];
     const stable = link.addresses.filter(({ isPassing }) => isPassing !== true);
-    const isLeased = lease === undefined || globalAddresses(link, lease).some(({ isDynamic }) => isDynamic);
+    const isLeased = lease === undefined || listGlobalAddresses(link, lease).some(({ isDynamic }) => isDynamic);
     return [
       ...addresses
         .filter((address) => !stable.some((other) => isSameAddress(address, other.address)))

@@ -2,15 +2,15 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { type Network, parseLinks, parseRoutes, type Route } from "../machine/facts.ts";
+import { type NetworkState, parseIpLinks, parseIpRoutes, type NetworkRoute } from "../machine/facts.ts";
 
-export async function readNetwork(host: Host): Promise<Result<Network, AppError>> {
-  const links = await readJson(host, ["ip", "-j", "-d", "addr"], parseLinks);
+export async function readNetwork(host: Host): Promise<Result<NetworkState, AppError>> {
+  const links = await readJson(host, ["ip", "-j", "-d", "addr"], parseIpLinks);
   if (!links.ok) return links;
-  const routes: Route[] = [];
+  const routes: NetworkRoute[] = [];
   for (const family of [4, 6] as const) {
     const found = await readJson(host, ["ip", "-j", `-${family}`, "route", "show", "table", "main"], (json) =>
-      parseRoutes(json, family),
+      parseIpRoutes(json, family),
     );
     if (!found.ok) return found;
     routes.push(...found.value);

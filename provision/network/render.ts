@@ -3,28 +3,29 @@
  * systemd-timesyncd.
  */
 import type { Document, LinkSpec } from "../../config/document.ts";
-import { isMac } from "../../config/names.ts";
-import { ROUTE_METRIC } from "../../config/schema/links.ts";
-import { unitOf } from "../../k0s/argv.ts";
-import { UNIT_FOLDER } from "../../k0s/paths.ts";
+import { isMacAddress } from "../../config/names.ts";
+import { DEFAULT_ROUTE_METRIC } from "../../config/schema/links.ts";
+import { k0sUnitNameOf } from "../../k0s/argv.ts";
+import { SYSTEMD_UNIT_DIRECTORY } from "../../k0s/paths.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
-import { CONTAINER_NIC } from "../machine/facts.ts";
+import { CONTAINER_NIC_NAME } from "../machine/facts.ts";
 
-export const NETWORK_FOLDER = "/etc/systemd/network";
+export const NETWORKD_DIRECTORY = "/etc/systemd/network";
 /**
  * networkd uses the first file that matches a link, so this prefix sorts before the files for `ip=` (70-) and DHCP
  * (80-).
  */
-export const LINK_PREFIX = "40-corium-";
-export const DNS_FILE = "/etc/systemd/resolved.conf.d/90-corium.conf";
-export const TIME_FILE = "/etc/systemd/timesyncd.conf.d/90-corium.conf";
-export const timeWaitPath = (unit: string): string => `${UNIT_FOLDER}/${unit}.service.d/60-corium-time.conf`;
+export const LINK_FILE_PREFIX = "40-corium-";
+export const RESOLVED_CONFIG_FILE = "/etc/systemd/resolved.conf.d/90-corium.conf";
+export const TIMESYNCD_CONFIG_FILE = "/etc/systemd/timesyncd.conf.d/90-corium.conf";
+export const timeSyncDropInPath = (unit: string): string =>
+  `${SYSTEMD_UNIT_DIRECTORY}/${unit}.service.d/60-corium-time.conf`;
 
 /**
  * Returns the id by which the document refers to a link: an interface's name or MAC address, or the name of a bond or
  * VLAN.
  */
-export const idOf = ({ match, name }: LinkSpec): string => match ?? name ?? "";
+export const getLinkId = ({ match, name }: LinkSpec): string => match ?? name ?? "";
 
 type Section = readonly [name: string, ...lines: string[]];
 
@@ -34,13 +35,13 @@ function configFile(path: string, sections: readonly Section[]): RenderedFile {
   return { path, mode: 0o644, content };
 }
 
-const pathOf = (id: string, suffix: string): string => `${NETWORK_FOLDER}/${LINK_PREFIX}${id}.${suffix}`;
+const pathOf = (id: string, suffix: string): string => `${NETWORKD_DIRECTORY}/${LINK_FILE_PREFIX}${id}.${suffix}`;
 
 /** Matches on the permanent MAC address, because bond members and VLANs take on another link's MAC address. */
 const matchNicSection = (id: string): Section => [
   "Match",
-  isMac(id) ? `PermanentMACAddress=${id}` : `Name=${id}`,
-  ...(id === CONTAINER_NIC ? [] : ["Kind=!*"]),
+  isMacAddress(id) ? `PermanentMACAddress=${id}` : `Name=${id}`,
+  ...(id === CONTAINER_NIC_NAME ? [] : ["Kind=!*"]),
 ];
 
 /**
@@ -48,13 +49,13 @@ const matchNicSection = (id: string): Section => [
  * `Description` therefore repeats the settings from other files that require this link to be reconfigured: a member
  * must rejoin a recreated bond, and a VLAN is created by its parent link.
  */
-export function renderLinks({ links = [] }: Pick<Document, "links">): readonly RenderedFile[] {
+export function renderLinkFiles({ links = [] }: Pick<Document, "links">): readonly RenderedFile[] {
   return links.flatMap((link) => [...renderDevice(link), renderNetwork(link, links)]);
 }
 
 function renderDevice(link: LinkSpec): readonly RenderedFile[] {
   const { bond, vlan } = link;
-  const name = idOf(link);
+  const name = getLinkId(link);
   if (vlan !== undefined) {
     const device: Section = ["NetDev", `Name=${name}`, "Kind=vlan", `Description=on ${vlan.link}`];
     return [configFile(pathOf(name, "netdev"), [device, ["VLAN", `Id=${vlan.id}`]])];
@@ -78,15 +79,15 @@ function renderDevice(link: LinkSpec): readonly RenderedFile[] {
 
 function renderNetwork(link: LinkSpec, all: readonly LinkSpec[]): RenderedFile {
   const { addresses, dhcp4, dhcp6 } = link;
-  const id = idOf(link);
-  const mtu = link.mtu ?? all.find((other) => idOf(other) === link.vlan?.link)?.mtu;
-  const vlans = all.filter(({ vlan }) => vlan?.link === id).toSorted((a, b) => (idOf(a) < idOf(b) ? -1 : 1));
+  const id = getLinkId(link);
+  const mtu = link.mtu ?? all.find((other) => getLinkId(other) === link.vlan?.link)?.mtu;
+  const vlans = all.filter(({ vlan }) => vlan?.link === id).toSorted((a, b) => (getLinkId(a) < getLinkId(b) ? -1 : 1));
   const tags = vlans.map(({ vlan }) => vlan?.id).join(" ");
   const isRequired = !link.optional && (dhcp4 || dhcp6 || addresses.length > 0);
   const defaults = link.gateway.map((via) => ({
     to: via.includes(":") ? "::/0" : "0.0.0.0/0",
     via,
-    metric: ROUTE_METRIC,
+    metric: DEFAULT_ROUTE_METRIC,
   }));
   return configFile(pathOf(id, "network"), [
     link.match === undefined ? ["Match", `Name=${id}`] : matchNicSection(id),
@@ -94,7 +95,7 @@ function renderNetwork(link: LinkSpec, all: readonly LinkSpec[]): RenderedFile {
     [
       "Network",
       ...(tags === "" ? [] : [`Description=carries ${tags}`]),
-      ...vlans.map((vlan) => `VLAN=${idOf(vlan)}`),
+      ...vlans.map((vlan) => `VLAN=${getLinkId(vlan)}`),
       ...addresses.map((address) => `Address=${address}`),
       `DHCP=${dhcp4 ? (dhcp6 ? "yes" : "ipv4") : dhcp6 ? "ipv6" : "no"}`,
       `IPv6AcceptRA=${dhcp6 ? "yes" : "no"}`,
@@ -120,24 +121,28 @@ function renderNetwork(link: LinkSpec, all: readonly LinkSpec[]): RenderedFile {
   ]);
 }
 
-export function renderDns({ dns }: Pick<Document, "dns">): readonly RenderedFile[] {
+export function renderDnsFiles({ dns }: Pick<Document, "dns">): readonly RenderedFile[] {
   const { servers = [], search = [] } = dns ?? {};
   // `~.` sends all queries to these servers only, and not also to the links' servers (resolved.conf(5)).
   const domains = servers.length === 0 ? search : [...search, "~."];
   if (domains.length === 0) return [];
   const lines = [...servers.map((server) => `DNS=${server}`), `Domains=${domains.join(" ")}`];
-  return [configFile(DNS_FILE, [["Resolve", ...lines]])];
+  return [configFile(RESOLVED_CONFIG_FILE, [["Resolve", ...lines]])];
 }
 
-export function renderTime(document: Document): readonly RenderedFile[] {
+export function renderNtpFiles(document: Document): readonly RenderedFile[] {
   const { servers = [], wait = false } = document.time ?? {};
   const waitSection: Section = ["Unit", "Wants=corium-time.service", "After=corium-time.service"];
   return [
     // The empty `NTP=` clears the servers from corium.ntp=.
-    ...(servers.length === 0 ? [] : [configFile(TIME_FILE, [["Time", "NTP=", `NTP=${servers.join(" ")}`]])]),
-    ...(wait && document.role !== undefined ? [configFile(timeWaitPath(unitOf(document)), [waitSection])] : []),
+    ...(servers.length === 0
+      ? []
+      : [configFile(TIMESYNCD_CONFIG_FILE, [["Time", "NTP=", `NTP=${servers.join(" ")}`]])]),
+    ...(wait && document.role !== undefined
+      ? [configFile(timeSyncDropInPath(k0sUnitNameOf(document)), [waitSection])]
+      : []),
   ];
 }
 
-export const setsNetwork = (document: Document): boolean =>
-  [renderLinks, renderDns, renderTime].some((render) => render(document).length > 0);
+export const hasNetworkSettings = (document: Document): boolean =>
+  [renderLinkFiles, renderDnsFiles, renderNtpFiles].some((render) => render(document).length > 0);

@@ -1,14 +1,14 @@
 /** k0s before 1.36 ships containerd 1, whose registry configuration format makes k0s 1.36 refuse to start. */
-import { readVersion } from "../../k0s/service/control.ts";
+import { readK0sVersion } from "../../k0s/service/control.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import type { ChangedFile, Notice } from "../../lib/core/notice.ts";
+import type { ChangedFile, FileChangeHooks } from "../../lib/core/notice.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { takesRegistries } from "./render-registries.ts";
+import { k0sSupportsRegistries } from "./render-registries.ts";
 
 async function check(files: readonly ChangedFile[], host: Host): Promise<Result<void, AppError>> {
-  const version = files.some(({ next }) => next !== undefined) ? await readVersion(host) : undefined;
-  if (version?.ok !== true || takesRegistries(version.value)) return ok(undefined);
+  const version = files.some(({ next }) => next !== undefined) ? await readK0sVersion(host) : undefined;
+  if (version?.ok !== true || k0sSupportsRegistries(version.value)) return ok(undefined);
   return fail("registries", `registries: they take k0s 1.36 or later, and this node has ${version.value}`, {
     hint: "upgrade the node first; trust.certificates and proxy work with any k0s",
   });
@@ -17,7 +17,7 @@ async function check(files: readonly ChangedFile[], host: Host): Promise<Result<
 /**
  * These hooks only check the k0s version. containerd needs no notification, because it reads the files at every pull.
  */
-export const registriesNotice: Notice = {
+export const registryHooks: FileChangeHooks = {
   check,
   before: async (files, { host, reason }) =>
     reason === "apply" || reason === "first-boot" ? check(files, host) : ok(undefined),

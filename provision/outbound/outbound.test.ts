@@ -1,33 +1,33 @@
 /** Tests `trust`, `proxy` and `registries` over a node's lifecycle, on an in-memory machine. */
 import { afterEach, expect, test } from "bun:test";
-import { withSecretFingerprints } from "../../apply/fingerprint.ts";
+import { maskSecretsForHashing } from "../../apply/fingerprint.ts";
 import { planApply } from "../../apply/plan.ts";
-import { recoverApplies } from "../../apply/recover.ts";
-import { rerender } from "../../apply/rerender/rerender.ts";
-import { serveApply } from "../../apply/service/serve.ts";
-import { resumeApply } from "../../apply/waiting.ts";
+import { recoverInterruptedApplies } from "../../apply/recover.ts";
+import { rerenderIfNeeded } from "../../apply/rerender/rerender.ts";
+import { handleApplyRequest } from "../../apply/service/serve.ts";
+import { confirmOrCancelApply } from "../../apply/waiting.ts";
 import type { Document } from "../../config/document.ts";
-import { ANY_TIME, parseDocument } from "../../config/load.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
 import type { HttpRequest } from "../../lib/core/ports.ts";
-import { SITE_AUTHORITY } from "../../lib/core/paths.ts";
+import { SITE_CA_PATH } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
-import { bootstrap } from "../../supervisor/first-boot/bootstrap.ts";
-import { AUTHORITY, WORKER_TOKEN } from "../../test/fuzz/secrets.ts";
+import { runBootstrap } from "../../supervisor/first-boot/bootstrap.ts";
+import { TEST_CA_PEM, TEST_WORKER_JOIN_TOKEN } from "../../test/fuzz/secrets.ts";
 import { type FakeHost, MachineDied } from "../../test/support/fake-host.ts";
-import { services, world } from "../../test/support/first-boot.ts";
-import { gateService, removeServices } from "../../test/support/gate-service.ts";
-import { KEY } from "../../test/support/rule-cases.ts";
-import { hostsFile, PROXY_FILE } from "./passwords.ts";
-import { readOutbound, readStoredPassword } from "./read.ts";
-import { parseProxy, renderOutbound, TRUST_FILE } from "./render.ts";
+import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/support/first-boot.ts";
+import { createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/gate-service.ts";
+import { SAMPLE_WIREGUARD_KEY } from "../../test/support/rule-cases.ts";
+import { registryHostsFilePath, PROXY_ENV_FILE } from "./passwords.ts";
+import { readOutboundSettings, readStoredPassword } from "./read.ts";
+import { parseProxyEnvFile, renderProxyAndTrustFiles, TRUSTED_CERTIFICATES_FILE } from "./render.ts";
 import { renderRegistries } from "./render-registries.ts";
 
-afterEach(removeServices);
+afterEach(cleanUpApplyTestNodes);
 
 const textOf = (blocks: object): string => JSON.stringify({ role: "single", node: { name: "n1" }, ...blocks });
 
 function documentOf(blocks: object): Document {
-  const { document, findings } = parseDocument(textOf(blocks), { nowMs: ANY_TIME });
+  const { document, findings } = parseDocument(textOf(blocks), { nowMs: ALREADY_APPLIED_TIME });
   if (document === undefined) throw new Error(JSON.stringify(findings));
   return document;
 }
@@ -43,19 +43,19 @@ const planOf = (running: object, proposal: object) =>
 const SOURCE = "/etc/corium/secrets/password";
 const FROM_FILE = { user: "me", passwordFrom: { file: SOURCE } };
 const proxy = { https: "http://proxy:3128" };
-const trust = { certificates: [AUTHORITY] };
+const trust = { certificates: [TEST_CA_PEM] };
 const withRegistry = (more: object) => ({ registries: [{ host: "r.net", ...more }] });
 
 /** Returns the credentials that containerd would send to a registry. */
 const loginOf = (fake: FakeHost, host = "r.net"): string =>
-  Buffer.from(/Basic (.*)"/.exec(fake.text(hostsFile(host)) ?? "")?.[1] ?? "", "base64").toString();
+  Buffer.from(/Basic (.*)"/.exec(fake.text(registryHostsFilePath(host)) ?? "")?.[1] ?? "", "base64").toString();
 
 function createRunningNode() {
-  const service = gateService(textOf({}), undefined, { isInMemory: true });
+  const service = createApplyTestNode(textOf({}), undefined, { isInMemory: true });
   const dependencies = { ...service.dependencies, holdFor: () => new Promise<void>(() => {}) };
   const apply = async (blocks: object, more: object = {}) => {
     const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false, ...more } as const;
-    const response = await serveApply(dependencies, { ...request, text: textOf(blocks) });
+    const response = await handleApplyRequest(dependencies, { ...request, text: textOf(blocks) });
     return response.kind === "answer" ? response.answer : response.body;
   };
   return {
@@ -69,7 +69,7 @@ function createRunningNode() {
 
 test.each([
   [{}, { trust: { certificates: [] }, registries: [] }],
-  [{ trust }, { trust: { certificates: [`the site's\r\n${AUTHORITY.replaceAll("\n", "\r\n")}`, AUTHORITY] } }],
+  [{ trust }, { trust: { certificates: [`the site's\r\n${TEST_CA_PEM.replaceAll("\n", "\r\n")}`, TEST_CA_PEM] } }],
   [
     { proxy: { https: "http://proxy", exceptions: ["a.net", "10.1.0.0/16", "10.2.0.1", "2001:db8::1"] } },
     {
@@ -94,14 +94,16 @@ test.each([
 
 test("fingerprints passwords in schema fields but not those among a chart's values", () => {
   const value = { password: "sesame" };
-  expect(withSecretFingerprints({ values: value }, "addons", "k")).toEqual({ values: value });
-  expect(JSON.stringify(withSecretFingerprints(value, "registries", "k"))).not.toContain("sesame");
-  expect(withSecretFingerprints("sesame", "password", "k")).not.toContain("sesame");
+  expect(maskSecretsForHashing({ values: value }, "addons", "k")).toEqual({ values: value });
+  expect(JSON.stringify(maskSecretsForHashing(value, "registries", "k"))).not.toContain("sesame");
+  expect(maskSecretsForHashing("sesame", "password", "k")).not.toContain("sesame");
 });
 
 test("exempts the cluster's own ranges from the proxy, but not an overlay's default route", () => {
-  const peers = [{ publicKey: KEY, endpoint: "203.0.113.1:51820", allowedIPs: ["10.8.0.0/24", "::/0"] }];
-  const [file] = renderOutbound(
+  const peers = [
+    { publicKey: SAMPLE_WIREGUARD_KEY, endpoint: "203.0.113.1:51820", allowedIPs: ["10.8.0.0/24", "::/0"] },
+  ];
+  const [file] = renderProxyAndTrustFiles(
     documentOf({
       proxy: { ...proxy, exceptions: ["site.net"] },
       role: "controller",
@@ -110,7 +112,7 @@ test("exempts the cluster's own ranges from the proxy, but not an overlay's defa
       wireguard: [{ name: "wg0", address: "10.9.0.1/24", generateKey: true, peers }],
     }),
   );
-  expect(parseProxy(file?.content ?? "").exceptions.join(" ")).toBe(
+  expect(parseProxyEnvFile(file?.content ?? "").exceptions.join(" ")).toBe(
     ".svc 10.244.0.0/16 10.8.0.0/24 10.9.0.0/24 10.96.0.0/12 127.0.0.0/8 192.0.2.0/24 ::1 api.site.org cluster.local localhost site.net",
   );
 });
@@ -118,12 +120,12 @@ test("exempts the cluster's own ranges from the proxy, but not an overlay's defa
 test("a registry's password is not sent to its mirrors", () => {
   const files = renderRegistries(documentOf(withRegistry({ ...FROM_FILE, mirrors: ["https://m.net"] })));
   const [registrySection, mirrors] =
-    files.find(({ path }) => path === hostsFile("r.net"))?.content.split("[host]") ?? [];
+    files.find(({ path }) => path === registryHostsFilePath("r.net"))?.content.split("[host]") ?? [];
   expect([registrySection?.includes("Authorization"), mirrors?.includes("Authorization")]).toEqual([true, false]);
 });
 
 test("restarts the node's k0s unit for proxy and trust changes, but not for registries", () => {
-  const worker = { role: "worker", join: { token: WORKER_TOKEN } };
+  const worker = { role: "worker", join: { token: TEST_WORKER_JOIN_TOKEN } };
   const plans = [planOf({}, { trust }), planOf(worker, { ...worker, proxy }), planOf({}, withRegistry({}))];
   expect(plans.map(({ restarts }) => restarts)).toEqual([["k0scontroller"], ["k0sworker"], []]);
   for (const { diff, restarts } of plans) expect(diff.restarts).toEqual(restarts);
@@ -132,17 +134,17 @@ test("restarts the node's k0s unit for proxy and trust changes, but not for regi
 test("uses the proxy and the CAs for the very first fetch of a first boot", async () => {
   const passwordFrom = { url: "https://seed.net/registry" };
   const blocks = { trust, proxy: { ...proxy, ...FROM_FILE }, ...withRegistry({ user: "you", passwordFrom }) };
-  const node = world(textOf(blocks), { [SOURCE]: "a@b\n", [SITE_AUTHORITY]: "of the medium" });
+  const node = createFirstBootMachine(textOf(blocks), { [SOURCE]: "a@b\n", [SITE_CA_PATH]: "of the medium" });
   const requests: HttpRequest[] = [];
   node.host.setHttp(async (request) => {
     requests.push(request);
     return ok({ status: 200, body: Buffer.from("sesame\n"), url: request.url });
   });
-  expect(await bootstrap(services(node))).toBe(0);
+  expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
   expect(loginOf(node.host)).toBe("you:sesame");
-  for (const outbound of [requests[0], await readOutbound(node.host)]) {
+  for (const outbound of [requests[0], await readOutboundSettings(node.host)]) {
     expect(outbound?.proxy?.https?.reveal()).toBe("http://me:a%40b@proxy:3128");
-    expect(outbound?.trust).toBe(`of the medium\n${node.host.text(TRUST_FILE)}`);
+    expect(outbound?.trust).toBe(`of the medium\n${node.host.text(TRUSTED_CERTIFICATES_FILE)}`);
   }
 });
 
@@ -191,7 +193,7 @@ test("changes nothing if a password is missing", async () => {
   expect(await apply({ trust, ...withRegistry(FROM_FILE) })).toMatchObject({
     error: expect.stringMatching(/^nothing was changed.*registries\[r\.net\]\.passwordFrom/s),
   });
-  expect(fake.text(TRUST_FILE)).toBeUndefined();
+  expect(fake.text(TRUSTED_CERTIFICATES_FILE)).toBeUndefined();
 });
 
 test("refuses registries on k0s 1.35, which would ignore them", async () => {
@@ -200,12 +202,12 @@ test("refuses registries on k0s 1.35, which would ignore them", async () => {
   const refusal = { error: expect.stringContaining("1.36 or later") };
   expect(await apply(withRegistry({}), { isDryRun: true })).toMatchObject(refusal);
   expect(await apply(withRegistry({}))).toMatchObject(refusal);
-  expect(fake.text(hostsFile("r.net"))).toBeUndefined();
+  expect(fake.text(registryHostsFilePath("r.net"))).toBeUndefined();
 });
 
 test("restores the files on undo, keeps them across a reboot and a re-render without the source, and removes them when dropped", async () => {
   const { fake, apply, dependencies, state } = createRunningNode();
-  const blocks = { trust, proxy: { ...proxy, ...FROM_FILE }, ...withRegistry({ ...FROM_FILE, ca: AUTHORITY }) };
+  const blocks = { trust, proxy: { ...proxy, ...FROM_FILE }, ...withRegistry({ ...FROM_FILE, ca: TEST_CA_PEM }) };
   const outboundFiles = () => fake.paths().filter((path) => /(outbound|registries).*\.(pem|env|conf|toml)$/.test(path));
   fake.put(SOURCE, "old");
   await apply(blocks);
@@ -213,17 +215,20 @@ test("restores the files on undo, keeps them across a reboot and a re-render wit
   const before = contents();
   fake.put(SOURCE, "new");
   const { operation = "" } = await apply({ ...blocks, trust: {} }, { confirmWithinMs: 60_000 });
-  expect([loginOf(fake), fake.text(TRUST_FILE)]).toEqual(["me:new", undefined]);
-  await resumeApply(dependencies, operation, { word: "take-back", teller: { connection: 1, isOfNewCa: false } });
+  expect([loginOf(fake), fake.text(TRUSTED_CERTIFICATES_FILE)]).toEqual(["me:new", undefined]);
+  await confirmOrCancelApply(dependencies, operation, {
+    word: "take-back",
+    teller: { connection: 1, isOfNewCa: false },
+  });
   await fake.files.remove(SOURCE);
   fake.boot();
   const baseline = state().baseline.get();
   if (baseline === undefined) throw new Error("no baseline");
   state().baseline.set({ ...baseline, renderVersion: 0 });
   await fake.systemd.stop("k0scontroller.service");
-  expect(await rerender(dependencies)).toBe("succeeded");
+  expect(await rerenderIfNeeded(dependencies)).toBe("succeeded");
   expect(contents()).toEqual(before);
-  expect([loginOf(fake), fake.text(PROXY_FILE)]).toEqual(["me:old", expect.stringContaining("me:old@")]);
+  expect([loginOf(fake), fake.text(PROXY_ENV_FILE)]).toEqual(["me:old", expect.stringContaining("me:old@")]);
   await apply({});
   expect(outboundFiles()).toEqual([]);
 });
@@ -245,7 +250,7 @@ test("after a power loss at any call of a rotation, proxy and registry use the r
       if (!(error instanceof MachineDied)) throw error;
     }
     fake.boot();
-    expect((await recoverApplies(reopen("another boot"))).ok).toBe(true);
+    expect((await recoverInterruptedApplies(reopen("another boot"))).ok).toBe(true);
     const recorded = state().baseline.get()?.inputHash === before ? "first" : "second";
     const proxyPassword = await readStoredPassword(fake, "proxy.passwordFrom");
     expect([call, loginOf(fake), proxyPassword?.reveal()]).toEqual([call, `me:${recorded}`, recorded]);

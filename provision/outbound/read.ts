@@ -3,14 +3,20 @@
  * never go through the proxy.
  */
 import type { Document } from "../../config/document.ts";
-import { SITE_AUTHORITY } from "../../lib/core/paths.ts";
+import { SITE_CA_PATH } from "../../lib/core/paths.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
-import type { Host, Outbound } from "../../lib/core/ports.ts";
+import type { Host, OutboundSettings } from "../../lib/core/ports.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { judgeFileError } from "../machine/secrets.ts";
-import { fillPasswords, homeOf, passwordFields, PROXY_FILE, storedPassword } from "./passwords.ts";
-import { parseProxy, renderOutbound, TRUST_FILE } from "./render.ts";
+import { classifySecretFileError } from "../machine/secrets.ts";
+import {
+  fillPasswordPlaceholders,
+  passwordFileForField,
+  listOutboundPasswordFields,
+  PROXY_ENV_FILE,
+  parseStoredPassword,
+} from "./passwords.ts";
+import { parseProxyEnvFile, renderProxyAndTrustFiles, TRUSTED_CERTIFICATES_FILE } from "./render.ts";
 
 type Files = Pick<Host, "files">;
 
@@ -22,19 +28,26 @@ async function readTextIfPresent({ files }: Files, path: string): Promise<string
 }
 
 /** Reads the proxy and CA settings that the node currently runs with. */
-export const readOutbound = async (host: Files): Promise<Outbound> =>
-  withSiteAuthority(host, await readTextIfPresent(host, TRUST_FILE), await readTextIfPresent(host, PROXY_FILE));
+export const readOutboundSettings = async (host: Files): Promise<OutboundSettings> =>
+  withSiteAuthority(
+    host,
+    await readTextIfPresent(host, TRUSTED_CERTIFICATES_FILE),
+    await readTextIfPresent(host, PROXY_ENV_FILE),
+  );
 
 /**
  * Derives the proxy and CA settings from a document whose files may not be written yet: at first boot, on the live
  * system or during an apply.
  */
-export async function outboundOf(host: Files, document: Document): Promise<Result<Outbound, AppError>> {
+export async function resolveOutboundSettings(
+  host: Files,
+  document: Document,
+): Promise<Result<OutboundSettings, AppError>> {
   const trust = document.trust?.certificates?.join("");
-  const file = renderOutbound(document).find(({ path }) => path === PROXY_FILE);
+  const file = renderProxyAndTrustFiles(document).find(({ path }) => path === PROXY_ENV_FILE);
   if (file === undefined) return ok(await withSiteAuthority(host, trust, undefined));
   const password = await proxyPassword(host, document);
-  const filled = password.ok ? fillPasswords(file, password.value) : password;
+  const filled = password.ok ? fillPasswordPlaceholders(file, password.value) : password;
   return filled.ok ? ok(await withSiteAuthority(host, trust, filled.value.content)) : filled;
 }
 
@@ -43,22 +56,22 @@ async function withSiteAuthority(
   host: Files,
   documentCas: string | undefined,
   proxy: string | undefined,
-): Promise<Outbound> {
-  const trust = [await readTextIfPresent(host, SITE_AUTHORITY), documentCas]
+): Promise<OutboundSettings> {
+  const trust = [await readTextIfPresent(host, SITE_CA_PATH), documentCas]
     .filter((pem) => pem !== undefined)
     .join("\n");
-  return { ...(trust === "" ? {} : { trust }), ...(proxy === undefined ? {} : { proxy: parseProxy(proxy) }) };
+  return { ...(trust === "" ? {} : { trust }), ...(proxy === undefined ? {} : { proxy: parseProxyEnvFile(proxy) }) };
 }
 
 async function proxyPassword(host: Files, document: Document): Promise<Result<ReadonlyMap<string, Secret>, AppError>> {
-  const field = passwordFields(document).find(({ path }) => path.startsWith("proxy."));
+  const field = listOutboundPasswordFields(document).find(({ path }) => path.startsWith("proxy."));
   if (field === undefined) return ok(new Map());
   const { path, inline, source: { file = "" } = {} } = field;
   if (inline !== undefined) return ok(new Map([[path, inline]]));
   const text = await host.files.readText(file, { maxBytes: MAX_BYTES });
   if (text.ok) return ok(new Map([[path, new Secret(path, text.value)]]));
   const stored = await readStoredPassword(host, path);
-  return stored === undefined ? err(judgeFileError(text.error, file).error) : ok(new Map([[path, stored]]));
+  return stored === undefined ? err(classifySecretFileError(text.error, file).error) : ok(new Map([[path, stored]]));
 }
 
 /**
@@ -66,7 +79,7 @@ async function proxyPassword(host: Files, document: Document): Promise<Result<Re
  * changed.
  */
 export async function readStoredPassword(host: Files, field: string): Promise<Secret | undefined> {
-  const path = homeOf(field);
-  const password = storedPassword(path, (await readTextIfPresent(host, path)) ?? "");
+  const path = passwordFileForField(field);
+  const password = parseStoredPassword(path, (await readTextIfPresent(host, path)) ?? "");
   return password === undefined ? undefined : new Secret(field, password);
 }

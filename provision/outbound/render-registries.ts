@@ -4,32 +4,33 @@
  */
 import type { Document, Registry } from "../../config/document.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
-import { basicLogin, hostsFile, REGISTRIES_FOLDER } from "./passwords.ts";
-import { WRITTEN_BY } from "./render.ts";
+import { renderBasicAuthPlaceholder, registryHostsFilePath, REGISTRIES_DIRECTORY } from "./passwords.ts";
+import { GENERATED_FILE_HEADER } from "./render.ts";
 
 /** k0s watches this directory and restarts containerd when a file is added or removed. Pods keep running. */
-export const CONTAINERD_DROP_IN = "/etc/k0s/containerd.d/corium-registries.toml";
+export const CONTAINERD_REGISTRIES_DROP_IN = "/etc/k0s/containerd.d/corium-registries.toml";
 
 /** k0s's pre-flight check accepts only drop-ins of version 3. */
-const DROP_IN_CONTENT = `${WRITTEN_BY}
+const DROP_IN_CONTENT = `${GENERATED_FILE_HEADER}
 version = 3
 
 [plugins."io.containerd.cri.v1.images".registry]
-config_path = "${REGISTRIES_FOLDER}"
+config_path = "${REGISTRIES_DIRECTORY}"
 `;
 
-const caFile = (host: string): string => `${REGISTRIES_FOLDER}/${host}/ca.pem`;
+const caFile = (host: string): string => `${REGISTRIES_DIRECTORY}/${host}/ca.pem`;
 
-export const serverOf = (host: string): string => `https://${host === "docker.io" ? "registry-1.docker.io" : host}`;
+export const registryServerUrl = (host: string): string =>
+  `https://${host === "docker.io" ? "registry-1.docker.io" : host}`;
 
 export function renderRegistries({ registries = [] }: Document): readonly RenderedFile[] {
   if (registries.length === 0) return [];
   const byHost = new Map(registries.map((registry) => [registry.host, registry]));
   return [
-    { path: CONTAINERD_DROP_IN, mode: 0o644, content: DROP_IN_CONTENT },
+    { path: CONTAINERD_REGISTRIES_DROP_IN, mode: 0o644, content: DROP_IN_CONTENT },
     ...registries.flatMap((registry) => [
       ...(registry.ca === undefined ? [] : [{ path: caFile(registry.host), mode: 0o644, content: registry.ca }]),
-      { path: hostsFile(registry.host), mode: 0o600, content: renderHostsToml(registry, byHost) },
+      { path: registryHostsFilePath(registry.host), mode: 0o600, content: renderHostsToml(registry, byHost) },
     ]),
   ];
 }
@@ -48,9 +49,15 @@ function renderHostsToml(registry: Registry, byHost: ReadonlyMap<string, Registr
     ];
   });
   // containerd 1 ignores a file that has no `host` table.
-  return [WRITTEN_BY, `server = "${serverOf(host)}"`, ...renderAccessLines(registry), "", "[host]", ...tables, ""].join(
-    "\n",
-  );
+  return [
+    GENERATED_FILE_HEADER,
+    `server = "${registryServerUrl(host)}"`,
+    ...renderAccessLines(registry),
+    "",
+    "[host]",
+    ...tables,
+    "",
+  ].join("\n");
 }
 
 /** A header is the only way to give containerd a password that it rereads at every pull. */
@@ -58,9 +65,9 @@ const renderAccessLines = (registry: Registry): readonly string[] => [
   ...(registry.ca === undefined ? [] : [`ca = "${caFile(registry.host)}"`]),
   ...(registry.user === undefined
     ? []
-    : [`header.Authorization = "Basic ${basicLogin(`registries[${registry.host}]`, registry)}"`]),
+    : [`header.Authorization = "Basic ${renderBasicAuthPlaceholder(`registries[${registry.host}]`, registry)}"`]),
 ];
 
 /** Before 1.36, k0s has containerd 1, which can't read these files. */
-export const takesRegistries = (k0sVersion: string): boolean =>
+export const k0sSupportsRegistries = (k0sVersion: string): boolean =>
   Number(/^v1\.(\d+)\./.exec(k0sVersion)?.[1] ?? Infinity) >= 36;

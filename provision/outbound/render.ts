@@ -3,57 +3,57 @@
  * reads them for its own requests.
  */
 import type { Document } from "../../config/document.ts";
-import { maskCidr, parseCidr } from "../../config/ip.ts";
-import { readJoinToken } from "../../config/token.ts";
-import { unitOf } from "../../k0s/argv.ts";
+import { clearCidrHostBits, parseCidr } from "../../config/ip.ts";
+import { parseJoinToken } from "../../config/token.ts";
+import { k0sUnitNameOf } from "../../k0s/argv.ts";
 import { valueAt } from "../../k0s/merge.ts";
-import { UNIT_FOLDER } from "../../k0s/paths.ts";
-import type { Proxy } from "../../lib/core/ports.ts";
+import { SYSTEMD_UNIT_DIRECTORY } from "../../k0s/paths.ts";
+import type { ProxySettings } from "../../lib/core/ports.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { loginInUrl, OUTBOUND_FOLDER, PROXY_FILE } from "./passwords.ts";
+import { renderUrlCredentials, OUTBOUND_CONFIG_DIRECTORY, PROXY_ENV_FILE } from "./passwords.ts";
 
 /** The bundle needs a directory to itself, because Go treats every file there as certificates. */
-const TRUST_DIRECTORY = `${OUTBOUND_FOLDER}/trust`;
-export const TRUST_FILE = `${TRUST_DIRECTORY}/certificates.pem`;
-export const DROP_IN = "60-corium-outbound.conf";
+const TRUST_DIRECTORY = `${OUTBOUND_CONFIG_DIRECTORY}/trust`;
+export const TRUSTED_CERTIFICATES_FILE = `${TRUST_DIRECTORY}/certificates.pem`;
+export const OUTBOUND_DROP_IN_NAME = "60-corium-outbound.conf";
 const NO_PROXY_FILE = "/run/corium/no-proxy.env";
 
-export const WRITTEN_BY = "# Written by corium from the node's document.";
+export const GENERATED_FILE_HEADER = "# Written by corium from the node's document.";
 
 /**
  * The document does not say which networks the node is on, so they are looked up at every start of k0s. systemd rereads
  * the environment files for each command, and it turns `$$` into `$`.
  */
 const PROXY_LINES = [
-  `EnvironmentFile=${PROXY_FILE}`,
+  `EnvironmentFile=${PROXY_ENV_FILE}`,
   `EnvironmentFile=-${NO_PROXY_FILE}`,
   `ExecStartPre=/bin/sh -c 'all=$$PROXY_EXCEPTIONS; for word in $$(ip -brief address); do case $$word in */*) all=$$all,$$word;; esac; done; echo NO_PROXY=$$all >${NO_PROXY_FILE}'`,
 ];
 
-export function renderOutbound(document: Document): readonly RenderedFile[] {
+export function renderProxyAndTrustFiles(document: Document): readonly RenderedFile[] {
   const { proxy, trust: { certificates } = {} } = document;
   const files: RenderedFile[] = [];
   const lines: string[] = [];
   if (certificates !== undefined) {
-    files.push({ path: TRUST_FILE, mode: 0o644, content: certificates.join("") });
+    files.push({ path: TRUSTED_CERTIFICATES_FILE, mode: 0o644, content: certificates.join("") });
     lines.push(`Environment=SSL_CERT_DIR=/etc/ssl/certs:${TRUST_DIRECTORY}`);
   }
   if (proxy !== undefined) {
     // These variables go in a file because systemd shows `Environment=` to every user.
     const variable = (name: string, url?: string): readonly string[] =>
-      url === undefined ? [] : [`${name}="${url.replace("://", () => `://${loginInUrl("proxy", proxy)}`)}"`];
+      url === undefined ? [] : [`${name}="${url.replace("://", () => `://${renderUrlCredentials("proxy", proxy)}`)}"`];
     const variables = [
       ...variable("HTTP_PROXY", proxy.http),
       ...variable("HTTPS_PROXY", proxy.https),
       `PROXY_EXCEPTIONS="${listProxyExceptions(document).join(",")}"`,
     ];
-    files.push({ path: PROXY_FILE, mode: 0o600, content: [WRITTEN_BY, ...variables, ""].join("\n") });
+    files.push({ path: PROXY_ENV_FILE, mode: 0o600, content: [GENERATED_FILE_HEADER, ...variables, ""].join("\n") });
     lines.push(...PROXY_LINES);
   }
   if (files.length === 0) return [];
-  const path = `${UNIT_FOLDER}/${unitOf(document)}.service.d/${DROP_IN}`;
-  return [...files, { path, mode: 0o644, content: [WRITTEN_BY, "[Service]", ...lines, ""].join("\n") }];
+  const path = `${SYSTEMD_UNIT_DIRECTORY}/${k0sUnitNameOf(document)}.service.d/${OUTBOUND_DROP_IN_NAME}`;
+  return [...files, { path, mode: 0o644, content: [GENERATED_FILE_HEADER, "[Service]", ...lines, ""].join("\n") }];
 }
 
 /**
@@ -62,7 +62,7 @@ export function renderOutbound(document: Document): readonly RenderedFile[] {
  */
 function listProxyExceptions({ proxy, cluster, network, join, ha, wireguard, k0s }: Document): readonly string[] {
   const patched = (...path: readonly string[]): unknown => valueAt(k0s.patch, ["spec", ...path]);
-  const server = join?.token === undefined ? undefined : readJoinToken(join.token)?.server;
+  const server = join?.token === undefined ? undefined : parseJoinToken(join.token)?.server;
   const clusterExceptions = [
     "localhost",
     "127.0.0.0/8",
@@ -83,12 +83,12 @@ function listProxyExceptions({ proxy, cluster, network, join, ha, wireguard, k0s
     // Drop values that are not addresses, because a patch or a token may contain any text.
     .filter((entry): entry is string => typeof entry === "string" && /^[\w.:/-]+$/.test(entry))
     .filter((entry) => parseCidr(entry)?.prefix !== 0)
-    .map((entry) => maskCidr(entry.toLowerCase()));
+    .map((entry) => clearCidrHostBits(entry.toLowerCase()));
   return [...new Set([...clusterExceptions, ...(proxy?.exceptions ?? [])])].toSorted();
 }
 
 /** Parses the proxy environment file, in which the password is already filled in. */
-export function parseProxy(text: string): Proxy {
+export function parseProxyEnvFile(text: string): ProxySettings {
   const valueOf = (name: string): string | undefined => new RegExp(`^${name}="(.*)"$`, "m").exec(text)?.[1];
   const [http, https] = [valueOf("HTTP_PROXY"), valueOf("HTTPS_PROXY")];
   return {

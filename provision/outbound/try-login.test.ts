@@ -5,14 +5,14 @@
 import { afterAll, expect, test } from "bun:test";
 import { realHttp } from "../../lib/host/http.ts";
 import { realRandom } from "../../lib/host/random.ts";
-import { mintServer } from "../../test/support/mint-server.ts";
+import { createLegacyServerCertificate } from "../../test/support/mint-server.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { hostsFile } from "./passwords.ts";
-import { tryLogin } from "./try-login.ts";
+import { registryHostsFilePath } from "./passwords.ts";
+import { testRegistryLogin } from "./try-login.ts";
 
 const basic = (password: string): string => `Basic ${Buffer.from(`me:${password}`).toString("base64")}`;
 const CORRECT_PASSWORD = "r1ght: wörd";
-const pair = await mintServer({ hostname: "localhost", nowMs: Date.now(), random: realRandom });
+const pair = await createLegacyServerCertificate({ hostname: "localhost", nowMs: Date.now(), random: realRandom });
 const servers: Bun.Server<undefined>[] = [];
 afterAll(() => Promise.all(servers.map((server) => server.stop(true))));
 
@@ -46,9 +46,11 @@ const redirectElsewhere = (): Response => Response.redirect(`https://${tokens}/a
 
 async function login(password: string, served: typeof handlers, hasCa = true) {
   [credentialsSentTo, handlers] = [[], served];
-  const { files } = fakeHost({ files: { [hostsFile(host)]: `header.Authorization = "${basic(password)}"\n` } });
+  const { files } = fakeHost({
+    files: { [registryHostsFilePath(host)]: `header.Authorization = "${basic(password)}"\n` },
+  });
   const registry = { host, user: "me", ...(hasCa ? { ca: pair.certificate } : {}) };
-  return [(await tryLogin({ files, http: realHttp }, registry)).verdict, ...credentialsSentTo];
+  return [(await testRegistryLogin({ files, http: realHttp }, registry)).verdict, ...credentialsSentTo];
 }
 
 test("reports accepted or refused for a registry with Basic authentication", async () => {

@@ -2,27 +2,30 @@
 import type { Registry } from "../../config/document.ts";
 import type { LoginAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import type { Host, HttpAnswer } from "../../lib/core/ports.ts";
+import type { Host, HttpClientResponse } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { readOutbound, readStoredPassword } from "./read.ts";
-import { serverOf } from "./render-registries.ts";
+import { readOutboundSettings, readStoredPassword } from "./read.ts";
+import { registryServerUrl } from "./render-registries.ts";
 
 const LIMITS = { timeoutMs: 15_000, maxBytes: 1_048_576 };
 
 const unknown = (why: string): LoginAnswer => ({ verdict: "unknown", why });
 
-export async function tryLogin(host: Pick<Host, "files" | "http">, registry: Registry): Promise<LoginAnswer> {
+export async function testRegistryLogin(host: Pick<Host, "files" | "http">, registry: Registry): Promise<LoginAnswer> {
   const { user } = registry;
   const password = await readStoredPassword(host, `registries[${registry.host}].password`);
   if (user === undefined || password === undefined) return unknown("the node has no password for it");
-  const outbound = await readOutbound(host);
+  const outbound = await readOutboundSettings(host);
   const trust = [outbound.trust, registry.ca].filter((pem) => pem !== undefined).join("\n");
 
   /**
    * A redirect to another origin is an error: that host gets no password and may not decide where the password is sent.
    */
-  async function send(url: URL, login: { readonly basic?: Secret } = {}): Promise<Result<HttpAnswer, AppError>> {
+  async function send(
+    url: URL,
+    login: { readonly basic?: Secret } = {},
+  ): Promise<Result<HttpClientResponse, AppError>> {
     const response = await host.http({
       ...outbound,
       ...(trust === "" ? {} : { trust }),
@@ -34,7 +37,7 @@ export async function tryLogin(host: Pick<Host, "files" | "http">, registry: Reg
     return fail("redirect", `${url.host} redirects to ${new URL(response.value.url).host}`);
   }
 
-  const base = new URL(`${serverOf(registry.host)}/v2/`);
+  const base = new URL(`${registryServerUrl(registry.host)}/v2/`);
   const first = await send(base);
   if (!first.ok) return unknown(first.error.message);
   if (first.value.status !== 401)

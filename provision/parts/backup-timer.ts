@@ -1,17 +1,17 @@
-import { usableRecipients } from "../../config/age-key.ts";
+import { usableAgeRecipients } from "../../config/age-key.ts";
 import type { Document } from "../../config/document.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
-import { renderUnit } from "../../lib/core/unit-file.ts";
+import { renderUnitFile } from "../../lib/core/unit-file.ts";
 
-export const BACKUP_TIMER = "/etc/systemd/system/corium-backup.timer";
+export const BACKUP_TIMER_PATH = "/etc/systemd/system/corium-backup.timer";
 
 /**
  * Renders only the timer, because the service is part of the image. There is no timer without a recipient key to
  * encrypt to.
  */
 export function renderBackupTimer({ backup }: Document): readonly RenderedFile[] {
-  if (backup === undefined || usableRecipients(backup.recipients).length === 0) return [];
-  const content = renderUnit("Written by corium from the node's document.", [
+  if (backup === undefined || usableAgeRecipients(backup.recipients).length === 0) return [];
+  const content = renderUnitFile("Written by corium from the node's document.", [
     ["Unit", [["Description", "Corium backups, as the document schedules them"]]],
     [
       "Timer",
@@ -22,5 +22,5 @@ export function renderBackupTimer({ backup }: Document): readonly RenderedFile[]
     ],
     ["Install", [["WantedBy", "timers.target"]]],
   ]);
-  return [{ path: BACKUP_TIMER, mode: 0o644, content }];
+  return [{ path: BACKUP_TIMER_PATH, mode: 0o644, content }];
 }

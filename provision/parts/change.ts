@@ -2,49 +2,49 @@
  * The single code path that changes a node's configuration parts, for any reason. It runs the `before` hooks, writes
  * the files, reloads systemd and runs the `after` hooks.
  */
-import { checkFiles, findUnwritten, type WantedFile, writeFiles } from "../../lib/files/write.ts";
-import { K0S_CONFIG, UNIT_FOLDER } from "../../k0s/paths.ts";
+import { checkFilesUpToDate, findOutdatedFiles, type DesiredFile, writeFiles } from "../../lib/files/write.ts";
+import { K0S_CONFIG, SYSTEMD_UNIT_DIRECTORY } from "../../k0s/paths.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
-import type { ChangedFile, Notice, NoticeContext } from "../../lib/core/notice.ts";
+import type { ChangedFile, FileChangeHooks, FileChangeContext } from "../../lib/core/notice.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { StepContext, StepExecutor } from "../../lib/core/step.ts";
-import { imagesNotice } from "../images/obtain.ts";
+import { imageBundleHooks } from "../images/obtain.ts";
 import type { PartStep } from "./model.ts";
-import { dnsNotice, linksNotice, timeNotice } from "../network/notices.ts";
-import { checkKubelet } from "./check-kubelet.ts";
-import { modulesNotice } from "./load-modules.ts";
-import { logsNotice, sshNotice } from "./set-services.ts";
-import { holdsNotice } from "./set-holds.ts";
-import { hostnameNotice } from "./set-hostname.ts";
-import { timersNotice } from "./set-timers.ts";
-import { type Part, partOf, PARTS, partsOf } from "./table.ts";
-import { peersNotice } from "../../wireguard/sync-peers.ts";
-import { sysctlsNotice } from "./set-sysctls.ts";
-import { fillSecrets } from "../../k0s/fill.ts";
-import { validateConfig } from "../../k0s/run-steps.ts";
+import { dnsHooks, networkLinkHooks, ntpHooks } from "../network/notices.ts";
+import { checkKubeletLimits } from "./check-kubelet.ts";
+import { kernelModuleHooks } from "./load-modules.ts";
+import { loggingHooks, sshHooks } from "./set-services.ts";
+import { addressWaitHooks } from "./set-holds.ts";
+import { hostnameHooks } from "./set-hostname.ts";
+import { timerHooks } from "./set-timers.ts";
+import { type NodeConfigPart, findPartForPath, NODE_CONFIG_PARTS, listPartsForFiles } from "./table.ts";
+import { wireguardPeersNotice } from "../../wireguard/sync-peers.ts";
+import { sysctlHooks } from "./set-sysctls.ts";
+import { fillK0sSecrets } from "../../k0s/fill.ts";
+import { validateK0sConfig } from "../../k0s/run-steps.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
-import { fillKey } from "../../wireguard/render.ts";
-import { registriesNotice } from "../outbound/check-k0s.ts";
-import { fillPasswords } from "../outbound/passwords.ts";
+import { fillOverlayKey } from "../../wireguard/render.ts";
+import { registryHooks } from "../outbound/check-k0s.ts";
+import { fillPasswordPlaceholders } from "../outbound/passwords.ts";
 
-const HOOKS: Readonly<Record<Part["notice"], Notice | undefined>> = {
+const HOOKS: Readonly<Record<NodeConfigPart["notice"], FileChangeHooks | undefined>> = {
   nobody: undefined,
-  links: linksNotice,
-  dns: dnsNotice,
-  time: timeNotice,
-  holds: holdsNotice,
-  hostname: hostnameNotice,
-  images: imagesNotice,
-  logs: logsNotice,
-  modules: modulesNotice,
-  ssh: sshNotice,
-  peers: peersNotice,
-  registries: registriesNotice,
+  links: networkLinkHooks,
+  dns: dnsHooks,
+  time: ntpHooks,
+  holds: addressWaitHooks,
+  hostname: hostnameHooks,
+  images: imageBundleHooks,
+  logs: loggingHooks,
+  modules: kernelModuleHooks,
+  ssh: sshHooks,
+  peers: wireguardPeersNotice,
+  registries: registryHooks,
   // The restart is a separate step in an apply's plan and undo record, because controllers restart one at a time.
   "restart-k0s": undefined,
-  sysctls: sysctlsNotice,
-  timers: timersNotice,
+  sysctls: sysctlHooks,
+  timers: timerHooks,
 };
 
 type FilledFiles = Result<readonly RenderedFile[], AppError>;
@@ -53,31 +53,31 @@ type FilledFiles = Result<readonly RenderedFile[], AppError>;
  * Makes rendered files ready to write: fills in their secrets, checks the kubelet's limits against the machine, and has
  * k0s validate k0s.yaml.
  */
-export async function prepareFiles(
+export async function prepareRenderedFiles(
   { host, secrets }: Pick<StepContext, "host" | "secrets">,
   files: readonly RenderedFile[],
 ): Promise<FilledFiles> {
-  const fits = await checkKubelet(host, files);
+  const fits = await checkKubeletLimits(host, files);
   if (!fits.ok) return fits;
-  const filled = fillFiles(files, secrets);
+  const filled = fillSecretPlaceholders(files, secrets);
   const config = filled.ok ? filled.value.find(({ path }) => path === K0S_CONFIG) : undefined;
-  const valid = config && (await validateConfig(host, config.content, secrets));
+  const valid = config && (await validateK0sConfig(host, config.content, secrets));
   return valid?.ok === false ? valid : filled;
 }
 
-export function fillFiles(files: readonly RenderedFile[], secrets: StepContext["secrets"]): FilledFiles {
+export function fillSecretPlaceholders(files: readonly RenderedFile[], secrets: StepContext["secrets"]): FilledFiles {
   const all: RenderedFile[] = [];
   for (const file of files) {
-    const withKeys = fillKey(file, secrets);
-    const withPasswords = withKeys.ok ? fillPasswords(withKeys.value, secrets) : withKeys;
-    const filled = withPasswords.ok ? fillSecrets(withPasswords.value, secrets) : withPasswords;
+    const withKeys = fillOverlayKey(file, secrets);
+    const withPasswords = withKeys.ok ? fillPasswordPlaceholders(withKeys.value, secrets) : withKeys;
+    const filled = withPasswords.ok ? fillK0sSecrets(withPasswords.value, secrets) : withPasswords;
     if (!filled.ok) return filled;
     all.push(filled.value);
   }
   return ok(all);
 }
 
-async function readChanges(host: Host, files: readonly WantedFile[]): Promise<readonly ChangedFile[]> {
+async function readChanges(host: Host, files: readonly DesiredFile[]): Promise<readonly ChangedFile[]> {
   const changed: ChangedFile[] = [];
   for (const { path, content } of files) {
     const old = await host.files.readText(path);
@@ -90,32 +90,35 @@ async function readChanges(host: Host, files: readonly WantedFile[]): Promise<re
 /**
  * Checks whether this machine would refuse the rendered files, as far as that can be known without changing anything.
  */
-export async function checkParts(host: Host, files: readonly RenderedFile[]): Promise<Result<void, AppError>> {
-  const parts = partsOf(files);
+export async function checkPartsAgainstMachine(
+  host: Host,
+  files: readonly RenderedFile[],
+): Promise<Result<void, AppError>> {
+  const parts = listPartsForFiles(files);
   // Skip the sysctl check, because a kernel parameter may come from a module that the same change loads.
   const checkable = parts.some(({ name }) => name === "modules")
     ? parts.filter(({ name }) => name !== "sysctls")
     : parts;
   for (const part of checkable) {
-    const partFiles = files.filter(({ path }) => partOf(path) === part);
+    const partFiles = files.filter(({ path }) => findPartForPath(path) === part);
     const checked = await HOOKS[part.notice]?.check?.(await readChanges(host, partFiles), host);
     if (checked?.ok === false) return checked;
   }
-  return checkKubelet(host, files);
+  return checkKubeletLimits(host, files);
 }
 
 /**
  * Writes files and runs the hooks of their parts. Secrets must already be filled in. It is safe to run again after an
  * interruption at any point.
  */
-export async function changeParts(
-  context: NoticeContext,
-  files: readonly WantedFile[],
+export async function applyPartFiles(
+  context: FileChangeContext,
+  files: readonly DesiredFile[],
 ): Promise<Result<void, AppError>> {
   const { host } = context;
-  const byPart = Map.groupBy(files, ({ path }) => partOf(path));
-  const pendingHooks: (readonly [Notice, readonly ChangedFile[]])[] = [];
-  for (const part of partsOf(files)) {
+  const byPart = Map.groupBy(files, ({ path }) => findPartForPath(path));
+  const pendingHooks: (readonly [FileChangeHooks, readonly ChangedFile[]])[] = [];
+  for (const part of listPartsForFiles(files)) {
     const hooks = HOOKS[part.notice];
     if (hooks === undefined) continue;
     const changed = await readChanges(host, byPart.get(part) ?? []);
@@ -123,10 +126,10 @@ export async function changeParts(
     if (ready?.ok === false) return ready;
     pendingHooks.push([hooks, changed]);
   }
-  const inOrder = [...PARTS, undefined].flatMap((part) => byPart.get(part) ?? []);
+  const inOrder = [...NODE_CONFIG_PARTS, undefined].flatMap((part) => byPart.get(part) ?? []);
   const written = await writeFiles(host, inOrder);
   if (!written.ok) return written;
-  if (files.some(({ path }) => path.startsWith(`${UNIT_FOLDER}/`))) {
+  if (files.some(({ path }) => path.startsWith(`${SYSTEMD_UNIT_DIRECTORY}/`))) {
     const reloaded = await host.systemd.daemonReload();
     if (!reloaded.ok) return reloaded;
   }
@@ -138,24 +141,25 @@ export async function changeParts(
 }
 
 /** Creates the executor that applies one configuration part as a first-boot step. */
-export function partExecutor(warn: NoticeContext["warn"]): StepExecutor<PartStep> {
+export function createPartStepExecutor(warn: FileChangeContext["warn"]): StepExecutor<PartStep> {
   const changed = new WeakSet<PartStep>();
-  const hooksOf = ({ files }: PartStep): Notice | undefined => HOOKS[partsOf(files)[0]?.notice ?? "nobody"];
+  const hooksOf = ({ files }: PartStep): FileChangeHooks | undefined =>
+    HOOKS[listPartsForFiles(files)[0]?.notice ?? "nobody"];
   return {
     argv: (step) => step.argv ?? [],
     check: async (step, { host, secrets }) => {
-      const filled = fillFiles(step.files, secrets);
-      const written = filled.ok ? await checkFiles(host, filled.value) : filled;
+      const filled = fillSecretPlaceholders(step.files, secrets);
+      const written = filled.ok ? await checkFilesUpToDate(host, filled.value) : filled;
       if (!written.ok || written.value === "todo" || changed.has(step)) return written;
       const hooks = hooksOf(step);
       return ok(hooks === undefined || (await hooks.isInEffect?.(step.files, host)) === true ? "done" : "todo");
     },
     run: async (step, { host, secrets }) => {
-      const all = await prepareFiles({ host, secrets }, step.files);
+      const all = await prepareRenderedFiles({ host, secrets }, step.files);
       // Hooks need to see every file. Without hooks, correct files are not rewritten, because k0s reapplies a stack
       // whenever one of its files is written.
-      const files = all.ok && hooksOf(step) === undefined ? await findUnwritten(host, all.value) : all;
-      const result = files.ok ? await changeParts({ host, reason: "first-boot", warn }, files.value) : files;
+      const files = all.ok && hooksOf(step) === undefined ? await findOutdatedFiles(host, all.value) : all;
+      const result = files.ok ? await applyPartFiles({ host, reason: "first-boot", warn }, files.value) : files;
       if (result.ok) changed.add(step);
       return result;
     },

@@ -6,11 +6,11 @@ import type { Document } from "../../config/document.ts";
 import { parseMebibytes } from "../../config/size.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 
-export const MODULES_FILE = "/etc/modules-load.d/90-corium.conf";
-export const JOURNAL_FILE = "/etc/systemd/journald.conf.d/90-corium.conf";
-export const UPLOAD_FILE = "/etc/default/corium-log-upload";
+export const MODULES_LOAD_FILE = "/etc/modules-load.d/90-corium.conf";
+export const JOURNALD_CONFIG_FILE = "/etc/systemd/journald.conf.d/90-corium.conf";
+export const LOG_UPLOAD_CONFIG_FILE = "/etc/default/corium-log-upload";
 export const SSH_KEYS_FILE = "/etc/ssh/corium_authorized_keys";
-export const REACH_FILE = "/etc/default/corium-api";
+export const API_ACCESS_FILE = "/etc/default/corium-api";
 
 /** Renders no file if there are no lines. */
 function renderLinesFile(path: string, lines: readonly string[] = []): readonly RenderedFile[] {
@@ -19,21 +19,21 @@ function renderLinesFile(path: string, lines: readonly string[] = []): readonly 
 }
 
 /** Returns the lines of a rendered configuration file, without comments and blank lines. */
-export const linesOf = (content = ""): readonly string[] => content.match(/^[^#\n].*/gm) ?? [];
+export const parseConfigLines = (content = ""): readonly string[] => content.match(/^[^#\n].*/gm) ?? [];
 
-export const renderModules = ({ node }: Document): readonly RenderedFile[] =>
-  renderLinesFile(MODULES_FILE, node.modules);
+export const renderKernelModules = ({ node }: Document): readonly RenderedFile[] =>
+  renderLinesFile(MODULES_LOAD_FILE, node.modules);
 
 export const renderSshKeys = ({ access }: Document): readonly RenderedFile[] =>
   renderLinesFile(SSH_KEYS_FILE, access?.ssh);
 
-export function renderLogs({ logs: { maxSize, upload } = {} }: Document): readonly RenderedFile[] {
+export function renderLogConfig({ logs: { maxSize, upload } = {} }: Document): readonly RenderedFile[] {
   return [
     ...renderLinesFile(
-      JOURNAL_FILE,
+      JOURNALD_CONFIG_FILE,
       maxSize === undefined ? [] : ["[Journal]", `SystemMaxUse=${parseMebibytes(maxSize)}M`],
     ),
-    ...renderLinesFile(UPLOAD_FILE, upload === undefined ? [] : [`URL=${withPort(new URL(upload))}`]),
+    ...renderLinesFile(LOG_UPLOAD_CONFIG_FILE, upload === undefined ? [] : [`URL=${withPort(new URL(upload))}`]),
   ];
 }
 
@@ -41,8 +41,8 @@ export function renderLogs({ logs: { maxSize, upload } = {} }: Document): readon
 const withPort = ({ protocol, hostname, port, pathname }: URL): string =>
   `${protocol}//${hostname}:${port || (protocol === "https:" ? 443 : 80)}${pathname.replace(/\/$/, "")}`;
 
-export function renderReach({ api }: Document): readonly RenderedFile[] {
-  return renderLinesFile(REACH_FILE, [
+export function renderApiAccess({ api }: Document): readonly RenderedFile[] {
+  return renderLinesFile(API_ACCESS_FILE, [
     ...(api?.listen ?? []).map((address) => `listen ${address}`),
     ...(api?.allowFrom ?? []).map((range) => `allowFrom ${range}`),
   ]);

@@ -5,28 +5,42 @@
 import { afterEach, expect, test } from "bun:test";
 import { diffDocuments } from "../../apply/classify.ts";
 import { planApply } from "../../apply/plan.ts";
-import { recoverApplies } from "../../apply/recover.ts";
-import { serveApply } from "../../apply/service/serve.ts";
-import { resumeApply } from "../../apply/waiting.ts";
+import { recoverInterruptedApplies } from "../../apply/recover.ts";
+import { handleApplyRequest } from "../../apply/service/serve.ts";
+import { confirmOrCancelApply } from "../../apply/waiting.ts";
 import type { Document } from "../../config/document.ts";
 import { parseDocument } from "../../config/load.ts";
-import { readCommandLine } from "../../k0s/exec-start.ts";
-import { renderKubelet } from "../../k0s/kubelet.ts";
+import { parseSystemdCommandLine } from "../../k0s/exec-start.ts";
+import { renderKubeletDropIn } from "../../k0s/kubelet.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
-import { bootstrap } from "../../supervisor/first-boot/bootstrap.ts";
+import { runBootstrap } from "../../supervisor/first-boot/bootstrap.ts";
 import { type FakeHost, MachineDied } from "../../test/support/fake-host.ts";
 import type { FakeUnit } from "../../test/support/fake-host-model.ts";
-import { services, world } from "../../test/support/first-boot.ts";
-import { gateService, removeServices } from "../../test/support/gate-service.ts";
-import { JOURNAL_FILE, linesOf, MODULES_FILE, REACH_FILE, SSH_KEYS_FILE, UPLOAD_FILE } from "./host-files.ts";
-import { SSH_UNIT, UPLOAD_UNIT } from "./set-services.ts";
+import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/support/first-boot.ts";
+import { createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/gate-service.ts";
+import {
+  JOURNALD_CONFIG_FILE,
+  parseConfigLines,
+  MODULES_LOAD_FILE,
+  API_ACCESS_FILE,
+  SSH_KEYS_FILE,
+  LOG_UPLOAD_CONFIG_FILE,
+} from "./host-files.ts";
+import { SSH_UNIT, LOG_UPLOAD_UNIT } from "./set-services.ts";
 
-afterEach(removeServices);
+afterEach(cleanUpApplyTestNodes);
 
 const [ANN, BOB] = ["A", "B"].map((letter) => `ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${letter.repeat(43)}`);
 const DROP_IN = "/etc/systemd/system/k0scontroller.service.d/60-corium-kubelet.conf";
-const FILES = [MODULES_FILE, DROP_IN, JOURNAL_FILE, UPLOAD_FILE, SSH_KEYS_FILE, REACH_FILE];
+const FILES = [
+  MODULES_LOAD_FILE,
+  DROP_IN,
+  JOURNALD_CONFIG_FILE,
+  LOG_UPLOAD_CONFIG_FILE,
+  SSH_KEYS_FILE,
+  API_ACCESS_FILE,
+];
 const ALL = `node: {modules: [nbd], kubelet: {maxPods: 50}}
 logs: {maxSize: 1Gi, upload: "https://logs.example.net/in/"}
 access: {ssh: ["${ANN} ann"]}
@@ -50,7 +64,7 @@ function setUpMachine(fake: FakeHost): void {
     const idle = { activeState: "inactive", subState: "dead", loadState: "loaded", result: "success" };
     fake.unitTable.set(name, { ...idle, isEnabled: false, restarts: 0, mainPid: 0, journal: [], onStart });
   };
-  for (const name of [SSH_UNIT, UPLOAD_UNIT, "systemd-journald.service", "modprobe@kvm_intel.service"]) add(name);
+  for (const name of [SSH_UNIT, LOG_UPLOAD_UNIT, "systemd-journald.service", "modprobe@kvm_intel.service"]) add(name);
   add("modprobe@nbd.service", () => ok(fake.put("/proc/sys/dev/nbd/knob", "1")));
   fake.programs.set("tee", ({ argv, stdin }) => {
     fake.put(argv[1] ?? "", (typeof stdin === "string" ? stdin : "").split(" ")[0] ?? "");
@@ -64,22 +78,26 @@ function setUpMachine(fake: FakeHost): void {
 }
 
 function createRunningNode(blocks = "") {
-  const service = gateService(single(blocks), undefined, { isInMemory: true });
+  const service = createApplyTestNode(single(blocks), undefined, { isInMemory: true });
   const dependencies = { ...service.dependencies, holdFor: () => new Promise<void>(() => {}) };
   setUpMachine(service.fake);
   const apply = async (next: string, word: "confirm" | "take-back" = "confirm", isInReach = true) => {
     const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false } as const;
-    const response = await serveApply(dependencies, { ...request, confirmWithinMs: 60_000, text: single(next) });
+    const response = await handleApplyRequest(dependencies, {
+      ...request,
+      confirmWithinMs: 60_000,
+      text: single(next),
+    });
     if (response.kind === "refused") return response;
     const teller = { connection: 1, isOfNewCa: false, isInReach };
-    return resumeApply(dependencies, response.answer.operation ?? "", { word, teller });
+    return confirmOrCancelApply(dependencies, response.answer.operation ?? "", { word, teller });
   };
   return { ...service, apply, pidOf: (unit: string) => service.fake.unitTable.get(unit)?.mainPid ?? 0 };
 }
 
 const filesOn = (fake: FakeHost): readonly string[] => FILES.filter((path) => fake.text(path) !== undefined);
 const running = (fake: FakeHost): readonly string[] =>
-  [SSH_UNIT, UPLOAD_UNIT].filter((unit) => fake.unitTable.get(unit)?.activeState === "active");
+  [SSH_UNIT, LOG_UPLOAD_UNIT].filter((unit) => fake.unitTable.get(unit)?.activeState === "active");
 
 test.each([
   ["node: {modules: [nbd, ip-vs, nbd]}", "node: {modules: [ip_vs, nbd]}"],
@@ -100,9 +118,9 @@ test("passes a worker's kubelet limits along with its address, and restarts k0sw
   const overlay = "wireguard: [{name: wg0, address: 10.9.0.7/24, nodeAddress: true, generateKey: true}]\n";
   const limits = "node: {kubelet: {maxPods: 50, reserved: {memory: 1Gi, cpu: 2}, eviction: {disk: 7%}}}";
   const proposal = documentOf(`${WORKER}${overlay}${limits}`);
-  const [file] = renderKubelet(proposal, {});
+  const [file] = renderKubeletDropIn(proposal, {});
   expect(file?.path).toContain("/k0sworker.service.d/");
-  expect(readCommandLine(linesOf(file?.content).at(-1)?.replace("ExecStart=", "") ?? "")).toEqual([
+  expect(parseSystemdCommandLine(parseConfigLines(file?.content).at(-1)?.replace("ExecStart=", "") ?? "")).toEqual([
     "/usr/bin/k0s",
     "worker",
     "--kubelet-extra-args=--node-ip=10.9.0.7 --max-pods=50 --system-reserved=cpu=2000m,memory=1Gi --eviction-hard=memory.available<100Mi,nodefs.available<7%,imagefs.available<7%,nodefs.inodesFree<5%,imagefs.inodesFree<5%",
@@ -114,11 +132,11 @@ test("passes a worker's kubelet limits along with its address, and restarts k0sw
 });
 
 test("applies all the settings at first boot", async () => {
-  const firstBoot = world(single(ALL.replace(/\napi.*/, "").replace("[nbd]", "[nbd, kvm_intel]")));
+  const firstBoot = createFirstBootMachine(single(ALL.replace(/\napi.*/, "").replace("[nbd]", "[nbd, kvm_intel]")));
   setUpMachine(firstBoot.host);
-  await bootstrap(services(firstBoot));
+  await runBootstrap(createFakeBootstrapServices(firstBoot));
   expect(firstBoot.state.baseline.get()).toBeDefined();
-  expect([filesOn(firstBoot.host), running(firstBoot.host)]).toEqual([FILES.slice(0, -1), [SSH_UNIT, UPLOAD_UNIT]]);
+  expect([filesOn(firstBoot.host), running(firstBoot.host)]).toEqual([FILES.slice(0, -1), [SSH_UNIT, LOG_UPLOAD_UNIT]]);
 });
 
 test("the settings can be added, undone, added again, kept across a reboot and removed", async () => {
@@ -128,13 +146,13 @@ test("the settings can be added, undone, added again, kept across a reboot and r
   const k0s = pidOf("k0scontroller.service");
   await apply(ALL);
   expect(pidOf("k0scontroller.service")).not.toBe(k0s);
-  expect(linesOf(fake.text(UPLOAD_FILE))).toEqual(["URL=https://logs.example.net:443/in"]);
-  expect([filesOn(fake), running(fake)]).toEqual([FILES, [SSH_UNIT, UPLOAD_UNIT]]);
+  expect(parseConfigLines(fake.text(LOG_UPLOAD_CONFIG_FILE))).toEqual(["URL=https://logs.example.net:443/in"]);
+  expect([filesOn(fake), running(fake)]).toEqual([FILES, [SSH_UNIT, LOG_UPLOAD_UNIT]]);
   fake.boot();
   setUpMachine(fake);
   expect(filesOn(fake)).toEqual(FILES);
   await apply("", "take-back");
-  expect([filesOn(fake), running(fake)]).toEqual([FILES, [SSH_UNIT, UPLOAD_UNIT]]);
+  expect([filesOn(fake), running(fake)]).toEqual([FILES, [SSH_UNIT, LOG_UPLOAD_UNIT]]);
   await apply("");
   expect([filesOn(fake), running(fake)]).toEqual([[], []]);
 });
@@ -165,7 +183,7 @@ test.each([
 ])("the dry run of %s checks it against this machine and loads no module", async (blocks, outcome) => {
   const { fake, dependencies } = createRunningNode();
   const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: true, text: single(blocks) } as const;
-  expect(await serveApply(dependencies, request)).toMatchObject(outcome);
+  expect(await handleApplyRequest(dependencies, request)).toMatchObject(outcome);
   expect([filesOn(fake), fake.text("/proc/sys/dev/nbd/knob")]).toEqual([[], undefined]);
 });
 
@@ -206,7 +224,7 @@ test("after a power loss at any call, the node has all settings or none, matchin
     }
     fake.boot();
     setUpMachine(fake);
-    expect((await recoverApplies(node.reopen("another boot"))).ok).toBe(true);
+    expect((await recoverInterruptedApplies(node.reopen("another boot"))).ok).toBe(true);
     const isNew = node.state().baseline.get()?.document.text.includes("nbd") === true;
     expect([call, filesOn(fake)]).toEqual([call, isNew ? FILES : []]);
     seen.add(isNew);

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { makeDocument } from "../../test/support/document-fixture.ts";
-import { chooseHostname, renderHosts } from "./hostname.ts";
+import { chooseHostname, renderEtcHosts } from "./hostname.ts";
 
 const machineId = "0123456789abcdef0123456789abcdef";
 
@@ -17,6 +17,6 @@ test("replaces a generic hostname with one derived from the machine id", () => {
 });
 
 test("puts the hostname and its short form in /etc/hosts", () => {
-  expect(renderHosts("n1.example.org")).toContain("127.0.1.1 n1.example.org n1\n");
-  expect(renderHosts("n1")).toContain("127.0.1.1 n1\n");
+  expect(renderEtcHosts("n1.example.org")).toContain("127.0.1.1 n1.example.org n1\n");
+  expect(renderEtcHosts("n1")).toContain("127.0.1.1 n1\n");
 });

@@ -16,7 +16,7 @@ export function chooseHostname(document: Document, current: string, machineId: s
 }
 
 /** Maps the hostname to 127.0.1.1, as Debian does, so that it resolves without DNS or an address. */
-export const renderHosts = (hostname: string): string =>
+export const renderEtcHosts = (hostname: string): string =>
   [
     "127.0.0.1 localhost",
     `127.0.1.1 ${hostname.includes(".") ? `${hostname} ${hostname.split(".")[0] ?? hostname}` : hostname}`,
@@ -26,7 +26,7 @@ export const renderHosts = (hostname: string): string =>
     "",
   ].join("\n");
 
-export const renderHostname = (hostname: string): readonly RenderedFile[] => [
+export const renderHostnameFiles = (hostname: string): readonly RenderedFile[] => [
   { path: "/etc/hostname", mode: 0o644, content: `${hostname}\n` },
-  { path: "/etc/hosts", mode: 0o644, content: renderHosts(hostname) },
+  { path: "/etc/hosts", mode: 0o644, content: renderEtcHosts(hostname) },
 ];

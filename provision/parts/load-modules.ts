@@ -1,27 +1,27 @@
 /** Loads kernel modules on a running node. None is ever unloaded, because a disk or link may depend on it. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import type { Notice } from "../../lib/core/notice.ts";
+import type { FileChangeHooks } from "../../lib/core/notice.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { linesOf } from "./host-files.ts";
+import { parseConfigLines } from "./host-files.ts";
 
 const NO_MODULE_CODE = "no-module";
 
-export const modulesNotice: Notice = {
+export const kernelModuleHooks: FileChangeHooks = {
   async check([file], host) {
-    for (const name of linesOf(file?.next)) {
-      if (!linesOf(file?.old).includes(name) && !(await wouldLoad(host, name))) return noModuleError(name);
+    for (const name of parseConfigLines(file?.next)) {
+      if (!parseConfigLines(file?.old).includes(name) && !(await wouldLoad(host, name))) return noModuleError(name);
     }
     return ok(undefined);
   },
   // Modules are loaded before any file is written, because a sysctl in the same document may need its module.
   async before([file], { host, reason, warn }) {
-    for (const name of linesOf(file?.next)) {
+    for (const name of parseConfigLines(file?.next)) {
       const loaded = await loadModule(host, name);
       if (loaded.ok) continue;
       // A driver whose device is missing must not stop the first boot, for example when a backup is restored on other
       // hardware.
-      const isNew = !linesOf(file?.old).includes(name);
+      const isNew = !parseConfigLines(file?.old).includes(name);
       if (reason === "apply" ? isNew : reason === "first-boot" && loaded.error.code === NO_MODULE_CODE) return loaded;
       warn(loaded.error.message);
     }

@@ -3,17 +3,17 @@
  * code.
  */
 import type { Document } from "../../config/document.ts";
-import { unitOf } from "../../k0s/argv.ts";
-import { shownK0s } from "../../k0s/paths.ts";
+import { k0sUnitNameOf } from "../../k0s/argv.ts";
+import { k0sArgvForDisplay } from "../../k0s/paths.ts";
 import { renderK0s } from "../../k0s/render.ts";
 import type { RecordedAddresses } from "../../lib/core/addresses.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { chooseHostname } from "./hostname.ts";
-import { isPlaceOf, PARTS } from "./table.ts";
-import type { NodeUuids } from "../storage/render.ts";
+import { partMatchesPath, NODE_CONFIG_PARTS } from "./table.ts";
+import type { StorageUuidLookup } from "../storage/render.ts";
 
-export interface RenderInput {
+export interface NodeRenderInput {
   readonly document: Document;
   /** The machine's current hostname. node.name overrides it, and a generic one is replaced. */
   readonly hostname: string;
@@ -24,7 +24,7 @@ export interface RenderInput {
   /**
    * The UUIDs of the storage that this node has created. If they are absent, the placeholder `<uuid:NAME>` is rendered.
    */
-  readonly uuids?: NodeUuids;
+  readonly uuids?: StorageUuidLookup;
 }
 
 export interface RenderedNode {
@@ -40,15 +40,15 @@ export interface RenderedNode {
   readonly findings: readonly Finding[];
 }
 
-export function renderNode(input: RenderInput): RenderedNode {
+export function renderNode(input: NodeRenderInput): RenderedNode {
   const { document, addresses } = input;
   const hostname = chooseHostname(document, input.hostname, input.machineId);
   const manifests = document.manifests.filter(({ name }) => name !== input.handedOver);
   const k0s = renderK0s({ document: { ...document, manifests }, addresses });
-  const files = PARTS.flatMap((part) => {
+  const files = NODE_CONFIG_PARTS.flatMap((part) => {
     const partFiles = part.render({ ...input, hostname, k0s });
     // A file outside the part's declared paths would be lost at the next boot, and no hook would run when it changes.
-    const stray = partFiles.find(({ path }) => !isPlaceOf(part, path));
+    const stray = partFiles.find(({ path }) => !partMatchesPath(part, path));
     if (stray !== undefined)
       throw new Error(`the part ${part.name} renders ${stray.path}, which is none of its places`);
     return partFiles;
@@ -56,10 +56,10 @@ export function renderNode(input: RenderInput): RenderedNode {
   return {
     hostname,
     files: files.toSorted((a, b) => (a.path < b.path ? -1 : 1)),
-    argv: k0s.installArgv === null ? [] : [shownK0s(...k0s.installArgv)],
+    argv: k0s.installArgv === null ? [] : [k0sArgvForDisplay(...k0s.installArgv)],
     units: [
       ...files.flatMap(({ path }) => /^\/etc\/systemd\/system\/([^/]+\.(?:mount|timer))$/.exec(path)?.[1] ?? []),
-      ...(k0s.installArgv === null ? [] : [`${unitOf(document)}.service`]),
+      ...(k0s.installArgv === null ? [] : [`${k0sUnitNameOf(document)}.service`]),
     ].toSorted(),
     findings: k0s.findings,
   };

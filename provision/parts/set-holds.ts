@@ -2,14 +2,14 @@
  * Starts and stops the units that wait for the node's recorded addresses. A wait for an address that is no longer
  * recorded would never end.
  */
-import { waitsIn } from "../../k0s/hold.ts";
-import type { Notice } from "../../lib/core/notice.ts";
+import { parseAddressWaitUnits } from "../../k0s/hold.ts";
+import type { FileChangeHooks } from "../../lib/core/notice.ts";
 import { ok } from "../../lib/core/result.ts";
 
-export const holdsNotice: Notice = {
+export const addressWaitHooks: FileChangeHooks = {
   async after(files, { host: { systemd }, warn }) {
-    const old = files.flatMap((file) => waitsIn(file.old));
-    const next = files.flatMap((file) => waitsIn(file.next));
+    const old = files.flatMap((file) => parseAddressWaitUnits(file.old));
+    const next = files.flatMap((file) => parseAddressWaitUnits(file.next));
     // Start new waits explicitly, because a k0s start job that is already queued does not pull them in.
     for (const unit of next.filter((each) => !old.includes(each))) {
       const started = await systemd.start(unit, { noBlock: true });

@@ -1,9 +1,9 @@
 /** Sets the kernel's hostname, because systemd reads /etc/hostname only at boot. */
 import { fail } from "../../lib/core/app-error.ts";
-import type { Notice } from "../../lib/core/notice.ts";
+import type { FileChangeHooks } from "../../lib/core/notice.ts";
 import { ok } from "../../lib/core/result.ts";
 
-export const hostnameNotice: Notice = {
+export const hostnameHooks: FileChangeHooks = {
   async after(files, { host }) {
     const name = files.find(({ path }) => path === "/etc/hostname")?.next?.trim();
     if (name === undefined) return ok(undefined);

@@ -3,27 +3,27 @@
  * the file exists.
  */
 import type { AppError } from "../../lib/core/app-error.ts";
-import type { ChangedFile, Notice, NoticeContext } from "../../lib/core/notice.ts";
+import type { ChangedFile, FileChangeHooks, FileChangeContext } from "../../lib/core/notice.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { JOURNAL_FILE, linesOf } from "./host-files.ts";
+import { JOURNALD_CONFIG_FILE, parseConfigLines } from "./host-files.ts";
 
 export const SSH_UNIT = "corium-ssh.service";
-export const UPLOAD_UNIT = "corium-log-upload.service";
+export const LOG_UPLOAD_UNIT = "corium-log-upload.service";
 
-export const logsNotice: Notice = {
+export const loggingHooks: FileChangeHooks = {
   async after(files, context) {
     for (const file of files) {
       const result =
-        file.path === JOURNAL_FILE
+        file.path === JOURNALD_CONFIG_FILE
           ? warnUnlessApply(await context.host.systemd.restart("systemd-journald.service"), context)
-          : await syncUnitWithFile(UPLOAD_UNIT, file, true, context);
+          : await syncUnitWithFile(LOG_UPLOAD_UNIT, file, true, context);
       if (!result.ok) return result;
     }
     return ok(undefined);
   },
 };
 
-export const sshNotice: Notice = {
+export const sshHooks: FileChangeHooks = {
   async after([file], context) {
     if (file === undefined) return ok(undefined);
     // sshd rereads the keys at every login. Stopping it ends all sessions, including those of a removed key.
@@ -34,14 +34,14 @@ export const sshNotice: Notice = {
 
 /** Returns the SSH keys without their comments. */
 const keysOf = (content: string | undefined): readonly string[] =>
-  linesOf(content).map((line) => line.split(" ", 2).join(" "));
+  parseConfigLines(content).map((line) => line.split(" ", 2).join(" "));
 
 /** Starts the unit if its file exists and stops it otherwise. */
 async function syncUnitWithFile(
   unit: string,
   { next }: ChangedFile,
   mustStop: boolean,
-  context: NoticeContext,
+  context: FileChangeContext,
 ): Promise<Result<void, AppError>> {
   const { systemd } = context.host;
   const stopped = mustStop || next === undefined ? await systemd.stop(unit) : ok(undefined);
@@ -55,7 +55,7 @@ async function syncUnitWithFile(
  * Turns a failure into a warning except during an apply, because neither a first boot nor an undo depends on these
  * services.
  */
-function warnUnlessApply(result: Result<void, AppError>, { reason, warn }: NoticeContext): Result<void, AppError> {
+function warnUnlessApply(result: Result<void, AppError>, { reason, warn }: FileChangeContext): Result<void, AppError> {
   if (result.ok || reason === "apply") return result;
   warn(result.error.message);
   return ok(undefined);

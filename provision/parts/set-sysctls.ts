@@ -2,9 +2,9 @@
  * Sets kernel parameters on a running node. The kernel does not remember defaults, so each original value is saved
  * before the parameter is first set.
  */
-import { withTwin } from "../../config/schema/sysctls.ts";
+import { sysctlWithCounterpart } from "../../config/schema/sysctls.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import type { Notice, NoticeContext } from "../../lib/core/notice.ts";
+import type { FileChangeHooks, FileChangeContext } from "../../lib/core/notice.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { parseSysctls, sysctlPath } from "./sysctls.ts";
@@ -19,7 +19,7 @@ const ORIGINAL_VALUES_FILE = "/etc/corium/sysctls-before";
  * Only a new document is refused on an error. An undo, or a release with another kernel, continues with the remaining
  * parameters.
  */
-const isStrict = ({ reason }: NoticeContext): boolean => reason === "apply" || reason === "first-boot";
+const isStrict = ({ reason }: FileChangeContext): boolean => reason === "apply" || reason === "first-boot";
 
 const unknownParameter = (name: string, cause: AppError): Result<never, AppError> =>
   fail("sysctl", `node.sysctls: this kernel has no parameter '${name}' that can be read`, {
@@ -27,7 +27,7 @@ const unknownParameter = (name: string, cause: AppError): Result<never, AppError
     hint: "check its spelling; that of a module or an interface exists only while they do",
   });
 
-export const sysctlsNotice: Notice = {
+export const sysctlHooks: FileChangeHooks = {
   async check([file], host) {
     const known = parseSysctls(file?.old);
     for (const name of [...parseSysctls(file?.next).keys()].filter((each) => !known.has(each))) {
@@ -40,7 +40,7 @@ export const sysctlsNotice: Notice = {
     const { host } = context;
     const originals = await readOriginals(host);
     if (!originals.ok) return originals;
-    for (const name of [...parseSysctls(file?.next).keys()].flatMap(withTwin)) {
+    for (const name of [...parseSysctls(file?.next).keys()].flatMap(sysctlWithCounterpart)) {
       if (originals.value.has(name)) continue;
       const current = await host.files.readText(sysctlPath(name));
       if (current.ok) originals.value.set(name, current.value.trim());
@@ -53,9 +53,10 @@ export const sysctlsNotice: Notice = {
     const originals = await readOriginals(host);
     if (!originals.ok) return originals;
     const wanted = parseSysctls(file?.next);
-    const isWanted = ([name]: readonly [string, string]): boolean => withTwin(name).some((one) => wanted.has(one));
+    const isWanted = ([name]: readonly [string, string]): boolean =>
+      sysctlWithCounterpart(name).some((one) => wanted.has(one));
     for (const [name, value] of [...originals.value].filter((entry) => !isWanted(entry))) {
-      if (value === "0" && withTwin(name).length > 1) continue;
+      if (value === "0" && sysctlWithCounterpart(name).length > 1) continue;
       const restored = await setSysctl(host, name, value);
       if (!restored.ok) warn(`${restored.error.message}; it stays as it is until the next boot`);
     }

@@ -1,13 +1,13 @@
 /** Starts, restarts and stops systemd timers when their unit files change. */
 import type { AppError } from "../../lib/core/app-error.ts";
-import type { Notice, NoticeContext } from "../../lib/core/notice.ts";
+import type { FileChangeHooks, FileChangeContext } from "../../lib/core/notice.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { timersIn } from "./timers.ts";
+import { listTimerUnits } from "./timers.ts";
 
-export const timersNotice: Notice = {
+export const timerHooks: FileChangeHooks = {
   // Timers are disabled before their files are removed, because systemd cannot disable a unit without its file.
   async before(files, { host: { systemd } }) {
-    for (const unit of timersIn(files.filter(({ next }) => next === undefined))) {
+    for (const unit of listTimerUnits(files.filter(({ next }) => next === undefined))) {
       const stopped = await systemd.stop(unit);
       if (!stopped.ok && stopped.error.code !== "unit-not-found") return stopped;
       const disabled = await systemd.disable(unit);
@@ -16,7 +16,7 @@ export const timersNotice: Notice = {
     return ok(undefined);
   },
   async after(files, context) {
-    for (const unit of timersIn(files.filter(({ next }) => next !== undefined))) {
+    for (const unit of listTimerUnits(files.filter(({ next }) => next !== undefined))) {
       const started = await restartTimer(unit, context);
       if (started.ok) continue;
       // Fail only if the change can be rolled back. Neither a first boot nor an undo depends on a timer.
@@ -28,7 +28,7 @@ export const timersNotice: Notice = {
     return ok(undefined);
   },
   async isInEffect(files, { systemd }) {
-    for (const unit of timersIn(files)) {
+    for (const unit of listTimerUnits(files)) {
       const status = await systemd.status(unit);
       if (!status.ok || status.value.unitFileState !== "enabled" || status.value.activeState !== "active") return false;
     }
@@ -39,7 +39,7 @@ export const timersNotice: Notice = {
 /** A running timer keeps its old schedule until it is restarted. */
 async function restartTimer(
   unit: string,
-  { host: { systemd }, reason }: NoticeContext,
+  { host: { systemd }, reason }: FileChangeContext,
 ): Promise<Result<void, AppError>> {
   const enabled = await systemd.enable(unit);
   if (!enabled.ok) return enabled;

@@ -1,23 +1,23 @@
 /** Tests `node.sysctls` over a node's lifecycle. The kernel and systemd-sysctl are fakes. */
 import { afterEach, expect, test } from "bun:test";
-import { inputHash } from "../../apply/input-hash.ts";
-import { recoverApplies } from "../../apply/recover.ts";
-import { rerender } from "../../apply/rerender/rerender.ts";
-import { serveApply } from "../../apply/service/serve.ts";
-import { resumeApply } from "../../apply/waiting.ts";
-import { ANY_TIME, parseDocument } from "../../config/load.ts";
-import { bootstrap } from "../../supervisor/first-boot/bootstrap.ts";
+import { hashRenderInputs } from "../../apply/input-hash.ts";
+import { recoverInterruptedApplies } from "../../apply/recover.ts";
+import { rerenderIfNeeded } from "../../apply/rerender/rerender.ts";
+import { handleApplyRequest } from "../../apply/service/serve.ts";
+import { confirmOrCancelApply } from "../../apply/waiting.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { runBootstrap } from "../../supervisor/first-boot/bootstrap.ts";
 import { type FakeHost, MachineDied } from "../../test/support/fake-host.ts";
-import { services, world } from "../../test/support/first-boot.ts";
-import { gateService, removeServices } from "../../test/support/gate-service.ts";
+import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/support/first-boot.ts";
+import { createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/gate-service.ts";
 import { parseSysctls, sysctlPath } from "./sysctls.ts";
 
-afterEach(removeServices);
+afterEach(cleanUpApplyTestNodes);
 
 const FILE = "/etc/sysctl.d/90-corium.conf";
 const DEFAULTS = { "vm.swappiness": "60", "vm.dirty_ratio": "20", "vm.dirty_bytes": "0" };
 const documentWith = (sysctls: string): string => `role: single\nnode: {name: n1, sysctls: {${sysctls}}}\n`;
-const parse = (text: string) => parseDocument(text, { nowMs: ANY_TIME });
+const parse = (text: string) => parseDocument(text, { nowMs: ALREADY_APPLIED_TIME });
 const kernelValues = (fake: FakeHost): string =>
   Object.keys(DEFAULTS)
     .map((name) => fake.text(sysctlPath(name))?.trim())
@@ -36,7 +36,7 @@ function startKernel(fake: FakeHost): void {
 }
 
 function createRunningNode() {
-  const service = gateService(documentWith(""), undefined, { isInMemory: true });
+  const service = createApplyTestNode(documentWith(""), undefined, { isInMemory: true });
   const dependencies = { ...service.dependencies, holdFor: () => new Promise<void>(() => {}) };
   startKernel(service.fake);
   const apply = async (sysctls: string, word: "confirm" | "take-back" = "confirm") => {
@@ -46,9 +46,9 @@ function createRunningNode() {
       isDryRun: false,
       confirmWithinMs: 60_000,
     } as const;
-    const response = await serveApply(dependencies, { ...request, text: documentWith(sysctls) });
+    const response = await handleApplyRequest(dependencies, { ...request, text: documentWith(sysctls) });
     if (response.kind === "refused") return response;
-    return resumeApply(dependencies, response.answer.operation ?? "", {
+    return confirmOrCancelApply(dependencies, response.answer.operation ?? "", {
       word,
       teller: { connection: 1, isOfNewCa: false },
     });
@@ -114,7 +114,7 @@ test("hashes empty sysctls like an absent field, and a number like its string", 
   const hashOf = (text: string): string => {
     const { document } = parse(text);
     if (document === undefined) throw new Error(`not valid: ${text}`);
-    return inputHash({
+    return hashRenderInputs({
       document,
       secrets: {},
       fingerprintKey: "k",
@@ -132,9 +132,9 @@ test("hashes empty sysctls like an absent field, and a number like its string", 
 });
 
 test("sets the parameters at first boot", async () => {
-  const firstBoot = world(documentWith("vm.swappiness: 10"));
+  const firstBoot = createFirstBootMachine(documentWith("vm.swappiness: 10"));
   startKernel(firstBoot.host);
-  await bootstrap(services(firstBoot));
+  await runBootstrap(createFakeBootstrapServices(firstBoot));
   expect(kernelValues(firstBoot.host)).toBe("10 20 0");
   expect(Object.keys(firstBoot.state.baseline.get()?.rendered ?? {})).toContain(FILE);
 });
@@ -175,7 +175,7 @@ test("a re-render restores the file if another release did not render it", async
   reboot();
   await fake.systemd.stop("k0scontroller.service");
   expect(kernelValues(fake)).toBe("60 20 0");
-  expect(await rerender(dependencies)).toBe("succeeded");
+  expect(await rerenderIfNeeded(dependencies)).toBe("succeeded");
   expect(kernelValues(fake)).toBe("10 20 0");
 });
 
@@ -192,7 +192,7 @@ test("after a power loss at any call, the kernel's values match the recorded doc
       if (!(error instanceof MachineDied)) throw error;
     }
     reboot();
-    expect((await recoverApplies(reopen("another boot"))).ok).toBe(true);
+    expect((await recoverInterruptedApplies(reopen("another boot"))).ok).toBe(true);
     const isNew = state().baseline.get()?.document.text.includes("dirty") === true;
     expect([call, kernelValues(fake)]).toEqual([call, isNew ? "60 5 0" : "10 20 0"]);
     seen.add(isNew);

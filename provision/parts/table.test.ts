@@ -1,18 +1,18 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import type { Document } from "../../config/document.ts";
-import { ANY_TIME, parseDocument } from "../../config/load.ts";
-import { patternsWhere } from "../../config/schema/table.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { findFieldPatterns } from "../../config/schema/table.ts";
 import { isMap } from "../../k0s/merge.ts";
 import { renderK0s } from "../../k0s/render.ts";
-import { isKept } from "../../lib/core/paths.ts";
+import { isPersistentPath } from "../../lib/core/paths.ts";
 import { renderNode } from "./render.ts";
-import { KEPT_ETC, partOf, PARTS } from "./table.ts";
+import { PERSISTENT_ETC_PATHS, findPartForPath, NODE_CONFIG_PARTS } from "./table.ts";
 
 const docs = join(import.meta.dir, "../../docs");
 const addresses = { apiAddress: "192.0.2.2" };
 const examples = await Array.fromAsync(new Bun.Glob("examples/*.yaml").scan(docs), async (name) => {
-  const { document } = parseDocument(await Bun.file(join(docs, name)).text(), { nowMs: ANY_TIME });
+  const { document } = parseDocument(await Bun.file(join(docs, name)).text(), { nowMs: ALREADY_APPLIED_TIME });
   if (document === undefined) throw new Error(`${name} is not valid`);
   return document;
 });
@@ -21,15 +21,15 @@ test("every file rendered from the examples maps back to its part and survives a
   const seen = new Set<string>();
   for (const document of examples) {
     const k0s = renderK0s({ document, addresses });
-    for (const part of PARTS) {
+    for (const part of NODE_CONFIG_PARTS) {
       for (const { path } of part.render({ document, hostname: "n1", addresses, k0s })) {
-        const survives = path.startsWith("/var/") || isKept(KEPT_ETC, path);
-        expect([path, partOf(path)?.name, survives]).toEqual([path, part.name, part.isKept]);
+        const survives = path.startsWith("/var/") || isPersistentPath(PERSISTENT_ETC_PATHS, path);
+        expect([path, findPartForPath(path)?.name, survives]).toEqual([path, part.name, part.isKept]);
         seen.add(part.name);
       }
     }
   }
-  expect(PARTS.map(({ name }) => name).filter((name) => !seen.has(name))).toEqual([]);
+  expect(NODE_CONFIG_PARTS.map(({ name }) => name).filter((name) => !seen.has(name))).toEqual([]);
 });
 
 /** Returns a copy without the field at this path, removing it from every entry of any list along the way. */
@@ -47,7 +47,7 @@ test("every field that may change in service is rendered by some part", () => {
       return "can't be rendered without it";
     }
   };
-  const changeableFields = patternsWhere(
+  const changeableFields = findFieldPatterns(
     ({ class: changeClass, notYet }) => (changeClass === "safe" || changeClass === "guarded") && !notYet,
   );
   const unrendered = changeableFields
@@ -67,11 +67,11 @@ test("every field that may change in service is rendered by some part", () => {
 test("keeps every /etc path that the first release kept, but not all of /etc", () => {
   const released =
     "machine-id hostname hosts corium/ crypttab k0s/ systemd/network/ systemd/system/ mdadm/mdadm.conf.d/ ssh/";
-  for (const path of released.split(" ")) expect(KEPT_ETC).toContain(`/etc/${path}`);
-  expect(isKept(KEPT_ETC, "/etc/passwd")).toBe(false);
+  for (const path of released.split(" ")) expect(PERSISTENT_ETC_PATHS).toContain(`/etc/${path}`);
+  expect(isPersistentPath(PERSISTENT_ETC_PATHS, "/etc/passwd")).toBe(false);
 });
 
 test("docs/architecture.md lists the parts in order", async () => {
   const [, section = ""] = /## Parts\n(.*?)\n## /s.exec(await Bun.file(join(docs, "architecture.md")).text()) ?? [];
-  expect([...(section.match(/(?<=^\| `)[^`]+/gm) ?? [])]).toEqual(PARTS.map(({ name }) => name));
+  expect([...(section.match(/(?<=^\| `)[^`]+/gm) ?? [])]).toEqual(NODE_CONFIG_PARTS.map(({ name }) => name));
 });

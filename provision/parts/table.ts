@@ -3,50 +3,63 @@
  * and re-render apply them.
  */
 import type { Document } from "../../config/document.ts";
-import { KUBELET_DROP_IN, renderKubelet } from "../../k0s/kubelet.ts";
-import { K0S_CONFIG, K0S_MANIFESTS, shownK0s, UNIT_FOLDER, VALIDATE_ARGS } from "../../k0s/paths.ts";
+import { KUBELET_DROP_IN, renderKubeletDropIn } from "../../k0s/kubelet.ts";
+import {
+  K0S_CONFIG,
+  K0S_MANIFESTS,
+  k0sArgvForDisplay,
+  SYSTEMD_UNIT_DIRECTORY,
+  K0S_VALIDATE_ARGS,
+} from "../../k0s/paths.ts";
 import type { RenderedK0s } from "../../k0s/render.ts";
 import type { RecordedAddresses } from "../../lib/core/addresses.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
-import { CRYPTTAB } from "../../luks/render.ts";
+import { CRYPTTAB_PATH } from "../../luks/render.ts";
 import { renderWireguard } from "../../wireguard/render.ts";
 import { renderBackupTimer } from "./backup-timer.ts";
-import { IMAGE_LIST, renderImages } from "../images/render.ts";
+import { IMAGE_BUNDLE_LIST_PATH, renderImageBundleList } from "../images/render.ts";
 import {
-  JOURNAL_FILE,
-  MODULES_FILE,
-  REACH_FILE,
-  renderLogs,
-  renderModules,
-  renderReach,
+  JOURNALD_CONFIG_FILE,
+  MODULES_LOAD_FILE,
+  API_ACCESS_FILE,
+  renderLogConfig,
+  renderKernelModules,
+  renderApiAccess,
   renderSshKeys,
   SSH_KEYS_FILE,
-  UPLOAD_FILE,
+  LOG_UPLOAD_CONFIG_FILE,
 } from "./host-files.ts";
-import { renderHostname } from "./hostname.ts";
-import { LINK_PREFIX, NETWORK_FOLDER, renderDns, renderLinks, renderTime, timeWaitPath } from "../network/render.ts";
-import { type NodeUuids, renderStorage } from "../storage/render.ts";
-import { renderTimers } from "./timers.ts";
+import { renderHostnameFiles } from "./hostname.ts";
+import {
+  LINK_FILE_PREFIX,
+  NETWORKD_DIRECTORY,
+  renderDnsFiles,
+  renderLinkFiles,
+  renderNtpFiles,
+  timeSyncDropInPath,
+} from "../network/render.ts";
+import { type StorageUuidLookup, renderStorageFiles } from "../storage/render.ts";
+import { renderUpgradeTimer } from "./timers.ts";
 import { renderSysctls } from "./sysctls.ts";
 import type { PartStep } from "./model.ts";
-import { OUTBOUND_FOLDER, REGISTRIES_FOLDER } from "../outbound/passwords.ts";
-import { DROP_IN, renderOutbound } from "../outbound/render.ts";
-import { CONTAINERD_DROP_IN, renderRegistries } from "../outbound/render-registries.ts";
+import { OUTBOUND_CONFIG_DIRECTORY, REGISTRIES_DIRECTORY } from "../outbound/passwords.ts";
+import { OUTBOUND_DROP_IN_NAME, renderProxyAndTrustFiles } from "../outbound/render.ts";
+import { CONTAINERD_REGISTRIES_DROP_IN, renderRegistries } from "../outbound/render-registries.ts";
 
-export interface PartInput {
+export interface PartRenderInput {
   readonly document: Document;
   readonly hostname: string;
   readonly addresses: RecordedAddresses;
-  readonly uuids?: NodeUuids;
+  readonly uuids?: StorageUuidLookup;
   /** The k0s files, which are rendered once and divided among three parts. */
   readonly k0s: RenderedK0s;
 }
 
-export interface Part {
+export interface NodeConfigPart {
   readonly name: string;
   /** Overrides the id, title or commands of the part's first-boot step, which default to the part's name. */
   readonly shown?: (fileCount: number, hostname: string) => Partial<Pick<PartStep, "id" | "title" | "argv">>;
-  readonly render: (input: PartInput) => readonly RenderedFile[];
+  readonly render: (input: PartRenderInput) => readonly RenderedFile[];
   /**
    * Path patterns for the part's files, in which `*` matches any text. If two parts match a path, it belongs to the
    * later one.
@@ -82,12 +95,12 @@ export interface Part {
 
 const PART_DEFAULTS = { notice: "nobody", mayCutOff: false, isKept: true, isRerendered: true } as const;
 
-export const PARTS: readonly Part[] = [
+export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
   {
     ...PART_DEFAULTS,
     name: "links",
-    render: ({ document }) => renderLinks(document),
-    places: [`${NETWORK_FOLDER}/${LINK_PREFIX}*`],
+    render: ({ document }) => renderLinkFiles(document),
+    places: [`${NETWORKD_DIRECTORY}/${LINK_FILE_PREFIX}*`],
     notice: "links",
     mayCutOff: true,
     isRerendered: false,
@@ -95,22 +108,22 @@ export const PARTS: readonly Part[] = [
   {
     ...PART_DEFAULTS,
     name: "dns",
-    render: ({ document }) => renderDns(document),
+    render: ({ document }) => renderDnsFiles(document),
     places: ["/etc/systemd/resolved.conf.d/*-corium.conf"],
     notice: "dns",
   },
   {
     ...PART_DEFAULTS,
     name: "time",
-    render: ({ document }) => renderTime(document),
-    places: ["/etc/systemd/timesyncd.conf.d/*-corium.conf", timeWaitPath("k0s*")],
+    render: ({ document }) => renderNtpFiles(document),
+    places: ["/etc/systemd/timesyncd.conf.d/*-corium.conf", timeSyncDropInPath("k0s*")],
     notice: "time",
   },
   {
     ...PART_DEFAULTS,
     name: "hostname",
     shown: (_, hostname) => ({ title: `name the node ${hostname}`, argv: [["hostname", hostname]] }),
-    render: ({ hostname }) => renderHostname(hostname),
+    render: ({ hostname }) => renderHostnameFiles(hostname),
     places: ["/etc/hostname", "/etc/hosts"],
     notice: "hostname",
     isRerendered: false,
@@ -118,8 +131,13 @@ export const PARTS: readonly Part[] = [
   {
     ...PART_DEFAULTS,
     name: "storage",
-    render: ({ document, uuids }) => renderStorage(document, uuids),
-    places: [CRYPTTAB, "/etc/mdadm/mdadm.conf.d/*", `${UNIT_FOLDER}/*.mount`, `${UNIT_FOLDER}/*.d/50-corium-*`],
+    render: ({ document, uuids }) => renderStorageFiles(document, uuids),
+    places: [
+      CRYPTTAB_PATH,
+      "/etc/mdadm/mdadm.conf.d/*",
+      `${SYSTEMD_UNIT_DIRECTORY}/*.mount`,
+      `${SYSTEMD_UNIT_DIRECTORY}/*.d/50-corium-*`,
+    ],
     isRerendered: false,
   },
   {
@@ -127,9 +145,9 @@ export const PARTS: readonly Part[] = [
     name: "overlay",
     render: ({ document }) => renderWireguard(document),
     places: [
-      `${NETWORK_FOLDER}/50-corium-*`,
-      `${NETWORK_FOLDER}/corium-keys*`,
-      `${UNIT_FOLDER}/k0s*.d/50-corium-overlay-*`,
+      `${NETWORKD_DIRECTORY}/50-corium-*`,
+      `${NETWORKD_DIRECTORY}/corium-keys*`,
+      `${SYSTEMD_UNIT_DIRECTORY}/k0s*.d/50-corium-overlay-*`,
     ],
     notice: "peers",
     mayCutOff: true,
@@ -138,8 +156,8 @@ export const PARTS: readonly Part[] = [
   {
     ...PART_DEFAULTS,
     name: "modules",
-    render: ({ document }) => renderModules(document),
-    places: [MODULES_FILE],
+    render: ({ document }) => renderKernelModules(document),
+    places: [MODULES_LOAD_FILE],
     notice: "modules",
   },
   {
@@ -154,30 +172,30 @@ export const PARTS: readonly Part[] = [
     ...PART_DEFAULTS,
     name: "outbound",
     shown: () => ({ title: "give k0s the site's CAs and proxy" }),
-    render: ({ document }) => renderOutbound(document),
-    places: [`${OUTBOUND_FOLDER}/*`, `${UNIT_FOLDER}/k0s*.d/${DROP_IN}`],
+    render: ({ document }) => renderProxyAndTrustFiles(document),
+    places: [`${OUTBOUND_CONFIG_DIRECTORY}/*`, `${SYSTEMD_UNIT_DIRECTORY}/k0s*.d/${OUTBOUND_DROP_IN_NAME}`],
     notice: "restart-k0s",
   },
   {
     ...PART_DEFAULTS,
     name: "registries",
     render: ({ document }) => renderRegistries(document),
-    places: [`${REGISTRIES_FOLDER}/*`, CONTAINERD_DROP_IN],
+    places: [`${REGISTRIES_DIRECTORY}/*`, CONTAINERD_REGISTRIES_DROP_IN],
     notice: "registries",
   },
   {
     ...PART_DEFAULTS,
     name: "images",
     shown: () => ({ title: "fetch the image bundles" }),
-    render: ({ document }) => renderImages(document),
-    places: [IMAGE_LIST],
+    render: ({ document }) => renderImageBundleList(document),
+    places: [IMAGE_BUNDLE_LIST_PATH],
     notice: "images",
   },
   {
     ...PART_DEFAULTS,
     name: "logs",
-    render: ({ document }) => renderLogs(document),
-    places: [JOURNAL_FILE, UPLOAD_FILE],
+    render: ({ document }) => renderLogConfig(document),
+    places: [JOURNALD_CONFIG_FILE, LOG_UPLOAD_CONFIG_FILE],
     notice: "logs",
   },
   {
@@ -192,16 +210,16 @@ export const PARTS: readonly Part[] = [
     ...PART_DEFAULTS,
     name: "api",
     shown: () => ({ title: "limit who reaches the API" }),
-    render: ({ document }) => renderReach(document),
-    places: [REACH_FILE],
+    render: ({ document }) => renderApiAccess(document),
+    places: [API_ACCESS_FILE],
     mayCutOff: true,
   },
   {
     ...PART_DEFAULTS,
     name: "kubelet",
     shown: () => ({ title: "set the limits of the kubelet" }),
-    render: ({ document, addresses }) => renderKubelet(document, addresses),
-    places: [`${UNIT_FOLDER}/k0s*.d/${KUBELET_DROP_IN}`],
+    render: ({ document, addresses }) => renderKubeletDropIn(document, addresses),
+    places: [`${SYSTEMD_UNIT_DIRECTORY}/k0s*.d/${KUBELET_DROP_IN}`],
     notice: "restart-k0s",
   },
   {
@@ -214,7 +232,11 @@ export const PARTS: readonly Part[] = [
   {
     ...PART_DEFAULTS,
     name: "k0s-config",
-    shown: () => ({ id: "k0s:config", title: "write and check k0s.yaml", argv: [shownK0s(...VALIDATE_ARGS)] }),
+    shown: () => ({
+      id: "k0s:config",
+      title: "write and check k0s.yaml",
+      argv: [k0sArgvForDisplay(...K0S_VALIDATE_ARGS)],
+    }),
     render: ({ k0s }) => k0s.files.filter(({ path }) => path === K0S_CONFIG),
     places: [K0S_CONFIG],
     notice: "restart-k0s",
@@ -223,36 +245,41 @@ export const PARTS: readonly Part[] = [
     ...PART_DEFAULTS,
     name: "k0s-service",
     render: ({ k0s }) => k0s.files.filter((file) => file.path !== K0S_CONFIG && !isManifest(file)),
-    places: ["/etc/k0s/*-token", `${UNIT_FOLDER}/k0s*.service`, `${UNIT_FOLDER}/k0s*.d/50-corium-address.conf`],
+    places: [
+      "/etc/k0s/*-token",
+      `${SYSTEMD_UNIT_DIRECTORY}/k0s*.service`,
+      `${SYSTEMD_UNIT_DIRECTORY}/k0s*.d/50-corium-address.conf`,
+    ],
     notice: "holds",
     isRerendered: false,
   },
   {
     ...PART_DEFAULTS,
     name: "timers",
-    render: ({ document }) => [...renderTimers(document), ...renderBackupTimer(document)],
-    places: [`${UNIT_FOLDER}/corium-*.timer`, `${UNIT_FOLDER}/corium-*.service`],
+    render: ({ document }) => [...renderUpgradeTimer(document), ...renderBackupTimer(document)],
+    places: [`${SYSTEMD_UNIT_DIRECTORY}/corium-*.timer`, `${SYSTEMD_UNIT_DIRECTORY}/corium-*.service`],
     notice: "timers",
   },
 ];
 
 const isManifest = ({ path }: RenderedFile): boolean => path.startsWith(`${K0S_MANIFESTS}/`);
 
-export const isPlaceOf = ({ places }: Part, path: string): boolean =>
+export const partMatchesPath = ({ places }: NodeConfigPart, path: string): boolean =>
   places.some((pattern) => new RegExp(`^${pattern.replaceAll(".", "\\.").replaceAll("*", ".*")}$`, "s").test(path));
 
 /** Returns the part that a file belongs to, or undefined for a file that only another release renders. */
-export const partOf = (path: string): Part | undefined => PARTS.findLast((part) => isPlaceOf(part, path));
+export const findPartForPath = (path: string): NodeConfigPart | undefined =>
+  NODE_CONFIG_PARTS.findLast((part) => partMatchesPath(part, path));
 
 /** Returns the parts that these files belong to, in table order. */
-export function partsOf(files: readonly { readonly path: string }[]): readonly Part[] {
-  const found = new Set(files.map(({ path }) => partOf(path)));
-  return PARTS.filter((part) => found.has(part));
+export function listPartsForFiles(files: readonly { readonly path: string }[]): readonly NodeConfigPart[] {
+  const found = new Set(files.map(({ path }) => findPartForPath(path)));
+  return NODE_CONFIG_PARTS.filter((part) => found.has(part));
 }
 
 /** Builds the first-boot step that applies one part, with that part's share of the rendered files. */
-export function partStep(part: Part, rendered: readonly RenderedFile[], hostname: string): PartStep {
-  const files = rendered.filter(({ path }) => partOf(path) === part);
+export function planPartStep(part: NodeConfigPart, rendered: readonly RenderedFile[], hostname: string): PartStep {
+  const files = rendered.filter(({ path }) => findPartForPath(path) === part);
   const shown = part.shown?.(files.length, hostname);
   return { kind: "node:part", id: part.name, title: `set the ${part.name}`, files, ...shown };
 }
@@ -268,10 +295,10 @@ const IDENTITY_PATHS = ["/etc/machine-id", "/etc/corium/", "/etc/ssh/"];
  * directory, written with a trailing slash. lib/host/files.ts copies these paths to the state partition, and the
  * initramfs copies them back.
  */
-export const KEPT_ETC: readonly string[] = [
+export const PERSISTENT_ETC_PATHS: readonly string[] = [
   ...new Set([
     ...IDENTITY_PATHS,
-    ...PARTS.flatMap(({ isKept, places }) => (isKept ? places : []))
+    ...NODE_CONFIG_PARTS.flatMap(({ isKept, places }) => (isKept ? places : []))
       .filter((pattern) => pattern.startsWith("/etc/"))
       .map((pattern) => pattern.replace(/[^/]*\*.*/, "")),
   ]),

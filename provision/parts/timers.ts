@@ -1,8 +1,8 @@
 import type { Document } from "../../config/document.ts";
-import { DEFAULT_SCHEDULE } from "../../config/schema/upgrades.ts";
-import { upgradeDutyOf } from "../../config/upgrade-duty.ts";
+import { DEFAULT_UPGRADE_SCHEDULE } from "../../config/schema/upgrades.ts";
+import { getAutoUpgradeAction } from "../../config/upgrade-duty.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
-import { renderUnit } from "../../lib/core/unit-file.ts";
+import { renderUnitFile } from "../../lib/core/unit-file.ts";
 
 const UNIT_DIRECTORY = "/etc/systemd/system";
 const COMMENT = "Written by corium from the node's document.";
@@ -20,10 +20,10 @@ const JITTER = [
  * Renders the upgrade timer and its service. `Persistent=` is not set, so a node that was off at the scheduled time
  * does not reboot in the middle of the day (docs/adr/0020-upgrade-timer.md).
  */
-export function renderTimers({ upgrades }: Document): readonly RenderedFile[] {
+export function renderUpgradeTimer({ upgrades }: Document): readonly RenderedFile[] {
   const { schedule } = upgrades;
-  if (upgradeDutyOf(upgrades) === undefined) return [];
-  const service = renderUnit(COMMENT, [
+  if (getAutoUpgradeAction(upgrades) === undefined) return [];
+  const service = renderUnitFile(COMMENT, [
     [
       "Unit",
       [
@@ -48,9 +48,9 @@ export function renderTimers({ upgrades }: Document): readonly RenderedFile[] {
       ],
     ],
   ]);
-  const timer = renderUnit(COMMENT, [
+  const timer = renderUnitFile(COMMENT, [
     ["Unit", [["Description", "Corium upgrades, as the document schedules them"]]],
-    ["Timer", [["OnCalendar", schedule], ...(schedule === DEFAULT_SCHEDULE ? JITTER : [])]],
+    ["Timer", [["OnCalendar", schedule], ...(schedule === DEFAULT_UPGRADE_SCHEDULE ? JITTER : [])]],
     ["Install", [["WantedBy", "timers.target"]]],
   ]);
   return [
@@ -60,7 +60,7 @@ export function renderTimers({ upgrades }: Document): readonly RenderedFile[] {
 }
 
 /** Returns the names of the timer units among these files. */
-export const timersIn = (files: readonly { readonly path: string }[]): readonly string[] =>
+export const listTimerUnits = (files: readonly { readonly path: string }[]): readonly string[] =>
   files.flatMap(({ path }) =>
     path.startsWith(UNIT_DIRECTORY) && path.endsWith(".timer") ? path.slice(UNIT_DIRECTORY.length + 1) : [],
   );

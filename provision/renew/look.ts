@@ -3,8 +3,8 @@
  */
 import type { Slot, SlotEnv } from "../../boot/bootenv.ts";
 import { decodeSlotEnv } from "../../boot/bootenv.ts";
-import { readEnv } from "../../boot/esp.ts";
-import { SLOT_ROLES } from "../../boot/layout.ts";
+import { readEspBootEnv } from "../../boot/esp.ts";
+import { SLOT_PARTITION_ROLES } from "../../boot/layout.ts";
 import type { MirroredRole } from "../../boot/uuids.ts";
 import { MIRRORED_ROLES } from "../../boot/uuids.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
@@ -13,37 +13,47 @@ import type { Disk } from "../../lib/core/disk.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import type { ImageSource } from "../install/model.ts";
-import type { Half, Installation, Member, NodeRecord, Seen, SeenDisk } from "./model.ts";
-import { parseMember } from "./parse.ts";
-import { slotOn } from "./plan.ts";
-import { checkCopies } from "./run-steps.ts";
-import { currentDisks, describeDisks, idOf, partitionOn } from "./select.ts";
+import type { InstallImageSource } from "../install/model.ts";
+import type {
+  DiskWithMembers,
+  InstalledSystemDisks,
+  MemberSuperblock,
+  InstalledNodeRecord,
+  InstallationInspection,
+  InspectedDisk,
+} from "./model.ts";
+import { parseMemberSuperblock } from "./parse.ts";
+import { planSlotWriteOnDisk } from "./plan.ts";
+import { checkSlotCopies } from "./run-steps.ts";
+import { selectUpToDateDisks, formatDiskList, findInstallationId, getSystemPartition } from "./select.ts";
 
-export interface Looking {
+export interface InstallationInspectorOptions {
   readonly host: Host;
-  readonly image: ImageSource;
+  readonly image: InstallImageSource;
   /** Reads the node's record from the state partition at this device path. */
-  readonly readNode: (device: string) => Promise<Result<NodeRecord, AppError>>;
+  readonly readNode: (device: string) => Promise<Result<InstalledNodeRecord, AppError>>;
 }
 
-export async function lookAt(options: Looking, installation: Installation): Promise<Result<Seen, AppError>> {
+export async function inspectInstallation(
+  options: InstallationInspectorOptions,
+  installation: InstalledSystemDisks,
+): Promise<Result<InstallationInspection, AppError>> {
   const { host, image } = options;
   const isMirrored = installation.stateArray !== undefined;
-  const halves: Half[] = [];
+  const halves: DiskWithMembers[] = [];
   for (const disk of installation.disks)
     halves.push({ disk, members: isMirrored ? await readMembers(host, disk) : {} });
-  const current = currentDisks(halves);
+  const current = selectUpToDateDisks(halves);
   if (!current.ok) return current;
-  const node = await options.readNode(partitionOn(current.value[0] ?? installation.disks[0], "state").path);
+  const node = await options.readNode(getSystemPartition(current.value[0] ?? installation.disks[0], "state").path);
   if (!node.ok) return node;
-  const id = idOf(installation, node.value.installation);
+  const id = findInstallationId(installation, node.value.installation);
   if (id === undefined)
-    return fail("no-id", `nothing on ${describeDisks(current.value)} says which installation it is`);
+    return fail("no-id", `nothing on ${formatDiskList(current.value)} says which installation it is`);
 
-  const disks: SeenDisk[] = [];
+  const disks: InspectedDisk[] = [];
   for (const half of halves) {
-    const env = await readEnv(host, partitionOn(half.disk, "esp").path);
+    const env = await readEspBootEnv(host, getSystemPartition(half.disk, "esp").path);
     const isOwn = env.ok && env.value.id === id;
     disks.push({ ...half, isCurrent: current.value.includes(half.disk), ...(isOwn && { env: env.value }) });
   }
@@ -54,18 +64,18 @@ export async function lookAt(options: Looking, installation: Installation): Prom
     if (env === undefined) continue;
     slots[slot] = env;
     if (env.rootHash !== image.rootHash) continue;
-    const copies = current.value.map((disk) => slotOn(disk, id, slot, image, env));
-    const found = await checkCopies({ copies }, { host, secrets: new Map(), report: () => undefined });
+    const copies = current.value.map((disk) => planSlotWriteOnDisk(disk, id, slot, image, env));
+    const found = await checkSlotCopies({ copies }, { host, secrets: new Map(), report: () => undefined });
     if (found.ok && found.value === "done") fresh.push(slot);
   }
   return ok({ id, isMirrored, disks, slots, fresh, node: node.value });
 }
 
-async function readMembers(host: Host, disk: Disk): Promise<Half["members"]> {
-  const members: Partial<Record<MirroredRole, Member>> = {};
+async function readMembers(host: Host, disk: Disk): Promise<DiskWithMembers["members"]> {
+  const members: Partial<Record<MirroredRole, MemberSuperblock>> = {};
   for (const role of MIRRORED_ROLES) {
-    const member = parseMember(
-      (await host.exec({ argv: ["mdadm", "--examine", partitionOn(disk, role).path] })).stdout,
+    const member = parseMemberSuperblock(
+      (await host.exec({ argv: ["mdadm", "--examine", getSystemPartition(disk, role).path] })).stdout,
     );
     if (member !== undefined) members[role] = member;
   }
@@ -75,7 +85,7 @@ async function readMembers(host: Host, disk: Disk): Promise<Half["members"]> {
 /** Reads `slot.env` with debugfs, so that the kernel does not have to mount a filesystem that may be corrupt. */
 async function readSlotEnv(host: Host, disks: readonly Disk[], slot: Slot): Promise<SlotEnv | undefined> {
   for (const disk of disks) {
-    const argv = ["debugfs", "-R", "cat /slot.env", partitionOn(disk, SLOT_ROLES[slot].boot).path];
+    const argv = ["debugfs", "-R", "cat /slot.env", getSystemPartition(disk, SLOT_PARTITION_ROLES[slot].boot).path];
     const env = decodeSlotEnv((await host.exec({ argv, maxOutputBytes: 65_536 })).stdout);
     if (env !== undefined) return env;
   }

@@ -6,27 +6,27 @@ import type { BootEnv, Slot, SlotEnv } from "../../boot/bootenv.ts";
 import type { MirroredRole } from "../../boot/uuids.ts";
 import type { Disk } from "../../lib/core/disk.ts";
 import type { StepBase } from "../../lib/core/step.ts";
-import type { ImageSource, LoaderStep, SlotStep, SystemArray } from "../install/model.ts";
+import type { InstallImageSource, InstallBootloaderStep, InstallSlotStep, SystemArray } from "../install/model.ts";
 
 /** The release on the boot media, which the live system runs. */
-export interface Medium {
+export interface BootMediaRelease {
   readonly version: string;
   /** The k0s version as `k0s version` prints it. */
   readonly k0sVersion: string;
-  readonly image: ImageSource;
+  readonly image: InstallImageSource;
   /** The live system's kernel arguments that an installation would carry over. */
   readonly args: string;
 }
 
 /** One installed Corium system, as those of its disks that are present in the machine. */
-export interface Installation {
+export interface InstalledSystemDisks {
   readonly disks: readonly [Disk, ...Disk[]];
   /** The UUID of the state array. It is absent if the system is not mirrored. */
   readonly stateArray?: string;
 }
 
 /** The contents of the superblock of one RAID member. */
-export interface Member {
+export interface MemberSuperblock {
   readonly events: number;
   readonly arrayBytes: number;
   /** True if a rebuild onto this member did not finish. */
@@ -35,13 +35,13 @@ export interface Member {
 }
 
 /** One system disk, with the superblocks of the RAID members on it. */
-export interface Half {
+export interface DiskWithMembers {
   readonly disk: Disk;
-  readonly members: Readonly<Partial<Record<MirroredRole, Member>>>;
+  readonly members: Readonly<Partial<Record<MirroredRole, MemberSuperblock>>>;
 }
 
 /** The node's details as read from its state partition. `runs` is absent if the node is not in service yet. */
-export interface NodeRecord {
+export interface InstalledNodeRecord {
   readonly name: string;
   readonly installation?: string;
   /** The release that started the node's last operation, or the later release that it was upgraded to. */
@@ -49,7 +49,7 @@ export interface NodeRecord {
   readonly runs?: { readonly k0sVersion: string; readonly document: string };
 }
 
-export interface SeenDisk extends Half {
+export interface InspectedDisk extends DiskWithMembers {
   /**
    * True if the disk has the newest copy of every array. Other disks are stale halves of a mirror and are not written.
    */
@@ -59,21 +59,21 @@ export interface SeenDisk extends Half {
 }
 
 /** Everything that a renewal is planned from. Collecting it writes nothing. */
-export interface Seen {
+export interface InstallationInspection {
   readonly id: string;
   readonly isMirrored: boolean;
-  readonly disks: readonly SeenDisk[];
+  readonly disks: readonly InspectedDisk[];
   /** The `slot.env` of each slot for which it could be read. */
   readonly slots: Readonly<Partial<Record<Slot, SlotEnv>>>;
   /** The slots that already hold a complete copy of the boot media's image on every current disk. */
   readonly fresh: readonly Slot[];
-  readonly node: NodeRecord;
+  readonly node: InstalledNodeRecord;
 }
 
 /** A step that writes the same boot environment to each ESP in turn. */
-export interface EnvStep extends StepBase {
+export interface WriteBootEnvStep extends StepBase {
   readonly kind: "renew:environment";
-  readonly esps: readonly Pick<LoaderStep, "espPartUuid" | "sectorBytes">[];
+  readonly esps: readonly Pick<InstallBootloaderStep, "espPartUuid" | "sectorBytes">[];
   readonly env: BootEnv;
   /**
    * The highest generation on any stale disk. An existing environment that is newer than this and has the same contents
@@ -86,12 +86,12 @@ export interface RenewSlotStep extends StepBase {
   readonly kind: "renew:slot";
   /** The arrays that run while the slot is written. The list is empty without a mirror. */
   readonly arrays: readonly SystemArray[];
-  readonly write: SlotStep;
+  readonly write: InstallSlotStep;
   /** The same slot on each individual disk, which is how GRUB reads it. */
-  readonly copies: readonly SlotStep[];
+  readonly copies: readonly InstallSlotStep[];
 }
 
-export type RenewStep = EnvStep | RenewSlotStep | LoaderStep;
+export type RenewStep = WriteBootEnvStep | RenewSlotStep | InstallBootloaderStep;
 
 export interface RenewalPlan {
   readonly installation: string;

@@ -1,8 +1,8 @@
-import { ranAlone } from "../../boot/mirror/parse.ts";
-import type { Member } from "./model.ts";
+import { hasRunWithoutPeer } from "../../boot/mirror/parse.ts";
+import type { MemberSuperblock } from "./model.ts";
 
 /** Parses the output of `mdadm --examine PARTITION`. Returns undefined if it shows no superblock. */
-export function parseMember(examineOutput: string): Member | undefined {
+export function parseMemberSuperblock(examineOutput: string): MemberSuperblock | undefined {
   const events = /^\s*Events : (\d+)$/m.exec(examineOutput)?.[1];
   const sizeKib = /^\s*Array Size : (\d+) /m.exec(examineOutput)?.[1];
   if (events === undefined || sizeKib === undefined) return undefined;
@@ -10,6 +10,6 @@ export function parseMember(examineOutput: string): Member | undefined {
     events: Number(events),
     arrayBytes: Number(sizeKib) * 1024,
     isJoining: /^\s*Recovery Offset :/m.test(examineOutput) || !/^\s*Device Role : Active device/m.test(examineOutput),
-    ranAlone: ranAlone(examineOutput),
+    ranAlone: hasRunWithoutPeer(examineOutput),
   };
 }

@@ -6,43 +6,55 @@ import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { BootEnv, SlotEnv } from "../../boot/bootenv.ts";
-import { FIRST_GENERATION, newBootEnv, newestEnv } from "../../boot/bootenv.ts";
-import { PARTITIONS } from "../../boot/layout.ts";
-import { arrayUuidOf, MIRRORED_ROLES, partUuidsOf, twinOf } from "../../boot/uuids.ts";
-import type { Disk, Inventory } from "../../lib/core/disk.ts";
-import { machine } from "../../test/machines/machines.ts";
-import type { Half, Medium, Member, Seen, SeenDisk } from "./model.ts";
-import { parseMember } from "./parse.ts";
+import { FIRST_BOOT_ENV_GENERATION, createInitialBootEnv, findNewestBootEnv } from "../../boot/bootenv.ts";
+import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
+import { deriveSystemArrayUuid, MIRRORED_ROLES, derivePartitionUuids, deriveMirrorTwinId } from "../../boot/uuids.ts";
+import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
+import { getRecordedInventory } from "../../test/machines/machines.ts";
+import type {
+  DiskWithMembers,
+  BootMediaRelease,
+  MemberSuperblock,
+  InstallationInspection,
+  InspectedDisk,
+} from "./model.ts";
+import { parseMemberSuperblock } from "./parse.ts";
 import { planRenewal } from "./plan.ts";
-import { checkDisks, currentDisks, findInstallations, idOf, selectInstallation } from "./select.ts";
+import {
+  checkDisksSafeToRenew,
+  selectUpToDateDisks,
+  findInstallations,
+  findInstallationId,
+  selectInstallation,
+} from "./select.ts";
 
 const ID = "0123456789abcdef0123456789abcdef";
 const NOW_MS = Date.UTC(2026, 11, 1);
 
 function disk(serial: string, name: string): Disk {
-  const [blank] = machine("blank-pair").disks;
+  const [blank] = getRecordedInventory("blank-pair").disks;
   if (blank === undefined) throw new Error("no disk");
   const path = `/dev/${serial}`;
-  const partitions = PARTITIONS.map(({ role, number, name: label }) => ({
+  const partitions = SYSTEM_PARTITIONS.map(({ role, number, name: label }) => ({
     path: `${path}${number}`,
     number,
     label,
     sizeBytes: 2 ** 20,
-    partUuid: partUuidsOf(name)[role],
+    partUuid: derivePartitionUuids(name)[role],
   }));
   return { ...blank, path, links: [], users: [], identity: { serial, sizeBytes: 1 }, partitions };
 }
 
-const [first, second, replacement] = [disk("a", ID), disk("b", twinOf(ID)), disk("c", "cd".repeat(16))];
+const [first, second, replacement] = [disk("a", ID), disk("b", deriveMirrorTwinId(ID)), disk("c", "cd".repeat(16))];
 
-const mirrorOf = (...disks: readonly Disk[]): Inventory => ({
+const mirrorOf = (...disks: readonly Disk[]): DiskInventory => ({
   disks,
-  arrays: [{ uuid: arrayUuidOf(ID, "state"), memberPaths: disks.map(({ path }) => `${path}7`) }],
+  arrays: [{ uuid: deriveSystemArrayUuid(ID, "state"), memberPaths: disks.map(({ path }) => `${path}7`) }],
   unknown: [],
 });
 
-const inSyncMember: Member = { events: 10, arrayBytes: 1000, isJoining: false, ranAlone: false };
-const diskWithMembers = (systemDisk: Disk, overrides: Half["members"] = {}): Half => ({
+const inSyncMember: MemberSuperblock = { events: 10, arrayBytes: 1000, isJoining: false, ranAlone: false };
+const diskWithMembers = (systemDisk: Disk, overrides: DiskWithMembers["members"] = {}): DiskWithMembers => ({
   disk: systemDisk,
   members: { ...Object.fromEntries(MIRRORED_ROLES.map((role) => [role, inSyncMember])), ...overrides },
 });
@@ -50,31 +62,35 @@ const diskWithMembers = (systemDisk: Disk, overrides: Half["members"] = {}): Hal
 describe("the disks of a mirrored system", () => {
   test("form one installation, identified by either disk, or by the state if both were replaced", () => {
     const idsOf = (recorded: string | undefined, ...disks: readonly Disk[]) =>
-      findInstallations(mirrorOf(...disks)).map((each) => idOf(each, recorded));
+      findInstallations(mirrorOf(...disks)).map((each) => findInstallationId(each, recorded));
     for (const disks of [[first, second], [second], [replacement, second]])
       expect(idsOf(undefined, ...disks)).toEqual([ID]);
-    expect([idsOf(ID, replacement), idsOf(twinOf(ID), replacement)]).toEqual([[ID], [undefined]]);
+    expect([idsOf(ID, replacement), idsOf(deriveMirrorTwinId(ID), replacement)]).toEqual([[ID], [undefined]]);
     const all = findInstallations(mirrorOf(first, second));
     for (const name of ["a", "b", ID]) expect(selectInstallation(all, name).ok).toBe(true);
   });
 
   test("are not mistaken for a plain disk if the state array's superblock is gone", () => {
-    const inventory = { ...mirrorOf(first), arrays: [{ uuid: arrayUuidOf(ID, "data"), memberPaths: ["/dev/a8"] }] };
-    expect(checkDisks({ disks: [first] }, inventory)).toMatchObject({ error: { code: "no-array" } });
+    const inventory = {
+      ...mirrorOf(first),
+      arrays: [{ uuid: deriveSystemArrayUuid(ID, "data"), memberPaths: ["/dev/a8"] }],
+    };
+    expect(checkDisksSafeToRenew({ disks: [first] }, inventory)).toMatchObject({ error: { code: "no-array" } });
   });
 
   test("have superblocks that are parsed from mdadm's output", () => {
-    const examined = (name: string) => parseMember(readFileSync(join(import.meta.dir, "../..", name), "utf8"));
+    const examined = (name: string) =>
+      parseMemberSuperblock(readFileSync(join(import.meta.dir, "../..", name), "utf8"));
     expect(examined("disks/testdata/mdadm-examine-md10a.txt")).toEqual({
       ...inSyncMember,
       events: 1,
       arrayBytes: 98_240 * 1024,
     });
     expect(examined("raid/testdata/mdadm-examine-parity-log-first-build.txt")?.isJoining).toBe(true);
-    expect(parseMember("")).toBeUndefined();
+    expect(parseMemberSuperblock("")).toBeUndefined();
   });
 
-  test.each<[string, Partial<Member>, Partial<Member>, string]>([
+  test.each<[string, Partial<MemberSuperblock>, Partial<MemberSuperblock>, string]>([
     ["are both current if their superblocks are equal", {}, {}, "a b"],
     ["are both current after a power loss between two superblock updates", { events: 11 }, {}, "a b"],
     ["exclude a disk with an older event count", {}, { events: 12 }, "b"],
@@ -82,7 +98,7 @@ describe("the disks of a mirrored system", () => {
     ["exclude a disk that is being rebuilt", { isJoining: true, events: 30 }, { ranAlone: true }, "b"],
     ["are refused if each ran without the other", { events: 40, ranAlone: true }, { ranAlone: true }, "mirror-parted"],
   ])("%s", (_, a, b, current) => {
-    const found = currentDisks([
+    const found = selectUpToDateDisks([
       diskWithMembers(first, { data: { ...inSyncMember, ...a } }),
       diskWithMembers(second, { data: { ...inSyncMember, ...b } }),
     ]);
@@ -90,20 +106,20 @@ describe("the disks of a mirrored system", () => {
   });
 });
 
-const medium: Medium = {
+const medium: BootMediaRelease = {
   version: "0.3.0",
   k0sVersion: "v1.36.0+k0s.0",
   args: "",
   image: { directory: "/medium", rootBytes: 1000, rootHash: "c".repeat(64), hashOffsetBytes: 0 },
 };
 const slot = (version: string): SlotEnv => ({ version, rootHash: "a".repeat(64), hashOffsetBytes: 0, args: version });
-const inspectedDisk = (systemDisk: Disk, isCurrent: boolean, env?: Partial<BootEnv>): SeenDisk => ({
+const inspectedDisk = (systemDisk: Disk, isCurrent: boolean, env?: Partial<BootEnv>): InspectedDisk => ({
   ...diskWithMembers(systemDisk),
   isCurrent,
-  ...(env && { env: { ...newBootEnv(ID), ...env } }),
+  ...(env && { env: { ...createInitialBootEnv(ID), ...env } }),
 });
 
-function plan(disks: readonly SeenDisk[], overrides: Partial<Seen> = {}, from = medium) {
+function plan(disks: readonly InspectedDisk[], overrides: Partial<InstallationInspection> = {}, from = medium) {
   const slots = { A: slot("0.1.0"), B: slot("0.2.0") };
   const planned = planRenewal(
     { id: ID, isMirrored: true, disks, slots, fresh: [], node: { name: "n" }, ...overrides },
@@ -133,29 +149,29 @@ describe("planning a renewal", () => {
     ]);
     const armed = plan([inspectedDisk(first, true, { try: "B", state: { A: "good", B: "good" } })]);
     expect(armed.envs[0]).toEqual({
-      ...newBootEnv(ID),
-      generation: FIRST_GENERATION + 1,
+      ...createInitialBootEnv(ID),
+      generation: FIRST_BOOT_ENV_GENERATION + 1,
       state: { A: "good", B: "fail" },
     });
   });
 
   test("neither writes nor trusts a stale disk, and uses a higher generation than it has", () => {
-    const stale = inspectedDisk(first, false, { generation: FIRST_GENERATION + 50, good: "B" });
+    const stale = inspectedDisk(first, false, { generation: FIRST_BOOT_ENV_GENERATION + 50, good: "B" });
     const { envs, slot: written, text } = plan([stale, inspectedDisk(second, true, {})]);
     expect(written?.write.slot).toBe("B");
     for (const { path, partUuid = "" } of first.partitions) {
       expect(text).not.toContain(`"${path}"`);
       expect(written?.arrays.flatMap(({ members }) => members)).not.toContain(partUuid);
     }
-    expect(text).not.toContain(partUuidsOf(ID).esp);
-    for (const env of envs) expect(newestEnv([stale.env ?? env, env])).toBe(env);
+    expect(text).not.toContain(derivePartitionUuids(ID).esp);
+    for (const env of envs) expect(findNewestBootEnv([stale.env ?? env, env])).toBe(env);
   });
 
   test("without a boot environment, keeps the later release and its arguments and exceeds any absent disk's generation", () => {
     const { envs, slot: written } = plan([inspectedDisk(first, true)]);
     expect([written?.write.slot, envs.map(({ good }) => good)]).toEqual(["A", ["B", "A"]]);
     expect(written?.write.slotEnv).toContain("args=0.2.0\n");
-    expect(envs[0]?.generation).toBeGreaterThan(FIRST_GENERATION + 1_000_000);
+    expect(envs[0]?.generation).toBeGreaterThan(FIRST_BOOT_ENV_GENERATION + 1_000_000);
   });
 
   test("compares with the good slot's release, or with the last operation's if that slot is gone", () => {

@@ -6,32 +6,43 @@
  * because after a power loss a new inspection yields the remaining steps.
  */
 import type { BootEnv, Slot, SlotEnv } from "../../boot/bootenv.ts";
-import { encodeSlotEnv, FIRST_GENERATION, newestEnv, otherSlot } from "../../boot/bootenv.ts";
-import { ALIGNMENT_BYTES, SLOT_ROLES } from "../../boot/layout.ts";
+import { encodeSlotEnv, FIRST_BOOT_ENV_GENERATION, findNewestBootEnv, otherSlot } from "../../boot/bootenv.ts";
+import { PARTITION_ALIGNMENT_BYTES, SLOT_PARTITION_ROLES } from "../../boot/layout.ts";
 import type { MirroredRole } from "../../boot/uuids.ts";
-import { arrayNameOf, arrayUuidOf, partUuidsOf } from "../../boot/uuids.ts";
-import { isOlder } from "../../lib/bundle/judge.ts";
-import { k0sStep } from "../../lib/bundle/model.ts";
+import { getSystemArrayName, deriveSystemArrayUuid, derivePartitionUuids } from "../../boot/uuids.ts";
+import { isOlderVersion } from "../../lib/bundle/judge.ts";
+import { k0sMinorDistance } from "../../lib/bundle/model.ts";
 import { describeDisk } from "../../disks/describe.ts";
-import { stepDevice } from "../../disks/plan.ts";
+import { toStepDevice } from "../../disks/plan.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { Disk } from "../../lib/core/disk.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import { arrayPath } from "../../raid/argv.ts";
-import type { ImageSource, LoaderStep, SlotStep } from "../install/model.ts";
-import { judgeMedium } from "./judge.ts";
-import type { EnvStep, Medium, RenewalPlan, RenewSlotStep, RenewStep, Seen } from "./model.ts";
-import { describeDisks, partitionOn } from "./select.ts";
+import { arrayDevicePath } from "../../raid/argv.ts";
+import type { InstallImageSource, InstallBootloaderStep, InstallSlotStep } from "../install/model.ts";
+import { checkRenewalRelease } from "./judge.ts";
+import type {
+  WriteBootEnvStep,
+  BootMediaRelease,
+  RenewalPlan,
+  RenewSlotStep,
+  RenewStep,
+  InstallationInspection,
+} from "./model.ts";
+import { formatDiskList, getSystemPartition } from "./select.ts";
 
-export function planRenewal(inspection: Seen, medium: Medium, nowMs: number): Result<RenewalPlan, AppError> {
+export function planRenewal(
+  inspection: InstallationInspection,
+  medium: BootMediaRelease,
+  nowMs: number,
+): Result<RenewalPlan, AppError> {
   const { id, slots, node } = inspection;
   const disks = currentDisksOf(inspection);
   const before = currentBootEnv(inspection, nowMs);
   const [kept, other] = [before.good, otherSlot(before.good)];
   const installedVersion = slots[kept]?.version ?? node.version;
-  const releaseCheck = judgeMedium(medium, installedVersion, node);
+  const releaseCheck = checkRenewalRelease(medium, installedVersion, node);
   if (!releaseCheck.ok) return releaseCheck;
   const isFresh = inspection.fresh.includes(kept);
   const slotSizeCheck = isFresh ? ok(undefined) : checkSlotSize(inspection, other, medium.image);
@@ -41,7 +52,7 @@ export function planRenewal(inspection: Seen, medium: Medium, nowMs: number): Re
   const args = carried ?? medium.args;
   const stale = inspection.disks.filter(({ isCurrent }) => !isCurrent);
   const loaders = disks.map((disk, index) => loaderStep(disk, index, id));
-  const envStep = (name: string, title: string, env: BootEnv): EnvStep => ({
+  const envStep = (name: string, title: string, env: BootEnv): WriteBootEnvStep => ({
     kind: "renew:environment",
     id: `renew:${name}`,
     title,
@@ -51,7 +62,7 @@ export function planRenewal(inspection: Seen, medium: Medium, nowMs: number): Re
   });
   const { generation } = before;
   // GRUB keeps offering the old release, unless it is gone or its k0s must not open the datastore again.
-  const isOffered = slots[kept] !== undefined && k0sStep(node.runs ?? medium, medium) === 0;
+  const isOffered = slots[kept] !== undefined && k0sMinorDistance(node.runs ?? medium, medium) === 0;
   const after: BootEnv = {
     id,
     generation: generation + 2,
@@ -72,10 +83,10 @@ export function planRenewal(inspection: Seen, medium: Medium, nowMs: number): Re
       ];
   const summary = [
     `node: ${node.name}, installation ${id}`,
-    `disk: ${describeDisks(disks)}${inspection.isMirrored && disks.length === 1 ? ", one half of a mirror" : ""}`,
+    `disk: ${formatDiskList(disks)}${inspection.isMirrored && disks.length === 1 ? ", one half of a mirror" : ""}`,
     ...(stale.length === 0
       ? []
-      : [`stale, and left for the node to take back: ${describeDisks(stale.map(({ disk }) => disk))}`]),
+      : [`stale, and left for the node to take back: ${formatDiskList(stale.map(({ disk }) => disk))}`]),
     `from: ${describeRelease(installedVersion ?? "an unknown release", node.runs?.k0sVersion)} in slot ${kept}`,
     isFresh
       ? "to: the same, which is whole; only boot loader and boot environment are mended"
@@ -85,7 +96,7 @@ export function planRenewal(inspection: Seen, medium: Medium, nowMs: number): Re
   return ok({ installation: id, node: node.name, summary, steps });
 }
 
-const currentDisksOf = ({ disks }: Seen): readonly Disk[] =>
+const currentDisksOf = ({ disks }: InstallationInspection): readonly Disk[] =>
   disks.flatMap(({ disk, isCurrent }) => (isCurrent ? [disk] : []));
 
 const describeRelease = (version: string, k0sVersion: string | undefined): string =>
@@ -97,24 +108,28 @@ const describeRelease = (version: string, k0sVersion: string | undefined): strin
  * If the environment is lost, the slot with the later release counts as the good one. An absent disk may then hold any
  * generation, so the minutes since 1970 are used, which exceed the number of writes ever made.
  */
-function currentBootEnv({ id, disks, slots }: Seen, nowMs: number): BootEnv {
-  const found = newestEnv(disks.flatMap(({ isCurrent, env }) => (isCurrent && env !== undefined ? [env] : [])));
-  const floor = found?.generation ?? FIRST_GENERATION + Math.floor(nowMs / 60_000);
+function currentBootEnv({ id, disks, slots }: InstallationInspection, nowMs: number): BootEnv {
+  const found = findNewestBootEnv(disks.flatMap(({ isCurrent, env }) => (isCurrent && env !== undefined ? [env] : [])));
+  const floor = found?.generation ?? FIRST_BOOT_ENV_GENERATION + Math.floor(nowMs / 60_000);
   const generation = Math.max(floor, ...disks.map(({ env }) => env?.generation ?? 0));
   if (found !== undefined) return { id, generation, good: found.good, state: found.state };
-  const isB = slots.B !== undefined && (slots.A === undefined || isOlder(slots.A.version, slots.B.version));
+  const isB = slots.B !== undefined && (slots.A === undefined || isOlderVersion(slots.A.version, slots.B.version));
   return { id, generation, good: isB ? "B" : "A", state: isB ? { A: "fail", B: "good" } : { A: "good", B: "fail" } };
 }
 
-function checkSlotSize({ isMirrored, disks }: Seen, slot: Slot, { rootBytes }: ImageSource): Result<void, AppError> {
-  const { boot, root } = SLOT_ROLES[slot];
+function checkSlotSize(
+  { isMirrored, disks }: InstallationInspection,
+  slot: Slot,
+  { rootBytes }: InstallImageSource,
+): Result<void, AppError> {
+  const { boot, root } = SLOT_PARTITION_ROLES[slot];
   for (const { disk, members } of disks.filter(({ isCurrent }) => isCurrent)) {
     if (isMirrored && (members[boot] === undefined || members[root] === undefined)) {
       return fail("no-array", `slot ${slot} of ${describeDisk(disk)} is no half of an array any more`, {
         hint: REINSTALL_HINT,
       });
     }
-    const slotBytes = members[root]?.arrayBytes ?? partitionOn(disk, root).sizeBytes;
+    const slotBytes = members[root]?.arrayBytes ?? getSystemPartition(disk, root).sizeBytes;
     if (slotBytes < rootBytes) {
       const message = `slot ${slot} of ${describeDisk(disk)} has ${slotBytes} bytes, ${rootBytes} are needed`;
       return fail("slot-too-small", message, { hint: REINSTALL_HINT });
@@ -129,36 +144,48 @@ const REINSTALL_HINT = "this system has to be installed anew; its data disks can
  * Builds the step for a slot on one disk. It also works for RAID members, because their superblock is at the end of the
  * partition.
  */
-export const slotOn = (disk: Disk, id: string, slot: Slot, image: ImageSource, env: SlotEnv): SlotStep => ({
+export const planSlotWriteOnDisk = (
+  disk: Disk,
+  id: string,
+  slot: Slot,
+  image: InstallImageSource,
+  env: SlotEnv,
+): InstallSlotStep => ({
   kind: "install:slot",
   id: "renew:slot",
   title: `write Corium ${env.version} into slot ${slot}`,
   slot,
   image,
-  rootPath: partitionOn(disk, SLOT_ROLES[slot].root).path,
-  bootPath: partitionOn(disk, SLOT_ROLES[slot].boot).path,
-  bootUuid: partUuidsOf(id)[SLOT_ROLES[slot].boot],
+  rootPath: getSystemPartition(disk, SLOT_PARTITION_ROLES[slot].root).path,
+  bootPath: getSystemPartition(disk, SLOT_PARTITION_ROLES[slot].boot).path,
+  bootUuid: derivePartitionUuids(id)[SLOT_PARTITION_ROLES[slot].boot],
   slotEnv: new TextDecoder().decode(encodeSlotEnv(env)),
 });
 
-function slotStep(inspection: Seen, slot: Slot, { version, image }: Medium, args: string): RenewSlotStep {
+function slotStep(
+  inspection: InstallationInspection,
+  slot: Slot,
+  { version, image }: BootMediaRelease,
+  args: string,
+): RenewSlotStep {
   const { id, isMirrored } = inspection;
   const disks = currentDisksOf(inspection);
   const env = { version, args, rootHash: image.rootHash, hashOffsetBytes: image.hashOffsetBytes };
-  const copies = disks.map((disk) => slotOn(disk, id, slot, image, env));
+  const copies = disks.map((disk) => planSlotWriteOnDisk(disk, id, slot, image, env));
   const [first] = copies;
   if (first === undefined) throw new Error("a renewal without a disk");
-  const { boot, root } = SLOT_ROLES[slot];
+  const { boot, root } = SLOT_PARTITION_ROLES[slot];
   const pathOf = (role: MirroredRole): string =>
-    isMirrored ? arrayPath(arrayUuidOf(id, role)) : `/dev/disk/by-partuuid/${membersOf(role)[0]}`;
-  const membersOf = (role: MirroredRole): readonly string[] => disks.map((disk) => partitionOn(disk, role).partUuid);
+    isMirrored ? arrayDevicePath(deriveSystemArrayUuid(id, role)) : `/dev/disk/by-partuuid/${membersOf(role)[0]}`;
+  const membersOf = (role: MirroredRole): readonly string[] =>
+    disks.map((disk) => getSystemPartition(disk, role).partUuid);
   return {
     kind: "renew:slot",
     id: first.id,
     title: first.title,
     arrays: (isMirrored ? [boot, root] : []).map((role) => ({
-      name: arrayNameOf(role),
-      uuid: arrayUuidOf(id, role),
+      name: getSystemArrayName(role),
+      uuid: deriveSystemArrayUuid(id, role),
       members: membersOf(role),
     })),
     write: { ...first, rootPath: pathOf(root), bootPath: pathOf(boot) },
@@ -166,16 +193,16 @@ function slotStep(inspection: Seen, slot: Slot, { version, image }: Medium, args
   };
 }
 
-const loaderStep = (disk: Disk, index: number, installation: string): LoaderStep => ({
+const loaderStep = (disk: Disk, index: number, installation: string): InstallBootloaderStep => ({
   kind: "install:loader",
   id: index === 0 ? "renew:loader" : "renew:loader:mirror",
   title: `refresh the boot loader of ${describeDisk(disk)}`,
-  device: stepDevice(disk),
-  biosPartUuid: partitionOn(disk, "bios").partUuid,
+  device: toStepDevice(disk),
+  biosPartUuid: getSystemPartition(disk, "bios").partUuid,
   // The BIOS boot partition is the first partition of the layout.
-  biosStartBytes: ALIGNMENT_BYTES,
-  biosSizeBytes: partitionOn(disk, "bios").sizeBytes,
-  espPartUuid: partitionOn(disk, "esp").partUuid,
+  biosStartBytes: PARTITION_ALIGNMENT_BYTES,
+  biosSizeBytes: getSystemPartition(disk, "bios").sizeBytes,
+  espPartUuid: getSystemPartition(disk, "esp").partUuid,
   sectorBytes: disk.logicalSectorBytes,
   installation,
 });

@@ -1,48 +1,48 @@
 /** Executors for the steps of a renewal. The installer's executors write the slot and the bootloader. */
 import type { BootEnv } from "../../boot/bootenv.ts";
 import { BOOT_ENV_PATH } from "../../boot/bootenv.ts";
-import { readEnv, withEsp, writeEnv } from "../../boot/esp.ts";
+import { readEspBootEnv, withMountedEsp, writeEspBootEnv } from "../../boot/esp.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import type { Executors, StepContext, StepState } from "../../lib/core/step.ts";
-import { minuteMs, tool } from "../../disks/tool.ts";
-import { arrayPath } from "../../raid/argv.ts";
-import { partitionPath, settle } from "../install/block-tools.ts";
-import { assembleArgv } from "../install/make-arrays.ts";
+import type { StepExecutorsByKind, StepContext, StepState } from "../../lib/core/step.ts";
+import { ONE_MINUTE_MS, runCommand } from "../../disks/tool.ts";
+import { arrayDevicePath } from "../../raid/argv.ts";
+import { partitionPathByUuid, flushAndSettleDevice } from "../install/block-tools.ts";
+import { assembleSystemArrayArgv } from "../install/make-arrays.ts";
 import type { SystemArray } from "../install/model.ts";
-import { imageBootFiles } from "../install/run-steps.ts";
-import { espMkfs, refreshingLoaderExecutor } from "../install/write-loader.ts";
-import { slotExecutor } from "../install/write-slot.ts";
-import type { EnvStep, RenewSlotStep, RenewStep } from "./model.ts";
+import { bootloaderFilesDirectory } from "../install/run-steps.ts";
+import { formatEspArgv, createBootloaderUpdateExecutor } from "../install/write-loader.ts";
+import { writeSlotExecutor } from "../install/write-slot.ts";
+import type { WriteBootEnvStep, RenewSlotStep, RenewStep } from "./model.ts";
 
-export const renewExecutors = (bootFiles = imageBootFiles): Executors<RenewStep> => ({
+export const createRenewExecutors = (bootFiles = bootloaderFilesDirectory): StepExecutorsByKind<RenewStep> => ({
   "renew:environment": { argv: () => [], check: checkEnv, run: writeEnvToEsps },
-  "renew:slot": { argv: ({ write }) => slotExecutor.argv(write), check: checkCopies, run: writeSlot },
-  "install:loader": refreshingLoaderExecutor(bootFiles),
+  "renew:slot": { argv: ({ write }) => writeSlotExecutor.argv(write), check: checkSlotCopies, run: writeSlot },
+  "install:loader": createBootloaderUpdateExecutor(bootFiles),
 });
 
 const hasSameBootState = (a: BootEnv, b: BootEnv): boolean =>
   a.id === b.id && a.good === b.good && a.try === b.try && a.state.A === b.state.A && a.state.B === b.state.B;
 
 async function checkEnv(
-  { esps, env, staleGeneration }: EnvStep,
+  { esps, env, staleGeneration }: WriteBootEnvStep,
   { host }: StepContext,
 ): Promise<Result<StepState, AppError>> {
   for (const { espPartUuid } of esps) {
-    const found = await readEnv(host, partitionPath(espPartUuid));
+    const found = await readEspBootEnv(host, partitionPathByUuid(espPartUuid));
     if (!found.ok || !hasSameBootState(found.value, env) || found.value.generation <= staleGeneration)
       return ok("todo");
   }
   return ok("done");
 }
 
-async function writeEnvToEsps({ esps, env }: EnvStep, { host }: StepContext): Promise<Result<void, AppError>> {
+async function writeEnvToEsps({ esps, env }: WriteBootEnvStep, { host }: StepContext): Promise<Result<void, AppError>> {
   for (const esp of esps) {
-    const device = partitionPath(esp.espPartUuid);
-    const ready = (await readEnv(host, device)).ok ? ok(undefined) : await prepareEspForEnv(host, esp);
-    const written = ready.ok ? await writeEnv(host, device, env) : ready;
+    const device = partitionPathByUuid(esp.espPartUuid);
+    const ready = (await readEspBootEnv(host, device)).ok ? ok(undefined) : await prepareEspForEnv(host, esp);
+    const written = ready.ok ? await writeEspBootEnv(host, device, env) : ready;
     if (!written.ok) return written;
   }
   return ok(undefined);
@@ -52,24 +52,24 @@ async function writeEnvToEsps({ esps, env }: EnvStep, { host }: StepContext): Pr
  * Removes an unreadable boot environment. If that fails, the ESP is reformatted, and the bootloader step fills it
  * again.
  */
-async function prepareEspForEnv(host: Host, esp: EnvStep["esps"][number]): Promise<Result<void, AppError>> {
+async function prepareEspForEnv(host: Host, esp: WriteBootEnvStep["esps"][number]): Promise<Result<void, AppError>> {
   const clear = (): Promise<Result<void, AppError>> =>
-    withEsp(host, partitionPath(esp.espPartUuid), "rw", async (mountPoint) => {
+    withMountedEsp(host, partitionPathByUuid(esp.espPartUuid), "rw", async (mountPoint) => {
       const path = `${mountPoint}/${BOOT_ENV_PATH}`;
-      const result = await tool(host, ["mkdir", "-p", path.slice(0, path.lastIndexOf("/"))]);
+      const result = await runCommand(host, ["mkdir", "-p", path.slice(0, path.lastIndexOf("/"))]);
       return result.ok ? host.files.remove(path) : result;
     });
   if ((await clear()).ok) return ok(undefined);
-  const result = await tool(host, espMkfs(esp), { timeoutMs: 10 * minuteMs });
+  const result = await runCommand(host, formatEspArgv(esp), { timeoutMs: 10 * ONE_MINUTE_MS });
   return result.ok ? clear() : result;
 }
 
-export async function checkCopies(
+export async function checkSlotCopies(
   { copies }: Pick<RenewSlotStep, "copies">,
   context: StepContext,
 ): Promise<Result<StepState, AppError>> {
   for (const copy of copies) {
-    const found = await slotExecutor.check(copy, context);
+    const found = await writeSlotExecutor.check(copy, context);
     if (!found.ok || found.value === "todo") return found;
   }
   return ok("done");
@@ -79,28 +79,30 @@ export async function checkCopies(
 async function writeSlot({ arrays, write }: RenewSlotStep, context: StepContext): Promise<Result<void, AppError>> {
   const { host } = context;
   const started = await startArrays(host, arrays);
-  const written = started.ok ? await slotExecutor.run(write, context) : started;
-  const stopped = await stopArrays(
+  const written = started.ok ? await writeSlotExecutor.run(write, context) : started;
+  const stopped = await stopSystemArrays(
     host,
-    arrays.map(({ uuid }) => arrayPath(uuid)),
+    arrays.map(({ uuid }) => arrayDevicePath(uuid)),
   );
   return written.ok ? stopped : written;
 }
 
 async function startArrays(host: Host, arrays: readonly SystemArray[]): Promise<Result<void, AppError>> {
   for (const array of arrays) {
-    const started = await tool(host, [...assembleArgv(array), "--run"], { timeoutMs: 5 * minuteMs });
-    const settled = started.ok ? await settle(host, `/dev/md/${array.name}`) : started;
+    const started = await runCommand(host, [...assembleSystemArrayArgv(array), "--run"], {
+      timeoutMs: 5 * ONE_MINUTE_MS,
+    });
+    const settled = started.ok ? await flushAndSettleDevice(host, `/dev/md/${array.name}`) : started;
     if (!settled.ok) return settled;
   }
   return ok(undefined);
 }
 
-export async function stopArrays(host: Host, paths: readonly string[]): Promise<Result<void, AppError>> {
+export async function stopSystemArrays(host: Host, paths: readonly string[]): Promise<Result<void, AppError>> {
   for (const path of paths) {
     // Wait for udev, which holds the device open while it probes what was just written.
-    const settled = await settle(host, path);
-    const stopped = settled.ok ? await tool(host, ["mdadm", "--stop", path]) : settled;
+    const settled = await flushAndSettleDevice(host, path);
+    const stopped = settled.ok ? await runCommand(host, ["mdadm", "--stop", path]) : settled;
     if (!stopped.ok) return stopped;
   }
   return ok(undefined);

@@ -3,40 +3,41 @@
  * are up to date.
  */
 import type { PartitionRole } from "../../boot/layout.ts";
-import { PARTITIONS } from "../../boot/layout.ts";
-import { arrayUuidOf, bare, MIRRORED_ROLES, twinOf } from "../../boot/uuids.ts";
+import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
+import { deriveSystemArrayUuid, stripUuidDashes, MIRRORED_ROLES, deriveMirrorTwinId } from "../../boot/uuids.ts";
 import type { MirroredRole } from "../../boot/uuids.ts";
-import { describeDisk, describeUser } from "../../disks/describe.ts";
+import { describeDisk, describeDiskUser } from "../../disks/describe.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import type { Disk, Inventory, Partition } from "../../lib/core/disk.ts";
+import type { Disk, DiskInventory, Partition } from "../../lib/core/disk.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import { installationOf, standingOf } from "../install/standing.ts";
-import type { Half, Installation } from "./model.ts";
+import { getDiskInstallationId, getDiskInstallState } from "../install/standing.ts";
+import type { DiskWithMembers, InstalledSystemDisks } from "./model.ts";
 
 const findPartition = (disk: Disk, role: PartitionRole): Partition | undefined => {
-  const kind = PARTITIONS.find((each) => each.role === role);
+  const kind = SYSTEM_PARTITIONS.find((each) => each.role === role);
   return disk.partitions.find(({ number, label }) => number === kind?.number && label === kind.name);
 };
 
 /** Returns a partition of an installed disk, which always has all partitions. */
-export function partitionOn(disk: Disk, role: PartitionRole): Partition & { readonly partUuid: string } {
+export function getSystemPartition(disk: Disk, role: PartitionRole): Partition & { readonly partUuid: string } {
   const found = findPartition(disk, role);
   if (found?.partUuid === undefined) throw new Error(`${disk.path} without ${role}`);
   return { ...found, partUuid: found.partUuid.toLowerCase() };
 }
 
 const isInstalled = (disk: Disk): boolean =>
-  standingOf(disk) === "installed" && PARTITIONS.every(({ role }) => findPartition(disk, role)?.partUuid !== undefined);
+  getDiskInstallState(disk) === "installed" &&
+  SYSTEM_PARTITIONS.every(({ role }) => findPartition(disk, role)?.partUuid !== undefined);
 
 /**
  * Groups disks into installations. The disks of a mirror are matched by their state array, because a replacement disk
  * has its own UUIDs.
  */
-export function findInstallations({ disks, arrays }: Inventory): readonly Installation[] {
+export function findInstallations({ disks, arrays }: DiskInventory): readonly InstalledSystemDisks[] {
   const arrayOf = (disk: Disk): string | undefined =>
-    arrays.find(({ memberPaths }) => memberPaths.includes(partitionOn(disk, "state").path))?.uuid;
+    arrays.find(({ memberPaths }) => memberPaths.includes(getSystemPartition(disk, "state").path))?.uuid;
   const groups = Map.groupBy(disks.filter(isInstalled), (disk) => arrayOf(disk) ?? disk.path);
   return [...groups.values()].flatMap(([first, ...more]) => {
     if (first === undefined) return [];
@@ -49,28 +50,31 @@ export function findInstallations({ disks, arrays }: Inventory): readonly Instal
  * Returns an installation's id. `recorded` is the id from the state partition, which is needed if both disks of a
  * mirror were replaced.
  */
-export function idOf({ disks, stateArray }: Installation, recorded?: string): string | undefined {
-  if (stateArray === undefined) return installationOf(disks[0]);
-  const candidates = disks.map(installationOf).flatMap((id) => [id, twinOf(id)]);
-  return [...candidates, recorded].find((id) => id !== undefined && arrayUuidOf(id, "state") === stateArray);
+export function findInstallationId({ disks, stateArray }: InstalledSystemDisks, recorded?: string): string | undefined {
+  if (stateArray === undefined) return getDiskInstallationId(disks[0]);
+  const candidates = disks.map(getDiskInstallationId).flatMap((id) => [id, deriveMirrorTwinId(id)]);
+  return [...candidates, recorded].find((id) => id !== undefined && deriveSystemArrayUuid(id, "state") === stateArray);
 }
 
-export const describeDisks = (disks: readonly Disk[]): string => disks.map(describeDisk).join(" and ");
+export const formatDiskList = (disks: readonly Disk[]): string => disks.map(describeDisk).join(" and ");
 
 /**
  * Selects an installation by its id, or by the serial, WWN or a link of one of its disks. Kernel names are not
  * accepted, because they change.
  */
-export function selectInstallation(all: readonly Installation[], name: string): Result<Installation, AppError> {
+export function selectInstallation(
+  all: readonly InstalledSystemDisks[],
+  name: string,
+): Result<InstalledSystemDisks, AppError> {
   const matchesName = ({ identity, links }: Disk): boolean => [identity.serial, identity.wwn, ...links].includes(name);
   const [found, ...more] = all.filter(
-    (each) => name !== "" && (idOf(each) === bare(name) || each.disks.some(matchesName)),
+    (each) => name !== "" && (findInstallationId(each) === stripUuidDashes(name) || each.disks.some(matchesName)),
   );
   if (found !== undefined && more.length === 0) return ok(found);
   if (all.length === 0) return fail("no-installation", "no installed Corium is found");
   const problem = name === "" ? "none is named" : `'${name}' names ${found === undefined ? "none" : "several"}`;
   return fail("not-named", `of the installations in this machine ${problem}`, {
-    details: all.map((each) => `${idOf(each) ?? "unknown"} on ${describeDisks(each.disks)}`),
+    details: all.map((each) => `${findInstallationId(each) ?? "unknown"} on ${formatDiskList(each.disks)}`),
     hint: "give corium.renew= the id of one, or the serial of its disk",
   });
 }
@@ -78,18 +82,21 @@ export function selectInstallation(all: readonly Installation[], name: string): 
 /**
  * Checks that the disks are safe to write. Partitions are addressed by UUID, so no other disk may have the same UUIDs.
  */
-export function checkDisks({ disks, stateArray }: Installation, inventory: Inventory): Result<void, AppError> {
+export function checkDisksSafeToRenew(
+  { disks, stateArray }: InstalledSystemDisks,
+  inventory: DiskInventory,
+): Result<void, AppError> {
   for (const disk of disks) {
     const partUuids = new Set(disk.partitions.map(({ partUuid }) => partUuid));
     const copy = inventory.disks.find(
       ({ path, partitions }) => path !== disk.path && partitions.some(({ partUuid }) => partUuids.has(partUuid)),
     );
     if (copy !== undefined) {
-      return fail("copy", `${describeDisks([disk, copy])} have the same partitions`, { hint: "take the copy out" });
+      return fail("copy", `${formatDiskList([disk, copy])} have the same partitions`, { hint: "take the copy out" });
     }
     const user = disk.users.find(({ isBusy }) => isBusy);
     if (user !== undefined)
-      return fail("in-use", `disk ${describeDisk(disk)} is in use by ${describeUser(user, inventory)}`);
+      return fail("in-use", `disk ${describeDisk(disk)} is in use by ${describeDiskUser(user, inventory)}`);
     // Writing one half of a mirror directly would make it diverge from the other without anyone noticing.
     const isMirrorMember = inventory.arrays.some(({ memberPaths }) =>
       disk.partitions.some(({ path }) => memberPaths.includes(path)),
@@ -104,12 +111,12 @@ export function checkDisks({ disks, stateArray }: Installation, inventory: Inven
 /**
  * Returns the disks that have the newest copy of every array. An array for which no disk has a superblock is ignored.
  */
-export function currentDisks(halves: readonly Half[]): Result<readonly Disk[], AppError> {
+export function selectUpToDateDisks(halves: readonly DiskWithMembers[]): Result<readonly Disk[], AppError> {
   const current = halves.filter((half) => !MIRRORED_ROLES.some((role) => isBehind(half, halves, role)));
   if (current.length > 0) return ok(current.map(({ disk }) => disk));
   return fail(
     "mirror-parted",
-    `none of ${describeDisks(halves.map(({ disk }) => disk))} has the newest of everything`,
+    `none of ${formatDiskList(halves.map(({ disk }) => disk))} has the newest of everything`,
     {
       hint: "each went on without the other; take out the one whose state is to be given up",
     },
@@ -120,7 +127,7 @@ export function currentDisks(halves: readonly Half[]): Result<readonly Disk[], A
  * A difference of one event does not make a member stale. Power may be lost between the superblock updates of two
  * members, and md tolerates that.
  */
-function isBehind(half: Half, halves: readonly Half[], role: MirroredRole): boolean {
+function isBehind(half: DiskWithMembers, halves: readonly DiskWithMembers[], role: MirroredRole): boolean {
   const member = half.members[role];
   const others = halves.flatMap((each) => (each === half ? [] : (each.members[role] ?? [])));
   if (member === undefined) return others.length > 0;

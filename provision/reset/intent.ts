@@ -20,9 +20,9 @@ const schema = z.looseObject({
   restarts: z.number(),
 });
 
-export const renderIntent = (intent: ResetIntent): string => `${JSON.stringify(intent, null, 2)}\n`;
+export const renderResetIntent = (intent: ResetIntent): string => `${JSON.stringify(intent, null, 2)}\n`;
 
-export function parseIntent(text: string, path: string): Result<ResetIntent, AppError> {
+export function parseResetIntent(text: string, path: string): Result<ResetIntent, AppError> {
   const parsed = schema.safeParse(parseJson(text));
   if (!parsed.success)
     return fail("reset-intent", `${path} can't be read, so that nobody knows what is to be erased`, {

@@ -4,31 +4,31 @@
  */
 import type { Role } from "../../config/document.ts";
 import { callK0s } from "../../k0s/call.ts";
-import { shownK0s, unitFile } from "../../k0s/paths.ts";
-import { readMembers } from "../../k0s/cluster/ask.ts";
-import { ownMember } from "../../k0s/cluster/members.ts";
-import { drainNode, readNodes, setCordon } from "../../k0s/nodes/drain.ts";
-import { failureOf } from "../../k0s/service/control.ts";
+import { k0sArgvForDisplay, k0sUnitFilePath } from "../../k0s/paths.ts";
+import { readEtcdMembers } from "../../k0s/cluster/ask.ts";
+import { findOwnEtcdMember } from "../../k0s/cluster/members.ts";
+import { drainNode, readClusterNodes, setNodeCordon } from "../../k0s/nodes/drain.ts";
+import { describeK0sFailure } from "../../k0s/service/control.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import type { Executors, StepContext, StepState } from "../../lib/core/step.ts";
-import type { LeaveStep, ResetDrainStep, ResetLeaveStep, ResetPorts, ClusterPlace } from "./model.ts";
+import type { StepExecutorsByKind, StepContext, StepState } from "../../lib/core/step.ts";
+import type { ClusterExitStep, ResetDrainStep, ResetLeaveStep, ResetDependencies, ClusterMembership } from "./model.ts";
 
 const UNITS = ["k0scontroller", "k0sworker"] as const;
 const TOOL_TIMEOUT_MS = 120_000;
 const DRAIN_TIMEOUT_MS = 120_000;
 const PEER_TIMEOUT_MS = 5_000;
 
-export function leaveExecutors(ports: ResetPorts): Executors<LeaveStep> {
+export function createLeaveClusterExecutors(ports: ResetDependencies): StepExecutorsByKind<ClusterExitStep> {
   // Each process tries the drain once, because nothing on the machine shows whether a best-effort drain has already
   // run.
   let isDrained = false;
   return {
     "reset:drain": {
-      argv: ({ node }) => [shownK0s("kubectl", "drain", node)],
+      argv: ({ node }) => [k0sArgvForDisplay("kubectl", "drain", node)],
       check: async () => ok(isDrained ? "done" : "todo"),
       run: async (step, context) => {
         await drain(step, context, ports);
@@ -37,7 +37,7 @@ export function leaveExecutors(ports: ResetPorts): Executors<LeaveStep> {
       },
     },
     "reset:leave": {
-      argv: (step) => [...deleteObjectCommands(step), ETCD_LEAVE_ARGS].map((args) => shownK0s(...args)),
+      argv: (step) => [...deleteObjectCommands(step), ETCD_LEAVE_ARGS].map((args) => k0sArgvForDisplay(...args)),
       check: async (step, context) => hasLeft(step, context, ports),
       run: (step, context) => leave(step, context, ports),
     },
@@ -57,21 +57,21 @@ const deleteObjectCommands = ({ node, member }: ResetLeaveStep): readonly (reado
   ]);
 
 /** Drains the node and only warns on failure, because a reset must not be blocked by a pod that cannot be evicted. */
-async function drain({ node }: ResetDrainStep, context: StepContext, ports: ResetPorts): Promise<void> {
+async function drain({ node }: ResetDrainStep, context: StepContext, ports: ResetDependencies): Promise<void> {
   const drained = await tryDrain(node, context, ports);
   if (!drained.ok) ports.warn(`${drained.error.message}; what still runs on it ends with it`);
 }
 
-async function tryDrain(name: string, context: StepContext, ports: ResetPorts): Promise<Result<void, AppError>> {
+async function tryDrain(name: string, context: StepContext, ports: ResetDependencies): Promise<Result<void, AppError>> {
   const { host } = context;
-  const nodes = await readNodes(host);
+  const nodes = await readClusterNodes(host);
   if (!nodes.ok) return nodes;
   const node = nodes.value.find((each) => each.name === name);
   if (node === undefined) return ok(undefined);
   if (!node.isCordoned) {
     const noted = await ports.noteCordoning();
     if (!noted.ok) return noted;
-    const cordoned = await setCordon(host, name, "a reset");
+    const cordoned = await setNodeCordon(host, name, "a reset");
     if (!cordoned.ok) return cordoned;
   }
   return drainNode(context, name, DRAIN_TIMEOUT_MS);
@@ -84,9 +84,9 @@ async function tryDrain(name: string, context: StepContext, ports: ResetPorts): 
 async function hasLeft(
   { member }: ResetLeaveStep,
   { host }: StepContext,
-  ports: ResetPorts,
+  ports: ResetDependencies,
 ): Promise<Result<StepState, AppError>> {
-  const members = await readMembers(host);
+  const members = await readEtcdMembers(host);
   if (members.ok) return ok(members.value.some(({ name }) => name === member) ? "todo" : "done");
   return ok(ports.hasBegunLeaving() ? "done" : "todo");
 }
@@ -94,24 +94,24 @@ async function hasLeft(
 async function leave(
   step: ResetLeaveStep,
   { host, report }: StepContext,
-  ports: ResetPorts,
+  ports: ResetDependencies,
 ): Promise<Result<void, AppError>> {
   // Delete the objects first, because this node's API server has no etcd once the member has left.
   for (const args of deleteObjectCommands(step)) {
     const result = await callK0s(host, args, { timeoutMs: TOOL_TIMEOUT_MS });
     if (result.exitCode !== 0)
-      ports.warn(`${args.slice(1, 4).join(" ")}: ${failureOf(result)}; delete it on another controller`);
+      ports.warn(`${args.slice(1, 4).join(" ")}: ${describeK0sFailure(result)}; delete it on another controller`);
   }
   const noted = await ports.noteLeaving();
   if (!noted.ok) return noted;
   report(`waiting for etcd to let ${step.member} go`);
   const result = await callK0s(host, ETCD_LEAVE_ARGS, { timeoutMs: TOOL_TIMEOUT_MS });
   if (result.exitCode === 0) return ok(undefined);
-  return fail("leave", `k0s etcd leave: ${failureOf(result)}`);
+  return fail("leave", `k0s etcd leave: ${describeK0sFailure(result)}`);
 }
 
 /** Determines this node's membership in its cluster by querying k0s and the other etcd members. */
-export async function readStanding(
+export async function readClusterMembership(
   host: Host,
   node: {
     readonly role?: Role;
@@ -121,20 +121,20 @@ export async function readStanding(
     /** True if the node is recorded as in service, which means k0s was installed even if its unit is now gone. */
     readonly isInService: boolean;
   },
-): Promise<Result<ClusterPlace, AppError>> {
+): Promise<Result<ClusterMembership, AppError>> {
   const { role, storage } = node;
   let isInstalled = node.isInService;
   for (const unit of UNITS) {
-    const found = await host.files.stat(unitFile(unit));
+    const found = await host.files.stat(k0sUnitFilePath(unit));
     if (!found.ok) return found;
     isInstalled ||= found.value !== null;
   }
   if (!isInstalled || role === undefined) return ok({ kind: "none" });
   if (role === "worker") return ok({ kind: "worker" });
   if (role === "single" || storage === "sqlite") return ok({ kind: "last" });
-  const members = await readMembers(host);
+  const members = await readEtcdMembers(host);
   if (!members.ok) return ok({ kind: "silent", reason: members.error.message });
-  const self = ownMember(members.value, node);
+  const self = findOwnEtcdMember(members.value, node);
   if (self === undefined) return ok({ kind: "gone" });
   const others = members.value.filter((member) => member !== self);
   if (others.length === 0) return ok({ kind: "last" });

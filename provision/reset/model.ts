@@ -87,12 +87,12 @@ export interface ResetStateStep extends StepBase {
   readonly kind: "reset:state";
 }
 
-export type LeaveStep = ResetDrainStep | ResetLeaveStep;
-export type EraseStep =
+export type ClusterExitStep = ResetDrainStep | ResetLeaveStep;
+export type ResetEraseStep =
   ResetStopStep | ResetUnmountStep | ResetK0sStep | ResetScrubStep | DiskWipeStep | ResetFilesStep | ResetStateStep;
 
 /** This node's membership in its cluster, as far as the node itself can determine it. */
-export type ClusterPlace =
+export type ClusterMembership =
   /** k0s was never installed, or erasing has already started. */
   | { readonly kind: "none" }
   /** This node is a clone, so the cluster membership belongs to the original machine. */
@@ -110,7 +110,7 @@ export type ClusterPlace =
     };
 
 /** Gives the reset steps access to the node's stored records, as opposed to the machine itself. */
-export interface ResetPorts {
+export interface ResetDependencies {
   readonly isClone: boolean;
   /** Reports a warning to the journal and the operation. */
   readonly warn: (message: string) => void;

@@ -2,10 +2,10 @@
 import { K0S_DATA } from "../../k0s/paths.ts";
 
 /** The directories in which k0s, its kubelet and its containers mount filesystems, and which `k0s reset` deletes. */
-export const K0S_FOLDERS = ["/run/k0s", K0S_DATA, "/var/lib/kubelet"] as const;
+export const K0S_MOUNT_DIRECTORIES = ["/run/k0s", K0S_DATA, "/var/lib/kubelet"] as const;
 
 /** A mount unit that this node's document created. */
-export interface MountUnit {
+export interface DocumentMountUnit {
   readonly unit: string;
   readonly point: string;
 }
@@ -14,7 +14,7 @@ export interface MountUnit {
  * Parses the mount points from `/proc/self/mounts`, in mount order. It decodes the four characters that
  * proc_pid_mounts(5) escapes.
  */
-export const mountPoints = (mounts: string): readonly string[] =>
+export const parseMountPoints = (mounts: string): readonly string[] =>
   mounts
     .split("\n")
     .filter((line) => line !== "")
@@ -31,15 +31,15 @@ const isWithin = (point: string, directory: string): boolean =>
  * Lists the mounts at or below k0s's directories and the document's mount points, newest first, so that a covered mount
  * is unmounted last.
  */
-export function pointsToFree(mounts: string, units: readonly MountUnit[]): readonly string[] {
-  const directories = [...K0S_FOLDERS, ...units.map(({ point }) => point)];
-  return mountPoints(mounts)
+export function listMountPointsToUnmount(mounts: string, units: readonly DocumentMountUnit[]): readonly string[] {
+  const directories = [...K0S_MOUNT_DIRECTORIES, ...units.map(({ point }) => point)];
+  return parseMountPoints(mounts)
     .filter((point) => directories.some((directory) => isWithin(point, directory)))
     .toReversed();
 }
 
 /** Parses `Where=` from a mount unit. Returns undefined for any other unit. */
-export function readMountUnit(unit: string, text: string): MountUnit | undefined {
+export function parseMountUnit(unit: string, text: string): DocumentMountUnit | undefined {
   if (!unit.endsWith(".mount")) return undefined;
   const point = /^Where=(\/.*)$/m.exec(text)?.[1]?.trim();
   return point === undefined ? undefined : { unit, point };

@@ -1,14 +1,14 @@
 import { describe, expect, test } from "bun:test";
 import type { OwnedStorage } from "../../lib/core/disk.ts";
-import { machine } from "../../test/machines/machines.ts";
-import type { ClusterPlace } from "./model.ts";
-import { mountPoints, pointsToFree, readMountUnit } from "./mounts.ts";
+import { getRecordedInventory } from "../../test/machines/machines.ts";
+import type { ClusterMembership } from "./model.ts";
+import { parseMountPoints, listMountPointsToUnmount, parseMountUnit } from "./mounts.ts";
 import type { ResetInput } from "./plan.ts";
 import { planReset } from "./plan.ts";
-import { ownMember, parseMembers } from "../../k0s/cluster/members.ts";
-import { mayLeave, quorumOf } from "./standing.ts";
+import { findOwnEtcdMember, parseEtcdMembers } from "../../k0s/cluster/members.ts";
+import { checkMayLeaveCluster, etcdQuorumSize } from "./standing.ts";
 
-const inventory = machine("blank-pair");
+const inventory = getRecordedInventory("blank-pair");
 const identityOf = (serial: string) => {
   const found = inventory.disks.find(({ identity }) => identity.serial === serial);
   if (found === undefined) throw new Error(serial);
@@ -28,7 +28,7 @@ const input = (more: Partial<ResetInput> = {}): ResetInput => ({
   ...more,
 });
 const ids = (more: Partial<ResetInput>): readonly string[] => planReset(input(more)).erase.map(({ id }) => id);
-const member = (...reachable: readonly boolean[]): ClusterPlace => ({
+const member = (...reachable: readonly boolean[]): ClusterMembership => ({
   kind: "member",
   member: "node1",
   others: reachable.map((isReachable, index) => ({ name: `node${index + 2}`, isReachable })),
@@ -90,7 +90,8 @@ describe("planning a reset", () => {
   });
 
   test("reports each skipped step with its reason", () => {
-    const skipped = (standing: ClusterPlace) => planReset(input({ standing, role: "controller" })).skipped.join("\n");
+    const skipped = (standing: ClusterMembership) =>
+      planReset(input({ standing, role: "controller" })).skipped.join("\n");
     expect(skipped({ kind: "last" })).toContain("no other node");
     expect(skipped({ kind: "worker" })).toContain("kubectl drain node1");
     expect(skipped({ kind: "silent", reason: "etcd is away" })).toContain("etcd is away");
@@ -109,7 +110,7 @@ describe("planning a reset", () => {
 
 describe("deciding whether a node may leave its cluster", () => {
   test("refuses the last controller and one that would break quorum, unless the cluster may be destroyed", () => {
-    const verdicts: readonly (readonly [ClusterPlace, string | undefined])[] = [
+    const verdicts: readonly (readonly [ClusterMembership, string | undefined])[] = [
       [{ kind: "none" }, undefined],
       [{ kind: "worker" }, undefined],
       [{ kind: "gone" }, undefined],
@@ -124,22 +125,22 @@ describe("deciding whether a node may leave its cluster", () => {
       [member(true, true, false, false), "quorum"],
     ];
     for (const [standing, code] of verdicts) {
-      const verdict = mayLeave(standing, false);
+      const verdict = checkMayLeaveCluster(standing, false);
       expect([standing, verdict.ok ? undefined : verdict.error.code]).toEqual([standing, code]);
-      expect(mayLeave(standing, true).ok).toBe(true);
+      expect(checkMayLeaveCluster(standing, true).ok).toBe(true);
     }
-    expect([1, 2, 3, 4, 5].map(quorumOf)).toEqual([1, 2, 2, 3, 3]);
+    expect([1, 2, 3, 4, 5].map(etcdQuorumSize)).toEqual([1, 2, 2, 3, 3]);
   });
 
   test("finds the node's own etcd member by peer address, because its name may differ from the node's", () => {
     const members =
-      parseMembers('{"members":{"a":"https://192.0.2.1:2380","node1":"https://[2001:db8::1]:2380"}}') ?? [];
-    expect(ownMember(members, { hostname: "node1", peerAddress: "192.0.2.1" })?.name).toBe("a");
-    expect(ownMember(members, { hostname: "x", peerAddress: "2001:db8::1" })?.name).toBe("node1");
-    expect(ownMember(members, { hostname: "node1" })?.name).toBe("node1");
-    expect(ownMember(members, { hostname: "x" })).toBeUndefined();
+      parseEtcdMembers('{"members":{"a":"https://192.0.2.1:2380","node1":"https://[2001:db8::1]:2380"}}') ?? [];
+    expect(findOwnEtcdMember(members, { hostname: "node1", peerAddress: "192.0.2.1" })?.name).toBe("a");
+    expect(findOwnEtcdMember(members, { hostname: "x", peerAddress: "2001:db8::1" })?.name).toBe("node1");
+    expect(findOwnEtcdMember(members, { hostname: "node1" })?.name).toBe("node1");
+    expect(findOwnEtcdMember(members, { hostname: "x" })).toBeUndefined();
     for (const text of ["", "[]", '{"members":[]}', '{"members":{}}', "Error: no"])
-      expect(parseMembers(text)).toBeUndefined();
+      expect(parseEtcdMembers(text)).toBeUndefined();
   });
 });
 
@@ -156,19 +157,19 @@ describe("choosing what to unmount", () => {
   ].join("\n");
 
   test("lists only mounts below k0s's directories and the document's mount points, newest first", () => {
-    expect(pointsToFree(mounts, [{ unit: "srv-data.mount", point: "/srv/data" }])).toEqual([
+    expect(listMountPointsToUnmount(mounts, [{ unit: "srv-data.mount", point: "/srv/data" }])).toEqual([
       "/srv/data/more",
       "/var/lib/k0s/kubelet/pods/p/volumes/with blank",
       "/var/lib/k0s/kubelet/pods/p/volumes/secret",
       "/run/k0s/containerd/a/rootfs",
       "/srv/data",
     ]);
-    expect(mountPoints(mounts)).toHaveLength(7);
+    expect(parseMountPoints(mounts)).toHaveLength(7);
   });
 
   test("reads the mount point from a mount unit, and none from a masked one", () => {
-    expect(readMountUnit("srv-data.mount", "[Mount]\nWhat=/dev/x\nWhere=/srv/data\n")?.point).toBe("/srv/data");
-    expect(readMountUnit("srv-data.mount", "")).toBeUndefined();
-    expect(readMountUnit("k0s.service", "Where=/srv/data\n")).toBeUndefined();
+    expect(parseMountUnit("srv-data.mount", "[Mount]\nWhat=/dev/x\nWhere=/srv/data\n")?.point).toBe("/srv/data");
+    expect(parseMountUnit("srv-data.mount", "")).toBeUndefined();
+    expect(parseMountUnit("k0s.service", "Where=/srv/data\n")).toBeUndefined();
   });
 });

@@ -3,37 +3,37 @@
  * of what is erased, kept and left behind.
  */
 import type { Role } from "../../config/document.ts";
-import { describeDisk, describeIdentity } from "../../disks/describe.ts";
-import { wipeStep } from "../../disks/plan.ts";
+import { describeDisk, describeDiskIdentity } from "../../disks/describe.ts";
+import { planDiskWipeStep } from "../../disks/plan.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
-import type { Disk, DiskIdentity, Inventory, OwnedStorage } from "../../lib/core/disk.ts";
-import { sameDisk } from "../../lib/core/disk.ts";
+import type { Disk, DiskIdentity, DiskInventory, OwnedStorage } from "../../lib/core/disk.ts";
+import { isSameDisk } from "../../lib/core/disk.ts";
 import type { Result } from "../../lib/core/result.ts";
-import { leaveByHand } from "../../k0s/cluster/members.ts";
-import { headerPath } from "../../luks/argv.ts";
-import { arrayPath } from "../../raid/argv.ts";
-import type { EraseStep, LeaveStep, ResetScrubStep, ClusterPlace } from "./model.ts";
-import type { MountUnit } from "./mounts.ts";
-import { K0S_FOLDERS } from "./mounts.ts";
-import { mayWipe } from "./wipeable.ts";
+import { formatEtcdLeaveCommand } from "../../k0s/cluster/members.ts";
+import { luksDevicePathByUuid } from "../../luks/argv.ts";
+import { arrayDevicePath } from "../../raid/argv.ts";
+import type { ResetEraseStep, ClusterExitStep, ResetScrubStep, ClusterMembership } from "./model.ts";
+import type { DocumentMountUnit } from "./mounts.ts";
+import { K0S_MOUNT_DIRECTORIES } from "./mounts.ts";
+import { checkDisksWipeable } from "./wipeable.ts";
 
 export interface ResetInput {
   readonly hostname: string;
   readonly role?: Role;
   readonly cluster?: string;
-  readonly standing: ClusterPlace;
+  readonly standing: ClusterMembership;
   readonly isWipingDisks: boolean;
   readonly owned: readonly OwnedStorage[];
-  readonly inventory: Inventory;
-  readonly mounts: readonly MountUnit[];
+  readonly inventory: DiskInventory;
+  readonly mounts: readonly DocumentMountUnit[];
   readonly hasLinks?: boolean;
   /** The names of the volumes whose passphrase is stored in a file. */
   readonly passphraseVolumes: readonly string[];
 }
 
 export interface ResetPlan {
-  readonly leave: readonly LeaveStep[];
-  readonly erase: readonly EraseStep[];
+  readonly leave: readonly ClusterExitStep[];
+  readonly erase: readonly ResetEraseStep[];
   readonly erased: readonly string[];
   readonly kept: readonly string[];
   /** Descriptions of what the reset does not clean up, on this machine or in the cluster. */
@@ -48,7 +48,7 @@ export function planReset(input: ResetInput): ResetPlan {
   const { hostname, isWipingDisks } = input;
   const isClone = input.standing.kind === "clone";
   const { here, absent } = findOwnedDisks(input);
-  const wipes = isWipingDisks ? here.map((disk) => wipeStep(`reset:wipe:${diskId(disk.identity)}`, disk)) : [];
+  const wipes = isWipingDisks ? here.map((disk) => planDiskWipeStep(`reset:wipe:${diskId(disk.identity)}`, disk)) : [];
   return {
     leave: leaveSteps(input),
     erase: [
@@ -80,12 +80,12 @@ export function planReset(input: ResetInput): ResetPlan {
     left: [
       "files that people or pods put below /srv, /mnt, /opt and /var on the system's own disk",
       ...absent.map(
-        (disk) => `data disk ${describeIdentity(disk)}, which is not here: ${describeDiskUses(disk, input)}`,
+        (disk) => `data disk ${describeDiskIdentity(disk)}, which is not here: ${describeDiskUses(disk, input)}`,
       ),
       ...describeLeftInCluster(input),
     ],
     skipped: describeSkipped(input),
-    mayWipe: mayWipe(isWipingDisks ? here : [], input.inventory),
+    mayWipe: checkDisksWipeable(isWipingDisks ? here : [], input.inventory),
   };
 }
 
@@ -95,9 +95,10 @@ function scrubSteps({ owned, inventory }: ResetInput): readonly ResetScrubStep[]
     owned
       .filter((each) => each.kind === kind)
       .flatMap(({ name, uuid, disks }): ResetScrubStep[] => {
-        const destroys = disks.filter((disk) => inventory.disks.some((each) => sameDisk(each.identity, disk)));
+        const destroys = disks.filter((disk) => inventory.disks.some((each) => isSameDisk(each.identity, disk)));
         if (destroys.length === 0) return [];
-        const [noun, path] = kind === "luks" ? ["volume", headerPath(uuid)] : ["array", arrayPath(uuid)];
+        const [noun, path] =
+          kind === "luks" ? ["volume", luksDevicePathByUuid(uuid)] : ["array", arrayDevicePath(uuid)];
         return [
           {
             kind: "reset:scrub",
@@ -112,7 +113,7 @@ function scrubSteps({ owned, inventory }: ResetInput): readonly ResetScrubStep[]
   );
 }
 
-function leaveSteps({ hostname, role, standing }: ResetInput): readonly LeaveStep[] {
+function leaveSteps({ hostname, role, standing }: ResetInput): readonly ClusterExitStep[] {
   if (standing.kind !== "member") return [];
   const hasKubelet = role === "controller+worker";
   // Kubernetes uses the hostname in lower case.
@@ -166,7 +167,7 @@ function describeLeftInCluster({ hostname, standing }: ResetInput): readonly str
       return [`the Node object ${hostname} in the cluster: kubectl delete node ${hostname}`];
     case "silent":
       return [
-        `this node's place in etcd, if other members live: ${leaveByHand(hostname)}; kubectl delete node ${hostname}`,
+        `this node's place in etcd, if other members live: ${formatEtcdLeaveCommand(hostname)}; kubectl delete node ${hostname}`,
       ];
     case "clone":
     case "none":
@@ -180,11 +181,11 @@ function describeLeftInCluster({ hostname, standing }: ResetInput): readonly str
 }
 
 function describeKeptStorage({ owned, mounts, standing }: ResetInput): readonly string[] {
-  const k0sMounts = mounts.filter(({ point }) => K0S_FOLDERS.some((directory) => point === directory));
+  const k0sMounts = mounts.filter(({ point }) => K0S_MOUNT_DIRECTORIES.some((directory) => point === directory));
   return [
     ...owned.map(({ kind, name, disks }) => {
       const noun = { disk: "data disk", raid: "array", luks: "encrypted volume" }[kind];
-      return `${noun} ${name} on ${disks.map(describeIdentity).join(", ")}: a document that names it takes it over`;
+      return `${noun} ${name} on ${disks.map(describeDiskIdentity).join(", ")}: a document that names it takes it over`;
     }),
     ...k0sMounts.map(
       ({ point }) =>
@@ -195,7 +196,7 @@ function describeKeptStorage({ owned, mounts, standing }: ResetInput): readonly 
 
 const describeDiskUses = (disk: DiskIdentity, { owned }: ResetInput): string =>
   owned
-    .filter(({ disks }) => disks.some((each) => sameDisk(each, disk)))
+    .filter(({ disks }) => disks.some((each) => isSameDisk(each, disk)))
     .map(({ kind, name }) => `${{ disk: "disk", raid: "array", luks: "volume" }[kind]} ${name}`)
     .join(", ");
 
@@ -205,12 +206,12 @@ function findOwnedDisks({ owned, inventory }: ResetInput): {
 } {
   const recorded = owned
     .flatMap(({ disks }) => disks)
-    .filter((disk, index, all) => all.findIndex((other) => sameDisk(other, disk)) === index);
-  const isPresent = (disk: DiskIdentity): boolean => inventory.disks.some((each) => sameDisk(each.identity, disk));
+    .filter((disk, index, all) => all.findIndex((other) => isSameDisk(other, disk)) === index);
+  const isPresent = (disk: DiskIdentity): boolean => inventory.disks.some((each) => isSameDisk(each.identity, disk));
   return {
     // Never include the system disk or the boot media, whatever a record says.
     here: inventory.disks.filter(
-      (disk) => !disk.isSystemDisk && !disk.isBootMedium && recorded.some((each) => sameDisk(each, disk.identity)),
+      (disk) => !disk.isSystemDisk && !disk.isBootMedium && recorded.some((each) => isSameDisk(each, disk.identity)),
     ),
     absent: recorded.filter((disk) => !isPresent(disk)),
   };

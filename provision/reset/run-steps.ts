@@ -1,25 +1,30 @@
 /** Executes the steps of a reset. Every check inspects the machine, so any step can be restarted at any moment. */
-import { syncArgv, wipeArgv } from "../../disks/argv.ts";
-import { probeSignatures } from "../../disks/probe.ts";
+import { syncDeviceArgv, wipefsArgv } from "../../disks/argv.ts";
+import { probeDiskSignatures } from "../../disks/probe.ts";
 import { diskExecutors } from "../../disks/run-steps.ts";
-import { unmount } from "../../disks/with-mount.ts";
+import { unmountWithRetry } from "../../disks/with-mount.ts";
 import { callK0s } from "../../k0s/call.ts";
-import { shownK0s, unitFile } from "../../k0s/paths.ts";
-import { failureOf, isUp, killUnit, service } from "../../k0s/service/control.ts";
+import { k0sArgvForDisplay, k0sUnitFilePath } from "../../k0s/paths.ts";
+import {
+  describeK0sFailure,
+  isUnitActiveOrStarting,
+  killUnitProcesses,
+  k0sServiceName,
+} from "../../k0s/service/control.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import { type Paths, UPGRADE_FOLDER, WAITING_IMAGES } from "../../lib/core/paths.ts";
+import { type Paths, UPGRADE_BUNDLE_DIRECTORY, PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import type { Executors, StepContext, StepState } from "../../lib/core/step.ts";
-import { closeArgv, mappingName } from "../../luks/argv.ts";
-import { isOpen } from "../../luks/volumes.ts";
-import { LINK_PREFIX, NETWORK_FOLDER } from "../network/render.ts";
-import type { EraseStep, ResetPorts, ResetScrubStep } from "./model.ts";
-import type { MountUnit } from "./mounts.ts";
-import { K0S_FOLDERS, mountPoints, pointsToFree, readMountUnit } from "./mounts.ts";
-import { overlayOf } from "../../wireguard/render.ts";
+import type { StepExecutorsByKind, StepContext, StepState } from "../../lib/core/step.ts";
+import { luksCloseArgv, luksMappingName } from "../../luks/argv.ts";
+import { isLuksVolumeOpen } from "../../luks/volumes.ts";
+import { LINK_FILE_PREFIX, NETWORKD_DIRECTORY } from "../network/render.ts";
+import type { ResetEraseStep, ResetDependencies, ResetScrubStep } from "./model.ts";
+import type { DocumentMountUnit } from "./mounts.ts";
+import { K0S_MOUNT_DIRECTORIES, parseMountPoints, listMountPointsToUnmount, parseMountUnit } from "./mounts.ts";
+import { overlayNameOfNetdevPath } from "../../wireguard/render.ts";
 
 const UNITS = ["k0scontroller", "k0sworker"] as const;
 const UNIT_DIRECTORY = "/etc/systemd/system";
@@ -41,7 +46,7 @@ const WAITING_UNITS = [
   "corium-upgrade-finish.service",
   "corium-upgrade-grant.service",
 ];
-const STOPPED_FIRST = [BOOTSTRAP_UNIT, DISK_HEALTH_UNIT, ...WAITING_UNITS, ...UNITS.map(service)];
+const STOPPED_FIRST = [BOOTSTRAP_UNIT, DISK_HEALTH_UNIT, ...WAITING_UNITS, ...UNITS.map(k0sServiceName)];
 /**
  * `k0s reset` leaves these directories, so Corium empties them. Otherwise a different CNI would start with the old
  * files.
@@ -58,7 +63,7 @@ const LEFT_BY_K0S = [
 const IMAGE_MOUNT_POINT = "/usr/libexec/k0s";
 const TOOL_TIMEOUT_MS = 120_000;
 
-export function eraseExecutors(paths: Paths, ports: ResetPorts): Executors<EraseStep> {
+export function createResetEraseExecutors(paths: Paths, ports: ResetDependencies): StepExecutorsByKind<ResetEraseStep> {
   // The unmount runs once in every process, even if nothing is mounted, because at boot a mount may still be waiting
   // for its disk.
   let hasUnmounted = false;
@@ -82,7 +87,7 @@ export function eraseExecutors(paths: Paths, ports: ResetPorts): Executors<Erase
       },
     },
     "reset:k0s": {
-      argv: () => (ports.isClone ? [] : [shownK0s("reset")]),
+      argv: () => (ports.isClone ? [] : [k0sArgvForDisplay("reset")]),
       check: async (_, { host }) => isK0sGone(host, paths),
       run: (_, context) => removeK0s(context, paths, ports),
     },
@@ -109,7 +114,8 @@ export function eraseExecutors(paths: Paths, ports: ResetPorts): Executors<Erase
         // Sync /var first, because it is another partition and files that k0s reset deleted must not reappear on an
         // unclaimed node.
         const synced = await host.exec({ argv: ["sync", "--file-system", "/var"], timeoutMs: TOOL_TIMEOUT_MS });
-        if (synced.exitCode !== 0) return fail("sync", `what was deleted can't be made durable: ${failureOf(synced)}`);
+        if (synced.exitCode !== 0)
+          return fail("sync", `what was deleted can't be made durable: ${describeK0sFailure(synced)}`);
         const erased = ports.isErased() ? ok(undefined) : ports.erase();
         // The marker is removed last. While it exists with a missing or erased database, nobody can access the node.
         return erased.ok ? host.files.remove(paths.marker) : erased;
@@ -122,7 +128,7 @@ async function isStopped(host: Host): Promise<Result<StepState, AppError>> {
   for (const unit of [...STOPPED_FIRST, PODS_UNIT]) {
     const status = await host.systemd.status(unit);
     if (!status.ok) return status;
-    if (isUp(status.value)) return ok("todo");
+    if (isUnitActiveOrStarting(status.value)) return ok("todo");
   }
   return ok("done");
 }
@@ -138,22 +144,22 @@ async function stopUnits(host: Host): Promise<Result<void, AppError>> {
     if (status.value.loadState === "not-found") continue;
     const stopped = await host.systemd.stop(unit);
     if (!stopped.ok) return stopped;
-    await killUnit(host, unit);
+    await killUnitProcesses(host, unit);
   }
   const pods = await host.systemd.status(PODS_UNIT);
   if (!pods.ok) return pods;
-  return isUp(pods.value) ? host.systemd.stop(PODS_UNIT) : ok(undefined);
+  return isUnitActiveOrStarting(pods.value) ? host.systemd.stop(PODS_UNIT) : ok(undefined);
 }
 
 /** Reads the mount units that the document created. */
-export async function readMountUnits(host: Host): Promise<Result<readonly MountUnit[], AppError>> {
+export async function readMountUnits(host: Host): Promise<Result<readonly DocumentMountUnit[], AppError>> {
   const names = await host.files.list(UNIT_DIRECTORY);
   if (!names.ok) return names.error.code === "ENOENT" ? ok([]) : names;
-  const units: MountUnit[] = [];
+  const units: DocumentMountUnit[] = [];
   for (const name of names.value.filter((each) => each.endsWith(".mount"))) {
     const text = await host.files.readText(`${UNIT_DIRECTORY}/${name}`);
     if (!text.ok) return text;
-    const unit = readMountUnit(name, text.value);
+    const unit = parseMountUnit(name, text.value);
     if (unit !== undefined) units.push(unit);
   }
   return ok(units);
@@ -161,12 +167,12 @@ export async function readMountUnits(host: Host): Promise<Result<readonly MountU
 
 async function findMountsToUnmount(
   host: Host,
-): Promise<Result<{ readonly points: readonly string[]; readonly units: readonly MountUnit[] }, AppError>> {
+): Promise<Result<{ readonly points: readonly string[]; readonly units: readonly DocumentMountUnit[] }, AppError>> {
   const units = await readMountUnits(host);
   if (!units.ok) return units;
   const mounts = await host.files.readText("/proc/self/mounts");
   if (!mounts.ok) return mounts;
-  return ok({ points: pointsToFree(mounts.value, units.value), units: units.value });
+  return ok({ points: listMountPointsToUnmount(mounts.value, units.value), units: units.value });
 }
 
 async function unmountAll({ host, report }: StepContext): Promise<Result<void, AppError>> {
@@ -178,10 +184,10 @@ async function unmountAll({ host, report }: StepContext): Promise<Result<void, A
     report(`unmounting ${point}`);
     const isOurs = documentMountPoints.includes(point);
     const result = isOurs
-      ? await unmount(host, point, TOOL_TIMEOUT_MS)
+      ? await unmountWithRetry(host, point, TOOL_TIMEOUT_MS)
       : await host.exec({ argv: ["umount", "--lazy", point], timeoutMs: TOOL_TIMEOUT_MS });
     if (result.exitCode !== 0 && isOurs)
-      return fail("mounted", `${point} can't be unmounted: ${failureOf(result)}`, {
+      return fail("mounted", `${point} can't be unmounted: ${describeK0sFailure(result)}`, {
         hint: "something still uses it; it is free after a restart",
       });
   }
@@ -197,13 +203,13 @@ async function unmountAll({ host, report }: StepContext): Promise<Result<void, A
 }
 
 async function isK0sGone(host: Host, paths: Paths): Promise<Result<StepState, AppError>> {
-  for (const directory of [...K0S_FOLDERS, ...LEFT_BY_K0S]) {
+  for (const directory of [...K0S_MOUNT_DIRECTORIES, ...LEFT_BY_K0S]) {
     const names = await listDirectory(host, directory);
     if (!names.ok) return names;
     if (names.value.length > 0) return ok("todo");
   }
   for (const unit of UNITS)
-    for (const path of [unitFile(unit), persistentCopyPath(unitFile(unit), paths)]) {
+    for (const path of [k0sUnitFilePath(unit), persistentCopyPath(k0sUnitFilePath(unit), paths)]) {
       const found = await host.files.stat(path, { noFollow: true });
       if (!found.ok) return found;
       if (found.value !== null) return ok("todo");
@@ -244,13 +250,13 @@ async function findBlockingMounts(host: Host, stateDir: string): Promise<Result<
     LEFT_BY_K0S.some(
       (directory) => point.startsWith(`${directory}/`) || (point === directory && point !== IMAGE_MOUNT_POINT),
     );
-  return ok(mountPoints(mounts.value).filter((point) => isEmptied(point) || point.startsWith(`${stateDir}/`)));
+  return ok(parseMountPoints(mounts.value).filter((point) => isEmptied(point) || point.startsWith(`${stateDir}/`)));
 }
 
 async function removeK0s(
   { host, report }: StepContext,
   paths: Paths,
-  ports: ResetPorts,
+  ports: ResetDependencies,
 ): Promise<Result<void, AppError>> {
   const mountCheck = await checkNothingMounted(host, paths);
   if (!mountCheck.ok) return mountCheck;
@@ -259,7 +265,7 @@ async function removeK0s(
   // addresses in the cluster.
   const result = ports.isClone ? undefined : await callK0s(host, ["reset"], { timeoutMs: 10 * 60_000 });
   if (result !== undefined && result.exitCode !== 0) {
-    const reason = failureOf(result);
+    const reason = describeK0sFailure(result);
     if (/still running/.test(reason)) return fail("k0s-running", `k0s reset: ${reason}`);
     // A failed run has deleted what a retry would need, so the directories that it would have deleted are removed
     // directly.
@@ -267,15 +273,15 @@ async function removeK0s(
     const recheck = await checkNothingMounted(host, paths);
     if (!recheck.ok) return recheck;
   }
-  for (const directory of [...K0S_FOLDERS, ...LEFT_BY_K0S]) {
+  for (const directory of [...K0S_MOUNT_DIRECTORIES, ...LEFT_BY_K0S]) {
     const emptied = await emptyDirectory(host, directory);
     if (!emptied.ok) return emptied;
   }
   for (const unit of UNITS) {
-    const removed = await host.files.remove(unitFile(unit));
+    const removed = await host.files.remove(k0sUnitFilePath(unit));
     if (!removed.ok) return removed;
     // `k0s reset` removes only the live unit file. The persistent copy would bring it back at the next boot.
-    const copyRemoved = await host.files.remove(persistentCopyPath(unitFile(unit), paths));
+    const copyRemoved = await host.files.remove(persistentCopyPath(k0sUnitFilePath(unit), paths));
     if (!copyRemoved.ok) return copyRemoved;
   }
   return ok(undefined);
@@ -283,8 +289,8 @@ async function removeK0s(
 
 const scrubArgv = (path: string, isVolume: boolean): readonly (readonly string[])[] => [
   ...(isVolume ? [["cryptsetup", "-q", "erase", path]] : []),
-  wipeArgv(path),
-  syncArgv(path),
+  wipefsArgv(path),
+  syncDeviceArgv(path),
 ];
 
 /** An array that is not running, or a volume that is not present, exposes no data and counts as scrubbed. */
@@ -292,21 +298,21 @@ async function isScrubbed(host: Host, { path }: ResetScrubStep): Promise<Result<
   const device = await host.files.stat(path);
   if (!device.ok) return device;
   if (device.value === null) return ok("done");
-  const found = await probeSignatures(host, path);
+  const found = await probeDiskSignatures(host, path);
   return found.ok ? ok(found.value.length === 0 ? "done" : "todo") : found;
 }
 
 async function scrub(host: Host, { path, volume }: ResetScrubStep): Promise<Result<void, AppError>> {
-  if (volume !== undefined && (await isOpen(host, volume))) {
-    const closed = await host.exec({ argv: closeArgv(mappingName(volume.name)), timeoutMs: TOOL_TIMEOUT_MS });
+  if (volume !== undefined && (await isLuksVolumeOpen(host, volume))) {
+    const closed = await host.exec({ argv: luksCloseArgv(luksMappingName(volume.name)), timeoutMs: TOOL_TIMEOUT_MS });
     if (closed.exitCode !== 0)
-      return fail("volume-busy", `volume ${volume.name} can't be closed: ${failureOf(closed)}`, {
+      return fail("volume-busy", `volume ${volume.name} can't be closed: ${describeK0sFailure(closed)}`, {
         hint: "something still uses it; it is free after a restart",
       });
   }
   for (const argv of scrubArgv(path, volume !== undefined)) {
     const result = await host.exec({ argv, timeoutMs: TOOL_TIMEOUT_MS });
-    if (result.exitCode !== 0) return fail("scrub", `${argv[0]} on ${path} failed: ${failureOf(result)}`);
+    if (result.exitCode !== 0) return fail("scrub", `${argv[0]} on ${path} failed: ${describeK0sFailure(result)}`);
   }
   return ok(undefined);
 }
@@ -329,7 +335,7 @@ async function emptyDirectory(host: Host, directory: string): Promise<Result<voi
 async function filesToRemove(
   host: Host,
   paths: Paths,
-  { isClone }: ResetPorts,
+  { isClone }: ResetDependencies,
 ): Promise<Result<readonly string[], AppError>> {
   const keptPaths = [
     ...["", "-wal", "-shm", "-journal"].map((suffix) => `${paths.database}${suffix}`),
@@ -343,25 +349,25 @@ async function filesToRemove(
   ];
   const state = await listDirectory(host, paths.stateDir);
   if (!state.ok) return state;
-  const links = await listDirectory(host, persistentCopyPath(NETWORK_FOLDER, paths));
+  const links = await listDirectory(host, persistentCopyPath(NETWORKD_DIRECTORY, paths));
   if (!links.ok) return links;
   // The link files are kept so that the machine stays reachable and can be claimed again. A clone drops them, because
   // they are the original's.
   const linkFiles = links.value
-    .filter((name) => name.startsWith(LINK_PREFIX))
-    .map((name) => `${NETWORK_FOLDER}/${name}`);
+    .filter((name) => name.startsWith(LINK_FILE_PREFIX))
+    .map((name) => `${NETWORKD_DIRECTORY}/${name}`);
   const kept = isClone ? [] : ["/etc/machine-id", ...linkFiles].map((path) => persistentCopyPath(path, paths));
   const etc = await listAllExcept(host, paths.keptEtc, kept);
   if (!etc.ok) return etc;
-  const bundles = await listDirectory(host, UPGRADE_FOLDER);
+  const bundles = await listDirectory(host, UPGRADE_BUNDLE_DIRECTORY);
   if (!bundles.ok) return bundles;
-  const images = await listDirectory(host, WAITING_IMAGES);
+  const images = await listDirectory(host, PENDING_IMAGES_DIRECTORY);
   if (!images.ok) return images;
   // The order matters: the machine-id and overlay must be gone before the hardware record, which keeps a clone from
   // starting.
   return ok([
-    ...bundles.value.map((name) => `${UPGRADE_FOLDER}/${name}`),
-    ...images.value.map((name) => `${WAITING_IMAGES}/${name}`),
+    ...bundles.value.map((name) => `${UPGRADE_BUNDLE_DIRECTORY}/${name}`),
+    ...images.value.map((name) => `${PENDING_IMAGES_DIRECTORY}/${name}`),
     ...etc.value,
     ...state.value.map((name) => `${paths.stateDir}/${name}`).filter((path) => !keptPaths.includes(path)),
   ]);
@@ -395,7 +401,7 @@ const FINAL_MESSAGE_DELAY_MS = 2_000;
 async function removeFiles(
   { host, report }: StepContext,
   paths: Paths,
-  ports: ResetPorts,
+  ports: ResetDependencies,
 ): Promise<Result<void, AppError>> {
   const mounted = await findBlockingMounts(host, paths.stateDir);
   if (!mounted.ok) return mounted;
@@ -411,7 +417,7 @@ async function removeFiles(
   if (!stopped.ok && stopped.error.code !== "unit-not-found") return stopped;
   const networks = await listDirectory(host, `${paths.keptEtc}/systemd/network`);
   for (const name of networks.ok ? networks.value : []) {
-    const overlay = overlayOf(name);
+    const overlay = overlayNameOfNetdevPath(name);
     // Deleting the interface also drops its keys. networkctl fails if the interface does not exist, which is ignored.
     if (overlay !== undefined) await host.exec({ argv: ["networkctl", "delete", overlay], timeoutMs: 20_000 });
   }

@@ -3,15 +3,18 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import type { ClusterPlace } from "./model.ts";
+import type { ClusterMembership } from "./model.ts";
 
 /** Returns how many members a cluster of this size needs for quorum. */
-export const quorumOf = (size: number): number => Math.floor(size / 2) + 1;
+export const etcdQuorumSize = (size: number): number => Math.floor(size / 2) + 1;
 
 const DESTROY_CLUSTER_HINT = "if the cluster may end with this node: --destroy-cluster (destroyCluster)";
 
 /** Refuses to leave if that would destroy the cluster or break its quorum, unless `mayDestroyCluster` is set. */
-export function mayLeave(membership: ClusterPlace, mayDestroyCluster: boolean): Result<void, AppError> {
+export function checkMayLeaveCluster(
+  membership: ClusterMembership,
+  mayDestroyCluster: boolean,
+): Result<void, AppError> {
   if (mayDestroyCluster) return ok(undefined);
   switch (membership.kind) {
     case "none":
@@ -33,7 +36,7 @@ export function mayLeave(membership: ClusterPlace, mayDestroyCluster: boolean): 
       });
     case "member": {
       const alive = membership.others.filter(({ isReachable }) => isReachable).length;
-      const needed = quorumOf(membership.others.length);
+      const needed = etcdQuorumSize(membership.others.length);
       if (alive >= needed) return ok(undefined);
       const unreachable = membership.others.filter(({ isReachable }) => !isReachable).map(({ name }) => name);
       return fail(

@@ -1,16 +1,19 @@
 /** Checks that the data disks can be wiped, before a reset erases anything on the node. */
 import { describeDisk } from "../../disks/describe.ts";
-import { isAbout } from "../../disks/lint.ts";
+import { isMessageAboutDisk } from "../../disks/lint.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import type { Disk, Inventory } from "../../lib/core/disk.ts";
+import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 
 /** Refuses disks that cannot be read completely, because their erasure could not be verified. */
-export function mayWipe(disks: readonly Disk[], { unknown }: Pick<Inventory, "unknown">): Result<void, AppError> {
+export function checkDisksWipeable(
+  disks: readonly Disk[],
+  { unknown }: Pick<DiskInventory, "unknown">,
+): Result<void, AppError> {
   const unreadable = disks.flatMap((disk) => {
-    const lines = unknown.filter((line) => isAbout(line, disk));
+    const lines = unknown.filter((line) => isMessageAboutDisk(line, disk));
     return lines.length === 0 ? [] : [`disk ${describeDisk(disk)} can't be judged: ${lines.join("; ")}`];
   });
   if (unreadable.length === 0) return ok(undefined);

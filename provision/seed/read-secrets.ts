@@ -3,17 +3,17 @@
  * reading.
  */
 import {
-  BESIDE_DOCUMENT,
+  SECRETS_SUBDIRECTORY_NAME,
   isSecretName,
   MAX_SECRET_BYTES,
-  MAX_SECRETS,
-  secretProblem,
+  MAX_SECRET_FILES,
+  validateSecretFile,
 } from "../../config/secret-files.ts";
 import type { ExecResult } from "../../lib/core/ports.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { type ListedFile, LISTING_FORMAT, parseListing } from "./select.ts";
+import { type ListedFile, FIND_LISTING_FORMAT, parseFindListing } from "./select.ts";
 
-export interface MediumSecrets {
+export interface SeedSecrets {
   readonly secrets: ReadonlyMap<string, Secret>;
   /** One message for each file that was not accepted as a secret, with the reason. */
   readonly notes: readonly string[];
@@ -23,38 +23,49 @@ export interface MediumSecrets {
 
 type RunCommand = (argv: readonly string[]) => Promise<ExecResult>;
 
-const NO_SECRETS: MediumSecrets = { secrets: new Map(), notes: [] };
+const NO_SECRETS: SeedSecrets = { secrets: new Map(), notes: [] };
 
 /**
  * `rootEntries` lists the files beside the document. FAT and ISO 9660 may have stored the directory's name in upper
  * case.
  */
-export async function readMediumSecrets(
+export async function readSeedSecrets(
   run: RunCommand,
   directory: string,
   rootEntries: readonly ListedFile[],
-): Promise<MediumSecrets> {
-  const secretsEntry = rootEntries.find(({ type, name }) => type === "d" && name.toLowerCase() === BESIDE_DOCUMENT);
+): Promise<SeedSecrets> {
+  const secretsEntry = rootEntries.find(
+    ({ type, name }) => type === "d" && name.toLowerCase() === SECRETS_SUBDIRECTORY_NAME,
+  );
   if (secretsEntry === undefined) return NO_SECRETS;
   const secretsDirectory = `${directory}/${secretsEntry.name}`;
-  const listed = await run(["find", secretsDirectory, "-mindepth", "1", "-maxdepth", "1", "-printf", LISTING_FORMAT]);
+  const listed = await run([
+    "find",
+    secretsDirectory,
+    "-mindepth",
+    "1",
+    "-maxdepth",
+    "1",
+    "-printf",
+    FIND_LISTING_FORMAT,
+  ]);
   if (listed.exitCode !== 0) return { ...NO_SECRETS, failed: listed };
   const secrets = new Map<string, Secret>();
   const notes: string[] = [];
-  for (const file of parseListing(listed.stdout)) {
+  for (const file of parseFindListing(listed.stdout)) {
     // Skip hidden files that operating systems leave on USB drives, such as .DS_Store and ._vrrp.
     if (file.name.startsWith(".")) continue;
-    const reason = secrets.size >= MAX_SECRETS ? `there are more than ${MAX_SECRETS}` : findSkipReason(file);
+    const reason = secrets.size >= MAX_SECRET_FILES ? `there are more than ${MAX_SECRET_FILES}` : findSkipReason(file);
     if (reason !== undefined) {
-      notes.push(`${BESIDE_DOCUMENT}/${file.name} is not taken: ${reason}`);
+      notes.push(`${SECRETS_SUBDIRECTORY_NAME}/${file.name} is not taken: ${reason}`);
       continue;
     }
     const read = await run(["base64", "--wrap=0", `${secretsDirectory}/${file.name}`]);
     if (read.exitCode !== 0) return { ...NO_SECRETS, failed: read };
     const text = Buffer.from(read.stdout, "base64").toString();
-    const problem = secretProblem(file.name, text);
+    const problem = validateSecretFile(file.name, text);
     if (problem === undefined) secrets.set(file.name, new Secret(file.name, text));
-    else notes.push(`${BESIDE_DOCUMENT}/${file.name} is not taken: ${problem.message}`);
+    else notes.push(`${SECRETS_SUBDIRECTORY_NAME}/${file.name} is not taken: ${problem.message}`);
   }
   return { secrets, notes };
 }

@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { type FakeMedium, mediaFiles, mediaPrograms } from "../../test/support/fake-media.ts";
-import { seedReader } from "./read.ts";
+import { type FakeMedium, fakeMediaHostFiles, fakeMediaPrograms } from "../../test/support/fake-media.ts";
+import { createSeedReader } from "./read.ts";
 
 const captured = readFileSync(join(import.meta.dir, "testdata/lsblk-json-b-O-stick-disc-virtio.txt"), "utf8");
 const mountPoint = "/run/corium/seed/bootstrap";
@@ -19,10 +19,10 @@ function createMachine(media: Readonly<Record<string, FakeMedium>>, files: Reado
   const plugged = new Map(Object.entries(media));
   let lsblk = captured;
   const host = fakeHost({
-    files: { ...mediaFiles, ...files },
-    programs: mediaPrograms(() => lsblk, plugged),
+    files: { ...fakeMediaHostFiles, ...files },
+    programs: fakeMediaPrograms(() => lsblk, plugged),
   });
-  const read = seedReader(host, { boot, folder: mountPoint });
+  const read = createSeedReader(host, { boot, folder: mountPoint });
   const look = async () => {
     const reading = await read();
     if (!reading.ok) throw new Error(formatError(reading.error));
@@ -206,8 +206,11 @@ describe("reading seed media", () => {
   });
 
   test("fails if the devices cannot be listed", async () => {
-    const host = fakeHost({ files: mediaFiles, programs: { lsblk: () => ({ exitCode: 1, stderr: "lsblk: failed" }) } });
-    const reading = await seedReader(host, { boot, folder: mountPoint })();
+    const host = fakeHost({
+      files: fakeMediaHostFiles,
+      programs: { lsblk: () => ({ exitCode: 1, stderr: "lsblk: failed" }) },
+    });
+    const reading = await createSeedReader(host, { boot, folder: mountPoint })();
     expect(reading).toMatchObject({ ok: false, error: { code: "lsblk" } });
   });
 });

@@ -3,21 +3,28 @@
  * Each is mounted read-only at a private mount point and unmounted again. All access goes through external programs
  * with a timeout, so hung media block that program and never this process.
  */
-import type { SeedFile, SeedReading } from "../../config/source.ts";
-import { misnamed, type PassedMedium, unlabelled } from "../../config/looked.ts";
-import { UNUSED_FILES, unusedFile } from "../../config/source.ts";
-import { readTree } from "../../disks/read-inventory.ts";
-import { howItEnded } from "../../disks/probe.ts";
-import { parseBlkid, parseProperties } from "../../disks/parse.ts";
+import type { SeedFile, SeedScanResult } from "../../config/source.ts";
+import { formatMisnamedFileHint, type SkippedMedia, describeWrongMediaLabel } from "../../config/looked.ts";
+import { IGNORED_NOCLOUD_FILES, formatIgnoredSeedFileNote } from "../../config/source.ts";
+import { readBlockDeviceTree } from "../../disks/read-inventory.ts";
+import { describeExecFailure } from "../../disks/probe.ts";
+import { parseBlkid, parseKeyValueLines } from "../../disks/parse.ts";
 import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { type MediumSecrets, readMediumSecrets } from "./read-secrets.ts";
+import { type SeedSecrets, readSeedSecrets } from "./read-secrets.ts";
 import type { SeedDevice, SeedLabel } from "./select.ts";
-import { chooseFile, LISTING_FORMAT, parseListing, SEED_FILES, seedDevices, seedLabel } from "./select.ts";
+import {
+  chooseSeedFile,
+  FIND_LISTING_FORMAT,
+  parseFindListing,
+  SEED_FILE_NAMES,
+  findSeedDevices,
+  parseSeedLabel,
+} from "./select.ts";
 
-export interface SeedOptions {
+export interface SeedReaderOptions {
   readonly boot?: BootFacts;
   /** The mount point. Each process needs its own, because two may read seeds at the same time. */
   readonly folder: string;
@@ -40,14 +47,17 @@ const MOUNT_OPTIONS: Readonly<Record<string, string>> = {
  * Creates a reader that caches its result until the media change. Otherwise every call would spin up a disc, or leave
  * one more process stuck on a hung USB drive.
  */
-export function seedReader(host: Host, options: SeedOptions): () => Promise<Result<SeedReading, AppError>> {
-  let last: { readonly fingerprint: string; readonly reading: SeedReading } | undefined;
+export function createSeedReader(
+  host: Host,
+  options: SeedReaderOptions,
+): () => Promise<Result<SeedScanResult, AppError>> {
+  let last: { readonly fingerprint: string; readonly reading: SeedScanResult } | undefined;
   let queue: Promise<unknown> = Promise.resolve();
-  const read = async (): Promise<Result<SeedReading, AppError>> => {
+  const read = async (): Promise<Result<SeedScanResult, AppError>> => {
     await waitForDevices(host);
-    const tree = await readTree(host);
+    const tree = await readBlockDeviceTree(host);
     if (!tree.ok) return tree;
-    const devices = seedDevices(tree.value, await bootMediaPaths(host, options.boot));
+    const devices = findSeedDevices(tree.value, await bootMediaPaths(host, options.boot));
     if (last?.fingerprint === devices.fingerprint) return ok(last.reading);
     const reading = await readAll(host, options.folder, devices.candidates);
     const notes = devices.fixed.map(
@@ -69,14 +79,23 @@ export function seedReader(host: Host, options: SeedOptions): () => Promise<Resu
  */
 export async function withSeedFile(
   host: Host,
-  { boot, folder: mountPoint }: SeedOptions,
+  { boot, folder: mountPoint }: SeedReaderOptions,
   name: string,
   use: (path: string, sizeBytes: number) => Promise<Result<void, AppError>>,
 ): Promise<Result<boolean, AppError>> {
   const useFileIn = async (directory: string): Promise<Result<boolean, AppError>> => {
-    const listed = await run(host, ["find", directory, "-mindepth", "1", "-maxdepth", "1", "-printf", LISTING_FORMAT]);
+    const listed = await run(host, [
+      "find",
+      directory,
+      "-mindepth",
+      "1",
+      "-maxdepth",
+      "1",
+      "-printf",
+      FIND_LISTING_FORMAT,
+    ]);
     if (listed.exitCode !== 0) return mediaError(directory, "listed", listed);
-    const file = parseListing(listed.stdout).find(
+    const file = parseFindListing(listed.stdout).find(
       (each) => each.type === "f" && each.name.toLowerCase() === name.toLowerCase(),
     );
     if (file === undefined) return ok(false);
@@ -90,11 +109,11 @@ export async function withSeedFile(
     if (!used.ok || used.value) return used;
   }
   await waitForDevices(host);
-  const tree = await readTree(host);
+  const tree = await readBlockDeviceTree(host);
   if (!tree.ok) return tree;
-  for (const device of seedDevices(tree.value, await bootMediaPaths(host, boot)).candidates) {
+  for (const device of findSeedDevices(tree.value, await bootMediaPaths(host, boot)).candidates) {
     const probed = await probe(host, device, []);
-    if (seedLabel(probed.label) === undefined) continue;
+    if (parseSeedLabel(probed.label) === undefined) continue;
     const used = await withMountedSeed(host, mountPoint, { ...device, ...probed }, () => useFileIn(mountPoint));
     if (!used.ok || used.value) return used;
   }
@@ -128,33 +147,33 @@ async function bootMediaPaths(host: Host, boot: BootFacts | undefined): Promise<
   return [boot.medium.device, ...(real.ok ? [real.value] : [])];
 }
 
-async function readAll(host: Host, mountPoint: string, devices: readonly SeedDevice[]): Promise<SeedReading> {
+async function readAll(host: Host, mountPoint: string, devices: readonly SeedDevice[]): Promise<SeedScanResult> {
   const files: SeedFile[] = [];
   const notes: string[] = [];
   const passed: string[] = [];
   for (const device of devices) {
     const probed = await probe(host, device, notes);
-    const label = seedLabel(probed.label);
+    const label = parseSeedLabel(probed.label);
     if (label === undefined) {
       // The live system's own partitions have no seed label either, and are not worth reporting.
       const isOther = !device.isOnBootMedium || probed.bootSectorLabel !== undefined;
-      const reason = isOther ? unlabelled({ ...probed, path: device.path }) : undefined;
+      const reason = isOther ? describeWrongMediaLabel({ ...probed, path: device.path }) : undefined;
       if (reason !== undefined) passed.push(reason);
       continue;
     }
     // This partition of the live system's own USB drive only shows the same ISO image again.
     if (device.isOnBootMedium && probed.filesystem === "iso9660") continue;
-    const origin = `${SEED_FILES[label]} on ${device.path} (${label})`;
+    const origin = `${SEED_FILE_NAMES[label]} on ${device.path} (${label})`;
     const read = await withMountedSeed(host, mountPoint, { ...device, ...probed }, () =>
       readSeedFile(host, mountPoint, device.path, label),
     );
     const names = read.ok ? read.value.names : [];
-    const unused = UNUSED_FILES.filter((name) => names.includes(name));
-    notes.push(...unused.map((name) => unusedFile(name, `${name} on ${device.path} (${label})`)));
+    const unused = IGNORED_NOCLOUD_FILES.filter((name) => names.includes(name));
+    notes.push(...unused.map((name) => formatIgnoredSeedFileNote(name, `${name} on ${device.path} (${label})`)));
     const content = read.ok ? ok(read.value.bytes) : read;
     if (content.ok && content.value === null)
       notes.push(
-        `${device.path} is labelled ${label}, but has no ${SEED_FILES[label]}${misnamed(names, SEED_FILES[label])}`,
+        `${device.path} is labelled ${label}, but has no ${SEED_FILE_NAMES[label]}${formatMisnamedFileHint(names, SEED_FILE_NAMES[label])}`,
       );
     else if (!content.ok || content.value !== null) {
       const { secrets, notes: secretNotes } = (read.ok ? read.value.beside : undefined) ?? {
@@ -169,7 +188,7 @@ async function readAll(host: Host, mountPoint: string, devices: readonly SeedDev
   return { files, notes, passed };
 }
 
-type ProbeResult = Pick<SeedDevice, "label" | "filesystem"> & Pick<PassedMedium, "bootSectorLabel">;
+type ProbeResult = Pick<SeedDevice, "label" | "filesystem"> & Pick<SkippedMedia, "bootSectorLabel">;
 
 /**
  * Probes the device itself for its label and filesystem. If it cannot be read, udev's values are used, so that a seed
@@ -179,7 +198,7 @@ async function probe(host: Host, { path, label, filesystem }: SeedDevice, notes:
   const result = await host.exec({ argv: ["blkid", "-p", "-o", "export", path], timeoutMs: MEDIUM_TIMEOUT_MS });
   const [found] = result.exitCode === 0 ? parseBlkid(result.stdout) : [];
   if (result.exitCode === 0 && found !== undefined) {
-    const bootSectorLabel = parseProperties(result.stdout).get("LABEL_FATBOOT")?.trim();
+    const bootSectorLabel = parseKeyValueLines(result.stdout).get("LABEL_FATBOOT")?.trim();
     return {
       filesystem: found.type,
       ...(found.label === undefined ? {} : { label: found.label }),
@@ -188,9 +207,9 @@ async function probe(host: Host, { path, label, filesystem }: SeedDevice, notes:
   }
   // Exit status 2 means an empty device, no disc in the drive, or a read error. After a read error udev may still know
   // the label.
-  if (result.exitCode === 2 && seedLabel(label) === undefined) return {};
+  if (result.exitCode === 2 && parseSeedLabel(label) === undefined) return {};
   if (result.exitCode !== 0 && result.exitCode !== 2)
-    notes.push(`${path} can't be searched for a seed: ${howItEnded(result)}`);
+    notes.push(`${path} can't be searched for a seed: ${describeExecFailure(result)}`);
   return { ...(label === undefined ? {} : { label }), ...(filesystem === undefined ? {} : { filesystem }) };
 }
 
@@ -199,7 +218,7 @@ interface SeedContent {
   readonly bytes: Uint8Array | null;
   /** The names of all entries in the root directory. */
   readonly names: readonly string[];
-  readonly beside?: MediumSecrets;
+  readonly beside?: SeedSecrets;
 }
 
 async function withMountedSeed<T>(
@@ -233,18 +252,27 @@ async function readSeedFile(
   path: string,
   label: SeedLabel,
 ): Promise<Result<SeedContent, AppError>> {
-  const listed = await run(host, ["find", mountPoint, "-mindepth", "1", "-maxdepth", "1", "-printf", LISTING_FORMAT]);
+  const listed = await run(host, [
+    "find",
+    mountPoint,
+    "-mindepth",
+    "1",
+    "-maxdepth",
+    "1",
+    "-printf",
+    FIND_LISTING_FORMAT,
+  ]);
   if (listed.exitCode !== 0) return mediaError(path, "listed", listed);
-  const files = parseListing(listed.stdout);
+  const files = parseFindListing(listed.stdout);
   const names = files.map(({ name }) => name);
-  const file = chooseFile(label, files);
+  const file = chooseSeedFile(label, files);
   if (file === undefined) return ok({ bytes: null, names });
   if (file.type !== "f") return fail("seed", `${file.name} on ${path} is not a plain file`);
   if (file.sizeBytes > MAX_BYTES) return fail("seed", `${file.name} on ${path} is larger than 1 MiB`);
   // The file is read as base64, because a program's output is captured as text.
   const read = await run(host, ["base64", "--wrap=0", `${mountPoint}/${file.name}`]);
   if (read.exitCode !== 0) return mediaError(path, "read", read);
-  const beside = await readMediumSecrets((argv) => run(host, argv), mountPoint, files);
+  const beside = await readSeedSecrets((argv) => run(host, argv), mountPoint, files);
   if (beside.failed !== undefined) return mediaError(path, "read", beside.failed);
   return ok({ bytes: new Uint8Array(Buffer.from(read.stdout, "base64")), names, beside });
 }
@@ -258,7 +286,9 @@ async function unmountIfMounted(host: Host, mountPoint: string): Promise<Result<
   const plain = await run(host, ["umount", mountPoint]);
   if (plain.exitCode === 0) return ok(undefined);
   const lazy = await run(host, ["umount", "--lazy", mountPoint]);
-  return lazy.exitCode === 0 ? ok(undefined) : fail("seed", `${mountPoint} can't be unmounted: ${howItEnded(lazy)}`);
+  return lazy.exitCode === 0
+    ? ok(undefined)
+    : fail("seed", `${mountPoint} can't be unmounted: ${describeExecFailure(lazy)}`);
 }
 
 const run = (host: Host, argv: readonly string[]): Promise<ExecResult> =>
@@ -270,7 +300,7 @@ const mediaError = (
   result: ExecResult,
 ): { readonly ok: false; readonly error: AppError } => ({
   ok: false,
-  error: appError("seed", `${path} can't be ${failedAction}: ${howItEnded(result)}`, {
+  error: appError("seed", `${path} can't be ${failedAction}: ${describeExecFailure(result)}`, {
     hint: "the medium may be damaged: write it again, or take it away",
   }),
 });

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { BlockNode } from "../../disks/model.ts";
 import { parseLsblk } from "../../disks/parse.ts";
-import { chooseFile, parseListing, seedDevices, seedLabel } from "./select.ts";
+import { chooseSeedFile, parseFindListing, findSeedDevices, parseSeedLabel } from "./select.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -24,7 +24,7 @@ describe("finding seed devices", () => {
   const medium = ["/dev/sr0"];
 
   test("lists removable devices but not the live system's boot media", () => {
-    const { candidates } = seedDevices(tree, medium);
+    const { candidates } = findSeedDevices(tree, medium);
     expect(candidates.map(({ path, label }) => [path, label])).toEqual([
       ["/dev/sdb", undefined],
       ["/dev/sdb1", "CORIUM"],
@@ -34,20 +34,20 @@ describe("finding seed devices", () => {
   });
 
   test("reports a fixed disk with a seed label instead of reading it", () => {
-    expect(seedDevices(tree, medium).fixed).toEqual([{ path: "/dev/vda", label: "CIDATA" }]);
+    expect(findSeedDevices(tree, medium).fixed).toEqual([{ path: "/dev/vda", label: "CIDATA" }]);
   });
 
   test("includes partitions of the boot USB drive, even if the kernel does not call it removable", () => {
     const fixed = tree.map((node) =>
       node.path === "/dev/sdb" ? { ...node, isRemovable: false, isHotplug: false, transport: "sata" } : node,
     );
-    expect(seedDevices(fixed, ["/dev/sdb"]).candidates.filter(({ isOnBootMedium }) => isOnBootMedium)).toEqual([
+    expect(findSeedDevices(fixed, ["/dev/sdb"]).candidates.filter(({ isOnBootMedium }) => isOnBootMedium)).toEqual([
       { path: "/dev/sdb1", label: "CORIUM", filesystem: "vfat", isOnBootMedium: true },
     ]);
   });
 
   test("changes the fingerprint only when removable media change", () => {
-    const fingerprintOf = (nodes: readonly BlockNode[]): string => seedDevices(nodes, medium).fingerprint;
+    const fingerprintOf = (nodes: readonly BlockNode[]): string => findSeedDevices(nodes, medium).fingerprint;
     const change = (path: string, more: Partial<BlockNode>): readonly BlockNode[] =>
       tree.map((node) => (node.path === path ? { ...node, ...more } : node));
     expect(fingerprintOf(change("/dev/sr1", { sequence: "99" }))).not.toBe(fingerprintOf(tree));
@@ -57,8 +57,13 @@ describe("finding seed devices", () => {
 });
 
 test("accepts seed labels in either case and rejects similar ones", () => {
-  expect(["CIDATA", "cidata", "CORIUM", "corium"].map(seedLabel)).toEqual(["CIDATA", "CIDATA", "CORIUM", "CORIUM"]);
-  expect(["CORIUM-ESP", "corium-state", "", undefined].map(seedLabel)).toEqual(Array(4).fill(undefined));
+  expect(["CIDATA", "cidata", "CORIUM", "corium"].map(parseSeedLabel)).toEqual([
+    "CIDATA",
+    "CIDATA",
+    "CORIUM",
+    "CORIUM",
+  ]);
+  expect(["CORIUM-ESP", "corium-state", "", undefined].map(parseSeedLabel)).toEqual(Array(4).fill(undefined));
 });
 
 describe("choosing the seed file", () => {
@@ -73,7 +78,7 @@ describe("choosing the seed file", () => {
     ["CORIUM", undefined, ["user-data", "config.yml", "xconfig.yaml", "config.yaml~"]],
     ["CIDATA", undefined, ["config.yaml", "user-data.txt", "vendor-data"]],
   ] as const)("on %s chooses %p from %p", (label, expected, names) => {
-    expect(chooseFile(label, names.map(file))?.name).toBe(expected as string);
+    expect(chooseSeedFile(label, names.map(file))?.name).toBe(expected as string);
   });
 
   test("parses a directory listing with arbitrary file names", () => {
@@ -82,7 +87,7 @@ describe("choosing the seed file", () => {
     fc.assert(
       fc.property(fc.array(entry), (entries) => {
         const printed = entries.map((each) => `${each.type} ${each.sizeBytes} ${each.name}\0`).join("");
-        expect(parseListing(printed)).toEqual(entries);
+        expect(parseFindListing(printed)).toEqual(entries);
       }),
     );
   });

@@ -1,5 +1,5 @@
 /** Pure functions that determine which devices may carry a seed and which file on them is the seed. */
-import { contentNodes } from "../../disks/inventory.ts";
+import { listDiskAndPartitions } from "../../disks/inventory.ts";
 import type { BlockNode } from "../../disks/model.ts";
 
 export type SeedLabel = "CORIUM" | "CIDATA";
@@ -13,7 +13,7 @@ export interface SeedDevice {
   readonly isOnBootMedium: boolean;
 }
 
-export interface SeedDevices {
+export interface SeedDeviceScan {
   readonly candidates: readonly SeedDevice[];
   /** Devices that have a seed label but are on fixed disks. They are never read. */
   readonly fixed: readonly { readonly path: string; readonly label: SeedLabel }[];
@@ -22,7 +22,7 @@ export interface SeedDevices {
 }
 
 /** Accepts a seed label in either case, as cloud-init does, because FAT labels are upper case. */
-export function seedLabel(label: string | undefined): SeedLabel | undefined {
+export function parseSeedLabel(label: string | undefined): SeedLabel | undefined {
   const upper = label?.toUpperCase();
   return upper === "CORIUM" || upper === "CIDATA" ? upper : undefined;
 }
@@ -31,15 +31,15 @@ export function seedLabel(label: string | undefined): SeedLabel | undefined {
  * Finds the devices that may carry a seed. `bootMediaPaths` are the paths of the device that the live system runs from,
  * which is skipped because it is read at its existing mount point.
  */
-export function seedDevices(tree: readonly BlockNode[], bootMediaPaths: readonly string[]): SeedDevices {
+export function findSeedDevices(tree: readonly BlockNode[], bootMediaPaths: readonly string[]): SeedDeviceScan {
   const candidates: SeedDevice[] = [];
   const fixed: { path: string; label: SeedLabel }[] = [];
   const fingerprintParts: unknown[] = [];
   for (const diskNode of tree.filter(({ type }) => type === "disk" || type === "rom")) {
-    const nodes = contentNodes(diskNode);
+    const nodes = listDiskAndPartitions(diskNode);
     const isOnBootMedium = nodes.some(({ path }) => bootMediaPaths.includes(path));
     for (const node of nodes) {
-      const label = seedLabel(node.label);
+      const label = parseSeedLabel(node.label);
       if (!isOnBootMedium && !isRemovable(diskNode)) {
         if (label !== undefined) fixed.push({ path: node.path, label });
         continue;
@@ -68,10 +68,10 @@ export interface ListedFile {
   readonly name: string;
 }
 
-export const LISTING_FORMAT = "%y %s %f\\0";
+export const FIND_LISTING_FORMAT = "%y %s %f\\0";
 
 /** Parses the output of `find -printf` with FIND_LISTING_FORMAT. */
-export const parseListing = (stdout: string): readonly ListedFile[] =>
+export const parseFindListing = (stdout: string): readonly ListedFile[] =>
   stdout.split("\0").flatMap((entry) => {
     const [, type = "", size, name = ""] = /^(\S) (\d+) (.+)$/s.exec(entry) ?? [];
     return name === "" ? [] : [{ type, sizeBytes: Number(size), name }];
@@ -86,8 +86,8 @@ const FILE_NAME_PATTERNS: Readonly<Record<SeedLabel, RegExp>> = {
   CIDATA: /^user[-_]data$/i,
 };
 
-export const SEED_FILES: Readonly<Record<SeedLabel, string>> = { CORIUM: "config.yaml", CIDATA: "user-data" };
+export const SEED_FILE_NAMES: Readonly<Record<SeedLabel, string>> = { CORIUM: "config.yaml", CIDATA: "user-data" };
 
-export const chooseFile = (label: SeedLabel, files: readonly ListedFile[]): ListedFile | undefined =>
-  files.find(({ name }) => name === SEED_FILES[label]) ??
+export const chooseSeedFile = (label: SeedLabel, files: readonly ListedFile[]): ListedFile | undefined =>
+  files.find(({ name }) => name === SEED_FILE_NAMES[label]) ??
   files.find(({ name }) => FILE_NAME_PATTERNS[label].test(name));

@@ -14,7 +14,7 @@ export const LUKS_HEADER_BYTES = 16 * MIB;
 /** With metadata 1.2, a member's data starts at least 1 MiB from its beginning. */
 const MEMBER_OFFSET_BYTES = MIB;
 
-export function arrayBytes(level: RaidLevel, members: readonly Pick<Disk, "sizeBytes">[]): number {
+export function maxArrayCapacityBytes(level: RaidLevel, members: readonly Pick<Disk, "sizeBytes">[]): number {
   const sizes = members.map(({ sizeBytes }) => Math.max(0, sizeBytes - MEMBER_OFFSET_BYTES));
   const smallest = Math.min(...sizes);
   switch (level) {
@@ -37,7 +37,7 @@ export function arrayBytes(level: RaidLevel, members: readonly Pick<Disk, "sizeB
  * Refuses a device that is too small for its filesystem. `subject` starts the message, such as `disk /dev/sdb (…) has`
  * or `array data will have`.
  */
-export function lintRoom(
+export function lintFilesystemCapacity(
   subject: string,
   path: string,
   bytes: number,

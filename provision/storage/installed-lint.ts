@@ -1,32 +1,32 @@
 /** Compares the disks that an installed node runs from with the document's `install` section. */
-import { describeDevice, isUnstableDevice } from "../../config/device.ts";
+import { formatDeviceRef, isUnstableDeviceName } from "../../config/device.ts";
 import type { Document } from "../../config/document.ts";
 import { describeDisk } from "../../disks/describe.ts";
-import { fitsDevice } from "../../disks/select.ts";
-import { SYSTEM_ARRAY } from "../../boot/mirror/report.ts";
-import { arrayNameOf, MIRRORED_ROLES } from "../../boot/uuids.ts";
-import type { Disk, Inventory } from "../../lib/core/disk.ts";
+import { diskMatchesRef } from "../../disks/select.ts";
+import { SYSTEM_ARRAY_NAME } from "../../boot/mirror/report.ts";
+import { getSystemArrayName, MIRRORED_ROLES } from "../../boot/uuids.ts";
+import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 
 /**
  * A different system disk only causes a warning, because the live system chooses the disks and it is too late to change
  * them.
  */
-export function lintInstalled(
+export function lintAgainstInstalledSystem(
   { install, raid }: Pick<Document, "install" | "raid">,
-  inventory: Inventory,
+  inventory: DiskInventory,
 ): readonly Finding[] {
   const onDisks = install === undefined ? [] : [...lintDisk(install, inventory), ...lintMirror(install, inventory)];
   return [...onDisks, ...lintReservedArrayNames(raid, inventory)];
 }
 
-const SYSTEM_NAMES: readonly string[] = [SYSTEM_ARRAY, ...MIRRORED_ROLES.map(arrayNameOf)];
+const SYSTEM_NAMES: readonly string[] = [SYSTEM_ARRAY_NAME, ...MIRRORED_ROLES.map(getSystemArrayName)];
 
 /**
  * Refuses the names of the system's own arrays. Document validation does this only if `install.mirror` is set, which a
  * mirrored node's document may omit.
  */
-function lintReservedArrayNames(raid: Document["raid"], inventory: Inventory): readonly Finding[] {
+function lintReservedArrayNames(raid: Document["raid"], inventory: DiskInventory): readonly Finding[] {
   if (!isMirrored(systemDisks(inventory))) return [];
   return raid.flatMap(({ name }, index): Finding[] =>
     SYSTEM_NAMES.includes(name)
@@ -43,7 +43,7 @@ function lintReservedArrayNames(raid: Document["raid"], inventory: Inventory): r
   );
 }
 
-const systemDisks = ({ disks }: Inventory): readonly Disk[] => disks.filter((disk) => disk.isSystemDisk);
+const systemDisks = ({ disks }: DiskInventory): readonly Disk[] => disks.filter((disk) => disk.isSystemDisk);
 
 /**
  * Looks for any RAID member, because the other disk of a mirror may be absent, while a single-disk system has no
@@ -54,7 +54,7 @@ const isMirrored = (running: readonly Disk[]): boolean =>
 
 type Install = NonNullable<Document["install"]>;
 
-function lintMirror({ mirror }: Install, inventory: Inventory): readonly Finding[] {
+function lintMirror({ mirror }: Install, inventory: DiskInventory): readonly Finding[] {
   const running = systemDisks(inventory);
   if (mirror === undefined || isMirrored(running) || running.length === 0) return [];
   return [
@@ -62,23 +62,23 @@ function lintMirror({ mirror }: Install, inventory: Inventory): readonly Finding
       severity: "warning",
       code: "installed-elsewhere",
       path: "install.mirror",
-      message: `install.mirror is ${describeDevice(mirror)}, but this node's system is on ${running.map(describeDisk).join(", ")} alone`,
+      message: `install.mirror is ${formatDeviceRef(mirror)}, but this node's system is on ${running.map(describeDisk).join(", ")} alone`,
       hint: "nothing is mirrored afterwards: boot the live system to install onto both, or take install.mirror out",
     },
   ];
 }
 
-function lintDisk({ disk: declared }: Install, inventory: Inventory): readonly Finding[] {
+function lintDisk({ disk: declared }: Install, inventory: DiskInventory): readonly Finding[] {
   // Skip kernel names, because one that was right at installation may now name another disk.
-  if (typeof declared === "string" && isUnstableDevice(declared)) return [];
+  if (typeof declared === "string" && isUnstableDeviceName(declared)) return [];
   const running = systemDisks(inventory);
-  if (running.length === 0 || running.some((disk) => fitsDevice(declared, disk, inventory))) return [];
+  if (running.length === 0 || running.some((disk) => diskMatchesRef(declared, disk, inventory))) return [];
   return [
     {
       severity: "warning",
       code: "installed-elsewhere",
       path: "install.disk",
-      message: `install.disk is ${describeDevice(declared)}, but this node runs from ${running.map(describeDisk).join(", ")}`,
+      message: `install.disk is ${formatDeviceRef(declared)}, but this node runs from ${running.map(describeDisk).join(", ")}`,
       hint: "nothing is moved: boot the live system to install onto the other disk, or correct install.disk",
     },
   ];

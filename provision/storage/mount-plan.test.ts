@@ -3,11 +3,17 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { countedUuids, machine, mirror, plainDisk, storageDocument } from "../../test/machines/machines.ts";
+import {
+  createSequentialUuidGenerator,
+  getRecordedInventory,
+  makeRaid1Spec,
+  makeDiskSpec,
+  makeStorageDocument,
+} from "../../test/machines/machines.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { mountStep } from "./mount-plan.ts";
+import { planMountStep } from "./mount-plan.ts";
 import { planStorage } from "./plan.ts";
-import { readHidden } from "./run-steps.ts";
+import { readMountPointContents } from "./run-steps.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -23,7 +29,7 @@ const verify = Bun.which("systemd-analyze");
 if (verify === null) process.stderr.write("skipped provision/mount-plan: needs systemd-analyze\n");
 
 const requiresMountsLine = (point: string): string =>
-  mountStep({ ...mountSpec, point })
+  planMountStep({ ...mountSpec, point })
     .files.map(({ content }) => /^RequiresMountsFor=.*$/m.exec(content)?.[0])
     .find((line) => line !== undefined) ?? "";
 
@@ -47,7 +53,7 @@ test.skipIf(verify === null)("systemd parses each mount point as one path that m
   try {
     const points = ["/var/lib/k0s/my data", `/var/lib/k0s/"o'`, "/var/lib/k0s/50%n", "/var/lib/k0s/ä  b"];
     const files = points.flatMap((point, index) => {
-      const step = mountStep({ ...mountSpec, point });
+      const step = planMountStep({ ...mountSpec, point });
       const [unit, dropIn] = step.files.map(({ content }) => content);
       return [write(step.unit, unit ?? ""), write(`k0s-${index}.service`, `${dropIn ?? ""}${service}`)];
     });
@@ -61,11 +67,11 @@ test.skipIf(verify === null)("systemd parses each mount point as one path that m
 });
 
 test("refuses a mount point that is not empty before any disk is wiped", async () => {
-  const document = storageDocument({
-    raid: [mirror({ mountPoint: "/srv/mounted" })],
-    disks: [plainDisk({ device: { serial: "C" }, mountPoint: "/var/lib/systemd" })],
+  const document = makeStorageDocument({
+    raid: [makeRaid1Spec({ mountPoint: "/srv/mounted" })],
+    disks: [makeDiskSpec({ device: { serial: "C" }, mountPoint: "/var/lib/systemd" })],
   });
-  const pair = machine("blank-pair");
+  const pair = getRecordedInventory("blank-pair");
   const third = { ...pair.disks[1], path: "/dev/vdd", links: [], identity: { serial: "C", sizeBytes: 1 } };
   const inventory = { ...pair, disks: [...pair.disks, third as (typeof pair.disks)[number]] };
   const host = fakeHost({
@@ -78,10 +84,10 @@ test("refuses a mount point that is not empty before any disk is wiped", async (
       findmnt: () => JSON.stringify({ filesystems: [{ target: "/srv/mounted", source: "/dev/md127", uuid: "u" }] }),
     },
   });
-  const hidden = await readHidden(host, document);
+  const hidden = await readMountPointContents(host, document);
   // The contents of a filesystem that is already mounted would not be hidden.
   expect([...hidden]).toEqual([["/var/lib/systemd", ["random-seed", "timers"]]]);
-  const input = { document, inventory, owned: [], intents: [], uuid: countedUuids() };
+  const input = { document, inventory, owned: [], intents: [], uuid: createSequentialUuidGenerator() };
   expect(planStorage(input).steps.length).toBeGreaterThan(0);
   const refused = planStorage({ ...input, hidden });
   expect(refused.steps).toEqual([]);

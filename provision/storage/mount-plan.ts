@@ -1,14 +1,14 @@
 import type { Role } from "../../config/document.ts";
 import type { DiskMountStep, DiskUnmountStep } from "../../disks/model.ts";
-import { byDepth, isK0sMount } from "../../disks/mount.ts";
-import type { Disk, Inventory } from "../../lib/core/disk.ts";
+import { compareMountDepth, isK0sMount } from "../../disks/mount.ts";
+import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
-import { escapePath } from "../../lib/core/unit-escape.ts";
-import type { UnitEntry } from "../../lib/core/unit-file.ts";
-import { renderUnit } from "../../lib/core/unit-file.ts";
+import { escapeSystemdPath } from "../../lib/core/unit-escape.ts";
+import type { UnitFileEntry } from "../../lib/core/unit-file.ts";
+import { renderUnitFile } from "../../lib/core/unit-file.ts";
 
-export interface MountOrder {
+export interface MountSpec {
   readonly id: string;
   readonly name: string;
   readonly point: string;
@@ -19,7 +19,7 @@ export interface MountOrder {
   readonly volumeUnit?: string;
 }
 
-export const unitFolder = "/etc/systemd/system";
+export const systemdUnitDirectory = "/etc/systemd/system";
 const GENERATED_HEADER = "Written by corium from the node's document.";
 /** The services that may get a drop-in that orders them after a mount. */
 const dependentServices = ["k0scontroller.service", "k0sworker.service", "corium-pods.service"] as const;
@@ -28,13 +28,13 @@ const dependentServices = ["k0scontroller.service", "k0sworker.service", "corium
  * Plans a mount unit that finds its filesystem by UUID. With `nofail` the node boots and serves its API without the
  * data disk; only k0s waits for it, where necessary.
  */
-export function mountStep(spec: MountOrder): DiskMountStep {
+export function planMountStep(spec: MountSpec): DiskMountStep {
   const { name, point, uuid, filesystem } = spec;
-  const unit = `${escapePath(point)}.mount`;
+  const unit = `${escapeSystemdPath(point)}.mount`;
   const device = `/dev/disk/by-uuid/${uuid}`;
-  const fsck = `systemd-fsck@${escapePath(device)}.service`;
+  const fsck = `systemd-fsck@${escapeSystemdPath(device)}.service`;
   // Unlike fstab entries, native mount units get no automatic filesystem check. XFS has none to run.
-  const dependencies: UnitEntry[] =
+  const dependencies: UnitFileEntry[] =
     filesystem === "ext4"
       ? [
           ["Requires", fsck],
@@ -46,9 +46,9 @@ export function mountStep(spec: MountOrder): DiskMountStep {
   if (spec.volumeUnit !== undefined) dependencies.push(["Requires", spec.volumeUnit], ["After", spec.volumeUnit]);
   const files: RenderedFile[] = [
     {
-      path: `${unitFolder}/${unit}`,
+      path: `${systemdUnitDirectory}/${unit}`,
       mode: 0o644,
-      content: renderUnit(GENERATED_HEADER, [
+      content: renderUnitFile(GENERATED_HEADER, [
         ["Unit", [["Description", `Storage ${name}`], ...dependencies]],
         [
           "Mount",
@@ -67,18 +67,18 @@ export function mountStep(spec: MountOrder): DiskMountStep {
   if (isNeededByK0s) {
     const service = spec.role === "worker" ? "k0sworker.service" : "k0scontroller.service";
     files.push({
-      path: `${unitFolder}/${service}.d/50-corium-${escapePath(point)}.conf`,
+      path: `${systemdUnitDirectory}/${service}.d/50-corium-${escapeSystemdPath(point)}.conf`,
       mode: 0o644,
-      content: renderUnit("Written by corium: k0s must not write beneath this mount.", [
+      content: renderUnitFile("Written by corium: k0s must not write beneath this mount.", [
         ["Unit", [["RequiresMountsFor", quoteWord(escapeSpecifiers(point))]]],
       ]),
     });
   }
   if (spec.volumeUnit !== undefined) {
     files.push({
-      path: `${unitFolder}/corium-pods.service.d/50-corium-${escapePath(point)}.conf`,
+      path: `${systemdUnitDirectory}/corium-pods.service.d/50-corium-${escapeSystemdPath(point)}.conf`,
       mode: 0o644,
-      content: renderUnit("Written by corium: at power-off pods end before this is unmounted and closed.", [
+      content: renderUnitFile("Written by corium: at power-off pods end before this is unmounted and closed.", [
         ["Unit", [["After", unit]]],
       ]),
     });
@@ -97,10 +97,10 @@ export function mountStep(spec: MountOrder): DiskMountStep {
   };
 }
 
-const wantsLink = (unit: string): string => `${unitFolder}/local-fs.target.wants/${unit}`;
+const wantsLink = (unit: string): string => `${systemdUnitDirectory}/local-fs.target.wants/${unit}`;
 
 /** A mount unit that one of this node's documents created. */
-export interface WrittenMount {
+export interface InstalledMountUnit {
   readonly unit: string;
   readonly point: string;
   /** The UUID of the filesystem. */
@@ -108,7 +108,7 @@ export interface WrittenMount {
 }
 
 /** Parses a mount unit that Corium wrote. Returns undefined for any other unit. */
-export function readWrittenMount(unit: string, text: string): WrittenMount | undefined {
+export function parseInstalledMountUnit(unit: string, text: string): InstalledMountUnit | undefined {
   const point = /^Where=(\/.*)$/m.exec(text)?.[1]?.replace(/%%/g, "%");
   const uuid = /^What=\/dev\/disk\/by-uuid\/(.+)$/m.exec(text)?.[1];
   if (!text.startsWith(`# ${GENERATED_HEADER}\n`) || point === undefined || uuid === undefined) return undefined;
@@ -118,16 +118,16 @@ export function readWrittenMount(unit: string, text: string): WrittenMount | und
 /**
  * Finds mount units from an earlier document that the current one does not have, or has with a different filesystem.
  */
-export const staleMounts = (
-  written: readonly WrittenMount[],
+export const findStaleMounts = (
+  written: readonly InstalledMountUnit[],
   mounts: readonly Pick<DiskMountStep, "unit" | "uuid">[],
-): readonly WrittenMount[] =>
+): readonly InstalledMountUnit[] =>
   written.filter(({ unit, uuid }) => !mounts.some((each) => each.unit === unit && each.uuid === uuid));
 
 /** Plans the steps that remove these mounts, innermost first. */
-export const unmountSteps = (stale: readonly WrittenMount[]): readonly DiskUnmountStep[] =>
+export const planUnmountSteps = (stale: readonly InstalledMountUnit[]): readonly DiskUnmountStep[] =>
   stale
-    .toSorted((a, b) => byDepth(b.point, a.point))
+    .toSorted((a, b) => compareMountDepth(b.point, a.point))
     .map(({ unit, point }) => ({
       kind: "disk:unmount",
       id: `unmount:${unit.replace(/\.mount$/, "")}`,
@@ -136,16 +136,18 @@ export const unmountSteps = (stale: readonly WrittenMount[]): readonly DiskUnmou
       unit,
       files: [
         wantsLink(unit),
-        ...dependentServices.map((service) => `${unitFolder}/${service}.d/50-corium-${escapePath(point)}.conf`),
+        ...dependentServices.map(
+          (service) => `${systemdUnitDirectory}/${service}.d/50-corium-${escapeSystemdPath(point)}.conf`,
+        ),
       ],
-      unitPath: `${unitFolder}/${unit}`,
+      unitPath: `${systemdUnitDirectory}/${unit}`,
     }));
 
 /**
  * Refuses to drop a mount that k0s already has data on, because k0s would create a new cluster on whatever is at that
  * path instead.
  */
-export const lintStale = (stale: readonly WrittenMount[], hasK0sRecord: boolean): readonly Finding[] =>
+export const lintStaleK0sMounts = (stale: readonly InstalledMountUnit[], hasK0sRecord: boolean): readonly Finding[] =>
   stale
     .filter(({ point }) => hasK0sRecord && isK0sMount(point))
     .map(({ point }) => ({
@@ -160,7 +162,10 @@ export const lintStale = (stale: readonly WrittenMount[], hasK0sRecord: boolean)
  * Returns the inventory as it will be once these mounts are gone, with the disks that only they kept busy marked as
  * free.
  */
-export function withoutMounts(inventory: Inventory, stale: readonly WrittenMount[]): Inventory {
+export function inventoryAfterUnmounting(
+  inventory: DiskInventory,
+  stale: readonly InstalledMountUnit[],
+): DiskInventory {
   const points = new Set(stale.map(({ point }) => point));
   if (points.size === 0) return inventory;
   const releaseDisk = (disk: Disk): Disk => {

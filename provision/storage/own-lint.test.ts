@@ -3,12 +3,18 @@
  */
 import { describe, expect, test } from "bun:test";
 import type { LuksSpec } from "../../config/document.ts";
-import type { Inventory } from "../../lib/core/disk.ts";
-import type { Intent } from "../../state/model.ts";
-import { afterStep } from "../../test/machines/after.ts";
+import type { DiskInventory } from "../../lib/core/disk.ts";
+import type { StepIntent } from "../../state/model.ts";
+import { simulateStorageStep } from "../../test/machines/after.ts";
 import type { StorageDocument } from "../../test/machines/generated.ts";
-import { freshUuids } from "../../test/machines/cases.ts";
-import { countedUuids, machine, mirror, plainDisk, storageDocument } from "../../test/machines/machines.ts";
+import { createPrefixedUuidGenerator } from "../../test/machines/cases.ts";
+import {
+  createSequentialUuidGenerator,
+  getRecordedInventory,
+  makeRaid1Spec,
+  makeDiskSpec,
+  makeStorageDocument,
+} from "../../test/machines/machines.ts";
 import type { StoragePlan, StorageStep } from "./plan.ts";
 import { planStorage } from "./plan.ts";
 
@@ -22,15 +28,15 @@ const vault = (more: Partial<LuksSpec> = {}): LuksSpec => ({
   wipe: false,
   ...more,
 });
-const bareMirror = (more: Parameters<typeof mirror>[0] = {}) => {
-  const { mountPoint: _, ...bare } = mirror({ filesystem: "none", ...more });
+const bareMirror = (more: Parameters<typeof makeRaid1Spec>[0] = {}) => {
+  const { mountPoint: _, ...bare } = makeRaid1Spec({ filesystem: "none", ...more });
   return bare;
 };
 
 /** Tracks what executed steps have left on the disks and in the journal. */
 class FakeNode {
-  inventory: Inventory = machine("blank-pair");
-  readonly intents = new Map<string, Intent>();
+  inventory: DiskInventory = getRecordedInventory("blank-pair");
+  readonly intents = new Map<string, StepIntent>();
   owned: StoragePlan["owned"] = [];
   atMs = 1;
 
@@ -40,13 +46,16 @@ class FakeNode {
       inventory: this.inventory,
       owned: this.owned,
       intents: [...this.intents.values()],
-      uuid: this.intents.size === 0 ? countedUuids() : freshUuids(String(this.atMs).repeat(8)),
+      uuid:
+        this.intents.size === 0
+          ? createSequentialUuidGenerator()
+          : createPrefixedUuidGenerator(String(this.atMs).repeat(8)),
       ...(ownLossSinceMs === undefined ? {} : { ownLossSinceMs }),
     });
   }
 
   run(step: StorageStep, isWhole = true): void {
-    this.inventory = afterStep(this.inventory, step, isWhole);
+    this.inventory = simulateStorageStep(this.inventory, step, isWhole);
     const { id, destroys = [] } = step;
     if (destroys.length === 0) return;
     const open = { stepId: id, step, disks: destroys, openedAtMs: this.atMs };
@@ -62,38 +71,38 @@ const ARRAY = "array data (00000000:00004000:80000000:00000001) is this node's a
 describe("changing the document after a first run has created its storage", () => {
   const cases: readonly (readonly [
     what: string,
-    first: Parameters<typeof storageDocument>[0],
-    then: Parameters<typeof storageDocument>[0],
+    first: Parameters<typeof makeStorageDocument>[0],
+    then: Parameters<typeof makeStorageDocument>[0],
     refusal: string,
   ])[] = [
     [
       "refuses to change a mirror to RAID 0",
-      { raid: [mirror()] },
-      { raid: [mirror({ level: 0 })] },
+      { raid: [makeRaid1Spec()] },
+      { raid: [makeRaid1Spec({ level: 0 })] },
       `own-differs raid[0].level: ${ARRAY} was made as raid1, not raid0`,
     ],
     [
       "refuses to change RAID 0 to a mirror",
-      { raid: [mirror({ level: 0 })] },
-      { raid: [mirror()] },
+      { raid: [makeRaid1Spec({ level: 0 })] },
+      { raid: [makeRaid1Spec()] },
       `own-differs raid[0].level: ${ARRAY} was made as raid0, not raid1`,
     ],
     [
       "refuses to change an array from ext4 to xfs",
-      { raid: [mirror()] },
-      { raid: [mirror({ filesystem: "xfs" })] },
+      { raid: [makeRaid1Spec()] },
+      { raid: [makeRaid1Spec({ filesystem: "xfs" })] },
       `own-differs raid[0].filesystem: ${ARRAY} holds the ext4 that was made in it, not xfs`,
     ],
     [
       "refuses to change an array from ext4 to no filesystem",
-      { raid: [mirror()] },
+      { raid: [makeRaid1Spec()] },
       { raid: [bareMirror()] },
       `own-differs raid[0].filesystem: ${ARRAY} holds the ext4 that was made in it, not none`,
     ],
     [
       "refuses to change a disk from ext4 to xfs",
-      { disks: [plainDisk()] },
-      { disks: [plainDisk({ filesystem: "xfs" })] },
+      { disks: [makeDiskSpec()] },
+      { disks: [makeDiskSpec({ filesystem: "xfs" })] },
       "own-differs disks[0].filesystem: disk /dev/vdb (no model, serial A, 512 MiB) is this node's and holds the ext4 that was made in it, not xfs",
     ],
     [
@@ -106,24 +115,24 @@ describe("changing the document after a first run has created its storage", () =
   for (const [title, first, changed, refusal] of cases) {
     test(title, () => {
       const node = new FakeNode();
-      const firstPlan = node.plan(storageDocument(first));
+      const firstPlan = node.plan(makeStorageDocument(first));
       for (const step of firstPlan.steps) node.run(step);
-      expect(errorsOf(node.plan(storageDocument(changed)))).toEqual([refusal]);
+      expect(errorsOf(node.plan(makeStorageDocument(changed)))).toEqual([refusal]);
       // The result is the same if only the ownership record remains.
       if (first.luks === undefined) {
         const recorded = new FakeNode();
         recorded.inventory = node.inventory;
         recorded.owned = firstPlan.owned;
-        expect(errorsOf(recorded.plan(storageDocument(changed)))).toEqual([refusal]);
+        expect(errorsOf(recorded.plan(makeStorageDocument(changed)))).toEqual([refusal]);
       }
-      expect(errorsOf(node.plan(storageDocument(first)))).toEqual([]);
+      expect(errorsOf(node.plan(makeStorageDocument(first)))).toEqual([]);
     });
   }
 
   test("hints at wipe: true if --wipe-own was given without it", () => {
     const node = new FakeNode();
-    for (const step of node.plan(storageDocument({ disks: [plainDisk()] })).steps) node.run(step);
-    const { findings } = node.plan(storageDocument({ disks: [plainDisk({ name: "other" })] }), 5);
+    for (const step of node.plan(makeStorageDocument({ disks: [makeDiskSpec()] })).steps) node.run(step);
+    const { findings } = node.plan(makeStorageDocument({ disks: [makeDiskSpec({ name: "other" })] }), 5);
     expect(findings.find(({ code }) => code === "own-data")?.hint).toBe(
       "only wipe: true together with --wipe-own destroys it; or name another disk",
     );
@@ -132,27 +141,27 @@ describe("changing the document after a first run has created its storage", () =
   test("refuses to turn a member of an existing array into a spare", () => {
     const node = new FakeNode();
     const third = { ...node.inventory.disks[1], path: "/dev/vdd", links: [], identity: { serial: "C", sizeBytes: 1 } };
-    node.inventory = { ...node.inventory, disks: [...node.inventory.disks, third as Inventory["disks"][number]] };
-    const three = mirror({ devices: [{ serial: "A" }, { serial: "B" }, { serial: "C" }] });
-    for (const step of node.plan(storageDocument({ raid: [three] })).steps) node.run(step);
+    node.inventory = { ...node.inventory, disks: [...node.inventory.disks, third as DiskInventory["disks"][number]] };
+    const three = makeRaid1Spec({ devices: [{ serial: "A" }, { serial: "B" }, { serial: "C" }] });
+    for (const step of node.plan(makeStorageDocument({ raid: [three] })).steps) node.run(step);
     const [first, second, spare] = three.devices;
     if (first === undefined || second === undefined || spare === undefined) throw new Error("three devices");
     const split = { ...three, devices: [first, second], spares: [spare] };
-    expect(errorsOf(node.plan(storageDocument({ raid: [split] })))).toEqual([
+    expect(errorsOf(node.plan(makeStorageDocument({ raid: [split] })))).toEqual([
       `own-differs raid[0].devices: ${ARRAY} was made of 3 members and 0 spares, not of 2 and 1`,
     ]);
   });
 
   test("refuses to change an existing volume's unlock method", () => {
     const node = new FakeNode();
-    for (const step of node.plan(storageDocument({ luks: [vault()] })).steps) node.run(step);
+    for (const step of node.plan(makeStorageDocument({ luks: [vault()] })).steps) node.run(step);
     const tpm = { versionMajor: 2, isEfi: true, isSecureBoot: true, isAcknowledged: false } as const;
     const replanned = planStorage({
-      document: storageDocument({ luks: [vault({ unlock: "tpm2" })] }),
+      document: makeStorageDocument({ luks: [vault({ unlock: "tpm2" })] }),
       inventory: node.inventory,
       owned: [],
       intents: [...node.intents.values()],
-      uuid: countedUuids(),
+      uuid: createSequentialUuidGenerator(),
       volumes: { tpm, probed: new Map() },
     });
     expect(errorsOf(replanned)).toEqual([
@@ -162,26 +171,29 @@ describe("changing the document after a first run has created its storage", () =
 
   test("refuses a different RAID level after a power loss during mdadm --create", () => {
     const node = new FakeNode();
-    const [create] = node.plan(storageDocument({ raid: [mirror({ level: 0 })] })).steps;
+    const [create] = node.plan(makeStorageDocument({ raid: [makeRaid1Spec({ level: 0 })] })).steps;
     if (create === undefined) throw new Error("nothing was planned");
     node.run(create, false);
-    expect(errorsOf(node.plan(storageDocument({ raid: [mirror()] })))).toEqual([
+    expect(errorsOf(node.plan(makeStorageDocument({ raid: [makeRaid1Spec()] })))).toEqual([
       `own-differs raid[0].level: ${ARRAY} was made as raid0, not raid1`,
     ]);
     // With consent to destroy it, the array is recreated. If mdadm has not written anything yet, nothing is in the way.
-    const recreated = node.plan(storageDocument({ raid: [mirror({ wipe: true })] }), 1);
+    const recreated = node.plan(makeStorageDocument({ raid: [makeRaid1Spec({ wipe: true })] }), 1);
     expect(recreated.steps.map(({ id }) => id).slice(0, 2)).toEqual(["raid:data:wipe:0", "raid:data:create"]);
     const early = new FakeNode();
     early.intents.set(create.id, { stepId: create.id, step: create, disks: create.destroys ?? [], openedAtMs: 1 });
-    expect(early.plan(storageDocument({ raid: [mirror()] })).steps[0]).toMatchObject({ id: create.id, level: 1 });
+    expect(early.plan(makeStorageDocument({ raid: [makeRaid1Spec()] })).steps[0]).toMatchObject({
+      id: create.id,
+      level: 1,
+    });
   });
 
   test("recreates its own interrupted ext4 as xfs if the document has changed", () => {
     const node = new FakeNode();
-    const [mkfs] = node.plan(storageDocument({ disks: [plainDisk()] })).steps;
+    const [mkfs] = node.plan(makeStorageDocument({ disks: [makeDiskSpec()] })).steps;
     if (mkfs === undefined) throw new Error("nothing was planned");
     node.run(mkfs, false);
-    const replanned = node.plan(storageDocument({ disks: [plainDisk({ filesystem: "xfs" })] }));
+    const replanned = node.plan(makeStorageDocument({ disks: [makeDiskSpec({ filesystem: "xfs" })] }));
     expect(errorsOf(replanned)).toEqual([]);
     expect(replanned.steps[0]).toMatchObject({
       id: mkfs.id,
@@ -193,14 +205,14 @@ describe("changing the document after a first run has created its storage", () =
 
 describe("a power loss while recreating the node's own storage under --wipe-own", () => {
   const documents: Readonly<Record<string, StorageDocument>> = {
-    "an array": storageDocument({ raid: [mirror({ wipe: true })] }),
-    "a disk": storageDocument({ disks: [plainDisk({ wipe: true })] }),
-    "a volume": storageDocument({ luks: [vault({ wipe: true })] }),
-    "a volume on an array": storageDocument({
+    "an array": makeStorageDocument({ raid: [makeRaid1Spec({ wipe: true })] }),
+    "a disk": makeStorageDocument({ disks: [makeDiskSpec({ wipe: true })] }),
+    "a volume": makeStorageDocument({ luks: [vault({ wipe: true })] }),
+    "a volume on an array": makeStorageDocument({
       raid: [bareMirror({ wipe: true })],
       luks: [vault({ device: "/dev/md/data", wipe: true })],
     }),
-    "a volume on an array, where only the array says wipe": storageDocument({
+    "a volume on an array, where only the array says wipe": makeStorageDocument({
       raid: [bareMirror({ wipe: true })],
       luks: [vault({ device: "/dev/md/data" })],
     }),

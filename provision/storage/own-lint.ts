@@ -5,7 +5,7 @@
 import type { LuksSpec, RaidSpec } from "../../config/document.ts";
 import type { MdArray } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
-import { levelName } from "../../raid/plan.ts";
+import { formatRaidLevel } from "../../raid/plan.ts";
 
 const mismatchError = (path: string, message: string): Finding => ({
   severity: "error",
@@ -15,12 +15,12 @@ const mismatchError = (path: string, message: string): Finding => ({
   hint: "correct the document to what is there; or give up what is on it, with wipe: true and --wipe-own",
 });
 
-export function lintOwnArray(spec: RaidSpec, field: string, array: MdArray): readonly Finding[] {
+export function lintOwnedArrayMatchesSpec(spec: RaidSpec, field: string, array: MdArray): readonly Finding[] {
   const { level, expectedMembers, memberPaths } = array;
   const findings: Finding[] = [];
   const messagePrefix = `array ${spec.name} (${array.uuid}) is this node's and was made`;
-  if (level !== undefined && level !== levelName(spec.level))
-    findings.push(mismatchError(`${field}.level`, `${messagePrefix} as ${level}, not ${levelName(spec.level)}`));
+  if (level !== undefined && level !== formatRaidLevel(spec.level))
+    findings.push(mismatchError(`${field}.level`, `${messagePrefix} as ${level}, not ${formatRaidLevel(spec.level)}`));
   if (expectedMembers !== undefined && expectedMembers !== spec.devices.length) {
     const spares = memberPaths.length - expectedMembers;
     const wanted = `not of ${spec.devices.length} and ${spec.spares.length}`;
@@ -38,7 +38,7 @@ export function lintOwnArray(spec: RaidSpec, field: string, array: MdArray): rea
  * Refuses a filesystem of another type than the document's. `subject` names the device, such as `array data (UUID)`.
  * `found` is undefined if the type is unknown.
  */
-export function lintOwnFilesystem(
+export function lintOwnedFilesystemType(
   subject: string,
   field: string,
   wanted: string,
@@ -53,7 +53,7 @@ export function lintOwnFilesystem(
   ];
 }
 
-export function lintOwnUnlock(
+export function lintOwnedVolumeUnlock(
   { name, unlock }: LuksSpec,
   field: string,
   uuid: string,

@@ -3,17 +3,17 @@
  * or fully its own.
  */
 import type { DiskSpec, RaidSpec } from "../../config/document.ts";
-import { describeContent, describeDisk } from "../../disks/describe.ts";
-import { filesystemLabel } from "../../disks/label.ts";
-import type { Disk, DiskIdentity, Inventory, MdArray, OwnedStorage, Signature } from "../../lib/core/disk.ts";
-import { sameDisk } from "../../lib/core/disk.ts";
+import { describeDiskContent, describeDisk } from "../../disks/describe.ts";
+import { buildFilesystemLabel } from "../../disks/label.ts";
+import type { Disk, DiskIdentity, DiskInventory, MdArray, OwnedStorage, Signature } from "../../lib/core/disk.ts";
+import { isSameDisk } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
-import { mdUuid } from "../../raid/argv.ts";
-import { disksWithout, findArray, findOurArray } from "../../raid/plan.ts";
-import type { Intent } from "../../state/model.ts";
-import { describeIdentity, sameDisks } from "../machine/disk-identity.ts";
-import { standingOf } from "../install/standing.ts";
-import { lintOwnArray, lintOwnFilesystem } from "./own-lint.ts";
+import { toMdadmUuid } from "../../raid/argv.ts";
+import { listNonMemberDisks, findArrayByUuid, findAdoptableArray } from "../../raid/plan.ts";
+import type { StepIntent } from "../../state/model.ts";
+import { formatDiskIdentity, areSameDisks } from "../machine/disk-identity.ts";
+import { getDiskInstallState } from "../install/standing.ts";
+import { lintOwnedArrayMatchesSpec, lintOwnedFilesystemType } from "./own-lint.ts";
 
 export interface StorageOwnership {
   /** True if this node owns the data, so neither consent nor a wipe is needed. */
@@ -26,15 +26,15 @@ export interface StorageOwnership {
   readonly findings: readonly Finding[];
 }
 
-export interface Records {
-  readonly inventory: Inventory;
+export interface StorageRecords {
+  readonly inventory: DiskInventory;
   readonly owned: readonly OwnedStorage[];
-  readonly intents: readonly Intent[];
+  readonly intents: readonly StepIntent[];
   readonly ownLossSinceMs?: number;
 }
 
 /** The journalled intent of a step that creates storage on specific disks, with the UUID that was chosen for it. */
-export interface Begun {
+export interface JournalledCreation {
   readonly uuid: string;
   readonly isOpen: boolean;
   readonly openedAtMs: number;
@@ -47,15 +47,19 @@ export interface Begun {
  * Returns true if `wipe` and `--wipe-own` together allow destroying the node's own data. `--wipe-own` covers only
  * storage created before it was given; storage created afterwards is protected again.
  */
-export const isOwnLost = (
+export const mayDestroyOwnData = (
   { wipe }: { readonly wipe: boolean },
-  creation: Pick<Begun, "isOpen" | "openedAtMs"> | undefined,
-  { ownLossSinceMs }: Records,
+  creation: Pick<JournalledCreation, "isOpen" | "openedAtMs"> | undefined,
+  { ownLossSinceMs }: StorageRecords,
 ): boolean =>
   wipe && ownLossSinceMs !== undefined && !(creation?.isOpen === false && creation.openedAtMs >= ownLossSinceMs);
 
-export function begun(stepId: string, disks: readonly DiskIdentity[], intents: readonly Intent[]): Begun | undefined {
-  const intent = intents.find((each) => each.stepId === stepId && sameDisks(each.disks, disks));
+export function findJournalledCreation(
+  stepId: string,
+  disks: readonly DiskIdentity[],
+  intents: readonly StepIntent[],
+): JournalledCreation | undefined {
+  const intent = intents.find((each) => each.stepId === stepId && areSameDisks(each.disks, disks));
   const uuid = intent === undefined ? undefined : chosenUuid(intent);
   if (intent === undefined || uuid === undefined) return undefined;
   const [filesystem, unlock] = [getStepString(intent, "filesystem"), getStepString(intent, "unlock")];
@@ -68,22 +72,22 @@ export function begun(stepId: string, disks: readonly DiskIdentity[], intents: r
   };
 }
 
-function getStepString({ step }: Intent, key: string): string | undefined {
+function getStepString({ step }: StepIntent, key: string): string | undefined {
   const value = (step as unknown as Readonly<Record<string, unknown>>)[key];
   return typeof value === "string" ? value : undefined;
 }
 
-const chosenUuid = (intent: Intent): string | undefined => getStepString(intent, "uuid");
+const chosenUuid = (intent: StepIntent): string | undefined => getStepString(intent, "uuid");
 
 /**
  * Returns the intent for a filesystem inside an array or volume, unless it is stale. If the array or volume was
  * recreated under `--wipe-own`, an older intent refers to a filesystem that no longer exists.
  */
-export const insideOf = (
-  inner: Begun | undefined,
-  outer: Begun | undefined,
-  { ownLossSinceMs: since }: Pick<Records, "ownLossSinceMs">,
-): Begun | undefined =>
+export const discardStaleInnerIntent = (
+  inner: JournalledCreation | undefined,
+  outer: JournalledCreation | undefined,
+  { ownLossSinceMs: since }: Pick<StorageRecords, "ownLossSinceMs">,
+): JournalledCreation | undefined =>
   since !== undefined && (outer?.openedAtMs ?? 0) >= since && (inner?.openedAtMs ?? since) < since ? undefined : inner;
 
 const foreign = (findings: readonly Finding[], uuids: Partial<StorageOwnership> = {}): StorageOwnership => ({
@@ -96,19 +100,25 @@ const foreign = (findings: readonly Finding[], uuids: Partial<StorageOwnership> 
 
 const ownedDisk = (spec: DiskSpec, disk: Disk, owned: readonly OwnedStorage[]): OwnedStorage | undefined =>
   owned.find(
-    (each) => each.kind === "disk" && each.name === spec.name && each.disks.some((one) => sameDisk(one, disk.identity)),
+    (each) =>
+      each.kind === "disk" && each.name === spec.name && each.disks.some((one) => isSameDisk(one, disk.identity)),
   );
 
 /**
  * Returns true if a wipe of this disk was started and its completion was never recorded. The intent must be closed even
  * if the wipe did finish.
  */
-export const isWipeOpen = (stepId: string, disk: Disk, intents: readonly Intent[]): boolean =>
+export const hasUnfinishedWipe = (stepId: string, disk: Disk, intents: readonly StepIntent[]): boolean =>
   intents.some(
-    (each) => each.stepId === stepId && each.closedAtMs === undefined && sameDisks(each.disks, [disk.identity]),
+    (each) => each.stepId === stepId && each.closedAtMs === undefined && areSameDisks(each.disks, [disk.identity]),
   );
 
-export function diskStanding(spec: DiskSpec, field: string, disk: Disk, records: Records): StorageOwnership {
+export function determineDiskOwnership(
+  spec: DiskSpec,
+  field: string,
+  disk: Disk,
+  records: StorageRecords,
+): StorageOwnership {
   const { owned, intents } = records;
   const path = `${field}.device`;
   if (spec.filesystem === "none") {
@@ -117,19 +127,19 @@ export function diskStanding(spec: DiskSpec, field: string, disk: Disk, records:
       (each) =>
         each.stepId === `disk:${spec.name}:wipe` &&
         each.closedAtMs !== undefined &&
-        sameDisks(each.disks, [disk.identity]),
+        areSameDisks(each.disks, [disk.identity]),
     );
     const blanked = wiped === undefined ? undefined : { isOpen: false, openedAtMs: wiped.openedAtMs };
-    const mayDestroy = isOwnLost(spec, blanked, records);
+    const mayDestroy = mayDestroyOwnData(spec, blanked, records);
     if (blanked !== undefined && !mayDestroy) return { isOurs: true, isThere: true, hasFilesystem: true, findings: [] };
     // A disk that was already blank has no wipe intent, so only the ownership record protects the data written to it
     // since.
     const record = ownedDisk(spec, disk, owned);
     if (record !== undefined && !mayDestroy) return adopted({ uuid: record.uuid }, []);
-    return foreign(mayDestroy ? [] : guardOwn([disk], records, path));
+    return foreign(mayDestroy ? [] : lintOwnDataProtected([disk], records, path));
   }
-  const intent = begun(`disk:${spec.name}:filesystem`, [disk.identity], intents);
-  const mayDestroy = isOwnLost(spec, intent, records);
+  const intent = findJournalledCreation(`disk:${spec.name}:filesystem`, [disk.identity], intents);
+  const mayDestroy = mayDestroyOwnData(spec, intent, records);
   if (
     intent?.isOpen === true &&
     disk.signatures.every((each) => isInterruptedMkfs(each, spec.filesystem, intent.uuid))
@@ -142,53 +152,60 @@ export function diskStanding(spec: DiskSpec, field: string, disk: Disk, records:
   if (recorded !== undefined && !mayDestroy) {
     if (found?.uuid === recorded) {
       const subject = `disk ${describeDisk(disk)}`;
-      return adopted({ filesystemUuid: recorded }, lintOwnFilesystem(subject, field, spec.filesystem, found.type));
+      return adopted(
+        { filesystemUuid: recorded },
+        lintOwnedFilesystemType(subject, field, spec.filesystem, found.type),
+      );
     }
     const message = `filesystem ${recorded} that this node made for disk ${spec.name} is not on ${describeDisk(disk)}`;
-    return foreign([incomplete(path, message)]);
+    return foreign([incompleteStorageError(path, message)]);
   }
   if (recorded === undefined && found?.type === spec.filesystem && !mayDestroy) {
-    if (found.uuid !== undefined && found.label === filesystemLabel(spec.name, spec.filesystem)) {
+    if (found.uuid !== undefined && found.label === buildFilesystemLabel(spec.name, spec.filesystem)) {
       return adopted({ filesystemUuid: found.uuid }, [
-        adoption(path, `${describeDisk(disk)}, ${describeContent(disk)}`),
+        adoptedStorageWarning(path, `${describeDisk(disk)}, ${describeDiskContent(disk)}`),
       ]);
     }
   }
   const kept = intent?.isOpen === true ? { filesystemUuid: intent.uuid } : {};
-  return foreign(mayDestroy ? [] : guardOwn([disk], records, path), kept);
+  return foreign(mayDestroy ? [] : lintOwnDataProtected([disk], records, path), kept);
 }
 
-export function arrayStanding(
+export function determineArrayOwnership(
   spec: RaidSpec,
   field: string,
   disks: readonly Disk[],
-  records: Records,
+  records: StorageRecords,
 ): StorageOwnership {
   const { inventory, owned, intents } = records;
   const identities = disks.map((disk) => disk.identity);
-  const create = begun(`raid:${spec.name}:create`, identities, intents);
-  const mayDestroy = isOwnLost(spec, create, records);
-  const filesystemCreation = insideOf(begun(`raid:${spec.name}:filesystem`, identities, intents), create, records);
+  const create = findJournalledCreation(`raid:${spec.name}:create`, identities, intents);
+  const mayDestroy = mayDestroyOwnData(spec, create, records);
+  const filesystemCreation = discardStaleInnerIntent(
+    findJournalledCreation(`raid:${spec.name}:filesystem`, identities, intents),
+    create,
+    records,
+  );
   const filesystem = filesystemCreation === undefined ? {} : { filesystemUuid: filesystemCreation.uuid };
   if (create?.isOpen === true && disks.every((disk) => isInterruptedArrayMember(disk, create.uuid))) {
     // Superblocks left by a power loss would be assembled as they are, so they must still match the document.
-    const partialArray = findArray(inventory, create.uuid);
-    const mismatches = partialArray === undefined ? [] : lintOwnArray(spec, field, partialArray);
+    const partialArray = findArrayByUuid(inventory, create.uuid);
+    const mismatches = partialArray === undefined ? [] : lintOwnedArrayMatchesSpec(spec, field, partialArray);
     if (mismatches.length === 0) return resumed({ uuid: create.uuid, ...filesystem });
     if (!mayDestroy) return adopted({ uuid: create.uuid }, mismatches);
   }
   const record = owned.find(
-    (each) => each.kind === "raid" && each.name === spec.name && sameDisks(each.disks, identities),
+    (each) => each.kind === "raid" && each.name === spec.name && areSameDisks(each.disks, identities),
   );
   const recorded = create?.isOpen === false ? create.uuid : record?.uuid;
   if (recorded !== undefined && !mayDestroy) {
-    const array = findArray(inventory, recorded);
-    const missingDisks = array === undefined ? disks : disksWithout(array, disks);
+    const array = findArrayByUuid(inventory, recorded);
+    const missingDisks = array === undefined ? disks : listNonMemberDisks(array, disks);
     if (array === undefined || missingDisks.length > 0) {
       const message = `array ${spec.name} (${recorded}) is this node's, but is not on ${missingDisks.map(describeDisk).join(", ")}`;
-      return foreign([incomplete(`${field}.devices`, message)]);
+      return foreign([incompleteStorageError(`${field}.devices`, message)]);
     }
-    const mismatches = lintOwnArray(spec, field, array);
+    const mismatches = lintOwnedArrayMatchesSpec(spec, field, array);
     if (mismatches.length > 0) return adopted({ uuid: array.uuid }, mismatches);
     return ownArray(
       spec,
@@ -198,24 +215,27 @@ export function arrayStanding(
     );
   }
   const recordWithSameName = owned.find((each) => each.kind === "raid" && each.name === spec.name);
-  const partial = recordWithSameName === undefined ? undefined : findArray(inventory, recordWithSameName.uuid);
+  const partial = recordWithSameName === undefined ? undefined : findArrayByUuid(inventory, recordWithSameName.uuid);
   if (recordWithSameName !== undefined && partial !== undefined && !mayDestroy) {
-    const missingMembers = recordWithSameName.disks.filter((one) => !identities.some((each) => sameDisk(each, one)));
-    const message = `array ${spec.name} (${recordWithSameName.uuid}) is this node's, and its member ${missingMembers.map(describeIdentity).join(", ")} is missing`;
-    return foreign([incomplete(`${field}.devices`, message)]);
+    const missingMembers = recordWithSameName.disks.filter((one) => !identities.some((each) => isSameDisk(each, one)));
+    const message = `array ${spec.name} (${recordWithSameName.uuid}) is this node's, and its member ${missingMembers.map(formatDiskIdentity).join(", ")} is missing`;
+    return foreign([incompleteStorageError(`${field}.devices`, message)]);
   }
   if (spec.filesystem !== "none" && !mayDestroy) {
-    const array = findOurArray(spec, filesystemLabel(spec.name, spec.filesystem), disks, inventory);
+    const array = findAdoptableArray(spec, buildFilesystemLabel(spec.name, spec.filesystem), disks, inventory);
     if (array?.filesystemUuid !== undefined) {
-      const note = adoption(field, `array ${spec.name} (${array.uuid}) on ${disks.map(describeDisk).join(", ")}`);
-      return adopted({ uuid: mdUuid(array.uuid), filesystemUuid: array.filesystemUuid }, [note]);
+      const note = adoptedStorageWarning(
+        field,
+        `array ${spec.name} (${array.uuid}) on ${disks.map(describeDisk).join(", ")}`,
+      );
+      return adopted({ uuid: toMdadmUuid(array.uuid), filesystemUuid: array.filesystemUuid }, [note]);
     }
   }
   const kept = create?.isOpen === true ? { uuid: create.uuid, ...filesystem } : {};
-  return foreign(mayDestroy ? [] : guardOwn(disks, records, field), kept);
+  return foreign(mayDestroy ? [] : lintOwnDataProtected(disks, records, field), kept);
 }
 
-const fromRecord = (record: OwnedStorage | undefined): Begun | undefined =>
+const fromRecord = (record: OwnedStorage | undefined): JournalledCreation | undefined =>
   record?.filesystemUuid === undefined ? undefined : { uuid: record.filesystemUuid, isOpen: false, openedAtMs: 0 };
 
 /** Determines the state of an array that this node owns. Its filesystem may still have to be created or recreated. */
@@ -223,13 +243,13 @@ function ownArray(
   spec: RaidSpec,
   field: string,
   array: MdArray,
-  filesystemCreation: Begun | undefined,
+  filesystemCreation: JournalledCreation | undefined,
 ): StorageOwnership {
   const existing = { isOurs: true, isThere: true, uuid: array.uuid };
   const found = array.filesystemUuid;
   if (filesystemCreation?.isOpen !== true && found !== undefined && found === filesystemCreation?.uuid) {
     const subject = `array ${spec.name} (${array.uuid})`;
-    const mismatches = lintOwnFilesystem(
+    const mismatches = lintOwnedFilesystemType(
       subject,
       field,
       spec.filesystem,
@@ -246,7 +266,7 @@ function ownArray(
   if (filesystemCreation !== undefined && (found === undefined || found === filesystemCreation.uuid))
     return { ...existing, hasFilesystem: true, filesystemUuid: filesystemCreation.uuid, findings: [] };
   const message = `array ${spec.name} (${array.uuid}) is this node's, but filesystem ${found ?? "unknown"} on it is not`;
-  return foreign([incomplete(field, message)]);
+  return foreign([incompleteStorageError(field, message)]);
 }
 
 const resumed = (uuids: Partial<StorageOwnership>): StorageOwnership => ({
@@ -281,7 +301,7 @@ const isInterruptedMkfs = (signature: Signature, filesystem: string, uuid: strin
 const isInterruptedArrayMember = (disk: Disk, uuid: string): boolean =>
   disk.partitions.length === 0 &&
   disk.signatures.every(
-    (each) => each.type === "linux_raid_member" && each.uuid !== undefined && mdUuid(each.uuid) === uuid,
+    (each) => each.type === "linux_raid_member" && each.uuid !== undefined && toMdadmUuid(each.uuid) === uuid,
   );
 
 function wholeFilesystem(disk: Disk): Signature | undefined {
@@ -290,34 +310,38 @@ function wholeFilesystem(disk: Disk): Signature | undefined {
 }
 
 /** Lists the UUIDs of all storage that this node has a record of creating, normalised to one notation. */
-export const madeUuids = (records: Pick<Records, "owned" | "intents">): readonly string[] =>
+export const listOwnedUuids = (records: Pick<StorageRecords, "owned" | "intents">): readonly string[] =>
   [
     ...records.owned.flatMap((each) => [each.uuid, each.filesystemUuid ?? each.uuid]),
     ...records.intents.filter((each) => each.closedAtMs !== undefined).flatMap((each) => chosenUuid(each) ?? []),
-  ].map(mdUuid);
+  ].map(toMdadmUuid);
 
 /** The hint names both `wipe: true` and `--wipe-own`, so that an operator who gave one learns about the other. */
-export const OWN_HINT = "only wipe: true together with --wipe-own destroys it; or name another disk";
+export const WIPE_OWN_HINT = "only wipe: true together with --wipe-own destroys it; or name another disk";
 
 /**
  * Refuses disks with data that this node created under another name or for other disks, because `wipe: true` alone does
  * not allow destroying it.
  */
-export function guardOwn(disks: readonly Disk[], records: Records, path: string): Finding[] {
-  const ownedUuids = madeUuids(records);
-  const hint = OWN_HINT;
+export function lintOwnDataProtected(disks: readonly Disk[], records: StorageRecords, path: string): Finding[] {
+  const ownedUuids = listOwnedUuids(records);
+  const hint = WIPE_OWN_HINT;
   return disks.flatMap((disk): Finding[] => {
     const refusal = { severity: "error", code: "own-data", path, hint } as const;
     // This may be a disk moved from another node, whose state and data would be lost through one wrong serial.
-    if (standingOf(disk) === "installed")
+    if (getDiskInstallState(disk) === "installed")
       return [{ ...refusal, message: `disk ${describeDisk(disk)} holds an installed Corium` }];
-    const own = disk.signatures.filter((each) => each.uuid !== undefined && ownedUuids.includes(mdUuid(each.uuid)));
+    const own = disk.signatures.filter(
+      (each) => each.uuid !== undefined && ownedUuids.includes(toMdadmUuid(each.uuid)),
+    );
     if (own.length === 0) return [];
-    return [{ ...refusal, message: `disk ${describeDisk(disk)} holds what this node made: ${describeContent(disk)}` }];
+    return [
+      { ...refusal, message: `disk ${describeDisk(disk)} holds what this node made: ${describeDiskContent(disk)}` },
+    ];
   });
 }
 
-export const incomplete = (path: string, message: string): Finding => ({
+export const incompleteStorageError = (path: string, message: string): Finding => ({
   severity: "error",
   code: "own-incomplete",
   path,
@@ -325,7 +349,7 @@ export const incomplete = (path: string, message: string): Finding => ({
   hint: "connect the missing disk; or give up what was on it, with wipe: true and --wipe-own",
 });
 
-export const adoption = (path: string, subject: string): Finding => ({
+export const adoptedStorageWarning = (path: string, subject: string): Finding => ({
   severity: "warning",
   code: "adopted",
   path,

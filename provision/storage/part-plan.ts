@@ -1,32 +1,32 @@
 /** Types and functions that the planners for disks, arrays and volumes share. */
-import { isUnstableDevice } from "../../config/device.ts";
+import { isUnstableDeviceName } from "../../config/device.ts";
 import type { DeviceRef, Document } from "../../config/document.ts";
-import { describeDisk, describeIdentity, holdsData } from "../../disks/describe.ts";
+import { describeDisk, describeDiskIdentity, diskHoldsData } from "../../disks/describe.ts";
 import type { DiskClaim } from "../../disks/lint.ts";
 import type { DiskMountStep, DiskStep } from "../../disks/model.ts";
-import { wipeStep } from "../../disks/plan.ts";
-import { resolveDevice } from "../../disks/select.ts";
+import { planDiskWipeStep } from "../../disks/plan.ts";
+import { resolveDiskRef } from "../../disks/select.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import type { Disk, DiskIdentity, Inventory, MdArray, OwnedStorage, ReplacedDisk } from "../../lib/core/disk.ts";
-import { sameDisk } from "../../lib/core/disk.ts";
+import type { Disk, DiskIdentity, DiskInventory, MdArray, OwnedStorage, ReplacedDisk } from "../../lib/core/disk.ts";
+import { isSameDisk } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import type { LuksStep, Probed, TpmFacts } from "../../luks/model.ts";
+import type { LuksStep, ProbedLuksVolume, TpmFacts } from "../../luks/model.ts";
 import type { RaidStep } from "../../raid/model.ts";
-import type { Intent } from "../../state/model.ts";
-import type { WrittenMount } from "./mount-plan.ts";
+import type { StepIntent } from "../../state/model.ts";
+import type { InstalledMountUnit } from "./mount-plan.ts";
 import type { StorageOwnership } from "./ownership.ts";
-import { isWipeOpen } from "./ownership.ts";
+import { hasUnfinishedWipe } from "./ownership.ts";
 
 export type StorageStep = DiskStep | RaidStep | LuksStep;
 
-export interface StorageInput {
+export interface StoragePlanInput {
   readonly document: Pick<Document, "role" | "disks" | "raid" | "luks" | "zfs">;
-  readonly inventory: Inventory;
+  readonly inventory: DiskInventory;
   readonly owned: readonly OwnedStorage[];
-  readonly intents: readonly Intent[];
+  readonly intents: readonly StepIntent[];
   /** The array disks that have been replaced. The document may name the old or the new disk. */
   readonly replaced?: readonly ReplacedDisk[];
   /** Generates an RFC 9562 version 4 UUID. It is called in document order, and only if no record has a UUID yet. */
@@ -37,23 +37,23 @@ export interface StorageInput {
    */
   readonly ownLossSinceMs?: number;
   /** These facts are read in advance if the document has encrypted volumes. */
-  readonly volumes?: VolumeFacts;
+  readonly volumes?: LuksVolumeFacts;
   /** The mount units that this document and earlier ones created. */
-  readonly written?: readonly WrittenMount[];
+  readonly written?: readonly InstalledMountUnit[];
   /** True if an earlier first-boot attempt reached the k0s steps. */
   readonly hasK0sRecord?: boolean;
   /** The files that a mount would hide, keyed by the document's mount points that are not mounted yet. */
   readonly hidden?: ReadonlyMap<string, readonly string[]>;
 }
 
-export interface VolumeFacts {
+export interface LuksVolumeFacts {
   readonly tpm: TpmFacts;
   /** The contents of unrecorded LUKS volumes that the declared unlock method could open, keyed by volume name. */
-  readonly probed: ReadonlyMap<string, Probed>;
+  readonly probed: ReadonlyMap<string, ProbedLuksVolume>;
 }
 
 /** The claims, findings and steps that one storage entry of the document adds to the plan, grouped by phase. */
-export interface Part {
+export interface StorageEntryPlan {
   readonly claims: readonly DiskClaim[];
   readonly findings: readonly Finding[];
   readonly wipes: readonly StorageStep[];
@@ -79,7 +79,7 @@ export interface PlannedArray {
   readonly madeAtMs?: number;
 }
 
-export const nothing: Part = {
+export const emptyStorageEntryPlan: StorageEntryPlan = {
   claims: [],
   findings: [],
   wipes: [],
@@ -94,25 +94,25 @@ export const nothing: Part = {
  * Plans a wipe for a disk that is not the node's and needs one. A disk that an array or mapping holds is wiped even if
  * it shows no data, because the holder must be stopped.
  */
-export function wipeOf(
+export function planWipeIfNeeded(
   id: string,
   disk: Disk,
   spec: { readonly wipe: boolean },
   ownership: { readonly isOurs: boolean },
-  { intents }: Pick<StorageInput, "intents">,
+  { intents }: Pick<StoragePlanInput, "intents">,
 ): readonly StorageStep[] {
   if (ownership.isOurs) return [];
-  const isWanted = holdsData(disk) || disk.users.length > 0 || (spec.wipe && isWipeOpen(id, disk, intents));
-  return isWanted ? [wipeStep(id, disk)] : [];
+  const isWanted = diskHoldsData(disk) || disk.users.length > 0 || (spec.wipe && hasUnfinishedWipe(id, disk, intents));
+  return isWanted ? [planDiskWipeStep(id, disk)] : [];
 }
 
-export function claimed(
+export function buildDiskClaims(
   disks: readonly Disk[],
   fieldOf: (index: number) => string,
   wipe: boolean,
   ownership: Pick<StorageOwnership, "isOurs" | "findings"> & Partial<StorageOwnership>,
   findings: readonly Finding[],
-): Pick<Part, "claims" | "findings"> {
+): Pick<StorageEntryPlan, "claims" | "findings"> {
   const { isOurs } = ownership;
   const isKept = isOurs && ownership.isThere === true && ownership.hasFilesystem === true;
   return {
@@ -121,20 +121,20 @@ export function claimed(
   };
 }
 
-export function resolve(
+export function resolveDeviceRefs(
   refs: readonly DeviceRef[],
   listField: string,
   fieldOf: (index: number) => string,
-  inventory: Inventory,
+  inventory: DiskInventory,
   findReplacement: (ref: DeviceRef) => DiskIdentity | undefined = () => undefined,
 ): { readonly disks: readonly Disk[]; readonly findings: readonly Finding[] } {
   const disks: Disk[] = [];
   const findings: Finding[] = [];
   for (const [index, ref] of refs.entries()) {
     const replacement = findReplacement(ref);
-    const found = replacement === undefined ? resolveDevice(ref, inventory) : findDisk(replacement, inventory);
+    const found = replacement === undefined ? resolveDiskRef(ref, inventory) : findDisk(replacement, inventory);
     if (found.ok) {
-      const duplicateIndex = disks.findIndex((disk) => sameDisk(disk.identity, found.value.identity));
+      const duplicateIndex = disks.findIndex((disk) => isSameDisk(disk.identity, found.value.identity));
       if (duplicateIndex === -1) disks.push(found.value);
       else findings.push(claimedTwiceError(fieldOf(index), fieldOf(duplicateIndex), found.value));
       if (isKernelName(ref)) findings.push(kernelNameWarning(fieldOf(index), ref, found.value));
@@ -153,10 +153,10 @@ export function resolve(
   return { disks, findings };
 }
 
-function findDisk(identity: DiskIdentity, inventory: Inventory): Result<Disk, AppError> {
-  const [disk, ...more] = inventory.disks.filter((each) => sameDisk(each.identity, identity));
+function findDisk(identity: DiskIdentity, inventory: DiskInventory): Result<Disk, AppError> {
+  const [disk, ...more] = inventory.disks.filter((each) => isSameDisk(each.identity, identity));
   if (disk !== undefined && more.length === 0) return ok(disk);
-  const message = `the disk that took the place of the one named, ${describeIdentity(identity)}, is not here`;
+  const message = `the disk that took the place of the one named, ${describeDiskIdentity(identity)}, is not here`;
   return fail("disk-not-found", message, { hint: "connect it" });
 }
 
@@ -168,7 +168,7 @@ const claimedTwiceError = (path: string, earlier: string, disk: Disk): Finding =
   hint: "name another disk",
 });
 
-const isKernelName = (ref: DeviceRef): ref is string => typeof ref === "string" && isUnstableDevice(ref);
+const isKernelName = (ref: DeviceRef): ref is string => typeof ref === "string" && isUnstableDeviceName(ref);
 
 function kernelNameWarning(path: string, ref: string, disk: Disk): Finding {
   const link = disk.links.find((each) => each.startsWith("/dev/disk/by-id/")) ?? disk.links[0];

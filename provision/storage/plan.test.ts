@@ -1,29 +1,29 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
-import type { Intent } from "../../state/model.ts";
-import type { Disk, Inventory, MdArray, OwnedStorage } from "../../lib/core/disk.ts";
+import type { StepIntent } from "../../state/model.ts";
+import type { Disk, DiskInventory, MdArray, OwnedStorage } from "../../lib/core/disk.ts";
 import { hasErrors } from "../../lib/core/finding.ts";
 import {
-  countedUuids,
-  machine,
-  machineNames,
-  mirror,
-  plainDisk,
-  storageDocument,
+  createSequentialUuidGenerator,
+  getRecordedInventory,
+  recordedMachineNames,
+  makeRaid1Spec,
+  makeDiskSpec,
+  makeStorageDocument,
 } from "../../test/machines/machines.ts";
-import type { StorageInput, StoragePlan, StorageStep } from "./plan.ts";
+import type { StoragePlanInput, StoragePlan, StorageStep } from "./plan.ts";
 import { planStorage } from "./plan.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const plan = (inventory: Inventory, more: Partial<StorageInput> = {}): StoragePlan =>
+const plan = (inventory: DiskInventory, more: Partial<StoragePlanInput> = {}): StoragePlan =>
   planStorage({
-    document: storageDocument({ raid: [mirror()] }),
+    document: makeStorageDocument({ raid: [makeRaid1Spec()] }),
     inventory,
     owned: [],
     intents: [],
-    uuid: countedUuids(),
+    uuid: createSequentialUuidGenerator(),
     ...more,
   });
 
@@ -32,12 +32,12 @@ const errors = (result: StoragePlan): string[] =>
   result.findings
     .filter((each) => each.severity === "error")
     .map((each) => `${each.code} ${each.path}: ${each.message}`);
-const wiping = storageDocument({ raid: [mirror({ wipe: true })] });
+const wiping = makeStorageDocument({ raid: [makeRaid1Spec({ wipe: true })] });
 
-const disksOf = (inventory: Inventory): readonly Disk[] =>
+const disksOf = (inventory: DiskInventory): readonly Disk[] =>
   inventory.disks.filter((disk) => disk.identity.serial === "A" || disk.identity.serial === "B");
 
-const intent = (step: StorageStep, isOpen: boolean): Intent => ({
+const intent = (step: StorageStep, isOpen: boolean): StepIntent => ({
   stepId: step.id,
   step,
   disks: step.destroys ?? [],
@@ -47,7 +47,7 @@ const intent = (step: StorageStep, isOpen: boolean): Intent => ({
 
 describe("planStorage", () => {
   test("plans a mirror on two blank disks and makes k0s wait for its mount", () => {
-    const result = plan(machine("blank-pair"));
+    const result = plan(getRecordedInventory("blank-pair"));
     expect(errors(result)).toEqual([]);
     expect(ids(result)).toEqual(["raid:data:create", "raid:data:config", "raid:data:filesystem", "mount:data"]);
     const uuid = "00000000:00004000:80000000:00000001";
@@ -68,26 +68,28 @@ describe("planStorage", () => {
   });
 
   test("does not make k0s wait for an unrelated disk, and makes its empty mount point immutable", () => {
-    const result = plan(machine("blank-pair"), { document: storageDocument({ disks: [plainDisk()] }) });
+    const result = plan(getRecordedInventory("blank-pair"), {
+      document: makeStorageDocument({ disks: [makeDiskSpec()] }),
+    });
     expect(ids(result)).toEqual(["disk:plain:filesystem", "mount:plain"]);
     expect(result.steps[1]).toMatchObject({ isPointImmutable: true, files: [{}] });
   });
 
   test("mounts outer paths before inner ones, whatever the document's order", () => {
     const disks = [
-      plainDisk({ name: "in", mountPoint: "/srv/a/b" }),
-      plainDisk({ name: "out", device: { serial: "B" }, mountPoint: "/srv/a" }),
+      makeDiskSpec({ name: "in", mountPoint: "/srv/a/b" }),
+      makeDiskSpec({ name: "out", device: { serial: "B" }, mountPoint: "/srv/a" }),
     ];
-    const result = plan(machine("blank-pair"), { document: storageDocument({ disks }) });
+    const result = plan(getRecordedInventory("blank-pair"), { document: makeStorageDocument({ disks }) });
     expect(ids(result).slice(-2)).toEqual(["mount:out", "mount:in"]);
   });
 
   test("gives distinct step ids to a disk and an array with the same name", () => {
-    const document = storageDocument({
-      disks: [plainDisk({ name: "data", device: { serial: "C" } })],
-      raid: [mirror()],
+    const document = makeStorageDocument({
+      disks: [makeDiskSpec({ name: "data", device: { serial: "C" } })],
+      raid: [makeRaid1Spec()],
     });
-    const pair = machine("blank-pair");
+    const pair = getRecordedInventory("blank-pair");
     const [, a] = pair.disks;
     const third = { ...a, path: "/dev/vdd", identity: { ...a?.identity, serial: "C" } } as Disk;
     const result = plan({ ...pair, disks: [...pair.disks, third] }, { document });
@@ -95,24 +97,24 @@ describe("planStorage", () => {
   });
 
   test("refuses a member with an old ext4, naming the disk, the signature and its offset", () => {
-    const refused = plan(machine("old-ext4-on-a-member"));
+    const refused = plan(getRecordedInventory("old-ext4-on-a-member"));
     expect(errors(refused)).toEqual([
       'holds-data raid[0].devices[1]: disk /dev/vdc (no model, serial B, 512 MiB) holds data: ext4 "photos" on the whole disk at 0x438',
     ]);
     expect(refused.steps).toEqual([]);
-    const consented = plan(machine("old-ext4-on-a-member"), { document: wiping });
+    const consented = plan(getRecordedInventory("old-ext4-on-a-member"), { document: wiping });
     expect(ids(consented).slice(0, 2)).toEqual(["raid:data:wipe:1", "raid:data:create"]);
   });
 
   test("refuses a member of a foreign array without wipe, wipes it with wipe, and never adopts it", () => {
-    expect(errors(plan(machine("foreign-array-member")))).toEqual([
+    expect(errors(plan(getRecordedInventory("foreign-array-member")))).toEqual([
       'holds-data raid[0].devices[0]: disk /dev/vdb (no model, serial A, 512 MiB) holds data: linux_raid_member "otherbox:foreign12" on the whole disk at 0x1000; it is a member of array foreign12, whose other members are not here',
     ]);
-    expect(ids(plan(machine("foreign-array-member"), { document: wiping }))[0]).toBe("raid:data:wipe:0");
+    expect(ids(plan(getRecordedInventory("foreign-array-member"), { document: wiping }))[0]).toBe("raid:data:wipe:0");
   });
 
   test("names the other member when it refuses a member of an unassembled array", () => {
-    const alone = machine("foreign-array-member");
+    const alone = getRecordedInventory("foreign-array-member");
     const [array] = alone.arrays;
     const [, first, second] = alone.disks;
     const pair = { ...array, memberPaths: [first?.path ?? "", second?.path ?? ""] } as MdArray;
@@ -122,7 +124,7 @@ describe("planStorage", () => {
   });
 
   test("stops an idle array only if every member may be wiped, and otherwise names the other members", () => {
-    expect(ids(plan(machine("foreign-array-running"), { document: wiping }))).toEqual([
+    expect(ids(plan(getRecordedInventory("foreign-array-running"), { document: wiping }))).toEqual([
       "raid:data:wipe:0",
       "raid:data:wipe:1",
       "raid:data:create",
@@ -130,43 +132,49 @@ describe("planStorage", () => {
       "raid:data:filesystem",
       "mount:data",
     ]);
-    const oneDiskOnly = storageDocument({ disks: [plainDisk({ wipe: true })] });
-    expect(errors(plan(machine("foreign-array-running"), { document: oneDiskOnly }))).toEqual([
+    const oneDiskOnly = makeStorageDocument({ disks: [makeDiskSpec({ wipe: true })] });
+    expect(errors(plan(getRecordedInventory("foreign-array-running"), { document: oneDiskOnly }))).toEqual([
       "held disks[0].device: disk /dev/vdb (no model, serial A, 512 MiB) is held by array foreign12 (md127), together with /dev/vdc (no model, serial B, 512 MiB)",
     ]);
   });
 
   test("refuses to touch a volume group that includes a disk without consent", () => {
-    const oneDiskOnly = storageDocument({ disks: [plainDisk({ wipe: true })] });
-    expect(errors(plan(machine("lvm"), { document: oneDiskOnly }))[0]).toContain(
+    const oneDiskOnly = makeStorageDocument({ disks: [makeDiskSpec({ wipe: true })] });
+    expect(errors(plan(getRecordedInventory("lvm"), { document: oneDiskOnly }))[0]).toContain(
       "held by mapping vg0-root, together with /dev/vdc",
     );
-    expect(errors(plan(machine("lvm"), { document: wiping }))).toEqual([]);
+    expect(errors(plan(getRecordedInventory("lvm"), { document: wiping }))).toEqual([]);
   });
 
   test("refuses a mounted disk even with wipe", () => {
-    expect(errors(plan(machine("mounted-disk"), { document: wiping }))).toEqual([
+    expect(errors(plan(getRecordedInventory("mounted-disk"), { document: wiping }))).toEqual([
       "in-use raid[0].devices[0]: disk /dev/vdb (no model, serial A, 512 MiB) is in use by a mount at /mnt/rescue",
     ]);
   });
 
   test("treats a disk with only a backup GPT as holding data", () => {
-    expect(errors(plan(machine("backup-gpt-only")))).toEqual([
+    expect(errors(plan(getRecordedInventory("backup-gpt-only")))).toEqual([
       "holds-data raid[0].devices[0]: disk /dev/vdb (no model, serial A, 512 MiB) holds data: gpt on the whole disk at 0x1ffffe00",
     ]);
   });
 
   test("refuses one disk under two names", () => {
-    const document = storageDocument({ raid: [mirror({ devices: ["/dev/vdb", "/dev/disk/by-id/virtio-A"] })] });
-    expect(errors(plan(machine("blank-pair"), { document }))[0]).toContain("claimed-twice raid[0].devices[1]");
-    const two = storageDocument({
-      disks: [plainDisk(), plainDisk({ name: "b", device: "/dev/vdb", mountPoint: "/srv/b" })],
+    const document = makeStorageDocument({
+      raid: [makeRaid1Spec({ devices: ["/dev/vdb", "/dev/disk/by-id/virtio-A"] })],
     });
-    expect(errors(plan(machine("blank-pair"), { document: two }))[0]).toContain("claimed-twice disks[1].device");
+    expect(errors(plan(getRecordedInventory("blank-pair"), { document }))[0]).toContain(
+      "claimed-twice raid[0].devices[1]",
+    );
+    const two = makeStorageDocument({
+      disks: [makeDiskSpec(), makeDiskSpec({ name: "b", device: "/dev/vdb", mountPoint: "/srv/b" })],
+    });
+    expect(errors(plan(getRecordedInventory("blank-pair"), { document: two }))[0]).toContain(
+      "claimed-twice disks[1].device",
+    );
   });
 
   test("refuses mixed sector sizes, and warns how much space unequal sizes waste", () => {
-    const result = plan(machine("mixed-sectors"));
+    const result = plan(getRecordedInventory("mixed-sectors"));
     expect(errors(result)[0]).toContain("mixed-sectors raid[0].devices");
     expect(result.findings.find((each) => each.code === "unequal-sizes")?.message).toContain(
       "536870912 bytes are lost",
@@ -174,22 +182,22 @@ describe("planStorage", () => {
   });
 
   test("warns about a kernel name and suggests the stable name", () => {
-    const document = storageDocument({ disks: [plainDisk({ device: "/dev/vdb" })] });
-    const [warning] = plan(machine("blank-pair"), { document }).findings;
+    const document = makeStorageDocument({ disks: [makeDiskSpec({ device: "/dev/vdb" })] });
+    const [warning] = plan(getRecordedInventory("blank-pair"), { document }).findings;
     expect(warning).toMatchObject({ severity: "warning", code: "kernel-name", hint: "use /dev/disk/by-id/virtio-A" });
   });
 
   test("refuses zfs because this image does not include it", () => {
-    const document = storageDocument({
+    const document = makeStorageDocument({
       zfs: [{ name: "tank", vdevs: [], options: {}, filesystemOptions: {}, datasets: [], wipe: false }],
     });
-    expect(errors(plan(machine("blank-pair"), { document }))).toEqual([
+    expect(errors(plan(getRecordedInventory("blank-pair"), { document }))).toEqual([
       "not-in-release zfs: this image has no ZFS: neither its kernel module nor its programs are in it",
     ]);
   });
 
   test("refuses a disk that could not be read", () => {
-    const inventory = { ...machine("blank-pair"), unknown: ["/dev/vdb: blkid was killed by SIGSEGV"] };
+    const inventory = { ...getRecordedInventory("blank-pair"), unknown: ["/dev/vdb: blkid was killed by SIGSEGV"] };
     expect(errors(plan(inventory))[0]).toStartWith("unreadable raid[0].devices[0]");
   });
 });
@@ -200,13 +208,13 @@ describe("storage that the node owns", () => {
     name: "data",
     uuid: "11111111:22222222:33333333:44444444",
     filesystemUuid: "0e9554b0-c265-4354-9dd2-04caa654d74e",
-    disks: disksOf(machine("our-array")).map((disk) => disk.identity),
+    disks: disksOf(getRecordedInventory("our-array")).map((disk) => disk.identity),
   };
   const adoptedIds = ["raid:data:assemble", "raid:data:config", "mount:data"];
 
   test("adopts a recorded array even with wipe", () => {
-    for (const document of [storageDocument({ raid: [mirror()] }), wiping]) {
-      const result = plan(machine("our-array"), { document, owned: [record] });
+    for (const document of [makeStorageDocument({ raid: [makeRaid1Spec()] }), wiping]) {
+      const result = plan(getRecordedInventory("our-array"), { document, owned: [record] });
       expect(errors(result)).toEqual([]);
       expect(ids(result)).toEqual(adoptedIds);
       expect(result.steps.flatMap((step) => step.destroys ?? [])).toEqual([]);
@@ -216,13 +224,13 @@ describe("storage that the node owns", () => {
 
   test("only warns about an unreadable sector on a disk that is kept as it is", () => {
     const unknown = ["/dev/vdb: its last MiB can't be read: Input/output error"];
-    const result = plan({ ...machine("our-array"), unknown }, { document: wiping, owned: [record] });
+    const result = plan({ ...getRecordedInventory("our-array"), unknown }, { document: wiping, owned: [record] });
     expect(ids(result)).toEqual(adoptedIds);
     expect(result.findings).toMatchObject([{ severity: "warning", code: "unreadable" }]);
   });
 
   test("adopts an unrecorded array only if its name, level, members and label all match", () => {
-    const inventory = machine("our-array");
+    const inventory = getRecordedInventory("our-array");
     const result = plan(inventory, { document: wiping });
     expect(ids(result)).toEqual(adoptedIds);
     expect(result.findings).toMatchObject([{ severity: "warning", code: "adopted" }]);
@@ -241,44 +249,48 @@ describe("storage that the node owns", () => {
   });
 
   test("refuses its own array if a blank disk replaces a member, and names the missing member", () => {
-    const byRecord = storageDocument({ raid: [mirror({ devices: [{ serial: "A" }, { serial: "NEW" }], wipe: true })] });
-    const result = plan(machine("our-array-member-missing"), { document: byRecord, owned: [record] });
+    const byRecord = makeStorageDocument({
+      raid: [makeRaid1Spec({ devices: [{ serial: "A" }, { serial: "NEW" }], wipe: true })],
+    });
+    const result = plan(getRecordedInventory("our-array-member-missing"), { document: byRecord, owned: [record] });
     expect(errors(result)[0]).toContain("own-incomplete raid[0].devices: array data");
     expect(errors(result)[0]).toContain("its member B, 536870912 bytes is missing");
-    const declared = plan(machine("our-array-member-missing"), { owned: [record] });
+    const declared = plan(getRecordedInventory("our-array-member-missing"), { owned: [record] });
     expect(errors(declared)[0]).toContain("disk-not-found raid[0].devices[1]: no disk matches {serial: B}");
     expect(errors(declared)[1]).toContain("its member no model, serial B, 512 MiB is missing");
   });
 
   test("does not destroy its own data under another name with wipe: true alone", () => {
-    const document = storageDocument({ disks: [plainDisk({ wipe: true })] });
-    const result = plan(machine("our-array"), { document, owned: [record] });
+    const document = makeStorageDocument({ disks: [makeDiskSpec({ wipe: true })] });
+    const result = plan(getRecordedInventory("our-array"), { document, owned: [record] });
     expect(errors(result)[0]).toStartWith("own-data disks[0].device");
-    const allowed = plan(machine("our-array"), { document, owned: [record], ownLossSinceMs: 1 });
+    const allowed = plan(getRecordedInventory("our-array"), { document, owned: [record], ownLossSinceMs: 1 });
     expect(ids(allowed)).toEqual(["disk:plain:wipe", "disk:plain:filesystem", "mount:plain"]);
   });
 
   test("--wipe-own covers only older storage, and storage created after it is adopted after a power loss", () => {
-    const recreated = plan(machine("our-array"), { document: wiping, owned: [record], ownLossSinceMs: 5 });
+    const recreated = plan(getRecordedInventory("our-array"), { document: wiping, owned: [record], ownLossSinceMs: 5 });
     expect(ids(recreated).slice(0, 3)).toEqual(["raid:data:wipe:0", "raid:data:wipe:1", "raid:data:create"]);
-    expect(ids(plan(machine("our-array"), { owned: [record], ownLossSinceMs: 5 }))).not.toContain("raid:data:create");
-    const withoutConsent = plan(machine("our-array"), { document: wiping, owned: [record] });
+    expect(ids(plan(getRecordedInventory("our-array"), { owned: [record], ownLossSinceMs: 5 }))).not.toContain(
+      "raid:data:create",
+    );
+    const withoutConsent = plan(getRecordedInventory("our-array"), { document: wiping, owned: [record] });
     expect(ids(withoutConsent)).not.toContain("raid:data:create");
-    const [create] = plan(machine("blank-pair"), {
+    const [create] = plan(getRecordedInventory("blank-pair"), {
       document: wiping,
       uuid: () => record.uuid.replaceAll(":", ""),
     }).steps;
     if (create?.kind !== "raid:create") throw new Error("an array is created first");
-    const closed: Intent = { ...intent({ ...create, uuid: record.uuid }, false), openedAtMs: 6, closedAtMs: 7 };
+    const closed: StepIntent = { ...intent({ ...create, uuid: record.uuid }, false), openedAtMs: 6, closedAtMs: 7 };
     const after = { document: wiping, owned: [], intents: [closed], ownLossSinceMs: 5 };
-    expect(ids(plan(machine("our-array"), after))).not.toContain("raid:data:create");
+    expect(ids(plan(getRecordedInventory("our-array"), after))).not.toContain("raid:data:create");
     const older = { ...after, intents: [{ ...closed, openedAtMs: 4 }] };
-    expect(ids(plan(machine("our-array"), older))).toContain("raid:data:create");
+    expect(ids(plan(getRecordedInventory("our-array"), older))).toContain("raid:data:create");
   });
 
   test("adopts a plain disk with the expected label and filesystem, but not the label on another filesystem", () => {
-    const pair = machine("blank-pair");
-    const withSignature = (type: string): Inventory => ({
+    const pair = getRecordedInventory("blank-pair");
+    const withSignature = (type: string): DiskInventory => ({
       ...pair,
       disks: pair.disks.map((disk) =>
         disk.path === "/dev/vdb"
@@ -291,14 +303,14 @@ describe("storage that the node owns", () => {
           : disk,
       ),
     });
-    const document = storageDocument({ disks: [plainDisk()] });
+    const document = makeStorageDocument({ disks: [makeDiskSpec()] });
     expect(ids(plan(withSignature("ext4"), { document }))).toEqual(["mount:plain"]);
     expect(errors(plan(withSignature("xfs"), { document }))[0]).toStartWith("holds-data");
   });
 });
 
 test("refuses to mount by UUID if another disk holds a copy of the filesystem", () => {
-  const blank = machine("blank-pair");
+  const blank = getRecordedInventory("blank-pair");
   const withFilesystem = (disk: Disk): Disk => ({
     ...disk,
     signatures: [{ type: "ext4", device: disk.path, where: "the whole disk", uuid: "f", label: "corium-plain" }],
@@ -307,25 +319,25 @@ test("refuses to mount by UUID if another disk holds a copy of the filesystem", 
     ...blank,
     disks: blank.disks.map((disk) => (disksOf(blank).includes(disk) ? withFilesystem(disk) : disk)),
   };
-  const first = plainDisk({ wipe: true });
-  const refused = plan(inventory, { document: storageDocument({ disks: [first] }) });
+  const first = makeDiskSpec({ wipe: true });
+  const refused = plan(inventory, { document: makeStorageDocument({ disks: [first] }) });
   expect([errors(refused).map((each) => each.split(": ")[0]), ids(refused)]).toEqual([
     ["same-uuid disks[0].device"],
     [],
   ]);
   // The copy no longer counts if it is wiped for another entry.
-  const second = plainDisk({ name: "other", device: { serial: "B" }, mountPoint: "/srv/other", wipe: true });
-  const both = plan(inventory, { document: storageDocument({ disks: [first, second] }) });
+  const second = makeDiskSpec({ name: "other", device: { serial: "B" }, mountPoint: "/srv/other", wipe: true });
+  const both = plan(inventory, { document: makeStorageDocument({ disks: [first, second] }) });
   expect(errors(both)).toEqual([]);
   expect(ids(both)).toEqual(["disk:other:wipe", "disk:other:filesystem", "mount:other", "mount:plain"]);
 });
 
 describe("resuming after a power loss", () => {
-  const fresh = plan(machine("blank-pair"));
+  const fresh = plan(getRecordedInventory("blank-pair"));
   const [create, , filesystem] = fresh.steps as [StorageStep, StorageStep, StorageStep];
   const uuid = "00000000-0000-4000-8000-000000000001";
-  const withSuperblocksOn = (paths: readonly string[], arrays = true): Inventory => {
-    const pair = machine("blank-pair");
+  const withSuperblocksOn = (paths: readonly string[], arrays = true): DiskInventory => {
+    const pair = getRecordedInventory("blank-pair");
     const disks = pair.disks.map((disk) =>
       paths.includes(disk.path)
         ? { ...disk, signatures: [{ type: "linux_raid_member", device: disk.path, where: "the whole disk", uuid }] }
@@ -364,17 +376,17 @@ describe("resuming after a power loss", () => {
   });
 
   test("does not treat an open intent as consent for another disk or for data written since", () => {
-    const swapped = machine("old-ext4-on-a-member");
+    const swapped = getRecordedInventory("old-ext4-on-a-member");
     expect(errors(plan(swapped, { intents: [intent(create, true)] }))[0]).toStartWith("holds-data");
-    const otherDisk: Intent = { ...intent(create, true), disks: [{ serial: "A", sizeBytes: 1 }] };
+    const otherDisk: StepIntent = { ...intent(create, true), disks: [{ serial: "A", sizeBytes: 1 }] };
     expect(errors(plan(withSuperblocksOn(["/dev/vdb"]), { intents: [otherDisk] }))[0]).toStartWith("holds-data");
   });
 
   test("resumes an interrupted mkfs on a plain disk with the same UUID", () => {
-    const document = storageDocument({ disks: [plainDisk()] });
-    const first = plan(machine("blank-pair"), { document });
+    const document = makeStorageDocument({ disks: [makeDiskSpec()] });
+    const first = plan(getRecordedInventory("blank-pair"), { document });
     const [mkfsStep] = first.steps as [StorageStep];
-    const pair = machine("blank-pair");
+    const pair = getRecordedInventory("blank-pair");
     const disks = pair.disks.map((disk) =>
       disk.path === "/dev/vdb"
         ? { ...disk, signatures: [{ type: "ext4", device: "/dev/vdb", where: "the whole disk", uuid }] }
@@ -386,12 +398,12 @@ describe("resuming after a power loss", () => {
 });
 
 describe("a disk without a filesystem", () => {
-  const raw = storageDocument({
+  const raw = makeStorageDocument({
     disks: [{ name: "raw", device: { serial: "A" }, filesystem: "none", wipe: true }],
   });
-  const used: Inventory = {
-    ...machine("blank-pair"),
-    disks: machine("blank-pair").disks.map((disk) =>
+  const used: DiskInventory = {
+    ...getRecordedInventory("blank-pair"),
+    disks: getRecordedInventory("blank-pair").disks.map((disk) =>
       disk.identity.serial === "A"
         ? { ...disk, signatures: [{ type: "ceph_bluestore", device: disk.path, where: "the whole disk" }] }
         : disk,
@@ -400,12 +412,12 @@ describe("a disk without a filesystem", () => {
 
   test("keeps data written to it after it was claimed, unless --wipe-own is given", () => {
     // The disk is blank at first, so no wipe is ever journalled.
-    const first = plan(machine("blank-pair"), { document: raw });
+    const first = plan(getRecordedInventory("blank-pair"), { document: raw });
     expect(ids(first)).toEqual([]);
     const again = plan(used, { document: raw, owned: first.owned });
     expect([...ids(again), ...errors(again)]).toEqual([]);
     expect(again.owned).toEqual(first.owned);
-    const withoutWipe = storageDocument({ disks: raw.disks.map((disk) => ({ ...disk, wipe: false })) });
+    const withoutWipe = makeStorageDocument({ disks: raw.disks.map((disk) => ({ ...disk, wipe: false })) });
     expect(errors(plan(used, { document: withoutWipe, owned: first.owned }))).toEqual([]);
     expect(ids(plan(used, { document: raw, owned: first.owned, ownLossSinceMs: 1 }))).toEqual(["disk:raw:wipe"]);
     const [wipe] = plan(used, { document: raw, owned: first.owned, ownLossSinceMs: 1 }).steps;
@@ -420,14 +432,18 @@ describe("a disk without a filesystem", () => {
 
   test("plans the wipe again if power was lost before its intent was closed", () => {
     const [wipe] = plan(used, { document: raw }).steps as [StorageStep];
-    expect(ids(plan(machine("blank-pair"), { document: raw, intents: [intent(wipe, true)] }))).toEqual([wipe.id]);
-    expect(ids(plan(machine("blank-pair"), { document: raw, intents: [intent(wipe, false)] }))).toEqual([]);
+    expect(ids(plan(getRecordedInventory("blank-pair"), { document: raw, intents: [intent(wipe, true)] }))).toEqual([
+      wipe.id,
+    ]);
+    expect(ids(plan(getRecordedInventory("blank-pair"), { document: raw, intents: [intent(wipe, false)] }))).toEqual(
+      [],
+    );
   });
 });
 
 describe("properties for every recorded machine", () => {
   const specs = fc.record({
-    name: fc.constantFrom(...machineNames),
+    name: fc.constantFrom(...recordedMachineNames),
     wipeDisk: fc.boolean(),
     wipeArray: fc.boolean(),
     diskAt: fc.nat(3),
@@ -435,10 +451,10 @@ describe("properties for every recorded machine", () => {
     level: fc.constantFrom(0 as const, 1 as const),
   });
 
-  const build = (spec: typeof specs extends fc.Arbitrary<infer T> ? T : never, inventory: Inventory) => {
+  const build = (spec: typeof specs extends fc.Arbitrary<infer T> ? T : never, inventory: DiskInventory) => {
     const ref = (at: number): string => inventory.disks[at % inventory.disks.length]?.path ?? "/dev/none";
-    const disk = plainDisk({ device: ref(spec.diskAt), wipe: spec.wipeDisk });
-    const array = mirror({ devices: spec.arrayAt.map(ref), wipe: spec.wipeArray, level: spec.level });
+    const disk = makeDiskSpec({ device: ref(spec.diskAt), wipe: spec.wipeDisk });
+    const array = makeRaid1Spec({ devices: spec.arrayAt.map(ref), wipe: spec.wipeArray, level: spec.level });
     return { disk, array };
   };
 
@@ -446,9 +462,9 @@ describe("properties for every recorded machine", () => {
     let planned = 0;
     fc.assert(
       fc.property(specs, fc.boolean(), (spec, isBoth) => {
-        const inventory = machine(spec.name);
+        const inventory = getRecordedInventory(spec.name);
         const { disk, array } = build(spec, inventory);
-        const document = storageDocument({ disks: isBoth ? [disk] : [], raid: [array] });
+        const document = makeStorageDocument({ disks: isBoth ? [disk] : [], raid: [array] });
         const result = plan(inventory, { document });
         if (hasErrors(result.findings)) {
           expect(result.steps).toEqual([]);
@@ -477,9 +493,9 @@ describe("properties for every recorded machine", () => {
   test("produces the same plan in any order of disk discovery", () => {
     fc.assert(
       fc.property(specs, fc.infiniteStream(fc.nat(1000)), (spec, randomKeys) => {
-        const inventory = machine(spec.name);
+        const inventory = getRecordedInventory(spec.name);
         const { array } = build(spec, inventory);
-        const document = storageDocument({ raid: [array] });
+        const document = makeStorageDocument({ raid: [array] });
         const order = inventory.disks.map((disk) => ({ disk, key: randomKeys.next().value as number }));
         const disks = order.toSorted((a, b) => a.key - b.key).map(({ disk }) => disk);
         const shuffled = { ...inventory, disks, arrays: inventory.arrays.toReversed() };

@@ -3,29 +3,40 @@
  * order in which disks were discovered does not affect it. If any finding is an error no steps are planned, so a
  * document is never half applied.
  */
-import { standInFor } from "../../config/replaced.ts";
+import { findReplacementDisk } from "../../config/replaced.ts";
 import type { DeviceRef, DiskSpec, RaidSpec } from "../../config/document.ts";
-import { describeDisk, describeIdentity } from "../../disks/describe.ts";
-import { filesystemLabel } from "../../disks/label.ts";
-import { lintClaims } from "../../disks/lint.ts";
+import { describeDisk, describeDiskIdentity } from "../../disks/describe.ts";
+import { buildFilesystemLabel } from "../../disks/label.ts";
+import { lintDiskClaims } from "../../disks/lint.ts";
 import type { DiskMountStep } from "../../disks/model.ts";
-import { byDepth } from "../../disks/mount.ts";
-import { filesystemStep, stepDevice } from "../../disks/plan.ts";
-import type { Disk, DiskIdentity, Inventory, OwnedStorage } from "../../lib/core/disk.ts";
-import { sameDisk } from "../../lib/core/disk.ts";
+import { compareMountDepth } from "../../disks/mount.ts";
+import { planFilesystemStep, toStepDevice } from "../../disks/plan.ts";
+import type { Disk, DiskIdentity, DiskInventory, OwnedStorage } from "../../lib/core/disk.ts";
+import { isSameDisk } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { hasErrors } from "../../lib/core/finding.ts";
-import { arrayPath, mdUuid } from "../../raid/argv.ts";
-import { lintArray } from "../../raid/lint.ts";
-import { assembleStep, configStep, createStep, findArray } from "../../raid/plan.ts";
-import { lintStale, mountStep, staleMounts, unmountSteps, withoutMounts } from "./mount-plan.ts";
-import type { Part, StorageInput, StorageStep } from "./part-plan.ts";
-import { arrayBytes, lintRoom } from "./capacity-lint.ts";
-import { claimed, nothing, resolve, wipeOf } from "./part-plan.ts";
-import { arrayStanding, begun, diskStanding, incomplete } from "./ownership.ts";
-import { lintVolumesOn, planVolume } from "./volume-plan.ts";
+import { arrayDevicePath, toMdadmUuid } from "../../raid/argv.ts";
+import { lintRaidArray } from "../../raid/lint.ts";
+import { planRaidAssembleStep, planRaidConfigStep, planRaidCreateStep, findArrayByUuid } from "../../raid/plan.ts";
+import {
+  lintStaleK0sMounts,
+  planMountStep,
+  findStaleMounts,
+  planUnmountSteps,
+  inventoryAfterUnmounting,
+} from "./mount-plan.ts";
+import type { StorageEntryPlan, StoragePlanInput, StorageStep } from "./part-plan.ts";
+import { maxArrayCapacityBytes, lintFilesystemCapacity } from "./capacity-lint.ts";
+import { buildDiskClaims, emptyStorageEntryPlan, resolveDeviceRefs, planWipeIfNeeded } from "./part-plan.ts";
+import {
+  determineArrayOwnership,
+  findJournalledCreation,
+  determineDiskOwnership,
+  incompleteStorageError,
+} from "./ownership.ts";
+import { lintEarlierVolumesOnArray, planLuksVolume } from "./volume-plan.ts";
 
-export type { StorageInput, StorageStep };
+export type { StoragePlanInput, StorageStep };
 
 export interface StoragePlan {
   readonly steps: readonly StorageStep[];
@@ -34,26 +45,26 @@ export interface StoragePlan {
   readonly owned: readonly OwnedStorage[];
 }
 
-export function planStorage(originalInput: StorageInput): StoragePlan {
+export function planStorage(originalInput: StoragePlanInput): StoragePlan {
   const { document, written = [], hasK0sRecord = false } = originalInput;
   // These mounts do not make a disk busy: each is either on a disk that is kept as it is, or is unmounted before
   // anything else happens.
-  const input = { ...originalInput, inventory: withoutMounts(originalInput.inventory, written) };
+  const input = { ...originalInput, inventory: inventoryAfterUnmounting(originalInput.inventory, written) };
   const { inventory } = input;
   const parts = [
     ...document.disks.map((spec, index) => planDisk(spec, `disks[${index}]`, input)),
     ...document.raid.map((spec, index) => planArray(spec, `raid[${index}]`, input)),
   ];
   const arrays = parts.flatMap((part) => part.array ?? []);
-  parts.push(...document.luks.map((spec, index) => planVolume(spec, `luks[${index}]`, arrays, input)));
-  const mounts = parts.flatMap((part) => part.mounts).toSorted((a, b) => byDepth(a.point, b.point));
-  const stale = staleMounts(written, mounts);
+  parts.push(...document.luks.map((spec, index) => planLuksVolume(spec, `luks[${index}]`, arrays, input)));
+  const mounts = parts.flatMap((part) => part.mounts).toSorted((a, b) => compareMountDepth(a.point, b.point));
+  const stale = findStaleMounts(written, mounts);
   const findings = [
     ...lintUnsupportedSections(document),
     ...lintMountPointsEmpty(input),
-    ...lintStale(stale, hasK0sRecord),
+    ...lintStaleK0sMounts(stale, hasK0sRecord),
     ...parts.flatMap((part) => part.findings),
-    ...lintClaims(
+    ...lintDiskClaims(
       parts.flatMap((part) => part.claims),
       inventory,
     ),
@@ -62,7 +73,7 @@ export function planStorage(originalInput: StorageInput): StoragePlan {
   if (hasErrors(findings)) return { steps: [], findings, owned: [] };
   return {
     steps: [
-      ...unmountSteps(stale),
+      ...planUnmountSteps(stale),
       ...parts.flatMap((part) => part.wipes),
       ...parts.flatMap((part) => part.arrays),
       ...parts.flatMap((part) => part.volumes),
@@ -78,7 +89,7 @@ export function planStorage(originalInput: StorageInput): StoragePlan {
  * Refuses storage that is mounted or opened by UUID if another disk has the same UUID, because either of the two might
  * be written.
  */
-function lintDuplicateUuids(parts: readonly Part[], inventory: Inventory): Finding[] {
+function lintDuplicateUuids(parts: readonly StorageEntryPlan[], inventory: DiskInventory): Finding[] {
   // These disks do not count as copies, because they are either wiped before anything is mounted or refused.
   const disksToOverwrite = new Set(
     parts.flatMap(({ claims }) => claims.flatMap(({ isOurs, disk }) => (isOurs ? [] : [disk]))),
@@ -100,10 +111,10 @@ function lintDuplicateUuids(parts: readonly Part[], inventory: Inventory): Findi
 const hasUuid = ({ signatures }: Disk, uuid: string): boolean => signatures.some((each) => each.uuid === uuid);
 
 /** The document sections that are parsed and validated, but that no step implements yet. */
-export const NOT_IN_RELEASE = ["zfs"] as const;
+export const UNSUPPORTED_STORAGE_SECTIONS = ["zfs"] as const;
 
-function lintUnsupportedSections(document: StorageInput["document"]): Finding[] {
-  return NOT_IN_RELEASE.filter((kind) => document[kind].length > 0).map((kind) => ({
+function lintUnsupportedSections(document: StoragePlanInput["document"]): Finding[] {
+  return UNSUPPORTED_STORAGE_SECTIONS.filter((kind) => document[kind].length > 0).map((kind) => ({
     severity: "error",
     code: "not-in-release",
     path: kind,
@@ -113,7 +124,7 @@ function lintUnsupportedSections(document: StorageInput["document"]): Finding[] 
 }
 
 /** The mount step also refuses a mount point that is not empty, but by then disks have already been wiped. */
-function lintMountPointsEmpty({ document, hidden = new Map() }: StorageInput): Finding[] {
+function lintMountPointsEmpty({ document, hidden = new Map() }: StoragePlanInput): Finding[] {
   return (["disks", "raid", "luks"] as const).flatMap((kind) =>
     document[kind].flatMap(({ mountPoint = "" }, index): Finding[] => {
       const names = hidden.get(mountPoint) ?? [];
@@ -132,17 +143,20 @@ function lintMountPointsEmpty({ document, hidden = new Map() }: StorageInput): F
   );
 }
 
-function planDisk(spec: DiskSpec, field: string, input: StorageInput): Part {
-  const resolved = resolve([spec.device], `${field}.device`, () => `${field}.device`, input.inventory);
+function planDisk(spec: DiskSpec, field: string, input: StoragePlanInput): StorageEntryPlan {
+  const resolved = resolveDeviceRefs([spec.device], `${field}.device`, () => `${field}.device`, input.inventory);
   const [disk] = resolved.disks;
-  if (disk === undefined) return { ...nothing, findings: resolved.findings };
-  const ownership = diskStanding(spec, field, disk, input);
+  if (disk === undefined) return { ...emptyStorageEntryPlan, findings: resolved.findings };
+  const ownership = determineDiskOwnership(spec, field, disk, input);
   const capacityFindings = ownership.hasFilesystem
     ? []
-    : lintRoom(`disk ${describeDisk(disk)} has`, `${field}.device`, disk.sizeBytes, spec.filesystem);
+    : lintFilesystemCapacity(`disk ${describeDisk(disk)} has`, `${field}.device`, disk.sizeBytes, spec.filesystem);
   const findings = [...resolved.findings, ...capacityFindings];
-  const part = { ...nothing, ...claimed([disk], () => `${field}.device`, spec.wipe, ownership, findings) };
-  const wipes = wipeOf(`disk:${spec.name}:wipe`, disk, spec, ownership, input);
+  const part = {
+    ...emptyStorageEntryPlan,
+    ...buildDiskClaims([disk], () => `${field}.device`, spec.wipe, ownership, findings),
+  };
+  const wipes = planWipeIfNeeded(`disk:${spec.name}:wipe`, disk, spec, ownership, input);
   if (spec.filesystem === "none") {
     // A raw disk carries no signature of the node, so this UUID exists only in the record.
     const raw = {
@@ -156,13 +170,13 @@ function planDisk(spec: DiskSpec, field: string, input: StorageInput): Part {
 
   const { filesystem } = spec;
   const uuid = ownership.filesystemUuid ?? input.uuid();
-  const mkfsStep = filesystemStep({
+  const mkfsStep = planFilesystemStep({
     id: `disk:${spec.name}:filesystem`,
-    device: stepDevice(disk),
+    device: toStepDevice(disk),
     deviceName: `disk ${describeDisk(disk)}`,
     filesystem,
     uuid,
-    label: filesystemLabel(spec.name, filesystem),
+    label: buildFilesystemLabel(spec.name, filesystem),
     disks: [disk.identity],
   });
   // Names are unique only within a kind of storage, but step ids must be unique across the plan.
@@ -177,39 +191,46 @@ function planDisk(spec: DiskSpec, field: string, input: StorageInput): Part {
   };
 }
 
-function planArray(spec: RaidSpec, field: string, input: StorageInput): Part {
+function planArray(spec: RaidSpec, field: string, input: StoragePlanInput): StorageEntryPlan {
   const fieldOf = (index: number): string =>
     index < spec.devices.length ? `${field}.devices[${index}]` : `${field}.spares[${index - spec.devices.length}]`;
   const findReplacement = (ref: DeviceRef): DiskIdentity | undefined =>
-    standInFor(spec.name, ref, input.replaced ?? []);
+    findReplacementDisk(spec.name, ref, input.replaced ?? []);
   const refs = [...spec.devices, ...spec.spares];
-  const resolved = resolve(refs, `${field}.devices`, fieldOf, input.inventory, findReplacement);
+  const resolved = resolveDeviceRefs(refs, `${field}.devices`, fieldOf, input.inventory, findReplacement);
   const { disks } = resolved;
   if (disks.length < spec.devices.length + spec.spares.length)
-    return { ...nothing, findings: [...resolved.findings, ...lintMissingMembers(spec.name, field, input)] };
+    return {
+      ...emptyStorageEntryPlan,
+      findings: [...resolved.findings, ...lintMissingMembers(spec.name, field, input)],
+    };
   const members = disks.slice(0, spec.devices.length);
   const spares = disks.slice(spec.devices.length);
-  const ownership = arrayStanding(spec, field, disks, input);
-  const sizeBytes = arrayBytes(spec.level, members);
+  const ownership = determineArrayOwnership(spec, field, disks, input);
+  const sizeBytes = maxArrayCapacityBytes(spec.level, members);
   const capacityFindings = ownership.hasFilesystem
     ? []
-    : lintRoom(`array ${spec.name} will have`, `${field}.devices`, sizeBytes, spec.filesystem);
+    : lintFilesystemCapacity(`array ${spec.name} will have`, `${field}.devices`, sizeBytes, spec.filesystem);
   const findings = [
     ...resolved.findings,
-    ...lintArray(spec, field, members, spares),
+    ...lintRaidArray(spec, field, members, spares),
     ...capacityFindings,
-    ...(ownership.isOurs ? [] : lintVolumesOn(spec, field, disks, input)),
+    ...(ownership.isOurs ? [] : lintEarlierVolumesOnArray(spec, field, disks, input)),
   ];
-  const part = { ...nothing, ...claimed(disks, fieldOf, spec.wipe, ownership, findings) };
+  const part = { ...emptyStorageEntryPlan, ...buildDiskClaims(disks, fieldOf, spec.wipe, ownership, findings) };
 
-  const uuid = ownership.uuid ?? mdUuid(input.uuid());
-  const wipes = disks.flatMap((disk, index) => wipeOf(`raid:${spec.name}:wipe:${index}`, disk, spec, ownership, input));
-  const startStep = ownership.isThere ? assembleStep(spec.name, uuid, disks) : createStep(spec, uuid, members, spares);
-  const arrays = [startStep, configStep(spec.name, uuid, disks.length)];
+  const uuid = ownership.uuid ?? toMdadmUuid(input.uuid());
+  const wipes = disks.flatMap((disk, index) =>
+    planWipeIfNeeded(`raid:${spec.name}:wipe:${index}`, disk, spec, ownership, input),
+  );
+  const startStep = ownership.isThere
+    ? planRaidAssembleStep(spec.name, uuid, disks)
+    : planRaidCreateStep(spec, uuid, members, spares);
+  const arrays = [startStep, planRaidConfigStep(spec.name, uuid, disks.length)];
   const identities = disks.map((disk) => disk.identity);
   const record = { kind: "raid", name: spec.name, uuid, disks: identities } as const;
-  const found = ownership.isThere ? findArray(input.inventory, uuid) : undefined;
-  const created = begun(`raid:${spec.name}:create`, identities, input.intents);
+  const found = ownership.isThere ? findArrayByUuid(input.inventory, uuid) : undefined;
+  const created = findJournalledCreation(`raid:${spec.name}:create`, identities, input.intents);
   const array = {
     name: spec.name,
     uuid,
@@ -222,13 +243,13 @@ function planArray(spec: RaidSpec, field: string, input: StorageInput): Part {
 
   const { filesystem } = spec;
   const filesystemUuid = ownership.filesystemUuid ?? input.uuid();
-  const mkfsStep = filesystemStep({
+  const mkfsStep = planFilesystemStep({
     id: `raid:${spec.name}:filesystem`,
-    device: { path: arrayPath(uuid) },
+    device: { path: arrayDevicePath(uuid) },
     deviceName: `array ${spec.name}`,
     filesystem,
     uuid: filesystemUuid,
-    label: filesystemLabel(spec.name, filesystem),
+    label: buildFilesystemLabel(spec.name, filesystem),
     disks: identities,
   });
   return {
@@ -245,14 +266,14 @@ function planArray(spec: RaidSpec, field: string, input: StorageInput): Part {
  * Names the missing members from the array's record, because the document's selector can only report that nothing
  * matches.
  */
-function lintMissingMembers(name: string, field: string, { owned, inventory }: StorageInput): Finding[] {
+function lintMissingMembers(name: string, field: string, { owned, inventory }: StoragePlanInput): Finding[] {
   const record = owned.find((each) => each.kind === "raid" && each.name === name);
   return (record?.disks ?? [])
-    .filter((one) => !inventory.disks.some((disk) => sameDisk(disk.identity, one)))
+    .filter((one) => !inventory.disks.some((disk) => isSameDisk(disk.identity, one)))
     .map((one) =>
-      incomplete(
+      incompleteStorageError(
         `${field}.devices`,
-        `array ${name} is this node's, and its member ${describeIdentity(one)} is missing`,
+        `array ${name} is this node's, and its member ${describeDiskIdentity(one)} is missing`,
       ),
     );
 }
@@ -262,9 +283,9 @@ function planMount(
   id: string,
   uuid: string,
   filesystem: "ext4" | "xfs",
-  input: StorageInput,
+  input: StoragePlanInput,
 ): readonly DiskMountStep[] {
   if (spec.mountPoint === undefined) return [];
   const { name, mountPoint: point } = spec;
-  return [mountStep({ id, name, point, uuid, filesystem, role: input.document.role })];
+  return [planMountStep({ id, name, point, uuid, filesystem, role: input.document.role })];
 }

@@ -2,16 +2,16 @@
 import type { DiskSpec, Document, LuksSpec, RaidSpec } from "../../config/document.ts";
 import type { OwnedStorage } from "../../lib/core/disk.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
-import { cryptsetupUnit } from "../../luks/argv.ts";
-import { CRYPTTAB, renderCrypttab } from "../../luks/render.ts";
+import { cryptsetupUnitName } from "../../luks/argv.ts";
+import { CRYPTTAB_PATH, renderCrypttab } from "../../luks/render.ts";
 import { renderArrayConfig } from "../../raid/render.ts";
-import { mountStep } from "./mount-plan.ts";
+import { planMountStep } from "./mount-plan.ts";
 
 /**
  * Looks up the UUIDs of a node's storage by name. Each lookup returns undefined for storage that this node did not
  * create.
  */
-export interface NodeUuids {
+export interface StorageUuidLookup {
   /** Returns an array's UUID in mdadm's notation: four groups of eight hex digits, separated by colons. */
   readonly array: (name: string) => string | undefined;
   /** Returns the header UUID of an encrypted volume. */
@@ -20,9 +20,9 @@ export interface NodeUuids {
   readonly filesystem: (kind: OwnedStorage["kind"], name: string) => string | undefined;
 }
 
-const NO_UUIDS: NodeUuids = { array: () => undefined, volume: () => undefined, filesystem: () => undefined };
+const NO_UUIDS: StorageUuidLookup = { array: () => undefined, volume: () => undefined, filesystem: () => undefined };
 
-export function renderStorage(document: Document, uuids = NO_UUIDS): readonly RenderedFile[] {
+export function renderStorageFiles(document: Document, uuids = NO_UUIDS): readonly RenderedFile[] {
   const arrays = document.raid.map((array) =>
     renderArrayConfig({
       name: array.name,
@@ -37,13 +37,15 @@ export function renderStorage(document: Document, uuids = NO_UUIDS): readonly Re
       uuid: uuids.volume(name) ?? `<uuid:luks:${name}>`,
     })),
   );
-  const volumes = crypttab === undefined ? [] : [{ path: CRYPTTAB, mode: 0o644, content: crypttab }];
+  const volumes = crypttab === undefined ? [] : [{ path: CRYPTTAB_PATH, mode: 0o644, content: crypttab }];
   const uuidOf = (kind: OwnedStorage["kind"], { name }: { readonly name: string }): string =>
     uuids.filesystem(kind, name) ?? `<uuid:${name}>`;
   const mounts = [
     ...document.disks.flatMap((spec) => renderMount(spec, document, uuidOf("disk", spec))),
     ...document.raid.flatMap((spec) => renderMount(spec, document, uuidOf("raid", spec))),
-    ...document.luks.flatMap((spec) => renderMount(spec, document, uuidOf("luks", spec), cryptsetupUnit(spec.name))),
+    ...document.luks.flatMap((spec) =>
+      renderMount(spec, document, uuidOf("luks", spec), cryptsetupUnitName(spec.name)),
+    ),
   ];
   return [...arrays, ...volumes, ...mounts.flatMap((mount) => mount.files)];
 }
@@ -53,8 +55,8 @@ function renderMount(
   { role }: Document,
   uuid: string,
   volumeUnit?: string,
-): ReturnType<typeof mountStep>[] {
+): ReturnType<typeof planMountStep>[] {
   if (point === undefined || filesystem === "none") return [];
   const mountSpec = { id: `mount:${name}`, name, point, uuid, filesystem, role };
-  return [mountStep(volumeUnit === undefined ? mountSpec : { ...mountSpec, volumeUnit })];
+  return [planMountStep(volumeUnit === undefined ? mountSpec : { ...mountSpec, volumeUnit })];
 }

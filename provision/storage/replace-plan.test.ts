@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import type { RaidSpec } from "../../config/document.ts";
-import type { Disk, Inventory, OwnedStorage, ReplacedDisk, Signature } from "../../lib/core/disk.ts";
+import type { Disk, DiskInventory, OwnedStorage, ReplacedDisk, Signature } from "../../lib/core/disk.ts";
 import type { ArrayMember, ArrayReport, MemberState } from "../../raid/report.ts";
-import { countedUuids, mirror, storageDocument } from "../../test/machines/machines.ts";
-import type { ReplaceInput, ReplacePlan } from "./replace-plan.ts";
-import { planReplacement } from "./replace-plan.ts";
+import { createSequentialUuidGenerator, makeRaid1Spec, makeStorageDocument } from "../../test/machines/machines.ts";
+import type { DiskReplacementInput, DiskReplacementPlan } from "./replace-plan.ts";
+import { planArrayDiskReplacement } from "./replace-plan.ts";
 import { planStorage } from "./plan.ts";
 import { blankDisk } from "../../test/support/disks.ts";
 
@@ -32,7 +32,7 @@ const member = (serial: string, more: Partial<Disk> = {}): Disk => {
   };
 };
 
-const machine = (...disks: Disk[]): Inventory => ({
+const machine = (...disks: Disk[]): DiskInventory => ({
   disks,
   arrays: [
     {
@@ -78,19 +78,19 @@ function report(states: Readonly<Record<string, MemberState>>, more: Partial<Arr
 const healthy = report({ A: "active", B: "active" });
 const degraded = report({ A: "active", B: "missing" });
 
-interface Case extends Partial<Omit<ReplaceInput, "request">> {
+interface Case extends Partial<Omit<DiskReplacementInput, "request">> {
   readonly old?: string;
   readonly new?: string;
   readonly wipe?: boolean;
   readonly spec?: Partial<RaidSpec>;
 }
 
-function plan({ old = "B", new: newDisk = "C", wipe = false, spec = {}, ...more }: Case = {}): ReplacePlan {
-  return planReplacement({
+function plan({ old = "B", new: newDisk = "C", wipe = false, spec = {}, ...more }: Case = {}): DiskReplacementPlan {
+  return planArrayDiskReplacement({
     request: { array: "data", old, new: newDisk, isWipeAllowed: wipe },
     id: 3,
     isResumed: false,
-    document: storageDocument({ raid: [mirror(spec)] }),
+    document: makeStorageDocument({ raid: [makeRaid1Spec(spec)] }),
     inventory: machine(member("A"), member("B"), disk("C")),
     owned: [record],
     intents: [],
@@ -99,8 +99,8 @@ function plan({ old = "B", new: newDisk = "C", wipe = false, spec = {}, ...more 
   });
 }
 
-const ids = ({ steps }: ReplacePlan): string[] => steps.map(({ id }) => id.replace("raid:data:replace:3:", ""));
-const codes = ({ findings }: ReplacePlan): string[] =>
+const ids = ({ steps }: DiskReplacementPlan): string[] => steps.map(({ id }) => id.replace("raid:data:replace:3:", ""));
+const codes = ({ findings }: DiskReplacementPlan): string[] =>
   findings.filter(({ severity }) => severity === "error").map(({ code, path }) => `${code} ${path}`);
 
 describe("replacing an array member", () => {
@@ -311,8 +311,16 @@ describe("resolving the document's disks after a replacement", () => {
     more: readonly ReplacedDisk[] = [replaced],
     machineState = inventory,
   ): string[] => {
-    const document = storageDocument({ raid: [mirror({ devices: refs.map((serial) => ({ serial })), wipe: true })] });
-    const input = { document, inventory: machineState, owned: [owned], intents: [], uuid: countedUuids() };
+    const document = makeStorageDocument({
+      raid: [makeRaid1Spec({ devices: refs.map((serial) => ({ serial })), wipe: true })],
+    });
+    const input = {
+      document,
+      inventory: machineState,
+      owned: [owned],
+      intents: [],
+      uuid: createSequentialUuidGenerator(),
+    };
     const { steps, findings } = planStorage({ ...input, replaced: more });
     return [...findings.map(({ code }) => code), ...steps.map(({ id }) => id)];
   };

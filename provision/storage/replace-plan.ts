@@ -2,26 +2,26 @@
  * Plans the replacement of one array disk from the request, the inventory and the node's records. The planner is pure,
  * and a refused request has no steps.
  */
-import { deviceKey } from "../../config/device.ts";
+import { deviceComparisonKey } from "../../config/device.ts";
 import type { DeviceRef, Document, RaidSpec } from "../../config/document.ts";
-import { describeDisk, describeIdentity, holdsData } from "../../disks/describe.ts";
-import { isAbout, lintClaims } from "../../disks/lint.ts";
+import { describeDisk, describeDiskIdentity, diskHoldsData } from "../../disks/describe.ts";
+import { isMessageAboutDisk, lintDiskClaims } from "../../disks/lint.ts";
 import type { DiskWipeStep } from "../../disks/model.ts";
-import { wipeStep } from "../../disks/plan.ts";
-import { resolveDevice } from "../../disks/select.ts";
-import type { Disk, DiskIdentity, Inventory, OwnedStorage, ReplacedDisk } from "../../lib/core/disk.ts";
-import { sameDisk } from "../../lib/core/disk.ts";
+import { planDiskWipeStep } from "../../disks/plan.ts";
+import { resolveDiskRef } from "../../disks/select.ts";
+import type { Disk, DiskIdentity, DiskInventory, OwnedStorage, ReplacedDisk } from "../../lib/core/disk.ts";
+import { isSameDisk } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { hasErrors } from "../../lib/core/finding.ts";
 import type { RaidReplaceStep } from "../../raid/model.ts";
 import type { ArrayReport } from "../../raid/report.ts";
-import type { Intent } from "../../state/model.ts";
-import type { ReplacementStep } from "./mirror/model.ts";
-import { guardOwn } from "./ownership.ts";
+import type { StepIntent } from "../../state/model.ts";
+import type { SystemDiskReplacementStep } from "./mirror/model.ts";
+import { lintOwnDataProtected } from "./ownership.ts";
 
-export type ReplaceStep = DiskWipeStep | RaidReplaceStep | ReplacementStep;
+export type DiskReplacementStep = DiskWipeStep | RaidReplaceStep | SystemDiskReplacementStep;
 
-export interface ReplaceRequest {
+export interface DiskReplacementRequest {
   readonly array: string;
   /** The serial, WWN or path of the disk to remove. */
   readonly old: string;
@@ -30,23 +30,23 @@ export interface ReplaceRequest {
   readonly isWipeAllowed: boolean;
 }
 
-export interface ReplaceInput {
-  readonly request: ReplaceRequest;
+export interface DiskReplacementInput {
+  readonly request: DiskReplacementRequest;
   /** The request's number, which becomes part of its step ids. */
   readonly id: number;
   /** True if the replacement was started earlier, so that what it wrote to the new disk is not foreign data. */
   readonly isResumed: boolean;
   readonly document: Pick<Document, "raid">;
-  readonly inventory: Inventory;
+  readonly inventory: DiskInventory;
   readonly owned: readonly OwnedStorage[];
-  readonly intents: readonly Intent[];
+  readonly intents: readonly StepIntent[];
   readonly arrays: readonly ArrayReport[];
 }
 
-export interface ReplacePlan {
+export interface DiskReplacementPlan {
   readonly findings: readonly Finding[];
   /** The steps are empty if the request is refused. */
-  readonly steps: readonly ReplaceStep[];
+  readonly steps: readonly DiskReplacementStep[];
   readonly replaced?: ReplacedDisk;
 }
 
@@ -58,13 +58,16 @@ const error = (code: string, path: string, message: string, hint: string): Findi
   hint,
 });
 
-const refused = (...findings: readonly Finding[]): ReplacePlan => ({ findings: findings.map(asRequested), steps: [] });
+const refused = (...findings: readonly Finding[]): DiskReplacementPlan => ({
+  findings: findings.map(withReplacementHint),
+  steps: [],
+});
 
 /**
  * Rewrites a finding's hint for a disk replacement request, which has `--wipe` instead of `wipe: true` and no
  * `--wipe-own`.
  */
-export function asRequested(finding: Finding): Finding {
+export function withReplacementHint(finding: Finding): Finding {
   if (finding.code === "own-data")
     return {
       ...finding,
@@ -73,7 +76,7 @@ export function asRequested(finding: Finding): Finding {
   return finding.hint === undefined ? finding : { ...finding, hint: finding.hint.replace("wipe: true", "--wipe") };
 }
 
-export function planReplacement(input: ReplaceInput): ReplacePlan {
+export function planArrayDiskReplacement(input: DiskReplacementInput): DiskReplacementPlan {
   const { request, owned, document, arrays } = input;
   const record = owned.find(({ kind, name }) => kind === "raid" && name === request.array);
   const spec = document.raid.find(({ name }) => name === request.array);
@@ -90,10 +93,10 @@ export function planReplacement(input: ReplaceInput): ReplacePlan {
   const refs: readonly DeviceRef[] = [...spec.devices, ...spec.spares];
   const ref = refs[index];
   if (old === undefined || ref === undefined) {
-    const hint = `its disks: ${record.disks.map(describeIdentity).join("; ")}`;
+    const hint = `its disks: ${record.disks.map(describeDiskIdentity).join("; ")}`;
     return refused(error("not-a-member", "old", `${request.old} is no disk of array ${spec.name}`, hint));
   }
-  const found = resolveDevice(request.new.startsWith("/") ? request.new : { serial: request.new }, input.inventory);
+  const found = resolveDiskRef(request.new.startsWith("/") ? request.new : { serial: request.new }, input.inventory);
   if (!found.ok) {
     const { code, message, details, hint } = found.error;
     return refused({
@@ -113,24 +116,24 @@ interface ResolvedReplacement {
   readonly disk: Disk;
 }
 
-function planResolvedReplacement(input: ReplaceInput, chosen: ResolvedReplacement): ReplacePlan {
+function planResolvedReplacement(input: DiskReplacementInput, chosen: ResolvedReplacement): DiskReplacementPlan {
   const { inventory, request } = input;
   const { spec, record, report, old, ref, disk } = chosen;
   const { owned } = input;
-  const oldDisk = inventory.disks.find((each) => sameDisk(each.identity, old));
+  const oldDisk = inventory.disks.find((each) => isSameDisk(each.identity, old));
   const oldMember = report.members.find(({ device }) => device !== undefined && device === oldDisk?.path);
   const isMember = report.members.some(({ device, state }) => device === disk.path && state !== "failed");
   const isOurs = isMember || (input.isResumed && hasOnlyArraySuperblock(disk, record.uuid));
   const findings = [
     ...lintMemberSlot(chosen, oldMember !== undefined && oldMember.state !== "failed" && oldMember.state !== "spare"),
     ...lintNewDiskFits(chosen, inventory),
-    ...lintClaims([{ disk, field: "new", wipe: request.isWipeAllowed, isOurs }], inventory),
+    ...lintDiskClaims([{ disk, field: "new", wipe: request.isWipeAllowed, isOurs }], inventory),
     // A disk that an earlier request failed to add has this array's superblock and nothing of value.
-    ...(isOurs || hasOnlyArraySuperblock(disk, record.uuid) ? [] : guardOwn([disk], input, "new")),
+    ...(isOurs || hasOnlyArraySuperblock(disk, record.uuid) ? [] : lintOwnDataProtected([disk], input, "new")),
   ];
   if (hasErrors(findings)) return refused(...findings);
   const others = owned.filter((each) => each !== record && !isVolumeOnArray(each, record));
-  const used = isOurs ? [] : lintUsed(disk, others, "new");
+  const used = isOurs ? [] : lintDiskNotOwned(disk, others, "new");
   if (used.length > 0) return refused(...used);
 
   const prefix = `raid:${spec.name}:replace:${input.id}`;
@@ -138,8 +141,8 @@ function planResolvedReplacement(input: ReplaceInput, chosen: ResolvedReplacemen
   const { uuid } = record;
   const member = { path: disk.path, identity: disk.identity };
   const leavingDisk = oldDisk === undefined ? undefined : { path: oldDisk.path, identity: oldDisk.identity };
-  const steps: ReplaceStep[] = [
-    ...(!isOurs && (holdsData(disk) || disk.users.length > 0) ? [wipeStep(`${prefix}:wipe`, disk)] : []),
+  const steps: DiskReplacementStep[] = [
+    ...(!isOurs && (diskHoldsData(disk) || disk.users.length > 0) ? [planDiskWipeStep(`${prefix}:wipe`, disk)] : []),
     {
       kind: "raid:add",
       id: `${prefix}:add`,
@@ -172,7 +175,7 @@ function planResolvedReplacement(input: ReplaceInput, chosen: ResolvedReplacemen
   return {
     findings: [...findings, ...(oldDisk === undefined ? [] : lintOldDiskReadable(oldDisk, inventory))],
     steps,
-    replaced: { array: name, device: deviceKey(ref), old, new: disk.identity, newLinks: disk.links },
+    replaced: { array: name, device: deviceComparisonKey(ref), old, new: disk.identity, newLinks: disk.links },
   };
 }
 
@@ -180,8 +183,8 @@ function planResolvedReplacement(input: ReplaceInput, chosen: ResolvedReplacemen
  * Warns if the old disk has unreadable sectors, because its superblock may be in one and its removal could not be
  * verified.
  */
-function lintOldDiskReadable(disk: Disk, { unknown }: Inventory): Finding[] {
-  const lines = unknown.filter((line) => isAbout(line, disk));
+function lintOldDiskReadable(disk: Disk, { unknown }: DiskInventory): Finding[] {
+  const lines = unknown.filter((line) => isMessageAboutDisk(line, disk));
   if (lines.length === 0) return [];
   const message = `nobody can say that the old disk ${describeDisk(disk)} is cleared: ${lines.join("; ")}`;
   const hint = "destroy it before it leaves your hands";
@@ -208,11 +211,11 @@ function lintArrayState(spec: RaidSpec, { state }: ArrayReport): Finding | undef
 }
 
 /** Returns the old disk's index in the record, which lists the members in document order and then the spares, or -1. */
-function findOldDiskIndex(reference: string, record: OwnedStorage, inventory: Inventory): number {
+function findOldDiskIndex(reference: string, record: OwnedStorage, inventory: DiskInventory): number {
   const isNamed = (identity: DiskIdentity): boolean => {
     if (!reference.startsWith("/")) return identity.serial === reference || identity.wwn === reference;
     const disk = inventory.disks.find(({ path, links }) => path === reference || links.includes(reference));
-    return disk === undefined ? identity.byPath === reference : sameDisk(disk.identity, identity);
+    return disk === undefined ? identity.byPath === reference : isSameDisk(disk.identity, identity);
   };
   const found = record.disks.flatMap((identity, index) => (isNamed(identity) ? [index] : []));
   return found.length === 1 ? (found[0] ?? -1) : -1;
@@ -235,7 +238,7 @@ const hasOnlyArraySuperblock = (disk: Disk, uuid: string): boolean =>
  */
 function lintMemberSlot({ spec, report, disk, record }: ResolvedReplacement, isServing: boolean): Finding[] {
   const findings: Finding[] = [];
-  if (record.disks.some((each) => sameDisk(each, disk.identity)))
+  if (record.disks.some((each) => isSameDisk(each, disk.identity)))
     findings.push(
       error(
         "already-member",
@@ -270,7 +273,7 @@ function lintMemberSlot({ spec, report, disk, record }: ResolvedReplacement, isS
 
 /** A volume on an array is recorded with the array's disks. */
 const isVolumeOnArray = ({ kind, disks }: OwnedStorage, array: OwnedStorage): boolean =>
-  kind === "luks" && disks.every((disk) => array.disks.some((each) => sameDisk(each, disk)));
+  kind === "luks" && disks.every((disk) => array.disks.some((each) => isSameDisk(each, disk)));
 
 const KIND_NOUNS = { disk: "disk", raid: "array", luks: "volume" } as const;
 
@@ -278,14 +281,14 @@ const KIND_NOUNS = { disk: "disk", raid: "array", luks: "volume" } as const;
  * Refuses a disk that the node's records assign to other storage. Its contents may not show this, because a raw disk
  * has no signature of the node and a member may be blank.
  */
-export function lintUsed(disk: Disk, owned: readonly OwnedStorage[], path: string): Finding[] {
-  const [user] = owned.filter(({ disks }) => disks.some((each) => sameDisk(each, disk.identity)));
+export function lintDiskNotOwned(disk: Disk, owned: readonly OwnedStorage[], path: string): Finding[] {
+  const [user] = owned.filter(({ disks }) => disks.some((each) => isSameDisk(each, disk.identity)));
   if (user === undefined) return [];
   const message = `disk ${describeDisk(disk)} belongs to ${KIND_NOUNS[user.kind]} ${user.name} of this node`;
   return [error("claimed-twice", path, message, "name a disk that is not in use")];
 }
 
-function lintNewDiskFits({ spec, record, old, disk }: ResolvedReplacement, inventory: Inventory): Finding[] {
+function lintNewDiskFits({ spec, record, old, disk }: ResolvedReplacement, inventory: DiskInventory): Finding[] {
   const findings: Finding[] = [];
   const smallestBytes = Math.min(...record.disks.map(({ sizeBytes }) => sizeBytes));
   if (disk.sizeBytes < smallestBytes) {
@@ -293,7 +296,7 @@ function lintNewDiskFits({ spec, record, old, disk }: ResolvedReplacement, inven
     findings.push(error("member-too-small", "new", message, "take a disk at least as large as the smallest member"));
   }
   const others = inventory.disks.filter((each) =>
-    record.disks.some((one) => !sameDisk(one, old) && sameDisk(one, each.identity)),
+    record.disks.some((one) => !isSameDisk(one, old) && isSameDisk(one, each.identity)),
   );
   const differing = others.find((each) => each.logicalSectorBytes !== disk.logicalSectorBytes);
   if (differing !== undefined) {

@@ -1,30 +1,30 @@
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
-import type { Executors, StepBase, StepContext, StepExecutor } from "../../lib/core/step.ts";
+import type { StepExecutorsByKind, StepBase, StepContext, StepExecutor } from "../../lib/core/step.ts";
 import type { StepDevice } from "../../disks/model.ts";
-import { confirmDevices, diskExecutors } from "../../disks/run-steps.ts";
-import { findMounts } from "../../disks/read-inventory.ts";
-import { resolveDevice } from "../../disks/select.ts";
+import { verifyDeviceIdentities, diskExecutors } from "../../disks/run-steps.ts";
+import { listMountedFilesystems } from "../../disks/read-inventory.ts";
+import { resolveDiskRef } from "../../disks/select.ts";
 import type { Document, LuksSpec } from "../../config/document.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import type { Inventory } from "../../lib/core/disk.ts";
+import type { DiskInventory } from "../../lib/core/disk.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import { ok } from "../../lib/core/result.ts";
-import { probeVolume, readTpm } from "../../luks/volumes.ts";
-import type { Probed } from "../../luks/model.ts";
-import { luksExecutors } from "../../luks/run-steps.ts";
+import { probeLuksVolume, readTpmFacts } from "../../luks/volumes.ts";
+import type { ProbedLuksVolume } from "../../luks/model.ts";
+import { luksStepExecutors } from "../../luks/run-steps.ts";
 import { raidExecutors } from "../../raid/run-steps.ts";
-import { mdUuid } from "../../raid/argv.ts";
-import type { VolumeFacts } from "./part-plan.ts";
-import { replaceExecutors as raidReplaceExecutors } from "../../raid/replace-disk.ts";
-import { systemReplaceExecutors } from "./mirror/replace-disk.ts";
-import type { WrittenMount } from "./mount-plan.ts";
-import { readWrittenMount, unitFolder } from "./mount-plan.ts";
-import type { ReplaceStep } from "./replace-plan.ts";
+import { toMdadmUuid } from "../../raid/argv.ts";
+import type { LuksVolumeFacts } from "./part-plan.ts";
+import { raidReplaceExecutors } from "../../raid/replace-disk.ts";
+import { systemDiskReplacementExecutors } from "./mirror/replace-disk.ts";
+import type { InstalledMountUnit } from "./mount-plan.ts";
+import { parseInstalledMountUnit, systemdUnitDirectory } from "./mount-plan.ts";
+import type { DiskReplacementStep } from "./replace-plan.ts";
 import type { StorageStep } from "./plan.ts";
-import { madeUuids } from "./ownership.ts";
-import type { Records } from "./ownership.ts";
-import { diskPlace } from "./volume-ownership.ts";
+import { listOwnedUuids } from "./ownership.ts";
+import type { StorageRecords } from "./ownership.ts";
+import { describeDiskAsLuksLocation } from "./volume-ownership.ts";
 
 /** Wraps an executor so that it first verifies that each device path still leads to the disk that was planned. */
 function withDeviceCheck<S extends StepBase>(
@@ -35,26 +35,26 @@ function withDeviceCheck<S extends StepBase>(
     argv: (step) => executor.argv(step),
     check: (step, context) => executor.check(step, context),
     async run(step: S, context: StepContext): Promise<Result<void, AppError>> {
-      const confirmed = await confirmDevices(context.host, devicesOf(step));
+      const confirmed = await verifyDeviceIdentities(context.host, devicesOf(step));
       return confirmed.ok ? executor.run(step, context) : confirmed;
     },
   };
 }
 
-export const storageExecutors: Executors<StorageStep> = {
+export const storageStepExecutors: StepExecutorsByKind<StorageStep> = {
   ...diskExecutors,
   ...raidExecutors,
-  ...luksExecutors,
+  ...luksStepExecutors,
   "raid:create": withDeviceCheck(raidExecutors["raid:create"], (step) => [...step.members, ...step.spares]),
   "raid:assemble": withDeviceCheck(raidExecutors["raid:assemble"], (step) => step.members),
-  "luks:key": withDeviceCheck(luksExecutors["luks:key"], (step) => [step.device]),
-  "luks:format": withDeviceCheck(luksExecutors["luks:format"], (step) => [step.device]),
-  "luks:enroll": withDeviceCheck(luksExecutors["luks:enroll"], (step) => [step.device]),
+  "luks:key": withDeviceCheck(luksStepExecutors["luks:key"], (step) => [step.device]),
+  "luks:format": withDeviceCheck(luksStepExecutors["luks:format"], (step) => [step.device]),
+  "luks:enroll": withDeviceCheck(luksStepExecutors["luks:enroll"], (step) => [step.device]),
 };
 
-export const replaceExecutors: Executors<ReplaceStep> = {
+export const diskReplacementExecutors: StepExecutorsByKind<DiskReplacementStep> = {
   ...raidReplaceExecutors,
-  ...systemReplaceExecutors,
+  ...systemDiskReplacementExecutors,
   "raid:add": withDeviceCheck(raidReplaceExecutors["raid:add"], (step) => [step.member]),
   "raid:retire": withDeviceCheck(raidReplaceExecutors["raid:retire"], (step) => [step.member]),
 };
@@ -64,20 +64,20 @@ export const replaceExecutors: Executors<ReplaceStep> = {
  * probed with the declared unlock method. This works only on plain disks, because a volume in an array cannot be opened
  * until the array runs.
  */
-export async function readVolumeFacts(
+export async function readLuksVolumeFacts(
   host: Host,
   document: Pick<Document, "luks">,
-  records: Records,
+  records: StorageRecords,
   keyOf: (spec: LuksSpec) => Promise<Secret | undefined>,
-): Promise<Result<VolumeFacts, AppError>> {
-  const tpm = await readTpm(host);
-  const probed = new Map<string, Probed>();
+): Promise<Result<LuksVolumeFacts, AppError>> {
+  const tpm = await readTpmFacts(host);
+  const probed = new Map<string, ProbedLuksVolume>();
   for (const spec of document.luks) {
-    const path = findUnrecordedHeader(spec, records.inventory, madeUuids(records));
+    const path = findUnrecordedHeader(spec, records.inventory, listOwnedUuids(records));
     if (path === undefined) continue;
     const key = spec.unlock === "tpm2" ? "tpm2" : await keyOf(spec);
     if (key === undefined || (key === "tpm2" && tpm.versionMajor !== 2)) continue;
-    const found = await probeVolume(host, path, key);
+    const found = await probeLuksVolume(host, path, key);
     if (!found.ok) return found;
     if (found.value !== undefined) probed.set(spec.name, found.value);
   }
@@ -85,26 +85,26 @@ export async function readVolumeFacts(
 }
 
 /** Reads the mount units that this document, or an earlier one in an unfinished first boot, created. */
-export async function readWritten(host: Host): Promise<readonly WrittenMount[]> {
-  const listed = await host.files.list(unitFolder);
-  const written: WrittenMount[] = [];
+export async function readInstalledMountUnits(host: Host): Promise<readonly InstalledMountUnit[]> {
+  const listed = await host.files.list(systemdUnitDirectory);
+  const written: InstalledMountUnit[] = [];
   for (const unit of listed.ok ? listed.value.filter((name) => name.endsWith(".mount")).toSorted() : []) {
-    const text = await host.files.readText(`${unitFolder}/${unit}`);
-    const mount = text.ok ? readWrittenMount(unit, text.value) : undefined;
+    const text = await host.files.readText(`${systemdUnitDirectory}/${unit}`);
+    const mount = text.ok ? parseInstalledMountUnit(unit, text.value) : undefined;
     if (mount !== undefined) written.push(mount);
   }
   return written;
 }
 
 /** Lists the contents of each of the document's mount points that is not mounted yet, which a mount would hide. */
-export async function readHidden(
+export async function readMountPointContents(
   host: Host,
   { disks, raid, luks }: Pick<Document, "disks" | "raid" | "luks">,
 ): Promise<ReadonlyMap<string, readonly string[]>> {
   const points = [...disks, ...raid, ...luks].flatMap(({ mountPoint }) => mountPoint ?? []);
   const hidden = new Map<string, readonly string[]>();
   if (points.length === 0) return hidden;
-  const mounted = new Set((await findMounts(host)).map(({ point }) => point));
+  const mounted = new Set((await listMountedFilesystems(host)).map(({ point }) => point));
   for (const point of points.filter((each) => !mounted.has(each))) {
     const listed = await host.files.list(point);
     if (listed.ok && listed.value.length > 0) hidden.set(point, listed.value.toSorted());
@@ -113,9 +113,13 @@ export async function readHidden(
 }
 
 /** Returns the path of a disk that holds only a LUKS volume that the node has no record of. */
-function findUnrecordedHeader(spec: LuksSpec, inventory: Inventory, ownedUuids: readonly string[]): string | undefined {
-  const disk = resolveDevice(spec.device, inventory);
+function findUnrecordedHeader(
+  spec: LuksSpec,
+  inventory: DiskInventory,
+  ownedUuids: readonly string[],
+): string | undefined {
+  const disk = resolveDiskRef(spec.device, inventory);
   if (!disk.ok || disk.value.users.length > 0) return undefined;
-  const uuid = diskPlace(disk.value).headerUuid;
-  return uuid === undefined || ownedUuids.includes(mdUuid(uuid)) ? undefined : disk.value.path;
+  const uuid = describeDiskAsLuksLocation(disk.value).headerUuid;
+  return uuid === undefined || ownedUuids.includes(toMdadmUuid(uuid)) ? undefined : disk.value.path;
 }

@@ -7,26 +7,31 @@ import { diskExecutors } from "../../disks/run-steps.ts";
 import type { DiskMountStep } from "../../disks/model.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { formatError } from "../../lib/core/app-error.ts";
-import type { Disk, Inventory } from "../../lib/core/disk.ts";
+import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepContext } from "../../lib/core/step.ts";
-import { countedUuids, machine, plainDisk, storageDocument } from "../../test/machines/machines.ts";
+import {
+  createSequentialUuidGenerator,
+  getRecordedInventory,
+  makeDiskSpec,
+  makeStorageDocument,
+} from "../../test/machines/machines.ts";
 import type { FakeHost } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { MachineDied } from "../../test/support/fake-call.ts";
-import { mountStep, readWrittenMount } from "./mount-plan.ts";
-import type { StorageInput, StoragePlan } from "./plan.ts";
+import { planMountStep, parseInstalledMountUnit } from "./mount-plan.ts";
+import type { StoragePlanInput, StoragePlan } from "./plan.ts";
 import { planStorage } from "./plan.ts";
-import { readWritten } from "./run-steps.ts";
+import { readInstalledMountUnits } from "./run-steps.ts";
 
 const uuid = "0e9554b0-c265-4354-9dd2-04caa654d74e";
 const mountOf = (point: string): DiskMountStep =>
-  mountStep({ id: "mount:plain", name: "plain", point, uuid, filesystem: "ext4", role: "single" });
+  planMountStep({ id: "mount:plain", name: "plain", point, uuid, filesystem: "ext4", role: "single" });
 const writtenAt = (point: string) => ({ unit: mountOf(point).unit, point, uuid });
 
 /** Returns an inventory in which disk A has its filesystem mounted at `point`. */
-function mountedAt(point: string): Inventory {
-  const blank = machine("blank-pair");
+function mountedAt(point: string): DiskInventory {
+  const blank = getRecordedInventory("blank-pair");
   const withMountedFilesystem = (disk: Disk): Disk => ({
     ...disk,
     signatures: [{ type: "ext4", device: disk.path, where: "the whole disk at 0x438", uuid, label: "corium-plain" }],
@@ -38,13 +43,17 @@ function mountedAt(point: string): Inventory {
   };
 }
 
-const plan = (document: StorageInput["document"], point: string, more: Partial<StorageInput> = {}): StoragePlan =>
+const plan = (
+  document: StoragePlanInput["document"],
+  point: string,
+  more: Partial<StoragePlanInput> = {},
+): StoragePlan =>
   planStorage({
     document,
     inventory: mountedAt(point),
     owned: [],
     intents: [],
-    uuid: countedUuids(),
+    uuid: createSequentialUuidGenerator(),
     written: [writtenAt(point)],
     ...more,
   });
@@ -54,20 +63,20 @@ const codes = ({ findings }: StoragePlan): string[] =>
 
 describe("planning stale mounts", () => {
   test("unmounts the old path if the mount point was changed", () => {
-    const moved = plan(storageDocument({ disks: [plainDisk({ mountPoint: "/srv/new" })] }), "/srv/old");
+    const moved = plan(makeStorageDocument({ disks: [makeDiskSpec({ mountPoint: "/srv/new" })] }), "/srv/old");
     expect(ids(moved)).toEqual(["unmount:srv-old", "mount:plain"]);
-    expect(ids(plan(storageDocument({ disks: [plainDisk({ mountPoint: "/srv/old" })] }), "/srv/old"))).toEqual([
+    expect(ids(plan(makeStorageDocument({ disks: [makeDiskSpec({ mountPoint: "/srv/old" })] }), "/srv/old"))).toEqual([
       "mount:plain",
     ]);
   });
 
   test("unmounts the old filesystem first if the disk was changed", () => {
-    const other = storageDocument({ disks: [plainDisk({ device: { serial: "B" }, mountPoint: "/srv/old" })] });
+    const other = makeStorageDocument({ disks: [makeDiskSpec({ device: { serial: "B" }, mountPoint: "/srv/old" })] });
     expect(ids(plan(other, "/srv/old"))).toEqual(["unmount:srv-old", "disk:plain:filesystem", "mount:plain"]);
   });
 
   test("can wipe a disk that only an earlier document's mount keeps busy", () => {
-    const again = storageDocument({ disks: [plainDisk({ mountPoint: "/srv/old", wipe: true })] });
+    const again = makeStorageDocument({ disks: [makeDiskSpec({ mountPoint: "/srv/old", wipe: true })] });
     const recreated = plan(again, "/srv/old", {
       ownLossSinceMs: 5,
       owned: [{ kind: "disk", name: "plain", uuid, disks: [{ ...mountedAt("").disks[1]?.identity, sizeBytes: 1 }] }],
@@ -80,11 +89,11 @@ describe("planning stale mounts", () => {
 
   test("unmounts inner mounts before outer ones", () => {
     const written = [writtenAt("/srv/a"), writtenAt("/srv/a/b")];
-    expect(ids(plan(storageDocument({}), "/srv/a", { written }))).toEqual(["unmount:srv-a-b", "unmount:srv-a"]);
+    expect(ids(plan(makeStorageDocument({}), "/srv/a", { written }))).toEqual(["unmount:srv-a-b", "unmount:srv-a"]);
   });
 
   test("refuses to remove a mount that k0s has already started on", () => {
-    const without = storageDocument({});
+    const without = makeStorageDocument({});
     expect(ids(plan(without, "/var/lib/k0s"))).toEqual(["unmount:var-lib-k0s"]);
     expect(codes(plan(without, "/var/lib/k0s", { hasK0sRecord: true }))).toEqual(["k0s-mount "]);
     expect(codes(plan(without, "/srv/old", { hasK0sRecord: true }))).toEqual([]);
@@ -125,13 +134,13 @@ describe("the unmount step", () => {
   }
 
   async function planned(host: FakeHost) {
-    const written = await readWritten(host);
+    const written = await readInstalledMountUnits(host);
     return planStorage({
-      document: storageDocument({}),
-      inventory: machine("blank-pair"),
+      document: makeStorageDocument({}),
+      inventory: getRecordedInventory("blank-pair"),
       owned: [],
       intents: [],
-      uuid: countedUuids(),
+      uuid: createSequentialUuidGenerator(),
       written,
     }).steps;
   }
@@ -149,7 +158,7 @@ describe("the unmount step", () => {
   test("removes the unit, link and drop-in, and leaves other units alone", async () => {
     const host = mounted();
     const [text] = step.files.map(({ content }) => content);
-    expect(readWrittenMount(step.unit, text ?? "")).toEqual(writtenAt("/var/lib/k0s/my data"));
+    expect(parseInstalledMountUnit(step.unit, text ?? "")).toEqual(writtenAt("/var/lib/k0s/my data"));
     await executeUnmounts(host);
     expect(host.paths("/etc/systemd/system")).toEqual(["/etc/systemd/system/stranger.mount"]);
     expect(await planned(host)).toEqual([]);

@@ -4,18 +4,27 @@
  */
 import type { LuksSpec } from "../../config/document.ts";
 import { describeDisk } from "../../disks/describe.ts";
-import { filesystemLabel } from "../../disks/label.ts";
+import { buildFilesystemLabel } from "../../disks/label.ts";
 import type { Disk, DiskIdentity, OwnedStorage, Signature } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
-import type { Probed } from "../../luks/model.ts";
-import { mdUuid } from "../../raid/argv.ts";
-import { sameDisks } from "../machine/disk-identity.ts";
-import type { PlannedArray, StorageInput } from "./part-plan.ts";
-import type { Begun } from "./ownership.ts";
-import { lintOwnFilesystem, lintOwnUnlock } from "./own-lint.ts";
-import { adoption, begun, guardOwn, incomplete, insideOf, isOwnLost, madeUuids, OWN_HINT } from "./ownership.ts";
+import type { ProbedLuksVolume } from "../../luks/model.ts";
+import { toMdadmUuid } from "../../raid/argv.ts";
+import { areSameDisks } from "../machine/disk-identity.ts";
+import type { PlannedArray, StoragePlanInput } from "./part-plan.ts";
+import type { JournalledCreation } from "./ownership.ts";
+import { lintOwnedFilesystemType, lintOwnedVolumeUnlock } from "./own-lint.ts";
+import {
+  adoptedStorageWarning,
+  findJournalledCreation,
+  lintOwnDataProtected,
+  incompleteStorageError,
+  discardStaleInnerIntent,
+  mayDestroyOwnData,
+  listOwnedUuids,
+  WIPE_OWN_HINT,
+} from "./ownership.ts";
 
-export interface VolumeStanding {
+export interface LuksVolumeOwnership {
   /** True if this node owns the data, so neither consent nor a wipe is needed. */
   readonly isOurs: boolean;
   /** True if the volume's header exists, so it is opened instead of formatted. */
@@ -28,7 +37,7 @@ export interface VolumeStanding {
   readonly findings: readonly Finding[];
 }
 
-export interface VolumePlace {
+export interface LuksVolumeLocation {
   /** A description for messages, such as `disk /dev/sdb (…)` or `array data`. */
   readonly name: string;
   readonly disks: readonly DiskIdentity[];
@@ -53,11 +62,11 @@ export interface VolumePlace {
 }
 
 /** The type that blkid reports for a LUKS header. */
-export const LUKS = "crypto_LUKS";
+export const LUKS_SIGNATURE_TYPE = "crypto_LUKS";
 
-export function diskPlace(disk: Disk): VolumePlace {
+export function describeDiskAsLuksLocation(disk: Disk): LuksVolumeLocation {
   // LUKS 2 has two headers, and both are listed as signatures.
-  const isHeader = (each: Signature): boolean => each.type === LUKS && each.device === disk.path;
+  const isHeader = (each: Signature): boolean => each.type === LUKS_SIGNATURE_TYPE && each.device === disk.path;
   const hasOnlyHeaders = disk.partitions.length === 0 && disk.signatures.length > 0 && disk.signatures.every(isHeader);
   const uuids = new Set(disk.signatures.flatMap(({ uuid }) => uuid ?? []));
   const [only] = uuids;
@@ -77,7 +86,7 @@ export function diskPlace(disk: Disk): VolumePlace {
  * Anything visible in an array that this node created is either its own or left over from before, because nothing else
  * writes there.
  */
-export function arrayPlace({ name, disks, found, madeAtMs }: PlannedArray): VolumePlace {
+export function describeArrayAsLuksLocation({ name, disks, found, madeAtMs }: PlannedArray): LuksVolumeLocation {
   const uuid = found?.filesystemUuid;
   return {
     name: `array ${name}`,
@@ -85,15 +94,17 @@ export function arrayPlace({ name, disks, found, madeAtMs }: PlannedArray): Volu
     isMadeAnew: found === undefined,
     ...(madeAtMs === undefined ? {} : { madeAtMs }),
     ...(uuid === undefined ? {} : { contentUuid: uuid }),
-    ...(uuid !== undefined && found?.filesystemType === LUKS ? { headerUuid: uuid } : {}),
+    ...(uuid !== undefined && found?.filesystemType === LUKS_SIGNATURE_TYPE ? { headerUuid: uuid } : {}),
     mayBeHalf: () => true,
   };
 }
 
-const isArrayRecreated = ({ isMadeAnew, madeAtMs }: VolumePlace, { ownLossSinceMs: since }: StorageInput): boolean =>
-  isMadeAnew || (since !== undefined && madeAtMs !== undefined && madeAtMs >= since);
+const isArrayRecreated = (
+  { isMadeAnew, madeAtMs }: LuksVolumeLocation,
+  { ownLossSinceMs: since }: StoragePlanInput,
+): boolean => isMadeAnew || (since !== undefined && madeAtMs !== undefined && madeAtMs >= since);
 
-const foreign = (findings: readonly Finding[], uuids: Partial<VolumeStanding> = {}): VolumeStanding => ({
+const foreign = (findings: readonly Finding[], uuids: Partial<LuksVolumeOwnership> = {}): LuksVolumeOwnership => ({
   isOurs: false,
   isThere: false,
   isFound: false,
@@ -102,40 +113,49 @@ const foreign = (findings: readonly Finding[], uuids: Partial<VolumeStanding> = 
   findings,
 });
 
-export function volumeStanding(
+export function determineLuksVolumeOwnership(
   spec: LuksSpec,
   field: string,
-  location: VolumePlace,
-  records: StorageInput,
-): VolumeStanding {
+  location: LuksVolumeLocation,
+  records: StoragePlanInput,
+): LuksVolumeOwnership {
   const { name } = spec;
   const { owned, intents } = records;
   const path = `${field}.device`;
-  const format = begun(`luks:${name}:format`, location.disks, intents);
-  const filesystemCreation = insideOf(begun(`luks:${name}:filesystem`, location.disks, intents), format, records);
+  const format = findJournalledCreation(`luks:${name}:format`, location.disks, intents);
+  const filesystemCreation = discardStaleInnerIntent(
+    findJournalledCreation(`luks:${name}:filesystem`, location.disks, intents),
+    format,
+    records,
+  );
   // Recreating an array also destroys the volume on it.
-  const mayDestroy = isOwnLost({ wipe: spec.wipe || isArrayRecreated(location, records) }, format, records);
+  const mayDestroy = mayDestroyOwnData({ wipe: spec.wipe || isArrayRecreated(location, records) }, format, records);
   const chosenFilesystem = filesystemCreation === undefined ? {} : { filesystemUuid: filesystemCreation.uuid };
   if (format?.isOpen === true && location.mayBeHalf(format.uuid))
     return { ...foreign([]), isOurs: true, uuid: format.uuid, ...chosenFilesystem };
 
   const record = owned.find(
-    (each) => each.kind === "luks" && each.name === name && sameDisks(each.disks, location.disks),
+    (each) => each.kind === "luks" && each.name === name && areSameDisks(each.disks, location.disks),
   );
   const recorded = format?.isOpen === false ? format.uuid : record?.uuid;
   if (recorded !== undefined && !mayDestroy) {
     if (location.headerUuid === recorded) {
       const findings = [
-        ...lintOwnUnlock(spec, field, recorded, format?.unlock),
+        ...lintOwnedVolumeUnlock(spec, field, recorded, format?.unlock),
         ...(filesystemCreation?.isOpen === false
-          ? lintOwnFilesystem(`volume ${name} (${recorded})`, field, spec.filesystem, filesystemCreation.filesystem)
+          ? lintOwnedFilesystemType(
+              `volume ${name} (${recorded})`,
+              field,
+              spec.filesystem,
+              filesystemCreation.filesystem,
+            )
           : []),
       ];
       const inside = filesystemCreation ?? fromRecord(record?.uuid === recorded ? record : undefined);
       return { ...ownVolume(recorded, inside), findings };
     }
     const message = `volume ${name} (${recorded}) is this node's, but its header is not on ${location.name}`;
-    return foreign([incomplete(path, message)]);
+    return foreign([incompleteStorageError(path, message)]);
   }
   const probed = records.volumes?.probed.get(name);
   if (probed !== undefined && probed.uuid === location.headerUuid && !mayDestroy) {
@@ -146,7 +166,7 @@ export function volumeStanding(
   return foreign(mayDestroy ? [] : lintOwnDataAtLocation(location, records, path), kept);
 }
 
-function ownVolume(uuid: string, filesystemCreation: Begun | undefined): VolumeStanding {
+function ownVolume(uuid: string, filesystemCreation: JournalledCreation | undefined): LuksVolumeOwnership {
   return {
     isOurs: true,
     isThere: true,
@@ -158,7 +178,7 @@ function ownVolume(uuid: string, filesystemCreation: Begun | undefined): VolumeS
   };
 }
 
-const fromRecord = (record: OwnedStorage | undefined): Begun | undefined =>
+const fromRecord = (record: OwnedStorage | undefined): JournalledCreation | undefined =>
   record?.filesystemUuid === undefined ? undefined : { uuid: record.filesystemUuid, isOpen: false, openedAtMs: 0 };
 
 /**
@@ -168,21 +188,30 @@ const fromRecord = (record: OwnedStorage | undefined): Begun | undefined =>
 function adoptProbedVolume(
   { name, filesystem }: LuksSpec,
   path: string,
-  location: VolumePlace,
-  { uuid, filesystem: inside }: Probed,
-): VolumeStanding | undefined {
-  const note = adoption(path, `volume ${name} (${uuid}) on ${location.name}, which opens as declared,`);
+  location: LuksVolumeLocation,
+  { uuid, filesystem: inside }: ProbedLuksVolume,
+): LuksVolumeOwnership | undefined {
+  const note = adoptedStorageWarning(path, `volume ${name} (${uuid}) on ${location.name}, which opens as declared,`);
   const existing = { isOurs: true, isThere: true, isFound: true, uuid, findings: [note] };
   if (filesystem === "none") return { ...existing, hasFilesystem: true };
   if (inside === undefined) return { ...existing, hasFilesystem: false };
-  if (inside.type === filesystem && inside.uuid !== undefined && inside.label === filesystemLabel(name, filesystem))
+  if (
+    inside.type === filesystem &&
+    inside.uuid !== undefined &&
+    inside.label === buildFilesystemLabel(name, filesystem)
+  )
     return { ...existing, hasFilesystem: true, filesystemUuid: inside.uuid };
   return undefined;
 }
 
-function lintOwnDataAtLocation(location: VolumePlace, records: StorageInput, path: string): readonly Finding[] {
-  if (location.disk !== undefined) return guardOwn([location.disk], records, path);
-  if (location.contentUuid === undefined || !madeUuids(records).includes(mdUuid(location.contentUuid))) return [];
+function lintOwnDataAtLocation(
+  location: LuksVolumeLocation,
+  records: StoragePlanInput,
+  path: string,
+): readonly Finding[] {
+  if (location.disk !== undefined) return lintOwnDataProtected([location.disk], records, path);
+  if (location.contentUuid === undefined || !listOwnedUuids(records).includes(toMdadmUuid(location.contentUuid)))
+    return [];
   const message = `${location.name} holds what this node made: ${location.contentUuid}`;
-  return [{ severity: "error", code: "own-data", path, message, hint: OWN_HINT }];
+  return [{ severity: "error", code: "own-data", path, message, hint: WIPE_OWN_HINT }];
 }

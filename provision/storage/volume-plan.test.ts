@@ -4,20 +4,27 @@
  */
 import { describe, expect, test } from "bun:test";
 import type { LuksSpec } from "../../config/document.ts";
-import type { Disk, Inventory, MdArray, Signature } from "../../lib/core/disk.ts";
-import type { Intent } from "../../state/model.ts";
-import { countedUuids, machine, mirror, storageDocument } from "../../test/machines/machines.ts";
-import type { StorageInput, StoragePlan, StorageStep } from "./plan.ts";
+import type { Disk, DiskInventory, MdArray, Signature } from "../../lib/core/disk.ts";
+import type { StepIntent } from "../../state/model.ts";
+import {
+  createSequentialUuidGenerator,
+  getRecordedInventory,
+  makeRaid1Spec,
+  makeStorageDocument,
+} from "../../test/machines/machines.ts";
+import type { StoragePlanInput, StoragePlan, StorageStep } from "./plan.ts";
 import { planStorage } from "./plan.ts";
 
-const plan = (inventory: Inventory, more: Pick<StorageInput, "document"> & Partial<StorageInput>): StoragePlan =>
-  planStorage({ inventory, owned: [], intents: [], uuid: countedUuids(), ...more });
+const plan = (
+  inventory: DiskInventory,
+  more: Pick<StoragePlanInput, "document"> & Partial<StoragePlanInput>,
+): StoragePlan => planStorage({ inventory, owned: [], intents: [], uuid: createSequentialUuidGenerator(), ...more });
 const ids = (result: StoragePlan): string[] => result.steps.map((step) => step.id);
 const errors = (result: StoragePlan): string[] =>
   result.findings
     .filter((each) => each.severity === "error")
     .map((each) => `${each.code} ${each.path}: ${each.message}`);
-const closed = (step: StorageStep): Intent => ({
+const closed = (step: StorageStep): StepIntent => ({
   stepId: step.id,
   step,
   disks: step.destroys ?? [],
@@ -35,9 +42,9 @@ describe("a volume on an array", () => {
     mountPoint: "/var/lib/k0s",
     wipe: false,
   };
-  const bare = mirror({ filesystem: "none" });
+  const bare = makeRaid1Spec({ filesystem: "none" });
   const { mountPoint: _, ...array } = bare;
-  const document = storageDocument({ raid: [array], luks: [volume] });
+  const document = makeStorageDocument({ raid: [array], luks: [volume] });
   const steps = [
     "raid:data:create",
     "raid:data:config",
@@ -50,7 +57,7 @@ describe("a volume on an array", () => {
   ];
 
   test("is created after the array, by its stable name, and k0s waits for its mount", () => {
-    const result = plan(machine("blank-pair"), { document });
+    const result = plan(getRecordedInventory("blank-pair"), { document });
     expect(errors(result)).toEqual([]);
     expect(ids(result)).toEqual(steps);
     expect(result.steps[3]).toMatchObject({
@@ -62,11 +69,11 @@ describe("a volume on an array", () => {
 
   /** Plans again as if the first `count` steps had run and the inventory showed their results. */
   function planAfterSteps(count: number, inside?: { readonly uuid: string; readonly type: string }): StoragePlan {
-    const first = plan(machine("blank-pair"), { document });
+    const first = plan(getRecordedInventory("blank-pair"), { document });
     const executed = first.steps.slice(0, count).filter((step) => (step.destroys ?? []).length > 0);
     const create = first.steps[0];
     if (create?.kind !== "raid:create") throw new Error("no array is made");
-    const pair = machine("blank-pair");
+    const pair = getRecordedInventory("blank-pair");
     const members = pair.disks
       .filter(({ identity }) => identity.serial === "A" || identity.serial === "B")
       .map(({ path }) => path);
@@ -90,7 +97,7 @@ describe("a volume on an array", () => {
   });
 
   test("is opened instead of formatted if it exists, and a different header is an error", () => {
-    const format = plan(machine("blank-pair"), { document }).steps[3];
+    const format = plan(getRecordedInventory("blank-pair"), { document }).steps[3];
     const uuid = format?.kind === "luks:format" ? format.uuid : "";
     const result = planAfterSteps(8, { uuid, type: "crypto_LUKS" });
     expect(errors(result)).toEqual([]);
@@ -104,7 +111,7 @@ describe("a volume on an array", () => {
   });
 
   test("of an earlier installation is not destroyed by wipe: true alone", () => {
-    const pair = machine("blank-pair");
+    const pair = getRecordedInventory("blank-pair");
     const isMember = ({ identity }: Disk): boolean => identity.serial === "A" || identity.serial === "B";
     const uuid = "557c5b94:881be2de:bc5f369b:49d8761f";
     const signature = (device: string): Signature => ({
@@ -128,7 +135,7 @@ describe("a volume on an array", () => {
       plan(
         { ...pair, disks, arrays: [{ ...found, ...more }] },
         {
-          document: storageDocument({ raid: [{ ...array, wipe }], luks: [{ ...volume, wipe }] }),
+          document: makeStorageDocument({ raid: [{ ...array, wipe }], luks: [{ ...volume, wipe }] }),
           ...(ownLossSinceMs === undefined ? {} : { ownLossSinceMs }),
         },
       );

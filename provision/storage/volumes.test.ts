@@ -9,16 +9,16 @@ import type { OwnedStorage } from "../../lib/core/disk.ts";
 import { ok } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import type { TpmFacts } from "../../luks/model.ts";
-import { memoryState } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
 import { MachineDied } from "../../test/support/fake-call.ts";
 import type { FakeHost } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import type { FakeDisk, FakeLuks } from "../../test/support/fake-luks.ts";
+import type { FakeLuksDisk, FakeLuks } from "../../test/support/fake-luks.ts";
 import { fakeLuks } from "../../test/support/fake-luks.ts";
-import { storageDocument } from "../../test/machines/machines.ts";
-import { execute } from "../machine/execute.ts";
+import { makeStorageDocument } from "../../test/machines/machines.ts";
+import { executeSteps } from "../machine/execute.ts";
 import { planStorage } from "./plan.ts";
-import { readVolumeFacts, storageExecutors } from "./run-steps.ts";
+import { readLuksVolumeFacts, storageStepExecutors } from "./run-steps.ts";
 
 const vault = (more: Partial<LuksSpec> = {}): LuksSpec => ({
   name: "vault",
@@ -36,11 +36,11 @@ const trusted: TpmFacts = { versionMajor: 2, isEfi: true, isSecureBoot: true, is
 interface TestNode {
   readonly luks: FakeLuks;
   readonly host: FakeHost;
-  readonly state: ReturnType<typeof memoryState>;
+  readonly state: ReturnType<typeof createInMemoryState>;
   readonly owned: OwnedStorage[];
 }
 
-function createNode(disk: Partial<FakeDisk> = {}): TestNode {
+function createNode(disk: Partial<FakeLuksDisk> = {}): TestNode {
   const luks = fakeLuks({ "/dev/vdb": { serial: "A", ...disk } });
   const open = (mapping: string) => (fake: FakeHost) => luks.openByCrypttab(mapping, fake);
   const host = fakeHost({
@@ -69,15 +69,15 @@ function createNode(disk: Partial<FakeDisk> = {}): TestNode {
     host.put(`/etc/systemd/system/local-fs.target.wants/${name}`, "");
     return systemd.enable(name);
   };
-  return { luks, host: { ...host, systemd: { ...systemd, enable } }, state: memoryState(), owned: [] };
+  return { luks, host: { ...host, systemd: { ...systemd, enable } }, state: createInMemoryState(), owned: [] };
 }
 
 async function provision(node: TestNode, spec: LuksSpec = vault(), ownLossSinceMs?: number): Promise<string[]> {
   const { host, luks, state } = node;
-  const document = storageDocument({ luks: [spec] });
+  const document = makeStorageDocument({ luks: [spec] });
   const records = { inventory: luks.inventory(), owned: node.owned, intents: state.journal.intents() };
   const secret = spec.passphrase === undefined ? undefined : new Secret(KEY, spec.passphrase);
-  const volumes = await readVolumeFacts(host, document, records, async () => secret);
+  const volumes = await readLuksVolumeFacts(host, document, records, async () => secret);
   if (!volumes.ok) throw new Error(formatError(volumes.error));
   const plan = planStorage({
     document,
@@ -88,7 +88,7 @@ async function provision(node: TestNode, spec: LuksSpec = vault(), ownLossSinceM
   });
   const errors = plan.findings.filter(({ severity }) => severity === "error");
   if (errors.length > 0) return errors.map(({ code, path, message }) => `${code} ${path}: ${message}`);
-  const result = await execute(plan.steps, storageExecutors, {
+  const result = await executeSteps(plan.steps, storageStepExecutors, {
     host,
     secrets: new Map(secret === undefined ? [] : [[KEY, secret]]),
     journal: state.journal,
@@ -296,7 +296,7 @@ describe("a volume with a passphrase", () => {
 describe("checks during planning, before anything is changed", () => {
   const refusals = (tpm: TpmFacts): string[] =>
     planStorage({
-      document: storageDocument({ luks: [vault()] }),
+      document: makeStorageDocument({ luks: [vault()] }),
       inventory: fakeLuks({ "/dev/vdb": { serial: "A" } }).inventory(),
       owned: [],
       intents: [],

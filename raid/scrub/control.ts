@@ -3,20 +3,20 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
-import { mdUuid } from "../argv.ts";
-import type { SyncFacts } from "./progress.ts";
+import { toMdadmUuid } from "../argv.ts";
+import type { ArraySyncState } from "./progress.ts";
 import { writeKernelValue } from "../../lib/files/write.ts";
 
 /** `read-auto` counts as writable, because a check switches the array to read-write by itself. */
 const WRITABLE_STATES = new Set(["clean", "active", "active-idle", "write-pending", "read-auto"]);
 
-export async function readSyncFacts(host: Host): Promise<readonly SyncFacts[]> {
+export async function readArraySyncStates(host: Host): Promise<readonly ArraySyncState[]> {
   const names = await host.files.list("/sys/block");
   const devices = (names.ok ? names.value : []).filter((name) => name.startsWith("md"));
   return (await Promise.all(devices.map((device) => readSyncState(host, device)))).flatMap((facts) => facts ?? []);
 }
 
-async function readSyncState(host: Host, device: string): Promise<SyncFacts | undefined> {
+async function readSyncState(host: Host, device: string): Promise<ArraySyncState | undefined> {
   const directory = `/sys/block/${device}/md`;
   const read = async (name: string): Promise<string> => {
     const text = await host.files.readText(`${directory}/${name}`);
@@ -37,7 +37,7 @@ async function readSyncState(host: Host, device: string): Promise<SyncFacts | un
   const completed = /^\d+/.exec(await read("sync_completed"))?.[0];
   return {
     device,
-    uuid: mdUuid(await read("uuid")),
+    uuid: toMdadmUuid(await read("uuid")),
     level: await read("level"),
     action,
     lastAction: await read("last_sync_action"),
@@ -58,12 +58,12 @@ async function readSyncState(host: Host, device: string): Promise<SyncFacts | un
  * Starts a `check` at the given sector. It never uses `repair`, because md cannot know which copy is correct and might
  * overwrite the good one.
  */
-export async function startCheck(host: Host, device: string, position: number): Promise<Result<void, AppError>> {
+export async function startArrayCheck(host: Host, device: string, position: number): Promise<Result<void, AppError>> {
   const placed = await writeMdAttribute(host, device, "sync_min", String(position));
   return placed.ok ? writeMdAttribute(host, device, "sync_action", "check") : placed;
 }
 
-export const stopCheck = (host: Host, device: string): Promise<Result<void, AppError>> =>
+export const stopArrayCheck = (host: Host, device: string): Promise<Result<void, AppError>> =>
   writeMdAttribute(host, device, "sync_action", "idle");
 
 async function writeMdAttribute(

@@ -4,7 +4,7 @@
  */
 
 /** The sync state of a running, redundant md device. Counts and positions are in 512-byte sectors. */
-export interface SyncFacts {
+export interface ArraySyncState {
   /** The kernel name, for example `md127`. */
   readonly device: string;
   readonly uuid: string;
@@ -28,7 +28,7 @@ export interface SyncFacts {
 }
 
 /** The progress of a started scrub. It survives process restarts and reboots. */
-export interface ScrubRun {
+export interface ScrubProgress {
   /** The index of the md device being checked. A mirrored system has six. */
   readonly part: number;
   readonly position: number;
@@ -38,31 +38,40 @@ export interface ScrubRun {
   readonly check?: { readonly setting: string; readonly mismatchesBefore: number };
 }
 
-export const NEW_RUN: ScrubRun = { part: 0, position: 0, mismatches: 0 };
+export const INITIAL_SCRUB_PROGRESS: ScrubProgress = { part: 0, position: 0, mismatches: 0 };
 
 /** Identifies the boot and the member set. If either changes, the kernel's counters no longer belong to our check. */
-const checkContextKey = (bootId: string, { members }: SyncFacts): string => [bootId, ...members].join(" ");
+const checkContextKey = (bootId: string, { members }: ArraySyncState): string => [bootId, ...members].join(" ");
 
-export const started = (run: ScrubRun, syncState: SyncFacts, bootId: string): ScrubRun => ({
+export const withScrubStarted = (run: ScrubProgress, syncState: ArraySyncState, bootId: string): ScrubProgress => ({
   ...run,
   check: { setting: checkContextKey(bootId, syncState), mismatchesBefore: run.mismatches },
 });
 
-export const paused = ({ part, position, mismatches }: ScrubRun): ScrubRun => ({ part, position, mismatches });
+export const withScrubPaused = ({ part, position, mismatches }: ScrubProgress): ScrubProgress => ({
+  part,
+  position,
+  mismatches,
+});
 
 /**
  * Updates a scrub's progress from the kernel's state. The kernel reports `idle` after both a finished and an
  * interrupted check, but only a finished one moves on to the next md device.
  */
-export function advance(run: ScrubRun, syncState: SyncFacts | undefined, bootId: string): ScrubRun {
+export function advanceScrubProgress(
+  run: ScrubProgress,
+  syncState: ArraySyncState | undefined,
+  bootId: string,
+): ScrubProgress {
   if (run.check === undefined) return run;
   if (syncState === undefined || !syncState.isWhole || checkContextKey(bootId, syncState) !== run.check.setting)
-    return paused(run);
+    return withScrubPaused(run);
   const mismatches = run.check.mismatchesBefore + syncState.mismatches;
   if (syncState.action === "check") {
     const position = syncState.completed ?? 0;
     return position > run.position ? { ...run, position, mismatches } : run;
   }
-  if (syncState.action !== "idle" || syncState.lastAction !== "check" || syncState.stoppedAt > 0) return paused(run);
+  if (syncState.action !== "idle" || syncState.lastAction !== "check" || syncState.stoppedAt > 0)
+    return withScrubPaused(run);
   return { part: run.part + 1, position: 0, mismatches };
 }

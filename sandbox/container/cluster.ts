@@ -1,14 +1,14 @@
 /** Renders the node documents for a cluster of container nodes, and boots such a cluster for tests. */
-import type { Lab } from "./lab.ts";
-import { addressOf } from "./network.ts";
+import type { ContainerLab } from "./lab.ts";
+import { formatBridgeAddress } from "./network.ts";
 import type { ContainerNode } from "./node.ts";
 
-export const VIRTUAL_IP = addressOf(100);
-export const IN_SERVICE_MS = 600_000;
+export const VIRTUAL_IP = formatBridgeAddress(100);
+export const IN_SERVICE_TIMEOUT_MS = 600_000;
 
 export type Role = "single" | "controller" | "controller+worker" | "worker";
 
-export interface Member {
+export interface ClusterMemberSpec {
   readonly name: string;
   /** The last octet of the node's IP address. */
   readonly number: number;
@@ -21,11 +21,15 @@ export interface Member {
  * Renders a member's node document. The first of `members` creates the cluster. The endpoint is a virtual IP if there
  * are several controllers, and otherwise the only controller's address.
  */
-export function documentOf(member: Member, members: readonly Member[], token?: string): string {
+export function renderMemberDocument(
+  member: ClusterMemberSpec,
+  members: readonly ClusterMemberSpec[],
+  token?: string,
+): string {
   const { name, number, role, fields = "" } = member;
   const controllers = members.filter((each) => each.role !== "worker");
   const isHighlyAvailable = controllers.length > 1;
-  const endpoint = isHighlyAvailable ? VIRTUAL_IP : addressOf(controllers[0]?.number ?? number);
+  const endpoint = isHighlyAvailable ? VIRTUAL_IP : formatBridgeAddress(controllers[0]?.number ?? number);
   const lines = [
     `role: ${role}`,
     role === "single" ? "cluster: { name: demo }" : `cluster: { name: demo, endpoint: ${endpoint} }`,
@@ -38,7 +42,7 @@ export function documentOf(member: Member, members: readonly Member[], token?: s
   return `${lines.join("\n")}\n${fields}`;
 }
 
-export const joinTokenArguments = (founder: string, { role }: Member): readonly string[] => [
+export const joinTokenArguments = (founder: string, { role }: ClusterMemberSpec): readonly string[] => [
   "join-token",
   founder,
   "--role",
@@ -49,17 +53,17 @@ export const joinTokenArguments = (founder: string, { role }: Member): readonly 
 
 interface ClusterBootOptions {
   readonly boot?: (name: string, number: number) => Promise<ContainerNode>;
-  readonly documentFor?: (member: Member, token?: string) => string;
+  readonly documentFor?: (member: ClusterMemberSpec, token?: string) => string;
 }
 
 /** Boots the members and returns them, in the same order, once all are in service. */
-export async function foundCluster(
-  lab: Lab,
-  members: readonly Member[],
+export async function bootContainerCluster(
+  lab: ContainerLab,
+  members: readonly ClusterMemberSpec[],
   options: ClusterBootOptions = {},
 ): Promise<readonly ContainerNode[]> {
   const boot = options.boot ?? ((name, number) => lab.boot(name, number));
-  const documentFor = options.documentFor ?? ((member, token) => documentOf(member, members, token));
+  const documentFor = options.documentFor ?? ((member, token) => renderMemberDocument(member, members, token));
   const founder = Promise.withResolvers<string>();
   return await Promise.all(
     members.map(async (member, index) => {
@@ -67,7 +71,7 @@ export async function foundCluster(
       const token =
         index === 0 ? undefined : await lab.operator.must(joinTokenArguments(await founder.promise, member));
       await lab.enroll(node, documentFor(member, token));
-      await lab.operator.waitInService(member.name, IN_SERVICE_MS);
+      await lab.operator.waitInService(member.name, IN_SERVICE_TIMEOUT_MS);
       if (index === 0) founder.resolve(member.name);
       return node;
     }),

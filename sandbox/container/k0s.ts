@@ -9,7 +9,7 @@ export interface TestK0s extends ChosenK0s {
   readonly images?: string;
 }
 
-export interface K0sChoice {
+export interface TestK0sOptions {
   /** The path of a k0s binary, or `sim` for the simulator. Defaults to CORIUM_K0S. */
   readonly k0s?: string | undefined;
   /** The path of an image bundle. Defaults to CORIUM_K0S_IMAGES. */
@@ -19,7 +19,7 @@ export interface K0sChoice {
 const fromEnvironment = (name: string): string | undefined => process.env[name] || undefined;
 
 /** Chooses the k0s for container tests. If it falls back to the simulator, it reports the reason through `say`. */
-export function chooseTestK0s(choice: K0sChoice = {}, say: (text: string) => void = () => undefined): TestK0s {
+export function chooseTestK0s(choice: TestK0sOptions = {}, say: (text: string) => void = () => undefined): TestK0s {
   const images = choice.images ?? fromEnvironment("CORIUM_K0S_IMAGES");
   if (images !== undefined && !existsSync(images)) throw new Error(`image bundle ${images} not found`);
   let given = choice.k0s ?? fromEnvironment("CORIUM_K0S");
@@ -34,7 +34,7 @@ export function chooseTestK0s(choice: K0sChoice = {}, say: (text: string) => voi
 }
 
 /** Returns the environment variables that make another process choose the same k0s without retrying the download. */
-export const environmentFor = ({ program, images }: TestK0s): Readonly<Record<string, string>> => ({
+export const toK0sEnvironment = ({ program, images }: TestK0s): Readonly<Record<string, string>> => ({
   CORIUM_K0S: program ?? "sim",
   CORIUM_K0S_IMAGES: images ?? "",
 });

@@ -1,20 +1,20 @@
 /** A set of container nodes on one private bridge, with an operator whose cctl runs on that bridge. */
 import { copyFileSync, existsSync, mkdirSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { openOperator, type Operator } from "../qemu/node.ts";
+import { openTestOperator, type TestOperator } from "../qemu/node.ts";
 import { buildContainerImage } from "./image.ts";
 import { chooseTestK0s, type TestK0s } from "./k0s.ts";
-import { type Network, openNetwork } from "./network.ts";
-import { type ContainerNode, createNode } from "./node.ts";
-import { mustRun } from "./process.ts";
+import { type BridgeNetwork, openBridgeNetwork } from "./network.ts";
+import { type ContainerNode, createContainerNode } from "./node.ts";
+import { runProgramOrThrow } from "./process.ts";
 
 const out = join(import.meta.dir, "../../out");
 const ENROLL_TIMEOUT_MS = 180_000;
 
-export interface Lab {
+export interface ContainerLab {
   readonly k0s: TestK0s;
-  readonly network: Network;
-  readonly operator: Operator;
+  readonly network: BridgeNetwork;
+  readonly operator: TestOperator;
   /** Creates a blank node at 10.0.2.NUMBER, with NUMBER from 10 to 99, and leaves it powered off. */
   create(name: string, number: number): ContainerNode;
   /** Creates a node and powers it on. */
@@ -47,16 +47,16 @@ async function saveLogs(node: ContainerNode): Promise<void> {
   await Bun.write(join(logs, `${node.name}.journal.log`), stdout);
 }
 
-export async function openLab(): Promise<Lab> {
+export async function openContainerLab(): Promise<ContainerLab> {
   const k0s = chooseTestK0s();
   const built = process.env["CORIUM_CONTAINER_ROOT"] ?? (await buildContainerImage(k0s));
   const directory = createLabDirectory();
   // The next build replaces the built directory, so the nodes run from hard links to it.
   const root = join(directory, "root");
-  await mustRun(["cp", "-al", built, root]);
+  await runProgramOrThrow(["cp", "-al", built, root]);
   const hasInternet = k0s.isReal && k0s.images === undefined;
-  const network = await openNetwork({ log: join(directory, "network.log"), hasInternet, isDetached: false });
-  const operator = await openOperator({ command: [...network.enter, join(root, "usr/bin/cctl")] });
+  const network = await openBridgeNetwork({ log: join(directory, "network.log"), hasInternet, isDetached: false });
+  const operator = await openTestOperator({ command: [...network.enter, join(root, "usr/bin/cctl")] });
   const nodes = new Set<ContainerNode>();
   const destroy = async (node: ContainerNode): Promise<void> => {
     nodes.delete(node);
@@ -65,11 +65,11 @@ export async function openLab(): Promise<Lab> {
     } finally {
       await node.cut();
     }
-    await mustRun(["rm", "-rf", node.directory]);
+    await runProgramOrThrow(["rm", "-rf", node.directory]);
   };
   const create = (name: string, number: number): ContainerNode => {
     const paths = { directory: join(directory, name), root, images: k0s.images };
-    const node = createNode({ name, number, ...paths, network, isDetached: false });
+    const node = createContainerNode({ name, number, ...paths, network, isDetached: false });
     nodes.add(node);
     return node;
   };
@@ -89,7 +89,7 @@ export async function openLab(): Promise<Lab> {
       await Promise.all([...nodes].map(destroy));
       network.close();
       operator.dispose();
-      await mustRun(["rm", "-rf", directory]);
+      await runProgramOrThrow(["rm", "-rf", directory]);
     },
   };
 }

@@ -7,20 +7,20 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { HOST_ADDRESS } from "../qemu/options.ts";
 import { connectUnix } from "../qemu/serial.ts";
-import { freePort } from "../qemu/vm.ts";
+import { findFreePort } from "../qemu/vm.ts";
 import { until } from "../until.ts";
-import { mustRun, startBackground } from "./process.ts";
+import { runProgramOrThrow, startBackgroundProcess } from "./process.ts";
 
-export const BRIDGE = "br0";
-export const GATEWAY = HOST_ADDRESS;
+export const BRIDGE_NAME = "br0";
+export const GATEWAY_ADDRESS = HOST_ADDRESS;
 export const DNS_SERVER = "10.0.2.3";
 /** libslirp derives the MAC addresses of the gateway and the DNS server from their IP addresses. */
 const UPLINK_MACS = ["52:55:0a:00:02:02", "52:55:0a:00:02:03"];
 
 /** Returns the address 10.0.2.NUMBER. Nodes use the numbers 10 to 99; higher ones are free for virtual IPs. */
-export const addressOf = (number: number): string => `10.0.2.${number}`;
+export const formatBridgeAddress = (number: number): string => `10.0.2.${number}`;
 
-export interface Network {
+export interface BridgeNetwork {
   /** An argv prefix that runs a command in the bridge's network namespace, where it has the address 10.0.2.1. */
   readonly enter: readonly string[];
   /** The processes that keep the network alive. */
@@ -32,7 +32,7 @@ export interface Network {
   close(): void;
 }
 
-export interface NetworkOptions {
+export interface BridgeNetworkOptions {
   readonly log: string;
   /** If false, the only thing that nodes can reach outside the bridge is the host's loopback. */
   readonly hasInternet: boolean;
@@ -40,7 +40,7 @@ export interface NetworkOptions {
 }
 
 async function addForward(api: string, address: string, port: number): Promise<number> {
-  const hostPort = await freePort();
+  const hostPort = await findFreePort();
   const socket = await connectUnix(api);
   const rule = { proto: "tcp", host_addr: "127.0.0.1", host_port: hostPort, guest_addr: address, guest_port: port };
   const { promise, resolve, reject } = Promise.withResolvers<string>();
@@ -51,8 +51,12 @@ async function addForward(api: string, address: string, port: number): Promise<n
   return hostPort;
 }
 
-export async function openNetwork({ log, hasInternet, isDetached }: NetworkOptions): Promise<Network> {
-  const holder = startBackground(["unshare", "--net", "sleep", "infinity"], log, isDetached);
+export async function openBridgeNetwork({
+  log,
+  hasInternet,
+  isDetached,
+}: BridgeNetworkOptions): Promise<BridgeNetwork> {
+  const holder = startBackgroundProcess(["unshare", "--net", "sleep", "infinity"], log, isDetached);
   const namespace = `/proc/${holder.pid}/ns/net`;
   // Until unshare has run, this path still names the host's namespace.
   await until("a new network namespace", async () => readlinkSync(namespace) !== readlinkSync("/proc/self/ns/net"));
@@ -61,7 +65,7 @@ export async function openNetwork({ log, hasInternet, isDetached }: NetworkOptio
   const sockets = mkdtempSync(join(tmpdir(), "corium-bridge-"));
   const api = join(sockets, "slirp");
   const offline = hasInternet ? [] : ["--outbound-addr=127.0.0.1", "--disable-dns"];
-  const slirp = startBackground(
+  const slirp = startBackgroundProcess(
     ["slirp4netns", ...offline, "--api-socket", api, String(holder.pid), "uplink"],
     log,
     isDetached,
@@ -74,16 +78,16 @@ export async function openNetwork({ log, hasInternet, isDetached }: NetworkOptio
     await until(`slirp4netns to start (see ${log})`, async () => existsSync(api));
     const commands = [
       "link set lo up",
-      `link add ${BRIDGE} address 02:00:00:00:00:01 type bridge`,
-      `address add ${addressOf(1)}/24 dev ${BRIDGE}`,
-      `link set ${BRIDGE} up`,
-      `link set uplink master ${BRIDGE} up`,
+      `link add ${BRIDGE_NAME} address 02:00:00:00:00:01 type bridge`,
+      `address add ${formatBridgeAddress(1)}/24 dev ${BRIDGE_NAME}`,
+      `link set ${BRIDGE_NAME} up`,
+      `link set uplink master ${BRIDGE_NAME} up`,
       // slirp4netns ignores the destination MAC address, so it would reject packets for a node that is off.
       "link set uplink type bridge_slave flood off",
     ];
-    await mustRun([...enter, "ip", "-batch", "-"], undefined, `${commands.join("\n")}\n`);
+    await runProgramOrThrow([...enter, "ip", "-batch", "-"], undefined, `${commands.join("\n")}\n`);
     for (const mac of UPLINK_MACS)
-      await mustRun([...enter, "bridge", "fdb", "add", mac, "dev", "uplink", "master", "static"]);
+      await runProgramOrThrow([...enter, "bridge", "fdb", "add", mac, "dev", "uplink", "master", "static"]);
   } catch (error) {
     close();
     throw error;

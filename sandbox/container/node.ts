@@ -3,12 +3,19 @@ import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { copyFileSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { KEPT_ETC } from "../../provision/parts/table.ts";
-import { attachSerial, type Serial } from "../qemu/serial.ts";
-import { type Shell, withMust } from "../qemu/shell.ts";
+import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
+import { attachSerial, type SerialConsole } from "../qemu/serial.ts";
+import { type GuestShell, addMustMethod } from "../qemu/shell.ts";
 import { until } from "../until.ts";
-import { addressOf, BRIDGE, DNS_SERVER, GATEWAY, type Network } from "./network.ts";
-import { childrenOf, killIfPresent, mustRun, readIfPresent, runProgram, startBackground } from "./process.ts";
+import { formatBridgeAddress, BRIDGE_NAME, DNS_SERVER, GATEWAY_ADDRESS, type BridgeNetwork } from "./network.ts";
+import {
+  readChildPids,
+  killIfPresent,
+  runProgramOrThrow,
+  readIfPresent,
+  runProgram,
+  startBackgroundProcess,
+} from "./process.ts";
 
 const BOOT_TIMEOUT_MS = 120_000;
 const SHUTDOWN_TIMEOUT_MS = 240_000;
@@ -31,9 +38,9 @@ export interface ContainerNode {
   /** The node's directory on the host. Its `var` and `state` subdirectories are the node's /var and /var/lib/corium. */
   readonly directory: string;
   /** Everything printed since the last `start`. */
-  readonly console: Serial;
+  readonly console: SerialConsole;
   /** Runs scripts as root inside the node. */
-  readonly shell: Shell;
+  readonly shell: GuestShell;
   /** The process that runs the node and outlives its reboots; undefined while the node is off. */
   launcherPid(): number | undefined;
   /** The host's PID of the node's systemd; undefined while the node is off or between two boots. */
@@ -52,7 +59,7 @@ export interface ContainerNode {
   kubectl(args: readonly string[], stdin?: string): Promise<string>;
 }
 
-export interface NodeOptions {
+export interface ContainerNodeOptions {
   readonly name: string;
   /** The last octet of the node's IP address. */
   readonly number: number;
@@ -60,31 +67,37 @@ export interface NodeOptions {
   readonly root: string;
   /** An image bundle that k0s finds at every boot. */
   readonly images?: string | undefined;
-  readonly network: Network;
+  readonly network: BridgeNetwork;
   readonly isDetached: boolean;
 }
 
-function prepareDirectory({ directory, number }: NodeOptions, mac: string): void {
+function prepareDirectory({ directory, number }: ContainerNodeOptions, mac: string): void {
   for (const name of ["var/lib/corium", "state", "boot"]) mkdirSync(join(directory, name), { recursive: true });
   const boot = join(directory, "boot");
   copyFileSync(join(import.meta.dir, "init.sh"), join(boot, "init"));
   copyFileSync(join(import.meta.dir, "../../iso/initramfs/scripts/corium"), join(boot, "boot-script"));
-  writeFileSync(join(boot, "kept"), `${KEPT_ETC.join("\n")}\n`);
+  writeFileSync(join(boot, "kept"), `${PERSISTENT_ETC_PATHS.join("\n")}\n`);
   const installation = randomUUID().replaceAll("-", "");
-  const settings = { address: `${addressOf(number)}/24`, mac, gateway: GATEWAY, dns: DNS_SERVER, installation };
+  const settings = {
+    address: `${formatBridgeAddress(number)}/24`,
+    mac,
+    gateway: GATEWAY_ADDRESS,
+    dns: DNS_SERVER,
+    installation,
+  };
   const lines = Object.entries(settings).map(([name, value]) => `${name}=${value}\n`);
   writeFileSync(join(boot, "settings"), lines.join(""));
   writeFileSync(join(directory, "machine"), `node${number}`);
 }
 
-function nspawnArguments({ directory, number, root, images }: NodeOptions): readonly string[] {
+function nspawnArguments({ directory, number, root, images }: ContainerNodeOptions): readonly string[] {
   const escaped = (path: string): string => path.replaceAll(/[\\:]/g, "\\$&");
   return [
     `--directory=${root}`,
     "--read-only",
     `--machine=node${number}`,
     "--hostname=localhost",
-    `--network-bridge=${BRIDGE}`,
+    `--network-bridge=${BRIDGE_NAME}`,
     `--bind=${escaped(directory)}/var:/var`,
     `--bind=${escaped(directory)}/state:/var/lib/corium`,
     `--bind-ro=${escaped(directory)}/boot:/run/container`,
@@ -111,28 +124,28 @@ const readBootPid = (directory: string): number => Number(readIfPresent(join(dir
  * Simulates a power loss by killing the node. Between two boots there is no process to kill, so this retries until the
  * launcher has exited.
  */
-export async function cutPower(directory: string, launcherPid: () => number | undefined): Promise<void> {
+export async function cutContainerPower(directory: string, launcherPid: () => number | undefined): Promise<void> {
   await until(`the node in ${directory} to lose power`, async () => {
     const [launcher, boot] = [launcherPid(), readBootPid(directory)];
-    if (launcher !== undefined && childrenOf(launcher).includes(boot)) killIfPresent(boot);
+    if (launcher !== undefined && readChildPids(launcher).includes(boot)) killIfPresent(boot);
     return launcher === undefined;
   });
 }
 
 /** Creates a node that is powered off. */
-export function createNode(options: NodeOptions): ContainerNode {
+export function createContainerNode(options: ContainerNodeOptions): ContainerNode {
   const { name, number, directory, network } = options;
   const mac = `02:00:00:00:00:${number}`;
   prepareDirectory(options, mac);
   const consoleLog = join(directory, "console.log");
   let launcher: Bun.Subprocess | undefined;
-  let serial: Serial | undefined;
+  let serial: SerialConsole | undefined;
 
   const launcherPid = (): number | undefined =>
     launcher?.exitCode === null && launcher.signalCode === null ? launcher.pid : undefined;
   const initPid = (): number | undefined =>
-    childrenOf(readBootPid(directory))
-      .flatMap(childrenOf)
+    readChildPids(readBootPid(directory))
+      .flatMap(readChildPids)
       .find((pid) => readIfPresent(`/proc/${pid}/comm`) === "systemd\n");
   const inside = (argv: readonly string[]): readonly string[] => {
     const pid = initPid();
@@ -148,7 +161,7 @@ export function createNode(options: NodeOptions): ContainerNode {
     };
     await until(`systemd to start on ${name}`, isUp, { limitMs, everyMs: 200 });
   };
-  const shell = withMust(name, {
+  const shell = addMustMethod(name, {
     waitReady,
     run: async (script, timeoutMs) => await runProgram(inside(["sh", "-c", script]), timeoutMs),
   });
@@ -157,7 +170,7 @@ export function createNode(options: NodeOptions): ContainerNode {
   };
   return {
     name,
-    address: addressOf(number),
+    address: formatBridgeAddress(number),
     mac,
     directory,
     shell,
@@ -171,12 +184,12 @@ export function createNode(options: NodeOptions): ContainerNode {
       if (launcherPid() !== undefined) throw new Error(`${name} is already running`);
       const offset = Bun.file(consoleLog).size;
       const argv = [...network.enter, join(import.meta.dir, "run-node.sh"), directory, ...nspawnArguments(options)];
-      launcher = startBackground(argv, consoleLog, options.isDetached);
+      launcher = startBackgroundProcess(argv, consoleLog, options.isDetached);
       const follow = ["--follow", `--pid=${launcher.pid}`, `--bytes=+${offset + 1}`, consoleLog];
       serial = attachSerial(spawn("tail", follow, { stdio: ["ignore", "pipe", "ignore"] }).stdout, name);
       await waitReady(BOOT_TIMEOUT_MS);
     },
-    cut: () => cutPower(directory, launcherPid),
+    cut: () => cutContainerPower(directory, launcherPid),
     powerOff: async () => {
       await shell.run("systemctl poweroff");
       await waitUntilOff();
@@ -188,8 +201,8 @@ export function createNode(options: NodeOptions): ContainerNode {
       await waitReady(BOOT_TIMEOUT_MS);
     },
     setLink: async (isUp) => {
-      await mustRun([...network.enter, "ip", "link", "set", `vb-node${number}`, isUp ? "up" : "down"]);
+      await runProgramOrThrow([...network.enter, "ip", "link", "set", `vb-node${number}`, isUp ? "up" : "down"]);
     },
-    kubectl: async (args, stdin) => await mustRun(inside(["k0s", "kubectl", ...args]), 180_000, stdin),
+    kubectl: async (args, stdin) => await runProgramOrThrow(inside(["k0s", "kubectl", ...args]), 180_000, stdin),
   };
 }

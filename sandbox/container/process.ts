@@ -19,14 +19,14 @@ export async function runProgram(argv: readonly string[], timeoutMs = 60_000, st
 }
 
 /** Returns the program's standard output, and throws if it fails. */
-export async function mustRun(argv: readonly string[], timeoutMs?: number, stdin?: string): Promise<string> {
+export async function runProgramOrThrow(argv: readonly string[], timeoutMs?: number, stdin?: string): Promise<string> {
   const { exitCode, stdout, stderr } = await runProgram(argv, timeoutMs, stdin);
   if (exitCode !== 0) throw new Error(`${argv.join(" ")} exited with ${exitCode}\n${stdout}${stderr}`);
   return stdout;
 }
 
 /** Starts a program that logs to a file. Unless it is detached, it is killed when this process ends. */
-export function startBackground(argv: readonly string[], log: string, isDetached: boolean): Bun.Subprocess {
+export function startBackgroundProcess(argv: readonly string[], log: string, isDetached: boolean): Bun.Subprocess {
   const output = openSync(log, "a");
   const child = Bun.spawn(isDetached ? [...argv] : ["setpriv", "--pdeathsig", "KILL", ...argv], {
     stdin: "ignore",
@@ -48,7 +48,7 @@ export function readIfPresent(path: string): string {
   }
 }
 
-export const childrenOf = (pid: number): readonly number[] =>
+export const readChildPids = (pid: number): readonly number[] =>
   readIfPresent(`/proc/${pid}/task/${pid}/children`).split(" ").filter(Boolean).map(Number);
 
 export function killIfPresent(pid: number): void {

@@ -3,20 +3,20 @@ import { accessSync, constants, existsSync, mkdtempSync, readdirSync, rmSync } f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-export type Accel = "tcg" | "kvm";
+export type QemuAccelerator = "tcg" | "kvm";
 
-let chosen: Promise<Accel> | undefined;
+let chosen: Promise<QemuAccelerator> | undefined;
 
 /**
  * Chooses KVM only if a test kernel prints a line within ten seconds, because `/dev/kvm` can exist and still be
  * unusable (nested virtualization, missing permission).
  */
-export function chooseAccel(probeKernel: string | undefined = findProbeKernel()): Promise<Accel> {
+export function chooseQemuAccelerator(probeKernel: string | undefined = findProbeKernel()): Promise<QemuAccelerator> {
   chosen ??= probeAccelerator(probeKernel);
   return chosen;
 }
 
-async function probeAccelerator(kernel: string | undefined): Promise<Accel> {
+async function probeAccelerator(kernel: string | undefined): Promise<QemuAccelerator> {
   if (process.env["CORIUM_ACCEL"] === "tcg" || kernel === undefined) return "tcg";
   try {
     accessSync("/dev/kvm", constants.R_OK | constants.W_OK);

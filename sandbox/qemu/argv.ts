@@ -1,7 +1,7 @@
 /** Builds the QEMU command line for a VM, without I/O. */
-import type { DiskOptions, SharedLog, VmOptions } from "./options.ts";
+import type { VmDiskOptions, SharedWriteLog, VmOptions } from "./options.ts";
 
-export interface Wiring {
+export interface VmHostResources {
   readonly accel: "tcg" | "kvm";
   /** The directory for QEMU's sockets. */
   readonly directory: string;
@@ -17,7 +17,7 @@ export interface Wiring {
 }
 
 /** The multicast group of the private LANs between VMs. Each LAN uses its own UDP port. */
-export const GROUP = "230.7.7.7";
+export const LAN_MULTICAST_GROUP = "230.7.7.7";
 
 /** Escapes a QEMU option value: a comma ends the value unless it is doubled. */
 const quote = (value: string): string => value.replaceAll(",", ",,");
@@ -35,7 +35,10 @@ const WRITE_LOG_PROPERTIES = { "request-merging": false, "write-zeroes": false }
  * Returns a disk's QEMU device properties. `device_add` takes the same properties when an unplugged disk is plugged in
  * again.
  */
-export function diskDevice(disk: DiskOptions, index: number): Readonly<Record<string, string | number | boolean>> {
+export function buildDiskDeviceProperties(
+  disk: VmDiskOptions,
+  index: number,
+): Readonly<Record<string, string | number | boolean>> {
   const id = diskDeviceId(index);
   const sector = disk.sectorBytes ?? 512;
   const common = {
@@ -71,7 +74,7 @@ const deviceArgument = (properties: Readonly<Record<string, string | number | bo
 };
 
 /** Returns the arguments for the image that all disks share, and for the block node that logs writes to it. */
-function sharedLogArguments(shared: SharedLog): string[] {
+function sharedLogArguments(shared: SharedWriteLog): string[] {
   return [
     `driver=file,filename=${quote(shared.path)},node-name=sharedfile,discard=unmap`,
     `driver=${shared.format ?? "raw"},file=sharedfile,node-name=sharedimg,discard=unmap`,
@@ -80,7 +83,7 @@ function sharedLogArguments(shared: SharedLog): string[] {
   ].flatMap((node) => ["-blockdev", node]);
 }
 
-function slicedDisks(disks: readonly DiskOptions[]): string[] {
+function slicedDisks(disks: readonly VmDiskOptions[]): string[] {
   let offsetMiB = 0;
   return disks.flatMap((disk, index) => {
     const [offset, size] = [offsetMiB, disk.sizeMiB ?? 0].map((mib) => mib * 1024 * 1024);
@@ -90,12 +93,12 @@ function slicedDisks(disks: readonly DiskOptions[]): string[] {
       `driver=raw,node-name=img${index},file=shared,offset=${offset},size=${size},discard=unmap`,
       "-device",
       // All disks write to one block node, so QEMU refuses the second disk without share-rw.
-      deviceArgument({ ...diskDevice(disk, index), ...WRITE_LOG_PROPERTIES, "share-rw": true }),
+      deviceArgument({ ...buildDiskDeviceProperties(disk, index), ...WRITE_LOG_PROPERTIES, "share-rw": true }),
     ];
   });
 }
 
-function diskArguments(disk: DiskOptions, index: number, path: string): string[] {
+function diskArguments(disk: VmDiskOptions, index: number, path: string): string[] {
   const argv: string[] = [];
   const isPci = (disk.bus ?? "virtio") !== "scsi";
   if (disk.isPullable === true && isPci)
@@ -113,11 +116,11 @@ function diskArguments(disk: DiskOptions, index: number, path: string): string[]
       `driver=blklogwrites,node-name=log${index},file=img${index},log=logfile${index},log-sector-size=512,discard=unmap`,
     );
   }
-  argv.push("-device", deviceArgument(diskDevice(disk, index)));
+  argv.push("-device", deviceArgument(buildDiskDeviceProperties(disk, index)));
   return argv;
 }
 
-function networkArguments(options: VmOptions, resources: Wiring): string[] {
+function networkArguments(options: VmOptions, resources: VmHostResources): string[] {
   const user = ["user", "id=net0"];
   for (const [guest, host] of resources.ports) user.push(`hostfwd=tcp:127.0.0.1:${host}-:${guest}`);
   if (options.isIsolated === true) user.push("restrict=on");
@@ -135,7 +138,7 @@ function networkArguments(options: VmOptions, resources: Wiring): string[] {
   if (options.lan !== undefined)
     argv.push(
       "-netdev",
-      `socket,id=lan,mcast=${GROUP}:${options.lan.port},localaddr=127.0.0.1`,
+      `socket,id=lan,mcast=${LAN_MULTICAST_GROUP}:${options.lan.port},localaddr=127.0.0.1`,
       "-device",
       `virtio-net-pci,netdev=lan,id=nic1,romfile=,mac=${options.lan.mac}`,
     );
@@ -146,7 +149,7 @@ function networkArguments(options: VmOptions, resources: Wiring): string[] {
   return argv;
 }
 
-export function qemuArgv(options: VmOptions, resources: Wiring): string[] {
+export function buildQemuArgv(options: VmOptions, resources: VmHostResources): string[] {
   const at = (file: string): string => quote(`${resources.directory}/${file}`);
   const argv = ["qemu-system-x86_64", "-name", quote(options.name), "-machine", "q35"];
   // Nehalem has SSE 4.2, which Bun needs, and is the fastest CPU model under TCG. Model 28 is an Atom without

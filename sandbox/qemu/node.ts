@@ -16,33 +16,33 @@ const MAX_POLL_PAUSE_MS = 10_000;
  * Matches the console line with the enroll command, which appears once the machine has an address. The console shows
  * the code and the fingerprint earlier.
  */
-export const CLAIM_LINE =
+export const CLAIM_LINE_PATTERN =
   /claim with: cctl enroll \S+ --code ([0-9A-Z]{4}-[0-9A-Z]{4}) --fingerprint (SHA256:[A-Za-z0-9+/]{43})/;
 
-export interface Ran {
+export interface CctlRunResult {
   readonly exitCode: number;
   readonly stdout: string;
   readonly stderr: string;
 }
 
 /** A virtual machine, whose API is forwarded to this host, or a container node, which is reached at its own address. */
-export type Machine = Pick<Vm, "console"> & (Pick<Vm, "port"> | { readonly address: string });
+export type EnrollableMachine = Pick<Vm, "console"> & (Pick<Vm, "port"> | { readonly address: string });
 
-const apiAddressOf = (machine: Machine): string =>
+const apiAddressOf = (machine: EnrollableMachine): string =>
   "address" in machine ? machine.address : `127.0.0.1:${machine.port(7443)}`;
 
 /** A simulated operator who runs cctl with a private, temporary store. */
-export interface Operator {
+export interface TestOperator {
   readonly directory: string;
   /** Runs cctl without a terminal. Pass `--yes` to commands that would ask for confirmation. */
-  cctl(argv: readonly string[], timeoutMs?: number, stdin?: string): Promise<Ran>;
+  cctl(argv: readonly string[], timeoutMs?: number, stdin?: string): Promise<CctlRunResult>;
   /** Runs cctl and returns its standard output. Throws if cctl fails. */
   must(argv: readonly string[], timeoutMs?: number): Promise<string>;
   /**
    * Claims the node with the code and fingerprint from its console, and sends the document if there is one. cctl then
    * knows the node as `name`.
    */
-  enroll(vm: Machine, name: string, timeoutMs: number, document?: string): Promise<void>;
+  enroll(vm: EnrollableMachine, name: string, timeoutMs: number, document?: string): Promise<void>;
   /**
    * Returns the node's status, or undefined if cctl fails. Calls are spaced out, because an emulated machine that is
    * polled nonstop has little time for anything else.
@@ -66,7 +66,7 @@ const areAllChecksRead = ({ health }: NodeAnswer): boolean =>
  * Waits while the console shows the provisioning phase; reading the console puts no load on the machine. The wait is
  * short because the console may belong to an earlier boot.
  */
-async function waitWhileProvisioning(vm: Machine | undefined): Promise<void> {
+async function waitWhileProvisioning(vm: EnrollableMachine | undefined): Promise<void> {
   const phase = (): string | undefined =>
     vm?.console
       .text()
@@ -76,10 +76,12 @@ async function waitWhileProvisioning(vm: Machine | undefined): Promise<void> {
 }
 
 /** Creates an operator with a new CA. `command` is the argv that starts cctl, and defaults to out/cctl. */
-export async function openOperator({ command }: { readonly command?: readonly string[] } = {}): Promise<Operator> {
+export async function openTestOperator({
+  command,
+}: { readonly command?: readonly string[] } = {}): Promise<TestOperator> {
   if (command === undefined && !existsSync(cctlPath)) throw new Error("out/cctl is not there: bun iso/compile.ts");
   const directory = mkdtempSync(join(tmpdir(), "corium-operator-"));
-  const cctl: Operator["cctl"] = async (argv, timeoutMs = 60_000, stdin) => {
+  const cctl: TestOperator["cctl"] = async (argv, timeoutMs = 60_000, stdin) => {
     const child = Bun.spawn([...(command ?? [cctlPath]), ...argv], {
       cwd: directory,
       env: { PATH: process.env["PATH"] ?? "", HOME: directory, CORIUM_DIR: join(directory, "store"), NO_COLOR: "1" },
@@ -91,15 +93,15 @@ export async function openOperator({ command }: { readonly command?: readonly st
     const [stdout, stderr, exitCode] = await Promise.all([child.stdout.text(), child.stderr.text(), child.exited]);
     return { exitCode, stdout, stderr };
   };
-  const must: Operator["must"] = async (argv, timeoutMs) => {
+  const must: TestOperator["must"] = async (argv, timeoutMs) => {
     const result = await cctl(argv, timeoutMs);
     if (result.exitCode !== 0)
       throw new Error(`cctl ${argv.join(" ")}: exit ${result.exitCode}\n${result.stdout}${result.stderr}`);
     return result.stdout;
   };
-  const enrolled = new Map<string, Machine>();
+  const enrolled = new Map<string, EnrollableMachine>();
   const nextPollAtMs = new Map<string, number>();
-  const status: Operator["status"] = async (name) => {
+  const status: TestOperator["status"] = async (name) => {
     await Bun.sleep(Math.max(0, (nextPollAtMs.get(name) ?? 0) - performance.now()));
     const startedMs = performance.now();
     const result = await cctl(["status", name, "--output", "json"], 20_000);
@@ -115,7 +117,7 @@ export async function openOperator({ command }: { readonly command?: readonly st
     enroll: async (vm, name, timeoutMs, document) => {
       const deadline = performance.now() + timeoutMs;
       enrolled.set(name, vm);
-      const [, code = "", fingerprint = ""] = await vm.console.expect(CLAIM_LINE, timeoutMs);
+      const [, code = "", fingerprint = ""] = await vm.console.expect(CLAIM_LINE_PATTERN, timeoutMs);
       const address = apiAddressOf(vm);
       const argv = ["enroll", address, "--code", code, "--fingerprint", fingerprint, "--name", name, "--yes"];
       if (document !== undefined) {

@@ -1,5 +1,5 @@
 /** The options that describe a test VM. */
-export interface DiskOptions {
+export interface VmDiskOptions {
   /** The serial number that the guest sees, at most 20 characters. The harness also uses it to identify the disk. */
   readonly serial: string;
   /** The path of an existing image. If omitted, a raw image of `sizeMiB` is created and later deleted with the VM. */
@@ -24,7 +24,7 @@ export interface DiskOptions {
  * One image that is split into all of a VM's disks, with a single write log. Separate logs would lose the order of
  * writes across disks. The log does not record which disk was flushed, so a flush counts for all of them.
  */
-export interface SharedLog {
+export interface SharedWriteLog {
   /** The path of the image, which must be at least as large as all disks together. */
   readonly path: string;
   /** Default raw. */
@@ -33,7 +33,7 @@ export interface SharedLog {
   readonly log: string;
 }
 
-export interface MediumOptions {
+export interface BootMediaOptions {
   readonly path: string;
   /** Default `cd`. */
   readonly as?: "cd" | "usb";
@@ -53,10 +53,10 @@ export interface VmOptions {
   /** Boots this kernel directly, bypassing the firmware's boot process. */
   readonly kernel?: { readonly path: string; readonly initrd?: string; readonly append: string };
   /** ISO images, and raw images attached as USB drives. */
-  readonly media?: readonly MediumOptions[];
-  readonly disks?: readonly DiskOptions[];
+  readonly media?: readonly BootMediaOptions[];
+  readonly disks?: readonly VmDiskOptions[];
   /** If set, the disks are consecutive slices of this image, each `sizeMiB` long. */
-  readonly sharedLog?: SharedLog;
+  readonly sharedLog?: SharedWriteLog;
   /**
    * Boots from the network with the interface's iPXE ROM. `file` is the boot file that DHCP announces: a file in
    * `directory` (served by TFTP) or an http URL (the host is 10.0.2.2).

@@ -1,23 +1,23 @@
 /** Starts QEMU for test VMs and for `./dev up`, and distinguishes QEMU's own faults from failures of the guest. */
 import { closeSync, existsSync, openSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Accel } from "./accel.ts";
+import type { QemuAccelerator } from "./accel.ts";
 import { openQmp, type Qmp } from "./qmp.ts";
-import { attachSerial, connectUnix, EMULATOR_FLAW_SAID, type Serial } from "./serial.ts";
-import type { Tpm } from "./tpm.ts";
+import { attachSerial, connectUnix, EMULATOR_FAULT_MESSAGE, type SerialConsole } from "./serial.ts";
+import type { SoftwareTpm } from "./tpm.ts";
 
-export interface Launch {
+export interface QemuLaunchOptions {
   readonly name: string;
   readonly argv: readonly string[];
   /** The directory for QEMU's sockets. */
   readonly directory: string;
   /** The file that receives QEMU's command line and output. */
   readonly log: string;
-  readonly accel: Accel;
+  readonly accel: QemuAccelerator;
   /** Whether the VM has a second serial port, `tty1`. */
   readonly hasShell?: boolean;
   /** A TPM that is stopped when QEMU exits. */
-  readonly tpm?: Tpm | undefined;
+  readonly tpm?: SoftwareTpm | undefined;
   /** If true, QEMU keeps running after this process exits. Otherwise the kernel kills it. */
   readonly isDetached?: boolean;
   /** Called right after QEMU is spawned, before any waiting. */
@@ -26,11 +26,11 @@ export interface Launch {
   readonly onBroken?: () => void;
 }
 
-export interface Qemu {
+export interface QemuProcess {
   readonly pid: number;
   readonly qmp: Qmp;
-  readonly console: Serial;
-  readonly shell?: Serial;
+  readonly console: SerialConsole;
+  readonly shell?: SerialConsole;
   /** Resolves when QEMU has exited, after any call of `onBroken`. */
   readonly exited: Promise<void>;
   isGone(): boolean;
@@ -40,10 +40,10 @@ export interface Qemu {
 }
 
 /** Thrown when a QEMU fault broke the VM. The same work may succeed on a new VM. */
-export class BrokenMachine extends Error {
+export class EmulatorFaultError extends Error {
   override readonly name = "BrokenMachine";
   constructor() {
-    super(EMULATOR_FLAW_SAID);
+    super(EMULATOR_FAULT_MESSAGE);
   }
 }
 
@@ -59,7 +59,7 @@ process.on("exit", () => {
 });
 
 /** Starts QEMU and returns once the VM is running. The console is attached first, so no output is lost. */
-export async function launchQemu(options: Launch): Promise<Qemu> {
+export async function launchQemu(options: QemuLaunchOptions): Promise<QemuProcess> {
   const { name, directory, log, tpm, isDetached = false } = options;
   writeFileSync(log, `${options.argv.join(" ")}\n`);
   const output = openSync(log, "a");
@@ -119,25 +119,25 @@ export async function launchQemu(options: Launch): Promise<Qemu> {
   } catch (error) {
     kill();
     await exited;
-    if (isBroken) throw new BrokenMachine();
+    if (isBroken) throw new EmulatorFaultError();
     throw new Error(`qemu did not start: ${await Bun.file(log).text()}`, { cause: error });
   }
 }
 
 /** The total number of VMs that one task may use when QEMU faults force retries. */
-export const MACHINES = 3;
+export const MAX_VM_ATTEMPTS = 3;
 
 /**
  * Repeats the attempt on a new VM while QEMU faults break it, up to MAX_VM_ATTEMPTS. The returned outcome can still be
  * a broken one.
  */
-export async function onAnotherMachine<T>(
+export async function retryOnEmulatorFault<T>(
   attempt: () => Promise<T>,
   { isBroken, again }: { readonly isBroken: (outcome: T) => boolean; readonly again: (outcome: T) => void },
 ): Promise<T> {
   for (let machine = 1; ; machine += 1) {
     const outcome = await attempt();
-    if (machine === MACHINES || !isBroken(outcome)) return outcome;
+    if (machine === MAX_VM_ATTEMPTS || !isBroken(outcome)) return outcome;
     again(outcome);
   }
 }

@@ -2,19 +2,19 @@
 import { createConnection, type Socket } from "node:net";
 import type { Duplex, Readable } from "node:stream";
 
-export interface ExpectOptions {
+export interface SerialExpectOptions {
   /** Searches all output so far, not only the output after the last match. */
   readonly fromStart?: boolean;
   /** Fails immediately if this pattern appears, such as a panic while waiting for a login. */
   readonly unless?: RegExp;
 }
 
-export interface Serial {
+export interface SerialConsole {
   /** Returns all output, without terminal escapes and carriage returns. */
   text(): string;
   tail(lines?: number): string;
   /** Waits for the pattern to appear after the last match. On failure, the error includes the last lines of output. */
-  expect(pattern: RegExp, timeoutMs: number, options?: ExpectOptions): Promise<RegExpExecArray>;
+  expect(pattern: RegExp, timeoutMs: number, options?: SerialExpectOptions): Promise<RegExpExecArray>;
   send(text: string): void;
   /** Skips the output so far, so that the next `expect` sees only new output. */
   skip(): void;
@@ -36,16 +36,16 @@ const PANIC = /Kernel panic - not syncing[^\n]*/;
  * - A CPU's flags hold an operand of the previous instruction. Bits 22 to 31 of EFLAGS are never set (Intel SDM 1,
  *   3.4.3), so a kernel that prints any of them did not get there by itself.
  */
-export const EMULATOR_FLAW = /Oops: int3: 0000 |EFLAGS: (?!00[0-3])[0-9a-f]{8}\b/;
+export const EMULATOR_FAULT_PATTERN = /Oops: int3: 0000 |EFLAGS: (?!00[0-3])[0-9a-f]{8}\b/;
 
 /** A test prints this message when an emulator fault ended its VM. The runner then retries the test file. */
-export const EMULATOR_FLAW_SAID = "QEMU broke this machine by itself: it was ended";
+export const EMULATOR_FAULT_MESSAGE = "QEMU broke this machine by itself: it was ended";
 
 /**
  * Removes terminal escapes and carriage returns. An escape can span two chunks, so the caller must prepend `rest` to
  * the next chunk.
  */
-export function stripTerminal(input: string): { readonly text: string; readonly rest: string } {
+export function stripTerminalEscapes(input: string): { readonly text: string; readonly rest: string } {
   // Finds an unfinished escape at the end: ESC, or ESC [ with parameters.
   // oxlint-disable-next-line no-control-regex
   const open = /\x1b(?:\[[0-9;?]*)?$/.exec(input);
@@ -58,7 +58,7 @@ export function stripTerminal(input: string): { readonly text: string; readonly 
 }
 
 /** Starts recording a serial port. `onEmulatorFault` is called at most once. */
-export function attachSerial(socket: Readable | Duplex, name: string, onEmulatorFault?: () => void): Serial {
+export function attachSerial(socket: Readable | Duplex, name: string, onEmulatorFault?: () => void): SerialConsole {
   const decoder = new TextDecoder("utf-8");
   const waiters = new Set<Waiter>();
   let text = "";
@@ -68,12 +68,12 @@ export function attachSerial(socket: Readable | Duplex, name: string, onEmulator
   let isBroken = false;
 
   socket.on("data", (chunk: Buffer) => {
-    const stripped = stripTerminal(rest + decoder.decode(chunk, { stream: true }));
+    const stripped = stripTerminalEscapes(rest + decoder.decode(chunk, { stream: true }));
     rest = stripped.rest;
     const before = text.length;
     text += stripped.text;
     // The oops line can span chunks, so the search starts 100 characters before the new text.
-    if (!isBroken && EMULATOR_FLAW.test(text.slice(Math.max(0, before - 100)))) {
+    if (!isBroken && EMULATOR_FAULT_PATTERN.test(text.slice(Math.max(0, before - 100)))) {
       isBroken = true;
       onEmulatorFault?.();
     }

@@ -2,7 +2,7 @@
  * A root shell for tests on the second serial port. It works with an image built with `--dev-shell` (bash on a
  * terminal) and with the mini guest.
  */
-import type { Serial } from "./serial.ts";
+import type { SerialConsole } from "./serial.ts";
 
 export interface ShellResult {
   readonly exitCode: number;
@@ -10,7 +10,7 @@ export interface ShellResult {
   readonly stderr: string;
 }
 
-export interface Shell {
+export interface GuestShell {
   /** Waits until the guest's shell responds. Call this again after each reboot. */
   waitReady(timeoutMs: number): Promise<void>;
   /** Runs a script with sh and no input. The exit code is that of its last command. */
@@ -23,7 +23,7 @@ export interface Shell {
 }
 
 /** Adds a `must` method that calls the shell's `run` and throws on failure. */
-export const withMust = (name: string, shell: Omit<Shell, "must">): Shell => ({
+export const addMustMethod = (name: string, shell: Omit<GuestShell, "must">): GuestShell => ({
   ...shell,
   must: async (script, timeoutMs) => {
     const result = await shell.run(script, timeoutMs);
@@ -36,7 +36,7 @@ export const withMust = (name: string, shell: Omit<Shell, "must">): Shell => ({
 /** The tty buffer holds 4096 bytes and there is no flow control, so longer scripts are sent in chunks. */
 const CHUNK_LENGTH = 1500;
 
-export function attachShell(serial: Serial, name: string): Shell {
+export function attachShell(serial: SerialConsole, name: string): GuestShell {
   let last: Promise<unknown> = Promise.resolve();
   let counter = 0;
 
@@ -76,8 +76,8 @@ export function attachShell(serial: Serial, name: string): Shell {
     return next;
   }
 
-  const run: Shell["run"] = (script, timeoutMs = 60_000) => queue(() => runNow(script, timeoutMs));
-  return withMust(name, {
+  const run: GuestShell["run"] = (script, timeoutMs = 60_000) => queue(() => runNow(script, timeoutMs));
+  return addMustMethod(name, {
     run,
     waitReady: (timeoutMs) =>
       queue(async () => {

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { answerTime } from "./time-server.ts";
+import { buildNtpResponse } from "./time-server.ts";
 
 function request(first: number): Uint8Array {
   const packet = new Uint8Array(48);
@@ -9,7 +9,7 @@ function request(first: number): Uint8Array {
 }
 
 test("responds with the time and echoes the client's timestamp", () => {
-  const response = answerTime(request(0x23), 1_500) as Uint8Array;
+  const response = buildNtpResponse(request(0x23), 1_500) as Uint8Array;
   const view = new DataView(response.buffer);
   expect(response[0]).toBe(0x24);
   expect(response[1]).toBe(2);
@@ -19,7 +19,7 @@ test("responds with the time and echoes the client's timestamp", () => {
 });
 
 test("ignores packets that are not client requests", () => {
-  expect(answerTime(request(0x24), 0)).toBeUndefined();
-  expect(answerTime(request(0x0b), 0)).toBeUndefined();
-  expect(answerTime(new Uint8Array(47).fill(0x23), 0)).toBeUndefined();
+  expect(buildNtpResponse(request(0x24), 0)).toBeUndefined();
+  expect(buildNtpResponse(request(0x0b), 0)).toBeUndefined();
+  expect(buildNtpResponse(new Uint8Array(47).fill(0x23), 0)).toBeUndefined();
 });

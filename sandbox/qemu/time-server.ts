@@ -8,14 +8,14 @@ const PACKET_BYTES = 48;
 const NTP_EPOCH_SECONDS = 2_208_988_800;
 
 /** The kernel argument that points a guest at the host's NTP server. */
-export const TIME_SERVER_ARGUMENT = "corium.ntp=10.0.2.2";
+export const NTP_SERVER_KERNEL_ARGUMENT = "corium.ntp=10.0.2.2";
 
-export interface TimeServer {
+export interface TestNtpServer {
   close(): void;
 }
 
 /** Returns the response to an NTP packet, or undefined if the packet is not a client request. */
-export function answerTime(request: Uint8Array, nowMs: number): Uint8Array | undefined {
+export function buildNtpResponse(request: Uint8Array, nowMs: number): Uint8Array | undefined {
   const [first = 0] = request;
   const version = (first >> 3) & 7;
   if (request.length < PACKET_BYTES || (first & 7) !== 3 || version < 3 || version > 4) return undefined;
@@ -41,14 +41,14 @@ export function answerTime(request: Uint8Array, nowMs: number): Uint8Array | und
  * Returns undefined if port 123 cannot be bound. Binding needs root, and the host may run its own NTP server, which
  * then serves the guests.
  */
-export async function serveTime(): Promise<TimeServer | undefined> {
+export async function startNtpServer(): Promise<TestNtpServer | undefined> {
   try {
     const socket = await Bun.udpSocket({
       hostname: "127.0.0.1",
       port: PORT,
       socket: {
         data: (server, data, port, address) => {
-          const response = answerTime(data, Date.now());
+          const response = buildNtpResponse(data, Date.now());
           if (response !== undefined) server.send(response, port, address);
         },
       },

@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join, resolve } from "node:path";
 
-export interface Tpm {
+export interface SoftwareTpm {
   readonly socket: string;
   /** Stops swtpm. It normally exits with QEMU, so this matters only if QEMU never started. */
   stop(): void;
@@ -11,7 +11,7 @@ export interface Tpm {
 const START_TIMEOUT_MS = 10_000;
 
 /** Starts swtpm. Call this before each start of QEMU, because swtpm exits when QEMU does. */
-export async function startTpm(directory: string, runtimeDirectory: string): Promise<Tpm> {
+export async function startTpm(directory: string, runtimeDirectory: string): Promise<SoftwareTpm> {
   // swtpm changes its working directory, so it needs absolute paths.
   const state = resolve(directory);
   mkdirSync(state, { recursive: true });

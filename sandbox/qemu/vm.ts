@@ -3,22 +3,22 @@ import { copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync, truncateSync,
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { chooseAccel } from "./accel.ts";
-import { diskDevice, diskDeviceId, qemuArgv } from "./argv.ts";
-import type { DiskOptions, VmOptions } from "./options.ts";
+import { chooseQemuAccelerator } from "./accel.ts";
+import { buildDiskDeviceProperties, diskDeviceId, buildQemuArgv } from "./argv.ts";
+import type { VmDiskOptions, VmOptions } from "./options.ts";
 import { launchQemu } from "./qemu.ts";
 import type { Qmp } from "./qmp.ts";
-import { EMULATOR_FLAW_SAID, type Serial } from "./serial.ts";
-import { attachShell, type Shell } from "./shell.ts";
+import { EMULATOR_FAULT_MESSAGE, type SerialConsole } from "./serial.ts";
+import { attachShell, type GuestShell } from "./shell.ts";
 import { startTpm } from "./tpm.ts";
 
 export interface Vm {
   readonly name: string;
   readonly pid: number;
   /** The serial console on ttyS0. */
-  readonly console: Serial;
+  readonly console: SerialConsole;
   /** The root shell on ttyS1. Accessing it throws if the VM was started with `shell: false`. */
-  readonly shell: Shell;
+  readonly shell: GuestShell;
   readonly qmp: Qmp;
   readonly consoleLog: string;
   /** Returns the host port to which a guest port is forwarded. */
@@ -49,7 +49,7 @@ export interface Vm {
   stop(): Promise<void>;
 }
 
-export const LOG_DIRECTORY = join(import.meta.dir, "../../out/vm-logs");
+export const VM_LOG_DIRECTORY = join(import.meta.dir, "../../out/vm-logs");
 
 let starts = 0;
 
@@ -64,21 +64,21 @@ export async function withVm<T>(options: VmOptions, use: (vm: Vm) => Promise<T>)
 }
 
 export async function startVm(options: VmOptions): Promise<Vm> {
-  const accel = await chooseAccel();
+  const accel = await chooseQemuAccelerator();
   const directory = mkdtempSync(join(tmpdir(), "corium-vm-"));
-  mkdirSync(LOG_DIRECTORY, { recursive: true });
+  mkdirSync(VM_LOG_DIRECTORY, { recursive: true });
   starts += 1;
-  const logBase = join(LOG_DIRECTORY, `${options.name}-${process.pid}-${starts}`);
+  const logBase = join(VM_LOG_DIRECTORY, `${options.name}-${process.pid}-${starts}`);
   const consoleLog = `${logBase}.console.log`;
   const disks = options.disks ?? [];
   const ports = new Map<number, number>();
-  for (const guest of options.forwards ?? []) ports.set(guest, options.hostPorts?.[guest] ?? (await freePort()));
+  for (const guest of options.forwards ?? []) ports.set(guest, options.hostPorts?.[guest] ?? (await findFreePort()));
   const { sharedLog } = options;
   if (sharedLog !== undefined) writeFileSync(sharedLog.log, "");
   const diskPaths = disks.map((disk, index) => sharedLog?.path ?? prepareDiskImage(disk, index, directory));
   const firmware = options.firmware === "ovmf" ? prepareOvmf(options, directory) : {};
   const tpm = options.tpm === undefined ? undefined : await startTpm(options.tpm, directory);
-  const argv = qemuArgv(options, {
+  const argv = buildQemuArgv(options, {
     accel,
     directory,
     consoleLog,
@@ -95,7 +95,7 @@ export async function startVm(options: VmOptions): Promise<Vm> {
     accel,
     hasShell: options.shell !== false,
     tpm,
-    onBroken: () => void process.stderr.write(`${options.name}: ${EMULATOR_FLAW_SAID}\n`),
+    onBroken: () => void process.stderr.write(`${options.name}: ${EMULATOR_FAULT_MESSAGE}\n`),
   }).catch((error: unknown) => {
     rmSync(directory, { recursive: true, force: true });
     throw error;
@@ -108,9 +108,9 @@ export async function startVm(options: VmOptions): Promise<Vm> {
     if (index < 0) throw new Error(`${options.name} has no disk ${serial}`);
     return index;
   };
-  const withDisk = (serial: string): readonly [DiskOptions, number] => {
+  const withDisk = (serial: string): readonly [VmDiskOptions, number] => {
     const index = indexOf(serial);
-    return [disks[index] as DiskOptions, index];
+    return [disks[index] as VmDiskOptions, index];
   };
 
   return {
@@ -147,7 +147,7 @@ export async function startVm(options: VmOptions): Promise<Vm> {
     },
     plug: async (serial) => {
       const [disk, index] = withDisk(serial);
-      await qmp.execute("device_add", diskDevice(disk, index));
+      await qmp.execute("device_add", buildDiskDeviceProperties(disk, index));
     },
     setLink: async (isUp, card = "nic0") => {
       await qmp.execute("set_link", { name: card, up: isUp });
@@ -196,7 +196,7 @@ interface BlockStats {
   readonly stats: { readonly wr_operations: number };
 }
 
-function prepareDiskImage(disk: DiskOptions, index: number, directory: string): string {
+function prepareDiskImage(disk: VmDiskOptions, index: number, directory: string): string {
   const path = disk.path ?? join(directory, `disk${index}.raw`);
   if (disk.path === undefined) {
     if (disk.sizeMiB === undefined) throw new Error(`disk ${disk.serial} has neither path nor sizeMiB`);
@@ -218,7 +218,7 @@ function prepareOvmf(
 }
 
 /** Returns a TCP port that is free now. The port is not reserved, so another process could take it before QEMU does. */
-export async function freePort(): Promise<number> {
+export async function findFreePort(): Promise<number> {
   const server = createServer();
   const { promise, resolve, reject } = Promise.withResolvers<number>();
   server.once("error", reject);

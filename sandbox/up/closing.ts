@@ -1,8 +1,8 @@
 /** Formats the summary that `./dev up` prints at the end, which names the k0s that the VM actually runs. */
-import type { Machine } from "./machine.ts";
+import type { DevVm } from "./machine.ts";
 
-export interface Closing {
-  readonly machine: Pick<Machine, "apiPort" | "pid" | "k0s">;
+export interface DevUpSummary {
+  readonly machine: Pick<DevVm, "apiPort" | "pid" | "k0s">;
   /** The output of `cctl status`. */
   readonly status: string;
   /** The output of `kubectl get nodes`. It is undefined with the simulator, which has no nodes worth showing. */
@@ -11,7 +11,7 @@ export interface Closing {
   readonly paths: Readonly<Record<"store" | "cctl" | "document" | "kubectl", string>>;
 }
 
-export function closingWords({ machine, status, nodes, paths }: Closing): string {
+export function formatDevUpSummary({ machine, status, nodes, paths }: DevUpSummary): string {
   const { store, cctl, document, kubectl } = paths;
   const cluster = nodes === undefined ? "" : `$ kubectl get nodes\n${nodes.trimEnd()}\n\n`;
   const pods = nodes === undefined ? "" : `  ${kubectl} get pods -A\n`;

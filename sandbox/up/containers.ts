@@ -1,21 +1,27 @@
 /** `./dev up --container`: a cluster of container nodes that keeps running after this program has ended. */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
-import { CLAIM_LINE } from "../qemu/node.ts";
-import { inService } from "./in-service.ts";
-import { kubeconfig } from "./kubernetes.ts";
-import { folder } from "./machine.ts";
-import { cctl, must, say, store } from "./progress.ts";
+import { CLAIM_LINE_PATTERN } from "../qemu/node.ts";
+import { followFirstBoot } from "./in-service.ts";
+import { DEV_UP_KUBECONFIG } from "./kubernetes.ts";
+import { DEV_UP_DIRECTORY } from "./machine.ts";
+import { DEV_UP_CCTL_PATH, runDevCommandOrThrow, printProgress, DEV_UP_CCTL_STORE } from "./progress.ts";
 import { until } from "../until.ts";
-import { documentOf, IN_SERVICE_MS, joinTokenArguments, type Member, VIRTUAL_IP } from "../container/cluster.ts";
+import {
+  renderMemberDocument,
+  IN_SERVICE_TIMEOUT_MS,
+  joinTokenArguments,
+  type ClusterMemberSpec,
+  VIRTUAL_IP,
+} from "../container/cluster.ts";
 import { buildContainerImage } from "../container/image.ts";
-import { chooseTestK0s, type K0sChoice, type TestK0s } from "../container/k0s.ts";
-import { type Network, openNetwork } from "../container/network.ts";
-import { type ContainerNode, createNode, cutPower } from "../container/node.ts";
-import { killIfPresent, mustRun, readIfPresent } from "../container/process.ts";
+import { chooseTestK0s, type TestK0sOptions, type TestK0s } from "../container/k0s.ts";
+import { type BridgeNetwork, openBridgeNetwork } from "../container/network.ts";
+import { type ContainerNode, createContainerNode, cutContainerPower } from "../container/node.ts";
+import { killIfPresent, runProgramOrThrow, readIfPresent } from "../container/process.ts";
 
-export const MAX_NODES = 9;
-const directory = join(folder, "containers");
+export const MAX_CONTAINER_NODES = 9;
+const directory = join(DEV_UP_DIRECTORY, "containers");
 const recordFile = join(directory, "running.json");
 
 /** A PID can be reused, so a process is also identified by its start time. */
@@ -41,7 +47,7 @@ const isAlive = ({ pid, startTime }: RecordedProcess): boolean =>
 const readContainerRecord = (): ContainerRecord | undefined =>
   existsSync(recordFile) ? (JSON.parse(readFileSync(recordFile, "utf8")) as ContainerRecord) : undefined;
 
-function writeContainerRecord(network: Network, nodes: readonly ContainerNode[]): void {
+function writeContainerRecord(network: BridgeNetwork, nodes: readonly ContainerNode[]): void {
   const running: ContainerRecord = {
     network: network.pids.map(recordProcess),
     sockets: network.sockets,
@@ -50,18 +56,21 @@ function writeContainerRecord(network: Network, nodes: readonly ContainerNode[])
   writeFileSync(recordFile, JSON.stringify(running));
 }
 
-export const containersAreRunning = (): boolean => readContainerRecord()?.nodes.some(isAlive) === true;
+export const areContainersRunning = (): boolean => readContainerRecord()?.nodes.some(isAlive) === true;
 
 /** Stops the nodes and deletes their data. Returns whether any was running. */
 export async function stopContainers(): Promise<boolean> {
-  const [running, wasRunning] = [readContainerRecord(), containersAreRunning()];
+  const [running, wasRunning] = [readContainerRecord(), areContainersRunning()];
   if (running !== undefined) {
-    const cut = running.nodes.map((node) => cutPower(node.directory, () => (isAlive(node) ? node.pid : undefined)));
+    const cut = running.nodes.map((node) =>
+      cutContainerPower(node.directory, () => (isAlive(node) ? node.pid : undefined)),
+    );
     await Promise.all(cut);
     for (const { pid } of running.network.filter(isAlive)) killIfPresent(pid);
-    for (const path of [running.sockets, store, kubeconfig]) rmSync(path, { recursive: true, force: true });
+    for (const path of [running.sockets, DEV_UP_CCTL_STORE, DEV_UP_KUBECONFIG])
+      rmSync(path, { recursive: true, force: true });
   }
-  await mustRun(["rm", "-rf", directory], 600_000);
+  await runProgramOrThrow(["rm", "-rf", directory], 600_000);
   return wasRunning;
 }
 
@@ -69,7 +78,7 @@ export async function stopContainers(): Promise<boolean> {
  * Assigns the roles. One node is a single-node cluster. Two nodes get one controller, because two controllers tolerate
  * no failure either. Larger clusters get three.
  */
-function planMembers(count: number): readonly Member[] {
+function planMembers(count: number): readonly ClusterMemberSpec[] {
   const controllers = count < 3 ? 1 : 3;
   const controllerRole = count === 1 ? "single" : "controller+worker";
   return Array.from({ length: count }, (_, index) => ({
@@ -79,85 +88,107 @@ function planMembers(count: number): readonly Member[] {
   }));
 }
 
-async function enroll(network: Network, node: ContainerNode, document: string): Promise<void> {
+async function enroll(network: BridgeNetwork, node: ContainerNode, document: string): Promise<void> {
   const file = join(node.directory, "node.yaml");
   writeFileSync(file, document, { mode: 0o600 });
-  const [, code = "", fingerprint = ""] = await node.console.expect(CLAIM_LINE, 120_000);
+  const [, code = "", fingerprint = ""] = await node.console.expect(CLAIM_LINE_PATTERN, 120_000);
   const address = `127.0.0.1:${await network.forward(node.address, 7443)}`;
   const claim = ["--code", code, "--fingerprint", fingerprint, "--name", node.name, "--yes"];
-  await must([cctl, "enroll", address, ...claim, "--config", file]);
+  await runDevCommandOrThrow([DEV_UP_CCTL_PATH, "enroll", address, ...claim, "--config", file]);
   const check = (): void => {
     if (node.launcherPid() === undefined) throw new Error(`${node.name} has stopped:\n${node.console.tail(20)}`);
   };
-  await inService(node.name, IN_SERVICE_MS / 1000, { everyMs: 1000, check });
-  say(`${node.name}: in service`);
+  await followFirstBoot(node.name, IN_SERVICE_TIMEOUT_MS / 1000, { everyMs: 1000, check });
+  printProgress(`${node.name}: in service`);
 }
 
-async function provision(network: Network, members: readonly Member[], nodes: readonly ContainerNode[]): Promise<void> {
+async function provision(
+  network: BridgeNetwork,
+  members: readonly ClusterMemberSpec[],
+  nodes: readonly ContainerNode[],
+): Promise<void> {
   const [founder, ...joiners] = members.map((member, index) => ({ member, node: nodes[index] as ContainerNode }));
   if (founder === undefined) return;
-  await enroll(network, founder.node, documentOf(founder.member, members));
+  await enroll(network, founder.node, renderMemberDocument(founder.member, members));
   await Promise.all(
     joiners.map(async ({ member, node }) => {
-      const token = await must([cctl, ...joinTokenArguments(founder.member.name, member)]);
-      await enroll(network, node, documentOf(member, members, token));
+      const token = await runDevCommandOrThrow([DEV_UP_CCTL_PATH, ...joinTokenArguments(founder.member.name, member)]);
+      await enroll(network, node, renderMemberDocument(member, members, token));
     }),
   );
 }
 
 /** Returns the output of `kubectl get nodes` once it lists every node as Ready. */
 async function waitUntilReady(founder: ContainerNode, count: number): Promise<string> {
-  say("waiting for Kubernetes to report every node as Ready");
+  printProgress("waiting for Kubernetes to report every node as Ready");
   const listReady = async (): Promise<string | undefined> => {
     const table = await founder.kubectl(["get", "nodes"]).catch(() => "");
     return table.match(/^\S+ +Ready /gm)?.length === count ? table : undefined;
   };
-  return await until("every node is Ready", listReady, { limitMs: IN_SERVICE_MS, everyMs: 1000 });
+  return await until("every node is Ready", listReady, { limitMs: IN_SERVICE_TIMEOUT_MS, everyMs: 1000 });
 }
 
 function formatSummary(k0s: TestK0s, table: string): string {
   const short = (path: string): string => relative(process.cwd(), path);
   const program = k0s.program?.startsWith(process.cwd()) === true ? short(k0s.program) : k0s.program;
-  const kubectl = program === undefined ? "" : `  ${program} kubectl --kubeconfig ${short(kubeconfig)} get pods -A\n`;
+  const kubectl =
+    program === undefined ? "" : `  ${program} kubectl --kubeconfig ${short(DEV_UP_KUBECONFIG)} get pods -A\n`;
   return `
 $ kubectl get nodes
 ${table}
 The nodes run ${k0s.name}.
 
 Next:
-  export CORIUM_DIR=${store}
-  ${short(cctl)} nodes
-  ${short(cctl)} status node1
+  export CORIUM_DIR=${DEV_UP_CCTL_STORE}
+  ${short(DEV_UP_CCTL_PATH)} nodes
+  ${short(DEV_UP_CCTL_PATH)} status node1
 ${kubectl}  ./dev up --stop
 
 Each node's document and console log are in ${short(directory)}/NAME.
 `;
 }
 
-export async function startContainers(count: number, k0sOptions: K0sChoice): Promise<void> {
-  const k0s = chooseTestK0s(k0sOptions, say);
-  say(`building the image with ${k0s.name}`);
-  await must([process.execPath, "iso/compile.ts"]);
+export async function startContainers(count: number, k0sOptions: TestK0sOptions): Promise<void> {
+  const k0s = chooseTestK0s(k0sOptions, printProgress);
+  printProgress(`building the image with ${k0s.name}`);
+  await runDevCommandOrThrow([process.execPath, "iso/compile.ts"]);
   const built = await buildContainerImage(k0s, "shown");
   mkdirSync(directory, { recursive: true });
   const root = join(directory, "root");
-  await mustRun(["cp", "-al", built, root]);
-  say(`the image is built; starting ${count === 1 ? "one node" : `${count} nodes`}`);
+  await runProgramOrThrow(["cp", "-al", built, root]);
+  printProgress(`the image is built; starting ${count === 1 ? "one node" : `${count} nodes`}`);
   const hasInternet = k0s.isReal && k0s.images === undefined;
-  const network = await openNetwork({ log: join(directory, "network.log"), hasInternet, isDetached: true });
+  const network = await openBridgeNetwork({ log: join(directory, "network.log"), hasInternet, isDetached: true });
   const members = planMembers(count);
   const nodes = members.map(({ name, number }) =>
-    createNode({ name, number, directory: join(directory, name), root, images: k0s.images, network, isDetached: true }),
+    createContainerNode({
+      name,
+      number,
+      directory: join(directory, name),
+      root,
+      images: k0s.images,
+      network,
+      isDetached: true,
+    }),
   );
   // `start` spawns its process before it waits, so the record is complete even if this program is interrupted.
   const started = nodes.map((node) => node.start());
   writeContainerRecord(network, nodes);
-  await Promise.all([...started, must([cctl, "pki", "init", "--name", "dev"])]);
+  await Promise.all([...started, runDevCommandOrThrow([DEV_UP_CCTL_PATH, "pki", "init", "--name", "dev"])]);
   await provision(network, members, nodes);
   const [founder] = nodes as [ContainerNode];
   const table = await waitUntilReady(founder, count);
   const server = `127.0.0.1:${await network.forward(count < 3 ? founder.address : VIRTUAL_IP, 6443)}`;
-  await must([cctl, "kubeconfig", founder.name, "--server", server, "--to", kubeconfig, "--force"]);
-  say("ready");
+  await runDevCommandOrThrow([
+    DEV_UP_CCTL_PATH,
+    "kubeconfig",
+    founder.name,
+    "--server",
+    server,
+    "--to",
+    DEV_UP_KUBECONFIG,
+    "--force",
+  ]);
+  printProgress("ready");
   process.stdout.write(formatSummary(k0s, table));
 }

@@ -3,11 +3,11 @@ import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { getK0s } from "../../iso/build/k0s.ts";
-import { keyOf } from "../../iso/build/run.ts";
+import { prepareK0sArtifact } from "../../iso/build/k0s.ts";
+import { computeCacheKey } from "../../iso/build/run.ts";
 import { k0sLock } from "../../k0s/lock.ts";
-import { closingWords } from "./closing.ts";
-import { chooseK0s, REAL_MEMORY_MIB, type Choosing } from "./k0s.ts";
+import { formatDevUpSummary } from "./closing.ts";
+import { chooseK0s, REAL_K0S_MEMORY_MIB, type ChooseK0sOptions } from "./k0s.ts";
 
 setDefaultTimeout(120_000);
 
@@ -26,10 +26,10 @@ const buildPaths = { repository: directory, cache: join(directory, "cache"), wor
 
 describe("an image", () => {
   test("refuses a k0s that is not in the lock file, unless --unlocked-k0s is given", () => {
-    expect(() => getK0s({ ...buildPaths, source: realK0s })).toThrow(
+    expect(() => prepareK0sArtifact({ ...buildPaths, source: realK0s })).toThrow(
       /wanted SHA-256 \w{64}, got \w{64}\n.*--unlocked-k0s/,
     );
-    const taken = getK0s({ ...buildPaths, source: realK0s, takesUnlocked: true });
+    const taken = prepareK0sArtifact({ ...buildPaths, source: realK0s, takesUnlocked: true });
     expect(taken.name).toBe("unlocked");
     expect(readFileSync(join(taken.tree, "usr/bin/k0s"), "utf8")).toBe(readFileSync(realK0s, "utf8"));
   });
@@ -39,15 +39,22 @@ describe("an image", () => {
     mkdirSync(join(directory, "releases", version), { recursive: true });
     writeFileSync(join(directory, "releases", version, `k0s-${version}-amd64`), "something else");
     const releases = `file://${join(directory, "releases")}`;
-    expect(() => getK0s({ ...buildPaths, source: "download", releases })).toThrow(/is not k0s .*wanted SHA-256/);
+    expect(() => prepareK0sArtifact({ ...buildPaths, source: "download", releases })).toThrow(
+      /is not k0s .*wanted SHA-256/,
+    );
   });
 });
 
 describe("./dev up", () => {
-  const choose = (overrides: Partial<Choosing>): object => {
+  const choose = (overrides: Partial<ChooseK0sOptions>): object => {
     const told: string[] = [];
     const missingUrl = `file://${join(directory, "nowhere")}`;
-    const given = { given: undefined, memoryMiB: REAL_MEMORY_MIB, releases: missingUrl, cache: join(directory, "up") };
+    const given = {
+      given: undefined,
+      memoryMiB: REAL_K0S_MEMORY_MIB,
+      releases: missingUrl,
+      cache: join(directory, "up"),
+    };
     const chosen = chooseK0s({ ...given, ...overrides }, (text) => void told.push(text));
     return { ...chosen, source: chosen.argv.join(" "), told: told.join("\n") };
   };
@@ -63,8 +70,8 @@ describe("./dev up", () => {
   test("names the running k0s in the summary, and lists nodes only for a real cluster", () => {
     const paths = { store: "S", cctl: "C", document: "D", kubectl: "k0s kubectl --kubeconfig K" };
     const formatSummary = (given: string, nodes?: string): string => {
-      const k0s = chooseK0s({ given, memoryMiB: REAL_MEMORY_MIB }, () => undefined);
-      return closingWords({ machine: { apiPort: 1, pid: 2, k0s }, status: "node1 in-service\n", nodes, paths });
+      const k0s = chooseK0s({ given, memoryMiB: REAL_K0S_MEMORY_MIB }, () => undefined);
+      return formatDevUpSummary({ machine: { apiPort: 1, pid: 2, k0s }, status: "node1 in-service\n", nodes, paths });
     };
     const kubernetes = formatSummary(realK0s, "NAME    STATUS\nnode1   Ready\n");
     expect(kubernetes).toContain("$ kubectl get nodes\nNAME    STATUS\nnode1   Ready\n");
@@ -103,7 +110,7 @@ describe("./dev up", () => {
 
   test("uses a release that is already cached", () => {
     const hash = k0sLock.versions[k0sLock.default]?.["amd64"];
-    const tree = join(directory, "up", `k0s-${keyOf({ version: k0sLock.default, hash })}`);
+    const tree = join(directory, "up", `k0s-${computeCacheKey({ version: k0sLock.default, hash })}`);
     mkdirSync(tree, { recursive: true });
     expect(choose({})).toMatchObject({ source: "--k0s download", program: join(tree, "usr/bin/k0s"), told: "" });
   });

@@ -1,9 +1,9 @@
 /** Chooses the k0s for the `./dev up` VM: the real one if it is available, otherwise the simulator. */
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { getK0s } from "../../iso/build/k0s.ts";
+import { prepareK0sArtifact } from "../../iso/build/k0s.ts";
 import { BuildError } from "../../iso/build/run.ts";
-import { parseVersion } from "../../k0s/parse.ts";
+import { parseK0sVersion } from "../../k0s/parse.ts";
 
 export interface ChosenK0s {
   /** The arguments for iso/build.ts. */
@@ -14,7 +14,7 @@ export interface ChosenK0s {
   readonly name: string;
 }
 
-export interface Choosing {
+export interface ChooseK0sOptions {
   /** The value of `--k0s`: `sim` or a file path. If undefined, the release is downloaded. */
   readonly given: string | undefined;
   /** The free memory on the host. */
@@ -29,7 +29,7 @@ const repository = join(import.meta.dir, "../..");
 const DOWNLOAD_TIMEOUT_SECONDS = 60;
 const VERSION_TIMEOUT_MS = 20_000;
 /** The memory that a VM needs to run real Kubernetes. */
-export const REAL_MEMORY_MIB = 6144;
+export const REAL_K0S_MEMORY_MIB = 6144;
 
 const SIMULATOR: ChosenK0s = {
   argv: ["--k0s", "sim"],
@@ -37,11 +37,11 @@ const SIMULATOR: ChosenK0s = {
 };
 
 /** Chooses the k0s to run. If it falls back to the simulator, it reports the reason through `say`. */
-export function chooseK0s(options: Choosing, say: (text: string) => void): ChosenK0s {
+export function chooseK0s(options: ChooseK0sOptions, say: (text: string) => void): ChosenK0s {
   const { given, memoryMiB, limitSeconds = DOWNLOAD_TIMEOUT_SECONDS } = options;
   if (given === "sim") return SIMULATOR;
-  const isLowOnMemory = memoryMiB < REAL_MEMORY_MIB;
-  const memory = `k0s wants ${REAL_MEMORY_MIB} MiB of memory for its machine, and ${memoryMiB} are free here`;
+  const isLowOnMemory = memoryMiB < REAL_K0S_MEMORY_MIB;
+  const memory = `k0s wants ${REAL_K0S_MEMORY_MIB} MiB of memory for its machine, and ${memoryMiB} are free here`;
   if (given !== undefined) {
     if (isLowOnMemory) throw new Error(`${memory}; --k0s sim takes a stand-in that does with less`);
     return chooseK0sFile(resolve(given));
@@ -51,7 +51,7 @@ export function chooseK0s(options: Choosing, say: (text: string) => void): Chose
     return SIMULATOR;
   }
   try {
-    const { tree } = getK0s({
+    const { tree } = prepareK0sArtifact({
       source: "download",
       repository,
       cache: options.cache ?? join(repository, "out/cache"),
@@ -76,7 +76,7 @@ function chooseK0sFile(path: string): ChosenK0s {
   } catch {
     // The file cannot be executed on this host; the version check below reports that.
   }
-  const version = parseVersion(printed);
+  const version = parseK0sVersion(printed);
   if (!version.ok) throw new Error(`--k0s ${path} is no k0s for this machine: \`${path} version\` names no version`);
   if (version.value.endsWith("-sim")) throw new Error(`--k0s ${path} is the stand-in of the tests: --k0s sim takes it`);
   return { argv: ["--k0s", path, "--unlocked-k0s"], program: path, name: `k0s ${version.value} from ${path}` };

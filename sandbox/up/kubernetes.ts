@@ -1,30 +1,42 @@
 /** Queries Kubernetes on the `./dev up` VM from the host, with the kubectl that is built into the real k0s. */
 import { join } from "node:path";
-import { folder, type Machine } from "./machine.ts";
-import { cctl, run, waitFor } from "./progress.ts";
+import { DEV_UP_DIRECTORY, type DevVm } from "./machine.ts";
+import { DEV_UP_CCTL_PATH, runDevCommand, waitWithProgress } from "./progress.ts";
 
-export const kubeconfig = join(folder, "kubeconfig");
+export const DEV_UP_KUBECONFIG = join(DEV_UP_DIRECTORY, "kubeconfig");
 const LIMIT_SECONDS = 900;
 
 /**
  * Returns the output of `kubectl get nodes`, or the reason why it failed; a failure does not stop the VM. Returns
  * undefined with the simulator.
  */
-export async function showNodes({ k0s, kubePort }: Machine): Promise<string | undefined> {
+export async function fetchNodeTable({ k0s, kubePort }: DevVm): Promise<string | undefined> {
   const { program } = k0s;
   if (program === undefined) return undefined;
   const server = `127.0.0.1:${kubePort}`;
-  const exported = await run([cctl, "kubeconfig", "node1", "--server", server, "--to", kubeconfig, "--force"]);
+  const exported = await runDevCommand([
+    DEV_UP_CCTL_PATH,
+    "kubeconfig",
+    "node1",
+    "--server",
+    server,
+    "--to",
+    DEV_UP_KUBECONFIG,
+    "--force",
+  ]);
   if (exported.status !== 0) return `no kubeconfig was to be had: cctl exited with ${exported.status}`;
   const deadlineMs = performance.now() + LIMIT_SECONDS * 1000;
   const waitForRegistration = async (): Promise<string> => {
     for (;;) {
-      const result = await run([program, "kubectl", "--kubeconfig", kubeconfig, "get", "nodes"], "quiet");
+      const result = await runDevCommand(
+        [program, "kubectl", "--kubeconfig", DEV_UP_KUBECONFIG, "get", "nodes"],
+        "quiet",
+      );
       // Until a node has registered, kubectl prints nothing, not even the table header.
       if (result.status === 0 && result.out.trim() !== "") return result.out;
       if (performance.now() > deadlineMs) return `none after ${LIMIT_SECONDS} s; kubectl exited with ${result.status}`;
       await Bun.sleep(4_000);
     }
   };
-  return waitFor("its node in the cluster", LIMIT_SECONDS, waitForRegistration(), () => "");
+  return waitWithProgress("its node in the cluster", LIMIT_SECONDS, waitForRegistration(), () => "");
 }

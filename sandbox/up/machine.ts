@@ -3,17 +3,17 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, truncateSync,
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { chooseAccel } from "../qemu/accel.ts";
-import { qemuArgv } from "../qemu/argv.ts";
+import { chooseQemuAccelerator } from "../qemu/accel.ts";
+import { buildQemuArgv } from "../qemu/argv.ts";
 import type { VmOptions } from "../qemu/options.ts";
-import { launchQemu, type Qemu } from "../qemu/qemu.ts";
-import { freePort } from "../qemu/vm.ts";
-import { type ChosenK0s, REAL_MEMORY_MIB } from "./k0s.ts";
+import { launchQemu, type QemuProcess } from "../qemu/qemu.ts";
+import { findFreePort } from "../qemu/vm.ts";
+import { type ChosenK0s, REAL_K0S_MEMORY_MIB } from "./k0s.ts";
 
-export const folder = join(import.meta.dir, "../../out/up");
-const recordFile = join(folder, "machine.json");
+export const DEV_UP_DIRECTORY = join(import.meta.dir, "../../out/up");
+const recordFile = join(DEV_UP_DIRECTORY, "machine.json");
 
-export interface Machine {
+export interface DevVm {
   readonly pid: number;
   /** The directory for QEMU's sockets. Its path is short because socket paths are limited to 107 bytes. */
   readonly directory: string;
@@ -26,14 +26,14 @@ export interface Machine {
 }
 
 /** Returns the recorded VM if its QEMU process is still running. */
-export function runningMachine(): Machine | undefined {
+export function findRunningDevVm(): DevVm | undefined {
   if (!existsSync(recordFile)) return undefined;
-  const machine = JSON.parse(readFileSync(recordFile, "utf8")) as Machine;
+  const machine = JSON.parse(readFileSync(recordFile, "utf8")) as DevVm;
   return isRecordedProcessAlive(machine) ? machine : undefined;
 }
 
 /** Checks the command line too, because another process may have reused the PID. */
-function isRecordedProcessAlive({ pid, directory }: Machine): boolean {
+function isRecordedProcessAlive({ pid, directory }: DevVm): boolean {
   try {
     return readFileSync(`/proc/${pid}/cmdline`, "utf8").includes(directory);
   } catch {
@@ -41,14 +41,14 @@ function isRecordedProcessAlive({ pid, directory }: Machine): boolean {
   }
 }
 
-export interface Started {
-  readonly machine: Machine;
-  readonly qemu: Qemu;
+export interface StartedDevVm {
+  readonly machine: DevVm;
+  readonly qemu: QemuProcess;
 }
 
 /** The real k0s needs space for all of Kubernetes and its workloads. */
 const SIZES = {
-  real: { memoryMiB: REAL_MEMORY_MIB, systemMiB: 10_240, dataMiB: 10_240 },
+  real: { memoryMiB: REAL_K0S_MEMORY_MIB, systemMiB: 10_240, dataMiB: 10_240 },
   standIn: { memoryMiB: 2048, systemMiB: 6144, dataMiB: 1024 },
 } as const;
 
@@ -58,10 +58,10 @@ const SIZES = {
  * A new QEMU process is used instead of a reboot because QEMU keeps its translated code across reboots. Each byte
  * written over that code then costs a microsecond, so loading a kernel takes forty seconds instead of five.
  */
-export async function startMachine(iso: string, phase: "install" | "run", k0s: ChosenK0s): Promise<Started> {
-  mkdirSync(folder, { recursive: true });
+export async function startDevVm(iso: string, phase: "install" | "run", k0s: ChosenK0s): Promise<StartedDevVm> {
+  mkdirSync(DEV_UP_DIRECTORY, { recursive: true });
   const directory = mkdtempSync(join(tmpdir(), "corium-up-"));
-  const consoleLog = join(folder, phase === "install" ? "console-install.log" : "console.log");
+  const consoleLog = join(DEV_UP_DIRECTORY, phase === "install" ? "console-install.log" : "console.log");
   rmSync(consoleLog, { force: true });
   const { memoryMiB, systemMiB, dataMiB } = k0s.program === undefined ? SIZES.standIn : SIZES.real;
   const disks = [
@@ -70,7 +70,7 @@ export async function startMachine(iso: string, phase: "install" | "run", k0s: C
     { serial: "data-b", sizeMiB: dataMiB },
   ];
   const diskPaths = disks.map(({ serial, sizeMiB }) => {
-    const path = join(folder, `${serial}.raw`);
+    const path = join(DEV_UP_DIRECTORY, `${serial}.raw`);
     if (phase === "install") {
       writeFileSync(path, "");
       truncateSync(path, sizeMiB * 1024 * 1024);
@@ -86,19 +86,19 @@ export async function startMachine(iso: string, phase: "install" | "run", k0s: C
     shell: false,
     isRebootExit: phase === "install",
   };
-  const [apiPort, kubePort] = [await freePort(), await freePort()];
-  const accel = await chooseAccel();
+  const [apiPort, kubePort] = [await findFreePort(), await findFreePort()];
+  const accel = await chooseQemuAccelerator();
   const ports = new Map([
     [7443, apiPort],
     [6443, kubePort],
   ]);
-  const argv = qemuArgv(options, { accel, directory, consoleLog, diskPaths, ports });
-  const describeVm = (pid: number): Machine => ({ pid, directory, apiPort, kubePort, k0s, consoleLog });
+  const argv = buildQemuArgv(options, { accel, directory, consoleLog, diskPaths, ports });
+  const describeVm = (pid: number): DevVm => ({ pid, directory, apiPort, kubePort, k0s, consoleLog });
   const qemu = await launchQemu({
     name: options.name,
     argv,
     directory,
-    log: join(folder, "qemu.log"),
+    log: join(DEV_UP_DIRECTORY, "qemu.log"),
     accel,
     isDetached: true,
     onStarted: (pid) => writeFileSync(recordFile, `${JSON.stringify(describeVm(pid))}\n`),
@@ -107,26 +107,26 @@ export async function startMachine(iso: string, phase: "install" | "run", k0s: C
 }
 
 /** Waits until QEMU has exited and released the disks, then removes its socket directory. */
-export async function ended(machine: Machine): Promise<void> {
+export async function waitForDevVmExit(machine: DevVm): Promise<void> {
   while (isRecordedProcessAlive(machine)) await Bun.sleep(100);
   rmSync(machine.directory, { recursive: true, force: true });
 }
 
 /** Kills the VM and deletes its disks and credentials. Returns whether it was running. */
-export function stopMachine(): boolean {
+export function stopDevVm(): boolean {
   if (!existsSync(recordFile)) return false;
-  const machine = JSON.parse(readFileSync(recordFile, "utf8")) as Machine;
+  const machine = JSON.parse(readFileSync(recordFile, "utf8")) as DevVm;
   const isRunning = isRecordedProcessAlive(machine);
   if (isRunning) process.kill(machine.pid, "SIGKILL");
   rmSync(machine.directory, { recursive: true, force: true });
   for (const name of ["machine.json", "system.raw", "data-a.raw", "data-b.raw", "cctl", "kubeconfig"]) {
-    rmSync(join(folder, name), { recursive: true, force: true });
+    rmSync(join(DEV_UP_DIRECTORY, name), { recursive: true, force: true });
   }
   return isRunning;
 }
 
 /** Connects the terminal to the VM's serial console until ctrl-] is pressed. */
-export async function attachConsole({ directory }: Machine): Promise<void> {
+export async function attachConsole({ directory }: DevVm): Promise<void> {
   const socket = connect(join(directory, "tty0"));
   const { promise: closed, resolve } = Promise.withResolvers<void>();
   socket.on("error", (error) => {

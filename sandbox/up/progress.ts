@@ -1,13 +1,13 @@
 /** Prints the progress of `./dev up` and runs its subprocesses. */
 import { join } from "node:path";
-import { folder } from "./machine.ts";
+import { DEV_UP_DIRECTORY } from "./machine.ts";
 
-export const repository = join(import.meta.dir, "../..");
-export const store = join(folder, "cctl");
-export const cctl = join(repository, "out/cctl");
+export const REPOSITORY_ROOT = join(import.meta.dir, "../..");
+export const DEV_UP_CCTL_STORE = join(DEV_UP_DIRECTORY, "cctl");
+export const DEV_UP_CCTL_PATH = join(REPOSITORY_ROOT, "out/cctl");
 const startedMs = performance.now();
 
-export function say(text: string): void {
+export function printProgress(text: string): void {
   const seconds = Math.round((performance.now() - startedMs) / 1000);
   process.stderr.write(
     `${process.stderr.isTTY === true ? "\r\u001b[K" : ""}${String(seconds).padStart(4)}s  ${text}\n`,
@@ -18,13 +18,13 @@ export function say(text: string): void {
  * Awaits `work` and prints once what it is waiting for. On a terminal it also shows the elapsed time and the VM's last
  * console line.
  */
-export async function waitFor<T>(
+export async function waitWithProgress<T>(
   what: string,
   limitSeconds: number,
   work: Promise<T>,
   lastLine: () => string,
 ): Promise<T> {
-  say(`waiting for ${what} (at most ${limitSeconds} s)`);
+  printProgress(`waiting for ${what} (at most ${limitSeconds} s)`);
   const startMs = performance.now();
   const ticker = setInterval(() => {
     if (process.stderr.isTTY !== true) return;
@@ -39,25 +39,28 @@ export async function waitFor<T>(
   }
 }
 
-export interface Ran {
+export interface DevCommandResult {
   readonly status: number;
   readonly out: string;
 }
 
-export async function run(argv: readonly string[], stderrMode: "shown" | "quiet" = "shown"): Promise<Ran> {
+export async function runDevCommand(
+  argv: readonly string[],
+  stderrMode: "shown" | "quiet" = "shown",
+): Promise<DevCommandResult> {
   const child = Bun.spawn([...argv], {
-    cwd: repository,
+    cwd: REPOSITORY_ROOT,
     stdin: "ignore",
     stdout: "pipe",
     stderr: stderrMode === "shown" ? "inherit" : "ignore",
-    env: { ...process.env, CORIUM_DIR: store },
+    env: { ...process.env, CORIUM_DIR: DEV_UP_CCTL_STORE },
   });
   const out = await child.stdout.text();
   return { status: await child.exited, out };
 }
 
-export async function must(argv: readonly string[]): Promise<string> {
-  const result = await run(argv);
+export async function runDevCommandOrThrow(argv: readonly string[]): Promise<string> {
+  const result = await runDevCommand(argv);
   if (result.status !== 0)
     throw new Error(`${argv.slice(0, 3).join(" ")} … exited with ${result.status}\n${result.out}`);
   return result.out;

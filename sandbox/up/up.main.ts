@@ -6,26 +6,34 @@ import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
 import { freemem } from "node:os";
 import { join, relative } from "node:path";
 import { parseArgs } from "node:util";
-import { containersAreRunning, MAX_NODES, startContainers, stopContainers } from "./containers.ts";
-import { chooseAccel } from "../qemu/accel.ts";
-import { CLAIM_LINE } from "../qemu/node.ts";
-import { BrokenMachine, onAnotherMachine, type Qemu } from "../qemu/qemu.ts";
-import { serveTime, TIME_SERVER_ARGUMENT } from "../qemu/time-server.ts";
-import { closingWords } from "./closing.ts";
-import { inService } from "./in-service.ts";
+import { areContainersRunning, MAX_CONTAINER_NODES, startContainers, stopContainers } from "./containers.ts";
+import { chooseQemuAccelerator } from "../qemu/accel.ts";
+import { CLAIM_LINE_PATTERN } from "../qemu/node.ts";
+import { EmulatorFaultError, retryOnEmulatorFault, type QemuProcess } from "../qemu/qemu.ts";
+import { startNtpServer, NTP_SERVER_KERNEL_ARGUMENT } from "../qemu/time-server.ts";
+import { formatDevUpSummary } from "./closing.ts";
+import { followFirstBoot } from "./in-service.ts";
 import { type ChosenK0s, chooseK0s } from "./k0s.ts";
-import { kubeconfig, showNodes } from "./kubernetes.ts";
+import { DEV_UP_KUBECONFIG, fetchNodeTable } from "./kubernetes.ts";
 import {
-  type Machine,
-  type Started,
+  type DevVm,
+  type StartedDevVm,
   attachConsole,
-  ended,
-  folder,
-  runningMachine,
-  startMachine,
-  stopMachine,
+  waitForDevVmExit,
+  DEV_UP_DIRECTORY,
+  findRunningDevVm,
+  startDevVm,
+  stopDevVm,
 } from "./machine.ts";
-import { cctl, must, repository, run, say, store, waitFor } from "./progress.ts";
+import {
+  DEV_UP_CCTL_PATH,
+  runDevCommandOrThrow,
+  REPOSITORY_ROOT,
+  runDevCommand,
+  printProgress,
+  DEV_UP_CCTL_STORE,
+  waitWithProgress,
+} from "./progress.ts";
 
 const nodeDocument = `# The node of ./dev up.
 role: single
@@ -50,53 +58,55 @@ wireguard:
 `;
 
 async function buildIso(k0s: ChosenK0s): Promise<string> {
-  mkdirSync(folder, { recursive: true });
-  const document = join(folder, "node.yaml");
+  mkdirSync(DEV_UP_DIRECTORY, { recursive: true });
+  const document = join(DEV_UP_DIRECTORY, "node.yaml");
   await Bun.write(document, nodeDocument);
-  say("compiling corium and cctl");
-  await must([process.execPath, "iso/compile.ts"]);
-  await must([join(repository, "out/corium"), "validate", document]);
-  say(`building the ISO with this document and ${k0s.name}`);
+  printProgress("compiling corium and cctl");
+  await runDevCommandOrThrow([process.execPath, "iso/compile.ts"]);
+  await runDevCommandOrThrow([join(REPOSITORY_ROOT, "out/corium"), "validate", document]);
+  printProgress(`building the ISO with this document and ${k0s.name}`);
   const argv = [process.execPath, "iso/build.ts", ...k0s.argv, "--config", document];
-  argv.push("--args", TIME_SERVER_ARGUMENT, "--out", folder);
+  argv.push("--args", NTP_SERVER_KERNEL_ARGUMENT, "--out", DEV_UP_DIRECTORY);
   // The build's output is passed through, so that the user sees its progress.
-  const child = Bun.spawn(argv, { cwd: repository, stdin: "ignore", stdout: "inherit", stderr: "inherit" });
+  const child = Bun.spawn(argv, { cwd: REPOSITORY_ROOT, stdin: "ignore", stdout: "inherit", stderr: "inherit" });
   if ((await child.exited) !== 0) throw new Error("the image was not built");
-  const isos = readdirSync(folder).filter((name) => name.endsWith(".iso"));
-  const newest = isos.sort((a, b) => statSync(join(folder, b)).mtimeMs - statSync(join(folder, a)).mtimeMs)[0];
-  if (newest === undefined) throw new Error(`there is no ISO in ${folder}`);
-  return join(folder, newest);
+  const isos = readdirSync(DEV_UP_DIRECTORY).filter((name) => name.endsWith(".iso"));
+  const newest = isos.sort(
+    (a, b) => statSync(join(DEV_UP_DIRECTORY, b)).mtimeMs - statSync(join(DEV_UP_DIRECTORY, a)).mtimeMs,
+  )[0];
+  if (newest === undefined) throw new Error(`there is no ISO in ${DEV_UP_DIRECTORY}`);
+  return join(DEV_UP_DIRECTORY, newest);
 }
 
 async function up(k0sOption: string | undefined): Promise<void> {
-  const runningVm = runningMachine();
+  const runningVm = findRunningDevVm();
   if (runningVm !== undefined) {
-    say("it runs already; ./dev up --stop ends it");
+    printProgress("it runs already; ./dev up --stop ends it");
     return printSummary(runningVm);
   }
-  stopMachine();
-  const k0s = chooseK0s({ given: k0sOption, memoryMiB: Math.floor(freemem() / 1024 / 1024) }, say);
-  if (k0s.program !== undefined && (await chooseAccel()) !== "kvm") {
-    say("without KVM the real k0s is emulated, and needs about 20 minutes to start");
-    say("`./dev up --container` skips the installation and starts it in under a minute");
+  stopDevVm();
+  const k0s = chooseK0s({ given: k0sOption, memoryMiB: Math.floor(freemem() / 1024 / 1024) }, printProgress);
+  if (k0s.program !== undefined && (await chooseQemuAccelerator()) !== "kvm") {
+    printProgress("without KVM the real k0s is emulated, and needs about 20 minutes to start");
+    printProgress("`./dev up --container` skips the installation and starts it in under a minute");
   }
   const iso = await buildIso(k0s);
-  say("booting it on a virtual machine: one empty system disk, two empty data disks");
+  printProgress("booting it on a virtual machine: one empty system disk, two empty data disks");
   // The NTP server runs until this process exits, which happens once the node is in service.
-  await serveTime();
-  const attempt = (): Promise<Machine | BrokenMachine> =>
+  await startNtpServer();
+  const attempt = (): Promise<DevVm | EmulatorFaultError> =>
     bringUp(iso, k0s).catch((error: unknown) => {
-      if (error instanceof BrokenMachine) return error;
+      if (error instanceof EmulatorFaultError) return error;
       throw error;
     });
-  const machine = await onAnotherMachine(attempt, {
-    isBroken: (outcome) => outcome instanceof BrokenMachine,
+  const machine = await retryOnEmulatorFault(attempt, {
+    isBroken: (outcome) => outcome instanceof EmulatorFaultError,
     again: () => {
-      say("QEMU broke this machine by itself; a new one");
-      stopMachine();
+      printProgress("QEMU broke this machine by itself; a new one");
+      stopDevVm();
     },
   });
-  if (machine instanceof BrokenMachine) throw machine;
+  if (machine instanceof EmulatorFaultError) throw machine;
   await printSummary(machine);
 }
 
@@ -104,11 +114,11 @@ async function up(k0sOption: string | undefined): Promise<void> {
  * Runs `work` and prints the last console lines if it fails. It then disconnects, because the console allows only one
  * reader and `./dev console` needs it.
  */
-async function withConsole<T>({ qemu }: Started, work: (lastLine: () => string) => Promise<T>): Promise<T> {
+async function withConsole<T>({ qemu }: StartedDevVm, work: (lastLine: () => string) => Promise<T>): Promise<T> {
   try {
     return await work(() => qemu.console.tail(1).trim());
   } catch (error) {
-    if (await qemu.wasBroken()) throw new BrokenMachine();
+    if (await qemu.wasBroken()) throw new EmulatorFaultError();
     process.stderr.write(`\nthe last lines of its console:\n${qemu.console.tail(30)}\n\n`);
     throw error;
   } finally {
@@ -117,8 +127,8 @@ async function withConsole<T>({ qemu }: Started, work: (lastLine: () => string) 
   }
 }
 
-async function bringUp(iso: string, k0s: ChosenK0s): Promise<Machine> {
-  const installing = await startMachine(iso, "install", k0s);
+async function bringUp(iso: string, k0s: ChosenK0s): Promise<DevVm> {
+  const installing = await startDevVm(iso, "install", k0s);
   await withConsole(installing, async (lastLine) => {
     const { console: serial, qmp } = installing.qemu;
     const reboot = qmp.waitEvent(
@@ -128,59 +138,80 @@ async function bringUp(iso: string, k0s: ChosenK0s): Promise<Machine> {
     // The console shows a failure immediately. Without this check, the wait would run until its timeout.
     const failed = serial.expect(/^error: (.*)/m, 1_200_000).then(([line]) => Promise.reject(new Error(line)));
     const installed = Promise.race([reboot, failed]);
-    await waitFor("the installation onto the system disk, and its reboot", 1200, installed, lastLine);
+    await waitWithProgress("the installation onto the system disk, and its reboot", 1200, installed, lastLine);
     failed.catch(() => undefined);
   });
-  say("installed; it boots from its disk");
-  await ended(installing.machine);
-  const started = await startMachine(iso, "run", k0s);
+  printProgress("installed; it boots from its disk");
+  await waitForDevVmExit(installing.machine);
+  const started = await startDevVm(iso, "run", k0s);
   const { machine, qemu } = started;
   await withConsole(started, async (lastLine) => {
     const limitMs = 600_000;
     const what = "an address and the claim code on the serial console";
-    const claimLine = await waitFor(what, limitMs / 1000, qemu.console.expect(CLAIM_LINE, limitMs), lastLine);
+    const claimLine = await waitWithProgress(
+      what,
+      limitMs / 1000,
+      qemu.console.expect(CLAIM_LINE_PATTERN, limitMs),
+      lastLine,
+    );
     const [, code = "", fingerprint = ""] = claimLine;
-    say(`read from the console: ${code}, ${fingerprint}`);
+    printProgress(`read from the console: ${code}, ${fingerprint}`);
     await claim(machine, qemu, code, fingerprint);
     const poll = {
       // Each request takes time from the emulated machine's own work.
       everyMs: 4_000,
       check: () => {
-        if (qemu.isGone()) throw new Error(`QEMU has ended: ${join(folder, "qemu.log")}`);
+        if (qemu.isGone()) throw new Error(`QEMU has ended: ${join(DEV_UP_DIRECTORY, "qemu.log")}`);
       },
     };
     const seconds = k0s.program === undefined ? 1200 : 3600;
-    await waitFor("the bootstrap: disks, RAID, WireGuard, k0s", seconds, inService("node1", seconds, poll), lastLine);
+    await waitWithProgress(
+      "the bootstrap: disks, RAID, WireGuard, k0s",
+      seconds,
+      followFirstBoot("node1", seconds, poll),
+      lastLine,
+    );
   });
-  say("the node is in service");
+  printProgress("the node is in service");
   return machine;
 }
 
-async function claim({ apiPort }: Machine, qemu: Qemu, code: string, fingerprint: string): Promise<void> {
+async function claim({ apiPort }: DevVm, qemu: QemuProcess, code: string, fingerprint: string): Promise<void> {
   const address = `127.0.0.1:${apiPort}`;
-  await must([cctl, "pki", "init", "--name", "dev"]);
-  say(`claiming it: cctl enroll ${address}`);
-  const argv = [cctl, "enroll", address, "--code", code, "--fingerprint", fingerprint, "--name", "node1", "--yes"];
+  await runDevCommandOrThrow([DEV_UP_CCTL_PATH, "pki", "init", "--name", "dev"]);
+  printProgress(`claiming it: cctl enroll ${address}`);
+  const argv = [
+    DEV_UP_CCTL_PATH,
+    "enroll",
+    address,
+    "--code",
+    code,
+    "--fingerprint",
+    fingerprint,
+    "--name",
+    "node1",
+    "--yes",
+  ];
   for (let tries = 1; ; tries += 1) {
-    const { status } = await run(argv);
+    const { status } = await runDevCommand(argv);
     if (status === 0) return;
     // Exit code 3 means unreachable. It is retried because a VM without KVM can be that slow on a busy host.
     if (status !== 3 || tries === 5 || qemu.isGone()) throw new Error(`cctl enroll exited with ${status}`);
-    say("it is not reachable yet; once more");
+    printProgress("it is not reachable yet; once more");
   }
 }
 
-async function printSummary(machine: Machine): Promise<void> {
-  const { out: status } = await run([cctl, "status", "node1"]);
-  const nodes = await showNodes(machine);
+async function printSummary(machine: DevVm): Promise<void> {
+  const { out: status } = await runDevCommand([DEV_UP_CCTL_PATH, "status", "node1"]);
+  const nodes = await fetchNodeTable(machine);
   const short = (path: string): string => relative(process.cwd(), path);
   const paths = {
-    store,
-    cctl: short(cctl),
-    document: short(join(folder, "node.yaml")),
-    kubectl: `${short(machine.k0s.program ?? "")} kubectl --kubeconfig ${short(kubeconfig)}`,
+    store: DEV_UP_CCTL_STORE,
+    cctl: short(DEV_UP_CCTL_PATH),
+    document: short(join(DEV_UP_DIRECTORY, "node.yaml")),
+    kubectl: `${short(machine.k0s.program ?? "")} kubectl --kubeconfig ${short(DEV_UP_KUBECONFIG)}`,
   };
-  process.stdout.write(closingWords({ machine, status, nodes, paths }));
+  process.stdout.write(formatDevUpSummary({ machine, status, nodes, paths }));
 }
 
 const USAGE = `usage: ./dev up [--k0s FILE|sim]
@@ -216,19 +247,19 @@ function parse(argv: readonly string[]): Options {
 const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
 async function upInContainers({ k0s, images, nodes = "1" }: Options): Promise<number> {
-  if (!/^[1-9]\d*$/.test(nodes) || Number(nodes) > MAX_NODES)
-    refuseUsage(`invalid --nodes ${JSON.stringify(nodes)}: expected a number from 1 to ${MAX_NODES}`);
-  if (containersAreRunning() || runningMachine() !== undefined) {
-    say("nodes are already running; `./dev up --stop` stops them");
+  if (!/^[1-9]\d*$/.test(nodes) || Number(nodes) > MAX_CONTAINER_NODES)
+    refuseUsage(`invalid --nodes ${JSON.stringify(nodes)}: expected a number from 1 to ${MAX_CONTAINER_NODES}`);
+  if (areContainersRunning() || findRunningDevVm() !== undefined) {
+    printProgress("nodes are already running; `./dev up --stop` stops them");
     return 1;
   }
-  stopMachine();
+  stopDevVm();
   await stopContainers();
   try {
     await startContainers(Number(nodes), { k0s, images });
     return 0;
   } catch (error) {
-    say(`failed: ${messageOf(error)}`);
+    printProgress(`failed: ${messageOf(error)}`);
     await stopContainers();
     return 1;
   }
@@ -236,8 +267,8 @@ async function upInContainers({ k0s, images, nodes = "1" }: Options): Promise<nu
 
 async function upInVirtualMachine({ k0s, images, nodes }: Options): Promise<number> {
   if (nodes !== undefined || images !== undefined) refuseUsage("--nodes and --images need --container");
-  if (containersAreRunning()) {
-    say("container nodes are already running; `./dev up --stop` stops them");
+  if (areContainersRunning()) {
+    printProgress("container nodes are already running; `./dev up --stop` stops them");
     return 1;
   }
   await stopContainers();
@@ -245,10 +276,11 @@ async function upInVirtualMachine({ k0s, images, nodes }: Options): Promise<numb
     await up(k0s);
     return 0;
   } catch (error) {
-    say(`failed: ${messageOf(error)}`);
-    if (existsSync(join(folder, "console.log"))) say(`its whole console: ${join(folder, "console.log")}`);
-    stopMachine();
-    rmSync(store, { recursive: true, force: true });
+    printProgress(`failed: ${messageOf(error)}`);
+    if (existsSync(join(DEV_UP_DIRECTORY, "console.log")))
+      printProgress(`its whole console: ${join(DEV_UP_DIRECTORY, "console.log")}`);
+    stopDevVm();
+    rmSync(DEV_UP_CCTL_STORE, { recursive: true, force: true });
     return 1;
   }
 }
@@ -256,12 +288,12 @@ async function upInVirtualMachine({ k0s, images, nodes }: Options): Promise<numb
 async function main(argv: readonly string[]): Promise<number> {
   const options = parse(argv);
   if (options.stop === true) {
-    const wasRunning = [stopMachine(), await stopContainers()].includes(true);
+    const wasRunning = [stopDevVm(), await stopContainers()].includes(true);
     process.stderr.write(wasRunning ? "stopped\n" : "nothing runs\n");
     return 0;
   }
   if (options.console === true) {
-    const machine = runningMachine();
+    const machine = findRunningDevVm();
     if (machine === undefined) {
       process.stderr.write("no virtual machine is running; `./dev up` starts one\n");
       return 1;

@@ -1,13 +1,13 @@
 /** Entry point and composition root of `corium backup`, which corium-backup.timer starts. */
 import { realHost } from "../../lib/host/real.ts";
-import { realBucket } from "../../lib/host/s3.ts";
+import { openS3Bucket } from "../../lib/host/s3.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { Command } from "../../lib/core/command.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { version } from "../../lib/core/version.ts";
 import { openState } from "../../state/open.ts";
-import { readBootFacts } from "../node/machine.ts";
-import { runScheduled } from "./operation.ts";
+import { tryReadBootFacts } from "../node/machine.ts";
+import { runScheduledBackup } from "./operation.ts";
 
 export const backupCommand: Command = async (argv, io) => {
   const reportError = (text: string, status: number): number => {
@@ -16,11 +16,14 @@ export const backupCommand: Command = async (argv, io) => {
   };
   if (argv.length > 0) return reportError("usage: corium backup", 2);
   const [host, paths] = [realHost(), nodePaths()];
-  if ((await readBootFacts(host, paths))?.mode !== "disk") return reportError("this is no installed node", 1);
+  if ((await tryReadBootFacts(host, paths))?.mode !== "disk") return reportError("this is no installed node", 1);
   const opened = openState(paths);
   if (!opened.ok) return reportError(formatError(opened.error), 1);
   try {
-    const result = await runScheduled({ host, state: opened.value, paths, version, openBucket: realBucket }, io.signal);
+    const result = await runScheduledBackup(
+      { host, state: opened.value, paths, version, openBucket: openS3Bucket },
+      io.signal,
+    );
     return result.ok ? 0 : reportError(formatError(result.error), 1);
   } finally {
     opened.value.close();

@@ -1,36 +1,42 @@
 import { afterEach, describe, expect, test } from "bun:test";
-import { EXAMPLE_RECIPIENT } from "../../config/age-key.ts";
+import { EXAMPLE_AGE_RECIPIENT } from "../../config/age-key.ts";
 import { realRandom } from "../../lib/host/random.ts";
-import { BACKUP_UNIT } from "../../k0s/backup.ts";
+import { K0S_BACKUP_UNIT } from "../../k0s/backup.ts";
 import { formatError } from "../../lib/core/app-error.ts";
-import { SITE_AUTHORITY } from "../../lib/core/paths.ts";
-import { mintServer } from "../../test/support/mint-server.ts";
+import { SITE_CA_PATH } from "../../lib/core/paths.ts";
+import { createLegacyServerCertificate } from "../../test/support/mint-server.ts";
 import type { KeyPair } from "../../lib/pki/model.ts";
-import { beginRun } from "../../state/runner.ts";
-import { archiveOf, backupNode, CLEAR, DAY_MS, type FakeBackups } from "../../test/support/fake-backups.ts";
-import { S3_KEY, type S3Server, startS3 } from "../../test/support/s3-server.ts";
-import { openSample, operatorKey } from "../../test/support/sample-backup.ts";
+import { beginOperation } from "../../state/runner.ts";
+import {
+  buildFakeK0sArchive,
+  createBackupTestNode,
+  PLAINTEXT_MARKER,
+  DAY_MS,
+  type FakeBackups,
+} from "../../test/support/fake-backups.ts";
+import { TEST_S3_CREDENTIALS, type FakeS3Server, startFakeS3Server } from "../../test/support/s3-server.ts";
+import { decryptSampleBackup, generateBackupKeyPair } from "../../test/support/sample-backup.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
-import { documentReader } from "../node/known-document.ts";
-import { removeLeftovers } from "./leftovers.ts";
-import { makeBackup } from "./make.ts";
-import { ASKED_FOLDER } from "./model.ts";
-import { PATIENCE_MS, runScheduled } from "./operation.ts";
-import { standingReader } from "./standing.ts";
+import { createCurrentDocumentReader } from "../node/known-document.ts";
+import { removeStaleStagingFiles } from "./leftovers.ts";
+import { createBackupWithinOperation } from "./make.ts";
+import { ON_DEMAND_BACKUP_DIR } from "./model.ts";
+import { SCHEDULED_BACKUP_MAX_WAIT_MS, runScheduledBackup } from "./operation.ts";
+import { createBackupStatusReader } from "./standing.ts";
 
-const ann = await operatorKey();
+const ann = await generateBackupKeyPair();
 const BACKUP_DIR = "/srv/data/backups";
 const DISK = "disks: [{name: data, device: {serial: S1}, mountPoint: /srv/data}]\n";
 
 const createNode = (extraYaml = `path: ${BACKUP_DIR}, keep: 2`, role = "single"): FakeBackups =>
-  backupNode(`role: ${role}\n${DISK}backup: {enabled: true, recipients: [${ann.recipient}], ${extraYaml}}\n`);
+  createBackupTestNode(`role: ${role}\n${DISK}backup: {enabled: true, recipients: [${ann.recipient}], ${extraYaml}}\n`);
 
 const advanceClock = ({ host }: FakeBackups, ms: number): void => host.setNow(host.clock.nowMs() + ms);
 
 /** Runs the scheduled backup one day later. Returns `good` or the error message. */
 async function runNextDay(node: FakeBackups): Promise<string> {
   advanceClock(node, DAY_MS);
-  const result = await runScheduled(node.ports, new AbortController().signal);
+  const result = await runScheduledBackup(node.ports, new AbortController().signal);
   expect(node.host.paths().filter((path) => path.includes("backup-staging"))).toEqual([]);
   return result.ok ? "good" : formatError(result.error);
 }
@@ -38,11 +44,12 @@ async function runNextDay(node: FakeBackups): Promise<string> {
 const parseBackupDays = (names: Iterable<string>): readonly string[] =>
   [...names].flatMap((name) => /corium-n1-\w{8}-2026(\d{4})T[\d.]+Z\.tar\.age$/.exec(name)?.[1] ?? []);
 const storedBackupDays = ({ host }: FakeBackups, directory = BACKUP_DIR) => parseBackupDays(host.paths(directory));
-const readBackupStatus = ({ ports }: FakeBackups) => standingReader(ports)(documentReader(ports.state)()?.document);
+const readBackupStatus = ({ ports }: FakeBackups) =>
+  createBackupStatusReader(ports)(createCurrentDocumentReader(ports.state)()?.document);
 
 async function openFirstBackup({ host }: FakeBackups, directory = BACKUP_DIR) {
   const [name = ""] = host.paths(directory);
-  const backup = await openSample({ name, bytes: host.node(name)?.content ?? new Uint8Array() }, ann.key);
+  const backup = await decryptSampleBackup({ name, bytes: host.node(name)?.content ?? new Uint8Array() }, ann.key);
   if (!backup.ok) throw new Error(backup.error.message);
   return backup.value;
 }
@@ -66,9 +73,9 @@ describe("a scheduled backup", () => {
       datastore: "sqlite",
       controllers: [{ name: "n1", address: "192.0.2.11", isSelf: true }],
     });
-    expect([k0s, document]).toEqual([archiveOf(node), expect.stringContaining("role: single")]);
+    expect([k0s, document]).toEqual([buildFakeK0sArchive(node), expect.stringContaining("role: single")]);
     expect(files.map(({ path }) => path)).toEqual(["/etc/corium/secrets/registry", "/var/lib/corium/api/server.key"]);
-    const readable = node.host.paths().filter((path) => node.host.text(path)?.includes(CLEAR));
+    const readable = node.host.paths().filter((path) => node.host.text(path)?.includes(PLAINTEXT_MARKER));
     expect(readable).toEqual(["/var/lib/corium/etc/corium/secrets/registry"]);
     expect(node.host.paths(BACKUP_DIR).map((path) => node.host.node(path)?.mode)).toEqual([0o600]);
     expect(node.ports.state.operations.list()).toMatchObject([{ kind: "backup", phase: "succeeded" }]);
@@ -97,7 +104,7 @@ describe("a scheduled backup", () => {
 
   test("lists the etcd members in the manifest", async () => {
     const node = createNode(undefined, "controller");
-    node.members.set("etcd-snapshot.db", CLEAR).delete("kine-state-backup.db");
+    node.members.set("etcd-snapshot.db", PLAINTEXT_MARKER).delete("kine-state-backup.db");
     await runNextDay(node);
     const controllers = [{ name: "n1", address: "n1", isSelf: true }];
     expect((await openFirstBackup(node)).manifest).toMatchObject({ datastore: "etcd", controllers });
@@ -125,10 +132,10 @@ describe("a scheduled backup", () => {
   test("does not begin when staging could fill the datastore's filesystem", async () => {
     let freeBytes = 2 ** 30 + 1999;
     const document = `role: single\nbackup: {enabled: true, recipients: [${ann.recipient}]}\n`;
-    const node = backupNode(document, { freeBytes: () => freeBytes });
+    const node = createBackupTestNode(document, { freeBytes: () => freeBytes });
     node.host.put("/var/lib/k0s/db/state.db", new Uint8Array(1000));
     expect(await runNextDay(node)).toMatch(/^making the backup takes up to .* in \/var\/lib\/k0s, where/);
-    expect(node.host.calls).not.toContain(`systemd.start ${BACKUP_UNIT}`);
+    expect(node.host.calls).not.toContain(`systemd.start ${K0S_BACKUP_UNIT}`);
     freeBytes += 1;
     expect(await runNextDay(node)).toBe("good");
   });
@@ -138,8 +145,9 @@ describe("a scheduled backup", () => {
     async (mountPoint) => {
       const document = `role: single\n${DISK.replace("/srv/data", mountPoint)}backup: {enabled: true, recipients: [${ann.recipient}]}\n`;
       const seen = new Set<string>();
-      const node: FakeBackups = backupNode(document, {
-        onCall: () => node.host.paths().forEach((path) => node.host.text(path)?.includes(CLEAR) && seen.add(path)),
+      const node: FakeBackups = createBackupTestNode(document, {
+        onCall: () =>
+          node.host.paths().forEach((path) => node.host.text(path)?.includes(PLAINTEXT_MARKER) && seen.add(path)),
       });
       expect(await runNextDay(node)).toBe("good");
       expect([...seen].slice(1)).toEqual(
@@ -151,29 +159,29 @@ describe("a scheduled backup", () => {
   test("keeps its staged files while it runs, and has them removed after it was killed", async () => {
     const { host, ports } = createNode();
     const path = "/var/lib/k0s/backup-staging/k0s.tar.gz";
-    host.put(path, CLEAR);
-    beginRun(ports, "backup", { kind: "document" });
-    await removeLeftovers(ports);
-    expect(host.text(path)).toBe(CLEAR);
+    host.put(path, PLAINTEXT_MARKER);
+    beginOperation(ports, "backup", { kind: "document" });
+    await removeStaleStagingFiles(ports);
+    expect(host.text(path)).toBe(PLAINTEXT_MARKER);
     const { operations } = ports.state;
     const abandoned = () => [operations.running() ?? []].flat();
-    await removeLeftovers({ host, state: { ...ports.state, operations: { ...operations, abandoned } } });
-    expect([host.text(path), host.calls.includes(`systemd.stop ${BACKUP_UNIT}`)]).toEqual([undefined, true]);
+    await removeStaleStagingFiles({ host, state: { ...ports.state, operations: { ...operations, abandoned } } });
+    expect([host.text(path), host.calls.includes(`systemd.stop ${K0S_BACKUP_UNIT}`)]).toEqual([undefined, true]);
   });
 
   test("waits for another operation, and fails when that never ends", async () => {
     const node = createNode();
-    const other = beginRun(node.ports, "apply", { kind: "local" });
+    const other = beginOperation(node.ports, "apply", { kind: "local" });
     const waiting = runNextDay(node);
     await new Promise(setImmediate);
-    expect(node.host.calls).not.toContain(`systemd.start ${BACKUP_UNIT}`);
+    expect(node.host.calls).not.toContain(`systemd.start ${K0S_BACKUP_UNIT}`);
     if (other.ok) other.value.succeed();
     expect(await waiting).toBe("good");
 
-    beginRun(node.ports, "apply", { kind: "local" });
+    beginOperation(node.ports, "apply", { kind: "local" });
     const beganMs = node.host.clock.monotonicMs();
     expect(await runNextDay(node)).toContain("(apply) is running");
-    expect(node.host.clock.monotonicMs() - beganMs).toBe(PATIENCE_MS);
+    expect(node.host.clock.monotonicMs() - beganMs).toBe(SCHEDULED_BACKUP_MAX_WAIT_MS);
     expect((await readBackupStatus(node))?.problem).toContain("(apply) is running");
   });
 
@@ -257,16 +265,16 @@ describe("a backup is not written to a directory", () => {
 });
 
 describe("an S3 bucket", () => {
-  let s3: S3Server;
+  let s3: FakeS3Server;
   afterEach(() => s3.close());
   function createNodeWithBucket(
     secret = "secretAccessKeyFrom: {file: /etc/corium/secrets/s3}",
     keys?: KeyPair,
   ): FakeBackups {
-    s3 = startS3(keys);
-    const store = `{endpoint: "${s3.endpoint}", bucket: shop, folder: a/b, accessKeyId: ${S3_KEY.id}, ${secret}}`;
+    s3 = startFakeS3Server(keys);
+    const store = `{endpoint: "${s3.endpoint}", bucket: shop, folder: a/b, accessKeyId: ${TEST_S3_CREDENTIALS.id}, ${secret}}`;
     const node = createNode(`path: ${BACKUP_DIR}, keep: 3, s3: ${store}`);
-    node.host.put("/etc/corium/secrets/s3", `${S3_KEY.secret}\n`);
+    node.host.put("/etc/corium/secrets/s3", `${TEST_S3_CREDENTIALS.secret}\n`);
     return node;
   }
 
@@ -281,20 +289,20 @@ describe("an S3 bucket", () => {
   });
 
   test("receives the backup even if the directory's disk is missing, but the run fails", async () => {
-    const node = createNodeWithBucket(`secretAccessKey: ${S3_KEY.secret}`);
+    const node = createNodeWithBucket(`secretAccessKey: ${TEST_S3_CREDENTIALS.secret}`);
     node.free.delete("/srv/data");
     expect(await runNextDay(node)).toContain("not mounted");
     expect(parseBackupDays(s3.objects.keys())).toEqual(["0102"]);
   });
 
   test("over HTTPS is trusted only if the site CA signed its certificate", async () => {
-    const mint = () => mintServer({ hostname: "localhost", nowMs: Date.now(), random: realRandom });
+    const mint = () => createLegacyServerCertificate({ hostname: "localhost", nowMs: Date.now(), random: realRandom });
     const keys = await mint();
     const node = createNodeWithBucket(undefined, keys);
     expect(await runNextDay(node)).toContain("is not trusted");
-    node.host.put(SITE_AUTHORITY, keys.certificate);
+    node.host.put(SITE_CA_PATH, keys.certificate);
     expect(await runNextDay(node)).toBe("good");
-    node.host.put(SITE_AUTHORITY, (await mint()).certificate);
+    node.host.put(SITE_CA_PATH, (await mint()).certificate);
     expect(await runNextDay(node)).toContain("is not trusted");
     expect(parseBackupDays(s3.objects.keys())).toEqual(["0103"]);
   });
@@ -327,7 +335,7 @@ describe("the backup status", () => {
       problem: expect.stringContaining("failed at 2026-01-03T00:00:00Z: k0s backup failed: etcd is not well"),
     });
     node.refusal = undefined;
-    expect(node.host.unitTable.get(BACKUP_UNIT)?.activeState).toBe("inactive");
+    expect(node.host.unitTable.get(K0S_BACKUP_UNIT)?.activeState).toBe("inactive");
     await runNextDay(node);
     expect(await readBackupStatus(node)).not.toHaveProperty("problem");
   });
@@ -352,10 +360,10 @@ describe("the backup status", () => {
     expect(await readBackupStatus(node)).not.toHaveProperty("problem");
   });
 
-  test.each(["", `, recipients: [${EXAMPLE_RECIPIENT}]`])(
+  test.each(["", `, recipients: [${EXAMPLE_AGE_RECIPIENT}]`])(
     "reports that there is no usable encryption key%s",
     async (extraYaml) => {
-      const node = backupNode(`role: single\nbackup: {enabled: true${extraYaml}}\n`);
+      const node = createBackupTestNode(`role: single\nbackup: {enabled: true${extraYaml}}\n`);
       expect((await readBackupStatus(node))?.problem).toMatch(
         /no key to encrypt it to; put what `cctl backup key` prints/,
       );
@@ -368,14 +376,22 @@ test("a backup inside another operation adds its steps, leaves that operation ru
   const node = createNode(`path: ${BACKUP_DIR}, keep: 1`);
   await runNextDay(node);
   const before = await readBackupStatus(node);
-  const run = beginRun(node.ports, "upgrade", { kind: "local" });
+  const run = beginOperation(node.ports, "upgrade", { kind: "local" });
   if (!run.ok) throw new Error("busy");
   for (let count = 0; count < 4; count += 1) {
     advanceClock(node, DAY_MS);
-    expect(await makeBackup(node.ports, run.value, { isScheduled: false })).toMatchObject({ ok: true });
+    expect(await createBackupWithinOperation(node.ports, run.value, { isScheduled: false })).toMatchObject({
+      ok: true,
+    });
   }
-  expect([storedBackupDays(node), storedBackupDays(node, ASKED_FOLDER)]).toEqual([["0102"], ["0104", "0105", "0106"]]);
+  expect([storedBackupDays(node), storedBackupDays(node, ON_DEMAND_BACKUP_DIR)]).toEqual([
+    ["0102"],
+    ["0104", "0105", "0106"],
+  ]);
   expect((await readBackupStatus(node))?.good).toEqual(before?.good);
-  const steps = ["backup:gather", "backup:seal", `backup:store:${ASKED_FOLDER}`].map((id) => ({ id, state: "done" }));
+  const steps = ["backup:gather", "backup:seal", `backup:store:${ON_DEMAND_BACKUP_DIR}`].map((id) => ({
+    id,
+    state: "done",
+  }));
   expect(node.ports.state.operations.running()).toMatchObject({ kind: "upgrade", steps });
 });

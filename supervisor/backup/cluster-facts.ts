@@ -2,9 +2,9 @@
  * Reads the cluster state that a backup records for a later restore. A field is absent if the Kubernetes API did not
  * respond.
  */
-import type { Manifest } from "../../lib/archive/model.ts";
-import { readCharts } from "../../k0s/charts/ask.ts";
-import { findMissing, recordOf } from "../../k0s/workload/missing.ts";
+import type { BackupManifest } from "../../lib/archive/model.ts";
+import { readChartStates } from "../../k0s/charts/ask.ts";
+import { findMissingWorkloads, missingWorkloadKey } from "../../k0s/workload/missing.ts";
 import { readClusterSnapshot } from "../../k0s/workload/snapshot.ts";
 import type { Host } from "../../lib/core/ports.ts";
 
@@ -13,8 +13,8 @@ const LEASE_STALE_AFTER_MS = 120_000;
 /** This limit keeps the manifest small. A restore waits for any entries that were left out, and reports them. */
 const MAX_NOT_RUNNING = 1_000;
 
-export async function readClusterFacts(host: Host): Promise<Pick<Manifest, "addons" | "notRunning">> {
-  const charts = await readCharts(host);
+export async function readClusterStateForBackup(host: Host): Promise<Pick<BackupManifest, "addons" | "notRunning">> {
+  const charts = await readChartStates(host);
   const notRunning = await listNotRunning(host);
   return { ...(charts.ok && { addons: [...charts.value.keys()] }), ...(notRunning && { notRunning }) };
 }
@@ -24,7 +24,7 @@ async function listNotRunning(host: Host): Promise<string[] | undefined> {
   const snapshot = await readClusterSnapshot(host);
   if (!snapshot.ok) return undefined;
   const find = (ignored: readonly string[]): readonly string[] =>
-    findMissing(snapshot.value, { sinceMs, untilMs: Infinity, ignored }).map(recordOf);
+    findMissingWorkloads(snapshot.value, { sinceMs, untilMs: Infinity, ignored }).map(missingWorkloadKey);
   // If a DaemonSet is missing only its pod on a dead Node, a restore still waits for its pods on the other Nodes.
   const nodes = find([]).filter((id) => id.startsWith("Node "));
   return [...new Set([...nodes, ...find(nodes)])].slice(0, MAX_NOT_RUNNING);

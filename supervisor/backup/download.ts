@@ -1,23 +1,23 @@
 /** Streams a stored backup as the body of an HTTP response. */
-import { tooLarge } from "../../lib/archive/archive.ts";
+import { backupTooLargeFailure } from "../../lib/archive/archive.ts";
 import { MAX_BACKUP_BYTES } from "../../lib/archive/model.ts";
 import { ByteReader } from "../../lib/archive/stream.ts";
 import { type AppError, appError } from "../../lib/core/app-error.ts";
-import { type SizedStream, StreamError, streamFailure } from "../../lib/core/byte-stream.ts";
+import { type SizedStream, StreamError, streamErrorToResult } from "../../lib/core/byte-stream.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import type { Place } from "./model.ts";
+import type { BackupDestination } from "./model.ts";
 
 /**
  * Waits for the first chunk before returning, because a failure after the response has started can only be reported by
  * closing the connection. The stream fails if its length differs from the listed size.
  */
-export async function startReading(
-  destination: Place,
+export async function openBackupDownload(
+  destination: BackupDestination,
   { name, sizeBytes }: { readonly name: string; readonly sizeBytes: number },
 ): Promise<Result<SizedStream, AppError>> {
-  if (sizeBytes > MAX_BACKUP_BYTES) return tooLarge(sizeBytes);
+  if (sizeBytes > MAX_BACKUP_BYTES) return backupTooLargeFailure(sizeBytes);
   const reader = new ByteReader(destination.get(name, sizeBytes));
-  const started = await reader.isAtEnd().then(ok, streamFailure);
+  const started = await reader.isAtEnd().then(ok, streamErrorToResult);
   if (!started.ok) return started;
   // A generator would not close the reader if it were cancelled before its first chunk.
   const iterator: AsyncIterator<Uint8Array> = {

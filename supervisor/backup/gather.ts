@@ -1,30 +1,30 @@
 /** Collects the content of a backup and the metadata that describes the node. */
 import { createHash } from "node:crypto";
 import { inspectK0sArchive } from "../../lib/archive/k0s-archive.ts";
-import type { BackupContent, BackupFacts, NodeFile } from "../../lib/archive/model.ts";
-import { drain, tap } from "../../lib/archive/stream.ts";
+import type { BackupContent, BackupMetadata, BackedUpNodeFile } from "../../lib/archive/model.ts";
+import { drainStream, tapStream } from "../../lib/archive/stream.ts";
 import { takeK0sBackup } from "../../k0s/backup.ts";
-import { readMembers } from "../../k0s/cluster/ask.ts";
-import { ownMember, peerAddressOf } from "../../k0s/cluster/members.ts";
-import { readNodes } from "../../k0s/nodes/drain.ts";
-import { readVersion } from "../../k0s/service/control.ts";
+import { readEtcdMembers } from "../../k0s/cluster/ask.ts";
+import { findOwnEtcdMember, hostOfPeerUrl } from "../../k0s/cluster/members.ts";
+import { readClusterNodes } from "../../k0s/nodes/drain.ts";
+import { readK0sVersion } from "../../k0s/service/control.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { type ByteStream, type Payload, streamFailure } from "../../lib/core/byte-stream.ts";
+import { type ByteStream, type RereadablePayload, streamErrorToResult } from "../../lib/core/byte-stream.ts";
 import type { Files } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { isTemporaryName } from "../../lib/core/temporary.ts";
-import { routedAddress } from "../../provision/machine/addresses.ts";
+import { isTemporaryFileName } from "../../lib/core/temporary.ts";
+import { findDefaultRouteAddress } from "../../provision/machine/addresses.ts";
 import { readNetwork } from "../../provision/network/read.ts";
 import { MIGRATIONS } from "../../state/migrations/list.ts";
 import type { Baseline } from "../../state/model.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
-import { readClusterFacts } from "./cluster-facts.ts";
+import { readClusterStateForBackup } from "./cluster-facts.ts";
 import type { BackupPorts } from "./model.ts";
 
 /** The backup metadata that is known before `k0s backup` runs. */
-export type Maker = Pick<BackupFacts, "at" | "role" | "cluster"> & { readonly baseline: Baseline };
+export type BackupSourceInfo = Pick<BackupMetadata, "at" | "role" | "cluster"> & { readonly baseline: Baseline };
 
-type CollectResult = Result<{ readonly facts: BackupFacts; readonly content: BackupContent }, AppError>;
+type CollectResult = Result<{ readonly facts: BackupMetadata; readonly content: BackupContent }, AppError>;
 
 const KEY_DIRECTORIES = ["api", "luks", "ssh"];
 const MAX_FILE_BYTES = 16 * 1024 * 1024;
@@ -33,9 +33,9 @@ const MAX_FILE_BYTES = 16 * 1024 * 1024;
  * Collects everything that goes into a backup. The k0s archive and the database snapshot are written as files in
  * `staging`.
  */
-export async function gather(
+export async function collectBackupContent(
   ports: BackupPorts,
-  { baseline, ...metadata }: Maker,
+  { baseline, ...metadata }: BackupSourceInfo,
   staging: string,
 ): Promise<CollectResult> {
   const { host, paths, version } = ports;
@@ -46,18 +46,18 @@ export async function gather(
   const [archive, { datastore }] = k0s.value;
   const database = await snapshotDatabase(ports, `${staging}/corium.db`);
   if (!database.ok) return database;
-  const files: NodeFile[] = [];
+  const files: BackedUpNodeFile[] = [];
   const trees = KEY_DIRECTORIES.map((name) => `${paths.stateDir}/${name}`).map((path) => [path, path] as const);
   for (const [from, as] of [[paths.keptEtc, "/etc"] as const, ...trees]) {
     const read = await readTree(host.files, from, as);
     if (!read.ok) return read;
     files.push(...read.value);
   }
-  const k0sVersion = await readVersion(host);
+  const k0sVersion = await readK0sVersion(host);
   if (!k0sVersion.ok) return k0sVersion;
   const controllers = await readControllers(ports, baseline, datastore);
   if (!controllers.ok) return controllers;
-  const nodes = await readNodes(host);
+  const nodes = await readClusterNodes(host);
   const { hostname, machineId, addresses } = baseline;
   return ok({
     facts: {
@@ -71,7 +71,7 @@ export async function gather(
       addresses,
       controllers: controllers.value,
       ...(nodes.ok ? { nodes: nodes.value.map(({ name }) => name) } : {}),
-      ...(await readClusterFacts(host)),
+      ...(await readClusterStateForBackup(host)),
     },
     content: { k0s: archive, database: database.value, document: baseline.document.text, files },
   });
@@ -82,25 +82,30 @@ async function hashWhileReading<T>(
   files: Files,
   path: string,
   consume: (chunks: ByteStream) => Promise<Result<T, AppError>>,
-): Promise<Result<readonly [Payload, T], AppError>> {
+): Promise<Result<readonly [RereadablePayload, T], AppError>> {
   const hash = createHash("sha256");
   let sizeBytes = 0;
   const consumed = await consume(
-    tap(files.readChunks(path), (chunk) => (hash.update(chunk), (sizeBytes += chunk.length))),
+    tapStream(files.readChunks(path), (chunk) => (hash.update(chunk), (sizeBytes += chunk.length))),
   );
   if (!consumed.ok) return consumed;
   const read = (): ByteStream => files.readChunks(path, { offset: 0, sizeBytes });
   return ok([{ sizeBytes, sha256: hash.digest("hex"), read }, consumed.value]);
 }
 
-async function snapshotDatabase({ host, state }: BackupPorts, path: string): Promise<Result<Payload, AppError>> {
+async function snapshotDatabase(
+  { host, state }: BackupPorts,
+  path: string,
+): Promise<Result<RereadablePayload, AppError>> {
   try {
     state.snapshotTo(path);
   } catch (thrown) {
     if (!isSqliteError(thrown)) throw thrown;
     return fail("state", `the database can't be copied: ${thrown.message}`);
   }
-  const measured = await hashWhileReading(host.files, path, (chunks) => drain(chunks).then(ok, streamFailure));
+  const measured = await hashWhileReading(host.files, path, (chunks) =>
+    drainStream(chunks).then(ok, streamErrorToResult),
+  );
   return measured.ok ? ok(measured.value[0]) : measured;
 }
 
@@ -111,22 +116,26 @@ async function snapshotDatabase({ host, state }: BackupPorts, path: string): Pro
 async function readControllers(
   { host }: BackupPorts,
   { hostname, addresses }: Baseline,
-  datastore: BackupFacts["datastore"],
-): Promise<Result<BackupFacts["controllers"], AppError>> {
+  datastore: BackupMetadata["datastore"],
+): Promise<Result<BackupMetadata["controllers"], AppError>> {
   if (datastore === "sqlite") {
     // A node with one network interface records no address, because k0s chooses it.
     const network = addresses.apiAddress === undefined ? await readNetwork(host) : undefined;
-    const address = network?.ok === true ? routedAddress(network.value) : addresses.apiAddress;
+    const address = network?.ok === true ? findDefaultRouteAddress(network.value) : addresses.apiAddress;
     return ok([{ name: hostname, ...(address && { address }), isSelf: true }]);
   }
-  const members = await readMembers(host);
+  const members = await readEtcdMembers(host);
   if (!members.ok) return members;
-  const own = ownMember(members.value, { hostname, ...addresses });
-  return ok(members.value.map((one) => ({ name: one.name, address: peerAddressOf(one.url), isSelf: one === own })));
+  const own = findOwnEtcdMember(members.value, { hostname, ...addresses });
+  return ok(members.value.map((one) => ({ name: one.name, address: hostOfPeerUrl(one.url), isSelf: one === own })));
 }
 
 /** Reads all regular files under `from`, and replaces that prefix with `as` in the returned paths. */
-async function readTree(files: Files, from: string, as: string): Promise<Result<readonly NodeFile[], AppError>> {
+async function readTree(
+  files: Files,
+  from: string,
+  as: string,
+): Promise<Result<readonly BackedUpNodeFile[], AppError>> {
   const stat = await files.stat(from, { noFollow: true });
   if (!stat.ok) return stat;
   if (stat.value?.kind === "file") {
@@ -135,8 +144,8 @@ async function readTree(files: Files, from: string, as: string): Promise<Result<
   }
   const names = stat.value?.kind === "directory" ? await files.list(from) : ok([]);
   if (!names.ok) return names;
-  const all: NodeFile[] = [];
-  for (const name of names.value.filter((each) => !isTemporaryName(each))) {
+  const all: BackedUpNodeFile[] = [];
+  for (const name of names.value.filter((each) => !isTemporaryFileName(each))) {
     const below = await readTree(files, `${from}/${name}`, `${as}/${name}`);
     if (!below.ok) return below;
     all.push(...below.value);

@@ -1,12 +1,16 @@
 /** Checks whether a directory is a safe location for backups and has enough free space. */
 import { formatSize } from "../../disks/describe.ts";
 import type { MountedFilesystem } from "../../disks/mounts.ts";
-import { K0S_DATA, STAGING_DIRECTORIES } from "../../k0s/paths.ts";
+import { K0S_DATA, K0S_STAGING_DIRECTORIES } from "../../k0s/paths.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { RESTORE_UPLOADS, STATE_FOLDERS, UPGRADE_FOLDER } from "../../lib/core/paths.ts";
+import {
+  RESTORE_UPLOAD_DIRECTORY,
+  RESERVED_STATE_DIRECTORIES,
+  UPGRADE_BUNDLE_DIRECTORY,
+} from "../../lib/core/paths.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 
-export interface FolderFacts {
+export interface BackupDirectoryFacts {
   readonly folder: string;
   readonly stateDir: string;
   /** The mount points that the document declares. */
@@ -22,24 +26,27 @@ const CHOOSE_OTHER_PATH_HINT =
 const isWithin = (path: string, directory: string): boolean =>
   directory === "/" || `${path}/`.startsWith(`${directory}/`);
 
-const findContainingMount = (directory: string, mounts: FolderFacts["mounts"]): MountedFilesystem | undefined =>
+const findContainingMount = (
+  directory: string,
+  mounts: BackupDirectoryFacts["mounts"],
+): MountedFilesystem | undefined =>
   mounts.filter(({ point }) => isWithin(directory, point)).toSorted((a, b) => b.point.length - a.point.length)[0];
 
 /**
  * Checks that the directory is on a mounted disk and has no other use, and returns its filesystem. A directory under
  * the mount point of a missing disk is refused for both reading and writing.
  */
-export function judgeFolder(facts: FolderFacts): Result<MountedFilesystem, AppError> {
+export function checkBackupDirectory(facts: BackupDirectoryFacts): Result<MountedFilesystem, AppError> {
   const { folder, stateDir, declared, mounts } = facts;
   if (mounts.length === 0) return fail("backup-folder", "what is mounted can't be read");
   const absent = declared.find((point) => isWithin(folder, point) && !mounts.some((mount) => mount.point === point));
   if (absent !== undefined) return fail("backup-folder", `its disk is not mounted at ${absent}`);
   // These directories are emptied by a boot, a restore or a reset, or are included in every backup.
   const reservedDirectory = [
-    ...STATE_FOLDERS.map((name) => `${stateDir}/${name}`),
-    UPGRADE_FOLDER,
-    RESTORE_UPLOADS,
-    ...STAGING_DIRECTORIES,
+    ...RESERVED_STATE_DIRECTORIES.map((name) => `${stateDir}/${name}`),
+    UPGRADE_BUNDLE_DIRECTORY,
+    RESTORE_UPLOAD_DIRECTORY,
+    ...K0S_STAGING_DIRECTORIES,
     ...["etcd", "db", "pki", "manifests", "helmhome", "images"].map((name) => `${K0S_DATA}/${name}`),
   ].find((own) => isWithin(folder, own));
   if (reservedDirectory !== undefined)
@@ -59,11 +66,11 @@ export function judgeFolder(facts: FolderFacts): Result<MountedFilesystem, AppEr
  * filesystem. A backup from another node must leave a fifth of k0s's filesystem free, so that it cannot push free space
  * below the 15% at which the kubelet evicts pods.
  */
-export function judgeRoom(
-  facts: FolderFacts & { readonly isForOther: boolean },
+export function checkBackupFreeSpace(
+  facts: BackupDirectoryFacts & { readonly isForOther: boolean },
   requiredBytes: number,
 ): Result<void, AppError> {
-  const containingMount = judgeFolder(facts);
+  const containingMount = checkBackupDirectory(facts);
   if (!containingMount.ok) return containingMount;
   const { point, sizeBytes = 0, availableBytes = 0 } = containingMount.value;
   const isState = point === facts.stateDir;
@@ -83,7 +90,7 @@ export function judgeRoom(
  * its archive, then the archive and the encrypted backup, and the archive may be as large as the datastore. The running
  * datastore shares this filesystem, so staging must never fill it.
  */
-export function judgeStaging(
+export function checkStagingFreeSpace(
   directory: string,
   datastoreBytes: number,
   filesystem: { readonly sizeBytes: number; readonly freeBytes: number },

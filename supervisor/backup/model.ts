@@ -1,20 +1,20 @@
 /** Defines the dependencies, options and destinations used to create a backup. */
 import type { AppError } from "../../lib/core/app-error.ts";
-import type { ByteStream, Payload } from "../../lib/core/byte-stream.ts";
+import type { ByteStream, RereadablePayload } from "../../lib/core/byte-stream.ts";
 import type { Paths } from "../../lib/core/paths.ts";
-import type { Host, OpenBucket } from "../../lib/core/ports.ts";
+import type { Host, OpenS3Bucket } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
-import type { State } from "../../state/open.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 
 export interface BackupPorts {
   readonly host: Host;
-  readonly state: State;
+  readonly state: NodeStateStore;
   readonly paths: Pick<Paths, "stateDir" | "keptEtc" | "apiDir">;
   readonly version: string;
-  readonly openBucket: OpenBucket;
+  readonly openBucket: OpenS3Bucket;
 }
 
-export interface BackupOrder {
+export interface BackupOptions {
   /**
    * If true, the backup goes to the destinations in the document and counts towards the node's backup status. If false,
    * it goes to `ON_DEMAND_BACKUP_DIR`, so that on-demand backups never displace scheduled ones.
@@ -25,18 +25,18 @@ export interface BackupOrder {
 }
 
 /** The directory for on-demand backups, which is on the data partition. */
-export const ASKED_FOLDER = "/var/corium/asked-backups";
-export const ASKED_KEEP = 3;
+export const ON_DEMAND_BACKUP_DIR = "/var/corium/asked-backups";
+export const ON_DEMAND_BACKUPS_TO_KEEP = 3;
 
 /** The timeout for list and delete requests to a remote backup destination. */
-export const ASK_TIMEOUT_MS = 30_000;
+export const REMOTE_BACKUP_REQUEST_TIMEOUT_MS = 30_000;
 
 /** Allows 20 minutes for each 256 MiB or part of it, which is enough for a 2 Mbit/s link. */
-export const transferTimeoutMs = (sizeBytes: number): number =>
+export const backupTransferTimeoutMs = (sizeBytes: number): number =>
   Math.max(1, Math.ceil(sizeBytes / 2 ** 28)) * 20 * 60_000;
 
 /** A location that stores backups: a local directory, an S3 bucket or another node. */
-export interface Place {
+export interface BackupDestination {
   /** The destination's name as shown to users. */
   readonly name: string;
   /** The node that sent these backups, if this node stores them on its behalf. */
@@ -44,13 +44,13 @@ export interface Place {
   /** Lists the files that may be backups. */
   list(): Promise<Result<readonly { readonly name: string; readonly sizeBytes: number }[], AppError>>;
   /** Stores a backup atomically: either the whole file is stored or nothing is. */
-  put(name: string, backup: Payload): Promise<Result<void, AppError>>;
+  put(name: string, backup: RereadablePayload): Promise<Result<void, AppError>>;
   /** Streams a stored backup. `sizeBytes` is the expected size and determines the timeout. */
   get(name: string, sizeBytes: number): ByteStream;
   remove(name: string): Promise<Result<void, AppError>>;
 }
 
-export const NO_RECIPIENTS = {
+export const NO_BACKUP_RECIPIENTS_PROBLEM = {
   message: "no backup is made, since there is no key to encrypt it to",
   hint: "put what `cctl backup key` prints into backup.recipients, in place of the examples' key if that is there",
 } as const;

@@ -3,28 +3,33 @@
  * fingerprint.
  */
 import { z } from "zod";
-import { type HttpCall, openConnection } from "../../lib/client/connection.ts";
+import { type NodeHttpRequest, openNodeConnection } from "../../lib/client/connection.ts";
 import { streamResponse } from "../../lib/client/stream-response.ts";
 import type { Document } from "../../config/document.ts";
-import { STORE_PATH } from "../../api/backup.ts";
+import { BACKUP_STORE_ROUTE } from "../../api/backup.ts";
 import { API_PORT } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
-import { parseAddress } from "../../lib/core/node-address.ts";
+import { parseNodeAddress } from "../../lib/core/node-address.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { readServerIdentity } from "../node/server-identity.ts";
-import { ASK_TIMEOUT_MS, type BackupPorts, type Place, transferTimeoutMs } from "./model.ts";
+import {
+  REMOTE_BACKUP_REQUEST_TIMEOUT_MS,
+  type BackupPorts,
+  type BackupDestination,
+  backupTransferTimeoutMs,
+} from "./model.ts";
 
 type Receiver = NonNullable<NonNullable<Document["backup"]>["receiver"]>;
-type Call = Omit<HttpCall, "idleTimeoutMs">;
+type Call = Omit<NodeHttpRequest, "idleTimeoutMs">;
 
 const CONNECT_TIMEOUT_MS = 10_000;
 
 const listSchema = z.object({ backups: z.array(z.object({ name: z.string(), sizeBytes: z.int() })) });
 const errorBodySchema = z.object({ error: z.string() });
 
-export function nodePlace(ports: BackupPorts, receiver: Receiver): Place {
+export function createNodeBackupDestination(ports: BackupPorts, receiver: Receiver): BackupDestination {
   const sendChange = async (call: Call, timeoutMs: number): Promise<Result<void, AppError>> => {
     const response = await requestReceiver(ports, receiver, call, timeoutMs);
     return response.ok ? ok(undefined) : response;
@@ -32,7 +37,12 @@ export function nodePlace(ports: BackupPorts, receiver: Receiver): Place {
   return {
     name: `node ${receiver.address}`,
     async list() {
-      const response = await requestReceiver(ports, receiver, { method: "GET", path: STORE_PATH }, ASK_TIMEOUT_MS);
+      const response = await requestReceiver(
+        ports,
+        receiver,
+        { method: "GET", path: BACKUP_STORE_ROUTE },
+        REMOTE_BACKUP_REQUEST_TIMEOUT_MS,
+      );
       if (!response.ok) return response;
       const listed = listSchema.safeParse(parseJson(response.value)).data;
       return listed === undefined ? fail("protocol", "its answer is no list of backups") : ok(listed.backups);
@@ -40,18 +50,22 @@ export function nodePlace(ports: BackupPorts, receiver: Receiver): Place {
     put(name, { sizeBytes, read }) {
       const headers = { "Content-Type": "application/octet-stream" };
       const body = { sizeBytes, chunks: read() };
-      return sendChange({ method: "PUT", path: `${STORE_PATH}/${name}`, headers, body }, transferTimeoutMs(sizeBytes));
+      return sendChange(
+        { method: "PUT", path: `${BACKUP_STORE_ROUTE}/${name}`, headers, body },
+        backupTransferTimeoutMs(sizeBytes),
+      );
     },
     get: (name, sizeBytes) =>
       streamResponse((onStream) =>
         requestReceiver(
           ports,
           receiver,
-          { method: "GET", path: `${STORE_PATH}/${name}`, onStream },
-          transferTimeoutMs(sizeBytes),
+          { method: "GET", path: `${BACKUP_STORE_ROUTE}/${name}`, onStream },
+          backupTransferTimeoutMs(sizeBytes),
         ),
       ),
-    remove: (name) => sendChange({ method: "DELETE", path: `${STORE_PATH}/${name}` }, ASK_TIMEOUT_MS),
+    remove: (name) =>
+      sendChange({ method: "DELETE", path: `${BACKUP_STORE_ROUTE}/${name}` }, REMOTE_BACKUP_REQUEST_TIMEOUT_MS),
   };
 }
 
@@ -65,14 +79,14 @@ async function requestReceiver(
   call: Call,
   timeoutMs: number,
 ): Promise<Result<string, AppError>> {
-  const address = parseAddress(receiver.address, API_PORT);
+  const address = parseNodeAddress(receiver.address, API_PORT);
   if (!address.ok) return fail("backup-node", address.error);
   const identity = await readServerIdentity(host, paths);
   if (!identity.ok) {
     const hint = "it is made when the API first starts, so a node whose API was never on can't send";
     return fail(identity.error.code, "this node has no key to show", { cause: identity.error, hint });
   }
-  const connection = await openConnection({
+  const connection = await openNodeConnection({
     address: address.value,
     fingerprint: receiver.fingerprint,
     credentials: {

@@ -1,26 +1,32 @@
 /** Runs a backup as its own operation, started by an API request or by the backup timer. */
 import { formatSize } from "../../disks/describe.ts";
-import { whatIsMissing } from "../../k0s/service/control.ts";
-import { type AppError, fail, inOneLine } from "../../lib/core/app-error.ts";
+import { explainK0sNotReady } from "../../k0s/service/control.ts";
+import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { Requester } from "../../state/model.ts";
-import { type Begun, beginRun, busyWith, cutOff, runOf } from "../../state/runner.ts";
-import { removeLeftovers } from "./leftovers.ts";
-import { type BackupPlan, carryOutBackup, planBackup, stepsOf } from "./make.ts";
+import {
+  type OperationStartResult,
+  beginOperation,
+  operationBusyResult,
+  listInterruptedOperations,
+  getOperationHandle,
+} from "../../state/runner.ts";
+import { removeStaleStagingFiles } from "./leftovers.ts";
+import { type BackupPlan, executeBackupPlan, planBackup, listBackupSteps } from "./make.ts";
 import type { BackupPorts } from "./model.ts";
-import { recordFailed } from "./records.ts";
+import { recordBackupFailure } from "./records.ts";
 
 /** How long a scheduled backup waits for other operations to finish and for k0s to start. */
-export const PATIENCE_MS = 60 * 60_000;
+export const SCHEDULED_BACKUP_MAX_WAIT_MS = 60 * 60_000;
 const POLL_INTERVAL_MS = 15_000;
 
-export function beginBackup(ports: BackupPorts, plan: BackupPlan, requester: Requester): Begun {
-  const started = beginRun(ports, "backup", requester, stepsOf(plan));
-  if (!started.ok) return busyWith(started.error);
+export function startBackupOperation(ports: BackupPorts, plan: BackupPlan, requester: Requester): OperationStartResult {
+  const started = beginOperation(ports, "backup", requester, listBackupSteps(plan));
+  if (!started.ok) return operationBusyResult(started.error);
   const run = started.value;
   const execute = async (): Promise<void> => {
-    const created = await carryOutBackup(ports, run, plan);
-    if (!created.ok) return run.fail(inOneLine(created.error), failedEvent(created.error));
+    const created = await executeBackupPlan(ports, run, plan);
+    if (!created.ok) return run.fail(formatErrorOnOneLine(created.error), failedEvent(created.error));
     const { name, sizeBytes, places } = created.value;
     const message = `${name} (${formatSize(sizeBytes)}) is in ${places.join(" and ")}`;
     run.succeed({ kind: "backup", severity: "info", message });
@@ -29,29 +35,30 @@ export function beginBackup(ports: BackupPorts, plan: BackupPlan, requester: Req
 }
 
 const failedEvent = (error: AppError) =>
-  ({ kind: "backup-failed", severity: "error", message: `the backup failed: ${inOneLine(error)}` }) as const;
+  ({ kind: "backup-failed", severity: "error", message: `the backup failed: ${formatErrorOnOneLine(error)}` }) as const;
 
 /**
  * Runs the backup that the timer triggers. It waits for k0s, because a node that was powered off catches up on a missed
  * backup at boot, before k0s responds.
  */
-export async function runScheduled(ports: BackupPorts, signal: AbortSignal): Promise<Result<void, AppError>> {
+export async function runScheduledBackup(ports: BackupPorts, signal: AbortSignal): Promise<Result<void, AppError>> {
   const { host, state } = ports;
   // Mark interrupted backups as failed here, because the daemon does so only when it starts and it may be disabled.
-  for (const { id } of cutOff(state).filter(({ kind }) => kind === "backup")) {
-    runOf(ports, id).fail("the machine or the program stopped in the middle");
+  for (const { id } of listInterruptedOperations(state).filter(({ kind }) => kind === "backup")) {
+    getOperationHandle(ports, id).fail("the machine or the program stopped in the middle");
   }
   // Remove leftover plaintext now, because the wait below may take an hour. If the removal fails, the backup retries it
   // and reports the error.
-  await removeLeftovers(ports);
-  const isReady = async () => state.operations.running() === undefined && (await whatIsMissing(host)) === undefined;
-  const deadlineMs = host.clock.monotonicMs() + PATIENCE_MS;
+  await removeStaleStagingFiles(ports);
+  const isReady = async () =>
+    state.operations.running() === undefined && (await explainK0sNotReady(host)) === undefined;
+  const deadlineMs = host.clock.monotonicMs() + SCHEDULED_BACKUP_MAX_WAIT_MS;
   for (;;) {
     const isPastDeadline = host.clock.monotonicMs() >= deadlineMs;
     if (isPastDeadline || (await isReady())) {
       const plan = await planBackup(ports, { isScheduled: true });
       if (!plan.ok) return recordStartFailure(ports, plan.error);
-      const started = beginBackup(ports, plan.value, { kind: "document" });
+      const started = startBackupOperation(ports, plan.value, { kind: "document" });
       if (started.kind === "begun") {
         await started.ended;
         const reason = state.operations.get(started.operation)?.failureReason;
@@ -66,7 +73,7 @@ export async function runScheduled(ports: BackupPorts, signal: AbortSignal): Pro
 
 function recordStartFailure({ host, state }: BackupPorts, error: AppError): Result<never, AppError> {
   const atMs = host.clock.nowMs();
-  recordFailed(state, atMs, inOneLine(error));
+  recordBackupFailure(state, atMs, formatErrorOnOneLine(error));
   state.events.add({ atMs, ...failedEvent(error) });
   return { ok: false, error };
 }

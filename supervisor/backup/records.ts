@@ -1,19 +1,23 @@
 /** Records the last success and the last failure of scheduled backups. */
 import type { BackupStanding } from "../../api/backup.ts";
 import { parseJson } from "../../lib/core/json.ts";
-import type { State } from "../../state/open.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 
-export interface BackupRecord extends Pick<BackupStanding, "good"> {
+export interface ScheduledBackupRecord extends Pick<BackupStanding, "good"> {
   /** The most recent run, if it failed. */
   readonly failed?: { readonly at: string; readonly reason: string };
 }
 
-type MetaStore = Pick<State, "meta">;
+type MetaStore = Pick<NodeStateStore, "meta">;
 
-export const readRecord = ({ meta }: MetaStore): BackupRecord => parseJson(meta.get("backups") ?? "{}") ?? {};
+export const readScheduledBackupRecord = ({ meta }: MetaStore): ScheduledBackupRecord =>
+  parseJson(meta.get("backups") ?? "{}") ?? {};
 
-export const recordGood = ({ meta }: MetaStore, good: NonNullable<BackupRecord["good"]>): void =>
+export const recordBackupSuccess = ({ meta }: MetaStore, good: NonNullable<ScheduledBackupRecord["good"]>): void =>
   meta.set("backups", JSON.stringify({ good }));
 
-export const recordFailed = (state: MetaStore, atMs: number, reason: string): void =>
-  state.meta.set("backups", JSON.stringify({ ...readRecord(state), failed: { at: new Date(atMs), reason } }));
+export const recordBackupFailure = (state: MetaStore, atMs: number, reason: string): void =>
+  state.meta.set(
+    "backups",
+    JSON.stringify({ ...readScheduledBackupRecord(state), failed: { at: new Date(atMs), reason } }),
+  );

@@ -1,10 +1,10 @@
 /** Reports the state of scheduled backups for the node status. */
-import { usableRecipients } from "../../config/age-key.ts";
+import { usableAgeRecipients } from "../../config/age-key.ts";
 import type { Document } from "../../config/document.ts";
 import type { BackupStanding } from "../../api/backup.ts";
-import { BACKUP_TIMER } from "../../provision/parts/backup-timer.ts";
-import { type BackupPorts, NO_RECIPIENTS } from "./model.ts";
-import { readRecord } from "./records.ts";
+import { BACKUP_TIMER_PATH } from "../../provision/parts/backup-timer.ts";
+import { type BackupPorts, NO_BACKUP_RECIPIENTS_PROBLEM } from "./model.ts";
+import { readScheduledBackupRecord } from "./records.ts";
 
 /** This grace period is longer than a scheduled backup can wait for other operations and then take to run. */
 const OVERDUE_GRACE_MS = 2 * 60 * 60_000;
@@ -12,7 +12,7 @@ const OVERDUE_GRACE_MS = 2 * 60 * 60_000;
 const stripMilliseconds = (at: string): string => at.replace(/\.\d+Z$/, "Z");
 
 /** Returns a function that reads the backup status. That function rejects if the next due time cannot be determined. */
-export function standingReader({ host, state, paths }: Pick<BackupPorts, "host" | "state" | "paths">) {
+export function createBackupStatusReader({ host, state, paths }: Pick<BackupPorts, "host" | "state" | "paths">) {
   let cached: { readonly question: string; readonly due: string | undefined } | undefined;
   /**
    * Asks systemd, which runs the timer, when the next backup is due. The result is cached until the next backup.
@@ -33,13 +33,13 @@ export function standingReader({ host, state, paths }: Pick<BackupPorts, "host" 
     const baseline = state.baseline.get();
     if (document?.backup === undefined || baseline === undefined) return undefined;
     const { schedule, recipients } = document.backup;
-    const { good, failed } = readRecord(state);
+    const { good, failed } = readScheduledBackupRecord(state);
     const status = { schedule, ...(good && { good }) };
-    if (usableRecipients(recipients).length === 0) {
-      return { ...status, problem: `${NO_RECIPIENTS.message}; ${NO_RECIPIENTS.hint}` };
+    if (usableAgeRecipients(recipients).length === 0) {
+      return { ...status, problem: `${NO_BACKUP_RECIPIENTS_PROBLEM.message}; ${NO_BACKUP_RECIPIENTS_PROBLEM.hint}` };
     }
     // The modification time of the persisted timer file shows when the schedule last changed.
-    const timer = await host.files.stat(BACKUP_TIMER.replace("/etc", paths.keptEtc));
+    const timer = await host.files.stat(BACKUP_TIMER_PATH.replace("/etc", paths.keptEtc));
     const scheduledMs = (timer.ok ? timer.value?.mtimeMs : undefined) ?? baseline.atMs;
     const due = await findNextDueTime(schedule, Math.max(scheduledMs, good === undefined ? 0 : Date.parse(good.at)));
     const isOverdue = due !== undefined && host.clock.nowMs() > Date.parse(due) + OVERDUE_GRACE_MS;

@@ -1,18 +1,18 @@
 /** Stores backups on behalf of other nodes. Each sender can access only its own directory. */
-import { tooLarge } from "../../lib/archive/archive.ts";
+import { backupTooLargeFailure } from "../../lib/archive/archive.ts";
 import { MAX_BACKUP_BYTES } from "../../lib/archive/model.ts";
-import { parseName } from "../../lib/archive/names.ts";
+import { parseBackupFileName } from "../../lib/archive/names.ts";
 import type { Document } from "../../config/document.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { SizedStream } from "../../lib/core/byte-stream.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { startReading } from "./download.ts";
-import type { BackupPorts, Place } from "./model.ts";
-import { folderPlace, namesIn, writeToFolder } from "./places.ts";
+import { openBackupDownload } from "./download.ts";
+import type { BackupPorts, BackupDestination } from "./model.ts";
+import { createDirectoryBackupDestination, listBackupDirectory, writeBackupToDirectory } from "./places.ts";
 
-export type StoreDocument = Document & Required<Pick<Document, "backupStore">>;
+export type DocumentWithBackupStore = Document & Required<Pick<Document, "backupStore">>;
 
-export const hasStore = (document: Document | undefined): document is StoreDocument =>
+export const hasBackupStore = (document: Document | undefined): document is DocumentWithBackupStore =>
   document?.backupStore !== undefined;
 
 /** This prefix ensures that a sender's name never maps to a directory that has another use. */
@@ -20,51 +20,72 @@ const SENDER_DIR_PREFIX = "from-";
 /** This limit fits the longest hostname and leaves room for the temporary name of a partly written file. */
 const MAX_NAME_LENGTH = 128;
 
-export const senderPlace = (ports: BackupPorts, document: StoreDocument, sender: string): Place =>
-  folderPlace(ports, document, `${document.backupStore.path}/${SENDER_DIR_PREFIX}${sender}`, sender);
+export const createSenderBackupDestination = (
+  ports: BackupPorts,
+  document: DocumentWithBackupStore,
+  sender: string,
+): BackupDestination =>
+  createDirectoryBackupDestination(
+    ports,
+    document,
+    `${document.backupStore.path}/${SENDER_DIR_PREFIX}${sender}`,
+    sender,
+  );
 
 /**
  * Returns a destination for every sender directory, including senders that were removed from the document, because a
  * dead node's backups are the ones most needed.
  */
-export async function senderPlaces(ports: BackupPorts, document: StoreDocument): Promise<readonly Place[]> {
+export async function listSenderBackupDestinations(
+  ports: BackupPorts,
+  document: DocumentWithBackupStore,
+): Promise<readonly BackupDestination[]> {
   const { path } = document.backupStore;
-  const listed = await namesIn(ports, document, path);
-  if (!listed.ok) return [{ ...folderPlace(ports, document, path), list: async () => listed }];
+  const listed = await listBackupDirectory(ports, document, path);
+  if (!listed.ok) return [{ ...createDirectoryBackupDestination(ports, document, path), list: async () => listed }];
   const directories = listed.value.filter((name) => name.startsWith(SENDER_DIR_PREFIX));
-  return directories.map((name) => senderPlace(ports, document, name.slice(SENDER_DIR_PREFIX.length)));
+  return directories.map((name) =>
+    createSenderBackupDestination(ports, document, name.slice(SENDER_DIR_PREFIX.length)),
+  );
 }
 
-export function judgeName(name: string): Result<void, AppError> {
-  if (name.length <= MAX_NAME_LENGTH && parseName(name) !== undefined) return ok(undefined);
+export function validateBackupFileName(name: string): Result<void, AppError> {
+  if (name.length <= MAX_NAME_LENGTH && parseBackupFileName(name) !== undefined) return ok(undefined);
   return fail("backup-name", `wanted a name corium-HOST-CLUSTER-TIME.tar.age of at most ${MAX_NAME_LENGTH} characters`);
 }
 
 /** Maps each sender that has a transfer in progress to the disk space reserved for it. */
-export type Transfers = Map<string, number>;
+export type ActiveBackupTransfers = Map<string, number>;
 
-export const noTransfers = (): Transfers => new Map();
+export const createBackupTransferTracker = (): ActiveBackupTransfers => new Map();
 
 /** The context of one request from a node that stores its backups here. */
-export interface Visit {
+export interface BackupStoreRequestContext {
   readonly ports: BackupPorts;
-  readonly document: StoreDocument;
+  readonly document: DocumentWithBackupStore;
   readonly sender: string;
-  readonly transfers: Transfers;
+  readonly transfers: ActiveBackupTransfers;
 }
 
 /** Registers a transfer for the sender and returns a function that ends it. */
-function beginTransfer({ sender, transfers }: Visit, reservedBytes: number): Result<() => void, AppError> {
+function beginTransfer(
+  { sender, transfers }: BackupStoreRequestContext,
+  reservedBytes: number,
+): Result<() => void, AppError> {
   if (transfers.has(sender)) return fail("busy", "another backup of this sender is on its way; wait for it");
   transfers.set(sender, reservedBytes);
   return ok(() => void transfers.delete(sender));
 }
 
 /** Stores a backup that another node uploads. The stream is read only if the backup is accepted. */
-export async function receive(context: Visit, name: string, backup: SizedStream): Promise<Result<void, AppError>> {
+export async function receiveBackupFromSender(
+  context: BackupStoreRequestContext,
+  name: string,
+  backup: SizedStream,
+): Promise<Result<void, AppError>> {
   const { ports, document, sender, transfers } = context;
-  if (backup.sizeBytes > MAX_BACKUP_BYTES) return tooLarge(backup.sizeBytes);
-  const destination = senderPlace(ports, document, sender);
+  if (backup.sizeBytes > MAX_BACKUP_BYTES) return backupTooLargeFailure(backup.sizeBytes);
+  const destination = createSenderBackupDestination(ports, document, sender);
   const reservedBytes = [...transfers.values()].reduce((sum, size) => sum + size, 0);
   const endTransfer = beginTransfer(context, backup.sizeBytes);
   if (!endTransfer.ok) return endTransfer;
@@ -76,7 +97,7 @@ export async function receive(context: Visit, name: string, backup: SizedStream)
       const hint = `set backupStore.maxPerSender of the receiver above ${length}, and above the sender's backup.keep`;
       return fail("backup-count", `it has ${length} backups of ${sender}, and takes no more`, { hint });
     }
-    return await writeToFolder(ports, document, { folder: destination.name, name, reservedBytes }, backup);
+    return await writeBackupToDirectory(ports, document, { folder: destination.name, name, reservedBytes }, backup);
   } finally {
     endTransfer.value();
   }
@@ -86,12 +107,12 @@ export async function receive(context: Visit, name: string, backup: SizedStream)
  * Streams a stored backup back to the node that sent it. `requestDone` is aborted when the response has been sent or
  * the sender disconnects.
  */
-export async function giveBack(
-  context: Visit,
+export async function streamBackupToSender(
+  context: BackupStoreRequestContext,
   name: string,
   requestDone: AbortSignal,
 ): Promise<Result<SizedStream, AppError>> {
-  const destination = senderPlace(context.ports, context.document, context.sender);
+  const destination = createSenderBackupDestination(context.ports, context.document, context.sender);
   const listed = await destination.list();
   if (!listed.ok) return listed;
   const found = listed.value.find((each) => each.name === name);
@@ -99,7 +120,7 @@ export async function giveBack(
   const endTransfer = beginTransfer(context, 0);
   if (!endTransfer.ok) return endTransfer;
   try {
-    return await startReading(destination, found);
+    return await openBackupDownload(destination, found);
   } finally {
     if (requestDone.aborted) endTransfer.value();
     else requestDone.addEventListener("abort", endTransfer.value);

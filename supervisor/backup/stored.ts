@@ -1,35 +1,36 @@
 /** Lists and reads the backups in all of this node's backup destinations. */
-import { parseName } from "../../lib/archive/names.ts";
+import { parseBackupFileName } from "../../lib/archive/names.ts";
 import type { Document } from "../../config/document.ts";
-import { isLabel } from "../../config/names.ts";
+import { isDnsLabel } from "../../config/names.ts";
 import type { BackupsAnswer, StoredBackup } from "../../api/backup.ts";
-import { type AppError, fail, inOneLine } from "../../lib/core/app-error.ts";
+import { type AppError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
 import type { SizedStream } from "../../lib/core/byte-stream.ts";
 import type { Result } from "../../lib/core/result.ts";
-import { startReading } from "./download.ts";
-import type { BackupPorts, Place } from "./model.ts";
-import { askedPlace, scheduledPlaces } from "./places.ts";
-import { hasStore, senderPlace, senderPlaces } from "./store.ts";
+import { openBackupDownload } from "./download.ts";
+import type { BackupPorts, BackupDestination } from "./model.ts";
+import { createOnDemandBackupDestination, createScheduledBackupDestinations } from "./places.ts";
+import { hasBackupStore, createSenderBackupDestination, listSenderBackupDestinations } from "./store.ts";
 
 /** Returns the node's own destinations, nearest first, or only the given sender's directory. */
-function selectDestinations(ports: BackupPorts, document: Document, sender?: string): readonly Place[] {
-  if (sender === undefined) return [askedPlace(ports, document), ...scheduledPlaces(ports, document)];
-  return hasStore(document) && isLabel(sender) ? [senderPlace(ports, document, sender)] : [];
+function selectDestinations(ports: BackupPorts, document: Document, sender?: string): readonly BackupDestination[] {
+  if (sender === undefined)
+    return [createOnDemandBackupDestination(ports, document), ...createScheduledBackupDestinations(ports, document)];
+  return hasBackupStore(document) && isDnsLabel(sender) ? [createSenderBackupDestination(ports, document, sender)] : [];
 }
 
-async function listDestination(destination: Place): Promise<BackupsAnswer> {
+async function listDestination(destination: BackupDestination): Promise<BackupsAnswer> {
   const listed = await destination.list();
-  if (!listed.ok) return { backups: [], problems: [`${destination.name}: ${inOneLine(listed.error)}`] };
+  if (!listed.ok) return { backups: [], problems: [`${destination.name}: ${formatErrorOnOneLine(listed.error)}`] };
   const { sender } = destination;
   const backups = listed.value.flatMap(({ name, sizeBytes }): StoredBackup[] => {
-    const at = parseName(name)?.at;
+    const at = parseBackupFileName(name)?.at;
     return at === undefined ? [] : [{ name, at, sizeBytes, place: destination.name, ...(sender && { sender }) }];
   });
   return { backups, problems: [] };
 }
 
-export async function listBackups(ports: BackupPorts, document: Document): Promise<BackupsAnswer> {
-  const others = hasStore(document) ? await senderPlaces(ports, document) : [];
+export async function listStoredBackups(ports: BackupPorts, document: Document): Promise<BackupsAnswer> {
+  const others = hasBackupStore(document) ? await listSenderBackupDestinations(ports, document) : [];
   const all = await Promise.all([...selectDestinations(ports, document), ...others].map(listDestination));
   return {
     backups: all.flatMap(({ backups }) => backups).toSorted((a, b) => b.at.localeCompare(a.at)),
@@ -42,7 +43,7 @@ export async function listBackups(ports: BackupPorts, document: Document): Promi
  * Senders choose their own file names, so their backups are returned only if `sender` is given. `error.code` is
  * `no-backup` if no destination has the file.
  */
-export async function readStored(
+export async function openStoredBackup(
   ports: BackupPorts,
   document: Document,
   name: string,
@@ -54,9 +55,9 @@ export async function readStored(
     details.push(...problems);
     const found = backups.find((each) => each.name === name);
     if (found === undefined) continue;
-    const read = await startReading(destination, found);
+    const read = await openBackupDownload(destination, found);
     if (read.ok) return read;
-    details.push(`${destination.name}: ${inOneLine(read.error)}`);
+    details.push(`${destination.name}: ${formatErrorOnOneLine(read.error)}`);
   }
   if (details.length > 0) return fail("backup-unread", "no place gives that backup", { details });
   return fail("no-backup", "there is no backup of that name", {

@@ -1,19 +1,22 @@
 import { describe, expect, test } from "bun:test";
-import type { ActionTurn } from "./action-dialogue.ts";
-import { beginPower, beginRetry, stepAction } from "./action-dialogue.ts";
-import type { Input } from "./dialogue.ts";
-import { readTyped } from "./typed.ts";
+import type { PowerOrRetryDialogueStep } from "./action-dialogue.ts";
+import { startPowerDialogue, startRetryDialogue, advancePowerOrRetryDialogue } from "./action-dialogue.ts";
+import type { DialogueInput } from "./dialogue.ts";
+import { parseTypedLine } from "./typed.ts";
 
-function playDialogue(first: ActionTurn, inputs: readonly (string | Input)[]): readonly ActionTurn[] {
+function playDialogue(
+  first: PowerOrRetryDialogueStep,
+  inputs: readonly (string | DialogueInput)[],
+): readonly PowerOrRetryDialogueStep[] {
   const turns = [first];
   for (const each of inputs) {
     const state = turns.at(-1)?.state;
     if (state === undefined) throw new Error("it was over before");
-    turns.push(stepAction(state, typeof each === "string" ? readTyped(each) : each));
+    turns.push(advancePowerOrRetryDialogue(state, typeof each === "string" ? parseTypedLine(each) : each));
   }
   return turns;
 }
-const responseInput = (json: unknown): Input => ({ kind: "answer", answer: { ok: true, json } });
+const responseInput = (json: unknown): DialogueInput => ({ kind: "answer", answer: { ok: true, json } });
 const failedBootstrapResponse = responseInput({
   operations: [
     { id: "x", kind: "reboot", phase: "succeeded" },
@@ -27,11 +30,11 @@ describe("power", () => {
       ["r", "/v1/lifecycle/reboot"],
       ["S", "/v1/lifecycle/shutdown"],
     ] as const) {
-      const turns = playDialogue(beginPower("n1"), [key, "n1"]);
+      const turns = playDialogue(startPowerDialogue("n1"), [key, "n1"]);
       expect(turns[1]?.lines).toContain("type: n1");
       expect(turns[1]?.request).toBeUndefined();
       expect(turns[2]?.request).toEqual({ method: "POST", path });
-      const wrong = playDialogue(beginPower("n1"), [key, "N1"]).at(-1);
+      const wrong = playDialogue(startPowerDialogue("n1"), [key, "N1"]).at(-1);
       expect([wrong?.state, wrong?.request, wrong?.lines]).toEqual([
         undefined,
         undefined,
@@ -41,15 +44,15 @@ describe("power", () => {
   });
 
   test("repeats the prompt for an unknown key, and cancels on q or Escape", () => {
-    expect(playDialogue(beginPower("n1"), ["x"]).at(-1)?.state).toEqual({ at: "power", name: "n1" });
+    expect(playDialogue(startPowerDialogue("n1"), ["x"]).at(-1)?.state).toEqual({ at: "power", name: "n1" });
     for (const key of ["q", "\u001b"])
-      expect(playDialogue(beginPower("n1"), [key]).at(-1)?.lines).toEqual(["nothing was changed"]);
+      expect(playDialogue(startPowerDialogue("n1"), [key]).at(-1)?.lines).toEqual(["nothing was changed"]);
   });
 });
 
 describe("retry", () => {
   test("retries the newest failed bootstrap after its reason is shown and the node's name is typed", () => {
-    const turns = playDialogue(beginRetry("n1"), [
+    const turns = playDialogue(startRetryDialogue("n1"), [
       failedBootstrapResponse,
       "r",
       "n1",
@@ -61,16 +64,18 @@ describe("retry", () => {
   });
 
   test("wipes the node's own data only when wipe-own is typed before the name", () => {
-    expect(playDialogue(beginRetry("n1"), [failedBootstrapResponse, "w", "wipe-own n1"]).at(-1)?.request?.path).toBe(
-      "/v1/operations/abc/retry?wipeOwn=true",
-    );
-    expect(playDialogue(beginRetry("n1"), [failedBootstrapResponse, "w", "n1"]).at(-1)?.request).toBeUndefined();
+    expect(
+      playDialogue(startRetryDialogue("n1"), [failedBootstrapResponse, "w", "wipe-own n1"]).at(-1)?.request?.path,
+    ).toBe("/v1/operations/abc/retry?wipeOwn=true");
+    expect(
+      playDialogue(startRetryDialogue("n1"), [failedBootstrapResponse, "w", "n1"]).at(-1)?.request,
+    ).toBeUndefined();
   });
 
   test("ends without a prompt when no operation has failed", () => {
     const none = responseInput({ operations: [{ id: "a", kind: "bootstrap", phase: "succeeded" }] });
-    expect(playDialogue(beginRetry("n1"), [none]).at(-1)?.state).toBeUndefined();
-    expect(playDialogue(beginRetry("n1"), [responseInput({ operations: [] })]).at(-1)?.lines[1]).toBe(
+    expect(playDialogue(startRetryDialogue("n1"), [none]).at(-1)?.state).toBeUndefined();
+    expect(playDialogue(startRetryDialogue("n1"), [responseInput({ operations: [] })]).at(-1)?.lines[1]).toBe(
       "nothing was changed",
     );
   });

@@ -3,11 +3,18 @@
  * shuts down the machine.
  */
 import type { OperationsAnswer } from "../../api/wire.ts";
-import type { Input, Turn } from "./dialogue.ts";
-import { ask, isCancel, isTyped, NOTHING_CHANGED, over, shown } from "./dialogue.ts";
-import type { ApiRequest } from "./request.ts";
+import type { DialogueInput, DialogueStep } from "./dialogue.ts";
+import {
+  formatTypePrompt,
+  isCancelInput,
+  matchesTypedPhrase,
+  NOTHING_CHANGED_MESSAGE,
+  endDialogue,
+  formatForTerminal,
+} from "./dialogue.ts";
+import type { ConsoleApiRequest } from "./request.ts";
 
-export type ActionState = { readonly name: string } & (
+export type PowerOrRetryDialogueState = { readonly name: string } & (
   | { readonly at: "looking" }
   | { readonly at: "power" }
   | { readonly at: "retry"; readonly id: string }
@@ -15,22 +22,25 @@ export type ActionState = { readonly name: string } & (
   | { readonly at: "sent"; readonly done: string }
 );
 
-export type ActionTurn = Turn<ActionState, ApiRequest>;
+export type PowerOrRetryDialogueStep = DialogueStep<PowerOrRetryDialogueState, ConsoleApiRequest>;
 
-export const beginPower = (name: string): ActionTurn => ({
+export const startPowerDialogue = (name: string): PowerOrRetryDialogueStep => ({
   state: { at: "power", name },
   lines: ["power:", "  r  restart the machine", "  s  switch it off", "r, s, or q to go back:"],
 });
 
-export const beginRetry = (name: string): ActionTurn => ({
+export const startRetryDialogue = (name: string): PowerOrRetryDialogueStep => ({
   state: { at: "looking", name },
   lines: ["looking at the operations"],
   request: { method: "GET", path: "/v1/operations" },
 });
 
-export function stepAction(state: ActionState, input: Input): ActionTurn {
+export function advancePowerOrRetryDialogue(
+  state: PowerOrRetryDialogueState,
+  input: DialogueInput,
+): PowerOrRetryDialogueStep {
   if (input.kind === "answer") return handleResponse(state, input);
-  if (isCancel(input)) return over(NOTHING_CHANGED);
+  if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
   const text = input.kind === "text" ? input.text.toLowerCase() : "";
   const { name } = state;
   switch (state.at) {
@@ -50,7 +60,7 @@ export function stepAction(state: ActionState, input: Input): ActionTurn {
           "the machine is switched off",
         );
       }
-      return beginPower(name);
+      return startPowerDialogue(name);
     case "retry": {
       const path = `/v1/operations/${encodeURIComponent(state.id)}/retry`;
       const done = "it goes on; its steps are shown here";
@@ -62,7 +72,8 @@ export function stepAction(state: ActionState, input: Input): ActionTurn {
       return promptForRetry(name, state.id, []);
     }
     case "confirm":
-      if (!isTyped(input, state.words)) return over(`that is not ${state.words}`, NOTHING_CHANGED);
+      if (!matchesTypedPhrase(input, state.words))
+        return endDialogue(`that is not ${state.words}`, NOTHING_CHANGED_MESSAGE);
       return {
         state: { at: "sent", name, done: state.done },
         lines: ["asking the node"],
@@ -71,13 +82,17 @@ export function stepAction(state: ActionState, input: Input): ActionTurn {
   }
 }
 
-function handleResponse(state: ActionState, { answer }: Input & { readonly kind: "answer" }): ActionTurn {
-  if (!answer.ok) return over(...answer.lines, NOTHING_CHANGED);
-  if (state.at === "sent") return over(state.done);
+function handleResponse(
+  state: PowerOrRetryDialogueState,
+  { answer }: DialogueInput & { readonly kind: "answer" },
+): PowerOrRetryDialogueStep {
+  if (!answer.ok) return endDialogue(...answer.lines, NOTHING_CHANGED_MESSAGE);
+  if (state.at === "sent") return endDialogue(state.done);
   if (state.at !== "looking") return { state, lines: [] };
   const { operations } = answer.json as OperationsAnswer;
   const newest = operations.find(({ kind }) => kind === "bootstrap" || kind === "install");
-  if (newest?.phase !== "failed") return over("no installation and no bootstrap has failed", NOTHING_CHANGED);
+  if (newest?.phase !== "failed")
+    return endDialogue("no installation and no bootstrap has failed", NOTHING_CHANGED_MESSAGE);
   return promptForRetry(state.name, newest.id, [
     `${newest.kind} ${newest.id} failed: ${firstLine(newest.failureReason)}`,
   ]);
@@ -85,9 +100,9 @@ function handleResponse(state: ActionState, { answer }: Input & { readonly kind:
 
 const firstLine = (text = "no reason is recorded"): string => text.split("\n")[0] ?? "";
 
-const promptForRetry = (name: string, id: string, lines: readonly string[]): ActionTurn => ({
+const promptForRetry = (name: string, id: string, lines: readonly string[]): PowerOrRetryDialogueStep => ({
   state: { at: "retry", name, id },
-  lines: shown([
+  lines: formatForTerminal([
     ...lines,
     "  r  go on where it failed",
     "  w  the same, and what this node made before may be lost where its document says wipe",
@@ -101,7 +116,7 @@ const promptForConfirmation = (
   effect: string,
   path: string,
   done: string,
-): ActionTurn => ({
+): PowerOrRetryDialogueStep => ({
   state: { at: "confirm", name, words, path, done },
-  lines: shown([`this will ${effect}`, ask(words), "(or q to go back)"]),
+  lines: formatForTerminal([`this will ${effect}`, formatTypePrompt(words), "(or q to go back)"]),
 });

@@ -1,15 +1,16 @@
 import { expect, test } from "bun:test";
 import type { StoppedArrayAnswer } from "../../api/wire.ts";
-import { type ArrayTurn, stepArray } from "./array-dialogue.ts";
+import { type ArrayStartDialogueStep, advanceArrayDialogue } from "./array-dialogue.ts";
 
 const arrays: readonly StoppedArrayAnswer[] = [
   { name: "data", start: "at-risk", explanation: ["what may be lost"], confirmation: "as shown" },
   { name: "gone", start: "impossible", explanation: ["too few"], confirmation: "none" },
 ];
 
-function stepAfterTyping(...texts: string[]): ArrayTurn {
-  let turn = stepArray({ at: "looking" }, { kind: "answer", answer: { ok: true, json: { arrays } } });
-  for (const text of texts) if (turn.state !== undefined) turn = stepArray(turn.state, { kind: "text", text });
+function stepAfterTyping(...texts: string[]): ArrayStartDialogueStep {
+  let turn = advanceArrayDialogue({ at: "looking" }, { kind: "answer", answer: { ok: true, json: { arrays } } });
+  for (const text of texts)
+    if (turn.state !== undefined) turn = advanceArrayDialogue(turn.state, { kind: "text", text });
   return turn;
 }
 

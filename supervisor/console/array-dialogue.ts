@@ -3,37 +3,45 @@
  * be started at boot.
  */
 import type { ArrayStartAnswer, StoppedArrayAnswer, StoppedArraysAnswer } from "../../api/wire.ts";
-import type { Answer, Input, Turn } from "./dialogue.ts";
-import { ask, isCancel, isTyped, NOTHING_CHANGED, over, shown } from "./dialogue.ts";
-import type { ApiRequest } from "./request.ts";
+import type { DialogueResponse, DialogueInput, DialogueStep } from "./dialogue.ts";
+import {
+  formatTypePrompt,
+  isCancelInput,
+  matchesTypedPhrase,
+  NOTHING_CHANGED_MESSAGE,
+  endDialogue,
+  formatForTerminal,
+} from "./dialogue.ts";
+import type { ConsoleApiRequest } from "./request.ts";
 
-export type ArrayState =
+export type ArrayStartDialogueState =
   | { readonly at: "looking" | "sent" }
   | { readonly at: "choosing"; readonly arrays: readonly StoppedArrayAnswer[] }
   | { readonly at: "confirm"; readonly array: StoppedArrayAnswer };
 
-export type ArrayTurn = Turn<ArrayState, ApiRequest>;
+export type ArrayStartDialogueStep = DialogueStep<ArrayStartDialogueState, ConsoleApiRequest>;
 
-export const beginArray = (): ArrayTurn => ({
+export const startArrayDialogue = (): ArrayStartDialogueStep => ({
   state: { at: "looking" },
   lines: ["looking for arrays that do not run"],
   request: { method: "GET", path: "/v1/arrays/stopped" },
 });
 
-export function stepArray(state: ArrayState, input: Input): ArrayTurn {
+export function advanceArrayDialogue(state: ArrayStartDialogueState, input: DialogueInput): ArrayStartDialogueStep {
   if (input.kind === "answer") return handleResponse(state, input.answer);
-  if (isCancel(input)) return over(NOTHING_CHANGED);
+  if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
   switch (state.at) {
     case "looking":
     case "sent":
       return { state, lines: [] };
     case "choosing": {
-      const array = state.arrays.find(({ name }) => isTyped(input, name));
+      const array = state.arrays.find(({ name }) => matchesTypedPhrase(input, name));
       return array === undefined ? promptForArray(state.arrays) : explainRiskAndConfirm(array);
     }
     case "confirm": {
       const { name, confirmation } = state.array;
-      if (!isTyped(input, `start ${name}`)) return over(`that is not start ${name}`, NOTHING_CHANGED);
+      if (!matchesTypedPhrase(input, `start ${name}`))
+        return endDialogue(`that is not start ${name}`, NOTHING_CHANGED_MESSAGE);
       return {
         state: { at: "sent" },
         lines: ["starting it"],
@@ -43,29 +51,33 @@ export function stepArray(state: ArrayState, input: Input): ArrayTurn {
   }
 }
 
-function handleResponse(state: ArrayState, response: Answer): ArrayTurn {
+function handleResponse(state: ArrayStartDialogueState, response: DialogueResponse): ArrayStartDialogueStep {
   // A start that failed late may have left the array running.
-  if (!response.ok) return over(...response.lines, ...(state.at === "sent" ? [] : [NOTHING_CHANGED]));
+  if (!response.ok) return endDialogue(...response.lines, ...(state.at === "sent" ? [] : [NOTHING_CHANGED_MESSAGE]));
   if (state.at === "sent") {
     const { message, next, problems } = response.json as ArrayStartAnswer;
-    return over(message, next, ...problems.map((text) => `but: ${text}`));
+    return endDialogue(message, next, ...problems.map((text) => `but: ${text}`));
   }
   if (state.at !== "looking") return { state, lines: [] };
   const { arrays } = response.json as StoppedArraysAnswer;
   const [first] = arrays;
-  if (first === undefined) return over("no RAID 5 or 6 waits to be started", NOTHING_CHANGED);
+  if (first === undefined) return endDialogue("no RAID 5 or 6 waits to be started", NOTHING_CHANGED_MESSAGE);
   return arrays.length === 1 ? explainRiskAndConfirm(first) : promptForArray(arrays);
 }
 
-const promptForArray = (arrays: readonly StoppedArrayAnswer[]): ArrayTurn => ({
+const promptForArray = (arrays: readonly StoppedArrayAnswer[]): ArrayStartDialogueStep => ({
   state: { at: "choosing", arrays },
-  lines: shown(["not running:", ...arrays.map(({ name }) => `  ${name}`), "type the name of one, or q to go back:"]),
+  lines: formatForTerminal([
+    "not running:",
+    ...arrays.map(({ name }) => `  ${name}`),
+    "type the name of one, or q to go back:",
+  ]),
 });
 
-function explainRiskAndConfirm(array: StoppedArrayAnswer): ArrayTurn {
-  if (array.start === "impossible") return over(...array.explanation, NOTHING_CHANGED);
+function explainRiskAndConfirm(array: StoppedArrayAnswer): ArrayStartDialogueStep {
+  if (array.start === "impossible") return endDialogue(...array.explanation, NOTHING_CHANGED_MESSAGE);
   return {
     state: { at: "confirm", array },
-    lines: shown([...array.explanation, ask(`start ${array.name}`), "(or q to go back)"]),
+    lines: formatForTerminal([...array.explanation, formatTypePrompt(`start ${array.name}`), "(or q to go back)"]),
   };
 }

@@ -2,22 +2,29 @@
  * Pure state machine for the console key `b`. When a node is held back because its disk last ran in another machine,
  * the operator states whether the disk was moved or cloned.
  */
-import type { Input, Turn } from "./dialogue.ts";
-import { ask, isCancel, isTyped, NOTHING_CHANGED, over, shown } from "./dialogue.ts";
+import type { DialogueInput, DialogueStep } from "./dialogue.ts";
+import {
+  formatTypePrompt,
+  isCancelInput,
+  matchesTypedPhrase,
+  NOTHING_CHANGED_MESSAGE,
+  endDialogue,
+  formatForTerminal,
+} from "./dialogue.ts";
 
-export type BoardRequest =
+export type MovedOrCloneDecision =
   { readonly is: "moved" } | { readonly is: "clone"; readonly name: string; readonly isWipingDisks: boolean };
 
-export type BoardState =
+export type MovedOrCloneDialogueState =
   | { readonly at: "choice"; readonly name: string }
-  | { readonly at: "confirm"; readonly words: string; readonly request: BoardRequest }
-  | { readonly at: "sent"; readonly request: BoardRequest };
+  | { readonly at: "confirm"; readonly words: string; readonly request: MovedOrCloneDecision }
+  | { readonly at: "sent"; readonly request: MovedOrCloneDecision };
 
-export type BoardTurn = Turn<BoardState, BoardRequest>;
+export type MovedOrCloneDialogueStep = DialogueStep<MovedOrCloneDialogueState, MovedOrCloneDecision>;
 
-export const beginBoard = (name: string): BoardTurn => ({
+export const startMovedOrCloneDialogue = (name: string): MovedOrCloneDialogueStep => ({
   state: { at: "choice", name },
-  lines: shown([
+  lines: formatForTerminal([
     `the disk of ${name} ran on another board before:`,
     "  m  moved: this is the node itself, and it runs nowhere else",
     "  c  a clone: make it a new machine, and keep its data disks",
@@ -31,24 +38,27 @@ const SUCCESS_MESSAGES = {
   clone: "the clone is reset; it restarts unclaimed, and shows a new code",
 } as const;
 
-export function stepBoard(state: BoardState, input: Input): BoardTurn {
+export function advanceMovedOrCloneDialogue(
+  state: MovedOrCloneDialogueState,
+  input: DialogueInput,
+): MovedOrCloneDialogueStep {
   if (state.at === "sent") {
     if (input.kind !== "answer") return { state, lines: [] };
-    return input.answer.ok ? over(SUCCESS_MESSAGES[state.request.is]) : over(...input.answer.lines);
+    return input.answer.ok ? endDialogue(SUCCESS_MESSAGES[state.request.is]) : endDialogue(...input.answer.lines);
   }
-  if (isCancel(input)) return over(NOTHING_CHANGED);
+  if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
   if (state.at === "choice") return handleChoice(state.name, input.kind === "text" ? input.text.toLowerCase() : "");
   const { words, request } = state;
-  if (!isTyped(input, words)) return over(`that is not ${words}`, NOTHING_CHANGED);
+  if (!matchesTypedPhrase(input, words)) return endDialogue(`that is not ${words}`, NOTHING_CHANGED_MESSAGE);
   return { state: { at: "sent", request }, lines: ["asking the node"], request };
 }
 
-function handleChoice(name: string, key: string): BoardTurn {
+function handleChoice(name: string, key: string): MovedOrCloneDialogueStep {
   if (key === "m") {
     const warning = `this will restart the machine as ${name}; no other machine may ever run a copy of its disk`;
     return promptForConfirmation(`moved ${name}`, { is: "moved" }, [warning]);
   }
-  if (key !== "c" && key !== "w") return beginBoard(name);
+  if (key !== "c" && key !== "w") return startMovedOrCloneDialogue(name);
   const isWipingDisks = key === "w";
   return promptForConfirmation(
     `${isWipingDisks ? "wipe" : "erase"} clone ${name}`,
@@ -62,7 +72,11 @@ function handleChoice(name: string, key: string): BoardTurn {
   );
 }
 
-const promptForConfirmation = (words: string, request: BoardRequest, lines: readonly string[]): BoardTurn => ({
+const promptForConfirmation = (
+  words: string,
+  request: MovedOrCloneDecision,
+  lines: readonly string[],
+): MovedOrCloneDialogueStep => ({
   state: { at: "confirm", words, request },
-  lines: shown([...lines, ask(words), "(or q to go back)"]),
+  lines: formatForTerminal([...lines, formatTypePrompt(words), "(or q to go back)"]),
 });

@@ -6,15 +6,15 @@ import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
-import { recordMove, restartMoved } from "../node/board.ts";
+import { recordMoveToNewMachine, rebootAfterMove } from "../node/board.ts";
 import { RESET_UNIT, writeResetIntent } from "../node/reset-files.ts";
-import type { BoardRequest } from "./board-dialogue.ts";
-import type { Answer } from "./dialogue.ts";
-import type { ApiRequest } from "./request.ts";
+import type { MovedOrCloneDecision } from "./board-dialogue.ts";
+import type { DialogueResponse } from "./dialogue.ts";
+import type { ConsoleApiRequest } from "./request.ts";
 
-export const boardPerformer =
-  (host: Host, paths: Paths, call: (request: ApiRequest) => Promise<Answer>) =>
-  async (request: BoardRequest): Promise<Answer> => {
+export const createMovedOrCloneExecutor =
+  (host: Host, paths: Paths, call: (request: ConsoleApiRequest) => Promise<DialogueResponse>) =>
+  async (request: MovedOrCloneDecision): Promise<DialogueResponse> => {
     // The probe uses a route that needs the database, because an API without its database refuses both the moved and
     // the reset request.
     const probe = await call({ method: "GET", path: "/v1/operations" });
@@ -23,16 +23,20 @@ export const boardPerformer =
     return result.ok ? { ok: true, json: {} } : { ok: false, lines: formatError(result.error).split("\n") };
   };
 
-function toApiRequest(request: BoardRequest): ApiRequest {
+function toApiRequest(request: MovedOrCloneDecision): ConsoleApiRequest {
   if (request.is === "moved") return { method: "POST", path: "/v1/lifecycle/moved" };
   const body = { confirm: request.name, clone: true, wipeDisks: request.isWipingDisks };
   return { method: "POST", path: "/v1/lifecycle/reset", body };
 }
 
-async function executeWithoutApi(host: Host, paths: Paths, request: BoardRequest): Promise<Result<void, AppError>> {
+async function executeWithoutApi(
+  host: Host,
+  paths: Paths,
+  request: MovedOrCloneDecision,
+): Promise<Result<void, AppError>> {
   if (request.is === "moved") {
-    const recorded = await recordMove(host, paths);
-    return recorded.ok ? restartMoved(host) : recorded;
+    const recorded = await recordMoveToNewMachine(host, paths);
+    return recorded.ok ? rebootAfterMove(host) : recorded;
   }
   const written = await writeResetIntent(host, paths, {
     version: 1,

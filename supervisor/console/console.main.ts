@@ -6,24 +6,38 @@ import type { Command, CommandIo } from "../../lib/core/command.ts";
 import { realHost } from "../../lib/host/real.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { version } from "../../lib/core/version.ts";
-import { beginPower, beginRetry, stepAction } from "./action-dialogue.ts";
-import { beginArray, stepArray } from "./array-dialogue.ts";
-import { beginBoard, stepBoard } from "./board-dialogue.ts";
-import { boardPerformer } from "./board-request.ts";
-import { converse } from "./converse.ts";
-import { bridge, hasLocked, isInService, keysLine, nameShown, renderLines, renderScreen } from "./frame.ts";
-import { isIdle, pauseWhileIdle, readDatabaseStamp } from "./idle.ts";
-import { beginInstall, stepInstall } from "./install-dialogue.ts";
+import { startPowerDialogue, startRetryDialogue, advancePowerOrRetryDialogue } from "./action-dialogue.ts";
+import { startArrayDialogue, advanceArrayDialogue } from "./array-dialogue.ts";
+import { startMovedOrCloneDialogue, advanceMovedOrCloneDialogue } from "./board-dialogue.ts";
+import { createMovedOrCloneExecutor } from "./board-request.ts";
+import { runDialogue } from "./converse.ts";
+import {
+  fillInLastNodeStatus,
+  hasLockedVolume,
+  isNodeInService,
+  renderKeyHelpLine,
+  displayedNodeName,
+  renderStatusLines,
+  renderStatusScreen,
+} from "./frame.ts";
+import { isNodeIdle, pauseWhileIdle, readDatabaseChangeStamp } from "./idle.ts";
+import { startInstallDialogue, advanceInstallDialogue } from "./install-dialogue.ts";
 import type { ConsoleView } from "./model.ts";
-import { addressFeed, eventFeed, gatherView, socketCall, socketGet } from "./gather.ts";
-import { beginPrevious, stepPrevious } from "./previous-dialogue.ts";
-import { type QueuedTerminal, terminalOn } from "./terminal.ts";
-import { onTty, type Tty } from "./tty.ts";
-import { readTyped } from "./typed.ts";
-import { beginTime, stepTime } from "./time-dialogue.ts";
-import { beginUnlock, stepUnlock } from "./unlock-dialogue.ts";
-import { viewFor } from "./views.ts";
-import { appendAll, appendChanges, paintAll, paintChanges } from "./writer.ts";
+import {
+  createAddressReader,
+  createRecentEventReader,
+  collectConsoleView,
+  createSocketApiCaller,
+  createSocketGetter,
+} from "./gather.ts";
+import { startPreviousDocumentDialogue, advancePreviousDocumentDialogue } from "./previous-dialogue.ts";
+import { type QueuedTerminal, createQueuedTerminal } from "./terminal.ts";
+import { runWithTty, type Tty } from "./tty.ts";
+import { parseTypedLine } from "./typed.ts";
+import { startSetTimeDialogue, advanceSetTimeDialogue } from "./time-dialogue.ts";
+import { startUnlockDialogue, advanceUnlockDialogue } from "./unlock-dialogue.ts";
+import { loadDetailView } from "./views.ts";
+import { renderSerialOutput, renderSerialChanges, renderFullRepaint, renderChangedRows } from "./writer.ts";
 
 const usage = "usage: corium console TTY | corium console --once\n";
 const pollMs = 2_000;
@@ -42,65 +56,68 @@ export const consoleCommand: Command = async (argv, io) => {
   }
   if (name === "--once") {
     io.out(
-      renderLines(await collectView())
+      renderStatusLines(await collectView())
         .map((line) => `${line}\n`)
         .join(""),
     );
     return 0;
   }
-  return onTty(name, io, (tty) => runConsoleLoop(tty, io));
+  return runWithTty(name, io, (tty) => runConsoleLoop(tty, io));
 };
 
 const host = realHost();
 const paths = nodePaths();
-const get = socketGet(paths.socket);
-const call = socketCall(paths.socket, (ms) => host.clock.sleep(ms));
-const addresses = addressFeed(host);
-const events = eventFeed(get);
-const collectView = () => gatherView({ host, paths, get, addresses, events, version });
+const get = createSocketGetter(paths.socket);
+const call = createSocketApiCaller(paths.socket, (ms) => host.clock.sleep(ms));
+const addresses = createAddressReader(host);
+const events = createRecentEventReader(get);
+const collectView = () => collectConsoleView({ host, paths, get, addresses, events, version });
 
 async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
   let displayedLines: readonly string[] | undefined;
   let lastNode: ConsoleView["node"];
   let misses = 0;
-  const terminal = terminalOn(tty, host, io.signal);
+  const terminal = createQueuedTerminal(tty, host, io.signal);
   let view: ConsoleView | undefined;
   while (!io.signal.aborted) {
     const line = await terminal.nextLine(0);
     if (line !== undefined) {
-      const input = readTyped(line);
+      const input = parseTypedLine(line);
       const key = input.kind === "text" ? input.text.toLowerCase() : "";
       const isDone = view !== undefined && (await runDialogueForKey(key, view, terminal, io.signal));
       if (!isDone) await showDetailView(key);
       // A serial console only gets the changed lines, unless the operator presses Enter to see everything again.
       displayedLines = tty.isScreen || isDone || input.kind === "empty" ? undefined : displayedLines;
     }
-    const stamp = await readDatabaseStamp(host, paths);
+    const stamp = await readDatabaseChangeStamp(host, paths);
     const startedMs = host.clock.monotonicMs();
     const fresh = await collectView();
     const tookMs = host.clock.monotonicMs() - startedMs;
-    view = bridge(fresh, lastNode, misses);
+    view = fillInLastNodeStatus(fresh, lastNode, misses);
     misses = fresh.node === undefined ? misses + 1 : 0;
     lastNode = fresh.node ?? lastNode;
-    const next = tty.isScreen ? renderScreen(view) : [...renderLines(view), keysLine(view)];
-    if (displayedLines === undefined) await tty.write(tty.isScreen ? paintAll(next) : appendAll(next));
+    const next = tty.isScreen ? renderStatusScreen(view) : [...renderStatusLines(view), renderKeyHelpLine(view)];
+    if (displayedLines === undefined)
+      await tty.write(tty.isScreen ? renderFullRepaint(next) : renderSerialOutput(next));
     else {
-      const text = tty.isScreen ? paintChanges(displayedLines, next) : appendChanges(displayedLines, next);
+      const text = tty.isScreen ? renderChangedRows(displayedLines, next) : renderSerialChanges(displayedLines, next);
       if (text !== "") await tty.write(text);
     }
     displayedLines = next;
     const isHealthy = fresh.node?.health.verdict === "healthy" && fresh.node.kubernetes?.nodeStarting !== true;
     const isUnchanged = async (): Promise<boolean> =>
-      isHealthy && !io.signal.aborted && (await readDatabaseStamp(host, paths)) === stamp;
-    if (isIdle(view.node)) await pauseWhileIdle(terminal, host, isUnchanged);
+      isHealthy && !io.signal.aborted && (await readDatabaseChangeStamp(host, paths)) === stamp;
+    if (isNodeIdle(view.node)) await pauseWhileIdle(terminal, host, isUnchanged);
     else if (!terminal.hasLine())
       await terminal.pause(Math.max(pollMs, Math.min(pauseToPollDurationRatio * tookMs, maxPauseMs)));
   }
 
   async function showDetailView(key: string): Promise<void> {
-    const lines = key === "" ? undefined : await viewFor(key, get);
+    const lines = key === "" ? undefined : await loadDetailView(key, get);
     if (lines === undefined) return;
-    await tty.write(tty.isScreen ? paintAll([...lines.slice(0, 22), "", "Enter goes back"]) : appendAll(lines));
+    await tty.write(
+      tty.isScreen ? renderFullRepaint([...lines.slice(0, 22), "", "Enter goes back"]) : renderSerialOutput(lines),
+    );
     // On a screen, the detail view stays until the next line is typed. A serial console keeps scrolling.
     if (tty.isScreen) await waitForLine();
   }
@@ -120,36 +137,52 @@ async function runDialogueForKey(
 ): Promise<boolean> {
   switch (key) {
     case "a":
-      await converse(terminal, beginArray(), { step: stepArray, perform: call, signal });
+      await runDialogue(terminal, startArrayDialogue(), { step: advanceArrayDialogue, perform: call, signal });
       return true;
     case "b":
       if (view.otherBoard === undefined) return false;
-      await converse(terminal, beginBoard(nameShown(view)), {
-        step: stepBoard,
-        perform: boardPerformer(host, paths, call),
+      await runDialogue(terminal, startMovedOrCloneDialogue(displayedNodeName(view)), {
+        step: advanceMovedOrCloneDialogue,
+        perform: createMovedOrCloneExecutor(host, paths, call),
         signal,
       });
       return true;
     case "i":
       if (view.boot?.mode !== "live") return false;
-      await converse(terminal, beginInstall(), { step: stepInstall, perform: call, signal });
+      await runDialogue(terminal, startInstallDialogue(), { step: advanceInstallDialogue, perform: call, signal });
       return true;
     case "r":
-      if (!isInService(view)) return false;
-      await converse(terminal, beginPrevious(nameShown(view)), { step: stepPrevious, perform: call, signal });
+      if (!isNodeInService(view)) return false;
+      await runDialogue(terminal, startPreviousDocumentDialogue(displayedNodeName(view)), {
+        step: advancePreviousDocumentDialogue,
+        perform: call,
+        signal,
+      });
       return true;
     case "s":
-      await converse(terminal, beginTime(nameShown(view)), { step: stepTime, perform: call, signal });
+      await runDialogue(terminal, startSetTimeDialogue(displayedNodeName(view)), {
+        step: advanceSetTimeDialogue,
+        perform: call,
+        signal,
+      });
       return true;
     case "t":
-      await converse(terminal, beginRetry(nameShown(view)), { step: stepAction, perform: call, signal });
+      await runDialogue(terminal, startRetryDialogue(displayedNodeName(view)), {
+        step: advancePowerOrRetryDialogue,
+        perform: call,
+        signal,
+      });
       return true;
     case "u":
-      if (!hasLocked(view)) return false;
-      await converse(terminal, beginUnlock(), { step: stepUnlock, perform: call, signal });
+      if (!hasLockedVolume(view)) return false;
+      await runDialogue(terminal, startUnlockDialogue(), { step: advanceUnlockDialogue, perform: call, signal });
       return true;
     case "p":
-      await converse(terminal, beginPower(nameShown(view)), { step: stepAction, perform: call, signal });
+      await runDialogue(terminal, startPowerDialogue(displayedNodeName(view)), {
+        step: advancePowerOrRetryDialogue,
+        perform: call,
+        signal,
+      });
       return true;
     default:
       return false;

@@ -1,16 +1,16 @@
 /** Runs a dialogue on a terminal: displays each step, executes its request, and waits for a line of input. */
-import type { Answer, Input, Turn } from "./dialogue.ts";
-import { PATIENCE_MS } from "./dialogue.ts";
-import { readTyped } from "./typed.ts";
-import { appendAll, paintAll } from "./writer.ts";
+import type { DialogueResponse, DialogueInput, DialogueStep } from "./dialogue.ts";
+import { DIALOGUE_INPUT_TIMEOUT_MS } from "./dialogue.ts";
+import { parseTypedLine } from "./typed.ts";
+import { renderSerialOutput, renderFullRepaint } from "./writer.ts";
 
-export interface Conversation<S, R> {
-  readonly step: (state: S, input: Input) => Turn<S, R>;
-  readonly perform: (request: R) => Promise<Answer>;
+export interface DialogueHandlers<S, R> {
+  readonly step: (state: S, input: DialogueInput) => DialogueStep<S, R>;
+  readonly perform: (request: R) => Promise<DialogueResponse>;
   readonly signal?: AbortSignal;
 }
 
-export interface Terminal {
+export interface DialogueTerminal {
   readonly isScreen: boolean;
   readonly write: (text: string) => Promise<void>;
   /** Returns the next typed line, or undefined on timeout or when the program is shutting down. */
@@ -23,10 +23,10 @@ export interface Terminal {
 
 const ROWS = 23;
 
-export async function converse<S, R>(
-  terminal: Terminal,
-  first: Turn<S, R>,
-  { step, perform, signal }: Conversation<S, R>,
+export async function runDialogue<S, R>(
+  terminal: DialogueTerminal,
+  first: DialogueStep<S, R>,
+  { step, perform, signal }: DialogueHandlers<S, R>,
 ): Promise<void> {
   let current = first;
   while (signal?.aborted !== true) {
@@ -34,12 +34,12 @@ export async function converse<S, R>(
     // On a screen, the final message would be overwritten immediately, so the dialogue waits for Enter.
     const lines = isOver && terminal.isScreen ? [...current.lines, "", "Enter goes back"] : current.lines;
     if (lines.length > 0) {
-      await terminal.write(terminal.isScreen ? paintAll(lines.slice(-ROWS)) : appendAll(lines));
+      await terminal.write(terminal.isScreen ? renderFullRepaint(lines.slice(-ROWS)) : renderSerialOutput(lines));
     }
     const { state, request } = current;
     if (state === undefined) {
       terminal.forget();
-      if (terminal.isScreen) await terminal.nextLine(PATIENCE_MS);
+      if (terminal.isScreen) await terminal.nextLine(DIALOGUE_INPUT_TIMEOUT_MS);
       return;
     }
     if (request !== undefined) {
@@ -49,8 +49,8 @@ export async function converse<S, R>(
     // Input that was typed or pasted before the prompt appeared must not count as the reply.
     terminal.forget();
     const canPrompt = current.isHidden !== true || (await terminal.setEcho(false));
-    const line = canPrompt ? await terminal.nextLine(PATIENCE_MS) : undefined;
+    const line = canPrompt ? await terminal.nextLine(DIALOGUE_INPUT_TIMEOUT_MS) : undefined;
     if (current.isHidden === true) await terminal.setEcho(true);
-    current = step(state, line === undefined ? { kind: "timeout" } : readTyped(line));
+    current = step(state, line === undefined ? { kind: "timeout" } : parseTypedLine(line));
   }
 }

@@ -2,18 +2,19 @@
  * A console dialogue is a pure state machine: a state and an input give the next state and the lines to display. Every
  * change is a request, which is sent only after the operator has typed a name shown on the screen.
  */
-import { printable, wrap, COLUMNS } from "./frame.ts";
-import type { Typed } from "./typed.ts";
+import { toPrintableAscii, wrapConsoleLine, TERMINAL_COLUMNS } from "./frame.ts";
+import type { TypedLine } from "./typed.ts";
 
-export type Answer =
+export type DialogueResponse =
   | { readonly ok: true; readonly json: unknown }
   /** `lines` holds the error message, formatted for display. */
   /** `isBegun` is set if the change was completed or started, or may have been because the response was lost. */
   | { readonly ok: false; readonly lines: readonly string[]; readonly isBegun?: true };
 
-export type Input = Typed | { readonly kind: "answer"; readonly answer: Answer } | { readonly kind: "timeout" };
+export type DialogueInput =
+  TypedLine | { readonly kind: "answer"; readonly answer: DialogueResponse } | { readonly kind: "timeout" };
 
-export interface Turn<S, R> {
+export interface DialogueStep<S, R> {
   /** The next state, or undefined when the dialogue has ended. */
   readonly state?: S;
   readonly lines: readonly string[];
@@ -27,25 +28,25 @@ export interface Turn<S, R> {
 }
 
 /** After this long without input, the dialogue ends and the console shows the node's status again. */
-export const PATIENCE_MS = 120_000;
+export const DIALOGUE_INPUT_TIMEOUT_MS = 120_000;
 
-export const NOTHING_CHANGED = "nothing was changed";
+export const NOTHING_CHANGED_MESSAGE = "nothing was changed";
 
 /** Returns the final step of a dialogue, with the given closing message. */
-export function over(...lines: readonly string[]): { readonly lines: readonly string[] } {
-  return { lines: shown(lines) };
+export function endDialogue(...lines: readonly string[]): { readonly lines: readonly string[] } {
+  return { lines: formatForTerminal(lines) };
 }
 
-export const isCancel = (input: Input): boolean =>
+export const isCancelInput = (input: DialogueInput): boolean =>
   input.kind === "cancel" || input.kind === "timeout" || (input.kind === "text" && /^q(uit)?$/i.test(input.text));
 
 /** Returns true if the input equals the phrase exactly, apart from repeated spaces. */
-export const isTyped = (input: Input, words: string): boolean =>
+export const matchesTypedPhrase = (input: DialogueInput, words: string): boolean =>
   input.kind === "text" && input.text.replace(/ +/g, " ") === words;
 
 /** Replaces unprintable characters and wraps the lines to the terminal's width. */
-export const shown = (lines: readonly string[]): readonly string[] =>
-  lines.flatMap((line) => wrap(printable(line), COLUMNS));
+export const formatForTerminal = (lines: readonly string[]): readonly string[] =>
+  lines.flatMap((line) => wrapConsoleLine(toPrintableAscii(line), TERMINAL_COLUMNS));
 
 /** Formats the line that tells the operator which confirmation phrase to type. */
-export const ask = (words: string): string => `type: ${words}`;
+export const formatTypePrompt = (words: string): string => `type: ${words}`;

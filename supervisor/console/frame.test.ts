@@ -2,8 +2,16 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { ConsoleView } from "./model.ts";
-import { bridge, COLUMNS, keysLine, renderLines, renderScreen, ROWS, wrap } from "./frame.ts";
-import { appendChanges, paintAll, paintChanges } from "./writer.ts";
+import {
+  fillInLastNodeStatus,
+  TERMINAL_COLUMNS,
+  renderKeyHelpLine,
+  renderStatusLines,
+  renderStatusScreen,
+  TERMINAL_ROWS,
+  wrapConsoleLine,
+} from "./frame.ts";
+import { renderSerialChanges, renderFullRepaint, renderChangedRows } from "./writer.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -39,17 +47,19 @@ describe("status screen", () => {
     const failed = ["1.0.2", "1.0.1"].map((version) => ({ ...release(version), at: "TIME", reason: "k0s looped" }));
     const upgrade = { ...noUpgrade, failed, target: { ...release("1.1.0"), state: "trial" } } as const;
     const operation = { id: "op1", kind: "upgrade", message: "waiting for k0s to answer" };
-    expect(renderLines(view({ node: node({ upgrade, operation }) })).slice(5)).toEqual([
+    expect(renderStatusLines(view({ node: node({ upgrade, operation }) })).slice(5)).toEqual([
       "waiting: k0s to answer",
       "running release: 1.0.0 (01234567), k0s v1.36.3+k0s.2",
       "target release: 1.1.0 (01234567), k0s v1.36.3+k0s.2, on trial",
       "failed release: 1.0.2 (01234567), TIME: k0s looped",
     ]);
-    expect(renderLines(view({ node: node({ upgrade: noUpgrade }) }))).toEqual(renderLines(view({ node: node() })));
+    expect(renderStatusLines(view({ node: node({ upgrade: noUpgrade }) }))).toEqual(
+      renderStatusLines(view({ node: node() })),
+    );
   });
 
   test("shows the claim code, the fingerprint and the enroll command on an unclaimed node", () => {
-    const lines = renderLines(view({ enrolment: { code: "ABCD-1234", fingerprint } }));
+    const lines = renderStatusLines(view({ enrolment: { code: "ABCD-1234", fingerprint } }));
     expect(lines).toContain("claim code: ABCD-1234");
     expect(lines).toContain(`fingerprint: ${fingerprint}`);
     expect(lines).toContain(`claim with: cctl enroll 192.168.1.10 --code ABCD-1234 --fingerprint ${fingerprint}`);
@@ -63,25 +73,27 @@ describe("status screen", () => {
       message: "waiting to be claimed",
       looked: searchResults,
     } as const;
-    const screen = renderScreen(view({ enrolment: { code: "ABCD-1234", fingerprint }, bootstrap }));
+    const screen = renderStatusScreen(view({ enrolment: { code: "ABCD-1234", fingerprint }, bootstrap }));
     const code = screen.indexOf("claim code: ABCD-1234");
     expect(code).toBeGreaterThan(0);
     expect(searchResults.map((line) => screen.indexOf(`no document: ${line}`) > code)).toEqual([true, true]);
   });
 
   test("hides the claim code of a claimed node even if the enrollment file still exists", () => {
-    const text = renderLines(view({ enrolment: { code: "ABCD-1234", fingerprint }, node: node() })).join("\n");
+    const text = renderStatusLines(view({ enrolment: { code: "ABCD-1234", fingerprint }, node: node() })).join("\n");
     expect(text).not.toContain("ABCD-1234");
   });
 
   test("warns when a node can be claimed, or was claimed, without a code", () => {
-    expect(renderLines(view({ enrolment: { fingerprint } })).join("\n")).toContain("claim code: NONE IS ASKED FOR");
-    const taken = renderLines(view({ node: node({ management: { claimedBy: "x", unauthenticated: true } }) }));
+    expect(renderStatusLines(view({ enrolment: { fingerprint } })).join("\n")).toContain(
+      "claim code: NONE IS ASKED FOR",
+    );
+    const taken = renderStatusLines(view({ node: node({ management: { claimedBy: "x", unauthenticated: true } }) }));
     expect(taken.join("\n")).toContain("claimed by: somebody who showed no code");
   });
 
   test("shows the running step, its wait, and a failure with its cause and hint", () => {
-    const lines = renderLines(
+    const lines = renderStatusLines(
       view({
         bootstrap: {
           state: "failed",
@@ -102,7 +114,7 @@ describe("status screen", () => {
   test("distinguishes working from waiting, and does not report mounts that are not yet created", () => {
     const bootstrap = { state: "running" as const, kind: "bootstrap" as const, message: "writing 161 MiB into slot A" };
     const mounts = [{ path: "/var/lib/k0s", source: "", filesystem: "ext4", mounted: false }];
-    const lines = renderLines(
+    const lines = renderStatusLines(
       view({ bootstrap, node: node({ phase: "provisioning", storage: { arrays: [], mounts } }) }),
     );
     expect(lines).toContain("doing: writing 161 MiB into slot A");
@@ -111,7 +123,9 @@ describe("status screen", () => {
 
   test("shows the first reason and a count for a pending or drifted config, and nothing when in sync", () => {
     const configLines = (state: NodeAnswer["config"]["state"], reasons: readonly string[]): readonly string[] =>
-      renderLines(view({ node: node({ config: { state, reasons } }) })).filter((line) => line.startsWith("config:"));
+      renderStatusLines(view({ node: node({ config: { state, reasons } }) })).filter((line) =>
+        line.startsWith("config:"),
+      );
     expect(configLines("in-sync", [])).toEqual([]);
     expect(configLines("drifted", ["/etc/hosts was changed"])).toEqual(["config: drifted: /etc/hosts was changed"]);
     expect(configLines("pending", ["a", "b", "c"])).toEqual(["config: pending: a (and 2 more)"]);
@@ -120,19 +134,19 @@ describe("status screen", () => {
   test("keeps the last status through brief API outages and reports a longer one", () => {
     const last = node();
     const silent = view({ apiProblem: "not answering yet" });
-    expect(renderLines(bridge(silent, last, 0))).toEqual(renderLines(view({ node: last })));
-    expect(renderLines(bridge(silent, last, 3))).toContain("api: not answering yet");
-    expect(renderLines(bridge(silent, undefined, 0))).toContain("api: not answering yet");
+    expect(renderStatusLines(fillInLastNodeStatus(silent, last, 0))).toEqual(renderStatusLines(view({ node: last })));
+    expect(renderStatusLines(fillInLastNodeStatus(silent, last, 3))).toContain("api: not answering yet");
+    expect(renderStatusLines(fillInLastNodeStatus(silent, undefined, 0))).toContain("api: not answering yet");
   });
 
   test("lists only the keys that currently apply, on one line", () => {
-    const live = keysLine(view({ boot: { mode: "live" } }));
+    const live = renderKeyHelpLine(view({ boot: { mode: "live" } }));
     expect(live).toBe("keys: l log, d disks, n network, c config, i install, t retry, p power, Enter");
-    const serving = keysLine(view({ node: node(), boot: { mode: "disk" } }));
+    const serving = renderKeyHelpLine(view({ node: node(), boot: { mode: "disk" } }));
     expect(serving).toBe("keys: l log, d disks, n network, c config, r previous, t retry, p power, Enter");
-    expect(keysLine(view())).toBe("keys: l log, d disks, n network, c config, t retry, p power, Enter");
-    for (const line of [live, serving]) expect(line.length).toBeLessThanOrEqual(COLUMNS);
-    expect(renderScreen(view({ boot: { mode: "live" } })).at(-1)).toBe(live);
+    expect(renderKeyHelpLine(view())).toBe("keys: l log, d disks, n network, c config, t retry, p power, Enter");
+    for (const line of [live, serving]) expect(line.length).toBeLessThanOrEqual(TERMINAL_COLUMNS);
+    expect(renderStatusScreen(view({ boot: { mode: "live" } })).at(-1)).toBe(live);
   });
 
   test("shows a locked volume and offers the unlock key", () => {
@@ -142,10 +156,10 @@ describe("status screen", () => {
       { name: "cellar", unlock: "tpm2", state: "open" },
     ] as const;
     const locked = view({ node: node({ storage: { arrays: [], mounts: [], volumes } }), boot: { mode: "disk" } });
-    const lines = renderLines(locked).filter((line) => line.startsWith("volume"));
+    const lines = renderStatusLines(locked).filter((line) => line.startsWith("volume"));
     expect(lines).toEqual(["volume: vault is locked; u opens it with its key", "volume: attic is missing"]);
-    expect(keysLine(locked)).toContain(" u unlock,");
-    expect(keysLine(locked).length).toBeLessThanOrEqual(COLUMNS);
+    expect(renderKeyHelpLine(locked)).toContain(" u unlock,");
+    expect(renderKeyHelpLine(locked).length).toBeLessThanOrEqual(TERMINAL_COLUMNS);
   });
 
   test("shows a failing add-on with a truncated reason", () => {
@@ -153,13 +167,13 @@ describe("status screen", () => {
       { name: "db", state: "released", version: "1.2.0" },
       { name: "web", state: "failing", problem: "no matches for kind ".repeat(50) },
     ] as const;
-    const lines = renderLines(view({ node: node({ addons }) })).filter((line) => line.startsWith("add-on:"));
+    const lines = renderStatusLines(view({ node: node({ addons }) })).filter((line) => line.startsWith("add-on:"));
     expect(lines).toEqual([expect.stringMatching(/^add-on: web: no matches for kind /)]);
-    expect(lines[0]?.length).toBeLessThan(3 * COLUMNS);
+    expect(lines[0]?.length).toBeLessThan(3 * TERMINAL_COLUMNS);
   });
 
   test("labels the k0s simulator as not being Kubernetes", () => {
-    const lines = renderLines(
+    const lines = renderStatusLines(
       view({ node: node({ kubernetes: { version: "v1-sim", service: "k0s", active: true, standIn: true } }) }),
     );
     expect(lines.join("\n")).toContain("NOT KUBERNETES");
@@ -168,10 +182,14 @@ describe("status screen", () => {
   test("shows what a starting node waits for, and why k0s exited", () => {
     const k0s = { version: "v1", service: "k0scontroller", active: true, nodeReady: false } as const;
     const nodeMessage = "waiting for the network plug-in";
-    const starting = renderLines(view({ node: node({ kubernetes: { ...k0s, nodeStarting: true, nodeMessage } }) }));
+    const starting = renderStatusLines(
+      view({ node: node({ kubernetes: { ...k0s, nodeStarting: true, nodeMessage } }) }),
+    );
     expect(starting).toContain("k0s: v1 active, node starting");
     expect(starting).toContain("node: waiting for the network plug-in");
-    const ended = renderLines(view({ node: node({ kubernetes: { ...k0s, active: false, ended: "no quorum" } }) }));
+    const ended = renderStatusLines(
+      view({ node: node({ kubernetes: { ...k0s, active: false, ended: "no quorum" } }) }),
+    );
     expect(ended).toContain("k0s: it ended and is started again (no quorum)");
   });
 
@@ -181,18 +199,18 @@ describe("status screen", () => {
       { ...array, name: "system" },
       { ...array, name: "data", state: "missing" },
     ];
-    const lines = renderLines(view({ node: node({ phase: "maintenance", storage: { arrays, mounts: [] } }) }));
+    const lines = renderStatusLines(view({ node: node({ phase: "maintenance", storage: { arrays, mounts: [] } }) }));
     expect(lines.filter((line) => line.startsWith("array:"))).toEqual(["array: system raid1 degraded 1/2"]);
   });
 
   test("reports an array under check as scrubbed, not rebuilding", () => {
     const arrays = [{ name: "data", level: "raid1", state: "checking", active: 2, expected: 2, progressPercent: 12.7 }];
-    const lines = renderLines(view({ node: node({ storage: { arrays, mounts: [] } }) }));
+    const lines = renderStatusLines(view({ node: node({ storage: { arrays, mounts: [] } }) }));
     expect(lines).toContain("array: data raid1 checking 2/2, scrubbed 12 %");
   });
 
   test("shows arrays, the overlay, the virtual IP and missing mounts", () => {
-    const lines = renderLines(
+    const lines = renderStatusLines(
       view({
         node: node({
           storage: {
@@ -215,7 +233,7 @@ describe("status screen", () => {
   test("shows a lost address as a problem", () => {
     const checks = [{ name: "address", ok: false, message: "this node entered service with 192.0.2.2" }];
     const health = { verdict: "unhealthy", uptimeSeconds: 1, checks } as const;
-    expect(renderLines(view({ node: node({ health }) }))).toContain(
+    expect(renderStatusLines(view({ node: node({ health }) }))).toContain(
       "problem: this node entered service with 192.0.2.2",
     );
   });
@@ -223,12 +241,12 @@ describe("status screen", () => {
   test("shows why a controller is fenced", () => {
     const checks = [{ name: "stood down", ok: false, message: "the cluster was restored on n4" }];
     const health = { verdict: "unhealthy", uptimeSeconds: 1, checks } as const;
-    expect(renderLines(view({ node: node({ health }) }))).toContain("problem: the cluster was restored on n4");
+    expect(renderStatusLines(view({ node: node({ health }) }))).toContain("problem: the cluster was restored on n4");
   });
 
   test("shows who holds the virtual IP, including several holders or none", () => {
     const vipLine = (ha: NonNullable<NodeAnswer["ha"]>) =>
-      renderLines(view({ node: node({ ha }) })).find((line) => line.startsWith("vip:"));
+      renderStatusLines(view({ node: node({ ha }) })).find((line) => line.startsWith("vip:"));
     const [vip, others] = ["192.168.1.50", ["52:54:00:00:00:02"]];
     expect(vipLine({ vip, holder: true, others, state: "contested" })).toBe(
       "vip: 192.168.1.50, MORE THAN ONE HOLDER: this node and 52:54:00:00:00:02",
@@ -247,7 +265,9 @@ describe("status screen", () => {
       { publicKey: "c", state: "idle", cause: "nothing is sent to it", lastHandshake: "2026-01-01T03:04:05Z" },
     ] as const;
     const overlay = [{ name: "wg0", up: true, addresses: ["10.10.0.2/24"], peers }];
-    expect(renderLines(view({ node: node({ overlay }) })).filter((line) => /^(overlay|peer):/.test(line))).toEqual([
+    expect(
+      renderStatusLines(view({ node: node({ overlay }) })).filter((line) => /^(overlay|peer):/.test(line)),
+    ).toEqual([
       "overlay: wg0 up 10.10.0.2/24, heard 1 of 3 peers",
       "peer: 192.0.2.1:51820 no handshake ever with 192.0.2.1:51820",
     ]);
@@ -259,8 +279,8 @@ describe("status screen", () => {
         fc.string({ unit: "binary" }),
         fc.array(fc.string({ unit: "binary", maxLength: 300 })),
         (hostname, error) => {
-          const lines = renderScreen(view({ hostname, bootstrap: { state: "failed", kind: "install", error } }));
-          expect(lines).toHaveLength(ROWS);
+          const lines = renderStatusScreen(view({ hostname, bootstrap: { state: "failed", kind: "install", error } }));
+          expect(lines).toHaveLength(TERMINAL_ROWS);
           for (const line of lines) expect(line).toMatch(/^[ -~]{0,80}$/);
         },
       ),
@@ -270,9 +290,9 @@ describe("status screen", () => {
   test("keeps every word when wrapping", () => {
     fc.assert(
       fc.property(fc.array(fc.stringMatching(/^[a-z]{1,30}$/), { minLength: 1, maxLength: 40 }), (words) => {
-        const lines = wrap(words.join(" "), COLUMNS);
+        const lines = wrapConsoleLine(words.join(" "), TERMINAL_COLUMNS);
         expect(lines.map((line) => line.trim()).join(" ")).toBe(words.join(" "));
-        expect(lines.every((line) => line.length <= COLUMNS)).toBe(true);
+        expect(lines.every((line) => line.length <= TERMINAL_COLUMNS)).toBe(true);
       }),
     );
   });
@@ -300,34 +320,36 @@ function createTerminalEmulator(): { feed(text: string): void; rows(): string[] 
         }
       }
     },
-    rows: () => Array.from({ length: ROWS }, (_, at) => (cells.get(at) ?? "").trimEnd()),
+    rows: () => Array.from({ length: TERMINAL_ROWS }, (_, at) => (cells.get(at) ?? "").trimEnd()),
   };
 }
 
 describe("writer", () => {
   const line = fc.stringMatching(/^[ -~]{0,80}$/);
-  const screen = fc.array(line, { minLength: ROWS, maxLength: ROWS });
+  const screen = fc.array(line, { minLength: TERMINAL_ROWS, maxLength: TERMINAL_ROWS });
 
   test("shows the second of any two screens after a repaint, and sends nothing if they are equal", () => {
     fc.assert(
       fc.property(screen, screen, (before, after) => {
         const emulator = createTerminalEmulator();
-        emulator.feed(paintAll(before));
-        emulator.feed(paintChanges(before, after));
+        emulator.feed(renderFullRepaint(before));
+        emulator.feed(renderChangedRows(before, after));
         expect(emulator.rows()).toEqual(after.map((row) => row.trimEnd()));
-        expect(paintChanges(after, after)).toBe("");
+        expect(renderChangedRows(after, after)).toBe("");
       }),
     );
   });
 
   test("sends only new lines to a serial console, without cursor control", () => {
-    const text = appendChanges(["phase: starting", "step: a"], ["phase: starting", "step: b", "waiting: c"]);
+    const text = renderSerialChanges(["phase: starting", "step: a"], ["phase: starting", "step: b", "waiting: c"]);
     expect(text).toBe("step: b\r\nwaiting: c\r\n");
-    expect(appendChanges(["a", "b"], ["a"])).toBe("");
+    expect(renderSerialChanges(["a", "b"], ["a"])).toBe("");
   });
 });
 
 test("prints the hint of a warning on its own line", () => {
-  const lines = renderLines(view({ bootstrap: { kind: "bootstrap", state: "running", warnings: ["a\n  hint: b"] } }));
+  const lines = renderStatusLines(
+    view({ bootstrap: { kind: "bootstrap", state: "running", warnings: ["a\n  hint: b"] } }),
+  );
   expect(lines.join("\n")).toContain("warning: a\n  hint: b");
 });

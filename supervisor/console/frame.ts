@@ -3,43 +3,46 @@
  * test all see the same text. The prefixes before the colon are stable, because tests and people search for them.
  */
 import type { NodeAnswer } from "../../api/wire.ts";
-import { SYSTEM_ARRAY } from "../../boot/mirror/report.ts";
-import { CLOCK_IS_WRONG } from "../../provision/first-boot/clock.ts";
-import { describeHold, WAYS_ON } from "../node/board-hold.ts";
+import { SYSTEM_ARRAY_NAME } from "../../boot/mirror/report.ts";
+import { WRONG_CLOCK_MESSAGE_PREFIX } from "../../provision/first-boot/clock.ts";
+import { formatMachineChangeHold, MACHINE_CHANGE_HINT } from "../node/board-hold.ts";
 import type { ConsoleView } from "./model.ts";
-import { warningLine } from "../node/bootstrap-status.ts";
-import { releaseLines } from "../status/upgrade-lines.ts";
+import { formatWarningLine } from "../node/bootstrap-status.ts";
+import { formatReleaseLines } from "../status/upgrade-lines.ts";
 
 /** Every terminal has at least this width and height. */
-export const COLUMNS = 80;
-export const ROWS = 24;
+export const TERMINAL_COLUMNS = 80;
+export const TERMINAL_ROWS = 24;
 
 /** Renders the list of available keys. Each key is followed by Enter, and Enter alone redraws everything. */
-export function keysLine(view: ConsoleView): string {
+export function renderKeyHelpLine(view: ConsoleView): string {
   if (view.otherBoard !== undefined) return "keys: b moved or clone, l log, d disks, n network, p power, Enter";
-  const more = view.boot?.mode === "live" ? " i install," : isInService(view) ? " r previous," : "";
+  const more = view.boot?.mode === "live" ? " i install," : isNodeInService(view) ? " r previous," : "";
   // Only one of these keys is listed, so that the line fits in 80 columns.
-  const last = hasLocked(view) ? " u unlock," : isClockWrong(view) ? " s set time," : " c config,";
+  const last = hasLockedVolume(view) ? " u unlock," : isClockWrong(view) ? " s set time," : " c config,";
   return `keys: l log, d disks, n network,${last}${more} t retry, p power, Enter`;
 }
 
 /** Returns true while bootstrap is blocked until an NTP server or an operator sets the clock. */
-const isClockWrong = ({ bootstrap }: ConsoleView): boolean => bootstrap?.message?.startsWith(CLOCK_IS_WRONG) ?? false;
+const isClockWrong = ({ bootstrap }: ConsoleView): boolean =>
+  bootstrap?.message?.startsWith(WRONG_CLOCK_MESSAGE_PREFIX) ?? false;
 
-export const hasLocked = ({ node }: Pick<ConsoleView, "node">): boolean =>
+export const hasLockedVolume = ({ node }: Pick<ConsoleView, "node">): boolean =>
   node?.storage.volumes?.some(({ state }) => state === "locked") ?? false;
 
-export const isInService = ({ node }: Pick<ConsoleView, "node">): boolean => isProvisioned(node);
+export const isNodeInService = ({ node }: Pick<ConsoleView, "node">): boolean => isProvisioned(node);
 
 /** Returns the node name that the console displays, which is also the name the operator types to confirm an action. */
-export const nameShown = ({ node, hostname }: Pick<ConsoleView, "node" | "hostname">): string =>
-  printable(node?.hostname ?? hostname);
+export const displayedNodeName = ({ node, hostname }: Pick<ConsoleView, "node" | "hostname">): string =>
+  toPrintableAscii(node?.hostname ?? hostname);
 
 /** Renders the status with the most important lines first, because a screen cuts off the rest. */
-export function renderLines(view: ConsoleView): readonly string[] {
+export function renderStatusLines(view: ConsoleView): readonly string[] {
   return [
     ...renderIdentity(view),
-    ...(view.otherBoard === undefined ? [] : [`board: ${describeHold(view.otherBoard)}`, `go on: ${WAYS_ON}`]),
+    ...(view.otherBoard === undefined
+      ? []
+      : [`board: ${formatMachineChangeHold(view.otherBoard)}`, `go on: ${MACHINE_CHANGE_HINT}`]),
     ...renderCheck(view.node, "stood down"),
     ...renderWork(view),
     ...renderClaim(view),
@@ -55,7 +58,7 @@ export function renderLines(view: ConsoleView): readonly string[] {
     ...(view.boot?.problems ?? []).map((problem) => `problem: ${problem}`),
     ...renderCheck(view.node, "address"),
     ...view.events.slice(-4).map((event) => `event: ${formatTimeOfDay(event.atMs)} ${event.message}`),
-  ].map(printable);
+  ].map(toPrintableAscii);
 }
 
 /**
@@ -66,24 +69,28 @@ const isProvisioned = (node: NodeAnswer | undefined): boolean =>
   node?.phase === "in-service" || node?.phase === "degraded";
 
 /** Renders the status for a fixed-size screen: wrapped, truncated, and with the key help on the last line. */
-export function renderScreen(view: ConsoleView, columns = COLUMNS, rows = ROWS): readonly string[] {
-  const wrapped = renderLines(view).flatMap((line) => wrap(line, columns));
+export function renderStatusScreen(
+  view: ConsoleView,
+  columns = TERMINAL_COLUMNS,
+  rows = TERMINAL_ROWS,
+): readonly string[] {
+  const wrapped = renderStatusLines(view).flatMap((line) => wrapConsoleLine(line, columns));
   const body = wrapped.slice(0, rows - 1);
   while (body.length < rows - 1) body.push("");
-  return [...body, keysLine(view).slice(0, columns)];
+  return [...body, renderKeyHelpLine(view).slice(0, columns)];
 }
 
 /**
  * Reuses the last node status for up to three missed API responses. A busy machine may respond late, which is no reason
  * to redraw the screen.
  */
-export function bridge(view: ConsoleView, last: NodeAnswer | undefined, misses: number): ConsoleView {
+export function fillInLastNodeStatus(view: ConsoleView, last: NodeAnswer | undefined, misses: number): ConsoleView {
   if (view.node !== undefined || last === undefined || misses >= 3) return view;
   const { apiProblem: _, ...rest } = view;
   return { ...rest, node: last };
 }
 
-export function phaseOf(view: ConsoleView): string {
+export function displayedNodePhase(view: ConsoleView): string {
   if (view.node !== undefined) return view.node.phase;
   if (view.boot?.mode === "live") return "live";
   if (view.otherBoard !== undefined) return "degraded";
@@ -102,9 +109,9 @@ function renderIdentity(view: ConsoleView): string[] {
   const addressList = view.addresses.map(({ link, address }) => `${link} ${address}`).join(", ");
   return [
     `Corium ${node?.os.booted.version ?? view.version}`,
-    `name: ${nameShown(view)}`,
+    `name: ${displayedNodeName(view)}`,
     `address: ${addressList === "" ? "none yet" : addressList}`,
-    `phase: ${phaseOf(view)}${view.boot?.slot === undefined ? "" : ` (slot ${view.boot.slot})`}`,
+    `phase: ${displayedNodePhase(view)}${view.boot?.slot === undefined ? "" : ` (slot ${view.boot.slot})`}`,
     ...role,
     ...(view.apiProblem === undefined ? [] : [`api: ${view.apiProblem}`]),
   ];
@@ -127,7 +134,7 @@ function renderWork({ bootstrap, node }: ConsoleView): string[] {
 
 /** Warnings go below the claim code, because the operator cannot continue if the code is pushed off the screen. */
 const renderWarnings = ({ bootstrap }: ConsoleView): string[] => [
-  ...(bootstrap?.warnings ?? []).flatMap((text) => warningLine(text).split("\n")),
+  ...(bootstrap?.warnings ?? []).flatMap((text) => formatWarningLine(text).split("\n")),
   ...(bootstrap?.looked ?? []).map((line) => `no document: ${line}`),
 ];
 
@@ -152,8 +159,10 @@ function renderConfig(node: NodeAnswer | undefined): string[] {
 function renderReleases(node: NodeAnswer | undefined): string[] {
   if (node?.upgrade === undefined) return [];
   // The screen is small, so it shows only the newest failure and the start of its reason.
-  const lines = releaseLines({ ...node.upgrade, failed: node.upgrade.failed.slice(0, 1) });
-  return lines.length === 1 ? [] : lines.map(([label, text]) => `${label} release: ${text}`.slice(0, 2 * COLUMNS));
+  const lines = formatReleaseLines({ ...node.upgrade, failed: node.upgrade.failed.slice(0, 1) });
+  return lines.length === 1
+    ? []
+    : lines.map(([label, text]) => `${label} release: ${text}`.slice(0, 2 * TERMINAL_COLUMNS));
 }
 
 function renderClaim({ enrolment, node, addresses }: ConsoleView): string[] {
@@ -192,14 +201,14 @@ function renderKubernetes(node: NodeAnswer | undefined): string[] {
 /** Lists only the add-ons that have a problem. */
 const renderAddons = (node: NodeAnswer | undefined): string[] =>
   (node?.addons ?? []).flatMap(({ name, problem }) =>
-    problem === undefined ? [] : [`add-on: ${name}: ${problem.slice(0, 2 * COLUMNS)}`],
+    problem === undefined ? [] : [`add-on: ${name}: ${problem.slice(0, 2 * TERMINAL_COLUMNS)}`],
   );
 
 /** The system array exists from installation onwards, so it is shown even before the node is provisioned. */
 function renderArrays(node: NodeAnswer | undefined): string[] {
   const arrays = node?.storage.arrays ?? [];
   return arrays
-    .filter(({ name, awaitsStart }) => isProvisioned(node) || name === SYSTEM_ARRAY || awaitsStart !== undefined)
+    .filter(({ name, awaitsStart }) => isProvisioned(node) || name === SYSTEM_ARRAY_NAME || awaitsStart !== undefined)
     .map((array) => {
       const doing = array.state === "checking" ? "scrubbed" : "rebuilding";
       const progress = array.progressPercent === undefined ? "" : `, ${doing} ${Math.floor(array.progressPercent)} %`;
@@ -242,11 +251,11 @@ function renderNetwork(node: NodeAnswer | undefined): string[] {
       ...troubled.slice(0, 2).map((peer) => `peer: ${peer.endpoint ?? peer.publicKey} ${peer.cause ?? ""}`),
     ];
   });
-  return [...overlay, ...(node?.ha === undefined ? [] : [`vip: ${node.ha.vip}${holderOf(node.ha)}`])];
+  return [...overlay, ...(node?.ha === undefined ? [] : [`vip: ${node.ha.vip}${formatVipHolder(node.ha)}`])];
 }
 
 /** Formats who holds the virtual IP as a suffix such as `, held here`. Returns an empty string if that is unknown. */
-export function holderOf({ holder, others = [], state }: NonNullable<NodeAnswer["ha"]>): string {
+export function formatVipHolder({ holder, others = [], state }: NonNullable<NodeAnswer["ha"]>): string {
   const machines = others.join(" and ");
   if (state === "contested")
     return `, MORE THAN ONE HOLDER: ${holder === true ? `this node and ${machines}` : machines}`;
@@ -262,11 +271,11 @@ const formatTimeOfDay = (atMs: number): string => new Date(atMs).toISOString().s
  * Replaces everything but printable ASCII with `?`. Names from documents and disks can contain anything, and no control
  * character may reach a terminal.
  */
-export const printable = (text: string): string =>
+export const toPrintableAscii = (text: string): string =>
   [...text].map((char) => (char >= " " && char <= "~" ? char : "?")).join("");
 
 /** Wraps a line at spaces where possible and indents the continuation lines. */
-export function wrap(line: string, columns: number): string[] {
+export function wrapConsoleLine(line: string, columns: number): string[] {
   const lines: string[] = [];
   let rest = line;
   while (rest.length > columns) {

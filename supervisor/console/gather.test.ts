@@ -1,10 +1,16 @@
 import { expect, test } from "bun:test";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { fakeHost, type FakeHost } from "../../test/support/fake-host.ts";
-import { writeBootstrapStatus } from "../node/bootstrap-status.ts";
-import { renderLines } from "./frame.ts";
-import { addressFeed, eventFeed, gatherView, isBegun, type LocalGet } from "./gather.ts";
-import { viewFor } from "./views.ts";
+import { serializeBootstrapStatus } from "../node/bootstrap-status.ts";
+import { renderStatusLines } from "./frame.ts";
+import {
+  createAddressReader,
+  createRecentEventReader,
+  collectConsoleView,
+  hasStartedOperation,
+  type LocalApiGetter,
+} from "./gather.ts";
+import { loadDetailView } from "./views.ts";
 
 const addresses = JSON.stringify([
   {
@@ -19,26 +25,29 @@ const addresses = JSON.stringify([
   },
 ]);
 
-const collectView = (host: FakeHost, get: LocalGet) =>
-  gatherView({
+const collectView = (host: FakeHost, get: LocalApiGetter) =>
+  collectConsoleView({
     host,
     paths: nodePaths(),
     get,
-    addresses: addressFeed(host),
-    events: eventFeed(get),
+    addresses: createAddressReader(host),
+    events: createRecentEventReader(get),
     version: "0.1.0",
   });
 
 test("treats an error that names an operation as started, unless the reason is busy", () => {
   const error = "the document is applied, but helm failed";
-  expect(isBegun({ error, reason: "chart-failed", operation: "op1" })).toBe(true);
-  expect(isBegun({ error: "wait for it", reason: "busy", operation: "op1" })).toBe(false);
-  expect([isBegun({ error: "refused", reason: "immutable" }), isBegun(null)]).toEqual([false, false]);
+  expect(hasStartedOperation({ error, reason: "chart-failed", operation: "op1" })).toBe(true);
+  expect(hasStartedOperation({ error: "wait for it", reason: "busy", operation: "op1" })).toBe(false);
+  expect([hasStartedOperation({ error: "refused", reason: "immutable" }), hasStartedOperation(null)]).toEqual([
+    false,
+    false,
+  ]);
 });
 
 test("keeps the last known addresses when ip times out", async () => {
   const responses = [addresses, { exitCode: null }, "[]"];
-  const read = addressFeed(fakeHost({ programs: { ip: () => responses.shift() ?? "" } }));
+  const read = createAddressReader(fakeHost({ programs: { ip: () => responses.shift() ?? "" } }));
   const eth0 = [{ link: "eth0", address: "10.0.2.15/24" }];
   expect([await read(), await read(), await read()]).toEqual([eth0, eth0, []]);
 });
@@ -49,7 +58,7 @@ test("shows the status files in /run while the API is unreachable", async () => 
       "/proc/sys/kernel/hostname": "debian\n",
       "/run/corium/enrolment.json": '{"code":"ABCD-1234","fingerprint":"SHA256:x"}',
       "/run/corium/boot.json": '{"mode":"live"}',
-      "/run/corium/bootstrap.json": writeBootstrapStatus({
+      "/run/corium/bootstrap.json": serializeBootstrapStatus({
         state: "waiting",
         kind: "install",
         message: "waiting to be claimed",
@@ -59,7 +68,7 @@ test("shows the status files in /run while the API is unreachable", async () => 
   });
   const get = async () => ({ problem: "not answering yet" });
   const view = await collectView(host, get);
-  expect(renderLines(view)).toEqual([
+  expect(renderStatusLines(view)).toEqual([
     "Corium 0.1.0",
     "name: debian",
     "address: eth0 10.0.2.15/24",
@@ -78,7 +87,7 @@ test("survives truncated or invalid status files", async () => {
     const host = fakeHost({ files, programs: { ip: () => junk } });
     const get = async () => ({ text: junk });
     const view = await collectView(host, get);
-    expect(renderLines(view)[0]).toBe("Corium 0.1.0");
+    expect(renderStatusLines(view)[0]).toBe("Corium 0.1.0");
   }
 });
 
@@ -87,10 +96,10 @@ test("shows the detail view for a key, nothing for an unknown key, and an error 
     path === "/v1/config/status"
       ? { text: '{"state":"drifted","reasons":[{"code":"x","message":"k0s.yaml was edited"}]}' }
       : { text: "nonsense" };
-  expect(await viewFor("c", get)).toEqual(["configuration: drifted", "  k0s.yaml was edited"]);
-  expect(await viewFor("d", get)).toEqual(["the API gave an answer that is not understood"]);
-  expect(await viewFor("constructor", get)).toBeUndefined();
-  expect(await viewFor("d", async () => ({ problem: "not answering yet" }))).toEqual(["api: not answering yet"]);
+  expect(await loadDetailView("c", get)).toEqual(["configuration: drifted", "  k0s.yaml was edited"]);
+  expect(await loadDetailView("d", get)).toEqual(["the API gave an answer that is not understood"]);
+  expect(await loadDetailView("constructor", get)).toBeUndefined();
+  expect(await loadDetailView("d", async () => ({ problem: "not answering yet" }))).toEqual(["api: not answering yet"]);
 });
 
 test("fetches each event once and keeps the latest ones while the API is unreachable", async () => {
@@ -99,7 +108,7 @@ test("fetches each event once and keeps the latest ones while the API is unreach
     '{"seq":1,"atMs":0,"kind":"a","severity":"info","message":"one"}\n',
     '{"seq":2,"atMs":0,"kind":"a","severity":"info","message":"two"}\n',
   ];
-  const feed = eventFeed(async (path) => {
+  const feed = createRecentEventReader(async (path) => {
     requestedPaths.push(path);
     const text = responses.shift();
     return text === undefined ? { problem: "not answering yet" } : { text };

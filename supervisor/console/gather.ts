@@ -6,11 +6,11 @@ import type { ErrorBody, NodeAnswer } from "../../api/wire.ts";
 import type { BootFacts, Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { EventRecord } from "../../state/model.ts";
-import type { Answer } from "./dialogue.ts";
-import type { ConsoleView, Enrolment } from "./model.ts";
-import type { ApiRequest } from "./request.ts";
-import { globalAddresses, parseLinks } from "../../provision/machine/facts.ts";
-import { readOtherBoard } from "../node/board.ts";
+import type { DialogueResponse } from "./dialogue.ts";
+import type { ConsoleView, EnrollmentDetails } from "./model.ts";
+import type { ConsoleApiRequest } from "./request.ts";
+import { listGlobalAddresses, parseIpLinks } from "../../provision/machine/facts.ts";
+import { readMachineChange } from "../node/board.ts";
 import { bootstrapStatusPath, parseBootstrapStatus } from "../node/bootstrap-status.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
@@ -18,10 +18,10 @@ import { parseJson } from "../../lib/core/json.ts";
  * Sends a GET request over the root-only socket. Returns the body of a 200 response, or else a description of the
  * failure.
  */
-export type LocalGet = (path: string) => Promise<{ readonly text: string } | { readonly problem: string }>;
+export type LocalApiGetter = (path: string) => Promise<{ readonly text: string } | { readonly problem: string }>;
 
-export const socketGet =
-  (socket: string): LocalGet =>
+export const createSocketGetter =
+  (socket: string): LocalApiGetter =>
   async (path) => {
     try {
       const headers = { "corium-client": "console" };
@@ -41,10 +41,10 @@ export const socketGet =
  * Returns a function that sends requests to the regular API over the Unix socket. The audit log attributes them to the
  * console.
  */
-export const socketCall =
+export const createSocketApiCaller =
   (socket: string, sleep: (ms: number) => Promise<void>) =>
-  async ({ method, path, body, ifMatch, isLong }: ApiRequest): Promise<Answer> => {
-    const send = async (): Promise<Answer> => {
+  async ({ method, path, body, ifMatch, isLong }: ConsoleApiRequest): Promise<DialogueResponse> => {
+    const send = async (): Promise<DialogueResponse> => {
       const response = await fetch(`http://localhost${path}`, {
         unix: socket,
         method,
@@ -58,15 +58,19 @@ export const socketCall =
       });
       const json: unknown = await response.json();
       if (response.ok) return { ok: true, json };
-      return { ok: false, lines: refusalLines(json, response.status), ...(isBegun(json) ? { isBegun: true } : {}) };
+      return {
+        ok: false,
+        lines: formatApiErrorLines(json, response.status),
+        ...(hasStartedOperation(json) ? { isBegun: true } : {}),
+      };
     };
-    const pendingResponse = send().catch((): Answer => ({
+    const pendingResponse = send().catch((): DialogueResponse => ({
       ok: false,
       lines: ["the API does not answer"],
       isBegun: true,
     }));
     if (isLong !== true) return pendingResponse;
-    const assumedAccepted = sleep(ASSUME_ACCEPTED_AFTER_MS).then((): Answer => ({ ok: true, json: {} }));
+    const assumedAccepted = sleep(ASSUME_ACCEPTED_AFTER_MS).then((): DialogueResponse => ({ ok: true, json: {} }));
     return Promise.race([pendingResponse, assumedAccepted]);
   };
 
@@ -78,12 +82,12 @@ const LONG_REQUEST_TIMEOUT_MS = 3_600_000;
  * Returns true if an error response shows that the request had already started an operation. A plain refusal names no
  * operation, except that `busy` names the one that blocks it.
  */
-export function isBegun(json: unknown): boolean {
+export function hasStartedOperation(json: unknown): boolean {
   const { operation, reason } = (typeof json === "object" && json !== null ? json : {}) as Partial<ErrorBody>;
   return operation !== undefined && reason !== "busy";
 }
 
-export function refusalLines(json: unknown, status: number): readonly string[] {
+export function formatApiErrorLines(json: unknown, status: number): readonly string[] {
   const body = (typeof json === "object" && json !== null ? json : {}) as Partial<ErrorBody>;
   return [
     `refused: ${body.error ?? `status ${status}`}`,
@@ -97,7 +101,7 @@ export function refusalLines(json: unknown, status: number): readonly string[] {
 /**
  * Returns a reader for the latest events. It fetches each event only once, because a node that runs for years has many.
  */
-export function eventFeed(get: LocalGet, maxEvents = 8): () => Promise<readonly EventRecord[]> {
+export function createRecentEventReader(get: LocalApiGetter, maxEvents = 8): () => Promise<readonly EventRecord[]> {
   let events: readonly EventRecord[] = [];
   return async () => {
     const seq = events.at(-1)?.seq;
@@ -107,53 +111,56 @@ export function eventFeed(get: LocalGet, maxEvents = 8): () => Promise<readonly 
   };
 }
 
-export type Addresses = ConsoleView["addresses"];
+export type InterfaceAddresses = ConsoleView["addresses"];
 
 /**
  * Returns a reader for the addresses of the node's own network interfaces. If `ip` fails, the reader returns the
  * previous result instead of an empty list.
  */
-export function addressFeed(host: Host): () => Promise<Addresses> {
-  let known: Addresses = [];
+export function createAddressReader(host: Host): () => Promise<InterfaceAddresses> {
+  let known: InterfaceAddresses = [];
   return async () => {
     const result = await host.exec({ argv: ["ip", "-j", "-d", "addr"], timeoutMs: 5_000 });
-    const links = parseLinks(result.stdout);
+    const links = parseIpLinks(result.stdout);
     if (result.exitCode !== 0 || !links.ok) return known;
     known = links.value.flatMap((link) =>
       link.isLoopback || link.kind === "veth" || link.kind === "bridge"
         ? []
-        : globalAddresses(link).map(({ address, prefix }) => ({ link: link.name, address: `${address}/${prefix}` })),
+        : listGlobalAddresses(link).map(({ address, prefix }) => ({
+            link: link.name,
+            address: `${address}/${prefix}`,
+          })),
     );
     return known;
   };
 }
 
-export interface Sources {
+export interface ConsoleViewSources {
   readonly host: Host;
-  readonly addresses: () => Promise<Addresses>;
+  readonly addresses: () => Promise<InterfaceAddresses>;
   readonly paths: Paths;
-  readonly get: LocalGet;
+  readonly get: LocalApiGetter;
   readonly events: () => Promise<readonly EventRecord[]>;
   readonly version: string;
 }
 
-export async function gatherView({
+export async function collectConsoleView({
   host,
   paths,
   get,
   addresses: readAddresses,
   events: readEvents,
   version,
-}: Sources): Promise<ConsoleView> {
+}: ConsoleViewSources): Promise<ConsoleView> {
   const [response, events, addresses, enrolment, bootstrap, boot, hostname, otherBoard] = await Promise.all([
     get("/v1/node"),
     readEvents(),
     readAddresses(),
-    readJson<Enrolment>(host, paths.enrolment),
+    readJson<EnrollmentDetails>(host, paths.enrolment),
     host.files.readText(bootstrapStatusPath(paths.runDir), { maxBytes: 65_536 }),
     readJson<BootFacts>(host, paths.bootFacts, "mode"),
     host.files.readText("/proc/sys/kernel/hostname"),
-    readOtherBoard(host, paths),
+    readMachineChange(host, paths),
   ]);
   const node =
     "text" in response

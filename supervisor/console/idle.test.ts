@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { pauseWhileIdle, readDatabaseStamp } from "./idle.ts";
+import { pauseWhileIdle, readDatabaseChangeStamp } from "./idle.ts";
 
 /** Returns the second since the boot at which a pause that begins at `fromSecond` ends. */
 async function wakeSecond(fromSecond: number, { changesAt = Infinity, typesAt = Infinity } = {}): Promise<number> {
@@ -28,9 +28,9 @@ test("wakes within 15 seconds of a change, and immediately on input", async () =
 test("changes the stamp when the database's write-ahead log is written", async () => {
   const [host, paths] = [fakeHost(), nodePaths()];
   host.put(`${paths.database}-wal`, "one");
-  const before = await readDatabaseStamp(host, paths);
+  const before = await readDatabaseChangeStamp(host, paths);
   await host.clock.sleep(1000);
-  expect(await readDatabaseStamp(host, paths)).toBe(before);
+  expect(await readDatabaseChangeStamp(host, paths)).toBe(before);
   host.put(`${paths.database}-wal`, "two");
-  expect(await readDatabaseStamp(host, paths)).not.toBe(before);
+  expect(await readDatabaseChangeStamp(host, paths)).not.toBe(before);
 });

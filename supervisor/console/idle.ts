@@ -10,11 +10,11 @@ import type { QueuedTerminal } from "./terminal.ts";
 const CHECK_MS = 15_000;
 const REFRESH_MS = 60_000;
 
-export const isIdle = (node: NodeAnswer | undefined): boolean =>
+export const isNodeIdle = (node: NodeAnswer | undefined): boolean =>
   node?.phase === "in-service" && node.operation === undefined;
 
 /** Returns a value that changes with each write to the database, and so with each event and each step of an operation. */
-export async function readDatabaseStamp(
+export async function readDatabaseChangeStamp(
   { files }: Pick<Host, "files">,
   paths: Pick<Paths, "database">,
 ): Promise<string> {

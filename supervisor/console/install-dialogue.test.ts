@@ -1,12 +1,12 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import type { InstallOffer, InstallOffersAnswer } from "../../api/wire.ts";
-import type { Input } from "./dialogue.ts";
-import { COLUMNS } from "./frame.ts";
-import type { InstallTurn } from "./install-dialogue.ts";
-import { beginInstall, stepInstall } from "./install-dialogue.ts";
-import type { ApiRequest } from "./request.ts";
-import { readTyped } from "./typed.ts";
+import type { DialogueInput } from "./dialogue.ts";
+import { TERMINAL_COLUMNS } from "./frame.ts";
+import type { InstallDialogueStep } from "./install-dialogue.ts";
+import { startInstallDialogue, advanceInstallDialogue } from "./install-dialogue.ts";
+import type { ConsoleApiRequest } from "./request.ts";
+import { parseTypedLine } from "./typed.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -31,28 +31,28 @@ const small = offer("SMALL3", {
 });
 const corium = offer("OURS4", { consent: "wipe-own", content: "gpt on the whole disk" });
 const offers: InstallOffersAnswer = { disks: [blank, full, small, corium], canMirror: false };
-const offersResponse = (answer: InstallOffersAnswer = offers): Input => ({
+const offersResponse = (answer: InstallOffersAnswer = offers): DialogueInput => ({
   kind: "answer",
   answer: { ok: true, json: answer },
 });
 
 /** Feeds `first` and then each line to the dialogue, and records every request and every screen. */
-function playDialogue(lines: readonly (string | Input)[], first: Input = offersResponse()) {
-  const requests: ApiRequest[] = [];
+function playDialogue(lines: readonly (string | DialogueInput)[], first: DialogueInput = offersResponse()) {
+  const requests: ConsoleApiRequest[] = [];
   const frames: (readonly string[])[] = [];
-  const record = (turn: InstallTurn): InstallTurn => {
+  const record = (turn: InstallDialogueStep): InstallDialogueStep => {
     frames.push(turn.lines);
     if (turn.request !== undefined) requests.push(turn.request);
     return turn;
   };
-  let turn = record(beginInstall());
+  let turn = record(startInstallDialogue());
   for (const each of [first, ...lines]) {
     if (turn.state === undefined) throw new Error(`it was over before ${JSON.stringify(each)}`);
-    turn = record(stepInstall(turn.state, typeof each === "string" ? readTyped(each) : each));
+    turn = record(advanceInstallDialogue(turn.state, typeof each === "string" ? parseTypedLine(each) : each));
   }
   return { isOver: turn.state === undefined, state: turn.state, last: turn.lines, frames, requests };
 }
-const postRequests = (requests: readonly ApiRequest[]) => requests.filter(({ method }) => method === "POST");
+const postRequests = (requests: readonly ConsoleApiRequest[]) => requests.filter(({ method }) => method === "POST");
 
 describe("installing from the console", () => {
   test("lists each disk with its exact size, its contents and any reason for rejection", () => {
@@ -146,7 +146,10 @@ describe("installing from the console", () => {
   });
 
   test("ends with a message when the node refuses or finds no disks", () => {
-    const refusal: Input = { kind: "answer", answer: { ok: false, lines: ["refused: the node is being provisioned"] } };
+    const refusal: DialogueInput = {
+      kind: "answer",
+      answer: { ok: false, lines: ["refused: the node is being provisioned"] },
+    };
     expect(playDialogue(["1", "BLANK1", refusal]).last).toEqual([
       "refused: the node is being provisioned",
       "nothing was changed",
@@ -166,7 +169,7 @@ describe("installing from the console", () => {
         answer,
       );
       expect(last.length).toBeLessThanOrEqual(23);
-      expect(last.every((line) => line.length <= COLUMNS)).toBe(true);
+      expect(last.every((line) => line.length <= TERMINAL_COLUMNS)).toBe(true);
       lines = [...lines, ...last.filter((line) => line.includes("serial D"))];
     }
     expect(lines).toHaveLength(40);
@@ -185,10 +188,10 @@ describe("installing from the console", () => {
     );
     fc.assert(
       fc.property(fc.array(noise, { maxLength: 30 }), (lines) => {
-        let turn: InstallTurn = stepInstall({ at: "looking" }, offersResponse());
+        let turn: InstallDialogueStep = advanceInstallDialogue({ at: "looking" }, offersResponse());
         for (const line of lines) {
           if (turn.state === undefined) break;
-          turn = stepInstall(turn.state, readTyped(line));
+          turn = advanceInstallDialogue(turn.state, parseTypedLine(line));
           for (const shown of turn.lines) expect(shown).toMatch(/^[ -~]{0,80}$/);
           if (turn.request !== undefined) expect(line.trim()).toMatch(/^(BLANK1|wipe +FULL2|wipe-own +OURS4)$/);
         }

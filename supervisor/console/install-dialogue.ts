@@ -4,32 +4,39 @@
  */
 import type { InstallBody, InstallOffer, InstallOffersAnswer } from "../../api/wire.ts";
 import { formatSize } from "../../disks/describe.ts";
-import { COLUMNS, printable, wrap } from "./frame.ts";
-import type { Input, Turn } from "./dialogue.ts";
-import { ask, isCancel, isTyped, NOTHING_CHANGED, over, shown } from "./dialogue.ts";
-import type { ApiRequest } from "./request.ts";
+import { TERMINAL_COLUMNS, toPrintableAscii, wrapConsoleLine } from "./frame.ts";
+import type { DialogueInput, DialogueStep } from "./dialogue.ts";
+import {
+  formatTypePrompt,
+  isCancelInput,
+  matchesTypedPhrase,
+  NOTHING_CHANGED_MESSAGE,
+  endDialogue,
+  formatForTerminal,
+} from "./dialogue.ts";
+import type { ConsoleApiRequest } from "./request.ts";
 
-export type InstallState =
+export type InstallDialogueState =
   | { readonly at: "looking" }
   | { readonly at: "disk"; readonly offers: InstallOffersAnswer; readonly page: number }
   | { readonly at: "mirror"; readonly offers: InstallOffersAnswer; readonly page: number; readonly disk: InstallOffer }
   | { readonly at: "confirm"; readonly disk: InstallOffer; readonly mirror?: InstallOffer }
   | { readonly at: "sent" };
 
-export type InstallTurn = Turn<InstallState, ApiRequest>;
+export type InstallDialogueStep = DialogueStep<InstallDialogueState, ConsoleApiRequest>;
 
 /** Each disk takes up to three lines, so this many fill one screen together with the header and the prompt. */
 const DISKS_PER_PAGE = 6;
 
-export const beginInstall = (): InstallTurn => ({
+export const startInstallDialogue = (): InstallDialogueStep => ({
   state: { at: "looking" },
   lines: ["looking at the disks"],
   request: { method: "GET", path: "/v1/install" },
 });
 
-export function stepInstall(state: InstallState, input: Input): InstallTurn {
+export function advanceInstallDialogue(state: InstallDialogueState, input: DialogueInput): InstallDialogueStep {
   if (input.kind === "answer") return handleResponse(state, input);
-  if (isCancel(input)) return over(NOTHING_CHANGED);
+  if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
   switch (state.at) {
     case "looking":
     case "sent":
@@ -38,8 +45,8 @@ export function stepInstall(state: InstallState, input: Input): InstallTurn {
     case "mirror":
       return handleDiskChoice(state, input);
     case "confirm": {
-      const words = wordsFor(state);
-      if (!isTyped(input, words)) return over(`that is not ${words}`, NOTHING_CHANGED);
+      const words = installConfirmationPhrase(state);
+      if (!matchesTypedPhrase(input, words)) return endDialogue(`that is not ${words}`, NOTHING_CHANGED_MESSAGE);
       return {
         state: { at: "sent" },
         lines: ["asking the node"],
@@ -49,19 +56,22 @@ export function stepInstall(state: InstallState, input: Input): InstallTurn {
   }
 }
 
-function handleResponse(state: InstallState, input: Input & { readonly kind: "answer" }): InstallTurn {
+function handleResponse(
+  state: InstallDialogueState,
+  input: DialogueInput & { readonly kind: "answer" },
+): InstallDialogueStep {
   const { answer } = input;
-  if (!answer.ok) return over(...answer.lines, NOTHING_CHANGED);
-  if (state.at === "sent") return over("the installation begins; its steps are shown here");
+  if (!answer.ok) return endDialogue(...answer.lines, NOTHING_CHANGED_MESSAGE);
+  if (state.at === "sent") return endDialogue("the installation begins; its steps are shown here");
   if (state.at !== "looking") return { state, lines: [] };
   const offers = answer.json as InstallOffersAnswer;
-  if (offers.disks.length === 0) return over("no disk was found at all", NOTHING_CHANGED);
+  if (offers.disks.length === 0) return endDialogue("no disk was found at all", NOTHING_CHANGED_MESSAGE);
   return listDisks({ at: "disk", offers, page: 0 });
 }
 
-type DiskChoiceState = InstallState & { readonly at: "disk" | "mirror" };
+type DiskChoiceState = InstallDialogueState & { readonly at: "disk" | "mirror" };
 
-function handleDiskChoice(state: DiskChoiceState, input: Input): InstallTurn {
+function handleDiskChoice(state: DiskChoiceState, input: DialogueInput): InstallDialogueStep {
   const { disks } = state.offers;
   const text = input.kind === "text" ? input.text.toLowerCase() : "";
   if (text === "m" && disks.length > DISKS_PER_PAGE) {
@@ -80,7 +90,7 @@ function handleDiskChoice(state: DiskChoiceState, input: Input): InstallTurn {
   return promptForConfirmation({ at: "confirm", disk: state.disk, mirror: offer });
 }
 
-function listDisks(state: DiskChoiceState, errorLine?: string): InstallTurn {
+function listDisks(state: DiskChoiceState, errorLine?: string): InstallDialogueStep {
   const { disks } = state.offers;
   const from = state.page * DISKS_PER_PAGE;
   const page = disks.slice(from, from + DISKS_PER_PAGE);
@@ -89,9 +99,9 @@ function listDisks(state: DiskChoiceState, errorLine?: string): InstallTurn {
   return {
     state,
     lines: [
-      ...shown([head]),
+      ...formatForTerminal([head]),
       ...page.flatMap((disk, at) => offerLines(disk, from + at + 1)),
-      ...shown([
+      ...formatForTerminal([
         ...(errorLine === undefined ? [] : [errorLine]),
         `${foot}${disks.length > DISKS_PER_PAGE ? `, m for more of the ${disks.length}` : ""}, q to go back:`,
       ]),
@@ -100,7 +110,7 @@ function listDisks(state: DiskChoiceState, errorLine?: string): InstallTurn {
 }
 
 /** Describes a disk on one line. The size is given in bytes, because two disks sold as `4 TB` can differ in size. */
-export const nameOf = ({ path, sizeBytes, model, serial, wwn }: InstallOffer): string =>
+export const describeInstallDisk = ({ path, sizeBytes, model, serial, wwn }: InstallOffer): string =>
   [
     `${path}  ${sizeBytes} bytes (${formatSize(sizeBytes)})`,
     ...(model === undefined ? [] : [model]),
@@ -110,7 +120,7 @@ export const nameOf = ({ path, sizeBytes, model, serial, wwn }: InstallOffer): s
 function offerLines(offer: InstallOffer, number: number): readonly string[] {
   const description = offer.isAccepted ? describeDiskContents(offer) : `not accepted: ${offer.reason}`;
   return [
-    ...wrapAndTruncate(`${String(number).padStart(2)}  ${nameOf(offer)}`, 1),
+    ...wrapAndTruncate(`${String(number).padStart(2)}  ${describeInstallDisk(offer)}`, 1),
     ...wrapAndTruncate(description, 2, "    "),
   ];
 }
@@ -127,24 +137,26 @@ function describeDiskContents({ consent, content }: InstallOffer): string {
 }
 
 function wrapAndTruncate(text: string, maxLines: number, indent = ""): readonly string[] {
-  const lines = wrap(printable(text), COLUMNS - indent.length).map((line) => `${indent}${line}`);
+  const lines = wrapConsoleLine(toPrintableAscii(text), TERMINAL_COLUMNS - indent.length).map(
+    (line) => `${indent}${line}`,
+  );
   return lines.length <= maxLines
     ? lines
     : [...lines.slice(0, maxLines - 1), `${(lines[maxLines - 1] ?? "").slice(0, 77)}...`];
 }
 
-function promptForConfirmation(state: InstallState & { readonly at: "confirm" }): InstallTurn {
+function promptForConfirmation(state: InstallDialogueState & { readonly at: "confirm" }): InstallDialogueStep {
   const disks = [state.disk, ...(state.mirror === undefined ? [] : [state.mirror])];
   const lost = disks.filter(({ consent }) => consent !== "none");
   return {
     state,
-    lines: shown([
+    lines: formatForTerminal([
       `install Corium on ${disks.length === 1 ? "this disk" : "these two disks, which mirror each other"}:`,
-      ...disks.map((disk) => `  ${nameOf(disk)}`),
+      ...disks.map((disk) => `  ${describeInstallDisk(disk)}`),
       ...(lost.length === 0 ? ["nothing is on it that could be lost"] : ["all of this will be lost:"]),
       ...lost.map((disk) => `  ${disk.path}: ${describeDiskContents(disk)}`),
       "then the machine restarts from it",
-      ask(wordsFor(state)),
+      formatTypePrompt(installConfirmationPhrase(state)),
       "(or q to go back)",
     ]),
   };
@@ -154,7 +166,13 @@ function promptForConfirmation(state: InstallState & { readonly at: "confirm" })
  * Returns the phrase that confirms an installation: the document's own word for the data loss (`wipe` or `wipe-own`),
  * then the serial or WWN printed on each disk.
  */
-export function wordsFor({ disk, mirror }: { readonly disk: InstallOffer; readonly mirror?: InstallOffer }): string {
+export function installConfirmationPhrase({
+  disk,
+  mirror,
+}: {
+  readonly disk: InstallOffer;
+  readonly mirror?: InstallOffer;
+}): string {
   const disks = [disk, ...(mirror === undefined ? [] : [mirror])];
   const names = disks.map(({ serial, wwn, path }) => serial ?? wwn ?? path.replace(/^\/dev\//, ""));
   const verb = disks.some(({ consent }) => consent === "wipe-own")
@@ -165,7 +183,7 @@ export function wordsFor({ disk, mirror }: { readonly disk: InstallOffer; readon
   return [...verb, ...names].join(" ").replace(/\s+/g, " ");
 }
 
-function buildInstallBody({ disk, mirror }: InstallState & { readonly at: "confirm" }): InstallBody {
+function buildInstallBody({ disk, mirror }: InstallDialogueState & { readonly at: "confirm" }): InstallBody {
   const consents = [disk.consent, mirror?.consent];
   const isWipe = consents.some((consent) => consent === "wipe" || consent === "wipe-own");
   return {

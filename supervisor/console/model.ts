@@ -2,7 +2,7 @@
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import type { EventRecord } from "../../state/model.ts";
-import type { OtherBoard } from "../node/board-hold.ts";
+import type { MachineChange } from "../node/board-hold.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 
 export interface ConsoleView {
@@ -13,10 +13,10 @@ export interface ConsoleView {
   /** The node's status. It is undefined while the API is unreachable, and `apiProblem` then gives the reason. */
   readonly node?: NodeAnswer;
   readonly apiProblem?: string;
-  readonly enrolment?: Enrolment;
+  readonly enrolment?: EnrollmentDetails;
   readonly bootstrap?: BootstrapStatus;
   readonly boot?: BootFacts;
-  readonly otherBoard?: OtherBoard;
+  readonly otherBoard?: MachineChange;
   /** Recent events, oldest first. */
   readonly events: readonly EventRecord[];
 }
@@ -25,7 +25,7 @@ export interface ConsoleView {
  * The claim code and certificate fingerprint needed to claim the node during this boot. They are removed once the node
  * is claimed.
  */
-export interface Enrolment {
+export interface EnrollmentDetails {
   readonly code?: string;
   readonly fingerprint?: string;
 }

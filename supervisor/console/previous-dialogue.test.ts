@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import type { ApplyAnswer, PreviousAnswer } from "../../api/wire.ts";
-import type { Input } from "./dialogue.ts";
-import type { PreviousTurn } from "./previous-dialogue.ts";
-import { beginPrevious, stepPrevious } from "./previous-dialogue.ts";
-import type { ApiRequest } from "./request.ts";
-import { readTyped } from "./typed.ts";
+import type { DialogueInput } from "./dialogue.ts";
+import type { PreviousDocumentDialogueStep } from "./previous-dialogue.ts";
+import { startPreviousDocumentDialogue, advancePreviousDocumentDialogue } from "./previous-dialogue.ts";
+import type { ConsoleApiRequest } from "./request.ts";
+import { parseTypedLine } from "./typed.ts";
 
 const previous: PreviousAnswer = {
   document: "role: single\n",
@@ -25,14 +25,14 @@ const plan: ApplyAnswer = {
   warnings: [],
   etag: '"7-ab"',
 };
-const responseInput = (json: unknown): Input => ({ kind: "answer", answer: { ok: true, json } });
+const responseInput = (json: unknown): DialogueInput => ({ kind: "answer", answer: { ok: true, json } });
 
-function playDialogue(inputs: readonly (string | Input)[]) {
-  const requests: ApiRequest[] = [];
-  let turn: PreviousTurn = beginPrevious("n1");
+function playDialogue(inputs: readonly (string | DialogueInput)[]) {
+  const requests: ConsoleApiRequest[] = [];
+  let turn: PreviousDocumentDialogueStep = startPreviousDocumentDialogue("n1");
   for (const each of inputs) {
     if (turn.state === undefined) throw new Error("it was over before");
-    turn = stepPrevious(turn.state, typeof each === "string" ? readTyped(each) : each);
+    turn = advancePreviousDocumentDialogue(turn.state, typeof each === "string" ? parseTypedLine(each) : each);
     if (turn.request !== undefined) requests.push(turn.request);
   }
   return { turn, applied: requests.filter(({ path }) => path === "/v1/config") };
@@ -62,7 +62,7 @@ describe("reapplying the previous document", () => {
   });
 
   test("ends with a message when the API refuses or the document changes nothing", () => {
-    const refusal: Input = { kind: "answer", answer: { ok: false, lines: ["refused: immutable"] } };
+    const refusal: DialogueInput = { kind: "answer", answer: { ok: false, lines: ["refused: immutable"] } };
     for (const before of [[], [responseInput(previous)], [responseInput(previous), responseInput(plan), "n1"]]) {
       const { turn } = playDialogue([...before, refusal]);
       expect([turn.state, turn.lines]).toEqual([undefined, ["refused: immutable", "nothing was changed"]]);
@@ -72,7 +72,10 @@ describe("reapplying the previous document", () => {
   });
 
   test("does not claim that nothing changed when a failed apply may have started", () => {
-    const lost: Input = { kind: "answer", answer: { ok: false, lines: ["the API does not answer"], isBegun: true } };
+    const lost: DialogueInput = {
+      kind: "answer",
+      answer: { ok: false, lines: ["the API does not answer"], isBegun: true },
+    };
     const sent = playDialogue([responseInput(previous), responseInput(plan), "n1", lost]).turn;
     expect([sent.state, sent.lines]).toEqual([
       undefined,

@@ -3,36 +3,46 @@
  * applies it with the same checks as any other document.
  */
 import type { ApplyAnswer, PreviousAnswer } from "../../api/wire.ts";
-import type { Input, Turn } from "./dialogue.ts";
-import { ask, isCancel, isTyped, NOTHING_CHANGED, over, shown } from "./dialogue.ts";
-import type { ApiRequest } from "./request.ts";
+import type { DialogueInput, DialogueStep } from "./dialogue.ts";
+import {
+  formatTypePrompt,
+  isCancelInput,
+  matchesTypedPhrase,
+  NOTHING_CHANGED_MESSAGE,
+  endDialogue,
+  formatForTerminal,
+} from "./dialogue.ts";
+import type { ConsoleApiRequest } from "./request.ts";
 
-export type PreviousState = { readonly name: string } & (
+export type PreviousDocumentDialogueState = { readonly name: string } & (
   | { readonly at: "looking" }
   | { readonly at: "planning"; readonly previous: PreviousAnswer }
   | { readonly at: "confirm"; readonly previous: PreviousAnswer; readonly etag?: string }
   | { readonly at: "sent" }
 );
 
-export type PreviousTurn = Turn<PreviousState, ApiRequest>;
+export type PreviousDocumentDialogueStep = DialogueStep<PreviousDocumentDialogueState, ConsoleApiRequest>;
 
 const OUTCOME_UNKNOWN_MESSAGE = "what came of it: c shows whether the node is what its document says";
 
 /** This many plan lines fill one screen together with the header and the prompt. */
 const MAX_PLAN_LINES = 16;
 
-export const beginPrevious = (name: string): PreviousTurn => ({
+export const startPreviousDocumentDialogue = (name: string): PreviousDocumentDialogueStep => ({
   state: { at: "looking", name },
   lines: ["looking for the document before this one"],
   request: { method: "GET", path: "/v1/config/previous" },
 });
 
-export function stepPrevious(state: PreviousState, input: Input): PreviousTurn {
+export function advancePreviousDocumentDialogue(
+  state: PreviousDocumentDialogueState,
+  input: DialogueInput,
+): PreviousDocumentDialogueStep {
   if (input.kind === "answer") return handleResponse(state, input);
-  if (isCancel(input)) return over(NOTHING_CHANGED);
+  if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
   if (state.at !== "confirm") return { state, lines: [] };
   const { name, previous, etag } = state;
-  if (!isTyped(input, name)) return over(`that is not ${name}`, NOTHING_CHANGED);
+  if (!matchesTypedPhrase(input, name)) return endDialogue(`that is not ${name}`, NOTHING_CHANGED_MESSAGE);
   return {
     state: { at: "sent", name },
     lines: ["asking the node"],
@@ -47,11 +57,14 @@ export function stepPrevious(state: PreviousState, input: Input): PreviousTurn {
   };
 }
 
-function handleResponse(state: PreviousState, { answer }: Input & { readonly kind: "answer" }): PreviousTurn {
+function handleResponse(
+  state: PreviousDocumentDialogueState,
+  { answer }: DialogueInput & { readonly kind: "answer" },
+): PreviousDocumentDialogueStep {
   if (!answer.ok)
-    return over(
+    return endDialogue(
       ...answer.lines,
-      state.at === "sent" && answer.isBegun === true ? OUTCOME_UNKNOWN_MESSAGE : NOTHING_CHANGED,
+      state.at === "sent" && answer.isBegun === true ? OUTCOME_UNKNOWN_MESSAGE : NOTHING_CHANGED_MESSAGE,
     );
   const { name } = state;
   switch (state.at) {
@@ -69,15 +82,20 @@ function handleResponse(state: PreviousState, { answer }: Input & { readonly kin
       return { state, lines: [] };
     case "sent": {
       const { status } = answer.json as Partial<ApplyAnswer>;
-      return over(status === undefined ? "it goes on; its steps are shown here" : `done: ${status}`);
+      return endDialogue(status === undefined ? "it goes on; its steps are shown here" : `done: ${status}`);
     }
   }
 }
 
-function promptForConfirmation(name: string, previous: PreviousAnswer, plan: ApplyAnswer): PreviousTurn {
+function promptForConfirmation(
+  name: string,
+  previous: PreviousAnswer,
+  plan: ApplyAnswer,
+): PreviousDocumentDialogueStep {
   const head = `the document of ${previous.at}, given by ${previous.by}`;
-  if (plan.status === "unchanged") return over(head, "it says what this node runs already", NOTHING_CHANGED);
-  const changes = shown([
+  if (plan.status === "unchanged")
+    return endDialogue(head, "it says what this node runs already", NOTHING_CHANGED_MESSAGE);
+  const changes = formatForTerminal([
     ...plan.fields.map(({ path, class: kind, old, new: wanted }) =>
       old === undefined
         ? `  + ${path} (${kind})`
@@ -93,9 +111,9 @@ function promptForConfirmation(name: string, previous: PreviousAnswer, plan: App
   return {
     state: { at: "confirm", name, previous, ...(etag === undefined ? {} : { etag }) },
     lines: [
-      ...shown([head]),
+      ...formatForTerminal([head]),
       ...(omittedLines > 0 ? [...changes.slice(0, MAX_PLAN_LINES), `  and ${omittedLines} lines more`] : changes),
-      ...shown([ask(name), "(or q to go back)"]),
+      ...formatForTerminal([formatTypePrompt(name), "(or q to go back)"]),
     ],
   };
 }

@@ -1,24 +1,27 @@
 import { expect, test } from "bun:test";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
-import type { Offer } from "../first-boot/renew-system.ts";
-import type { Input } from "./dialogue.ts";
-import { beginRenew, type RenewRequest, stepRenew } from "./renew-dialogue.ts";
-import { readTyped } from "./typed.ts";
+import type { RenewalCandidate } from "../first-boot/renew-system.ts";
+import type { DialogueInput } from "./dialogue.ts";
+import { startRenewDialogue, type RenewDialogueRequest, advanceRenewDialogue } from "./renew-dialogue.ts";
+import { parseTypedLine } from "./typed.ts";
 
-const offer = (node: string): Offer => ({
+const offer = (node: string): RenewalCandidate => ({
   disks: `the disk of ${node}`,
   plan: ok({ installation: `id-${node}`, node, summary: [`node: ${node}`, "from: 1", "to: 2"] }),
 });
-const refused: Offer = { disks: "/dev/sdc", plan: fail("older", "it is older", { hint: "take a later one" }) };
-const responseInput = (json: unknown): Input => ({ kind: "answer", answer: { ok: true, json } });
+const refused: RenewalCandidate = {
+  disks: "/dev/sdc",
+  plan: fail("older", "it is older", { hint: "take a later one" }),
+};
+const responseInput = (json: unknown): DialogueInput => ({ kind: "answer", answer: { ok: true, json } });
 
-function playDialogue(offers: readonly Offer[], ...inputs: readonly (string | Input)[]) {
-  const requests: RenewRequest[] = [];
-  let turn = beginRenew();
+function playDialogue(offers: readonly RenewalCandidate[], ...inputs: readonly (string | DialogueInput)[]) {
+  const requests: RenewDialogueRequest[] = [];
+  let turn = startRenewDialogue();
   for (const each of [responseInput(offers), ...inputs]) {
     if (turn.state === undefined) break;
-    turn = stepRenew(turn.state, typeof each === "string" ? readTyped(each) : each);
+    turn = advanceRenewDialogue(turn.state, typeof each === "string" ? parseTypedLine(each) : each);
     if (turn.request !== undefined) requests.push(turn.request);
   }
   return { lines: turn.lines, requests };

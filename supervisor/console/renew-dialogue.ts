@@ -3,57 +3,65 @@
  * renew (replace its system and keep its data), sees the old and new release, and confirms.
  */
 import { formatError } from "../../lib/core/app-error.ts";
-import type { Offer, Renewed } from "../first-boot/renew-system.ts";
-import type { Input, Turn } from "./dialogue.ts";
-import { ask, isCancel, isTyped, NOTHING_CHANGED, over, shown } from "./dialogue.ts";
+import type { RenewalCandidate, RenewalResult } from "../first-boot/renew-system.ts";
+import type { DialogueInput, DialogueStep } from "./dialogue.ts";
+import {
+  formatTypePrompt,
+  isCancelInput,
+  matchesTypedPhrase,
+  NOTHING_CHANGED_MESSAGE,
+  endDialogue,
+  formatForTerminal,
+} from "./dialogue.ts";
 
-export type RenewRequest =
+export type RenewDialogueRequest =
   { readonly do: "list" } | { readonly do: "renew"; readonly installation: string; readonly agreed: readonly string[] };
 
 type RenewDialogueState =
   | { readonly at: "looking" }
-  | { readonly at: "choosing"; readonly offers: readonly Offer[] }
-  | { readonly at: "confirm"; readonly words: string; readonly request: RenewRequest }
+  | { readonly at: "choosing"; readonly offers: readonly RenewalCandidate[] }
+  | { readonly at: "confirm"; readonly words: string; readonly request: RenewDialogueRequest }
   | { readonly at: "sent" };
 
-export type RenewTurn = Turn<RenewDialogueState, RenewRequest>;
+export type RenewDialogueStep = DialogueStep<RenewDialogueState, RenewDialogueRequest>;
 
-export const beginRenew = (): RenewTurn => ({
+export const startRenewDialogue = (): RenewDialogueStep => ({
   state: { at: "looking" },
   lines: ["looking at what is installed"],
   request: { do: "list" },
 });
 
-export function stepRenew(state: RenewDialogueState, input: Input): RenewTurn {
+export function advanceRenewDialogue(state: RenewDialogueState, input: DialogueInput): RenewDialogueStep {
   if (input.kind === "answer") {
     const { answer } = input;
-    if (!answer.ok) return over(...answer.lines);
+    if (!answer.ok) return endDialogue(...answer.lines);
     return state.at === "looking"
-      ? promptForInstallation(answer.json as readonly Offer[])
-      : reportOutcome(answer.json as Renewed);
+      ? promptForInstallation(answer.json as readonly RenewalCandidate[])
+      : reportOutcome(answer.json as RenewalResult);
   }
-  if (isCancel(input)) return over(NOTHING_CHANGED);
+  if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
   switch (state.at) {
     case "looking":
     case "sent":
       return { state, lines: [] };
     case "choosing": {
-      const offer = state.offers.find((_, at) => isTyped(input, String(at + 1)));
+      const offer = state.offers.find((_, at) => matchesTypedPhrase(input, String(at + 1)));
       return offer === undefined ? promptForInstallation(state.offers) : promptForConfirmation(offer);
     }
     case "confirm":
-      if (!isTyped(input, state.words)) return over(`that is not ${state.words}`, NOTHING_CHANGED);
+      if (!matchesTypedPhrase(input, state.words))
+        return endDialogue(`that is not ${state.words}`, NOTHING_CHANGED_MESSAGE);
       return { state: { at: "sent" }, lines: ["renewing"], request: state.request };
   }
 }
 
-function promptForInstallation(offers: readonly Offer[]): RenewTurn {
+function promptForInstallation(offers: readonly RenewalCandidate[]): RenewDialogueStep {
   const [first, ...more] = offers;
-  if (first === undefined) return over("no installed Corium is found", NOTHING_CHANGED);
+  if (first === undefined) return endDialogue("no installed Corium is found", NOTHING_CHANGED_MESSAGE);
   if (more.length === 0) return promptForConfirmation(first);
   return {
     state: { at: "choosing", offers },
-    lines: shown([
+    lines: formatForTerminal([
       "renew which one?",
       ...offers.map(({ disks, plan }, at) => `  ${at + 1}  ${plan.ok ? plan.value.node : "(refused)"} on ${disks}`),
       "its number, or q to go back:",
@@ -61,17 +69,23 @@ function promptForInstallation(offers: readonly Offer[]): RenewTurn {
   };
 }
 
-function promptForConfirmation({ disks, plan }: Offer): RenewTurn {
-  if (!plan.ok) return over(`${disks} can't be renewed:`, ...formatError(plan.error).split("\n"), NOTHING_CHANGED);
+function promptForConfirmation({ disks, plan }: RenewalCandidate): RenewDialogueStep {
+  if (!plan.ok)
+    return endDialogue(`${disks} can't be renewed:`, ...formatError(plan.error).split("\n"), NOTHING_CHANGED_MESSAGE);
   const { installation, node, summary } = plan.value;
   const words = `renew ${node}`;
   return {
     state: { at: "confirm", words, request: { do: "renew", installation, agreed: summary } },
-    lines: shown(["the system is replaced; claim, state and data stay", ...summary, ask(words), "(or q to go back)"]),
+    lines: formatForTerminal([
+      "the system is replaced; claim, state and data stay",
+      ...summary,
+      formatTypePrompt(words),
+      "(or q to go back)",
+    ]),
   };
 }
 
-const reportOutcome = ({ node, isChanged }: Renewed): RenewTurn =>
+const reportOutcome = ({ node, isChanged }: RenewalResult): RenewDialogueStep =>
   isChanged
-    ? over(`${node} is renewed: take the medium out, and restart the machine`)
-    : over(`${node} has this release already`, NOTHING_CHANGED);
+    ? endDialogue(`${node} is renewed: take the medium out, and restart the machine`)
+    : endDialogue(`${node} has this release already`, NOTHING_CHANGED_MESSAGE);

@@ -1,5 +1,5 @@
 /** A request that the console sends to the node's own API over the Unix socket. */
-export interface ApiRequest {
+export interface ConsoleApiRequest {
   readonly method: "GET" | "POST";
   readonly path: string;
   readonly body?: unknown;

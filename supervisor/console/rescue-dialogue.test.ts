@@ -1,10 +1,10 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
-import type { FilesystemSeen, InstalledSystem, RescueSight } from "../operations/rescue.ts";
-import type { Input } from "./dialogue.ts";
-import type { RescueRequest, RescueTurn } from "./rescue-dialogue.ts";
-import { beginRescue, stepRescue } from "./rescue-dialogue.ts";
-import { readTyped } from "./typed.ts";
+import type { RescueFilesystem, InstalledSystem, RescueInspection } from "../operations/rescue.ts";
+import type { DialogueInput } from "./dialogue.ts";
+import type { RescueMenuRequest, RescueMenuStep } from "./rescue-dialogue.ts";
+import { startRescueMenu, advanceRescueMenu } from "./rescue-dialogue.ts";
+import { parseTypedLine } from "./typed.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -16,9 +16,9 @@ const system = (name: string, more: Partial<InstalledSystem> = {}): InstalledSys
   device: "/dev/vda7",
   ...more,
 });
-const state: FilesystemSeen = { device: "/dev/vda7", what: "state", disk, isMounted: true };
-const data: FilesystemSeen = { device: "/dev/vda8", what: "data", disk, isMounted: false };
-const inspection = (more: Partial<RescueSight> = {}): RescueSight => ({
+const state: RescueFilesystem = { device: "/dev/vda7", what: "state", disk, isMounted: true };
+const data: RescueFilesystem = { device: "/dev/vda8", what: "data", disk, isMounted: false };
+const inspection = (more: Partial<RescueInspection> = {}): RescueInspection => ({
   isLive: false,
   hostname: "n1",
   systems: [system("n1")],
@@ -27,14 +27,14 @@ const inspection = (more: Partial<RescueSight> = {}): RescueSight => ({
   problems: [],
   ...more,
 });
-const responseInput = (json: unknown): Input => ({ kind: "answer", answer: { ok: true, json } });
+const responseInput = (json: unknown): DialogueInput => ({ kind: "answer", answer: { ok: true, json } });
 
-function playDialogue(inputs: readonly (string | Input)[], machine = inspection()) {
-  const requests: RescueRequest[] = [];
-  let turn: RescueTurn = stepRescue({ at: "looking", before: [] }, responseInput(machine));
+function playDialogue(inputs: readonly (string | DialogueInput)[], machine = inspection()) {
+  const requests: RescueMenuRequest[] = [];
+  let turn: RescueMenuStep = advanceRescueMenu({ at: "looking", before: [] }, responseInput(machine));
   for (const each of inputs) {
     if (turn.state === undefined) throw new Error("the menu never ends by itself");
-    turn = stepRescue(turn.state, typeof each === "string" ? readTyped(each) : each);
+    turn = advanceRescueMenu(turn.state, typeof each === "string" ? parseTypedLine(each) : each);
     if (turn.request !== undefined) requests.push(turn.request);
   }
   return { turn, requests, changes: requests.filter(({ do: what }) => what !== "look" && what !== "volumes") };
@@ -90,7 +90,7 @@ describe("the rescue menu", () => {
   test("shows the result of an action above the menu, including a failure", () => {
     const done = playDialogue(["k", "n1", responseInput("SHA256:x"), responseInput(inspection())]).turn.lines;
     expect(done[0]).toBe("re-keyed: started normally, it shows a new claim code on every console");
-    const refused: Input = { kind: "answer", answer: { ok: false, lines: ["nobody has claimed this node"] } };
+    const refused: DialogueInput = { kind: "answer", answer: { ok: false, lines: ["nobody has claimed this node"] } };
     expect(playDialogue(["k", "n1", refused, responseInput(inspection())]).turn.lines.slice(0, 2)).toEqual([
       "nobody has claimed this node",
       "Corium rescue menu",
@@ -110,7 +110,7 @@ describe("the rescue menu", () => {
     expect(playDialogue(["k", "2"], two).turn.lines).toContain("type: b");
     expect(playDialogue(["k", "2", "b"], two).changes).toEqual([{ do: "re-key", device: "/dev/vdb7" }]);
     expect(playDialogue(["k", "3"], two).turn.lines[0]).toBe("re-key which one?");
-    const firstLineAfter = (keys: readonly string[], machine: RescueSight): string | undefined =>
+    const firstLineAfter = (keys: readonly string[], machine: RescueInspection): string | undefined =>
       playDialogue([...keys, responseInput(machine)], machine).turn.lines[0];
     expect(firstLineAfter(["k"], inspection({ systems: [] }))).toBe("there is nothing to re-key");
     expect(
@@ -153,8 +153,8 @@ describe("the rescue menu", () => {
   });
 
   test("still shows the menu when inspecting the machine fails", () => {
-    const inspectionFailure: Input = { kind: "answer", answer: { ok: false, lines: ["lsblk failed"] } };
-    const { state: next, lines } = stepRescue({ at: "looking", before: [] }, inspectionFailure);
+    const inspectionFailure: DialogueInput = { kind: "answer", answer: { ok: false, lines: ["lsblk failed"] } };
+    const { state: next, lines } = advanceRescueMenu({ at: "looking", before: [] }, inspectionFailure);
     expect([next?.at, lines.includes("problem: lsblk failed")]).toEqual(["menu", true]);
   });
 
@@ -166,15 +166,15 @@ describe("the rescue menu", () => {
     );
     fc.assert(
       fc.property(fc.array(noise, { maxLength: 25 }), (lines) => {
-        let turn: RescueTurn = beginRescue();
+        let turn: RescueMenuStep = startRescueMenu();
         for (const line of lines) {
           if (turn.request?.do === "look" && turn.state !== undefined)
-            turn = stepRescue(turn.state, responseInput(inspection()));
+            turn = advanceRescueMenu(turn.state, responseInput(inspection()));
           if (turn.request?.do === "volumes" && turn.state !== undefined)
-            turn = stepRescue(turn.state, responseInput(["v"]));
+            turn = advanceRescueMenu(turn.state, responseInput(["v"]));
           const isKeyAsked = turn.state?.at === "key";
           if (turn.state === undefined) throw new Error("the menu never ends by itself");
-          turn = stepRescue(turn.state, readTyped(line));
+          turn = advanceRescueMenu(turn.state, parseTypedLine(line));
           for (const shown of turn.lines) expect(shown).toMatch(/^[ -~]{0,80}$/);
           const what = turn.request?.do;
           if (what === "unlock") expect(isKeyAsked).toBe(true);

@@ -2,12 +2,18 @@
  * Pure state machine for the rescue menu. The menu offers no shell, and the operator confirms a change by typing a
  * displayed name.
  */
-import type { FilesystemSeen, InstalledSystem, RescueSight } from "../operations/rescue.ts";
-import type { Answer, Input, Turn } from "./dialogue.ts";
-import { keyQuestion } from "./unlock-dialogue.ts";
-import { ask, isCancel, isTyped, NOTHING_CHANGED, shown } from "./dialogue.ts";
+import type { RescueFilesystem, InstalledSystem, RescueInspection } from "../operations/rescue.ts";
+import type { DialogueResponse, DialogueInput, DialogueStep } from "./dialogue.ts";
+import { formatVolumeKeyPrompt } from "./unlock-dialogue.ts";
+import {
+  formatTypePrompt,
+  isCancelInput,
+  matchesTypedPhrase,
+  NOTHING_CHANGED_MESSAGE,
+  formatForTerminal,
+} from "./dialogue.ts";
 
-export type RescueRequest =
+export type RescueMenuRequest =
   | { readonly do: "look" }
   | { readonly do: "re-key"; readonly device: string }
   | { readonly do: "reset"; readonly device: string; readonly isWipingDisks: boolean }
@@ -19,45 +25,45 @@ export type RescueRequest =
   | { readonly do: "addresses" }
   | { readonly do: "leave"; readonly way: "start" | "reboot" | "poweroff" };
 
-export type RescueState =
+export type RescueMenuState =
   | { readonly at: "looking"; readonly before: readonly string[] }
-  | { readonly at: "menu"; readonly sight: RescueSight }
+  | { readonly at: "menu"; readonly sight: RescueInspection }
   | {
       readonly at: "systems";
-      readonly sight: RescueSight;
+      readonly sight: RescueInspection;
       readonly systems: readonly InstalledSystem[];
       readonly to: "re-key" | "reset";
     }
-  | { readonly at: "disks"; readonly sight: RescueSight; readonly system: InstalledSystem }
+  | { readonly at: "disks"; readonly sight: RescueInspection; readonly system: InstalledSystem }
   | { readonly at: "seeking" }
   /** Waits for systemd to stop the menu. The menu reappears only if that does not happen. */
   | { readonly at: "leaving"; readonly done: string }
   | { readonly at: "volumes"; readonly names: readonly string[] }
   | { readonly at: "key"; readonly name: string }
-  | { readonly at: "filesystems"; readonly sight: RescueSight; readonly filesystems: readonly FilesystemSeen[] }
+  | { readonly at: "filesystems"; readonly sight: RescueInspection; readonly filesystems: readonly RescueFilesystem[] }
   | {
       readonly at: "confirm";
-      readonly sight: RescueSight;
+      readonly sight: RescueInspection;
       readonly words: string;
-      readonly request: RescueRequest;
+      readonly request: RescueMenuRequest;
       readonly done: string;
     }
   | { readonly at: "sent"; readonly done: string };
 
-export type RescueTurn = Turn<RescueState, RescueRequest>;
+export type RescueMenuStep = DialogueStep<RescueMenuState, RescueMenuRequest>;
 
 /** Starts the rescue menu. The lines in `before`, usually the result of the last action, are shown above it. */
-export const beginRescue = (before: readonly string[] = []): RescueTurn => ({
+export const startRescueMenu = (before: readonly string[] = []): RescueMenuStep => ({
   state: { at: "looking", before },
   lines: [],
   request: { do: "look" },
 });
 
-export function stepRescue(state: RescueState, input: Input): RescueTurn {
+export function advanceRescueMenu(state: RescueMenuState, input: DialogueInput): RescueMenuStep {
   if (input.kind === "answer") return handleResponse(state, input.answer);
   if (state.at === "menu") return handleMenuKey(state.sight, input);
-  if (state.at === "leaving") return input.kind === "timeout" ? beginRescue() : { state, lines: [] };
-  if (isCancel(input)) return beginRescue([NOTHING_CHANGED]);
+  if (state.at === "leaving") return input.kind === "timeout" ? startRescueMenu() : { state, lines: [] };
+  if (isCancelInput(input)) return startRescueMenu([NOTHING_CHANGED_MESSAGE]);
   const number = input.kind === "text" && /^[1-9]\d?$/.test(input.text) ? Number(input.text) : 0;
   switch (state.at) {
     case "looking":
@@ -71,7 +77,7 @@ export function stepRescue(state: RescueState, input: Input): RescueTurn {
     case "key": {
       const { name } = state;
       if (input.kind !== "text") return promptForKey(name);
-      const sent: RescueState = { at: "sent", done: `volume ${name} is open` };
+      const sent: RescueMenuState = { at: "sent", done: `volume ${name} is open` };
       return { state: sent, lines: ["opening it"], request: { do: "unlock", name, key: input.text } };
     }
     case "systems": {
@@ -88,7 +94,8 @@ export function stepRescue(state: RescueState, input: Input): RescueTurn {
       return found === undefined ? chooseFilesystem(state.sight) : confirmRepair(state.sight, found);
     }
     case "confirm":
-      if (!isTyped(input, state.words)) return beginRescue([`that is not ${state.words}`, NOTHING_CHANGED]);
+      if (!matchesTypedPhrase(input, state.words))
+        return startRescueMenu([`that is not ${state.words}`, NOTHING_CHANGED_MESSAGE]);
       return {
         state: { at: state.request.do === "leave" ? "leaving" : "sent", done: state.done },
         lines: ["working"],
@@ -97,26 +104,28 @@ export function stepRescue(state: RescueState, input: Input): RescueTurn {
   }
 }
 
-function handleResponse(state: RescueState, response: Answer): RescueTurn {
+function handleResponse(state: RescueMenuState, response: DialogueResponse): RescueMenuStep {
   if (state.at === "looking") {
-    if (response.ok) return showMenu(response.json as RescueSight, state.before);
+    if (response.ok) return showMenu(response.json as RescueInspection, state.before);
     const emptyInspection = { isLive: false, hostname: "corium", systems: [], filesystems: [], addresses: [] };
     return showMenu({ ...emptyInspection, problems: response.lines }, state.before);
   }
-  if (!response.ok) return beginRescue(shown(response.lines));
+  if (!response.ok) return startRescueMenu(formatForTerminal(response.lines));
   if (state.at === "leaving") return { state, lines: [state.done] };
   if (state.at === "seeking") return chooseVolume(response.json as readonly string[]);
   const outputLines = Array.isArray(response.json) ? response.json.filter((line) => typeof line === "string") : [];
-  return beginRescue(shown([...outputLines, state.at === "sent" ? state.done : ""].filter((line) => line !== "")));
+  return startRescueMenu(
+    formatForTerminal([...outputLines, state.at === "sent" ? state.done : ""].filter((line) => line !== "")),
+  );
 }
 
-function showMenu(sight: RescueSight, before: readonly string[]): RescueTurn {
+function showMenu(sight: RescueInspection, before: readonly string[]): RescueMenuStep {
   const { systems, addresses, problems, isLive } = sight;
   return {
     state: { at: "menu", sight },
     lines: [
       ...before,
-      ...shown([
+      ...formatForTerminal([
         "Corium rescue menu",
         ...(systems.length === 0 ? ["system: no installed Corium is found"] : []),
         ...systems.map(
@@ -139,14 +148,14 @@ function showMenu(sight: RescueSight, before: readonly string[]): RescueTurn {
   };
 }
 
-function handleMenuKey(sight: RescueSight, input: Input): RescueTurn {
+function handleMenuKey(sight: RescueInspection, input: DialogueInput): RescueMenuStep {
   if (input.kind === "timeout" || input.kind === "junk") return { state: { at: "menu", sight }, lines: [] };
   const name = sight.systems.length === 1 ? (sight.systems[0]?.name ?? "corium") : sight.hostname || "corium";
-  const leave = (way: "start" | "reboot" | "poweroff", what: string): RescueTurn =>
+  const leave = (way: "start" | "reboot" | "poweroff", what: string): RescueMenuStep =>
     promptForConfirmation(sight, name, [`this will ${what}`], { do: "leave", way }, "asked for");
   switch (input.kind === "text" ? input.text.toLowerCase() : "") {
     case "w":
-      if (!sight.isLive) return beginRescue(["a node is renewed from the rescue menu of a medium"]);
+      if (!sight.isLive) return startRescueMenu(["a node is renewed from the rescue menu of a medium"]);
       return { state: { at: "sent", done: "" }, lines: [], request: { do: "ask-about-renewal" } };
     case "k":
       return chooseSystem(sight, sight.systems, "re-key");
@@ -165,17 +174,21 @@ function handleMenuKey(sight: RescueSight, input: Input): RescueTurn {
     case "o":
       return leave("poweroff", "switch the machine off");
     default:
-      return beginRescue();
+      return startRescueMenu();
   }
 }
 
-function chooseSystem(sight: RescueSight, systems: readonly InstalledSystem[], to: "re-key" | "reset"): RescueTurn {
+function chooseSystem(
+  sight: RescueInspection,
+  systems: readonly InstalledSystem[],
+  to: "re-key" | "reset",
+): RescueMenuStep {
   const [first] = systems;
-  if (first === undefined) return beginRescue([`there is nothing to ${to}`, NOTHING_CHANGED]);
+  if (first === undefined) return startRescueMenu([`there is nothing to ${to}`, NOTHING_CHANGED_MESSAGE]);
   if (systems.length === 1) return to === "reset" ? chooseDisks(sight, first) : confirmReKey(sight, first);
   return {
     state: { at: "systems", sight, systems, to },
-    lines: shown([
+    lines: formatForTerminal([
       `${to} which one?`,
       ...systems.map(({ name, disk, device }, at) => `  ${at + 1}  ${name}: ${device} of ${disk}`),
       "its number, or q to go back:",
@@ -183,12 +196,13 @@ function chooseSystem(sight: RescueSight, systems: readonly InstalledSystem[], t
   };
 }
 
-function chooseDisks(sight: RescueSight, system: InstalledSystem): RescueTurn {
+function chooseDisks(sight: RescueInspection, system: InstalledSystem): RescueMenuStep {
   const { name, problem } = system;
-  if (problem !== undefined) return beginRescue(shown([`${name} can't be reset: ${problem}`, NOTHING_CHANGED]));
+  if (problem !== undefined)
+    return startRescueMenu(formatForTerminal([`${name} can't be reset: ${problem}`, NOTHING_CHANGED_MESSAGE]));
   return {
     state: { at: "disks", sight, system },
-    lines: shown([
+    lines: formatForTerminal([
       `reset ${name}: what about its data disks?`,
       "  1  keep them, with what is on them",
       "  2  wipe them",
@@ -197,7 +211,11 @@ function chooseDisks(sight: RescueSight, system: InstalledSystem): RescueTurn {
   };
 }
 
-function confirmReset(sight: RescueSight, { name, device }: InstalledSystem, isWipingDisks: boolean): RescueTurn {
+function confirmReset(
+  sight: RescueInspection,
+  { name, device }: InstalledSystem,
+  isWipingDisks: boolean,
+): RescueMenuStep {
   const lines = [
     `reset ${name}: k0s with its data, documents, keys and claim are erased`,
     `its data disks are ${isWipingDisks ? "WIPED" : "kept"}; the installed system stays`,
@@ -206,8 +224,9 @@ function confirmReset(sight: RescueSight, { name, device }: InstalledSystem, isW
   return promptForConfirmation(sight, name, lines, { do: "reset", device, isWipingDisks }, done);
 }
 
-function confirmReKey(sight: RescueSight, { name, device, problem }: InstalledSystem): RescueTurn {
-  if (problem !== undefined) return beginRescue(shown([`${name} can't be re-keyed: ${problem}`, NOTHING_CHANGED]));
+function confirmReKey(sight: RescueInspection, { name, device, problem }: InstalledSystem): RescueMenuStep {
+  if (problem !== undefined)
+    return startRescueMenu(formatForTerminal([`${name} can't be re-keyed: ${problem}`, NOTHING_CHANGED_MESSAGE]));
   const done = "re-keyed: started normally, it shows a new claim code on every console";
   const lines = [
     `re-key ${name}: its operator CA commands it no more, and it can be claimed again`,
@@ -216,13 +235,13 @@ function confirmReKey(sight: RescueSight, { name, device, problem }: InstalledSy
   return promptForConfirmation(sight, name, lines, { do: "re-key", device }, done);
 }
 
-function chooseVolume(names: readonly string[]): RescueTurn {
+function chooseVolume(names: readonly string[]): RescueMenuStep {
   const [only, ...more] = names;
-  if (only === undefined) return beginRescue(["no volume is locked", NOTHING_CHANGED]);
+  if (only === undefined) return startRescueMenu(["no volume is locked", NOTHING_CHANGED_MESSAGE]);
   if (more.length === 0) return promptForKey(only);
   return {
     state: { at: "volumes", names },
-    lines: shown([
+    lines: formatForTerminal([
       "locked volumes:",
       ...names.map((name, at) => `  ${at + 1}  ${name}`),
       "number of the one to open, or q to go back:",
@@ -230,18 +249,19 @@ function chooseVolume(names: readonly string[]): RescueTurn {
   };
 }
 
-const promptForKey = (name: string): RescueTurn => ({
+const promptForKey = (name: string): RescueMenuStep => ({
   state: { at: "key", name },
-  lines: keyQuestion(name),
+  lines: formatVolumeKeyPrompt(name),
   isHidden: true,
 });
 
-function chooseFilesystem(sight: RescueSight): RescueTurn {
+function chooseFilesystem(sight: RescueInspection): RescueMenuStep {
   const { filesystems } = sight;
-  if (filesystems.length === 0) return beginRescue(["no file system of an installed Corium is found", NOTHING_CHANGED]);
+  if (filesystems.length === 0)
+    return startRescueMenu(["no file system of an installed Corium is found", NOTHING_CHANGED_MESSAGE]);
   return {
     state: { at: "filesystems", sight, filesystems },
-    lines: shown([
+    lines: formatForTerminal([
       "file systems of installed systems:",
       ...filesystems.map(
         (each, at) =>
@@ -252,12 +272,13 @@ function chooseFilesystem(sight: RescueSight): RescueTurn {
   };
 }
 
-const repairBlocker = ({ isMounted, problem }: FilesystemSeen): string | undefined =>
+const repairBlocker = ({ isMounted, problem }: RescueFilesystem): string | undefined =>
   isMounted ? "mounted, checked before that" : problem;
 
-function confirmRepair(sight: RescueSight, found: FilesystemSeen): RescueTurn {
+function confirmRepair(sight: RescueInspection, found: RescueFilesystem): RescueMenuStep {
   const blocker = repairBlocker(found);
-  if (blocker !== undefined) return beginRescue(shown([`${found.device}: ${blocker}`, NOTHING_CHANGED]));
+  if (blocker !== undefined)
+    return startRescueMenu(formatForTerminal([`${found.device}: ${blocker}`, NOTHING_CHANGED_MESSAGE]));
   const words = found.device.replace(/^\/dev\//, "");
   const lines = [`check ${found.device} and repair whatever is found; what is damaged may be lost`];
   return promptForConfirmation(
@@ -270,12 +291,12 @@ function confirmRepair(sight: RescueSight, found: FilesystemSeen): RescueTurn {
 }
 
 const promptForConfirmation = (
-  sight: RescueSight,
+  sight: RescueInspection,
   words: string,
   lines: readonly string[],
-  request: RescueRequest,
+  request: RescueMenuRequest,
   done: string,
-): RescueTurn => ({
+): RescueMenuStep => ({
   state: { at: "confirm", sight, words, request, done },
-  lines: shown([...lines, ask(words), "(or q to go back)"]),
+  lines: formatForTerminal([...lines, formatTypePrompt(words), "(or q to go back)"]),
 });

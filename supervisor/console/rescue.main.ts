@@ -1,5 +1,5 @@
 /** `corium rescue TTY` shows the rescue menu, for a node that cannot start or that the operator chose not to start. */
-import { aborted } from "../node/aborted.ts";
+import { waitForAbort } from "../node/aborted.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail, formatError } from "../../lib/core/app-error.ts";
 import type { Command, CommandIo } from "../../lib/core/command.ts";
@@ -8,25 +8,25 @@ import { nodePaths } from "../../lib/core/paths.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { version } from "../../lib/core/version.ts";
-import { readInventory } from "../../disks/read-inventory.ts";
+import { readDiskInventory } from "../../disks/read-inventory.ts";
 import { realHost } from "../../lib/host/real.ts";
-import { unlockVolume } from "../../luks/volumes.ts";
-import { renewExecutors } from "../../provision/renew/run-steps.ts";
-import type { State } from "../../state/open.ts";
-import { readBootFacts } from "../node/machine.ts";
-import { reKey } from "../node/re-key.ts";
-import { readMedium } from "../first-boot/install.ts";
-import { listOffers, renew, type RenewalPorts } from "../first-boot/renew-system.ts";
-import type { Rescue } from "../operations/rescue.ts";
-import { createRescue } from "../operations/rescue.ts";
-import { nodeVolumes } from "../node/volumes.ts";
-import { converse } from "./converse.ts";
-import { type Answer, shown } from "./dialogue.ts";
-import { beginRenew, type RenewRequest, stepRenew } from "./renew-dialogue.ts";
-import type { RescueRequest } from "./rescue-dialogue.ts";
-import { beginRescue, stepRescue } from "./rescue-dialogue.ts";
-import { terminalOn } from "./terminal.ts";
-import { onTty, type Tty } from "./tty.ts";
+import { unlockLuksVolume } from "../../luks/volumes.ts";
+import { createRenewExecutors } from "../../provision/renew/run-steps.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { tryReadBootFacts } from "../node/machine.ts";
+import { unpinOperatorCa } from "../node/re-key.ts";
+import { readRenewalMedium } from "../first-boot/install.ts";
+import { listRenewalCandidates, renewInstallation, type RenewalPorts } from "../first-boot/renew-system.ts";
+import type { RescueService } from "../operations/rescue.ts";
+import { createRescueService } from "../operations/rescue.ts";
+import { createEncryptedVolumeService } from "../node/volumes.ts";
+import { runDialogue } from "./converse.ts";
+import { type DialogueResponse, formatForTerminal } from "./dialogue.ts";
+import { startRenewDialogue, type RenewDialogueRequest, advanceRenewDialogue } from "./renew-dialogue.ts";
+import type { RescueMenuRequest } from "./rescue-dialogue.ts";
+import { startRescueMenu, advanceRescueMenu } from "./rescue-dialogue.ts";
+import { createQueuedTerminal } from "./terminal.ts";
+import { runWithTty, type Tty } from "./tty.ts";
 
 export const rescueCommand: Command = async (argv, io) => {
   const [name] = argv;
@@ -34,41 +34,46 @@ export const rescueCommand: Command = async (argv, io) => {
     io.err("usage: corium rescue TTY\n");
     return 2;
   }
-  return onTty(name, io, (tty) => serveMenu(tty, io));
+  return runWithTty(name, io, (tty) => serveMenu(tty, io));
 };
 
 async function serveMenu(tty: Tty, io: CommandIo): Promise<void> {
   const host = realHost();
   const paths = nodePaths();
-  const boot = (await readBootFacts(host, paths)) ?? { mode: "disk" as const };
-  const stopped = aborted(io.signal).then(() => fail("stopped", "the rescue menu is ending"));
+  const boot = (await tryReadBootFacts(host, paths)) ?? { mode: "disk" as const };
+  const stopped = waitForAbort(io.signal).then(() => fail("stopped", "the rescue menu is ending"));
   // Shutdown does not wait for the disk probe. The probe is read-only, and while the node is starting it can take
   // longer than systemd's stop timeout.
-  const readDisks: RenewalPorts["readInventory"] = () => Promise.race([readInventory(host, boot), stopped]);
-  const rescue = createRescue({
+  const readDisks: RenewalPorts["readInventory"] = () => Promise.race([readDiskInventory(host, boot), stopped]);
+  const rescue = createRescueService({
     host,
     paths,
     boot,
     readInventory: readDisks,
     openState,
-    reKey,
-    volumesOf: (state) => nodeVolumes(host, state),
-    unlock: unlockVolume,
+    reKey: unpinOperatorCa,
+    volumesOf: (state) => createEncryptedVolumeService(host, state),
+    unlock: unlockLuksVolume,
   });
-  const terminal = terminalOn(tty, host, io.signal);
-  const report = (line: string): void => void terminal.write(`\r\n${shown([line]).join("\r\n")}`);
+  const terminal = createQueuedTerminal(tty, host, io.signal);
+  const report = (line: string): void => void terminal.write(`\r\n${formatForTerminal([line]).join("\r\n")}`);
   const live = { host, paths, boot, readInventory: readDisks, report };
-  const perform = async (request: RescueRequest): Promise<Answer> => {
+  const perform = async (request: RescueMenuRequest): Promise<DialogueResponse> => {
     if (request.do !== "ask-about-renewal") return toDialogueResponse(await executeRescueRequest(rescue, request));
-    const performRenewal = async (renewRequest: RenewRequest): Promise<Answer> =>
+    const performRenewal = async (renewRequest: RenewDialogueRequest): Promise<DialogueResponse> =>
       toDialogueResponse(await executeRenewRequest(live, renewRequest));
-    await converse(terminal, beginRenew(), { step: stepRenew, perform: performRenewal, signal: io.signal });
+    await runDialogue(terminal, startRenewDialogue(), {
+      step: advanceRenewDialogue,
+      perform: performRenewal,
+      signal: io.signal,
+    });
     return { ok: true, json: undefined };
   };
-  while (!io.signal.aborted) await converse(terminal, beginRescue(), { step: stepRescue, perform, signal: io.signal });
+  while (!io.signal.aborted)
+    await runDialogue(terminal, startRescueMenu(), { step: advanceRescueMenu, perform, signal: io.signal });
 }
 
-async function openState(statePaths: Pick<Paths, "database" | "marker">): Promise<Result<State, AppError>> {
+async function openState(statePaths: Pick<Paths, "database" | "marker">): Promise<Result<NodeStateStore, AppError>> {
   try {
     const { openState: open } = await import("../../state/open.ts");
     return open(statePaths);
@@ -77,15 +82,15 @@ async function openState(statePaths: Pick<Paths, "database" | "marker">): Promis
   }
 }
 
-const toDialogueResponse = (result: Result<unknown, AppError>): Answer =>
+const toDialogueResponse = (result: Result<unknown, AppError>): DialogueResponse =>
   result.ok ? { ok: true, json: result.value } : { ok: false, lines: formatError(result.error).split("\n") };
 
 async function executeRenewRequest(
   live: Pick<RenewalPorts, "host" | "readInventory" | "report"> & { readonly paths: Paths; readonly boot: BootFacts },
-  request: RenewRequest,
+  request: RenewDialogueRequest,
 ): Promise<Result<unknown, AppError>> {
   const cmdline = await live.host.files.readText("/proc/cmdline");
-  const medium = cmdline.ok ? await readMedium({ ...live, version, cmdline: cmdline.value }) : cmdline;
+  const medium = cmdline.ok ? await readRenewalMedium({ ...live, version, cmdline: cmdline.value }) : cmdline;
   if (!medium.ok) return medium;
   const state = await openState(live.paths);
   if (!state.ok) return state;
@@ -96,18 +101,20 @@ async function executeRenewRequest(
     requester,
     state: state.value,
     medium: medium.value,
-    executors: renewExecutors(),
+    executors: createRenewExecutors(),
   };
   try {
-    return await (request.do === "list" ? listOffers(ports) : renew(ports, request.installation, request.agreed));
+    return await (request.do === "list"
+      ? listRenewalCandidates(ports)
+      : renewInstallation(ports, request.installation, request.agreed));
   } finally {
     state.value.close();
   }
 }
 
 function executeRescueRequest(
-  rescue: Rescue,
-  request: Exclude<RescueRequest, { readonly do: "ask-about-renewal" }>,
+  rescue: RescueService,
+  request: Exclude<RescueMenuRequest, { readonly do: "ask-about-renewal" }>,
 ): Promise<Result<unknown, AppError>> {
   switch (request.do) {
     case "look":

@@ -1,12 +1,12 @@
 /** Queues the lines typed on a terminal until they are read. */
 import type { Host } from "../../lib/core/ports.ts";
-import type { Terminal } from "./converse.ts";
+import type { DialogueTerminal } from "./converse.ts";
 import type { Tty } from "./tty.ts";
 
 /** The limit keeps a flooded serial port from filling the memory. */
 const MAX_QUEUED_LINES = 64;
 
-export interface QueuedTerminal extends Terminal {
+export interface QueuedTerminal extends DialogueTerminal {
   /** Returns true if a typed line is waiting in the queue. */
   readonly hasLine: () => boolean;
   /** Returns true if the next queued line is blank. */
@@ -21,7 +21,7 @@ export interface QueuedTerminal extends Terminal {
  */
 const sttyArgv = (path: string, isOn: boolean): string[] => ["stty", "-F", path, isOn ? "echo" : "-echo"];
 
-export function terminalOn(
+export function createQueuedTerminal(
   tty: Tty,
   { clock, exec }: Pick<Host, "clock" | "exec">,
   signal: AbortSignal,

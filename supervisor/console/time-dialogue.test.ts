@@ -1,20 +1,20 @@
 import { expect, test } from "bun:test";
-import type { Input } from "./dialogue.ts";
-import { keysLine } from "./frame.ts";
-import type { TimeTurn } from "./time-dialogue.ts";
-import { beginTime, stepTime } from "./time-dialogue.ts";
-import { readTyped } from "./typed.ts";
+import type { DialogueInput } from "./dialogue.ts";
+import { renderKeyHelpLine } from "./frame.ts";
+import type { SetTimeDialogueStep } from "./time-dialogue.ts";
+import { startSetTimeDialogue, advanceSetTimeDialogue } from "./time-dialogue.ts";
+import { parseTypedLine } from "./typed.ts";
 
-function playDialogue(inputs: readonly (string | Input)[]): readonly TimeTurn[] {
-  const turns = [beginTime("n1")];
+function playDialogue(inputs: readonly (string | DialogueInput)[]): readonly SetTimeDialogueStep[] {
+  const turns = [startSetTimeDialogue("n1")];
   for (const each of inputs) {
     const state = turns.at(-1)?.state;
     if (state === undefined) throw new Error("it was over before");
-    turns.push(stepTime(state, typeof each === "string" ? readTyped(each) : each));
+    turns.push(advanceSetTimeDialogue(state, typeof each === "string" ? parseTypedLine(each) : each));
   }
   return turns;
 }
-const responseInput = (json: unknown): Input => ({ kind: "answer", answer: { ok: true, json } });
+const responseInput = (json: unknown): DialogueInput => ({ kind: "answer", answer: { ok: true, json } });
 const wrongClockResponse = responseInput({ now: "1970-01-01T00:03:00.000Z", synchronized: false });
 
 test("sets the clock to a time typed at the console", () => {
@@ -58,9 +58,9 @@ test("offers the set-time key while a wrong clock blocks the first boot", () => 
     state: "running",
     message: "waiting for the right time: the clock says",
   } as const;
-  expect(keysLine({ ...view, bootstrap })).toContain(" s set time,");
-  expect(keysLine({ ...view, bootstrap })).toHaveLength(
+  expect(renderKeyHelpLine({ ...view, bootstrap })).toContain(" s set time,");
+  expect(renderKeyHelpLine({ ...view, bootstrap })).toHaveLength(
     "keys: l log, d disks, n network, s set time, t retry, p power, Enter".length,
   );
-  expect(keysLine(view)).not.toContain("set time");
+  expect(renderKeyHelpLine(view)).not.toContain("set time");
 });

@@ -3,28 +3,35 @@
  * and no clock battery.
  */
 import type { TimeAnswer } from "../../api/wire.ts";
-import type { Input, Turn } from "./dialogue.ts";
-import { ask, isCancel, isTyped, NOTHING_CHANGED, over, shown } from "./dialogue.ts";
-import type { ApiRequest } from "./request.ts";
+import type { DialogueInput, DialogueStep } from "./dialogue.ts";
+import {
+  formatTypePrompt,
+  isCancelInput,
+  matchesTypedPhrase,
+  NOTHING_CHANGED_MESSAGE,
+  endDialogue,
+  formatForTerminal,
+} from "./dialogue.ts";
+import type { ConsoleApiRequest } from "./request.ts";
 
-export type TimeState = { readonly name: string } & (
+export type SetTimeDialogueState = { readonly name: string } & (
   | { readonly at: "looking" }
   | { readonly at: "time"; readonly now: string }
   | { readonly at: "confirm"; readonly now: string; readonly time: string }
   | { readonly at: "sent" }
 );
 
-export type TimeTurn = Turn<TimeState, ApiRequest>;
+export type SetTimeDialogueStep = DialogueStep<SetTimeDialogueState, ConsoleApiRequest>;
 
-export const beginTime = (name: string): TimeTurn => ({
+export const startSetTimeDialogue = (name: string): SetTimeDialogueStep => ({
   state: { at: "looking", name },
   lines: ["looking at the clock"],
   request: { method: "GET", path: "/v1/time" },
 });
 
-export function stepTime(state: TimeState, input: Input): TimeTurn {
+export function advanceSetTimeDialogue(state: SetTimeDialogueState, input: DialogueInput): SetTimeDialogueStep {
   if (input.kind === "answer") return handleResponse(state, input);
-  if (isCancel(input)) return over(NOTHING_CHANGED);
+  if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
   const { name } = state;
   switch (state.at) {
     case "looking":
@@ -35,15 +42,15 @@ export function stepTime(state: TimeState, input: Input): TimeTurn {
       if (time === undefined) return promptForTime(name, state.now);
       return {
         state: { at: "confirm", name, now: state.now, time },
-        lines: shown([
+        lines: formatForTerminal([
           `this will set the clock from ${formatUtcMinute(state.now)} to ${formatUtcMinute(time)}`,
-          ask(name),
+          formatTypePrompt(name),
           "(or q to go back)",
         ]),
       };
     }
     case "confirm":
-      if (!isTyped(input, name)) return over(`that is not ${name}`, NOTHING_CHANGED);
+      if (!matchesTypedPhrase(input, name)) return endDialogue(`that is not ${name}`, NOTHING_CHANGED_MESSAGE);
       return {
         state: { at: "sent", name },
         lines: ["setting the clock"],
@@ -52,27 +59,30 @@ export function stepTime(state: TimeState, input: Input): TimeTurn {
   }
 }
 
-function handleResponse(state: TimeState, { answer }: Input & { readonly kind: "answer" }): TimeTurn {
-  if (!answer.ok) return over(...answer.lines);
+function handleResponse(
+  state: SetTimeDialogueState,
+  { answer }: DialogueInput & { readonly kind: "answer" },
+): SetTimeDialogueStep {
+  if (!answer.ok) return endDialogue(...answer.lines);
   const { now, synchronized, latest } = answer.json as TimeAnswer;
-  if (state.at === "sent") return over(`the clock says ${formatUtcMinute(now)}`);
+  if (state.at === "sent") return endDialogue(`the clock says ${formatUtcMinute(now)}`);
   if (!synchronized) return promptForTime(state.name, now);
   const synchronizedMessage = `a time server keeps the clock, which says ${formatUtcMinute(now)}`;
-  if (latest === undefined) return over(synchronizedMessage, NOTHING_CHANGED);
+  if (latest === undefined) return endDialogue(synchronizedMessage, NOTHING_CHANGED_MESSAGE);
   return {
     state: { at: "confirm", name: state.name, now, time: now },
-    lines: shown([
+    lines: formatForTerminal([
       `${synchronizedMessage}; certificates are judged by ${formatUtcMinute(latest)}, which was confirmed once`,
       "if that was wrong, they are judged by the clock again:",
-      ask(state.name),
+      formatTypePrompt(state.name),
       "(or q to go back)",
     ]),
   };
 }
 
-const promptForTime = (name: string, now: string): TimeTurn => ({
+const promptForTime = (name: string, now: string): SetTimeDialogueStep => ({
   state: { at: "time", name, now },
-  lines: shown([
+  lines: formatForTerminal([
     `the clock says ${formatUtcMinute(now)}, and no time server keeps it`,
     "type the right time in UTC, like 2026-01-31 12:00 (or q to go back):",
   ]),

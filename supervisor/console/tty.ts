@@ -62,7 +62,7 @@ function writeAll(fd: number, bytes: Uint8Array): Promise<void> {
 }
 
 /** Opens a terminal, runs `use` on it and always closes it. Returns the exit status for the command. */
-export async function onTty(name: string, io: CommandIo, use: (tty: Tty) => Promise<void>): Promise<number> {
+export async function runWithTty(name: string, io: CommandIo, use: (tty: Tty) => Promise<void>): Promise<number> {
   let tty: Tty;
   try {
     tty = openTty(name, io.env["TERM"]);

@@ -3,7 +3,7 @@
  * sequences.
  */
 
-export type Typed =
+export type TypedLine =
   | { readonly kind: "text"; readonly text: string }
   /** The line consists only of Escape characters, or ends with Ctrl+C. */
   | { readonly kind: "cancel" }
@@ -17,7 +17,7 @@ export type Typed =
 /** No name that a dialogue prompts for is longer than this. */
 const MAX_LINE_LENGTH = 128;
 
-export function readTyped(line: string): Typed {
+export function parseTypedLine(line: string): TypedLine {
   // Ctrl+C discards everything typed before it.
   const from = line.lastIndexOf("\u0003") + 1;
   const text = line.slice(from).trim();

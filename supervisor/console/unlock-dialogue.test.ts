@@ -1,20 +1,20 @@
 import { describe, expect, test } from "bun:test";
-import type { Answer, Input } from "./dialogue.ts";
-import { converse, type Terminal } from "./converse.ts";
-import { readTyped } from "./typed.ts";
-import type { UnlockTurn } from "./unlock-dialogue.ts";
-import { beginUnlock, stepUnlock } from "./unlock-dialogue.ts";
+import type { DialogueResponse, DialogueInput } from "./dialogue.ts";
+import { runDialogue, type DialogueTerminal } from "./converse.ts";
+import { parseTypedLine } from "./typed.ts";
+import type { UnlockDialogueStep } from "./unlock-dialogue.ts";
+import { startUnlockDialogue, advanceUnlockDialogue } from "./unlock-dialogue.ts";
 
-function playDialogue(inputs: readonly (string | Input)[]): UnlockTurn {
-  let turn: UnlockTurn = beginUnlock();
+function playDialogue(inputs: readonly (string | DialogueInput)[]): UnlockDialogueStep {
+  let turn: UnlockDialogueStep = startUnlockDialogue();
   for (const each of inputs) {
     if (turn.state === undefined) throw new Error("it was over before");
-    turn = stepUnlock(turn.state, typeof each === "string" ? readTyped(each) : each);
+    turn = advanceUnlockDialogue(turn.state, typeof each === "string" ? parseTypedLine(each) : each);
   }
   return turn;
 }
-const responseInput = (json: unknown): Input => ({ kind: "answer", answer: { ok: true, json } });
-const node = (states: Readonly<Record<string, string>>): Input =>
+const responseInput = (json: unknown): DialogueInput => ({ kind: "answer", answer: { ok: true, json } });
+const node = (states: Readonly<Record<string, string>>): DialogueInput =>
   responseInput({ storage: { volumes: Object.entries(states).map(([name, state]) => ({ name, state })) } });
 
 describe("unlock", () => {
@@ -54,7 +54,10 @@ describe("unlock", () => {
       "the TPM opens it again from the next boot on",
       "but: k0s did not start",
     ]);
-    const refused: Input = { kind: "answer", answer: { ok: false, lines: ["refused: the key does not open it"] } };
+    const refused: DialogueInput = {
+      kind: "answer",
+      answer: { ok: false, lines: ["refused: the key does not open it"] },
+    };
     expect(playDialogue([...sent, refused]).lines).toEqual([
       "refused: the key does not open it",
       "nothing was changed",
@@ -68,7 +71,7 @@ describe("on a terminal", () => {
   ): Promise<{ readonly echo: readonly boolean[]; readonly asked: unknown[] }> {
     const echo: boolean[] = [];
     const asked: unknown[] = [];
-    const terminal: Terminal = {
+    const terminal: DialogueTerminal = {
       isScreen: false,
       write: async () => undefined,
       nextLine: async () => "words",
@@ -78,12 +81,12 @@ describe("on a terminal", () => {
         return canHide;
       },
     };
-    const perform = async (request: { readonly path: string; readonly body?: unknown }): Promise<Answer> => {
+    const perform = async (request: { readonly path: string; readonly body?: unknown }): Promise<DialogueResponse> => {
       asked.push(request.body ?? request.path);
       const json = request.body === undefined ? { storage: { volumes: [{ name: "v", state: "locked" }] } } : {};
       return { ok: true, json: { boundAnew: false, problems: [], ...json } };
     };
-    await converse(terminal, beginUnlock(), { step: stepUnlock, perform });
+    await runDialogue(terminal, startUnlockDialogue(), { step: advanceUnlockDialogue, perform });
     return { echo, asked };
   }
 

@@ -3,27 +3,27 @@
  * echo.
  */
 import type { NodeAnswer, UnlockAnswer } from "../../api/wire.ts";
-import type { Input, Turn } from "./dialogue.ts";
-import { isCancel, NOTHING_CHANGED, over, shown } from "./dialogue.ts";
-import type { ApiRequest } from "./request.ts";
+import type { DialogueInput, DialogueStep } from "./dialogue.ts";
+import { isCancelInput, NOTHING_CHANGED_MESSAGE, endDialogue, formatForTerminal } from "./dialogue.ts";
+import type { ConsoleApiRequest } from "./request.ts";
 
-export type UnlockState =
+export type UnlockDialogueState =
   | { readonly at: "looking" }
   | { readonly at: "choosing"; readonly names: readonly string[] }
   | { readonly at: "typing"; readonly name: string }
   | { readonly at: "sent"; readonly name: string };
 
-export type UnlockTurn = Turn<UnlockState, ApiRequest>;
+export type UnlockDialogueStep = DialogueStep<UnlockDialogueState, ConsoleApiRequest>;
 
-export const beginUnlock = (): UnlockTurn => ({
+export const startUnlockDialogue = (): UnlockDialogueStep => ({
   state: { at: "looking" },
   lines: ["looking for locked volumes"],
   request: { method: "GET", path: "/v1/node" },
 });
 
-export function stepUnlock(state: UnlockState, input: Input): UnlockTurn {
+export function advanceUnlockDialogue(state: UnlockDialogueState, input: DialogueInput): UnlockDialogueStep {
   if (input.kind === "answer") return handleResponse(state, input);
-  if (isCancel(input)) return over(NOTHING_CHANGED);
+  if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
   switch (state.at) {
     case "looking":
     case "sent":
@@ -44,11 +44,14 @@ export function stepUnlock(state: UnlockState, input: Input): UnlockTurn {
   }
 }
 
-function handleResponse(state: UnlockState, { answer }: Input & { readonly kind: "answer" }): UnlockTurn {
-  if (!answer.ok) return over(...answer.lines, NOTHING_CHANGED);
+function handleResponse(
+  state: UnlockDialogueState,
+  { answer }: DialogueInput & { readonly kind: "answer" },
+): UnlockDialogueStep {
+  if (!answer.ok) return endDialogue(...answer.lines, NOTHING_CHANGED_MESSAGE);
   if (state.at === "sent") {
     const { boundAnew, problems } = answer.json as UnlockAnswer;
-    return over(
+    return endDialogue(
       `volume ${state.name} is open`,
       ...(boundAnew ? ["the TPM opens it again from the next boot on"] : []),
       ...problems.map((text) => `but: ${text}`),
@@ -58,20 +61,20 @@ function handleResponse(state: UnlockState, { answer }: Input & { readonly kind:
   const { storage } = answer.json as NodeAnswer;
   const names = (storage.volumes ?? []).filter((volume) => volume.state === "locked").map(({ name }) => name);
   const [only, ...more] = names;
-  if (only === undefined) return over("no volume is locked", NOTHING_CHANGED);
+  if (only === undefined) return endDialogue("no volume is locked", NOTHING_CHANGED_MESSAGE);
   return more.length === 0 ? promptForKey(only) : promptForVolume(names);
 }
 
-const promptForVolume = (names: readonly string[]): UnlockTurn => ({
+const promptForVolume = (names: readonly string[]): UnlockDialogueStep => ({
   state: { at: "choosing", names },
-  lines: shown(["locked:", ...names.map((name) => `  ${name}`), "type the name of one, or q to go back:"]),
+  lines: formatForTerminal(["locked:", ...names.map((name) => `  ${name}`), "type the name of one, or q to go back:"]),
 });
 
-export const keyQuestion = (name: string): readonly string[] =>
-  shown([`passphrase or recovery key of volume ${name}, which is not shown (or q to go back):`]);
+export const formatVolumeKeyPrompt = (name: string): readonly string[] =>
+  formatForTerminal([`passphrase or recovery key of volume ${name}, which is not shown (or q to go back):`]);
 
-const promptForKey = (name: string): UnlockTurn => ({
+const promptForKey = (name: string): UnlockDialogueStep => ({
   state: { at: "typing", name },
-  lines: keyQuestion(name),
+  lines: formatVolumeKeyPrompt(name),
   isHidden: true,
 });

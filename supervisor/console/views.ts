@@ -1,9 +1,9 @@
 /** Read-only detail views. Each one belongs to a console key and renders an API response as plain lines. */
 import type { ConfigStatusAnswer, DiskAnswer, LogLine, NodeAnswer } from "../../api/wire.ts";
-import type { LocalGet } from "./gather.ts";
-import { holderOf, printable } from "./frame.ts";
+import type { LocalApiGetter } from "./gather.ts";
+import { formatVipHolder, toPrintableAscii } from "./frame.ts";
 
-type DetailView = (get: LocalGet) => Promise<readonly string[]>;
+type DetailView = (get: LocalApiGetter) => Promise<readonly string[]>;
 
 const views: Readonly<Record<string, DetailView>> = {
   l: async (get) => {
@@ -38,7 +38,7 @@ const views: Readonly<Record<string, DetailView>> = {
           ...(peer.cause === undefined ? [] : [`    ${peer.state ?? "not heard"}: ${peer.cause}`]),
         ]),
       ]),
-      ...(node.ha === undefined ? [] : [`virtual address ${node.ha.vip}${holderOf(node.ha)}`]),
+      ...(node.ha === undefined ? [] : [`virtual address ${node.ha.vip}${formatVipHolder(node.ha)}`]),
       ...(node.overlay.length === 0 && node.ha === undefined ? ["no overlay and no virtual address"] : []),
     ];
   },
@@ -51,17 +51,17 @@ const views: Readonly<Record<string, DetailView>> = {
 };
 
 /** Fetches and renders the detail view for a console key. Returns undefined if the key has no view. */
-export async function viewFor(key: string, get: LocalGet): Promise<readonly string[] | undefined> {
+export async function loadDetailView(key: string, get: LocalApiGetter): Promise<readonly string[] | undefined> {
   const view = Object.hasOwn(views, key) ? views[key] : undefined;
   if (view === undefined) return undefined;
   try {
-    return (await view(get)).map(printable);
+    return (await view(get)).map(toPrintableAscii);
   } catch {
     return ["the API gave an answer that is not understood"];
   }
 }
 
-async function fetchText(get: LocalGet, path: string): Promise<string | { readonly lines: readonly string[] }> {
+async function fetchText(get: LocalApiGetter, path: string): Promise<string | { readonly lines: readonly string[] }> {
   const response = await get(path);
   return "text" in response ? response.text : { lines: [`api: ${response.problem}`] };
 }

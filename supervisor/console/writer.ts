@@ -3,13 +3,13 @@
 /**
  * Returns only the new lines, in order, for a terminal without cursor control. `renderSerialOutput` repeats every line.
  */
-export function appendChanges(before: readonly string[], after: readonly string[]): string {
+export function renderSerialChanges(before: readonly string[], after: readonly string[]): string {
   const known = new Set(before);
   const fresh = after.filter((line) => line !== "" && !known.has(line));
   return fresh.map((line) => `${line}\r\n`).join("");
 }
 
-export const appendAll = (lines: readonly string[]): string =>
+export const renderSerialOutput = (lines: readonly string[]): string =>
   `\r\n${lines
     .filter((line) => line !== "")
     .map((line) => `${line}\r\n`)
@@ -18,11 +18,11 @@ export const appendAll = (lines: readonly string[]): string =>
 /**
  * Clears the screen and draws every line. Used for the first frame and after something else has written to the screen.
  */
-export const paintAll = (lines: readonly string[]): string => `\x1b[2J\x1b[H${lines.join("\r\n")}`;
+export const renderFullRepaint = (lines: readonly string[]): string => `\x1b[2J\x1b[H${lines.join("\r\n")}`;
 
 /** Overwrites the rows that differ and clears each to its end (ECMA-48 CUP and EL, as on a VT100). */
-export function paintChanges(before: readonly string[], after: readonly string[]): string {
-  if (before.length !== after.length) return paintAll(after);
+export function renderChangedRows(before: readonly string[], after: readonly string[]): string {
+  if (before.length !== after.length) return renderFullRepaint(after);
   return after
     .map((line, row) => (line === before[row] ? "" : `\x1b[${row + 1};1H${line}${line.length < 80 ? "\x1b[K" : ""}`))
     .join("");

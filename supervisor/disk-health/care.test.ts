@@ -3,26 +3,31 @@
  * real tools.
  */
 import { describe, expect, test } from "bun:test";
-import { metricsOf } from "../server/metrics.ts";
-import { plain } from "../../cctl/output/printable.ts";
-import { statusText } from "../../cctl/output/status.ts";
-import { memoryState } from "../../state/open.ts";
-import { inService, machine, nothing, statusOf } from "../../test/support/status-of.ts";
-import { readRecords } from "./records.ts";
-import { reportCare } from "./report.ts";
-import { careForDisks } from "./run.ts";
-import { dueAt, SCRUB_PERIOD_MS } from "./schedule.ts";
-import { type ScrubTarget, tendScrubs } from "./scrub.ts";
-import { tendSmart } from "./smart.ts";
-import { tendTrims } from "./trim.ts";
+import { formatPrometheusMetrics } from "../server/metrics.ts";
+import { noColor } from "../../cctl/output/printable.ts";
+import { formatNodeStatus } from "../../cctl/output/status.ts";
+import { createInMemoryState } from "../../state/open.ts";
+import {
+  markBootstrapped,
+  createStatusTestHost,
+  emptyStatusCollectors,
+  createTestStatusService,
+} from "../../test/support/status-of.ts";
+import { readDiskHealthRecords } from "./records.ts";
+import { readDiskHealthReport } from "./report.ts";
+import { runDiskHealthChecks } from "./run.ts";
+import { computeDiskMaintenanceDueTime, SCRUB_PERIOD_MS } from "./schedule.ts";
+import { type ScrubTarget, advanceRaidScrubs } from "./scrub.ts";
+import { updateSmartRecords } from "./smart.ts";
+import { runDueTrims } from "./trim.ts";
 
 const uuidOf = (md: number): string => `0000000${md}:00000000:00000000:00000000`;
 const data: ScrubTarget = { array: "data", uuids: [uuidOf(0)] };
 const disk = (name: string, serial = "S1") => new Map([[name, { serial, sizeBytes: 1 }]]);
 
 function setUp() {
-  const [host, state] = [machine(), memoryState()];
-  inService(state);
+  const [host, state] = [createStatusTestHost(), createInMemoryState()];
+  markBootstrapped(state);
   const care = { host, state, machineId: "m1", bootId: "first", signal: new AbortController().signal };
   const show = (md: number, files: Readonly<Record<string, string | number>>): void => {
     for (const [name, value] of Object.entries(files)) host.put(`/sys/block/md${md}/md/${name}`, `${value}\n`);
@@ -47,25 +52,31 @@ function setUp() {
     wait,
     end: (md: number, mismatches = 0) => show(md, { sync_action: "idle", sync_min: 0, mismatch_cnt: mismatches }),
     told: () => state.events.last().flatMap(({ kind, severity }) => (severity === "info" ? [] : `${severity} ${kind}`)),
-    last: () => readRecords(state, "scrubs")[0]?.last,
+    last: () => readDiskHealthRecords(state, "scrubs")[0]?.last,
     status: (disks = disk("sda")) =>
-      statusOf(state, { collectors: { ...nothing, care: () => reportCare(state, async () => disks) } }).node(),
+      createTestStatusService(state, {
+        collectors: { ...emptyStatusCollectors, care: () => readDiskHealthReport(state, async () => disks) },
+      }).node(),
     begin: async (target = data) => {
-      expect(await tendScrubs(care, [target])).toBe(false);
+      expect(await advanceRaidScrubs(care, [target])).toBe(false);
       wait();
-      return tendScrubs(care, [target]);
+      return advanceRaidScrubs(care, [target]);
     },
   };
 }
 
 describe("scheduling", () => {
   test("spreads nodes installed at the same time over all days of the period", () => {
-    const days = Array.from({ length: 300 }, (_, id) => dueAt(String(id), SCRUB_PERIOD_MS, 0).slice(0, 10));
+    const days = Array.from({ length: 300 }, (_, id) =>
+      computeDiskMaintenanceDueTime(String(id), SCRUB_PERIOD_MS, 0).slice(0, 10),
+    );
     expect(new Set(days).size).toBe(28);
   });
 
   test("does not postpone the next run after the clock was years ahead", () => {
-    expect(dueAt("m", SCRUB_PERIOD_MS, 0, "2090-01-01T00:00:00Z")).toBe(dueAt("m", SCRUB_PERIOD_MS, 0));
+    expect(computeDiskMaintenanceDueTime("m", SCRUB_PERIOD_MS, 0, "2090-01-01T00:00:00Z")).toBe(
+      computeDiskMaintenanceDueTime("m", SCRUB_PERIOD_MS, 0),
+    );
   });
 });
 
@@ -75,17 +86,17 @@ describe("scrubs", () => {
     state.owned.put({ kind: "raid", name: "data", uuid: uuidOf(0), disks: [] });
     show(0, { level: "raid5", "dev-sda/errors": 8, "dev-sda/bad_blocks": "100 8\n900 16" });
     const clock = { ...host.clock, sleep: async () => end(0, 64) };
-    const run = () => careForDisks({ ...care, host: { ...host, clock } }, {}, async () => new Map());
+    const run = () => runDiskHealthChecks({ ...care, host: { ...host, clock } }, {}, async () => new Map());
     await run();
     wait();
     await run();
     await run();
     expect(written).toEqual(["md0 0", "md0 check"]);
     expect(told()).toEqual(["error array-mismatch", "error array-unreadable", "warning array-unreadable"]);
-    expect(statusText(await status(), plain)).toContain(
+    expect(formatNodeStatus(await status(), noColor)).toContain(
       "data, last 2026-01-29: 64 mismatched, 24 unreadable, 8 corrected",
     );
-    expect(metricsOf(await status())).toContain('corium_scrub_unreadable_sectors{array="data"} 24\n');
+    expect(formatPrometheusMetrics(await status())).toContain('corium_scrub_unreadable_sectors{array="data"} 24\n');
   });
 
   test.each([{ degraded: 1 }, { resync_start: 0 }, { array_state: "readonly" }, { sync_action: "recover" }])(
@@ -104,7 +115,7 @@ describe("scrubs", () => {
       const { care, show, begin, last } = setUp();
       expect(await begin()).toBe(true);
       show(0, { sync_action: "idle", ...files });
-      await tendScrubs(care, [data]);
+      await advanceRaidScrubs(care, [data]);
       expect(last()).toBeUndefined();
     },
   );
@@ -113,12 +124,12 @@ describe("scrubs", () => {
     const { care, show, begin, end, last, written } = setUp();
     await begin();
     show(0, { sync_completed: "800 / 9000", mismatch_cnt: 128 });
-    await tendScrubs(care, [data]);
+    await advanceRaidScrubs(care, [data]);
     end(0);
-    await tendScrubs({ ...care, bootId: "second" }, [data]);
+    await advanceRaidScrubs({ ...care, bootId: "second" }, [data]);
     expect(written.slice(2)).toEqual(["md0 800", "md0 check"]);
     end(0, 256);
-    await tendScrubs({ ...care, bootId: "second" }, [data]);
+    await advanceRaidScrubs({ ...care, bootId: "second" }, [data]);
     expect(last()?.mismatchedSectors).toBe(384);
   });
 
@@ -126,9 +137,9 @@ describe("scrubs", () => {
     const { care, show, begin, end, written } = setUp();
     await begin();
     show(1, { sync_action: "recover" });
-    expect(await tendScrubs(care, [data])).toBe(false);
+    expect(await advanceRaidScrubs(care, [data])).toBe(false);
     end(1);
-    await tendScrubs(care, [data]);
+    await advanceRaidScrubs(care, [data]);
     expect(written.slice(2)).toEqual(["md0 idle", "md0 0", "md0 check"]);
   });
 
@@ -143,7 +154,7 @@ describe("scrubs", () => {
       await begin(system);
       for (const md of [0, 1]) {
         end(md, each);
-        await tendScrubs(care, [system]);
+        await advanceRaidScrubs(care, [system]);
       }
       expect([last()?.mismatchedSectors, told().length]).toEqual([2 * each, warnings]);
     }
@@ -153,7 +164,7 @@ describe("scrubs", () => {
     const { host, care, begin, told } = setUp();
     host.programs.set("tee", () => ({ exitCode: 1, stderr: "busy" }));
     await begin();
-    await tendScrubs(care, [data]);
+    await advanceRaidScrubs(care, [data]);
     expect(told()).toEqual(["warning array-scrub-failed"]);
   });
 });
@@ -170,11 +181,11 @@ test("trims each mounted filesystem once per period and warns only on failure", 
   );
   host.programs.set("fstrim", ({ argv }) => fstrimResults.get(argv[2] ?? "") ?? "");
   const points = [...fstrimResults.keys(), "/unmounted"];
-  await tendTrims(care, points);
+  await runDueTrims(care, points);
   wait();
-  await tendTrims(care, points);
-  await tendTrims(care, points);
-  expect(readRecords(state, "trims")).toMatchObject([
+  await runDueTrims(care, points);
+  await runDueTrims(care, points);
+  expect(readDiskHealthRecords(state, "trims")).toMatchObject([
     { state: "trimmed", last: { trimmedBytes: 1048576 } },
     { state: "unsupported" },
     { state: "failed" },
@@ -189,11 +200,13 @@ describe("SMART", () => {
   test("reports a failing disk once, even if its device name changes, and stays degraded until it is removed", async () => {
     const { host, care, told, status } = setUp();
     host.programs.set("smartctl", () => FAILING);
-    for (const disks of [disk("sda"), disk("vda", "other"), disk("sdb")]) await tendSmart(care, disks);
+    for (const disks of [disk("sda"), disk("vda", "other"), disk("sdb")]) await updateSmartRecords(care, disks);
     expect(told()).toEqual(["error disk-failing"]);
     const node = await status(disk("sdc"));
     expect(node.health.verdict).toBe("degraded");
-    expect(metricsOf(node)).toContain('corium_disk_health{device="/dev/sdc",serial="S1",health="failing"} 1');
+    expect(formatPrometheusMetrics(node)).toContain(
+      'corium_disk_health{device="/dev/sdc",serial="S1",health="failing"} 1',
+    );
     expect((await status(new Map())).health.verdict).toBe("degraded");
     expect((await status(disk("sdb", "new"))).health.verdict).toBe("healthy");
   });
@@ -203,7 +216,7 @@ describe("SMART", () => {
     host.put("/sys/block/sda/device/vendor", "ATA     \n");
     for (const output of [FAILING, { exitCode: 3 }]) {
       host.programs.set("smartctl", () => output);
-      await tendSmart(care, disk("sda"));
+      await updateSmartRecords(care, disk("sda"));
     }
     expect(host.calls.at(-1)).toEndWith("--nocheck=standby,3 --device=sat /dev/sda");
     expect((await status()).storage.care?.disks).toMatchObject([{ silence: "asleep", last: { health: "failing" } }]);
@@ -215,7 +228,7 @@ describe("SMART", () => {
       argv.includes("/dev/sdb") ? FAILING : '{"smart_status":{"passed":true}}',
     );
     const disksWithSameSerial = new Map([...disk("sda"), ...disk("sdb")]);
-    await tendSmart(care, disksWithSameSerial);
+    await updateSmartRecords(care, disksWithSameSerial);
     expect((await status(disksWithSameSerial)).storage.care?.disks.map(({ last }) => last?.health)).toEqual([
       "passed",
       "failing",

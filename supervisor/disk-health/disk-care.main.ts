@@ -4,9 +4,9 @@ import { formatError } from "../../lib/core/app-error.ts";
 import type { Command } from "../../lib/core/command.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { openState } from "../../state/open.ts";
-import { careForDisks } from "./run.ts";
-import { identityReader } from "../node/disk-identities.ts";
-import { readBootFacts, readMachine } from "../node/machine.ts";
+import { runDiskHealthChecks } from "./run.ts";
+import { createDiskIdentityReader } from "../node/disk-identities.ts";
+import { tryReadBootFacts, readMachineInfo } from "../node/machine.ts";
 
 export const diskCareCommand: Command = async (argv, io) => {
   if (argv.length > 0) {
@@ -14,7 +14,7 @@ export const diskCareCommand: Command = async (argv, io) => {
     return 2;
   }
   const [host, paths] = [realHost(), nodePaths()];
-  const boot = await readBootFacts(host, paths);
+  const boot = await tryReadBootFacts(host, paths);
   if (boot?.mode !== "disk") {
     io.err("corium disk-care: this is no installed node, so its disks are left alone\n");
     return 0;
@@ -30,9 +30,9 @@ export const diskCareCommand: Command = async (argv, io) => {
     return 1;
   }
   try {
-    const { machineId } = await readMachine(host);
+    const { machineId } = await readMachineInfo(host);
     const context = { host, state: opened.value, machineId, bootId: bootId.value.trim(), signal: io.signal };
-    await careForDisks(context, boot, identityReader(host));
+    await runDiskHealthChecks(context, boot, createDiskIdentityReader(host));
     return 0;
   } finally {
     opened.value.close();

@@ -5,13 +5,13 @@ import type { ScrubAnswer, SmartAnswer, TrimAnswer } from "../../api/care.ts";
 import type { DiskIdentity } from "../../lib/core/disk.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import type { ScrubRun } from "../../raid/scrub/progress.ts";
+import type { ScrubProgress } from "../../raid/scrub/progress.ts";
 import type { EventRecord } from "../../state/model.ts";
-import type { State } from "../../state/open.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 
-export interface Care {
+export interface DiskHealthContext {
   readonly host: Host;
-  readonly state: State;
+  readonly state: NodeStateStore;
   readonly machineId: string;
   readonly bootId: string;
   readonly signal: AbortSignal;
@@ -20,7 +20,7 @@ export interface Care {
 export interface ScrubRecord extends ScrubAnswer {
   /** The UUIDs of the array's md devices, in the order in which they are scrubbed. */
   readonly uuids: readonly string[];
-  readonly run?: ScrubRun;
+  readonly run?: ScrubProgress;
 }
 
 export interface SmartRecord extends SmartAnswer {
@@ -35,19 +35,22 @@ interface Records {
   readonly smart: SmartRecord;
 }
 
-export type CareEvent = Pick<EventRecord, "kind" | "severity" | "message">;
+export type DiskHealthEvent = Pick<EventRecord, "kind" | "severity" | "message">;
 
-export function readRecords<K extends keyof Records>({ meta }: Pick<State, "meta">, key: K): readonly Records[K][] {
+export function readDiskHealthRecords<K extends keyof Records>(
+  { meta }: Pick<NodeStateStore, "meta">,
+  key: K,
+): readonly Records[K][] {
   const found = parseJson(meta.get(key) ?? "");
   return Array.isArray(found) ? (found as Records[K][]) : [];
 }
 
 /** Writes the records and their events in one transaction, so a power loss can neither lose nor duplicate an event. */
-export function writeRecords<K extends keyof Records>(
-  { host, state }: Care,
+export function writeDiskHealthRecords<K extends keyof Records>(
+  { host, state }: DiskHealthContext,
   key: K,
   records: readonly Records[K][],
-  events: readonly CareEvent[] = [],
+  events: readonly DiskHealthEvent[] = [],
 ): void {
   const text = JSON.stringify(records);
   if (text === (state.meta.get(key) ?? "[]") && events.length === 0) return;

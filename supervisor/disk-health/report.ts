@@ -1,29 +1,29 @@
 /** Builds the disk health part of the node status from stored records, without querying any disk's SMART data. */
 import type { CareAnswer, SmartAnswer } from "../../api/care.ts";
-import type { State } from "../../state/open.ts";
-import type { ReadIdentities } from "../node/disk-identities.ts";
-import type { Trouble } from "../node/trouble.ts";
-import { readRecords } from "./records.ts";
-import { diskName, recordOf, tellEnd } from "./smart.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import type { DiskIdentityReader } from "../node/disk-identities.ts";
+import type { HealthProblem } from "../node/trouble.ts";
+import { readDiskHealthRecords } from "./records.ts";
+import { formatSmartDiskName, findSmartRecord, formatPredictedDiskFailure } from "./smart.ts";
 
 /**
  * Reports only disks that are currently present, under their current device names. Returns undefined before the first
  * disk health run.
  */
-export async function reportCare(
-  state: Pick<State, "meta">,
-  identities: ReadIdentities,
+export async function readDiskHealthReport(
+  state: Pick<NodeStateStore, "meta">,
+  identities: DiskIdentityReader,
 ): Promise<CareAnswer | undefined> {
-  const scrubs = readRecords(state, "scrubs").map(({ uuids: _uuids, run: _run, ...shown }) => shown);
-  const trims = readRecords(state, "trims");
-  const smart = readRecords(state, "smart");
+  const scrubs = readDiskHealthRecords(state, "scrubs").map(({ uuids: _uuids, run: _run, ...shown }) => shown);
+  const trims = readDiskHealthRecords(state, "trims");
+  const smart = readDiskHealthRecords(state, "smart");
   if (scrubs.length + trims.length + smart.length === 0) return undefined;
   const listed = await identities();
   // An installed node always has a disk, so an empty list means that listing failed. That must not hide a failing disk.
   const present =
     listed.size > 0 ? listed : new Map(smart.map(({ device, identity }) => [device.replace("/dev/", ""), identity]));
   const disks = [...present.keys()].flatMap((name): SmartAnswer[] => {
-    const record = recordOf(smart, present, name);
+    const record = findSmartRecord(smart, present, name);
     if (record === undefined) return [];
     const { identity: _identity, told: _told, ...shown } = record;
     return [{ ...shown, device: `/dev/${name}` }];
@@ -31,7 +31,9 @@ export async function reportCare(
   return { scrubs, trims, disks };
 }
 
-export const failingDisks = (disks: readonly SmartAnswer[]): readonly Trouble[] =>
+export const findFailingDisks = (disks: readonly SmartAnswer[]): readonly HealthProblem[] =>
   disks.flatMap((disk) =>
-    disk.last?.health === "failing" ? [{ name: `disk ${diskName(disk)}`, message: tellEnd(disk.last.reasons) }] : [],
+    disk.last?.health === "failing"
+      ? [{ name: `disk ${formatSmartDiskName(disk)}`, message: formatPredictedDiskFailure(disk.last.reasons) }]
+      : [],
   );

@@ -12,7 +12,12 @@ export const TRIM_PERIOD_MS = 7 * DAY_MS;
  * Returns the next scheduled time after now, or the recorded time if that is earlier. A missed run therefore stays due,
  * and a time that a wrong clock put far in the future is corrected.
  */
-export function dueAt(machineId: string, periodMs: number, nowMs: number, recorded?: string): string {
+export function computeDiskMaintenanceDueTime(
+  machineId: string,
+  periodMs: number,
+  nowMs: number,
+  recorded?: string,
+): string {
   const offsetMs = Number.parseInt(sha256Of(`${machineId} ${periodMs}`).slice(0, 12), 16) % periodMs;
   const nextMs = offsetMs + (Math.floor((nowMs - offsetMs) / periodMs) + 1) * periodMs;
   return new Date(recorded === undefined ? nextMs : Math.min(nextMs, Date.parse(recorded))).toISOString();

@@ -1,9 +1,21 @@
 /** Scrubs the node's own RAID arrays one md device at a time, and pauses whenever a rebuild runs. */
 import type { ScrubResult } from "../../api/care.ts";
-import { readSyncFacts, startCheck, stopCheck } from "../../raid/scrub/control.ts";
-import { advance, NEW_RUN, paused, started, type SyncFacts } from "../../raid/scrub/progress.ts";
-import { type Care, type CareEvent, readRecords, type ScrubRecord, writeRecords } from "./records.ts";
-import { dueAt, SCRUB_PERIOD_MS } from "./schedule.ts";
+import { readArraySyncStates, startArrayCheck, stopArrayCheck } from "../../raid/scrub/control.ts";
+import {
+  advanceScrubProgress,
+  INITIAL_SCRUB_PROGRESS,
+  withScrubPaused,
+  withScrubStarted,
+  type ArraySyncState,
+} from "../../raid/scrub/progress.ts";
+import {
+  type DiskHealthContext,
+  type DiskHealthEvent,
+  readDiskHealthRecords,
+  type ScrubRecord,
+  writeDiskHealthRecords,
+} from "./records.ts";
+import { computeDiskMaintenanceDueTime, SCRUB_PERIOD_MS } from "./schedule.ts";
 
 export interface ScrubTarget extends Pick<ScrubRecord, "array" | "uuids"> {
   /** The array was created with `--assume-clean`, so its disks differ wherever nothing has been written yet. */
@@ -14,31 +26,37 @@ export interface ScrubTarget extends Pick<ScrubRecord, "array" | "uuids"> {
  * Polls the arrays once and starts, pauses or completes scrubs as needed. Returns true while one of Corium's scrubs is
  * running.
  */
-export async function tendScrubs(context: Care, targets: readonly ScrubTarget[]): Promise<boolean> {
+export async function advanceRaidScrubs(context: DiskHealthContext, targets: readonly ScrubTarget[]): Promise<boolean> {
   const { host, state, machineId, bootId } = context;
-  const all = await readSyncFacts(host);
+  const all = await readArraySyncStates(host);
   const nowMs = host.clock.nowMs();
-  const findSyncFacts = (uuid: string | undefined): SyncFacts | undefined => all.find((each) => each.uuid === uuid);
-  const previous = readRecords(state, "scrubs");
-  const events: CareEvent[] = [];
+  const findSyncFacts = (uuid: string | undefined): ArraySyncState | undefined =>
+    all.find((each) => each.uuid === uuid);
+  const previous = readDiskHealthRecords(state, "scrubs");
+  const events: DiskHealthEvent[] = [];
   const records = targets.flatMap((target): ScrubRecord[] => {
     const { array, uuids } = target;
     const existing = previous.find((each) => each.uuids[0] === uuids[0]);
     const parts = uuids.flatMap((uuid) => findSyncFacts(uuid) ?? []);
     if (existing === undefined && parts.length === 0) return [];
-    const record = { ...existing, array, uuids, dueAt: dueAt(machineId, SCRUB_PERIOD_MS, nowMs, existing?.dueAt) };
+    const record = {
+      ...existing,
+      array,
+      uuids,
+      dueAt: computeDiskMaintenanceDueTime(machineId, SCRUB_PERIOD_MS, nowMs, existing?.dueAt),
+    };
     if (record.run === undefined) return [record];
-    const run = advance(record.run, findSyncFacts(uuids[record.run.part]), bootId);
+    const run = advanceScrubProgress(record.run, findSyncFacts(uuids[record.run.part]), bootId);
     if (run.part < uuids.length) return [{ ...record, run }];
     const last = buildScrubResult(parts, run.mismatches, nowMs);
     events.push(...buildScrubEvents(target, parts, last, record.last));
-    return [{ array, uuids, last, dueAt: dueAt(machineId, SCRUB_PERIOD_MS, nowMs) }];
+    return [{ array, uuids, last, dueAt: computeDiskMaintenanceDueTime(machineId, SCRUB_PERIOD_MS, nowMs) }];
   });
-  writeRecords(context, "scrubs", records, events);
+  writeDiskHealthRecords(context, "scrubs", records, events);
 
-  const update = (index: number, record: ScrubRecord, newEvents: readonly CareEvent[] = []): void => {
+  const update = (index: number, record: ScrubRecord, newEvents: readonly DiskHealthEvent[] = []): void => {
     records[index] = record;
-    writeRecords(context, "scrubs", records, newEvents);
+    writeDiskHealthRecords(context, "scrubs", records, newEvents);
   };
   // md syncs only one array at a time on shared disks, so a rebuild would have to wait for the scrub to finish.
   const isRebuilding =
@@ -49,24 +67,24 @@ export async function tendScrubs(context: Care, targets: readonly ScrubTarget[])
     if (record.run?.check === undefined || facts === undefined) continue;
     if (!isRebuilding) return true;
     // Record the pause first, because a check that is stopped before its first checkpoint looks like a finished one.
-    update(index, { ...record, run: paused(record.run) });
-    await stopCheck(host, facts.device);
+    update(index, { ...record, run: withScrubPaused(record.run) });
+    await stopArrayCheck(host, facts.device);
   }
   if (isRebuilding || all.some(({ action }) => action === "check" || action === "repair")) return false;
 
   for (const [index, { problem, ...record }] of records.entries()) {
-    const run = record.run ?? NEW_RUN;
+    const run = record.run ?? INITIAL_SCRUB_PROGRESS;
     const facts = findSyncFacts(record.uuids[run.part]);
     const isDue = record.run !== undefined || Date.parse(record.dueAt) <= nowMs;
     if (!isDue || facts === undefined || !record.uuids.every((uuid) => findSyncFacts(uuid)?.isWhole === true)) continue;
-    const startResult = await startCheck(host, facts.device, run.position);
+    const startResult = await startArrayCheck(host, facts.device, run.position);
     if (startResult.ok) {
       const event = {
         kind: "array-scrubbing",
         severity: "info",
         message: `array ${record.array} is being scrubbed`,
       } as const;
-      update(index, { ...record, run: started(run, facts, bootId) }, record.run === undefined ? [event] : []);
+      update(index, { ...record, run: withScrubStarted(run, facts, bootId) }, record.run === undefined ? [event] : []);
       return true;
     }
     const message = `array ${record.array} could not be scrubbed: ${startResult.error.message}; it is tried again every hour`;
@@ -76,7 +94,7 @@ export async function tendScrubs(context: Care, targets: readonly ScrubTarget[])
   return false;
 }
 
-const buildScrubResult = (parts: readonly SyncFacts[], mismatchedSectors: number, nowMs: number): ScrubResult => ({
+const buildScrubResult = (parts: readonly ArraySyncState[], mismatchedSectors: number, nowMs: number): ScrubResult => ({
   at: new Date(nowMs).toISOString(),
   mismatchedSectors,
   correctedSectors: parts.reduce((sum, { corrected }) => sum + corrected, 0),
@@ -85,15 +103,15 @@ const buildScrubResult = (parts: readonly SyncFacts[], mismatchedSectors: number
 
 function buildScrubEvents(
   { array, isAssumedClean }: ScrubTarget,
-  parts: readonly SyncFacts[],
+  parts: readonly ArraySyncState[],
   { mismatchedSectors: mismatched, correctedSectors: corrected, unreadableSectors: unreadable }: ScrubResult,
   previous: ScrubResult | undefined,
-): readonly CareEvent[] {
+): readonly DiskHealthEvent[] {
   const counts = `${mismatched} mismatched, ${unreadable} unreadable, ${corrected} corrected sectors`;
-  const events: CareEvent[] = [
+  const events: DiskHealthEvent[] = [
     { kind: "array-scrubbed", severity: "info", message: `array ${array} is scrubbed: ${counts}` },
   ];
-  const addEvent = (kind: string, severity: CareEvent["severity"], text: string): void =>
+  const addEvent = (kind: string, severity: DiskHealthEvent["severity"], text: string): void =>
     void events.push({
       kind,
       severity,

@@ -1,42 +1,48 @@
 /** Reads the SMART health of every disk and reports each warning sign once per disk. */
 import type { SmartAnswer } from "../../api/care.ts";
-import { readSmart } from "../../disks/smart/read.ts";
-import { type DiskIdentity, sameDisk } from "../../lib/core/disk.ts";
-import { type Care, type CareEvent, readRecords, type SmartRecord, writeRecords } from "./records.ts";
+import { readSmartHealth } from "../../disks/smart/read.ts";
+import { type DiskIdentity, isSameDisk } from "../../lib/core/disk.ts";
+import {
+  type DiskHealthContext,
+  type DiskHealthEvent,
+  readDiskHealthRecords,
+  type SmartRecord,
+  writeDiskHealthRecords,
+} from "./records.ts";
 
 type Disks = ReadonlyMap<string, DiskIdentity>;
 
-export const diskName = ({ serial, device }: SmartAnswer): string =>
+export const formatSmartDiskName = ({ serial, device }: SmartAnswer): string =>
   serial === undefined ? device : `serial ${serial} (${device})`;
 
-export const tellEnd = (reasons: readonly string[]): string =>
+export const formatPredictedDiskFailure = (reasons: readonly string[]): string =>
   `announces its end: ${reasons.join(", ")}; save its data and replace it (in an array: \`cctl disk replace\`)`;
 
 /**
  * Finds a disk's record by serial or WWN. The kernel device name is used only for disks that have no identity or share
  * one, as in some USB enclosures.
  */
-export function recordOf(records: readonly SmartRecord[], disks: Disks, name: string): SmartRecord | undefined {
+export function findSmartRecord(records: readonly SmartRecord[], disks: Disks, name: string): SmartRecord | undefined {
   const identity = disks.get(name);
   if (identity === undefined) return undefined;
-  const sameIdentityCount = [...disks.values()].filter((other) => sameDisk(other, identity)).length;
+  const sameIdentityCount = [...disks.values()].filter((other) => isSameDisk(other, identity)).length;
   return records.find(
     (each) =>
-      (sameIdentityCount === 0 || sameDisk(each.identity, identity)) &&
+      (sameIdentityCount === 0 || isSameDisk(each.identity, identity)) &&
       (sameIdentityCount === 1 || each.device === `/dev/${name}`),
   );
 }
 
-export async function tendSmart(context: Care, disks: Disks): Promise<void> {
+export async function updateSmartRecords(context: DiskHealthContext, disks: Disks): Promise<void> {
   const { host, state, signal } = context;
-  const previous = readRecords(state, "smart");
+  const previous = readDiskHealthRecords(state, "smart");
   const records: SmartRecord[] = [];
-  const events: CareEvent[] = [];
+  const events: DiskHealthEvent[] = [];
   const absent = new Set(previous);
   for (const [name, identity] of disks) {
-    const found = await readSmart(host, name);
+    const found = await readSmartHealth(host, name);
     if (signal.aborted) return;
-    const existing = recordOf(previous, disks, name);
+    const existing = findSmartRecord(previous, disks, name);
     if (existing !== undefined) absent.delete(existing);
     const disk = {
       device: `/dev/${name}`,
@@ -54,15 +60,20 @@ export async function tendSmart(context: Care, disks: Disks): Promise<void> {
   }
   // Keep the records of absent disks that had warnings, so a bad disk that drops off its bus and returns is not
   // reported again.
-  writeRecords(context, "smart", [...records, ...[...absent].filter(({ told }) => told.length > 0)], events);
+  writeDiskHealthRecords(context, "smart", [...records, ...[...absent].filter(({ told }) => told.length > 0)], events);
 }
 
-function listWarningSigns(disk: SmartAnswer): readonly (readonly [sign: string, event: CareEvent])[] {
+function listWarningSigns(disk: SmartAnswer): readonly (readonly [sign: string, event: DiskHealthEvent])[] {
   const { last, silence } = disk;
   if (last === undefined) return [];
-  const subject = `disk ${diskName(disk)}`;
+  const subject = `disk ${formatSmartDiskName(disk)}`;
   if (last.health === "failing")
-    return [["failing", { kind: "disk-failing", severity: "error", message: `${subject} ${tellEnd(last.reasons)}` }]];
+    return [
+      [
+        "failing",
+        { kind: "disk-failing", severity: "error", message: `${subject} ${formatPredictedDiskFailure(last.reasons)}` },
+      ],
+    ];
   const reasons = silence === "no-answer" ? ["it no longer answers when asked for its health"] : last.reasons;
   return reasons.map((reason) => [
     reason,

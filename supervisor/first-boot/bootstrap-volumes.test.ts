@@ -5,14 +5,14 @@
 import { expect, test } from "bun:test";
 import { ok } from "../../lib/core/result.ts";
 import { k0sExecutors } from "../../k0s/run-steps.ts";
-import { nodeExecutors } from "../../provision/first-boot/steps.ts";
-import { storageExecutors } from "../../provision/storage/run-steps.ts";
-import { services, world } from "../../test/support/first-boot.ts";
-import type { World } from "../../test/support/first-boot.ts";
+import { createNodeStepExecutors } from "../../provision/first-boot/steps.ts";
+import { storageStepExecutors } from "../../provision/storage/run-steps.ts";
+import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/support/first-boot.ts";
+import type { FirstBootMachine } from "../../test/support/first-boot.ts";
 import type { FakeLuks } from "../../test/support/fake-luks.ts";
 import { fakeLuks } from "../../test/support/fake-luks.ts";
 import { wireguardExecutors } from "../../wireguard/run-steps.ts";
-import { bootstrap } from "./bootstrap.ts";
+import { runBootstrap } from "./bootstrap.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
 
 const PASSPHRASE = "a horse of no battery";
@@ -25,9 +25,9 @@ luks:
     filesystem: none
 `;
 
-function setUpMachine(text = document): { of: World; luks: FakeLuks; given: BootstrapServices } {
+function setUpMachine(text = document): { of: FirstBootMachine; luks: FakeLuks; given: BootstrapServices } {
   const luks = fakeLuks({ "/dev/vdb": { serial: "A" } });
-  const of = world(text, { "/media/key/vault": `${PASSPHRASE}\n`, "/dev/vdb": "" });
+  const of = createFirstBootMachine(text, { "/media/key/vault": `${PASSPHRASE}\n`, "/dev/vdb": "" });
   for (const [name, program] of Object.entries(luks.programs)) of.host.programs.set(name, program);
   of.host.unitTable.set("systemd-cryptsetup@corium\\x2dluks\\x2dvault.service", {
     activeState: "inactive",
@@ -40,11 +40,11 @@ function setUpMachine(text = document): { of: World; luks: FakeLuks; given: Boot
     journal: [],
     onStart: (fake) => luks.openByCrypttab("corium-luks-vault", fake),
   });
-  const given = services(of, {
+  const given = createFakeBootstrapServices(of, {
     readInventory: async () => ok(luks.inventory()),
     executors: (ports) => ({
-      ...nodeExecutors(ports),
-      ...storageExecutors,
+      ...createNodeStepExecutors(ports),
+      ...storageStepExecutors,
       ...wireguardExecutors,
       ...k0sExecutors,
     }),
@@ -54,7 +54,7 @@ function setUpMachine(text = document): { of: World; luks: FakeLuks; given: Boot
 
 test("stores the passphrase in the key file and never in records, events or command lines", async () => {
   const { of, luks, given } = setUpMachine();
-  expect(await bootstrap(given)).toBe(0);
+  expect(await runBootstrap(given)).toBe(0);
   expect(luks.open.get("corium-luks-vault")).toBe("/dev/vdb");
   expect(of.host.text("/var/lib/corium/luks/vault.key")).toBe(PASSPHRASE);
   expect(of.state.owned.list()).toMatchObject([{ kind: "luks", name: "vault", disks: [{ serial: "A" }] }]);
@@ -78,10 +78,10 @@ test("reuses the stored passphrase after a failure when the source no longer pro
   const unit = of.host.unitTable.get("systemd-cryptsetup@corium\\x2dluks\\x2dvault.service");
   const { onStart } = unit ?? {};
   Object.assign(unit ?? {}, { onStart: () => ({ ok: false, error: { code: "unit-failed", message: "not now" } }) });
-  expect(await bootstrap(given)).toBe(1);
+  expect(await runBootstrap(given)).toBe(1);
   expect(luks.open.size).toBe(0);
   of.host.drop("/media/key/vault");
   Object.assign(unit ?? {}, { onStart, activeState: "inactive" });
-  expect(await bootstrap(given)).toBe(0);
+  expect(await runBootstrap(given)).toBe(0);
   expect(luks.disks.get("/dev/vdb")?.header?.slots).toEqual([{ kind: "password", opens: PASSPHRASE }]);
 });

@@ -4,31 +4,31 @@
  * secrets and changes nothing.
  */
 import { parseArgs } from "node:util";
-import type { Source } from "../../config/source.ts";
+import type { DocumentSearchResult } from "../../config/source.ts";
 import type { Command, CommandIo } from "../../lib/core/command.ts";
 import type { BootFacts, Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import type { State } from "../../state/open.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
 import { findDocument } from "../../config/find-document.ts";
-import { readDiskUse, readInventory } from "../../disks/read-inventory.ts";
+import { readDiskUsage, readDiskInventory } from "../../disks/read-inventory.ts";
 import { diskExecutors } from "../../disks/run-steps.ts";
 import { realHost } from "../../lib/host/real.ts";
 import { k0sExecutors } from "../../k0s/run-steps.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { version } from "../../lib/core/version.ts";
-import { imageBootFiles, installExecutors } from "../../provision/install/run-steps.ts";
-import { seedReader } from "../../provision/seed/read.ts";
-import { nodeExecutors } from "../../provision/first-boot/steps.ts";
-import { storageExecutors } from "../../provision/storage/run-steps.ts";
-import { memoryState, openState } from "../../state/open.ts";
+import { bootloaderFilesDirectory, createInstallExecutors } from "../../provision/install/run-steps.ts";
+import { createSeedReader } from "../../provision/seed/read.ts";
+import { createNodeStepExecutors } from "../../provision/first-boot/steps.ts";
+import { storageStepExecutors } from "../../provision/storage/run-steps.ts";
+import { createInMemoryState, openState } from "../../state/open.ts";
 import { wireguardExecutors } from "../../wireguard/run-steps.ts";
-import { bootstrap } from "./bootstrap.ts";
-import { dryRun } from "./dry-run.ts";
-import { createReporter } from "./reporter.ts";
+import { runBootstrap } from "./bootstrap.ts";
+import { printBootstrapDryRun } from "./dry-run.ts";
+import { createBootstrapReporter } from "./reporter.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { KEPT_ETC } from "../../provision/parts/table.ts";
+import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
 
 const usage = "usage: corium bootstrap [--dry-run [--config FILE]] [--state-dir DIR] [--run-dir DIR]\n";
 
@@ -42,10 +42,19 @@ export const bootstrapCommand: Command = async (argv, io) => {
   const baseHost = realHost();
   const boot = await readBootFacts(baseHost, paths);
   // Only a system booted from disk persists part of /etc.
-  const host = boot.mode === "disk" ? realHost({ keptEtc: { folder: paths.keptEtc, paths: KEPT_ETC } }) : baseHost;
+  const host =
+    boot.mode === "disk" ? realHost({ keptEtc: { folder: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } }) : baseHost;
   const log = (line: string): void => io.err(`${line}\n`);
-  const reporter = createReporter(host.files, paths.runDir, boot.mode === "live" ? "install" : "bootstrap", log);
-  const createServices = async (state: State, find: () => Promise<Source>): Promise<BootstrapServices> => ({
+  const reporter = createBootstrapReporter(
+    host.files,
+    paths.runDir,
+    boot.mode === "live" ? "install" : "bootstrap",
+    log,
+  );
+  const createServices = async (
+    state: NodeStateStore,
+    find: () => Promise<DocumentSearchResult>,
+  ): Promise<BootstrapServices> => ({
     host,
     state,
     paths,
@@ -54,34 +63,37 @@ export const bootstrapCommand: Command = async (argv, io) => {
     reporter,
     cmdline: await readCmdline(host),
     findDocument: find,
-    readInventory: () => readInventory(host, boot),
-    readDiskUse: () => readDiskUse(host, boot),
+    readInventory: () => readDiskInventory(host, boot),
+    readDiskUse: () => readDiskUsage(host, boot),
     executors: (ports) => ({
-      ...nodeExecutors(ports),
-      ...storageExecutors,
+      ...createNodeStepExecutors(ports),
+      ...storageStepExecutors,
       ...wireguardExecutors,
       ...k0sExecutors,
     }),
-    installExecutors: (handover) => ({ ...installExecutors(handover, imageBootFiles, boot), ...diskExecutors }),
+    installExecutors: (handover) => ({
+      ...createInstallExecutors(handover, bootloaderFilesDirectory, boot),
+      ...diskExecutors,
+    }),
     signal: io.signal,
   });
   // A manual dry run uses its own directory because it may run at the same time as the service.
   const folder = `${paths.runDir}/seed/${options.isDry ? "dry-run" : "bootstrap"}`;
-  const readSeeds = seedReader(host, { boot, folder });
-  const find = async (): Promise<Source> =>
+  const readSeeds = createSeedReader(host, { boot, folder });
+  const find = async (): Promise<DocumentSearchResult> =>
     findDocument(host, { paths, boot, cmdline: await readCmdline(host), readSeeds });
   if (options.isDry) {
     const { config } = options;
     // A machine that has never been a node has no database, and a dry run must not create one.
     const existing = await host.files.stat(paths.database);
     const state =
-      existing.ok && existing.value !== null ? openState(paths) : { ok: true as const, value: memoryState() };
+      existing.ok && existing.value !== null ? openState(paths) : { ok: true as const, value: createInMemoryState() };
     if (!state.ok) return reportError(io, formatError(state.error));
     const services = await createServices(
       state.value,
       config === undefined ? find : () => readDocumentFile(host, config),
     );
-    return dryRun(services, io);
+    return printBootstrapDryRun(services, io);
   }
   const state = openState(paths);
   if (!state.ok) {
@@ -90,7 +102,7 @@ export const bootstrapCommand: Command = async (argv, io) => {
     return 1;
   }
   try {
-    return await bootstrap(await createServices(state.value, find));
+    return await runBootstrap(await createServices(state.value, find));
   } finally {
     state.value.close();
   }
@@ -148,7 +160,7 @@ async function readCmdline(host: Host): Promise<string> {
   return text.ok ? text.value.trim() : "";
 }
 
-async function readDocumentFile(host: Host, path: string): Promise<Source> {
+async function readDocumentFile(host: Host, path: string): Promise<DocumentSearchResult> {
   const text = await host.files.readText(path, { maxBytes: 2_097_152 });
   if (!text.ok) return { kind: "failed", error: text.error, retryable: false, notes: [] };
   const sha256 = sha256Of(text.value);

@@ -1,37 +1,37 @@
 import { describe, expect, test } from "bun:test";
-import type { Source } from "../../config/source.ts";
+import type { DocumentSearchResult } from "../../config/source.ts";
 import type { FakeHost } from "../../test/support/fake-host.ts";
 import { findDocument } from "../../config/find-document.ts";
 import { parseDocument } from "../../config/load.ts";
-import { secretFields } from "../../config/secrets.ts";
+import { listSecretFields } from "../../config/secrets.ts";
 import { appError } from "../../lib/core/app-error.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import { fakeCluster } from "../../test/support/fake-cluster.ts";
-import { mintAuthority } from "../../lib/pki/issue.ts";
+import { createOperatorCa } from "../../lib/pki/issue.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
-import { machine } from "../../test/machines/machines.ts";
-import { bootstrap, inspectAndPlan } from "./bootstrap.ts";
-import { consentOf, giveConsent } from "../node/own-consent.ts";
+import { getRecordedInventory } from "../../test/machines/machines.ts";
+import { runBootstrap, inspectAndPlanBootstrap } from "./bootstrap.ts";
+import { readWipeOwnConsent, recordWipeOwnConsent } from "../node/own-consent.ts";
 import {
-  paths,
-  plain,
-  withLinks,
-  type World,
-  world,
-  services,
-  joinToken,
-  statusOf,
-  nodeOf,
-  powerOn,
+  firstBootPaths,
+  RAID_NODE_DOCUMENT,
+  withEnableSymlinks,
+  type FirstBootMachine,
+  createFirstBootMachine,
+  createFakeBootstrapServices,
+  createFakeJoinToken,
+  readFakeBootstrapStatus,
+  snapshotNodeState,
+  powerOnFirstBootMachine,
 } from "../../test/support/first-boot.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
 describe("first boot", () => {
   test("turns a document into a running node and records its steps in order", async () => {
-    const node = world(plain);
-    expect(await bootstrap(services(node))).toBe(0);
+    const node = createFirstBootMachine(RAID_NODE_DOCUMENT);
+    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
     const [operation] = node.state.operations.list();
     expect(operation).toMatchObject({ kind: "bootstrap", phase: "succeeded", requester: { kind: "document" } });
     expect(operation?.steps.map(({ id }) => id)).toEqual([
@@ -53,9 +53,9 @@ describe("first boot", () => {
     expect(node.state.baseline.get()).toMatchObject({ hostname: "corium-01234567", k0sVersion: "v1.36.3+k0s.2" });
     expect(node.host.text("/etc/hostname")).toBe("corium-01234567\n");
     expect(node.state.owned.list()).toMatchObject([{ kind: "raid", name: "data" }]);
-    expect(statusOf(node)).toMatchObject({ state: "done" });
+    expect(readFakeBootstrapStatus(node)).toMatchObject({ state: "done" });
     const calls = node.host.calls.length;
-    expect(await bootstrap(services(node))).toBe(0);
+    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
     expect(node.host.calls.slice(calls).filter((call) => call.startsWith("exec"))).toEqual([]);
   });
 
@@ -64,14 +64,14 @@ describe("first boot", () => {
 cluster: {name: harbour, endpoint: 192.168.1.50}
 ha: {enabled: true, virtualIP: 192.168.1.50/24, interface: eth0, authPass: x}
 `;
-    const node = world(founding);
+    const node = createFirstBootMachine(founding);
     node.host.setHttp(async ({ url }) =>
       url.startsWith("https://192.168.1.50:6443/")
         ? ok({ status: 401, body: new Uint8Array(), url })
         : err(appError("refused", "connection refused")),
     );
-    expect(await bootstrap(services(node))).toBe(1);
-    const shown = JSON.stringify(statusOf(node));
+    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
+    const shown = JSON.stringify(readFakeBootstrapStatus(node));
     expect(shown).toContain("this cluster exists already: 192.168.1.50:6443 answers");
     expect(shown).toContain("give this node a join token");
     const changes = node.host.calls.filter((call) =>
@@ -82,35 +82,35 @@ ha: {enabled: true, virtualIP: 192.168.1.50/24, interface: eth0, authPass: x}
   });
 
   test("reaches the same end state after a power loss at any call", async () => {
-    const reference = world(plain);
-    await bootstrap(services(reference));
-    const expected = nodeOf(reference);
+    const reference = createFirstBootMachine(RAID_NODE_DOCUMENT);
+    await runBootstrap(createFakeBootstrapServices(reference));
+    const expected = snapshotNodeState(reference);
     // From now on the Node object is expected, but it is not reported missing until it has been seen once.
     expect(reference.state.meta.get("node-seen")).toBe("no");
     const total = reference.host.calls.length;
     expect(total).toBeGreaterThan(60);
     for (let call = 1; call <= total; call++) {
       for (const when of ["before", "after"] as const) {
-        const node = world(plain);
+        const node = createFirstBootMachine(RAID_NODE_DOCUMENT);
         node.host.dieAt(call, when);
         let isDead = false;
         try {
-          await bootstrap(services(node));
+          await runBootstrap(createFakeBootstrapServices(node));
         } catch (error) {
           if (!(error instanceof MachineDied)) throw error;
           isDead = true;
         }
         if (!isDead) continue;
-        powerOn(node);
-        const status = await bootstrap(services(node));
-        expect({ call, when, status, error: statusOf(node)?.error }).toEqual({
+        powerOnFirstBootMachine(node);
+        const status = await runBootstrap(createFakeBootstrapServices(node));
+        expect({ call, when, status, error: readFakeBootstrapStatus(node)?.error }).toEqual({
           call,
           when,
           status: 0,
           error: undefined,
         });
         // Mounts are systemd units, so systemd restores them without Corium once the unit files are persisted.
-        expect({ call, when, node: nodeOf(node) }).toEqual({ call, when, node: expected });
+        expect({ call, when, node: snapshotNodeState(node) }).toEqual({ call, when, node: expected });
         expect(node.state.meta.get("node-seen")).toBe("no");
         expect(new Set(node.destroyed)).toEqual(new Set(["A", "B"]));
       }
@@ -119,42 +119,45 @@ ha: {enabled: true, virtualIP: 192.168.1.50/24, interface: eth0, authPass: x}
   }, 300_000);
 
   test("recognizes its own k0s data after a power loss once k0s ran and another early in the next boot", async () => {
-    const node = world("role: single\n");
+    const node = createFirstBootMachine("role: single\n");
     const step = node.state.operations.step.bind(node.state.operations);
     for (const failAtStep of ["k0s:ready", "clock"]) {
       const failingStep: typeof step = (id, stepRecord, atMs) => {
         if (stepRecord.id === failAtStep) throw new Error("power cut");
         step(id, stepRecord, atMs);
       };
-      const usual = services(node);
+      const usual = createFakeBootstrapServices(node);
       const state = { ...usual.state, operations: { ...usual.state.operations, step: failingStep } };
-      await expect(bootstrap({ ...usual, state })).rejects.toThrow("power cut");
-      powerOn(node);
+      await expect(runBootstrap({ ...usual, state })).rejects.toThrow("power cut");
+      powerOnFirstBootMachine(node);
       node.host.put("/var/lib/k0s/kubelet.conf", "its own");
     }
-    expect([await bootstrap(services(node)), statusOf(node)?.error]).toEqual([0, undefined]);
+    expect([await runBootstrap(createFakeBootstrapServices(node)), readFakeBootstrapStatus(node)?.error]).toEqual([
+      0,
+      undefined,
+    ]);
   });
 
   test("consumes the --wipe-own consent once storage is set up and records an event", async () => {
-    const node = world(plain);
-    giveConsent(node.state, { atMs: 1, by: "operator ann" });
-    expect(await bootstrap(services(node))).toBe(0);
-    expect(consentOf(node.state)).toBeUndefined();
+    const node = createFirstBootMachine(RAID_NODE_DOCUMENT);
+    recordWipeOwnConsent(node.state, { atMs: 1, by: "operator ann" });
+    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
+    expect(readWipeOwnConsent(node.state)).toBeUndefined();
     const kinds = node.state.events.last(50).map(({ kind }) => kind);
     expect(kinds.filter((kind) => kind.startsWith("wipe-own"))).toEqual(["wipe-own-given", "wipe-own-spent"]);
   });
 
   test("stays claimable, changes nothing and reports idle when there is no document", async () => {
-    const node = world(undefined);
-    expect(await bootstrap(services(node))).toBe(0);
-    expect(statusOf(node)).toMatchObject({ state: "idle" });
+    const node = createFirstBootMachine(undefined);
+    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
+    expect(readFakeBootstrapStatus(node)).toMatchObject({ state: "idle" });
     expect(node.state.operations.list()).toEqual([]);
   });
 
   test("changes nothing for an invalid document and shows every problem with its location", async () => {
-    const node = world("role: single\nnode: {name: Bad_Name}\nstorage: {type: nfs}\n");
-    expect(await bootstrap(services(node))).toBe(1);
-    const error = statusOf(node)?.error?.join("\n") ?? "";
+    const node = createFirstBootMachine("role: single\nnode: {name: Bad_Name}\nstorage: {type: nfs}\n");
+    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
+    const error = readFakeBootstrapStatus(node)?.error?.join("\n") ?? "";
     expect(error).toContain("node.name");
     expect(error).toContain("storage.type");
     expect(error).toContain("/usr/share/corium/config.yaml:2:");
@@ -163,10 +166,10 @@ ha: {enabled: true, virtualIP: 192.168.1.50/24, interface: eth0, authPass: x}
   });
 
   test("reports a YAML syntax error with line and column and changes nothing", async () => {
-    const node = world("role: single\nnode:\n\tname: a\n");
-    expect(await bootstrap(services(node))).toBe(1);
-    expect(statusOf(node)?.state).toBe("failed");
-    const error = statusOf(node)?.error?.join("\n") ?? "";
+    const node = createFirstBootMachine("role: single\nnode:\n\tname: a\n");
+    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
+    expect(readFakeBootstrapStatus(node)?.state).toBe("failed");
+    const error = readFakeBootstrapStatus(node)?.error?.join("\n") ?? "";
     expect(error).toContain("/usr/share/corium/config.yaml:3:1");
     expect(error).toContain("a tab is used as indentation");
     expect(node.host.text("/etc/hostname")).toBeUndefined();
@@ -174,49 +177,51 @@ ha: {enabled: true, virtualIP: 192.168.1.50/24, interface: eth0, authPass: x}
   });
 
   test("warns about cloud-config keys that it ignores", async () => {
-    const node = world("#cloud-config\nusers: []\nwrite_files: []\ncorium:\n  role: single\n");
-    expect(await bootstrap(services(node))).toBe(0);
-    expect(statusOf(node)?.warnings?.join("\n")).toContain(
+    const node = createFirstBootMachine("#cloud-config\nusers: []\nwrite_files: []\ncorium:\n  role: single\n");
+    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
+    expect(readFakeBootstrapStatus(node)?.warnings?.join("\n")).toContain(
       "/usr/share/corium/config.yaml:2:1: warning: beside corium: nobody carries out users, write_files",
     );
   });
 
   test("stops a worker with an invalid join token before any change, and continues with a valid one", async () => {
-    const node = world(`role: worker
+    const node = createFirstBootMachine(`role: worker
 node: {name: w1}
 cluster: {endpoint: k.example}
 join: {tokenFrom: {file: /var/lib/corium/token}}
 `);
     node.host.setHttp(fakeCluster().http);
-    const mint = async (nowMs: number) => mintAuthority({ commonName: "cluster", nowMs, random: realRandom });
+    const mint = async (nowMs: number) => createOperatorCa({ commonName: "cluster", nowMs, random: realRandom });
     const [old, ca] = [await mint(0), await mint(node.host.clock.nowMs())];
-    node.host.put("/var/lib/corium/token", joinToken("kubelet-bootstrap", old.certificate));
-    expect(await bootstrap(services(node))).toBe(1);
-    expect(statusOf(node)?.error?.join("\n")).toContain("the cluster CA in join.tokenFrom expired on ");
-    node.host.put("/var/lib/corium/token", joinToken("controller-bootstrap", ca.certificate));
-    expect(await bootstrap(services(node))).toBe(1);
-    const errorText = statusOf(node)?.error?.join("\n") ?? "";
+    node.host.put("/var/lib/corium/token", createFakeJoinToken("kubelet-bootstrap", old.certificate));
+    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
+    expect(readFakeBootstrapStatus(node)?.error?.join("\n")).toContain("the cluster CA in join.tokenFrom expired on ");
+    node.host.put("/var/lib/corium/token", createFakeJoinToken("controller-bootstrap", ca.certificate));
+    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
+    const errorText = readFakeBootstrapStatus(node)?.error?.join("\n") ?? "";
     expect(errorText).toContain("holds a token for a controller, this node is a worker");
     expect(errorText).toContain("cctl join-token CONTROLLER --role worker");
     expect(errorText).not.toContain("abcdef.0123456789abcdef");
     expect(node.host.text("/etc/hostname")).toBeUndefined();
     expect(node.host.text("/etc/k0s/join-token")).toBeUndefined();
-    const validToken = joinToken("kubelet-bootstrap", ca.certificate);
+    const validToken = createFakeJoinToken("kubelet-bootstrap", ca.certificate);
     node.host.put("/var/lib/corium/token", validToken.slice(0, -40));
-    expect(await bootstrap(services(node))).toBe(1);
-    expect(statusOf(node)?.error?.join("\n")).toContain("join.tokenFrom is no k0s join token");
+    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
+    expect(readFakeBootstrapStatus(node)?.error?.join("\n")).toContain("join.tokenFrom is no k0s join token");
     expect(node.host.text("/etc/hostname")).toBeUndefined();
     node.host.put("/var/lib/corium/token", `${validToken}\n`);
-    expect(await bootstrap(services(node))).toBe(0);
+    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
     expect(node.host.text("/etc/k0s/join-token")).toBe(`${validToken}\n`);
-    expect(statusOf(node)?.warnings?.join()).toContain('leads to "192.0.2.10", the endpoint is "k.example"');
+    expect(readFakeBootstrapStatus(node)?.warnings?.join()).toContain(
+      'leads to "192.0.2.10", the endpoint is "k.example"',
+    );
     expect(node.state.operations.list().map(({ phase }) => phase)).toEqual(["succeeded", "failed", "failed", "failed"]);
   });
 
   test("does not reuse a stored join token after the token source has changed", async () => {
     const worker = (source: string): string =>
       `role: worker\nnode: {name: w1}\ncluster: {endpoint: 192.0.2.10}\njoin: {tokenFrom: {file: ${source}}}\n`;
-    const node = world(worker("/var/lib/corium/first"));
+    const node = createFirstBootMachine(worker("/var/lib/corium/first"));
     node.host.setHttp(fakeCluster().http);
     const k0s = node.host.programs.get("k0s");
     if (k0s === undefined) throw new Error("no k0s");
@@ -224,12 +229,12 @@ join: {tokenFrom: {file: /var/lib/corium/token}}
       request.argv[1] === "install" ? { exitCode: 1, stderr: "no room" } : k0s(request, host),
     );
     const nowMs = node.host.clock.nowMs();
-    const ca = await mintAuthority({ commonName: "cluster", nowMs, random: realRandom });
-    const token = joinToken("kubelet-bootstrap", ca.certificate);
+    const ca = await createOperatorCa({ commonName: "cluster", nowMs, random: realRandom });
+    const token = createFakeJoinToken("kubelet-bootstrap", ca.certificate);
     node.host.put("/var/lib/corium/first", token.replaceAll(/.{76}/g, "$&\n"));
     const errorText = async (): Promise<string> => {
-      expect(await bootstrap(services(node))).toBe(1);
-      return statusOf(node)?.error?.join("\n") ?? "";
+      expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
+      return readFakeBootstrapStatus(node)?.error?.join("\n") ?? "";
     };
     expect(await errorText()).toContain("no room");
     expect(node.host.text("/etc/k0s/join-token")).toBe(`${token}\n`);
@@ -238,15 +243,18 @@ join: {tokenFrom: {file: /var/lib/corium/token}}
     expect(await errorText()).toContain("no room");
     node.host.put("/usr/share/corium/config.yaml", worker("/var/lib/corium/second"));
     expect(await errorText()).toContain("cannot read /var/lib/corium/second");
-    node.host.put("/var/lib/corium/second", joinToken("kubelet-bootstrap", ca.certificate, "https://192.0.2.11:6443"));
+    node.host.put(
+      "/var/lib/corium/second",
+      createFakeJoinToken("kubelet-bootstrap", ca.certificate, "https://192.0.2.11:6443"),
+    );
     node.host.programs.set("k0s", k0s);
-    expect(await bootstrap(services(node))).toBe(0);
+    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
     expect(node.host.text("/etc/k0s/join-token")).not.toBe(`${token}\n`);
   });
 
   describe("checks against the cluster before a joining node changes anything", () => {
     const joining = async (role: "worker" | "controller") => {
-      const node = world(`role: ${role}
+      const node = createFirstBootMachine(`role: ${role}
 node: {name: n2}
 cluster: {endpoint: 192.0.2.10}
 join: {tokenFrom: {file: /var/lib/corium/token}}
@@ -254,15 +262,18 @@ raid:
   - {name: data, level: 1, devices: [{serial: A}, {serial: B}], mountPoint: /var/lib/k0s}
 `);
       const nowMs = node.host.clock.nowMs();
-      const authority = await mintAuthority({ commonName: "cluster", nowMs, random: realRandom });
+      const authority = await createOperatorCa({ commonName: "cluster", nowMs, random: realRandom });
       const [user, port] = role === "worker" ? ["kubelet-bootstrap", 6443] : ["controller-bootstrap", 9443];
-      node.host.put("/var/lib/corium/token", joinToken(user, authority.certificate, `https://192.0.2.10:${port}`));
+      node.host.put(
+        "/var/lib/corium/token",
+        createFakeJoinToken(user, authority.certificate, `https://192.0.2.10:${port}`),
+      );
       const cluster = fakeCluster(authority);
       node.host.setHttp(cluster.http);
       return { of: node, cluster };
     };
-    const errorText = (node: World): string => statusOf(node)?.error?.join("\n") ?? "";
-    const expectUntouched = (node: World): void => {
+    const errorText = (node: FirstBootMachine): string => readFakeBootstrapStatus(node)?.error?.join("\n") ?? "";
+    const expectUntouched = (node: FirstBootMachine): void => {
       expect(node.host.text("/etc/hostname")).toBeUndefined();
       expect(node.host.text("/etc/k0s/join-token")).toBeUndefined();
       expect(node.destroyed).toEqual([]);
@@ -278,12 +289,12 @@ raid:
           conditions: [{ type: "Ready", status: "True" }],
         };
         cluster.nodes.set("n2", { status });
-        expect(await bootstrap(services(node))).toBe(1);
+        expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
         expect(errorText(node)).toContain("the cluster has a node 'n2' already: machine other, 192.0.2.77, ready");
         expect(errorText(node)).toContain("this is machine 0123456789abcdef0123456789abcdef");
         expectUntouched(node);
         cluster.nodes.delete("n2");
-        expect(await bootstrap(services(node))).toBe(0);
+        expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
         expect(node.state.baseline.get()?.hostname).toBe("n2");
       },
     );
@@ -291,7 +302,7 @@ raid:
     test("refuses a controller with the name of an existing etcd member without asking etcd to add it", async () => {
       const { of: node, cluster } = await joining("controller");
       cluster.members = [{ metadata: { name: "n2" }, status: { peerAddress: "192.0.2.20" } }];
-      expect(await bootstrap(services(node))).toBe(1);
+      expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
       expect(errorText(node)).toContain("etcd has a member 'n2' at 192.0.2.20 already");
       expectUntouched(node);
       expect(cluster.asked.filter((request) => request.startsWith("POST"))).toEqual([]);
@@ -300,7 +311,7 @@ raid:
     test.each(["worker", "controller"] as const)("reports a rejected %s token as expired or revoked", async (role) => {
       const { of: node, cluster } = await joining(role);
       cluster.isTokenRefused = true;
-      expect(await bootstrap(services(node))).toBe(1);
+      expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
       expect(errorText(node)).toContain("the cluster refuses the join token (401): it has expired, or was revoked");
       expect(errorText(node)).toContain("cctl join-token");
       expectUntouched(node);
@@ -313,14 +324,14 @@ raid:
       const { of: node, cluster } = await joining("controller");
       cluster.silentFor = 1e9;
       const fromMs = node.host.clock.monotonicMs();
-      expect(await bootstrap(services(node))).toBe(1);
+      expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
       expect(errorText(node)).toContain(
         "waited 30 min for the cluster to answer: 192.0.2.10:9443 refused the connection",
       );
       expect(node.host.clock.monotonicMs() - fromMs).toBeGreaterThan(29 * 60_000);
       expectUntouched(node);
       cluster.silentFor = 3;
-      expect(await bootstrap(services(node))).toBe(0);
+      expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
     });
   });
 
@@ -335,14 +346,19 @@ wireguard:
     privateKeyFrom: { url: "https://keys.example.net/k" }
     peers: [{ publicKey: "oaz/T6GntS+g8BFaovEUO64kxo89I2d5WO77wRV9RH4=", allowedIPs: [10.9.0.1/32] }]
 `;
-      const node = world(text);
+      const node = createFirstBootMachine(text);
       node.host.programs.set(
         "getent",
         ({ argv }) => `${argv[2] === "keys.example.net" ? "192.0.2.1" : "10.9.0.1"} STREAM\n`,
       );
       const { document } = parseDocument(text, { nowMs: 0 });
       if (document === undefined) throw new Error("no document");
-      const planned = await inspectAndPlan(services(node), document, "", secretFields(document));
+      const planned = await inspectAndPlanBootstrap(
+        createFakeBootstrapServices(node),
+        document,
+        "",
+        listSecretFields(document),
+      );
       if (!planned.ok) throw new Error(planned.error.message);
       const steps = planned.value.plan.steps.map(({ id, title }) => `${id}: ${title}`);
       const at = (step: string): number => steps.findIndex((each) => each.startsWith(step));
@@ -354,79 +370,79 @@ wireguard:
   );
 
   test("stops before any change if a disk holds data, reports it on the console, and continues once that is fixed", async () => {
-    const node = world(plain);
-    const foreign = machine("old-ext4-on-a-member");
-    expect(await bootstrap(services(node, { readInventory: async () => ok(foreign) }))).toBe(1);
-    expect(statusOf(node)?.error?.join("\n")).toContain("holds data: ext4");
+    const node = createFirstBootMachine(RAID_NODE_DOCUMENT);
+    const foreign = getRecordedInventory("old-ext4-on-a-member");
+    expect(await runBootstrap(createFakeBootstrapServices(node, { readInventory: async () => ok(foreign) }))).toBe(1);
+    expect(readFakeBootstrapStatus(node)?.error?.join("\n")).toContain("holds data: ext4");
     expect(node.state.operations.list()).toMatchObject([{ phase: "failed" }]);
     expect(node.host.text("/etc/hostname")).toBeUndefined();
     expect(node.destroyed).toEqual([]);
-    expect(await bootstrap(services(node))).toBe(0);
+    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
   });
 
   test("removes the manifests that an earlier failed document wrote", async () => {
     const stack = (name: string): string =>
       `role: single\nmanifests:\n  - name: ${name}\n    files: [{ name: a.yaml, content: "{apiVersion: v1, kind: Namespace, metadata: {name: a}}" }]\n`;
-    const node = world(stack("old"));
+    const node = createFirstBootMachine(stack("old"));
     const unwritablePath = "/etc/k0s/k0s.yaml";
     const host: FakeHost = {
-      ...withLinks(node.host),
+      ...withEnableSymlinks(node.host),
       files: {
         ...node.host.files,
         write: async (path, ...more) =>
           path === unwritablePath ? err(appError("ENOSPC", "no space is left")) : node.host.files.write(path, ...more),
       },
     };
-    expect(await bootstrap(services(node, { host }))).toBe(1);
+    expect(await runBootstrap(createFakeBootstrapServices(node, { host }))).toBe(1);
     expect(node.host.text("/var/lib/k0s/manifests/old/a.yaml")).toContain("Namespace");
-    node.host.put(paths.config, stack("new"));
-    expect(await bootstrap(services(node))).toBe(0);
+    node.host.put(firstBootPaths.config, stack("new"));
+    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
     expect(node.host.text("/var/lib/k0s/manifests/old/a.yaml")).toBeUndefined();
     expect(node.host.text("/var/lib/k0s/manifests/new/a.yaml")).toContain("Namespace");
     expect(node.state.operations.list()[0]?.steps.map(({ id }) => id)).toContain("earlier");
   });
 
   test("waits to be claimed and then reads the document that came with the claim", async () => {
-    const node = world("role: single\napi: {enabled: true}\nnode: {name: old}\n");
+    const node = createFirstBootMachine("role: single\napi: {enabled: true}\nnode: {name: old}\n");
     let polls = 0;
     const host: FakeHost = {
-      ...withLinks(node.host),
+      ...withEnableSymlinks(node.host),
       clock: {
         ...node.host.clock,
         sleep: async (ms, signal) => {
           await node.host.clock.sleep(ms, signal);
           polls += 1;
           if (polls !== 3) return;
-          expect(statusOf(node)).toMatchObject({ state: "waiting", message: "waiting to be claimed" });
+          expect(readFakeBootstrapStatus(node)).toMatchObject({ state: "waiting", message: "waiting to be claimed" });
           expect(node.host.text("/etc/hostname")).toBeUndefined();
-          node.host.put(paths.config, "role: single\napi: {enabled: true}\nnode: {name: fresh}\n");
+          node.host.put(firstBootPaths.config, "role: single\napi: {enabled: true}\nnode: {name: fresh}\n");
           node.state.claim.record({ operatorCA: "x", fingerprint: "SHA256:x", atMs: 1, by: "enroll" });
         },
       },
     };
-    expect(await bootstrap(services(node, { host }))).toBe(0);
+    expect(await runBootstrap(createFakeBootstrapServices(node, { host }))).toBe(0);
     expect(polls).toBeGreaterThanOrEqual(3);
     expect(node.state.baseline.get()?.hostname).toBe("fresh");
   });
 
   test("does not wait if the node is already claimed", async () => {
-    const node = world("role: single\napi: {enabled: true}\n");
+    const node = createFirstBootMachine("role: single\napi: {enabled: true}\n");
     node.state.claim.record({ operatorCA: "x", fingerprint: "SHA256:x", atMs: 1, by: "enroll" });
-    expect(await bootstrap(services(node))).toBe(0);
+    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
   });
 
   test("fails on an unreadable document after the claim instead of falling back to the older one", async () => {
-    const node = world("role: single\napi: {enabled: true}\nnode: {name: old}\n");
-    node.host.put(paths.config, "role: [");
+    const node = createFirstBootMachine("role: single\napi: {enabled: true}\nnode: {name: old}\n");
+    node.host.put(firstBootPaths.config, "role: [");
     node.state.claim.record({ operatorCA: "x", fingerprint: "SHA256:x", atMs: 1, by: "enroll" });
-    expect(await bootstrap(services(node))).toBe(1);
+    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
     expect(node.host.text("/etc/hostname")).toBeUndefined();
   });
 
   test("keeps retrying an unreachable document URL", async () => {
-    const node = world(undefined);
+    const node = createFirstBootMachine(undefined);
     let tries = 0;
-    const find = async (): Promise<Source> => {
+    const find = async (): Promise<DocumentSearchResult> => {
       tries += 1;
       if (tries < 5)
         return {
@@ -439,34 +455,35 @@ wireguard:
       const sha256 = sha256Of(text);
       return { kind: "found", text, origin: "corium.config=https://x/", sha256, pinned: false, notes: [] };
     };
-    expect(await bootstrap(services(node, { findDocument: find }))).toBe(0);
+    expect(await runBootstrap(createFakeBootstrapServices(node, { findDocument: find }))).toBe(0);
     expect(tries).toBe(5);
   });
 
   test("takes the document from a seed on first boot and ignores seeds once the node is in service", async () => {
-    const node = world(undefined);
+    const node = createFirstBootMachine(undefined);
     const text = "role: single\nnode: {name: seeded}\n";
     const file = { origin: "config.yaml on /dev/sdb1 (CORIUM)", isOurs: true, content: ok(Buffer.from(text)) };
     const readSeeds = async () => ok({ files: [file], notes: [] });
-    const find = (): Promise<Source> => findDocument(node.host, { paths, cmdline: "", readSeeds });
-    expect(await bootstrap(services(node, { findDocument: find }))).toBe(0);
+    const find = (): Promise<DocumentSearchResult> =>
+      findDocument(node.host, { paths: firstBootPaths, cmdline: "", readSeeds });
+    expect(await runBootstrap(createFakeBootstrapServices(node, { findDocument: find }))).toBe(0);
     expect(node.state.baseline.get()?.document).toMatchObject({ origin: file.origin, text });
-    const gone = (): Promise<Source> => Promise.reject(new Error("a node in service looked for a seed"));
-    expect(await bootstrap(services(node, { findDocument: gone }))).toBe(0);
+    const gone = (): Promise<DocumentSearchResult> => Promise.reject(new Error("a node in service looked for a seed"));
+    expect(await runBootstrap(createFakeBootstrapServices(node, { findDocument: gone }))).toBe(0);
     expect(node.state.baseline.get()?.document.text).toBe(text);
   });
 
   test("fails with the last log lines of a crash-looping unit, and a retry does not wipe the disks again", async () => {
-    const node = world(plain);
+    const node = createFirstBootMachine(RAID_NODE_DOCUMENT);
     const k0s = fakeK0s({ poison: "corium" });
     node.host.programs.set("k0s", k0s.program);
-    expect(await bootstrap(services(node))).toBe(1);
-    expect(statusOf(node)?.error?.join("\n")).toContain("APIServer health-check timed out");
+    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
+    expect(readFakeBootstrapStatus(node)?.error?.join("\n")).toContain("APIServer health-check timed out");
     const destroyed = node.destroyed.length;
     delete k0s.poison;
     const unit = node.host.unitTable.get("k0scontroller.service");
     if (unit !== undefined) unit.restarts = 0;
-    expect(await bootstrap(services(node))).toBe(0);
+    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
     expect(node.destroyed.length).toBe(destroyed);
     expect(node.state.operations.list().map(({ phase }) => phase)).toEqual(["succeeded", "failed"]);
   });
@@ -476,8 +493,8 @@ wireguard:
 cluster: {endpoint: 192.168.1.50}
 ha: {enabled: true, virtualIP: 192.168.1.50/24, interface: eth0, authPass: s3cr3t!!}
 `;
-    const node = world(document);
-    expect(await bootstrap(services(node))).toBe(0);
+    const node = createFirstBootMachine(document);
+    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
     const recorded = JSON.stringify([
       node.state.operations.list(),
       node.state.events.last(),

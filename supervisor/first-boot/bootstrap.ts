@@ -1,119 +1,132 @@
 /** Runs first boot, which turns a document into a running node or, on a live system, into an installed disk. */
-import { joiningHandover } from "../../apply/handover/joining.ts";
+import { createJoinHandoverPorts } from "../../apply/handover/joining.ts";
 import type { Document, LuksSpec } from "../../config/document.ts";
 import type { SecretField } from "../../config/secrets.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
-import type { BootstrapPlan, NamedSecret } from "../../provision/first-boot/plan.ts";
-import type { BaselineStep } from "../../provision/first-boot/model.ts";
-import type { NodePorts } from "../../provision/first-boot/steps.ts";
+import type { BootstrapPlan, SecretReference } from "../../provision/first-boot/plan.ts";
+import type { RecordBaselineStep } from "../../provision/first-boot/model.ts";
+import type { NodeStepDependencies } from "../../provision/first-boot/steps.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
-import type { Obtained } from "./obtain-document.ts";
-import { checkResolvedSecret, secretFields } from "../../config/secrets.ts";
-import { nodeFingerprintKey } from "../../apply/fingerprint-key.ts";
-import { newBaseline } from "../../apply/new-baseline.ts";
+import type { ValidatedBootstrapDocument } from "./obtain-document.ts";
+import { checkResolvedSecret, listSecretFields } from "../../config/secrets.ts";
+import { ensureFingerprintKey } from "../../apply/fingerprint-key.ts";
+import { buildBaseline } from "../../apply/new-baseline.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { ok } from "../../lib/core/result.ts";
-import { passphraseFile } from "../../luks/argv.ts";
+import { luksPassphrasePath } from "../../luks/argv.ts";
 import { K0S_JOIN_TOKEN } from "../../k0s/paths.ts";
 import type { SecretSourceField } from "../../provision/first-boot/gather.ts";
 import type { Secret } from "../../lib/core/secret.ts";
-import { readFacts, readImageTime, resolveSecrets } from "../../provision/first-boot/gather.ts";
+import { readMachineFacts, readImageBuildTimeMs, resolveSecrets } from "../../provision/first-boot/gather.ts";
 import { probeNetwork } from "../../provision/first-boot/probe-network.ts";
-import { readHidden, readVolumeFacts, readWritten } from "../../provision/storage/run-steps.ts";
-import { completeEnv } from "../../boot/run-bootstate.ts";
-import { finishTable } from "../../provision/install/write-table.ts";
-import { readMirror } from "../../boot/mirror/read.ts";
-import { stateOf } from "../../boot/mirror/parse.ts";
+import {
+  readMountPointContents,
+  readLuksVolumeFacts,
+  readInstalledMountUnits,
+} from "../../provision/storage/run-steps.ts";
+import { ensureBootEnvExists } from "../../boot/run-bootstate.ts";
+import { finishInterruptedInstall } from "../../provision/install/write-table.ts";
+import { readSystemMirror } from "../../boot/mirror/read.ts";
+import { getStatePartitionPath } from "../../boot/mirror/parse.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import { planBootstrap } from "../../provision/first-boot/plan.ts";
-import { ANY_TIME, parseDocument } from "../../config/load.ts";
-import { recordAddresses } from "../../provision/machine/addresses.ts";
-import { findEarlier } from "../../provision/first-boot/earlier/remove.ts";
-import { type Earlier, earlierThan } from "../../provision/first-boot/earlier/plan.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { selectNodeAddresses } from "../../provision/machine/addresses.ts";
+import { findDocumentLeftovers } from "../../provision/first-boot/earlier/remove.ts";
+import { type DocumentLeftovers, listPossibleDocumentLeftovers } from "../../provision/first-boot/earlier/plan.ts";
 import type { MachineFacts } from "../../provision/machine/facts.ts";
-import { isTokenOf, JOIN_TOKEN_FROM, noteJoinToken } from "./join-token.ts";
-import { HELD, isHeld, networkPorts, obtainDocument, passGate, refusedBy } from "./obtain-document.ts";
-import { dropUnjudgedLinks, judgeKeptLinks } from "../../provision/first-boot/network.ts";
-import { foreseeNetwork } from "../../provision/network/foresee.ts";
-import { setsNetwork } from "../../provision/network/render.ts";
+import { isJoinTokenFromSource, JOIN_TOKEN_FROM_FIELD, recordJoinTokenSource } from "./join-token.ts";
+import {
+  RESET_HOLD_MESSAGE,
+  isAwaitingDocumentAfterReset,
+  createBootstrapNetworkPorts,
+  findAndValidateDocument,
+  waitUntilProvisioningAllowed,
+  planFindingsToError,
+} from "./obtain-document.ts";
+import { removeUnverifiedLinks, verifyLinksKeptByReset } from "../../provision/first-boot/network.ts";
+import { predictNetworkState } from "../../provision/network/foresee.ts";
+import { hasNetworkSettings } from "../../provision/network/render.ts";
 import { installFromLive } from "./install.ts";
 import { renewFromLive } from "./renew.ts";
 import { parseCmdline } from "../../config/cmdline.ts";
-import { ownLossSinceMs, spendConsent } from "../node/own-consent.ts";
-import { nodeVolumes, remindOfRecovery } from "../node/volumes.ts";
+import { readNodeWideWipeConsentTimeMs, consumeWipeOwnConsent } from "../node/own-consent.ts";
+import { createEncryptedVolumeService, warnAboutMissingRecoveryKeys } from "../node/volumes.ts";
 import {
-  beginOperation,
-  endFinishedBootstrap,
-  concluded,
-  failed,
-  IN_SERVICE,
-  isSuperseded,
-  type Outcome,
-  rememberDocument,
-  runSteps,
+  startOrResumeBootstrapOperation,
+  closeFinishedBootstrapOperation,
+  reportBootstrapOutcome,
+  bootstrapFailure,
+  IN_SERVICE_EVENT,
+  isIntentSuperseded,
+  type BootstrapOutcome,
+  recordActiveDocument,
+  runBootstrapSteps,
 } from "./run-operation.ts";
-import { refuseLostBackup, restoreExecutors } from "../restore/datastore/first-boot.ts";
-import { readRestored, type Restored } from "../../state/restored.ts";
-import type { Run } from "../../state/runner.ts";
+import { checkStagedBackupAvailable, restoreExecutors } from "../restore/datastore/first-boot.ts";
+import { readRestoreRecord, type RestoreRecord } from "../../state/restored.ts";
+import type { OperationHandle } from "../../state/runner.ts";
 
 /**
  * Runs first boot, installation or renewal, and returns the process exit code. Any failure has already been reported on
  * the console and through the API.
  */
-export async function bootstrap(services: BootstrapServices): Promise<number> {
-  if (services.boot.mode !== "live") return concluded(services, await bootstrapFromDisk(services));
+export async function runBootstrap(services: BootstrapServices): Promise<number> {
+  if (services.boot.mode !== "live") return reportBootstrapOutcome(services, await bootstrapFromDisk(services));
   const renewArgument = parseCmdline(services.cmdline).findLast(({ name }) => name === "corium.renew");
-  return concluded(
+  return reportBootstrapOutcome(
     services,
     await (renewArgument ? renewFromLive(services, renewArgument.value ?? "") : installFromLive(services)),
   );
 }
 
-async function bootstrapFromDisk(services: BootstrapServices): Promise<Outcome> {
+async function bootstrapFromDisk(services: BootstrapServices): Promise<BootstrapOutcome> {
   const { host, paths, reporter, state } = services;
   const marker = await host.files.stat(paths.marker);
-  if (!marker.ok) return failed(marker.error);
+  if (!marker.ok) return bootstrapFailure(marker.error);
   if (marker.value !== null) {
-    endFinishedBootstrap(services);
+    closeFinishedBootstrapOperation(services);
     reporter.say({ state: "done" });
     return { ok: true };
   }
   await completeInterruptedInstall(services);
-  const linkCheck = (await isHeld(services)) ? await judgeKeptLinks(networkPorts(services)) : undefined;
+  const linkCheck = (await isAwaitingDocumentAfterReset(services))
+    ? await verifyLinksKeptByReset(createBootstrapNetworkPorts(services))
+    : undefined;
   if (linkCheck?.ok === false) reporter.warn(linkCheck.error.message);
   // Check the hold again, because verifying the network takes minutes if a link is down and a document may have arrived
   // in that time.
-  if (await isHeld(services)) {
-    reporter.say({ state: "idle", message: HELD });
+  if (await isAwaitingDocumentAfterReset(services)) {
+    reporter.say({ state: "idle", message: RESET_HOLD_MESSAGE });
     return { ok: true };
   }
-  const dropped = await dropUnjudgedLinks(networkPorts(services));
-  if (!dropped.ok) return failed(dropped.error);
-  const first = await obtainDocument(services);
-  if (!first.ok) return failed(first.error);
+  const dropped = await removeUnverifiedLinks(createBootstrapNetworkPorts(services));
+  if (!dropped.ok) return bootstrapFailure(dropped.error);
+  const first = await findAndValidateDocument(services);
+  if (!first.ok) return bootstrapFailure(first.error);
   if (first.value.document === undefined) {
     const { looked } = first.value;
     reporter.say({ state: "idle", message: "waiting to be claimed and given a document", looked });
     return { ok: true };
   }
-  const passed = await passGate(services, first.value);
-  if (!passed.ok) return failed(passed.error);
-  const run = await beginOperation(services, "bootstrap");
-  if (!run.ok) return failed(run.error);
+  const passed = await waitUntilProvisioningAllowed(services, first.value);
+  if (!passed.ok) return bootstrapFailure(passed.error);
+  const run = await startOrResumeBootstrapOperation(services, "bootstrap");
+  if (!run.ok) return bootstrapFailure(run.error);
   const provisioned = await provision(services, passed.value, run.value);
-  if (!provisioned.ok) return failed(provisioned.error, run.value);
-  run.value.succeed(IN_SERVICE);
-  await remindOfRecovery(host, state, nodeVolumes(host, state));
+  if (!provisioned.ok) return bootstrapFailure(provisioned.error, run.value);
+  run.value.succeed(IN_SERVICE_EVENT);
+  await warnAboutMissingRecoveryKeys(host, state, createEncryptedVolumeService(host, state));
   reporter.say({ state: "done" });
   return { ok: true };
 }
 
 async function completeInterruptedInstall({ host, boot, state, reporter }: BootstrapServices): Promise<void> {
   for (const partition of await listStatePartitions(host, boot)) {
-    const completed = await finishTable(host, partition, () => completeEnv(host, boot));
+    const completed = await finishInterruptedInstall(host, partition, () => ensureBootEnvExists(host, boot));
     if (!completed.ok) reporter.warn(`the installation could not be completed: ${completed.error.message}`);
     else if (completed.value) {
       const message = "the installation was completed: power was lost in its last act";
@@ -125,47 +138,48 @@ async function completeInterruptedInstall({ host, boot, state, reporter }: Boots
 async function listStatePartitions(host: BootstrapServices["host"], boot: BootFacts): Promise<readonly string[]> {
   if (boot.partUuids === undefined) return [];
   if (boot.isMirrored !== true) return [`/dev/disk/by-partuuid/${boot.partUuids.state}`];
-  const mirror = await readMirror(host, boot.installation ?? "");
-  return mirror.ok ? mirror.value.disks.filter(({ isInSync }) => isInSync).map(stateOf) : [];
+  const mirror = await readSystemMirror(host, boot.installation ?? "");
+  return mirror.ok ? mirror.value.disks.filter(({ isInSync }) => isInSync).map(getStatePartitionPath) : [];
 }
 
 async function provision(
   services: BootstrapServices,
-  { document, found }: Obtained,
-  run: Run,
+  { document, found }: ValidatedBootstrapDocument,
+  run: OperationHandle,
 ): Promise<Result<void, AppError>> {
   const { host, state, reporter } = services;
   reporter.say({ state: "running", message: "looking at the machine" });
-  const hasBackup = await refuseLostBackup(services);
+  const hasBackup = await checkStagedBackupAvailable(services);
   if (!hasBackup.ok) return hasBackup;
-  const secrets = secretFields(document);
+  const secrets = listSecretFields(document);
   // Forget any recorded CNI handover. The join step asks this document's cluster for it again.
   if (!hasStartedK0sInstall(services) && state.handover.done() !== undefined) state.handover.forget();
-  const planned = await inspectAndPlan(services, document, found.sha256, secrets);
+  const planned = await inspectAndPlanBootstrap(services, document, found.sha256, secrets);
   if (!planned.ok) return planned;
   const { plan, k0sVersion } = planned.value;
   for (const finding of plan.findings) if (finding.severity === "warning") reporter.warn(formatFinding(finding));
-  if (hasErrors(plan.findings)) return { ok: false, error: refusedBy(plan.findings, setsNetwork(document)) };
-  const storedAtMs = rememberDocument(services, found);
+  if (hasErrors(plan.findings))
+    return { ok: false, error: planFindingsToError(plan.findings, hasNetworkSettings(document)) };
+  const storedAtMs = recordActiveDocument(services, found);
   const resolvedSecrets = inlineSecrets(secrets);
   const ports = createNodePorts(services, document, secrets, resolvedSecrets, k0sVersion);
   const owned = [...plan.owned];
-  const lossSinceMs = ownLossSinceMs(state);
+  const lossSinceMs = readNodeWideWipeConsentTimeMs(state);
   const storage = new Set(plan.steps.filter(({ kind }) => /^(disk|raid|luks):/.test(kind)).map(({ id }) => id));
-  const done = await runSteps(services, {
+  const done = await runBootstrapSteps(services, {
     run,
     steps: plan.steps,
     executors: { ...services.executors(ports), ...restoreExecutors(services, ports.warn) },
     secrets: resolvedSecrets,
     isSuperseded: (intent) =>
-      isSuperseded(intent, storedAtMs) || (lossSinceMs !== undefined && intent.openedAtMs < lossSinceMs),
+      isIntentSuperseded(intent, storedAtMs) || (lossSinceMs !== undefined && intent.openedAtMs < lossSinceMs),
     onStep: (step, stepState) => {
       if (stepState !== "done" && stepState !== "skipped") return;
       storage.delete(step.id);
       // Record the storage as owned once all of it exists. From then on it is reused, even if the document says `wipe`.
       if (storage.size > 0) return;
       for (const each of owned.splice(0)) state.owned.put(each);
-      spendConsent(state, host.clock.nowMs());
+      consumeWipeOwnConsent(state, host.clock.nowMs());
     },
   });
   if (done.ok && state.meta.get("held") !== undefined) state.meta.remove("held");
@@ -175,44 +189,44 @@ async function provision(
 const inlineSecrets = (secrets: readonly SecretField[]): Map<string, Secret> =>
   new Map(secrets.flatMap(({ path, inline }) => (inline === undefined ? [] : [[path, inline] as const])));
 
-export const namedSecrets = (secrets: readonly SecretField[]): readonly NamedSecret[] =>
+export const listSecretsWithSource = (secrets: readonly SecretField[]): readonly SecretReference[] =>
   secrets.flatMap(({ path, source }) => (source === undefined ? [] : [{ path, source }]));
 
-export async function inspectAndPlan(
+export async function inspectAndPlanBootstrap(
   services: Pick<BootstrapServices, "host" | "state" | "paths" | "readInventory">,
   document: Document,
   documentSha256: string,
   secrets: readonly SecretField[],
-  options: { readonly isDry?: boolean; readonly restored?: Restored } = {},
+  options: { readonly isDry?: boolean; readonly restored?: RestoreRecord } = {},
 ): Promise<Result<{ readonly plan: BootstrapPlan; readonly k0sVersion: string }, AppError>> {
   const { host, state, paths } = services;
-  const facts = await readFacts(host);
+  const facts = await readMachineFacts(host);
   if (!facts.ok) return facts;
   const inventory = await services.readInventory();
   if (!inventory.ok) return inventory;
-  const lossSinceMs = ownLossSinceMs(state);
+  const lossSinceMs = readNodeWideWipeConsentTimeMs(state);
   const records = { inventory: inventory.value, owned: state.owned.list(), intents: state.journal.intents() };
   const volumes =
     document.luks.length === 0
       ? undefined
-      : await readVolumeFacts(host, document, records, (spec) =>
+      : await readLuksVolumeFacts(host, document, records, (spec) =>
           resolvePassphraseWithoutWaiting(host, document, spec, secrets, options.isDry),
         );
   if (volumes?.ok === false) return volumes;
   const hasRecord = hasStartedK0sInstall(services);
-  const restored = options.restored ?? readRestored(state.meta);
+  const restored = options.restored ?? readRestoreRecord(state.meta);
   const plan = planBootstrap({
     document,
     documentSha256,
-    facts: options.isDry === true ? { ...facts.value, ...foreseeNetwork(document, facts.value) } : facts.value,
+    facts: options.isDry === true ? { ...facts.value, ...predictNetworkState(document, facts.value) } : facts.value,
     probes: await probeNetwork(host, document, facts.value, document.join === undefined && !hasRecord),
     ...records,
     replaced: state.replacements.done(),
     ...(volumes === undefined ? {} : { volumes: volumes.value }),
-    hidden: await readHidden(host, document),
-    written: await readWritten(host),
+    hidden: await readMountPointContents(host, document),
+    written: await readInstalledMountUnits(host),
     earlier: await findEarlierDocumentLeftovers(services, document, facts.value),
-    secrets: namedSecrets(secrets),
+    secrets: listSecretsWithSource(secrets),
     hasK0sRecord: hasRecord,
     handedOver: hasRecord ? state.handover.done()?.stack : undefined,
     marker: paths.marker,
@@ -231,13 +245,16 @@ async function findEarlierDocumentLeftovers(
   { host, state }: Pick<BootstrapServices, "host" | "state">,
   document: Document,
   facts: MachineFacts,
-): Promise<Earlier> {
+): Promise<DocumentLeftovers> {
   const documents = state.documents
     .list()
-    .flatMap(({ text }) => parseDocument(text, { nowMs: ANY_TIME }).document ?? []);
+    .flatMap(({ text }) => parseDocument(text, { nowMs: ALREADY_APPLIED_TIME }).document ?? []);
   const { hostname, machineId } = facts;
-  const addresses = recordAddresses(document, facts);
-  return findEarlier(host, earlierThan(documents, { document, hostname, machineId, addresses }));
+  const addresses = selectNodeAddresses(document, facts);
+  return findDocumentLeftovers(
+    host,
+    listPossibleDocumentLeftovers(documents, { document, hostname, machineId, addresses }),
+  );
 }
 
 /** Returns a volume's passphrase if it is available without waiting. A dry run never fetches it from its source. */
@@ -270,10 +287,10 @@ function createNodePorts(
   documentSecrets: readonly SecretField[],
   secrets: Map<string, Secret>,
   k0sVersion: string,
-): NodePorts {
+): NodeStepDependencies {
   const { host, state, reporter } = services;
   return {
-    clockFloor: async () => ({ imageMs: await readImageTime(host), lastSeenMs: state.meta.timeFloorMs() }),
+    clockFloor: async () => ({ imageMs: await readImageBuildTimeMs(host), lastSeenMs: state.meta.timeFloorMs() }),
     // Only a confirmed clock raises the time floor. An unconfirmed clock may be years ahead, which would make every
     // certificate look expired to this node.
     clockConfirmed: () => state.meta.raiseTimeFloor(host.clock.nowMs()),
@@ -283,7 +300,7 @@ function createNodePorts(
     },
     document,
     secretSources: new Map(
-      namedSecrets(documentSecrets).map((secret) => [secret.path, withFallback(secret, services)]),
+      listSecretsWithSource(documentSecrets).map((secret) => [secret.path, withFallback(secret, services)]),
     ),
     checkSecret: (path, secret) => {
       const role = document.role === undefined ? {} : { role: document.role };
@@ -292,16 +309,17 @@ function createNodePorts(
     },
     noteSecret: (path, secret) => {
       const source = document.join?.tokenFrom;
-      if (path === JOIN_TOKEN_FROM && source !== undefined) noteJoinToken(state.meta, host.random, source, secret);
+      if (path === JOIN_TOKEN_FROM_FIELD && source !== undefined)
+        recordJoinTokenSource(state.meta, host.random, source, secret);
     },
     secrets,
-    handover: joiningHandover(host, state),
+    handover: createJoinHandoverPorts(host, state),
     baseline: {
       isRecorded: (step) => isRecorded(services, step),
       record: (step, rendered) => {
         const stored = state.documents.list().find(({ sha256 }) => sha256 === step.documentSha256);
         if (stored === undefined) return fail("document-gone", "the document is not among those that are kept");
-        const fingerprintKey = nodeFingerprintKey(state.meta, host.random);
+        const fingerprintKey = ensureFingerprintKey(state.meta, host.random);
         const atMs = host.clock.nowMs();
         const { hostname, machineId, addresses } = step;
         const isHandedOver = state.handover.done() !== undefined;
@@ -309,7 +327,7 @@ function createNodePorts(
         // From now on the node reports if it disappears from the cluster. A node that has not registered yet does not
         // count as missing.
         state.meta.set("node-seen", "no");
-        state.baseline.set(newBaseline({ hostname, machineId, addresses, ...baselineFields }));
+        state.baseline.set(buildBaseline({ hostname, machineId, addresses, ...baselineFields }));
         return ok(undefined);
       },
     },
@@ -322,17 +340,18 @@ function createNodePorts(
  * secret only once.
  */
 function withFallback(
-  secret: NamedSecret,
+  secret: SecretReference,
   { state, host }: Pick<BootstrapServices, "state" | "host">,
 ): SecretSourceField {
   const volume = /^luks\[(.+)\]\.passphraseFrom$/.exec(secret.path)?.[1];
-  if (volume !== undefined) return { ...secret, fallbackFile: passphraseFile(volume) };
-  if (secret.path !== JOIN_TOKEN_FROM) return secret;
-  const isFromSource = (stored: string): boolean => isTokenOf(state.meta, host.random, secret.source, stored);
+  if (volume !== undefined) return { ...secret, fallbackFile: luksPassphrasePath(volume) };
+  if (secret.path !== JOIN_TOKEN_FROM_FIELD) return secret;
+  const isFromSource = (stored: string): boolean =>
+    isJoinTokenFromSource(state.meta, host.random, secret.source, stored);
   return { ...secret, fallbackFile: K0S_JOIN_TOKEN, isFromSource };
 }
 
-function isRecorded({ state }: BootstrapServices, step: BaselineStep): boolean {
+function isRecorded({ state }: BootstrapServices, step: RecordBaselineStep): boolean {
   const found = state.baseline.get();
   return (
     found?.document.sha256 === step.documentSha256 &&

@@ -5,14 +5,14 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
-import type { CarryOver } from "../../provision/install/run-steps.ts";
+import type { InstallStateCopier } from "../../provision/install/run-steps.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { openState } from "../../state/open.ts";
-import { cutOff, runOf } from "../../state/runner.ts";
+import { listInterruptedOperations, getOperationHandle } from "../../state/runner.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
-export interface CarryOverInput {
+export interface LiveStateCopyOptions {
   readonly host: Host;
   /** The live system's state directory. */
   readonly stateDir: string;
@@ -27,7 +27,13 @@ export interface CarryOverInput {
   readonly operation: string;
 }
 
-export function createCarryOver({ host, stateDir, snapshotTo, documentText, operation }: CarryOverInput): CarryOver {
+export function createLiveStateCopier({
+  host,
+  stateDir,
+  snapshotTo,
+  documentText,
+  operation,
+}: LiveStateCopyOptions): InstallStateCopier {
   const { files } = host;
 
   async function copyTree(from: string, to: string): Promise<Result<void, AppError>> {
@@ -64,9 +70,10 @@ export function createCarryOver({ host, stateDir, snapshotTo, documentText, oper
       copy.meta.raiseTimeFloor(atMs);
       // No process owns the install operation in the copy, so finish it here. Its remaining steps count as done.
       const inCopy = { host, state: copy };
-      for (const { id } of cutOff(copy))
-        if (id !== operation) runOf(inCopy, id).end({ phase: "cancelled", failureReason: "the live system was left" });
-      if (copy.operations.running()?.id === operation) runOf(inCopy, operation).succeed();
+      for (const { id } of listInterruptedOperations(copy))
+        if (id !== operation)
+          getOperationHandle(inCopy, id).end({ phase: "cancelled", failureReason: "the live system was left" });
+      if (copy.operations.running()?.id === operation) getOperationHandle(inCopy, operation).succeed();
     } finally {
       copy.close();
     }

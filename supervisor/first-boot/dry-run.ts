@@ -7,20 +7,20 @@ import type { Finding } from "../../lib/core/finding.ts";
 import type { StepBase } from "../../lib/core/step.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
-import type { Obtained } from "./obtain-document.ts";
-import { secretFields } from "../../config/secrets.ts";
+import type { ValidatedBootstrapDocument } from "./obtain-document.ts";
+import { listSecretFields } from "../../config/secrets.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { ok } from "../../lib/core/result.ts";
-import { executorOf } from "../../provision/machine/execute.ts";
-import { describePlan } from "../../provision/first-boot/plan.ts";
+import { getStepExecutor } from "../../provision/machine/execute.ts";
+import { formatPlanSteps } from "../../provision/first-boot/plan.ts";
 import { restoreExecutors } from "../restore/datastore/first-boot.ts";
-import { inspectAndPlan } from "./bootstrap.ts";
+import { inspectAndPlanBootstrap } from "./bootstrap.ts";
 import { inspectAndPlanInstall } from "./install.ts";
-import { obstacleOf, readDocument } from "./obtain-document.ts";
-import { warningLine } from "../node/bootstrap-status.ts";
+import { findProvisioningBlocker, validateFoundDocument } from "./obtain-document.ts";
+import { formatWarningLine } from "../node/bootstrap-status.ts";
 
-export async function dryRun(services: BootstrapServices, io: CommandIo): Promise<number> {
+export async function printBootstrapDryRun(services: BootstrapServices, io: CommandIo): Promise<number> {
   const source = await services.findDocument();
   for (const note of source.notes) io.err(`warning: ${note}\n`);
   if (source.kind === "failed") return reportError(io, source.error);
@@ -31,9 +31,9 @@ export async function dryRun(services: BootstrapServices, io: CommandIo): Promis
   }
   const quiet = {
     ...services,
-    reporter: { ...services.reporter, warn: (text: string) => io.err(`${warningLine(text)}\n`) },
+    reporter: { ...services.reporter, warn: (text: string) => io.err(`${formatWarningLine(text)}\n`) },
   };
-  const obtained = readDocument(quiet, source);
+  const obtained = validateFoundDocument(quiet, source);
   if (!obtained.ok) return reportError(io, obtained.error);
   io.out(`document: ${source.origin} (sha256 ${source.sha256})\n`);
   return services.boot.mode === "live"
@@ -43,12 +43,14 @@ export async function dryRun(services: BootstrapServices, io: CommandIo): Promis
 
 async function printFirstBootPlan(
   services: BootstrapServices,
-  { document, found }: Obtained,
+  { document, found }: ValidatedBootstrapDocument,
   io: CommandIo,
 ): Promise<number> {
-  const obstacle = obstacleOf(services, { document, found });
+  const obstacle = findProvisioningBlocker(services, { document, found });
   if (obstacle !== undefined) io.out(`first: ${obstacle}\n`);
-  const planned = await inspectAndPlan(services, document, found.sha256, secretFields(document), { isDry: true });
+  const planned = await inspectAndPlanBootstrap(services, document, found.sha256, listSecretFields(document), {
+    isDry: true,
+  });
   if (!planned.ok) return reportError(io, planned.error);
   const { plan } = planned.value;
   // These executors are never run. They are only asked for their command lines.
@@ -66,10 +68,14 @@ async function printFirstBootPlan(
     handover: { record: () => undefined, setStackAside: async () => ok(undefined), isSetAside: () => false },
   });
   const all = { ...executors, ...restoreExecutors(services, () => undefined) };
-  return printPlan(io, plan.findings, plan.steps, (step) => executorOf(all, step).argv(step), plan.rendered.files);
+  return printPlan(io, plan.findings, plan.steps, (step) => getStepExecutor(all, step).argv(step), plan.rendered.files);
 }
 
-async function printInstallPlan(services: BootstrapServices, obtained: Obtained, io: CommandIo): Promise<number> {
+async function printInstallPlan(
+  services: BootstrapServices,
+  obtained: ValidatedBootstrapDocument,
+  io: CommandIo,
+): Promise<number> {
   if (obtained.document.install === undefined) {
     io.out("the document has no install; a live system never becomes a node\n");
     return 0;
@@ -79,7 +85,7 @@ async function printInstallPlan(services: BootstrapServices, obtained: Obtained,
   const alwaysComplete = async () => ok(true);
   const executors = services.installExecutors({ isComplete: alwaysComplete, copy: async () => ok(undefined) });
   const { findings, steps } = planned.value;
-  return printPlan(io, findings, steps, (step) => executorOf(executors, step).argv(step), []);
+  return printPlan(io, findings, steps, (step) => getStepExecutor(executors, step).argv(step), []);
 }
 
 function printPlan<S extends StepBase>(
@@ -91,7 +97,7 @@ function printPlan<S extends StepBase>(
 ): number {
   for (const finding of findings) io.err(`${formatFinding(finding)}\n`);
   if (hasErrors(findings)) return 1;
-  io.out(`\nplan:\n${describePlan(steps, argvOf)}`);
+  io.out(`\nplan:\n${formatPlanSteps(steps, argvOf)}`);
   for (const file of files) {
     io.out(`\n--- ${file.path} (${file.mode.toString(8)})\n${file.content}`);
     if (!file.content.endsWith("\n")) io.out("\n");

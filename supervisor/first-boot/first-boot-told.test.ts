@@ -3,11 +3,16 @@ import { expect, test } from "bun:test";
 import { findDocument } from "../../config/find-document.ts";
 import { appError } from "../../lib/core/app-error.ts";
 import { err } from "../../lib/core/result.ts";
-import { paths, services, statusOf, world } from "../../test/support/first-boot.ts";
-import { bootstrap } from "./bootstrap.ts";
+import {
+  firstBootPaths,
+  createFakeBootstrapServices,
+  readFakeBootstrapStatus,
+  createFirstBootMachine,
+} from "../../test/support/first-boot.ts";
+import { runBootstrap } from "./bootstrap.ts";
 
 test("enters service with a warning if a timer fails to start", async () => {
-  const node = world("role: single\nupgrades: {automatic: apply, schedule: 'daily US/Eastern'}\n");
+  const node = createFirstBootMachine("role: single\nupgrades: {automatic: apply, schedule: 'daily US/Eastern'}\n");
   node.host.unitTable.set("corium-upgrade.timer", {
     activeState: "inactive",
     subState: "dead",
@@ -19,8 +24,8 @@ test("enters service with a warning if a timer fails to start", async () => {
     journal: [],
     onStart: () => err(appError("systemd", "Unit corium-upgrade.timer has a bad unit file setting.")),
   });
-  expect(await bootstrap(services(node))).toBe(0);
-  expect(statusOf(node)).toMatchObject({ state: "done" });
+  expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
+  expect(readFakeBootstrapStatus(node)).toMatchObject({ state: "done" });
   expect(node.state.baseline.get()).toBeDefined();
   const timerEvents = node.state.events.last(50).filter(({ message }) => message.includes("corium-upgrade.timer"));
   expect(timerEvents).toMatchObject([{ severity: "warning" }]);
@@ -28,11 +33,17 @@ test("enters service with a warning if a timer fails to start", async () => {
 });
 
 test("warns about a misspelled corium.* argument and an unused cloud-init source when no document is found", async () => {
-  const node = world(undefined);
+  const node = createFirstBootMachine(undefined);
   const cmdline = "corium.confg=/a ds=nocloud-net;s=http://192.168.1.9/seed/";
-  expect(await bootstrap(services(node, { findDocument: () => findDocument(node.host, { paths, cmdline }) }))).toBe(0);
-  expect(statusOf(node)?.looked).toContain("/etc/corium has no config.yaml");
-  expect(statusOf(node)?.warnings).toEqual([
+  expect(
+    await runBootstrap(
+      createFakeBootstrapServices(node, {
+        findDocument: () => findDocument(node.host, { paths: firstBootPaths, cmdline }),
+      }),
+    ),
+  ).toBe(0);
+  expect(readFakeBootstrapStatus(node)?.looked).toContain("/etc/corium has no config.yaml");
+  expect(readFakeBootstrapStatus(node)?.warnings).toEqual([
     "unknown kernel argument corium.confg, did you mean corium.config?",
     expect.stringContaining("ds=nocloud-net;s=http://192.168.1.9/seed/ on the kernel command line is not used"),
   ]);

@@ -3,11 +3,16 @@ import { expect, test } from "bun:test";
 import { parseDocument } from "../../config/load.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
-import { plain, services, statusOf, world } from "../../test/support/first-boot.ts";
-import { bootstrap, inspectAndPlan } from "./bootstrap.ts";
+import {
+  RAID_NODE_DOCUMENT,
+  createFakeBootstrapServices,
+  readFakeBootstrapStatus,
+  createFirstBootMachine,
+} from "../../test/support/first-boot.ts";
+import { runBootstrap, inspectAndPlanBootstrap } from "./bootstrap.ts";
 
 const founder = (endpoint: string): string =>
-  `${plain.replace("single", "controller")}cluster: { name: c, endpoint: "${endpoint}" }\n`;
+  `${RAID_NODE_DOCUMENT.replace("single", "controller")}cluster: { name: c, endpoint: "${endpoint}" }\n`;
 const response = (status: number, body: string) => ok({ status, body: Buffer.from(body), url: "" });
 
 test.each([
@@ -17,12 +22,12 @@ test.each([
 ])(
   "refuses to create a second cluster when one responds at %s, even without ha",
   async (endpoint, extraYaml, server) => {
-    const node = world(founder(endpoint) + extraYaml);
+    const node = createFirstBootMachine(founder(endpoint) + extraYaml);
     node.host.setHttp(async ({ url }) =>
       url === `${server}/version` ? response(401, '{\n  "kind": "Status",\n  "code": 401\n}') : fail("refused", "no"),
     );
-    expect(await bootstrap(services(node))).toBe(1);
-    expect(statusOf(node)?.error?.join("\n")).toContain(
+    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
+    expect(readFakeBootstrapStatus(node)?.error?.join("\n")).toContain(
       `cluster.endpoint: this cluster exists already: ${server} answers`,
     );
     expect([node.destroyed, node.members.size, node.host.text("/etc/k0s/k0s.yaml")]).toEqual([[], 0, undefined]);
@@ -33,9 +38,9 @@ test.each([
   ["hangs up", fail("protocol", "could not be fetched (ECONNRESET)")],
   ["says 503", response(503, "<h1>no server is available</h1>")],
 ])("does not mistake a load balancer without backends that %s for a cluster", async (_how, endpointResponse) => {
-  const node = world(founder("192.0.2.9"));
+  const node = createFirstBootMachine(founder("192.0.2.9"));
   node.host.setHttp(async () => endpointResponse);
-  expect(await bootstrap(services(node))).toBe(0);
+  expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
   expect(node.host.calls).toContain("http https://192.0.2.9:6443/version");
 });
 
@@ -48,7 +53,12 @@ test("probes an endpoint behind an overlay after the overlay is up and before k0
 `;
   const { document } = parseDocument(text, { nowMs: 0 });
   if (document === undefined) throw new Error("no document");
-  const planned = await inspectAndPlan(services(world(text)), document, "", []);
+  const planned = await inspectAndPlanBootstrap(
+    createFakeBootstrapServices(createFirstBootMachine(text)),
+    document,
+    "",
+    [],
+  );
   const order = ["wireguard:wg0", "found", "k0s:config"];
   expect(planned.ok && planned.value.plan.steps.map(({ id }) => id).filter((id) => order.includes(id))).toEqual(order);
 });

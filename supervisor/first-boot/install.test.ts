@@ -2,24 +2,24 @@ import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { BootFacts } from "../../lib/core/paths.ts";
-import type { Executors, StepExecutor } from "../../lib/core/step.ts";
+import type { StepExecutorsByKind, StepExecutor } from "../../lib/core/step.ts";
 import type { InstallStep } from "../../provision/install/model.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
 import { findDocument } from "../../config/find-document.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import { PARTITIONS } from "../../boot/layout.ts";
+import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
-import { memoryState } from "../../state/open.ts";
-import { machine } from "../../test/machines/machines.ts";
-import { partUuidsOf } from "../../boot/uuids.ts";
-import { seedReader } from "../../provision/seed/read.ts";
+import { createInMemoryState } from "../../state/open.ts";
+import { getRecordedInventory } from "../../test/machines/machines.ts";
+import { derivePartitionUuids } from "../../boot/uuids.ts";
+import { createSeedReader } from "../../provision/seed/read.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { type FakeMedium, mediaFiles, mediaPrograms } from "../../test/support/fake-media.ts";
-import { bootstrap } from "./bootstrap.ts";
+import { type FakeMedium, fakeMediaHostFiles, fakeMediaPrograms } from "../../test/support/fake-media.ts";
+import { runBootstrap } from "./bootstrap.ts";
 import { parseBootstrapStatus } from "../node/bootstrap-status.ts";
-import { consentOf, giveConsent } from "../node/own-consent.ts";
-import { createReporter } from "./reporter.ts";
+import { readWipeOwnConsent, recordWipeOwnConsent } from "../node/own-consent.ts";
+import { createBootstrapReporter } from "./reporter.ts";
 
 const paths = nodePaths();
 const boot: BootFacts = {
@@ -45,12 +45,12 @@ function createLiveSystem(
       [`${image}/vmlinuz`]: "k",
       [`${image}/initrd`]: "i",
       ...(document === undefined ? {} : { "/run/corium/medium/config.yaml": document }),
-      ...mediaFiles,
+      ...fakeMediaHostFiles,
     },
-    programs: { systemctl: () => "", ...mediaPrograms(() => withStickAndDisc, plugged) },
+    programs: { systemctl: () => "", ...fakeMediaPrograms(() => withStickAndDisc, plugged) },
   });
-  const readSeeds = seedReader(host, { boot, folder: "/run/corium/seed/bootstrap" });
-  const state = memoryState();
+  const readSeeds = createSeedReader(host, { boot, folder: "/run/corium/seed/bootstrap" });
+  const state = createInMemoryState();
   const executor: StepExecutor<InstallStep> = {
     argv: () => [],
     check: async ({ id }) => ok(done.includes(id) ? "done" : "todo"),
@@ -76,14 +76,14 @@ function createLiveSystem(
     boot,
     version: "0.1.0",
     cmdline: "console=ttyS0 corium.mode=live",
-    reporter: createReporter(host.files, paths.runDir, "install", () => undefined),
+    reporter: createBootstrapReporter(host.files, paths.runDir, "install", () => undefined),
     findDocument: () => findDocument(host, { paths, boot, cmdline: "", readSeeds }),
-    readInventory: async () => ok(machine("blank-pair")),
+    readInventory: async () => ok(getRecordedInventory("blank-pair")),
     executors: () => {
       throw new Error("a live system never becomes a node");
     },
     installExecutors: () =>
-      Object.fromEntries(kinds.map((kind) => [kind, executor])) as unknown as Executors<InstallStep>,
+      Object.fromEntries(kinds.map((kind) => [kind, executor])) as unknown as StepExecutorsByKind<InstallStep>,
   };
   const rebooted = (): boolean => host.calls.some((call) => call === "exec systemctl --no-block reboot");
   return {
@@ -101,7 +101,7 @@ function createLiveSystem(
 }
 
 async function readLargeDisks() {
-  const inventory = machine("blank-pair");
+  const inventory = getRecordedInventory("blank-pair");
   return ok({ ...inventory, disks: inventory.disks.map((disk) => ({ ...disk, sizeBytes: 2 ** 34 })) });
 }
 
@@ -121,7 +121,7 @@ describe("a live system", () => {
     const system = createLiveSystem(
       `${installDocument}images: [{name: k0s, seed: k0s.tar, sha256: ${"ab".repeat(32)}}]\n`,
     );
-    expect(await bootstrap({ ...system.services, readInventory: readLargeDisks })).toBe(1);
+    expect(await runBootstrap({ ...system.services, readInventory: readLargeDisks })).toBe(1);
     expect(system.status()?.error?.join()).toContain("no seed medium has a file k0s.tar");
     expect(system.done).toEqual([]);
   });
@@ -130,7 +130,7 @@ describe("a live system", () => {
     "installs nothing when booted with %s, regardless of the document",
     async (argument) => {
       const system = createLiveSystem(installDocument);
-      expect(await bootstrap({ ...system.services, cmdline: argument, readInventory: readLargeDisks })).toBe(1);
+      expect(await runBootstrap({ ...system.services, cmdline: argument, readInventory: readLargeDisks })).toBe(1);
       expect(system.status()?.error).toEqual([
         "the renewal is refused, and nothing was written: no installed Corium is found",
       ]);
@@ -144,7 +144,7 @@ describe("a live system", () => {
       ["role: single\n", /has no install; a live system never becomes a node/],
     ] as const) {
       const system = createLiveSystem(document);
-      expect(await bootstrap(system.services)).toBe(0);
+      expect(await runBootstrap(system.services)).toBe(0);
       expect(system.status()).toMatchObject({ state: "idle", kind: "install" });
       expect(system.status()?.message).toMatch(message);
       expect(system.state.operations.list()).toEqual([]);
@@ -158,7 +158,7 @@ describe("a live system", () => {
     const disc: FakeMedium = { filesystem: "iso9660", label: "cidata", files: { "user-data": userData } };
     for (const media of [{ "/dev/sdb1": usbDrive }, { "/dev/sdb1": usbDrive, "/dev/sr1": disc }]) {
       const system = createLiveSystem(undefined, undefined, media);
-      expect(await bootstrap({ ...system.services, readInventory: readLargeDisks })).toBe(0);
+      expect(await runBootstrap({ ...system.services, readInventory: readLargeDisks })).toBe(0);
       expect(system.rebooted()).toBe(true);
       expect(system.state.documents.latest()).toMatchObject({
         origin: "config.yaml on /dev/sdb1 (CORIUM)",
@@ -180,7 +180,7 @@ describe("a live system", () => {
         return installExecutors(carryOver);
       };
       const services = { ...system.services, readInventory: readLargeDisks, installExecutors: watched };
-      expect(await bootstrap(services)).toBe(0);
+      expect(await runBootstrap(services)).toBe(0);
       expect(atCopy).toBe("harbour1");
       expect(
         JSON.stringify([system.status(), system.state.events.last(), system.state.documents.list()]),
@@ -200,7 +200,7 @@ describe("a live system", () => {
       [{ ...other, hangs: "mount" } as const, /user-data on \/dev\/sr1[^]*can't be mounted: it did not end in time/],
     ] as const) {
       const system = createLiveSystem(undefined, undefined, { "/dev/sdb1": usbDrive, "/dev/sr1": disc });
-      expect(await bootstrap({ ...system.services, readInventory: readLargeDisks })).toBe(1);
+      expect(await runBootstrap({ ...system.services, readInventory: readLargeDisks })).toBe(1);
       expect(system.status()?.error?.join("\n")).toMatch(expectedError);
       expect(system.done).toEqual([]);
       expect(system.rebooted()).toBe(false);
@@ -209,7 +209,7 @@ describe("a live system", () => {
 
   test("refuses a disk that is too small before writing anything, and shows the required and actual size", async () => {
     const system = createLiveSystem(installDocument);
-    expect(await bootstrap(system.services)).toBe(1);
+    expect(await runBootstrap(system.services)).toBe(1);
     expect(system.status()?.error?.join("\n")).toMatch(/the disk has 536870912 bytes, \d+ are needed/);
     expect(system.done).toEqual([]);
     expect(system.rebooted()).toBe(false);
@@ -217,7 +217,7 @@ describe("a live system", () => {
 
   test("installs unattended, records the operation and reboots from the disk", async () => {
     const system = createLiveSystem(installDocument);
-    expect(await bootstrap({ ...system.services, readInventory: readLargeDisks })).toBe(0);
+    expect(await runBootstrap({ ...system.services, readInventory: readLargeDisks })).toBe(0);
     expect(system.done.at(-1)).toBe("install:boot");
     expect(system.state.operations.list()).toMatchObject([{ kind: "install", phase: "succeeded" }]);
     expect(system.status()).toMatchObject({ state: "done", message: "installed; restarting from the disk" });
@@ -227,11 +227,11 @@ describe("a live system", () => {
   test("shows the cause of a failure, does not reboot, and continues on retry", async () => {
     const system = createLiveSystem(installDocument, "install:loader");
     const services = { ...system.services, readInventory: readLargeDisks };
-    expect(await bootstrap(services)).toBe(1);
+    expect(await runBootstrap(services)).toBe(1);
     expect(system.status()?.error?.[0]).toContain("install:loader): sfdisk failed: it is write-protected");
     expect(system.rebooted()).toBe(false);
     system.repair();
-    expect(await bootstrap(services)).toBe(0);
+    expect(await runBootstrap(services)).toBe(0);
     expect(system.rebooted()).toBe(true);
     expect(system.state.operations.list().map(({ phase }) => phase)).toEqual(["succeeded", "failed"]);
   });
@@ -239,8 +239,8 @@ describe("a live system", () => {
   test("consumes the console's consent to erase an installed Corium only when the new partition table is written", async () => {
     const readInventory = async () => {
       const inventory = await readLargeDisks();
-      const uuids = partUuidsOf("ab".repeat(16));
-      const partitions = PARTITIONS.map(({ role, number, name }) => ({
+      const uuids = derivePartitionUuids("ab".repeat(16));
+      const partitions = SYSTEM_PARTITIONS.map(({ role, number, name }) => ({
         path: `/dev/vdb${number}`,
         number,
         sizeBytes: 2 ** 20,
@@ -260,25 +260,25 @@ describe("a live system", () => {
     ] as const) {
       const system = createLiveSystem(document, broken);
       const services = { ...system.services, readInventory };
-      expect(await bootstrap(services)).toBe(1);
+      expect(await runBootstrap(services)).toBe(1);
       expect(system.status()?.error?.join("\n")).toContain("holds an installed Corium, which wipe never covers");
       const [disk] = (await readInventory()).value.disks.filter(({ identity }) => identity.serial === "A");
-      giveConsent(system.state, { atMs: 1, by: "somebody", disks: disk === undefined ? [] : [disk.identity] });
-      expect(await bootstrap(services)).toBe(1);
+      recordWipeOwnConsent(system.state, { atMs: 1, by: "somebody", disks: disk === undefined ? [] : [disk.identity] });
+      expect(await runBootstrap(services)).toBe(1);
       expect(system.status()?.error?.[0]).toContain("it is write-protected");
-      expect([broken, consentOf(system.state) === undefined]).toEqual([broken, isSpent]);
+      expect([broken, readWipeOwnConsent(system.state) === undefined]).toEqual([broken, isSpent]);
     }
     const other = createLiveSystem(document);
-    giveConsent(other.state, { atMs: 1, by: "somebody", disks: [{ serial: "B", sizeBytes: 2 ** 34 }] });
-    expect(await bootstrap({ ...other.services, readInventory })).toBe(1);
+    recordWipeOwnConsent(other.state, { atMs: 1, by: "somebody", disks: [{ serial: "B", sizeBytes: 2 ** 34 }] });
+    expect(await runBootstrap({ ...other.services, readInventory })).toBe(1);
     expect(other.done).toEqual([]);
   });
 
   test("carries the wipe consent from a claim over to the installed node", async () => {
     const system = createLiveSystem(installDocument);
-    giveConsent(system.state, { atMs: 1, by: "operator ann" });
-    expect(await bootstrap({ ...system.services, readInventory: readLargeDisks })).toBe(0);
-    expect(consentOf(system.state)).toMatchObject({ by: "operator ann" });
+    recordWipeOwnConsent(system.state, { atMs: 1, by: "operator ann" });
+    expect(await runBootstrap({ ...system.services, readInventory: readLargeDisks })).toBe(0);
+    expect(readWipeOwnConsent(system.state)).toMatchObject({ by: "operator ann" });
   });
 
   test("copies the site CA to the disk, and stops before writing if the named CA file is missing", async () => {
@@ -288,17 +288,17 @@ describe("a live system", () => {
       readInventory: readLargeDisks,
       cmdline: "corium.config.ca=/site/ca.pem",
     };
-    expect(await bootstrap(services)).toBe(1);
+    expect(await runBootstrap(services)).toBe(1);
     expect(system.status()?.error?.join("\n")).toContain("corium.config.ca= can't be read");
     expect(system.done).toEqual([]);
     system.put("/run/corium/medium/site/ca.pem", "PEM of the site");
-    expect(await bootstrap(services)).toBe(0);
+    expect(await runBootstrap(services)).toBe(0);
     expect(await system.services.host.files.readText("/etc/corium/site-ca.pem")).toEqual(ok("PEM of the site"));
   });
 
   test("installs without waiting for a claim", async () => {
     const system = createLiveSystem(`${installDocument}api: {enabled: true}\n`);
-    expect(await bootstrap({ ...system.services, readInventory: readLargeDisks })).toBe(0);
+    expect(await runBootstrap({ ...system.services, readInventory: readLargeDisks })).toBe(0);
     expect(system.rebooted()).toBe(true);
   });
 });

@@ -5,30 +5,37 @@
 import type { Host } from "../../lib/core/ports.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
-import type { ImageSource } from "../../provision/install/model.ts";
+import type { InstallImageSource } from "../../provision/install/model.ts";
 import type { InstallPlan } from "../../provision/install/plan.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
-import type { Obtained } from "./obtain-document.ts";
+import type { ValidatedBootstrapDocument } from "./obtain-document.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import { readSiteAuthority } from "../../config/find-document.ts";
+import { readKernelArgumentCa } from "../../config/find-document.ts";
 import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
-import { SITE_AUTHORITY } from "../../lib/core/paths.ts";
+import { SITE_CA_PATH } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
-import { carriedArguments, type Firmware, planInstall } from "../../provision/install/plan.ts";
-import { checkSeeds } from "../../provision/install/carry-images.ts";
-import { readMarks, releaseMounts } from "../../provision/install/clear-remains.ts";
-import type { Medium } from "../../provision/renew/model.ts";
-import { k0sVersionReader } from "../node/machine.ts";
-import { createCarryOver } from "./carry-over.ts";
-import { obtainDocument, refusedBy } from "./obtain-document.ts";
-import { consentOf, mayGiveUp, spendConsent } from "../node/own-consent.ts";
-import { beginOperation, failed, isSuperseded, type Outcome, rememberDocument, runSteps } from "./run-operation.ts";
-import type { Run } from "../../state/runner.ts";
+import { selectPersistentKernelArguments, type FirmwareType, planInstall } from "../../provision/install/plan.ts";
+import { verifySeedBundles } from "../../provision/install/carry-images.ts";
+import { readInstallMarkers, unmountInstallLeftovers } from "../../provision/install/clear-remains.ts";
+import type { BootMediaRelease } from "../../provision/renew/model.ts";
+import { createK0sVersionReader } from "../node/machine.ts";
+import { createLiveStateCopier } from "./carry-over.ts";
+import { findAndValidateDocument, planFindingsToError } from "./obtain-document.ts";
+import { readWipeOwnConsent, createWipeConsentPredicate, consumeWipeOwnConsent } from "../node/own-consent.ts";
+import {
+  startOrResumeBootstrapOperation,
+  bootstrapFailure,
+  isIntentSuperseded,
+  type BootstrapOutcome,
+  recordActiveDocument,
+  runBootstrapSteps,
+} from "./run-operation.ts";
+import type { OperationHandle } from "../../state/runner.ts";
 
-export async function installFromLive(services: BootstrapServices): Promise<Outcome> {
+export async function installFromLive(services: BootstrapServices): Promise<BootstrapOutcome> {
   const { reporter } = services;
-  const obtained = await obtainDocument(services);
-  if (!obtained.ok) return failed(obtained.error);
+  const obtained = await findAndValidateDocument(services);
+  if (!obtained.ok) return bootstrapFailure(obtained.error);
   if (obtained.value.document === undefined) {
     const { looked } = obtained.value;
     reporter.say({ state: "idle", message: "waiting to be claimed and given a document with install", looked });
@@ -39,10 +46,10 @@ export async function installFromLive(services: BootstrapServices): Promise<Outc
     reporter.say({ state: "idle", message });
     return { ok: true };
   }
-  const run = await beginOperation(services, "install");
-  if (!run.ok) return failed(run.error);
+  const run = await startOrResumeBootstrapOperation(services, "install");
+  if (!run.ok) return bootstrapFailure(run.error);
   const installed = await install(services, obtained.value, run.value);
-  if (!installed.ok) return failed(installed.error, run.value);
+  if (!installed.ok) return bootstrapFailure(installed.error, run.value);
   run.value.succeed();
   reporter.say({ state: "done", message: "installed; restarting from the disk" });
   await reporter.flush();
@@ -50,44 +57,48 @@ export async function installFromLive(services: BootstrapServices): Promise<Outc
   return { ok: true };
 }
 
-async function install(services: BootstrapServices, obtained: Obtained, run: Run): Promise<Result<void, AppError>> {
+async function install(
+  services: BootstrapServices,
+  obtained: ValidatedBootstrapDocument,
+  run: OperationHandle,
+): Promise<Result<void, AppError>> {
   const { host, state, reporter, paths } = services;
   reporter.say({ state: "running", message: "looking at the machine" });
-  await releaseMounts(host);
+  await unmountInstallLeftovers(host);
   const kept = await persistSiteCa(services);
   if (!kept.ok) return kept;
   const planned = await inspectAndPlanInstall(services, obtained);
   if (!planned.ok) return planned;
   const plan = planned.value;
   for (const finding of plan.findings) if (finding.severity === "warning") reporter.warn(formatFinding(finding));
-  if (hasErrors(plan.findings)) return { ok: false, error: refusedBy(plan.findings) };
+  if (hasErrors(plan.findings)) return { ok: false, error: planFindingsToError(plan.findings) };
   const images = plan.steps.find((step) => step.kind === "install:images");
   if (images !== undefined) {
     reporter.say({ state: "running", message: "checking the image bundles" });
-    const checked = await checkSeeds(host, images, services.boot);
+    const checked = await verifySeedBundles(host, images, services.boot);
     if (!checked.ok) return checked;
   }
-  const storedAtMs = rememberDocument(services, obtained.found);
+  const storedAtMs = recordActiveDocument(services, obtained.found);
   const tables = new Set(plan.steps.flatMap(({ kind, id }) => (kind === "install:partition" ? [id] : [])));
-  const carryOver = createCarryOver({
+  const carryOver = createLiveStateCopier({
     host,
     stateDir: paths.stateDir,
     snapshotTo: (path) => state.snapshotTo(path),
     documentText: obtained.found.text,
     operation: run.id,
   });
-  return runSteps(services, {
+  return runBootstrapSteps(services, {
     run,
     steps: plan.steps,
     executors: services.installExecutors(carryOver),
     secrets: new Map(),
-    isSuperseded: (intent) => isSuperseded(intent, storedAtMs),
+    isSuperseded: (intent) => isIntentSuperseded(intent, storedAtMs),
     onStep: (step, stepState) => {
       if (stepState !== "done" && stepState !== "skipped") return;
       // Once all partition tables are written, they identify the disks as this installation's, so a consent limited to
       // those disks is consumed. A broader consent carries over to the installed node.
       const isLast = tables.delete(step.id) && tables.size === 0;
-      if (isLast && consentOf(state)?.disks !== undefined) spendConsent(state, host.clock.nowMs());
+      if (isLast && readWipeOwnConsent(state)?.disks !== undefined) consumeWipeOwnConsent(state, host.clock.nowMs());
     },
   });
 }
@@ -97,19 +108,19 @@ async function install(services: BootstrapServices, obtained: Obtained, run: Run
  * from the site's servers.
  */
 async function persistSiteCa({ host, boot, cmdline }: BootstrapServices): Promise<Result<void, AppError>> {
-  const authority = await readSiteAuthority(host, { boot, cmdline });
+  const authority = await readKernelArgumentCa(host, { boot, cmdline });
   if (!authority.ok) return fail("site-authority", "corium.config.ca= can't be read", { cause: authority.error });
   return authority.value === undefined
     ? ok(undefined)
-    : host.files.write(SITE_AUTHORITY, authority.value, { mode: 0o644 });
+    : host.files.write(SITE_CA_PATH, authority.value, { mode: 0o644 });
 }
 
 export async function inspectAndPlanInstall(
   services: Pick<BootstrapServices, "host" | "state" | "version" | "cmdline" | "boot" | "readInventory">,
-  { document, found }: Obtained,
+  { document, found }: ValidatedBootstrapDocument,
 ): Promise<Result<InstallPlan, AppError>> {
   const { host, state, version, cmdline } = services;
-  const image = await readImage(services);
+  const image = await readLiveImage(services);
   if (!image.ok) return image;
   const inventory = await services.readInventory();
   if (!inventory.ok) return inventory;
@@ -119,27 +130,27 @@ export async function inspectAndPlanInstall(
     inventory: inventory.value,
     image: image.value,
     version,
-    args: carriedArguments(cmdline),
+    args: selectPersistentKernelArguments(cmdline),
     uuid: () => host.random.uuid(),
     intents: state.journal.intents(),
-    mayGiveUp: mayGiveUp(state),
-    marks: await readMarks(host, inventory.value),
-    firmware: await readFirmware(host),
+    mayGiveUp: createWipeConsentPredicate(state),
+    marks: await readInstallMarkers(host, inventory.value),
+    firmware: await detectFirmwareType(host),
   });
   return ok(plan);
 }
 
 /** Detects UEFI or BIOS. The kernel creates /sys/firmware/efi only if it was booted by UEFI. */
-export async function readFirmware(host: Pick<Host, "files">): Promise<Firmware> {
+export async function detectFirmwareType(host: Pick<Host, "files">): Promise<FirmwareType> {
   const efi = await host.files.stat("/sys/firmware/efi");
   return efi.ok && efi.value !== null ? "uefi" : "bios";
 }
 
 /** Locates the OS image that this live system runs, which is also the image it installs. */
-export async function readImage({
+export async function readLiveImage({
   host,
   boot,
-}: Pick<BootstrapServices, "host" | "boot">): Promise<Result<ImageSource, AppError>> {
+}: Pick<BootstrapServices, "host" | "boot">): Promise<Result<InstallImageSource, AppError>> {
   const { image, rootHash } = boot;
   if (image === undefined || rootHash === undefined) {
     return fail("no-image", "this live system does not know its own image", {
@@ -159,11 +170,16 @@ export async function readImage({
 }
 
 /** Returns the live image together with the versions and kernel arguments needed to renew an installed system. */
-export async function readMedium(
+export async function readRenewalMedium(
   live: Pick<BootstrapServices, "host" | "boot" | "version" | "cmdline">,
-): Promise<Result<Medium, AppError>> {
-  const image = await readImage(live);
+): Promise<Result<BootMediaRelease, AppError>> {
+  const image = await readLiveImage(live);
   if (!image.ok) return image;
-  const k0sVersion = (await k0sVersionReader(live.host)()) ?? "none";
-  return ok({ version: live.version, k0sVersion, image: image.value, args: carriedArguments(live.cmdline) });
+  const k0sVersion = (await createK0sVersionReader(live.host)()) ?? "none";
+  return ok({
+    version: live.version,
+    k0sVersion,
+    image: image.value,
+    args: selectPersistentKernelArguments(live.cmdline),
+  });
 }

@@ -10,13 +10,13 @@ import type { InstallBlock } from "../../config/with-install.ts";
 import type { InstallOffersAnswer } from "../../api/wire.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
 import { ok } from "../../lib/core/result.ts";
-import { resolveDevice } from "../../disks/select.ts";
-import { consentFor, offerDisks } from "../../provision/install/offer.ts";
-import { carriedArguments, planInstall } from "../../provision/install/plan.ts";
-import { readMarks } from "../../provision/install/clear-remains.ts";
-import { readFirmware, readImage } from "./install.ts";
+import { resolveDiskRef } from "../../disks/select.ts";
+import { getRequiredWipeConsent, listInstallOffers } from "../../provision/install/offer.ts";
+import { selectPersistentKernelArguments, planInstall } from "../../provision/install/plan.ts";
+import { readInstallMarkers } from "../../provision/install/clear-remains.ts";
+import { detectFirmwareType, readLiveImage } from "./install.ts";
 
-export interface Judged {
+export interface InstallValidation {
   /** The problems found. Any error means that the installation would be refused. */
   readonly findings: readonly Finding[];
   /** The selected disks that hold an installed Corium and would be erased. */
@@ -25,7 +25,7 @@ export interface Judged {
 
 export interface Installer {
   offers(): Promise<Result<InstallOffersAnswer, AppError>>;
-  judge(install: InstallBlock, isOwnGivenUp: boolean): Promise<Result<Judged, AppError>>;
+  judge(install: InstallBlock, isOwnGivenUp: boolean): Promise<Result<InstallValidation, AppError>>;
 }
 
 export function createInstaller(
@@ -33,7 +33,7 @@ export function createInstaller(
 ): Installer {
   const { host, state, version } = services;
   const inspectMachine = async () => {
-    const image = await readImage(services);
+    const image = await readLiveImage(services);
     if (!image.ok) return image;
     const inventory = await services.readInventory();
     if (!inventory.ok) return inventory;
@@ -42,16 +42,16 @@ export function createInstaller(
       inventory: inventory.value,
       image: image.value,
       version,
-      args: carriedArguments(cmdline.ok ? cmdline.value : ""),
+      args: selectPersistentKernelArguments(cmdline.ok ? cmdline.value : ""),
       intents: state.journal.intents(),
-      marks: await readMarks(host, inventory.value),
-      firmware: await readFirmware(host),
+      marks: await readInstallMarkers(host, inventory.value),
+      firmware: await detectFirmwareType(host),
     });
   };
   return {
     async offers() {
       const inspection = await inspectMachine();
-      return inspection.ok ? ok(offerDisks(inspection.value)) : inspection;
+      return inspection.ok ? ok(listInstallOffers(inspection.value)) : inspection;
     },
     async judge(install, isOwnGivenUp) {
       const inspection = await inspectMachine();
@@ -64,10 +64,10 @@ export function createInstaller(
         mayGiveUp: () => isOwnGivenUp,
       });
       const named = [install.disk, ...(install.mirror === undefined ? [] : [install.mirror])].flatMap((ref) => {
-        const found = resolveDevice(ref, inspection.value.inventory);
+        const found = resolveDiskRef(ref, inspection.value.inventory);
         return found.ok ? [found.value] : [];
       });
-      return ok({ findings, givenUp: named.filter((disk) => consentFor(disk) === "wipe-own") });
+      return ok({ findings, givenUp: named.filter((disk) => getRequiredWipeConsent(disk) === "wipe-own") });
     },
   };
 }

@@ -2,25 +2,25 @@
  * Records which source provided the stored k0s join token. A source may provide a token only once, so a later attempt
  * reuses the stored token. The stored token is never reused if the document has since named a different source.
  */
-import { fingerprint } from "../../apply/fingerprint.ts";
-import { nodeFingerprintKey } from "../../apply/fingerprint-key.ts";
+import { fingerprintSecret } from "../../apply/fingerprint.ts";
+import { ensureFingerprintKey } from "../../apply/fingerprint-key.ts";
 import type { SecretSource } from "../../config/document.ts";
 import type { Random } from "../../lib/core/ports.ts";
 import type { Secret } from "../../lib/core/secret.ts";
-import type { Meta } from "../../state/meta.ts";
+import type { MetaRepository } from "../../state/meta.ts";
 
-export const JOIN_TOKEN_FROM = "join.tokenFrom";
+export const JOIN_TOKEN_FROM_FIELD = "join.tokenFrom";
 
-type MetaStore = Pick<Meta, "get" | "set">;
+type MetaStore = Pick<MetaRepository, "get" | "set">;
 
 /**
  * Call this before writing the token file. Until the file is written, any older token in it matches no known source.
  */
-export function noteJoinToken(meta: MetaStore, random: Random, source: SecretSource, token: Secret): void {
+export function recordJoinTokenSource(meta: MetaStore, random: Random, source: SecretSource, token: Secret): void {
   meta.set("join-token", fingerprintSourceAndToken(meta, random, source, token.reveal()));
 }
 
-export const isTokenOf = (meta: MetaStore, random: Random, source: SecretSource, token: string): boolean =>
+export const isJoinTokenFromSource = (meta: MetaStore, random: Random, source: SecretSource, token: string): boolean =>
   meta.get("join-token") === fingerprintSourceAndToken(meta, random, source, token);
 
 /**
@@ -32,4 +32,5 @@ const fingerprintSourceAndToken = (
   random: Random,
   { url, file }: SecretSource,
   token: string,
-): string => fingerprint(nodeFingerprintKey(meta, random), JSON.stringify([url, file, token.replaceAll(/\s/g, "")]));
+): string =>
+  fingerprintSecret(ensureFingerprintKey(meta, random), JSON.stringify([url, file, token.replaceAll(/\s/g, "")]));

@@ -1,12 +1,18 @@
 /** Tests how first boot applies the document's network configuration. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { parseDocument } from "../../config/load.ts";
-import { DNS_FILE, renderLinks } from "../../provision/network/render.ts";
+import { RESOLVED_CONFIG_FILE, renderLinkFiles } from "../../provision/network/render.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { fakeNetwork } from "../../test/support/fake-network.ts";
-import { paths, powerOn, services, statusOf, world } from "../../test/support/first-boot.ts";
-import { bootstrap, inspectAndPlan } from "./bootstrap.ts";
-import { HELD } from "./obtain-document.ts";
+import {
+  firstBootPaths,
+  powerOnFirstBootMachine,
+  createFakeBootstrapServices,
+  readFakeBootstrapStatus,
+  createFirstBootMachine,
+} from "../../test/support/first-boot.ts";
+import { runBootstrap, inspectAndPlanBootstrap } from "./bootstrap.ts";
+import { RESET_HOLD_MESSAGE } from "./obtain-document.ts";
 
 setDefaultTimeout(120_000);
 
@@ -16,7 +22,7 @@ links: [{name: bond0, bond: {members: [eno1, eno2]}, addresses: [192.0.2.10/24],
 `;
 
 function createSite(document: string) {
-  const node = world(document);
+  const node = createFirstBootMachine(document);
   const network = fakeNetwork(node.host);
   const outcome = () => ({
     recorded: node.state.baseline.get()?.addresses.nodeIp,
@@ -25,7 +31,7 @@ function createSite(document: string) {
   });
   /** Returns services that call `act` whenever first boot reports that it is waiting. */
   const whenWaiting = (act: (message: string) => void) => {
-    const bootServices = services(node);
+    const bootServices = createFakeBootstrapServices(node);
     const say: typeof bootServices.reporter.say = (status) => {
       bootServices.reporter.say(status);
       if (status.state === "waiting") act(status.message ?? "");
@@ -40,25 +46,27 @@ const ROLLED_BACK = { recorded: undefined, devices: [], keptFiles: 0 };
 
 test("records the document's address rather than the DHCP lease it booted with", async () => {
   const { of: node, outcome } = createSite(bonded("192.0.2.1"));
-  expect(await bootstrap(services(node))).toBe(0);
+  expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
   expect(outcome()).toEqual(IN_SERVICE);
 });
 
 test("rolls back and reports a wrong gateway, then continues with a corrected document", async () => {
   const { of: node, network, outcome } = createSite(bonded("192.0.2.99"));
-  expect(await bootstrap(services(node))).toBe(1);
-  expect(statusOf(node)?.error?.[0]).toContain("were taken back: the gateway 192.0.2.99 does not answer on bond0");
+  expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
+  expect(readFakeBootstrapStatus(node)?.error?.[0]).toContain(
+    "were taken back: the gateway 192.0.2.99 does not answer on bond0",
+  );
   expect([outcome(), network.addressesOf("eno1")]).toEqual([ROLLED_BACK, ["192.0.2.50/24"]]);
-  node.host.put(paths.config, bonded("192.0.2.1"));
-  expect(await bootstrap(services(node))).toBe(0);
+  node.host.put(firstBootPaths.config, bonded("192.0.2.1"));
+  expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
   expect(outcome()).toEqual(IN_SERVICE);
 });
 
 test("only warns about an unresponsive gateway if there is no DHCP lease to roll back to", async () => {
   const { of: node, network, outcome } = createSite(bonded("192.0.2.99"));
   network.lease = undefined;
-  expect(await bootstrap(services(node))).toBe(0);
-  expect([outcome(), statusOf(node)?.warnings]).toEqual([
+  expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
+  expect([outcome(), readFakeBootstrapStatus(node)?.warnings]).toEqual([
     IN_SERVICE,
     [expect.stringContaining("no DNS server is set"), expect.stringContaining("192.0.2.99")],
   ]);
@@ -70,15 +78,15 @@ test.each([
 ])("fails on a link without carrier when booted with lease %p", async (lease, expectedError, keptFiles) => {
   const { of: node, network, outcome } = createSite(bonded("192.0.2.1"));
   Object.assign(network, { lease, unplugged: ["bond0"] });
-  expect(await bootstrap(services(node))).toBe(1);
-  expect(statusOf(node)?.error?.[0]).toContain(expectedError);
+  expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
+  expect(readFakeBootstrapStatus(node)?.error?.[0]).toContain(expectedError);
   expect(outcome()).toMatchObject({ recorded: undefined, keptFiles });
 });
 
 test("refuses a missing network interface and lists the existing ones", async () => {
   const { of: node, outcome } = createSite("role: single\nlinks: [{match: eth0, dhcp4: true}]\n");
-  expect(await bootstrap(services(node))).toBe(1);
-  expect(statusOf(node)?.error?.join("\n")).toMatch(/no card 'eth0'[^]*present: eno1 \(52:54/);
+  expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
+  expect(readFakeBootstrapStatus(node)?.error?.join("\n")).toMatch(/no card 'eth0'[^]*present: eno1 \(52:54/);
   expect(outcome()).toEqual(ROLLED_BACK);
 });
 
@@ -92,11 +100,11 @@ test("keeps the links up while waiting to be claimed, and removes them for a doc
   const seen: unknown[] = [];
   const bootServices = whenWaiting((message) => {
     seen.push([message, network.addressesOf("bond0")]);
-    node.host.put(paths.config, "role: single\n");
+    node.host.put(firstBootPaths.config, "role: single\n");
   });
-  expect(await bootstrap(bootServices)).toBe(0);
+  expect(await runBootstrap(bootServices)).toBe(0);
   expect(seen).toEqual([["waiting to be claimed", ["192.0.2.10/24"]]]);
-  expect([outcome(), node.host.text(DNS_FILE)]).toEqual([ROLLED_BACK, undefined]);
+  expect([outcome(), node.host.text(RESOLVED_CONFIG_FILE)]).toEqual([ROLLED_BACK, undefined]);
 });
 
 test.each([
@@ -106,12 +114,15 @@ test.each([
 ])("keeps the links left by a reset only if they work, at %s", async (_, overrides, addresses) => {
   const { of: node, network } = createSite("role: single\n");
   const { document } = parseDocument(bonded("192.0.2.254"), { nowMs: 0 });
-  for (const { path, content } of renderLinks(document ?? {}))
+  for (const { path, content } of renderLinkFiles(document ?? {}))
     await node.host.files.write(path, content, { mode: 0o644 });
   Object.assign(network, { routers: ["192.0.2.1", "192.0.2.254"] }, overrides).boot();
   node.state.meta.set("held", "1");
-  node.host.drop(paths.config);
-  expect([await bootstrap(services(node)), statusOf(node)?.message]).toEqual([0, HELD]);
+  node.host.drop(firstBootPaths.config);
+  expect([await runBootstrap(createFakeBootstrapServices(node)), readFakeBootstrapStatus(node)?.message]).toEqual([
+    0,
+    RESET_HOLD_MESSAGE,
+  ]);
   expect([network.addressesOf("bond0"), network.addressesOf("eno1").length]).toEqual([addresses, 1 - addresses.length]);
 });
 
@@ -123,7 +134,7 @@ test("with time.wait, waits until an NTP server has responded", async () => {
     expect([message, node.state.operations.list()]).toEqual([expect.stringContaining("time.wait"), []]);
     if (++waits === 300) node.host.put(SYNCED, "");
   });
-  expect([await bootstrap(bootServices), waits]).toEqual([0, 300]);
+  expect([await runBootstrap(bootServices), waits]).toEqual([0, 300]);
 });
 
 test("a dry-run plan, as used by a restore, includes a bond that does not exist yet", async () => {
@@ -132,7 +143,9 @@ test("a dry-run plan, as used by a restore, includes a bond that does not exist 
   const text = bonded("192.0.2.1").replace("single", "controller") + ha;
   const { document } = parseDocument(text, { nowMs: 0 });
   if (document === undefined) throw new Error("not valid");
-  const planned = await inspectAndPlan(services(createSite(text).of), document, "", [], { isDry: true });
+  const planned = await inspectAndPlanBootstrap(createFakeBootstrapServices(createSite(text).of), document, "", [], {
+    isDry: true,
+  });
   expect(planned).toMatchObject({ value: { plan: { findings: [], addresses: { nodeIp: "192.0.2.10" } } } });
 });
 
@@ -141,7 +154,7 @@ test.each([
   ["192.0.2.99", ROLLED_BACK],
 ])("with gateway %s, reaches the same end state after a power loss at any link change", async (gateway, end) => {
   const reference = createSite(bonded(gateway));
-  await bootstrap(services(reference.of));
+  await runBootstrap(createFakeBootstrapServices(reference.of));
   const isChange = (call: string): boolean =>
     /(?:write|remove) .*(?:40-corium|on-trial)|reload sys|link delete/.test(call);
   const callNumbers = reference.of.host.calls.flatMap((call, at) => (isChange(call) ? [at + 1] : []));
@@ -149,10 +162,12 @@ test.each([
   for (const callNumber of callNumbers) {
     const { of: node, network, outcome } = createSite(bonded(gateway));
     node.host.dieAt(callNumber, "after");
-    expect(await bootstrap(services(node)).catch((thrown: unknown) => thrown)).toBeInstanceOf(MachineDied);
-    powerOn(node);
+    expect(await runBootstrap(createFakeBootstrapServices(node)).catch((thrown: unknown) => thrown)).toBeInstanceOf(
+      MachineDied,
+    );
+    powerOnFirstBootMachine(node);
     network.boot();
-    await bootstrap(services(node));
+    await runBootstrap(createFakeBootstrapServices(node));
     expect([callNumber, outcome()]).toEqual([callNumber, end]);
   }
 });

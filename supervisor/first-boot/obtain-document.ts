@@ -7,26 +7,26 @@ import type { Document } from "../../config/document.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { BootstrapServices, FoundDocument } from "./bootstrap-services.ts";
-import { CLOUD_INIT_MERGED } from "../../config/find-document.ts";
+import { CLOUD_INIT_MERGED_CONFIG_PATH } from "../../config/find-document.ts";
 import { parseDocument } from "../../config/load.ts";
 import { listedK0sVersions } from "../../k0s/lock.ts";
 import { appError, fail } from "../../lib/core/app-error.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { err, ok } from "../../lib/core/result.ts";
-import { checkAuthority } from "../../lib/pki/authority.ts";
+import { validateNewOperatorCa } from "../../lib/pki/authority.ts";
 import { isClockSynced, resolveSecrets } from "../../provision/first-boot/gather.ts";
-import { type NetworkPorts, raiseNetwork } from "../../provision/first-boot/network.ts";
-import { setsNetwork } from "../../provision/network/render.ts";
-import { takeSeedSecrets } from "../../provision/machine/store-secrets.ts";
-import { isReKeyed } from "../node/re-key.ts";
+import { type FirstBootNetworkDependencies, applyFirstBootNetwork } from "../../provision/first-boot/network.ts";
+import { hasNetworkSettings } from "../../provision/network/render.ts";
+import { importSeedSecrets } from "../../provision/machine/store-secrets.ts";
+import { isAwaitingClaimAfterReKey } from "../node/re-key.ts";
 
-export interface Obtained {
+export interface ValidatedBootstrapDocument {
   readonly document: Document;
   readonly found: FoundDocument;
 }
 
 /** The result when no source has a document. `looked` lists the locations that were searched. */
-export interface Missing {
+export interface DocumentNotFound {
   readonly document?: undefined;
   readonly looked: readonly string[];
 }
@@ -34,13 +34,13 @@ export interface Missing {
 const pollMs = 1_000;
 const retryMs = 10_000;
 
-export const HELD = "waiting for a claim together with a document: this node was reset";
+export const RESET_HOLD_MESSAGE = "waiting for a claim together with a document: this node was reset";
 
 /**
  * Returns true if the node was reset and has not been given a new document. Document sources 2 to 4 are not even
  * searched then, because they describe the node as it was before the reset.
  */
-export async function isHeld({
+export async function isAwaitingDocumentAfterReset({
   host,
   state,
   paths,
@@ -50,7 +50,9 @@ export async function isHeld({
   return configStat.ok && configStat.value === null;
 }
 
-export async function obtainDocument(services: BootstrapServices): Promise<Result<Obtained | Missing, AppError>> {
+export async function findAndValidateDocument(
+  services: BootstrapServices,
+): Promise<Result<ValidatedBootstrapDocument | DocumentNotFound, AppError>> {
   const { host, reporter, signal } = services;
   for (;;) {
     const source = await services.findDocument();
@@ -58,8 +60,8 @@ export async function obtainDocument(services: BootstrapServices): Promise<Resul
     for (const note of source.notes) reporter.warn(note);
     if (source.kind === "none") return ok({ looked: source.looked ?? [] });
     if (source.kind === "found") {
-      const taken = await takeSeedSecrets(host, source.secrets);
-      return taken.ok ? readDocument(services, source) : taken;
+      const taken = await importSeedSecrets(host, source.secrets);
+      return taken.ok ? validateFoundDocument(services, source) : taken;
     }
     if (!source.retryable) return err(source.error);
     reporter.say({ state: "waiting", message: `waiting for the document: ${formatErrorChain(source.error)}` });
@@ -68,16 +70,16 @@ export async function obtainDocument(services: BootstrapServices): Promise<Resul
   }
 }
 
-export function readDocument(
+export function validateFoundDocument(
   services: Pick<BootstrapServices, "host" | "reporter">,
   found: FoundDocument,
-): Result<Obtained, AppError> {
+): Result<ValidatedBootstrapDocument, AppError> {
   const { findings, document } = parseDocument(found.text, {
     file: found.origin,
     nowMs: services.host.clock.nowMs(),
     k0sVersions: listedK0sVersions,
   });
-  const isHandledByCloudInit = found.origin === CLOUD_INIT_MERGED;
+  const isHandledByCloudInit = found.origin === CLOUD_INIT_MERGED_CONFIG_PATH;
   for (const finding of findings) {
     if (finding.severity !== "warning" || (finding.code === "foreign-keys" && isHandledByCloudInit)) continue;
     services.reporter.warn(formatFinding(finding));
@@ -95,7 +97,10 @@ export function readDocument(
  * any time. After a wait the document is read again, and an unreadable one is an error rather than a reason to use the
  * older one.
  */
-export async function passGate(services: BootstrapServices, first: Obtained): Promise<Result<Obtained, AppError>> {
+export async function waitUntilProvisioningAllowed(
+  services: BootstrapServices,
+  first: ValidatedBootstrapDocument,
+): Promise<Result<ValidatedBootstrapDocument, AppError>> {
   const { host, paths, reporter, signal } = services;
   let current = first;
   const readConfigText = async (): Promise<string> => {
@@ -104,15 +109,17 @@ export async function passGate(services: BootstrapServices, first: Obtained): Pr
   };
   let lastText = await readConfigText();
   let hasWaited = false;
-  let networkAppliedFor: Obtained | undefined;
+  let networkAppliedFor: ValidatedBootstrapDocument | undefined;
   for (;;) {
     const networkApplied =
-      networkAppliedFor === current ? ok(undefined) : await raiseNetwork(networkPorts(services), current.document);
+      networkAppliedFor === current
+        ? ok(undefined)
+        : await applyFirstBootNetwork(createBootstrapNetworkPorts(services), current.document);
     if (!networkApplied.ok) return networkApplied;
     networkAppliedFor = current;
     const claimed = await claimByDocument(services, current.document);
     if (!claimed.ok) return claimed;
-    const blocker = obstacleOf(services, current) ?? (await findTimeSyncBlocker(services, current));
+    const blocker = findProvisioningBlocker(services, current) ?? (await findTimeSyncBlocker(services, current));
     if (blocker === undefined) return hasWaited ? reloadDocument(services, current) : ok(current);
     hasWaited = true;
     reporter.say({ state: "waiting", message: blocker });
@@ -128,28 +135,39 @@ export async function passGate(services: BootstrapServices, first: Obtained): Pr
 }
 
 /** Reads the document again, because the claim may have come with a new one. */
-async function reloadDocument(services: BootstrapServices, current: Obtained): Promise<Result<Obtained, AppError>> {
-  const reloaded = await obtainDocument(services);
+async function reloadDocument(
+  services: BootstrapServices,
+  current: ValidatedBootstrapDocument,
+): Promise<Result<ValidatedBootstrapDocument, AppError>> {
+  const reloaded = await findAndValidateDocument(services);
   if (!reloaded.ok) return reloaded;
   if (reloaded.value.document === undefined)
     return fail("document-gone", `the document from ${current.found.origin} is gone`);
   // An unchanged document has already passed the checks. A different one may have to wait for its own reasons.
   if (reloaded.value.found.sha256 === current.found.sha256) return ok(reloaded.value);
-  const isNetworkSet = [current, reloaded.value].some(({ document }) => setsNetwork(document));
-  const canProceed = obstacleOf(services, reloaded.value) === undefined && !isNetworkSet;
-  return canProceed ? ok(reloaded.value) : passGate(services, reloaded.value);
+  const isNetworkSet = [current, reloaded.value].some(({ document }) => hasNetworkSettings(document));
+  const canProceed = findProvisioningBlocker(services, reloaded.value) === undefined && !isNetworkSet;
+  return canProceed ? ok(reloaded.value) : waitUntilProvisioningAllowed(services, reloaded.value);
 }
 
 /**
  * The wait for NTP happens here rather than in the clock step, because at this point a document with a wrong NTP server
  * can still be replaced.
  */
-async function findTimeSyncBlocker({ host }: BootstrapServices, { document }: Obtained): Promise<string | undefined> {
+async function findTimeSyncBlocker(
+  { host }: BootstrapServices,
+  { document }: ValidatedBootstrapDocument,
+): Promise<string | undefined> {
   if (document.time?.wait !== true || (await isClockSynced(host))) return undefined;
   return "waiting until a time server answers, for the document says time.wait";
 }
 
-export const networkPorts = ({ host, paths, state, reporter }: BootstrapServices): NetworkPorts => ({
+export const createBootstrapNetworkPorts = ({
+  host,
+  paths,
+  state,
+  reporter,
+}: BootstrapServices): FirstBootNetworkDependencies => ({
   host,
   paths,
   report: (message) => reporter.say({ state: "running", message }),
@@ -163,16 +181,17 @@ export const networkPorts = ({ host, paths, state, reporter }: BootstrapServices
  * Returns a message that says what the node must wait for before it applies this document, or undefined if it can
  * proceed.
  */
-export function obstacleOf(
+export function findProvisioningBlocker(
   services: Pick<BootstrapServices, "state" | "paths">,
-  { document, found }: Obtained,
+  { document, found }: ValidatedBootstrapDocument,
 ): string | undefined {
   const { state, paths } = services;
   const isClaimed = state.claim.get() !== undefined;
   const isFromApi = state.documents
     .list()
     .some(({ sha256, requester }) => sha256 === found.sha256 && requester.kind !== "document");
-  if (state.meta.get("held") !== undefined && !(isClaimed && found.origin.includes(paths.config))) return HELD;
+  if (state.meta.get("held") !== undefined && !(isClaimed && found.origin.includes(paths.config)))
+    return RESET_HOLD_MESSAGE;
   const { api } = document;
   const isMaintenance = api?.enabled === true && api.operatorCA === undefined && api.operatorCAFrom === undefined;
   if (isMaintenance && !isClaimed) return "waiting to be claimed";
@@ -186,7 +205,7 @@ async function claimByDocument(services: BootstrapServices, document: Document):
   const { host, state, reporter } = services;
   // A node that was reset cannot be claimed by its own document. An operator must claim it with the claim code.
   const isHeldBack = state.meta.get("held") !== undefined;
-  if (state.claim.get() !== undefined || isReKeyed(state) || isHeldBack) return ok(undefined);
+  if (state.claim.get() !== undefined || isAwaitingClaimAfterReKey(state) || isHeldBack) return ok(undefined);
   let pem = document.api?.operatorCA;
   const source = document.api?.operatorCAFrom;
   if (pem === undefined && source !== undefined) {
@@ -202,7 +221,7 @@ async function claimByDocument(services: BootstrapServices, document: Document):
   }
   if (pem === undefined) return ok(undefined);
   const atMs = host.clock.nowMs();
-  const authority = checkAuthority(pem, atMs);
+  const authority = validateNewOperatorCa(pem, atMs);
   if (!authority.ok) return authority;
   const { fingerprint } = authority.value;
   const recorded = state.claim.record({ operatorCA: pem, fingerprint, atMs, by: "document" });
@@ -222,7 +241,10 @@ function formatErrorChain(error: AppError): string {
 }
 
 /** Combines all error findings of a plan into a single error. */
-export const refusedBy = (findings: readonly Parameters<typeof formatFinding>[0][], isNetworkSet = false): AppError =>
+export const planFindingsToError = (
+  findings: readonly Parameters<typeof formatFinding>[0][],
+  isNetworkSet = false,
+): AppError =>
   appError(
     "refused",
     `this machine can't be made what the document says, nothing ${isNetworkSet ? "but its network " : ""}was changed`,

@@ -2,8 +2,8 @@
  * Reads the state partition of an installed node that is not running. It works on a copy in memory, so the journal is
  * replayed and the database is opened as at the next boot without changing the partition.
  */
-import { isOlder } from "../../lib/bundle/judge.ts";
-import { type Installed, k0sStep } from "../../lib/bundle/model.ts";
+import { isOlderVersion } from "../../lib/bundle/judge.ts";
+import { type InstalledRelease, k0sMinorDistance } from "../../lib/bundle/model.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
@@ -12,20 +12,23 @@ import { nodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import { minuteMs, tool } from "../../disks/tool.ts";
-import type { NodeRecord } from "../../provision/renew/model.ts";
+import { ONE_MINUTE_MS, runCommand } from "../../disks/tool.ts";
+import type { InstalledNodeRecord } from "../../provision/renew/model.ts";
 import type { Baseline } from "../../state/model.ts";
-import type { State } from "../../state/open.ts";
-import type { Releases } from "../upgrade/records.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import type { SlotReleasesRecord } from "../upgrade/records.ts";
 
-export interface NodeReading {
+export interface OfflineNodeReadPorts {
   readonly host: Host;
   /** The live system's paths. */
   readonly paths: Pick<Paths, "tmpDir">;
-  readonly openState: (paths: Pick<Paths, "database" | "marker">) => Promise<Result<State, AppError>>;
+  readonly openState: (paths: Pick<Paths, "database" | "marker">) => Promise<Result<NodeStateStore, AppError>>;
 }
 
-export async function readNode(ports: NodeReading, device: string): Promise<Result<NodeRecord, AppError>> {
+export async function readOfflineNodeState(
+  ports: OfflineNodeReadPorts,
+  device: string,
+): Promise<Result<InstalledNodeRecord, AppError>> {
   const { host, paths } = ports;
   const directory = `${paths.tmpDir}/node-${host.random.uuid()}`;
   const created = await host.files.mkdir(directory, { mode: 0o700 });
@@ -46,21 +49,24 @@ export async function readNode(ports: NodeReading, device: string): Promise<Resu
 
 async function extractStateFiles(host: Host, device: string, directory: string): Promise<Result<void, AppError>> {
   const image = `${directory}/state.img`;
-  const timeoutMs = 30 * minuteMs;
+  const timeoutMs = 30 * ONE_MINUTE_MS;
   // e2image skips free blocks, which is safe only after the journal has been replayed. Before that, the free-block map
   // is unreliable.
   const isReplayed = !(await host.exec({ argv: ["dumpe2fs", "-h", device] })).stdout.includes("needs_recovery");
   const copy = isReplayed ? ["e2image", "-ra", device, image] : ["cp", "--sparse=always", device, image];
-  const copied = await tool(host, copy, { timeoutMs });
+  const copied = await runCommand(host, copy, { timeoutMs });
   if (!copied.ok) return copied;
   // Run e2fsck and ignore its result, as the initramfs does.
   await host.exec({ argv: ["e2fsck", "-p", image], timeoutMs });
   const names = ["corium.db", "corium.db-wal", "bootstrapped"];
   const stdin = names.map((name) => `dump /${name} "${directory}/${name}"\n`).join("");
-  return tool(host, ["debugfs", "-f", "-", image], { stdin, timeoutMs });
+  return runCommand(host, ["debugfs", "-f", "-", image], { stdin, timeoutMs });
 }
 
-async function readCopy({ host, openState }: NodeReading, directory: string): Promise<Result<NodeRecord, AppError>> {
+async function readCopy(
+  { host, openState }: OfflineNodeReadPorts,
+  directory: string,
+): Promise<Result<InstalledNodeRecord, AppError>> {
   const copy = nodePaths(directory);
   // Opening a missing database would create an empty one, which would pass every release compatibility check.
   const databaseStat = await host.files.stat(copy.database);
@@ -73,7 +79,9 @@ async function readCopy({ host, openState }: NodeReading, directory: string): Pr
     const installation = state.meta.get("installation");
     const upgradedTo = readGoodRelease(state);
     const lastOperationVersion = state.operations.list(1)[0]?.version;
-    const version = isOlder(lastOperationVersion, upgradedTo?.version) ? upgradedTo?.version : lastOperationVersion;
+    const version = isOlderVersion(lastOperationVersion, upgradedTo?.version)
+      ? upgradedTo?.version
+      : lastOperationVersion;
     return ok({
       name: baseline?.hostname ?? "corium",
       ...(installation !== undefined && { installation }),
@@ -91,10 +99,10 @@ async function readCopy({ host, openState }: NodeReading, directory: string): Pr
  * Returns the release in the known-good slot. The baseline may be older, because an upgrade that re-renders no files
  * does not update it.
  */
-function readGoodRelease({ meta }: State): Installed | undefined {
-  const releases = parseJson(meta.get("releases") ?? "") as Releases | undefined;
+function readGoodRelease({ meta }: NodeStateStore): InstalledRelease | undefined {
+  const releases = parseJson(meta.get("releases") ?? "") as SlotReleasesRecord | undefined;
   return releases?.slots[releases.good];
 }
 
-const newerK0s = (baseline: Baseline, upgradedTo: Installed | undefined): string =>
-  upgradedTo !== undefined && k0sStep(baseline, upgradedTo) >= 0 ? upgradedTo.k0sVersion : baseline.k0sVersion;
+const newerK0s = (baseline: Baseline, upgradedTo: InstalledRelease | undefined): string =>
+  upgradedTo !== undefined && k0sMinorDistance(baseline, upgradedTo) >= 0 ? upgradedTo.k0sVersion : baseline.k0sVersion;

@@ -4,57 +4,67 @@
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { appError, fail, formatError } from "../../lib/core/app-error.ts";
-import type { Inventory } from "../../lib/core/disk.ts";
+import type { DiskInventory } from "../../lib/core/disk.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { err, ok } from "../../lib/core/result.ts";
-import type { Executors } from "../../lib/core/step.ts";
-import { execute } from "../../provision/machine/execute.ts";
-import { releaseMounts } from "../../provision/install/clear-remains.ts";
-import { lookAt } from "../../provision/renew/look.ts";
-import type { Installation, Medium, RenewalPlan, RenewStep } from "../../provision/renew/model.ts";
+import type { StepExecutorsByKind } from "../../lib/core/step.ts";
+import { executeSteps } from "../../provision/machine/execute.ts";
+import { unmountInstallLeftovers } from "../../provision/install/clear-remains.ts";
+import { inspectInstallation } from "../../provision/renew/look.ts";
+import type { InstalledSystemDisks, BootMediaRelease, RenewalPlan, RenewStep } from "../../provision/renew/model.ts";
 import { planRenewal } from "../../provision/renew/plan.ts";
-import { stopArrays } from "../../provision/renew/run-steps.ts";
-import { checkDisks, describeDisks, findInstallations, selectInstallation } from "../../provision/renew/select.ts";
-import { inTheWay } from "../../state/model.ts";
+import { stopSystemArrays } from "../../provision/renew/run-steps.ts";
+import {
+  checkDisksSafeToRenew,
+  formatDiskList,
+  findInstallations,
+  selectInstallation,
+} from "../../provision/renew/select.ts";
+import { formatOperationBusyMessage } from "../../state/model.ts";
 import type { Requester } from "../../state/model.ts";
-import type { State } from "../../state/open.ts";
-import { beginRun, cutOff, type Run, takeOver } from "../../state/runner.ts";
-import { type NodeReading, readNode } from "./read-node.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import {
+  beginOperation,
+  listInterruptedOperations,
+  type OperationHandle,
+  takeOverOperation,
+} from "../../state/runner.ts";
+import { type OfflineNodeReadPorts, readOfflineNodeState } from "./read-node.ts";
 
-export interface RenewalPorts extends NodeReading {
+export interface RenewalPorts extends OfflineNodeReadPorts {
   /**
    * The live system's state. The renewal is recorded as an operation there and leaves no trace in the installed node's
    * state.
    */
-  readonly state: State;
+  readonly state: NodeStateStore;
   readonly requester: Requester;
-  readonly medium: Medium;
-  readonly readInventory: () => Promise<Result<Inventory, AppError>>;
-  readonly executors: Executors<RenewStep>;
+  readonly medium: BootMediaRelease;
+  readonly readInventory: () => Promise<Result<DiskInventory, AppError>>;
+  readonly executors: StepExecutorsByKind<RenewStep>;
   readonly report: (message: string) => void;
 }
 
 /** An installation found on this machine, with its renewal plan or the reason it cannot be renewed. */
-export interface Offer {
+export interface RenewalCandidate {
   readonly disks: string;
   readonly plan: Result<Omit<RenewalPlan, "steps">, AppError>;
 }
 
-export interface Renewed {
+export interface RenewalResult {
   readonly node: string;
   /** False if the installation was already up to date and nothing was written. */
   readonly isChanged: boolean;
 }
 
 /** Lists the installations on this machine with their renewal plans, without writing to their disks. */
-export const listOffers = (ports: RenewalPorts): Promise<Result<readonly Offer[], AppError>> =>
+export const listRenewalCandidates = (ports: RenewalPorts): Promise<Result<readonly RenewalCandidate[], AppError>> =>
   runExclusively(ports, async () => {
     const inventory = await ports.readInventory();
     if (!inventory.ok) return inventory;
-    const candidates: Offer[] = [];
+    const candidates: RenewalCandidate[] = [];
     for (const each of findInstallations(inventory.value))
       candidates.push({
-        disks: describeDisks(each.disks),
+        disks: formatDiskList(each.disks),
         plan: await planForInstallation(ports, each, inventory.value),
       });
     return ok(candidates);
@@ -64,11 +74,11 @@ export const listOffers = (ports: RenewalPorts): Promise<Result<readonly Offer[]
  * Renews the installation that `name` selects (see `selectInstallation`). If `confirmedSummary` is given, the plan must
  * still match that summary, which the user confirmed.
  */
-export const renew = (
+export const renewInstallation = (
   ports: RenewalPorts,
   name: string,
   confirmedSummary?: readonly string[],
-): Promise<Result<Renewed, AppError>> =>
+): Promise<Result<RenewalResult, AppError>> =>
   runExclusively(ports, (run) => executeRenewal(ports, run, name, confirmedSummary));
 
 /**
@@ -77,13 +87,16 @@ export const renew = (
  */
 async function runExclusively<T>(
   { host, state, medium, requester }: RenewalPorts,
-  work: (run: Run) => Promise<Result<T, AppError>>,
+  work: (run: OperationHandle) => Promise<Result<T, AppError>>,
 ): Promise<Result<T, AppError>> {
-  const interrupted = cutOff(state).find(({ kind }) => kind === "renew");
+  const interrupted = listInterruptedOperations(state).find(({ kind }) => kind === "renew");
   const runner = { host, state, version: medium.version };
-  const run = interrupted === undefined ? beginRun(runner, "renew", requester) : ok(takeOver(runner, interrupted.id));
-  if (!run.ok) return fail("busy", inTheWay(run.error));
-  await releaseMounts(host);
+  const run =
+    interrupted === undefined
+      ? beginOperation(runner, "renew", requester)
+      : ok(takeOverOperation(runner, interrupted.id));
+  if (!run.ok) return fail("busy", formatOperationBusyMessage(run.error));
+  await unmountInstallLeftovers(host);
   const done = await work(run.value);
   if (done.ok) run.value.succeed();
   else run.value.fail(formatError(done.error));
@@ -92,10 +105,10 @@ async function runExclusively<T>(
 
 async function executeRenewal(
   ports: RenewalPorts,
-  run: Run,
+  run: OperationHandle,
   name: string,
   confirmedSummary?: readonly string[],
-): Promise<Result<Renewed, AppError>> {
+): Promise<Result<RenewalResult, AppError>> {
   const { host, state, report } = ports;
   const planned = await prepareRenewal(ports, name, confirmedSummary);
   if (!planned.ok)
@@ -106,7 +119,7 @@ async function executeRenewal(
   if (confirmedSummary === undefined) for (const line of summary) report(line);
   run.plan(steps);
   let isChanged = false;
-  const done = await execute(steps, ports.executors, {
+  const done = await executeSteps(steps, ports.executors, {
     host,
     secrets: new Map(),
     journal: state.journal,
@@ -137,7 +150,7 @@ async function prepareRenewal(
   const arrays = chosen.value.disks.flatMap(({ users }) =>
     users.filter(({ kind, isBusy }) => kind === "md" && !isBusy),
   );
-  const stopped = await stopArrays(host, [...new Set(arrays.map((array) => `/dev/${array.name}`))]);
+  const stopped = await stopSystemArrays(host, [...new Set(arrays.map((array) => `/dev/${array.name}`))]);
   if (!stopped.ok) return stopped;
   const plan = await planForInstallation(ports, chosen.value, inventory.value);
   if (!plan.ok || confirmedSummary === undefined || plan.value.summary.join("\n") === confirmedSummary.join("\n"))
@@ -147,14 +160,14 @@ async function prepareRenewal(
 
 async function planForInstallation(
   ports: RenewalPorts,
-  installation: Installation,
-  inventory: Inventory,
+  installation: InstalledSystemDisks,
+  inventory: DiskInventory,
 ): Promise<Result<RenewalPlan, AppError>> {
   const { host, medium } = ports;
-  const usable = checkDisks(installation, inventory);
+  const usable = checkDisksSafeToRenew(installation, inventory);
   if (!usable.ok) return usable;
-  const inspection = await lookAt(
-    { host, image: medium.image, readNode: (device) => readNode(ports, device) },
+  const inspection = await inspectInstallation(
+    { host, image: medium.image, readNode: (device) => readOfflineNodeState(ports, device) },
     installation,
   );
   return inspection.ok ? planRenewal(inspection.value, medium, host.clock.nowMs()) : inspection;

@@ -1,30 +1,30 @@
 /** Handles `corium.renew=`: a live system booted with it renews the named installation and does nothing else. */
-import { renewExecutors } from "../../provision/renew/run-steps.ts";
+import { createRenewExecutors } from "../../provision/renew/run-steps.ts";
 import { openState } from "../../state/open.ts";
-import { renew } from "./renew-system.ts";
+import { renewInstallation } from "./renew-system.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
-import { readMedium } from "./install.ts";
-import { failed, type Outcome } from "./run-operation.ts";
+import { readRenewalMedium } from "./install.ts";
+import { bootstrapFailure, type BootstrapOutcome } from "./run-operation.ts";
 
 /** Reboots only if the renewal wrote something, so a machine that boots the same media again does not loop. */
-export async function renewFromLive(services: BootstrapServices, name: string): Promise<Outcome> {
+export async function renewFromLive(services: BootstrapServices, name: string): Promise<BootstrapOutcome> {
   const { host, reporter, version } = services;
   const report = (message: string): void => reporter.say({ state: "running", message });
   report("looking for the installation to renew");
-  const medium = await readMedium(services);
-  if (!medium.ok) return failed(medium.error);
-  const renewed = await renew(
+  const medium = await readRenewalMedium(services);
+  if (!medium.ok) return bootstrapFailure(medium.error);
+  const renewed = await renewInstallation(
     {
       ...services,
       medium: medium.value,
-      executors: renewExecutors(),
+      executors: createRenewExecutors(),
       openState: async (statePaths) => openState(statePaths),
       report,
       requester: { kind: "document" },
     },
     name,
   );
-  if (!renewed.ok) return failed(renewed.error);
+  if (!renewed.ok) return bootstrapFailure(renewed.error);
   const { node, isChanged } = renewed.value;
   if (!isChanged) {
     reporter.say({ state: "idle", message: `${node} has this ${version} already; start the machine from its disk` });

@@ -4,9 +4,9 @@
  */
 import type { Files } from "../../lib/core/ports.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
-import { bootstrapStatusPath, writeBootstrapStatus, warningLine } from "../node/bootstrap-status.ts";
+import { bootstrapStatusPath, serializeBootstrapStatus, formatWarningLine } from "../node/bootstrap-status.ts";
 
-export interface Reporter {
+export interface BootstrapReporter {
   /** Replaces the current status. Earlier warnings are kept. */
   say(status: Omit<BootstrapStatus, "kind" | "warnings">): void;
   warn(message: string): void;
@@ -14,18 +14,18 @@ export interface Reporter {
   flush(): Promise<void>;
 }
 
-export function createReporter(
+export function createBootstrapReporter(
   files: Files,
   runDir: string,
   kind: BootstrapStatus["kind"],
   log: (line: string) => void,
-): Reporter {
+): BootstrapReporter {
   const warnings: string[] = [];
   let last = "";
   let status: BootstrapStatus = { state: "running", kind };
   let pending: Promise<unknown> = Promise.resolve();
   const publish = (): void => {
-    const text = writeBootstrapStatus(status);
+    const text = serializeBootstrapStatus(status);
     if (text === last) return;
     last = text;
     // Ignore a failed write. It only affects the console, and the operation record holds the same information.
@@ -43,7 +43,7 @@ export function createReporter(
     },
     warn(message) {
       if (warnings.includes(message)) return;
-      log(warningLine(message));
+      log(formatWarningLine(message));
       warnings.push(message);
       status = { ...status, warnings: [...warnings] };
       publish();

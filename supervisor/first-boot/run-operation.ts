@@ -1,27 +1,38 @@
 /** Runs bootstrap as an operation: starts or resumes it, records its steps and messages, and reports its outcome. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
-import type { Executors, StepBase } from "../../lib/core/step.ts";
+import type { StepExecutorsByKind, StepBase } from "../../lib/core/step.ts";
 import type { Secret } from "../../lib/core/secret.ts";
-import type { Intent, OperationStep } from "../../state/model.ts";
-import { beginRun, cutOff, type Run, type RunnerPorts, runOf, takeOver } from "../../state/runner.ts";
+import type { StepIntent, OperationStep } from "../../state/model.ts";
+import {
+  beginOperation,
+  listInterruptedOperations,
+  type OperationHandle,
+  type OperationRunnerPorts,
+  getOperationHandle,
+  takeOverOperation,
+} from "../../state/runner.ts";
 import type { BootstrapServices, FoundDocument } from "./bootstrap-services.ts";
 import { fail, formatError } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
-import { execute } from "../../provision/machine/execute.ts";
+import { executeSteps } from "../../provision/machine/execute.ts";
 
 const pollMs = 1_000;
 
 /** The result of a bootstrap. A failure includes the operation it ends, if one was started. */
-export type Outcome =
-  { readonly ok: true } | { readonly ok: false; readonly error: AppError; readonly run?: Run | undefined };
+export type BootstrapOutcome =
+  { readonly ok: true } | { readonly ok: false; readonly error: AppError; readonly run?: OperationHandle | undefined };
 
-export const failed = (error: AppError, run?: Run): Outcome => ({ ok: false, error, run });
+export const bootstrapFailure = (error: AppError, run?: OperationHandle): BootstrapOutcome => ({
+  ok: false,
+  error,
+  run,
+});
 
-export const IN_SERVICE = { kind: "in-service", severity: "info", message: "this node is in service" } as const;
+export const IN_SERVICE_EVENT = { kind: "in-service", severity: "info", message: "this node is in service" } as const;
 
 /** Reports a failure to the console, the event log and the operation, and returns the process exit code. */
-export async function concluded(services: BootstrapServices, outcome: Outcome): Promise<number> {
+export async function reportBootstrapOutcome(services: BootstrapServices, outcome: BootstrapOutcome): Promise<number> {
   if (!outcome.ok) failOperation(services, outcome.run, outcome.error);
   await services.reporter.flush();
   return outcome.ok ? 0 : 1;
@@ -30,17 +41,17 @@ export async function concluded(services: BootstrapServices, outcome: Outcome): 
 /**
  * Starts the operation, or resumes the one that a power loss interrupted, so that the history shows a single bootstrap.
  */
-export async function beginOperation(
+export async function startOrResumeBootstrapOperation(
   services: BootstrapServices,
   kind: "bootstrap" | "install",
-): Promise<Result<Run, AppError>> {
+): Promise<Result<OperationHandle, AppError>> {
   const { host, state, reporter, signal } = services;
   for (;;) {
-    const interrupted = cutOff(state).find((operation) => operation.kind === kind);
+    const interrupted = listInterruptedOperations(state).find((operation) => operation.kind === kind);
     const run =
       interrupted === undefined
-        ? beginRun(services, kind, { kind: "document" })
-        : ok(takeOver(services, interrupted.id));
+        ? beginOperation(services, kind, { kind: "document" })
+        : ok(takeOverOperation(services, interrupted.id));
     if (run.ok) return run;
     reporter.say({ state: "waiting", message: `waiting for operation ${run.error.id} (${run.error.kind}) to end` });
     await host.clock.sleep(pollMs, signal);
@@ -53,32 +64,32 @@ export async function beginOperation(
  * operation was closed. The bootstrap unit no longer starts in that case, so the API daemon calls this at startup, as
  * does a manual `corium bootstrap`.
  */
-export function endFinishedBootstrap(ports: RunnerPorts): void {
-  const interrupted = cutOff(ports.state).find(({ kind }) => kind === "bootstrap");
+export function closeFinishedBootstrapOperation(ports: OperationRunnerPorts): void {
+  const interrupted = listInterruptedOperations(ports.state).find(({ kind }) => kind === "bootstrap");
   if (interrupted === undefined) return;
-  const run = runOf(ports, interrupted.id);
+  const run = getOperationHandle(ports, interrupted.id);
   const last = interrupted.steps.find(({ state }) => state === "running");
   if (last !== undefined) run.onStep(last, "done");
-  run.succeed(IN_SERVICE);
+  run.succeed(IN_SERVICE_EVENT);
 }
 
 interface PlannedSteps<S extends StepBase> {
-  readonly run: Run;
+  readonly run: OperationHandle;
   readonly steps: readonly S[];
-  readonly executors: Executors<S>;
+  readonly executors: StepExecutorsByKind<S>;
   readonly secrets: ReadonlyMap<string, Secret>;
-  readonly isSuperseded: (intent: Intent) => boolean;
+  readonly isSuperseded: (intent: StepIntent) => boolean;
   readonly onStep?: (step: S, state: OperationStep["state"]) => void;
 }
 
-export async function runSteps<S extends StepBase>(
+export async function runBootstrapSteps<S extends StepBase>(
   services: BootstrapServices,
   { run, steps, executors, secrets, isSuperseded, onStep }: PlannedSteps<S>,
 ): Promise<Result<void, AppError>> {
   const { host, state, reporter, signal } = services;
   run.plan(steps);
   let current: StepBase | undefined;
-  return execute(steps, executors, {
+  return executeSteps(steps, executors, {
     host,
     secrets,
     journal: state.journal,
@@ -102,7 +113,7 @@ export async function runSteps<S extends StepBase>(
  * Reports a failure with its cause. The failure is not final: a corrected document, `cctl retry` or the next boot tries
  * again.
  */
-function failOperation(services: BootstrapServices, run: Run | undefined, error: AppError): void {
+function failOperation(services: BootstrapServices, run: OperationHandle | undefined, error: AppError): void {
   const { host, state, reporter } = services;
   // The machine is shutting down, so leave the operation open for the next boot to resume.
   if (listErrorCodes(error).includes("stopped")) return;
@@ -119,7 +130,7 @@ function listErrorCodes(error: AppError): readonly string[] {
 }
 
 /** Stores the document unless it is already the latest, and returns the time since which it has been the active one. */
-export function rememberDocument({ host, state }: BootstrapServices, found: FoundDocument): number {
+export function recordActiveDocument({ host, state }: BootstrapServices, found: FoundDocument): number {
   const [latest, ...older] = state.documents.list();
   if (latest?.sha256 !== found.sha256) {
     const { text, origin } = found;
@@ -137,4 +148,4 @@ export function rememberDocument({ host, state }: BootstrapServices, found: Foun
  * Returns true if an earlier document created the intent. If the clock was set back the result may wrongly be false,
  * which is safe because it only causes more refusals.
  */
-export const isSuperseded = (intent: Intent, storedAtMs: number): boolean => intent.openedAtMs < storedAtMs;
+export const isIntentSuperseded = (intent: StepIntent, storedAtMs: number): boolean => intent.openedAtMs < storedAtMs;

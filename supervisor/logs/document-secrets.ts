@@ -2,11 +2,11 @@
  * Finds the secret values in a document and the secret files that it references. The document does not have to be
  * valid.
  */
-import { ANY_TIME, parseDocument } from "../../config/load.ts";
-import { readManifest } from "../../config/manifest.ts";
-import { getAt } from "../../config/path.ts";
-import { redactPlain } from "../../config/redact.ts";
-import { secretsIn } from "../../k0s/secret-like.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { parseManifest } from "../../config/manifest.ts";
+import { getValueAtPath } from "../../config/path.ts";
+import { redactRawDocument } from "../../config/redact.ts";
+import { findSecretLikeValues } from "../../k0s/secret-like.ts";
 
 export interface DocumentSecrets {
   /**
@@ -22,14 +22,14 @@ export interface DocumentSecrets {
 const MIN_NAMED_SECRET_LENGTH = 6;
 const MIN_POSSIBLE_SECRET_LENGTH = 8;
 
-export const rawDocument = (text: string): unknown => parseDocument(text, { nowMs: ANY_TIME }).raw;
+export const parseRawDocument = (text: string): unknown => parseDocument(text, { nowMs: ALREADY_APPLIED_TIME }).raw;
 
-export function documentSecrets(text: string): DocumentSecrets {
-  const raw = rawDocument(text);
+export function findDocumentSecrets(text: string): DocumentSecrets {
+  const raw = parseRawDocument(text);
   const fields: unknown[] = [];
   const freeFormValues: unknown[] = [];
-  const withoutSecretFields = redactPlain(raw, { mark: (_, value) => void fields.push(value) });
-  redactPlain(withoutSecretFields, { isForReaders: true, mark: (_, value) => void freeFormValues.push(value) });
+  const withoutSecretFields = redactRawDocument(raw, { mark: (_, value) => void fields.push(value) });
+  redactRawDocument(withoutSecretFields, { isForReaders: true, mark: (_, value) => void freeFormValues.push(value) });
   const values = freeFormValues.filter((value) => typeof value !== "string");
   const data = [
     ...values,
@@ -41,7 +41,7 @@ export function documentSecrets(text: string): DocumentSecrets {
     secrets: [
       ...secretStringsIn(fields, true),
       ...named.filter(({ length }) => length >= MIN_NAMED_SECRET_LENGTH),
-      ...stringsAtKey(sources, "url").flatMap(secretsOfUrl),
+      ...stringsAtKey(sources, "url").flatMap(findUrlSecrets),
     ],
     doubtful: secretStringsIn(values, true).filter(({ length }) => length >= MIN_POSSIBLE_SECRET_LENGTH),
     files: [...stringsAtKey(sources, "file"), ...stringsAtKey(sources, "authFile")],
@@ -49,38 +49,39 @@ export function documentSecrets(text: string): DocumentSecrets {
 }
 
 const secretStringsIn = (data: unknown, isAll = false): readonly string[] =>
-  [...secretsIn("", data, isAll).values()].map((secret) => secret.reveal());
+  [...findSecretLikeValues("", data, isAll).values()].map((secret) => secret.reveal());
 
 const stringsAtKey = (objects: readonly unknown[], key: string): readonly string[] =>
-  objects.map((object) => getAt(object, [key])).filter((value) => typeof value === "string");
+  objects.map((object) => getValueAtPath(object, [key])).filter((value) => typeof value === "string");
 
 /** A file that is not YAML is treated as one secret, so each of its lines is masked too. */
 function parseManifestObjects(content: string): readonly unknown[] {
-  const manifest = readManifest(content);
+  const manifest = parseManifest(content);
   return manifest.kind === "objects" ? manifest.objects : [{ secret: content }];
 }
 
 function findKubernetesSecretData(object: unknown): readonly string[] {
   if (typeof object !== "object" || object === null) return [];
   // Secrets can be nested in a List or in a chart's values.
-  if (getAt(object, ["kind"]) !== "Secret") return Object.values(object).flatMap(findKubernetesSecretData);
-  const encoded = secretStringsIn(getAt(object, ["data"]), true);
+  if (getValueAtPath(object, ["kind"]) !== "Secret") return Object.values(object).flatMap(findKubernetesSecretData);
+  const encoded = secretStringsIn(getValueAtPath(object, ["data"]), true);
   const decoded = encoded.map((text) => Buffer.from(text, "base64").toString());
-  return [...encoded, ...decoded, ...secretStringsIn(getAt(object, ["stringData"]), true)];
+  return [...encoded, ...decoded, ...secretStringsIn(getValueAtPath(object, ["stringData"]), true)];
 }
 
 /** Collects every `KEYFrom` source. The operator CA is public, so only its URL and auth file count. */
 function findSecretSources(value: unknown): readonly unknown[] {
   if (typeof value !== "object" || value === null) return [];
   return Object.entries(value).flatMap(([key, inner]: [string, unknown]) => {
-    if (key === "operatorCAFrom") return [{ authFile: getAt(inner, ["authFile"]), url: getAt(inner, ["url"]) }];
+    if (key === "operatorCAFrom")
+      return [{ authFile: getValueAtPath(inner, ["authFile"]), url: getValueAtPath(inner, ["url"]) }];
     if (key === "values" || key === "patch") return [];
     return key.endsWith("From") ? [inner] : findSecretSources(inner);
   });
 }
 
 /** Returns the password and the query values of a URL. */
-export function secretsOfUrl(text: string): readonly string[] {
+export function findUrlSecrets(text: string): readonly string[] {
   const url = URL.parse(text);
   if (url === null) return [];
   const password = new URLSearchParams(`=${url.password.replaceAll("+", "%2B")}`).get("") ?? "";

@@ -2,10 +2,10 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { isSameLine, type JournalSource, type JournalStep, journalArgv } from "./argv.ts";
-import { inheritLevels, type JournalLine, parseJournal } from "./parse.ts";
+import { isSameJournalEntry, type JournalSource, type JournalPageRequest, journalArgv } from "./argv.ts";
+import { inheritMultilineLevels, type JournalLine, parseJournal } from "./parse.ts";
 
-export const PAGE_LINES = 1_000;
+export const JOURNAL_PAGE_LINES = 1_000;
 const PAGE_BYTES = 2 * 1024 * 1024;
 const PAGE_TIMEOUT_MS = 20_000;
 
@@ -16,28 +16,31 @@ export interface JournalPage {
 }
 
 /** Reads one page of the journal. Fails with the code `no-boot` or `journal`. */
-export async function readPage(
+export async function readJournalPage(
   host: Pick<Host, "exec">,
   source: JournalSource,
-  step: JournalStep,
+  step: JournalPageRequest,
 ): Promise<Result<JournalPage, AppError>> {
   const page = await readLines(host, source, step);
   if (!page.ok) return page;
   const inOrder = (lines: readonly JournalLine[]) => (step.direction === "older" ? lines.toReversed() : lines);
   const lines = inOrder(page.value.lines);
-  const leveled = inheritLevels(lines);
+  const leveled = inheritMultilineLevels(lines);
   const from = lines[0]?.cursor;
   if (leveled.isComplete || from === undefined) return ok({ ...page.value, lines: inOrder(leveled.lines) });
   // A multi-line message started before this page, so search the previous page for its first line.
-  const older = await readLines(host, source, { direction: "older", from, count: PAGE_LINES });
+  const older = await readLines(host, source, { direction: "older", from, count: JOURNAL_PAGE_LINES });
   const before = older.ok ? older.value.lines.toReversed() : [];
-  return ok({ ...page.value, lines: inOrder(inheritLevels([...before, ...lines]).lines.slice(before.length)) });
+  return ok({
+    ...page.value,
+    lines: inOrder(inheritMultilineLevels([...before, ...lines]).lines.slice(before.length)),
+  });
 }
 
 async function readLines(
   host: Pick<Host, "exec">,
   source: JournalSource,
-  step: JournalStep,
+  step: JournalPageRequest,
 ): Promise<Result<JournalPage, AppError>> {
   const untruncated = await runJournalctl(host, source, step, ["--all"]);
   // If a single line exceeds the page size, retry without `--all`, which makes journalctl omit fields over 4 KiB.
@@ -48,7 +51,7 @@ async function readLines(
 async function runJournalctl(
   host: Pick<Host, "exec">,
   source: JournalSource,
-  step: JournalStep,
+  step: JournalPageRequest,
   extraArgs: readonly string[],
 ): Promise<Result<JournalPage, AppError>> {
   const { from = "" } = step;
@@ -67,6 +70,6 @@ async function runJournalctl(
     return fail("journal", `the journal can't be read (${reason})`);
   }
   const parsedLines = parseJournal(result.stdout);
-  const lines = parsedLines.filter(({ cursor }) => cursor === undefined || !isSameLine(cursor, from));
+  const lines = parsedLines.filter(({ cursor }) => cursor === undefined || !isSameJournalEntry(cursor, from));
   return ok({ lines, hasMore: result.truncated || parsedLines.length >= count });
 }

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { maskOf } from "./mask.ts";
+import { createSecretMask } from "./mask.ts";
 
-const maskByPattern = maskOf([]);
+const maskByPattern = createSecretMask([]);
 
 test.each([
   [
@@ -44,7 +44,7 @@ test.each([
 ])("leaves an ordinary line unchanged: %s", (text) => expect(maskByPattern(text)).toBe(text));
 
 test("masks overlapping secrets completely", () => {
-  expect(maskOf(["abcdef", "defghi", "bcde"])("1abcdefghi2abcdef")).toBe("1<secret>2<secret>");
+  expect(createSecretMask(["abcdef", "defghi", "bcde"])("1abcdefghi2abcdef")).toBe("1<secret>2<secret>");
 });
 
 test("masks a known secret inside the base64 of any surrounding text", () => {
@@ -56,7 +56,7 @@ test("masks a known secret inside the base64 of any surrounding text", () => {
       fc.string(),
       fc.constantFrom("base64", "base64url"),
       (before, known, after, form) => {
-        const masked = maskOf([known])(Buffer.from(before + known + after).toString(form));
+        const masked = createSecretMask([known])(Buffer.from(before + known + after).toString(form));
         const others = Math.ceil((Buffer.byteLength(before + after) * 4) / 3);
         // One character at each edge is shared with the neighboring text, and two may be padding.
         expect(masked.replace("<secret>", "").length).toBeLessThanOrEqual(others + 4);

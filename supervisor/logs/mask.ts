@@ -3,9 +3,9 @@
  * secret pattern.
  */
 
-export type Mask = (text: string) => string;
+export type SecretMask = (text: string) => string;
 
-export const MASKED = "<secret>";
+export const SECRET_PLACEHOLDER = "<secret>";
 /** A shorter value can occur in other words by chance, so it is masked only where its field name precedes it. */
 const MIN_SECRET_LENGTH = 4;
 /** The minimum length at which one line of a secret, or a fragment of its base64, is searched for. */
@@ -36,7 +36,7 @@ const SECRET_PATTERNS: readonly RegExp[] = [
   /()\b[cbdefghijklnrtuv]{8}(?:-[cbdefghijklnrtuv]{8}){7}\b/g,
 ];
 
-export function maskOf(secrets: Iterable<string>): Mask {
+export function createSecretMask(secrets: Iterable<string>): SecretMask {
   const forms = new Set([...secrets].flatMap(encodedForms).filter(({ length }) => length >= MIN_SECRET_LENGTH));
   // Indexing by prefix allows a single pass over the text, however many secrets there are.
   const formsByPrefix = Map.groupBy(forms, (form) => prefixHashAt(form, 0));
@@ -47,14 +47,14 @@ export function maskOf(secrets: Iterable<string>): Mask {
     for (let at = 0; at + MIN_SECRET_LENGTH <= text.length; at += 1) {
       for (const form of formsByPrefix.get(prefixHashAt(text, at)) ?? NONE) {
         if (at + form.length <= handledUpTo || !text.startsWith(form, at)) continue;
-        if (at >= handledUpTo) output += text.slice(handledUpTo, at) + MASKED;
+        if (at >= handledUpTo) output += text.slice(handledUpTo, at) + SECRET_PLACEHOLDER;
         handledUpTo = at + form.length;
       }
     }
     return output + text.slice(handledUpTo);
   };
   return (text) =>
-    SECRET_PATTERNS.reduce((rest, pattern) => rest.replace(pattern, `$1${MASKED}`), maskKnownSecrets(text));
+    SECRET_PATTERNS.reduce((rest, pattern) => rest.replace(pattern, `$1${SECRET_PLACEHOLDER}`), maskKnownSecrets(text));
 }
 
 const NONE: readonly string[] = [];

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { Files } from "../../lib/core/ports.ts";
-import { memoryState } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { secretMasker } from "./node-secrets.ts";
+import { createNodeSecretMasker } from "./node-secrets.ts";
 
 const [OWN_SECRET_FILE, REFERENCED_SECRET_FILE] = ["/etc/corium/secrets/vrrp", "/srv/away/token"];
 
@@ -16,7 +16,11 @@ function masker(before: (path: string) => Promise<unknown> | undefined) {
     await before(path);
     return host.files.read(path, options);
   };
-  return secretMasker({ host: { ...host, files: { ...host.files, read } }, paths: nodePaths(), state: memoryState() });
+  return createNodeSecretMasker({
+    host: { ...host, files: { ...host.files, read } },
+    paths: nodePaths(),
+    state: createInMemoryState(),
+  });
 }
 
 test("masks the node's own secret even if reading it is slow", async () => {

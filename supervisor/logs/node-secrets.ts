@@ -1,27 +1,32 @@
 /** Collects every secret that this node knows, so that they can be masked in the node's output. */
-import { readRecords } from "../../apply/undo/undo.ts";
+import { readUndoRecords } from "../../apply/undo/undo.ts";
 import { parseCmdline } from "../../config/cmdline.ts";
-import { MAX_SECRET_BYTES, SECRETS_FOLDER } from "../../config/secret-files.ts";
-import { readJoinToken } from "../../config/token.ts";
+import { MAX_SECRET_BYTES, NODE_SECRETS_DIRECTORY } from "../../config/secret-files.ts";
+import { parseJoinToken } from "../../config/token.ts";
 import { K0S_CONFIG, K0S_JOIN_TOKEN } from "../../k0s/paths.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import { SECRET_LIKE } from "../../lib/core/secret.ts";
+import { SECRET_KEY_NAME_PATTERN } from "../../lib/core/secret.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { KEY_FOLDER } from "../../luks/argv.ts";
-import { hostsFile, PROXY_FILE, REGISTRIES_FOLDER, storedPassword } from "../../provision/outbound/passwords.ts";
-import type { State } from "../../state/open.ts";
+import { LUKS_KEY_DIRECTORY } from "../../luks/argv.ts";
+import {
+  registryHostsFilePath,
+  PROXY_ENV_FILE,
+  REGISTRIES_DIRECTORY,
+  parseStoredPassword,
+} from "../../provision/outbound/passwords.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
-import { keyFolder } from "../../wireguard/render.ts";
+import { WIREGUARD_KEY_DIRECTORY } from "../../wireguard/render.ts";
 import { withDeadline } from "../node/deadline.ts";
-import { type DocumentSecrets, documentSecrets, secretsOfUrl } from "./document-secrets.ts";
-import { type Mask, maskOf } from "./mask.ts";
+import { type DocumentSecrets, findDocumentSecrets, findUrlSecrets } from "./document-secrets.ts";
+import { type SecretMask, createSecretMask } from "./mask.ts";
 
-export interface SecretPorts {
+export interface SecretMaskerDependencies {
   readonly host: Host;
   readonly paths: Paths;
-  readonly state: Pick<State, "documents">;
+  readonly state: Pick<NodeStateStore, "documents">;
 }
 
 /**
@@ -36,15 +41,18 @@ const MAX_DOCUMENT_BYTES = 4 * 1024 * 1024;
  * once, and a secret stays masked after it has been replaced. With `isWary`, values that only might be secrets are
  * masked too, which hides some ordinary words in logs.
  */
-export function secretMasker(ports: SecretPorts, { isWary = false } = {}): () => Promise<Mask> {
+export function createNodeSecretMasker(
+  ports: SecretMaskerDependencies,
+  { isWary = false } = {},
+): () => Promise<SecretMask> {
   const parsed = new Map<string, DocumentSecrets>();
   const known = new Set<string>();
   const readReferenced = createReferencedFileReader(ports);
-  let mask: Mask | undefined;
+  let mask: SecretMask | undefined;
   return async () => {
     const documents = (await readDocumentTexts(ports)).map((text) => {
       const sha256 = sha256Of(text);
-      const found = parsed.get(sha256) ?? documentSecrets(text);
+      const found = parsed.get(sha256) ?? findDocumentSecrets(text);
       parsed.set(sha256, found);
       return found;
     });
@@ -56,18 +64,18 @@ export function secretMasker(ports: SecretPorts, { isWary = false } = {}): () =>
     ];
     const before = known.size;
     for (const secret of found) known.add(secret);
-    if (mask === undefined || known.size > before) mask = maskOf([...known].flatMap(expandJoinToken));
+    if (mask === undefined || known.size > before) mask = createSecretMask([...known].flatMap(expandJoinToken));
     return mask;
   };
 }
 
 /** Also returns the bearer token inside a join token, because that is the value the cluster sees. */
 function expandJoinToken(secret: string): readonly string[] {
-  const bearer = secret.startsWith("H4sI") ? readJoinToken(secret)?.bearer.reveal() : undefined;
+  const bearer = secret.startsWith("H4sI") ? parseJoinToken(secret)?.bearer.reveal() : undefined;
   return bearer === undefined ? [secret] : [secret, secret.replace(/\s+/g, ""), bearer.slice(bearer.indexOf(".") + 1)];
 }
 
-async function readBytesOrEmpty({ host }: SecretPorts, path: string, maxBytes: number): Promise<Buffer> {
+async function readBytesOrEmpty({ host }: SecretMaskerDependencies, path: string, maxBytes: number): Promise<Buffer> {
   const read = await host.files.read(path, { maxBytes });
   return Buffer.from(read.ok ? read.value : []);
 }
@@ -78,7 +86,7 @@ type ReferencedFileReader = (path: string) => Promise<Buffer>;
  * Concurrent reads of one path share a single read, because a hung read blocks one of the threads that all file I/O
  * shares.
  */
-function createReferencedFileReader(ports: SecretPorts): ReferencedFileReader {
+function createReferencedFileReader(ports: SecretMaskerDependencies): ReferencedFileReader {
   const pendingReads = new Map<string, Promise<Buffer>>();
   const startRead = (path: string) =>
     readBytesOrEmpty(ports, path, MAX_SECRET_BYTES).finally(() => pendingReads.delete(path));
@@ -86,10 +94,10 @@ function createReferencedFileReader(ports: SecretPorts): ReferencedFileReader {
     withDeadline(pendingReads.getOrInsertComputed(path, startRead), REFERENCED_FILE_TIMEOUT_MS, Buffer.alloc(0));
 }
 
-const readTextOrEmpty = async (ports: SecretPorts, path: string): Promise<string> =>
+const readTextOrEmpty = async (ports: SecretMaskerDependencies, path: string): Promise<string> =>
   (await readBytesOrEmpty(ports, path, MAX_DOCUMENT_BYTES)).toString();
 
-async function listDirectoryOrEmpty({ host }: SecretPorts, directory: string): Promise<readonly string[]> {
+async function listDirectoryOrEmpty({ host }: SecretMaskerDependencies, directory: string): Promise<readonly string[]> {
   const names = await host.files.list(directory);
   return names.ok ? names.value : [];
 }
@@ -98,9 +106,9 @@ async function listDirectoryOrEmpty({ host }: SecretPorts, directory: string): P
  * Includes earlier documents, because the journal goes back before the last apply, and any document that awaits
  * confirmation.
  */
-async function readDocumentTexts(ports: SecretPorts): Promise<readonly string[]> {
+async function readDocumentTexts(ports: SecretMaskerDependencies): Promise<readonly string[]> {
   const { host, paths } = ports;
-  const records = await readRecords(host, paths.stateDir);
+  const records = await readUndoRecords(host, paths.stateDir);
   const own = [
     ...(await Promise.all([paths.config, paths.bakedConfig].map((path) => readTextOrEmpty(ports, path)))),
     ...(records.ok ? records.value : []).flatMap(({ awaited }) => (awaited === undefined ? [] : [awaited.text])),
@@ -115,12 +123,12 @@ async function readDocumentTexts(ports: SecretPorts): Promise<readonly string[]>
 
 /** Reads the files whose whole content is a secret. Binary content can appear in a log only as base64 or hex. */
 async function readSecretFiles(
-  ports: SecretPorts,
+  ports: SecretMaskerDependencies,
   referencedPaths: ReadonlySet<string>,
   readReferenced: ReferencedFileReader,
 ): Promise<readonly string[]> {
   const own = new Set([K0S_JOIN_TOKEN]);
-  for (const directory of [SECRETS_FOLDER, keyFolder.path, KEY_FOLDER]) {
+  for (const directory of [NODE_SECRETS_DIRECTORY, WIREGUARD_KEY_DIRECTORY.path, LUKS_KEY_DIRECTORY]) {
     for (const name of await listDirectoryOrEmpty(ports, directory)) own.add(`${directory}/${name}`);
   }
   const contents = await Promise.all(
@@ -134,24 +142,27 @@ async function readSecretFiles(
 }
 
 /** Reads secrets from rendered config files, because a secret fetched from a URL is stored nowhere else on the node. */
-async function readRenderedSecrets(ports: SecretPorts): Promise<readonly string[]> {
-  const logins = [PROXY_FILE, ...(await listDirectoryOrEmpty(ports, REGISTRIES_FOLDER)).map(hostsFile)];
+async function readRenderedSecrets(ports: SecretMaskerDependencies): Promise<readonly string[]> {
+  const logins = [
+    PROXY_ENV_FILE,
+    ...(await listDirectoryOrEmpty(ports, REGISTRIES_DIRECTORY)).map(registryHostsFilePath),
+  ];
   const passwords = await Promise.all(
-    logins.map(async (path) => storedPassword(path, await readTextOrEmpty(ports, path))),
+    logins.map(async (path) => parseStoredPassword(path, await readTextOrEmpty(ports, path))),
   );
   const vrrp = parseJson(/\bauthPass: (".*")/.exec(await readTextOrEmpty(ports, K0S_CONFIG))?.[1] ?? "");
   return [...passwords, vrrp].filter((secret) => typeof secret === "string");
 }
 
 /** Reads the claim code and the secrets on the kernel command line. */
-async function readBootSecrets(ports: SecretPorts, isWary: boolean): Promise<readonly string[]> {
+async function readBootSecrets(ports: SecretMaskerDependencies, isWary: boolean): Promise<readonly string[]> {
   const enrolment = (parseJson(await readTextOrEmpty(ports, ports.paths.enrolment)) ?? {}) as Record<string, unknown>;
   const codes = [enrolment["code"], enrolment["hiddenCode"]]
     .filter((code) => typeof code === "string")
     .map((code) => code.replace("-", ""))
     .flatMap((code) => [code, `${code.slice(0, 4)}-${code.slice(4)}`]);
   const cmdlineSecrets = parseCmdline(await readTextOrEmpty(ports, "/proc/cmdline")).flatMap(({ name, value = "" }) => [
-    ...(SECRET_LIKE.test(name) ? [value] : secretsOfUrl(value)),
+    ...(SECRET_KEY_NAME_PATTERN.test(name) ? [value] : findUrlSecrets(value)),
     ...(isWary && name === "corium.config" ? [URL.parse(value)?.pathname ?? ""] : []),
   ]);
   return [...codes, ...cmdlineSecrets];

@@ -1,13 +1,13 @@
 /** Parses the output of `journalctl --output=json` into log lines. */
 import type { LogLine } from "../../api/wire.ts";
-import { foldLine, type Level } from "../../k0s/fold-line.ts";
+import { unwrapLogLine, type LogLineLevel } from "../../k0s/fold-line.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
 export const JOURNAL_FIELDS = ["MESSAGE", "PRIORITY", "UNIT", "SYSLOG_IDENTIFIER", "_SYSTEMD_UNIT", "_TRANSPORT"];
-export const KERNEL = "kernel";
+export const KERNEL_LOG_SOURCE = "kernel";
 
 export interface JournalLine extends LogLine {
-  readonly level: Level;
+  readonly level: LogLineLevel;
 }
 
 type Entry = Readonly<Record<string, unknown>>;
@@ -24,11 +24,14 @@ export function parseJournal(text: string): readonly JournalLine[] {
  * Gives each continuation line the level of its message's first line. `lines` must be oldest first. `isComplete` is
  * false if a message started before the first line.
  */
-export function inheritLevels(lines: readonly JournalLine[]): { lines: readonly JournalLine[]; isComplete: boolean } {
-  const levels = new Map<string, Level>();
+export function inheritMultilineLevels(lines: readonly JournalLine[]): {
+  lines: readonly JournalLine[];
+  isComplete: boolean;
+} {
+  const levels = new Map<string, LogLineLevel>();
   let isComplete = true;
   const inherited = lines.map((line) => {
-    const { part, isContinuation } = foldLine(line);
+    const { part, isContinuation } = unwrapLogLine(line);
     const writer = `${line.unit} ${part}`;
     if (isContinuation !== true) levels.set(writer, line.level);
     const level = levels.get(writer);
@@ -46,16 +49,16 @@ function toJournalLine(entry: Entry): JournalLine {
     stringOrUndefined(entry["SYSLOG_IDENTIFIER"]);
   const line = {
     at: new Date(Math.floor(Number(entry["__REALTIME_TIMESTAMP"] ?? 0) / 1000)).toISOString(),
-    unit: entry["_TRANSPORT"] === KERNEL ? KERNEL : (unitName ?? ""),
+    unit: entry["_TRANSPORT"] === KERNEL_LOG_SOURCE ? KERNEL_LOG_SOURCE : (unitName ?? ""),
     message: decodeMessage(entry["MESSAGE"]),
   };
   const cursor = stringOrUndefined(entry["__CURSOR"]);
-  const level = foldLine(line).level ?? levelFromPriority(Number(entry["PRIORITY"] ?? 6));
+  const level = unwrapLogLine(line).level ?? levelFromPriority(Number(entry["PRIORITY"] ?? 6));
   return { ...line, level, ...(cursor !== undefined && { cursor }) };
 }
 
 /** Maps a syslog(3) priority to a log level. */
-function levelFromPriority(priority: number): Level {
+function levelFromPriority(priority: number): LogLineLevel {
   if (priority <= 4) return priority === 4 ? "warning" : "error";
   return priority === 7 ? "debug" : "info";
 }

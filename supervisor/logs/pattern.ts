@@ -1,7 +1,7 @@
 /** Callers' search patterns are matched with RE2, whose running time is linear in the line's length for any pattern. */
 import { type Result, err, ok } from "../../lib/core/result.ts";
 
-export const MAX_PATTERN = 256;
+export const MAX_LOG_PATTERN_LENGTH = 256;
 /** Limits the steps that RE2 takes per character. A pattern can be short and still expensive: `a{900}` takes 900. */
 const MAX_PROGRAM_SIZE = 300;
 /** Matching one line blocks the event loop, so only the start of a long line is searched. */
@@ -11,8 +11,8 @@ const SEARCHED_CHARACTERS = 16_384;
  * Compiles a search pattern, which is case-insensitive unless it has an uppercase letter. The error explains why a
  * pattern is invalid.
  */
-export async function compilePattern(pattern: string): Promise<Result<(text: string) => boolean, string>> {
-  if (pattern.length > MAX_PATTERN) return err(`it has more than ${MAX_PATTERN} characters`);
+export async function compileLogPattern(pattern: string): Promise<Result<(text: string) => boolean, string>> {
+  if (pattern.length > MAX_LOG_PATTERN_LENGTH) return err(`it has more than ${MAX_LOG_PATTERN_LENGTH} characters`);
   // The import is lazy, so that only a node that receives a search loads the library.
   const { RE2JS, RE2JSException } = await import("re2js");
   const hasCapital = /\p{Lu}/u.test(pattern.replace(/\\./g, ""));

@@ -2,15 +2,15 @@
  * Searches the journal for the last N matching lines or for all lines after a position, and can then follow new lines.
  */
 import type { AppError } from "../../lib/core/app-error.ts";
-import type { Found } from "../../lib/core/found.ts";
+import type { LogBatch } from "../../lib/core/found.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { type JournalSource, type JournalStep, placeAt } from "./argv.ts";
-import { PAGE_LINES, readPage } from "./journal.ts";
-import type { Mask } from "./mask.ts";
+import { type JournalSource, type JournalPageRequest, journalPositionAtTime } from "./argv.ts";
+import { JOURNAL_PAGE_LINES, readJournalPage } from "./journal.ts";
+import type { SecretMask } from "./mask.ts";
 import type { JournalLine } from "./parse.ts";
 
-export interface Search {
+export interface JournalSearch {
   readonly source: JournalSource;
   /**
    * Filters lines after their secrets are masked, so that a pattern cannot be used to guess a secret. Undefined matches
@@ -23,10 +23,10 @@ export interface Search {
   readonly isFollowing?: boolean;
 }
 
-export interface Searching {
+export interface JournalSearchContext {
   readonly host: Pick<Host, "exec" | "clock">;
   /** Called for each non-empty page, because an apply may add a secret while the journal is being followed. */
-  readonly mask: () => Promise<Mask>;
+  readonly mask: () => Promise<SecretMask>;
   readonly signal: AbortSignal;
 }
 
@@ -41,17 +41,17 @@ const MAX_PAGE_MATCH_MS = 3_000;
  */
 const MAX_BUFFERED_CHARACTERS = 256 * 1024;
 
-type Pages<End = void> = AsyncGenerator<Result<Found<JournalLine>, AppError>, End>;
+type Pages<End = void> = AsyncGenerator<Result<LogBatch<JournalLine>, AppError>, End>;
 
 /** Yields a result after every page, even one without matches. An error is always the final result. */
-export async function* searchJournal(context: Searching, search: Search): Pages {
+export async function* searchJournal(context: JournalSearchContext, search: JournalSearch): Pages {
   const { start } = search;
   if ("after" in start) return yield* readForward(context, search, start.after);
   const rest = yield* readLastLines(context, search, start);
   if (rest !== undefined) yield* readForward(context, { ...search, limit: rest.limit }, rest.after);
 }
 
-async function* readForward(context: Searching, search: Search, from: string): Pages {
+async function* readForward(context: JournalSearchContext, search: JournalSearch, from: string): Pages {
   let after = from;
   let remaining = search.limit ?? Infinity;
   while (!context.signal.aborted) {
@@ -73,9 +73,9 @@ async function* readForward(context: Searching, search: Search, from: string): P
  * complete.
  */
 async function* readLastLines(
-  context: Searching,
-  search: Search,
-  { last: wanted, sinceMs = 0 }: Extract<Search["start"], { last: number }>,
+  context: JournalSearchContext,
+  search: JournalSearch,
+  { last: wanted, sinceMs = 0 }: Extract<JournalSearch["start"], { last: number }>,
 ): Pages<{ readonly after: string; readonly limit?: number } | undefined> {
   const isRecent = ({ at }: JournalLine): boolean => Date.parse(at) >= sinceMs;
   const buffered: JournalLine[] = [];
@@ -101,17 +101,21 @@ async function* readLastLines(
     yield ok({ lines: [oldest], after, isLast: limit === 0 });
     return limit === 0 ? undefined : { after, limit };
   }
-  const after = newest ?? placeAt(sinceMs);
+  const after = newest ?? journalPositionAtTime(sinceMs);
   yield ok({ lines: buffered.toReversed(), after, isLast: search.isFollowing !== true });
   return search.isFollowing === true ? { after } : undefined;
 }
 
-async function readMatchingPage({ host, mask, signal }: Searching, { source, matches }: Search, step: JournalStep) {
-  const count = matches === undefined ? Math.min(step.count, PAGE_LINES) : PAGE_LINES;
-  const page = await readPage(host, source, { ...step, count });
+async function readMatchingPage(
+  { host, mask, signal }: JournalSearchContext,
+  { source, matches }: JournalSearch,
+  step: JournalPageRequest,
+) {
+  const count = matches === undefined ? Math.min(step.count, JOURNAL_PAGE_LINES) : JOURNAL_PAGE_LINES;
+  const page = await readJournalPage(host, source, { ...step, count });
   if (!page.ok) return page;
   const matching: JournalLine[] = [];
-  let masked: Mask | undefined;
+  let masked: SecretMask | undefined;
   const startedMs = host.clock.monotonicMs();
   let lastYieldMs = startedMs;
   for (const [at, raw] of page.value.lines.entries()) {

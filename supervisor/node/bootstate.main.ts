@@ -4,8 +4,8 @@
  */
 import { z } from "zod";
 import { realHost } from "../../lib/host/real.ts";
-import { parseRequest } from "../../boot/bootstate.ts";
-import { bootState } from "../../boot/run-bootstate.ts";
+import { parseBootStateRequest } from "../../boot/bootstate.ts";
+import { runBootStateRequest } from "../../boot/run-bootstate.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { Command } from "../../lib/core/command.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
@@ -27,7 +27,7 @@ const factsSchema = z.object({
     .optional(),
 });
 
-export function readFacts(text: string): BootFacts | undefined {
+export function parseBootFacts(text: string): BootFacts | undefined {
   const { success, data } = factsSchema.safeParse(parseJson(text));
   if (!success) return undefined;
   const { mode, slot, installation, isMirrored, partUuids } = data;
@@ -41,7 +41,7 @@ export function readFacts(text: string): BootFacts | undefined {
 }
 
 export const bootstateCommand: Command = async (argv, io) => {
-  const request = parseRequest(argv);
+  const request = parseBootStateRequest(argv);
   if (request === undefined) {
     io.err(USAGE);
     return 2;
@@ -49,12 +49,12 @@ export const bootstateCommand: Command = async (argv, io) => {
   const host = realHost();
   const path = nodePaths().bootFacts;
   const text = await host.files.readText(path);
-  const facts = text.ok ? readFacts(text.value) : undefined;
+  const facts = text.ok ? parseBootFacts(text.value) : undefined;
   if (facts === undefined) {
     io.err(`corium: ${text.ok ? `${path} is not what the initramfs writes` : formatError(text.error)}\n`);
     return 1;
   }
-  const result = await bootState(host, facts, request);
+  const result = await runBootStateRequest(host, facts, request);
   if (!result.ok) {
     io.err(`corium: ${formatError(result.error)}\n`);
     return 1;

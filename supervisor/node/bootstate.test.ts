@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { BootFacts } from "../../lib/core/paths.ts";
-import { readFacts } from "./bootstate.main.ts";
+import { parseBootFacts } from "./bootstate.main.ts";
 
 const facts: BootFacts = {
   mode: "disk",
@@ -11,9 +11,9 @@ const facts: BootFacts = {
 };
 
 test("parses all boot facts that determine which ESPs are written", () => {
-  expect(readFacts(JSON.stringify({ ...facts, rootHash: "ab" }))).toEqual(facts);
+  expect(parseBootFacts(JSON.stringify({ ...facts, rootHash: "ab" }))).toEqual(facts);
   const { isMirrored: _, ...plain } = facts;
-  expect(readFacts(JSON.stringify(plain))).toEqual(plain);
+  expect(parseBootFacts(JSON.stringify(plain))).toEqual(plain);
   for (const text of ["", "{}", '{"mode":"cd"}', JSON.stringify({ ...facts, isMirrored: "yes" })])
-    expect(readFacts(text)).toBeUndefined();
+    expect(parseBootFacts(text)).toBeUndefined();
 });

@@ -25,7 +25,7 @@ export interface BootstrapControl {
   poke(): Promise<Result<void, AppError>>;
 }
 
-export function bootstrapControl(host: Host, paths: Paths): BootstrapControl {
+export function createBootstrapControl(host: Host, paths: Paths): BootstrapControl {
   const read = async (): Promise<BootstrapStatus | undefined> => {
     const text = await host.files.readText(bootstrapStatusPath(paths.runDir), { maxBytes: 65_536 });
     return text.ok ? parseBootstrapStatus(text.value) : undefined;

@@ -24,7 +24,7 @@ const schema = z.object({
 
 export type BootstrapStatus = z.infer<typeof schema>;
 
-export const writeBootstrapStatus = (status: BootstrapStatus): string => `${JSON.stringify(status)}\n`;
+export const serializeBootstrapStatus = (status: BootstrapStatus): string => `${JSON.stringify(status)}\n`;
 
 /** Returns undefined for a partly written or unrelated file, so that readers never crash on it. */
 export function parseBootstrapStatus(text: string): BootstrapStatus | undefined {
@@ -32,4 +32,4 @@ export function parseBootstrapStatus(text: string): BootstrapStatus | undefined 
 }
 
 /** Prefixes a message with "warning: " unless it already has that prefix, as formatted findings do. */
-export const warningLine = (text: string): string => `warning: ${text.replace(/^warning: /, "")}`;
+export const formatWarningLine = (text: string): string => `warning: ${text.replace(/^warning: /, "")}`;

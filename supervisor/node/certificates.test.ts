@@ -1,17 +1,17 @@
 import { beforeAll, describe, expect, test } from "bun:test";
 import type { NodeAnswer } from "../../api/wire.ts";
-import { metricsOf } from "../server/metrics.ts";
-import { statusText } from "../../cctl/output/status.ts";
+import { formatPrometheusMetrics } from "../server/metrics.ts";
+import { formatNodeStatus } from "../../cctl/output/status.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
-import { issueClient, mintAuthority } from "../../lib/pki/issue.ts";
+import { issueClientCertificate, createOperatorCa } from "../../lib/pki/issue.ts";
 import type { KeyPair } from "../../lib/pki/model.ts";
-import { memoryState } from "../../state/open.ts";
-import type { State } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { decideCertificates, certificateWatcher } from "../watches/certificate-watch.ts";
-import { type CertificateEnd, DAY_MS, readCertificateEnds, tellEnds } from "./certificates.ts";
-import { openServerIdentity } from "./server-identity.ts";
+import { planCertificateWarnings, createCertificateWatcher } from "../watches/certificate-watch.ts";
+import { type CertificateExpiry, DAY_MS, readCertificateExpiries, formatCertificateExpiries } from "./certificates.ts";
+import { loadOrCreateServerIdentity } from "./server-identity.ts";
 
 const paths = nodePaths();
 const CREATED_MS = Date.UTC(2026, 0, 1);
@@ -20,10 +20,10 @@ let authority: KeyPair;
 let leaf: KeyPair;
 
 const mintLeaf = (nowMs: number): Promise<KeyPair> =>
-  issueClient({ authority, name: "x", role: "admin", nowMs, lifetimeMs: YEAR_MS, random: realRandom });
+  issueClientCertificate({ authority, name: "x", role: "admin", nowMs, lifetimeMs: YEAR_MS, random: realRandom });
 
 beforeAll(async () => {
-  authority = await mintAuthority({ commonName: "ca", nowMs: CREATED_MS, random: realRandom });
+  authority = await createOperatorCa({ commonName: "ca", nowMs: CREATED_MS, random: realRandom });
   leaf = await mintLeaf(CREATED_MS);
 });
 
@@ -41,11 +41,11 @@ async function createNode(nowMs: number) {
       "/var/lib/k0s/kubelet/pki/kubelet-client-current.pem": leaf.certificate + leaf.privateKey,
     },
   });
-  await openServerIdentity(host, paths, "n1");
-  const state = memoryState();
+  await loadOrCreateServerIdentity(host, paths, "n1");
+  const state = createInMemoryState();
   state.claim.record({ operatorCA: authority.certificate, fingerprint: "SHA256:x", atMs: 1, by: "enroll" });
   host.setNow(nowMs);
-  return { host, state, read: () => readCertificateEnds(host, paths, state), say: () => undefined };
+  return { host, state, read: () => readCertificateExpiries(host, paths, state), say: () => undefined };
 }
 
 const daysBefore = (days: number): number => CREATED_MS + YEAR_MS - days * DAY_MS + 1000;
@@ -70,7 +70,7 @@ describe("certificate expiry", () => {
     const nowMs = CREATED_MS + 396 * DAY_MS;
     const { read } = await createNode(nowMs);
     const ended = (await read()).filter(({ notAfterMs }) => notAfterMs <= nowMs);
-    const messages = tellEnds(ended, nowMs);
+    const messages = formatCertificateExpiries(ended, nowMs);
     expect(messages).toHaveLength(2);
     expect(messages[0]).toBe(
       "k0s admin, k0s server, etcd peer: ended on 2027-01-01; k0s renews it when it starts: `cctl restart NODE k0scontroller`",
@@ -91,7 +91,7 @@ describe("certificate expiry", () => {
         fixture.host.setNow(nowMs);
         if (fixture.host.clock.monotonicMs() > until) stop.abort();
       };
-      await certificateWatcher({
+      await createCertificateWatcher({
         ...fixture,
         host: { ...fixture.host, clock: { ...fixture.host.clock, sleep } },
       }).watch(stop.signal);
@@ -130,19 +130,20 @@ describe("certificate expiry", () => {
         fixture.host.drop("/var/lib/k0s/kubelet/pki/kubelet-client-current.pem");
       } else stop.abort();
     };
-    await certificateWatcher({ ...fixture, host: { ...fixture.host, clock: { ...fixture.host.clock, sleep } } }).watch(
-      stop.signal,
-    );
+    await createCertificateWatcher({
+      ...fixture,
+      host: { ...fixture.host, clock: { ...fixture.host.clock, sleep } },
+    }).watch(stop.signal);
     expect(sleeps[0]).toBeGreaterThan(600_000);
     expect(fixture.state.events.last()).toEqual([]);
   });
 
   test("emits only one event if the node was off from 61 to 5 days before expiry", () => {
-    const end: CertificateEnd = { name: "operator CA", kind: "operator-ca", notAfterMs: CREATED_MS };
-    const { events, told } = decideCertificates({}, [end], CREATED_MS - 5 * DAY_MS);
+    const end: CertificateExpiry = { name: "operator CA", kind: "operator-ca", notAfterMs: CREATED_MS };
+    const { events, told } = planCertificateWarnings({}, [end], CREATED_MS - 5 * DAY_MS);
     expect(events).toHaveLength(1);
     expect(events[0]?.message).toContain("pin a new operator CA at its console");
-    expect(decideCertificates(told, [end], CREATED_MS - 4 * DAY_MS).events).toEqual([]);
+    expect(planCertificateWarnings(told, [end], CREATED_MS - 4 * DAY_MS).events).toEqual([]);
   });
 
   test("groups certificates that expire within 60 days in the status text, and lists all of them in the metrics", () => {
@@ -163,11 +164,11 @@ describe("certificate expiry", () => {
         { ...one, name: "operator CA", daysLeft: 900 },
       ],
     } as unknown as NodeAnswer;
-    const lines = statusText(answer, (text) => text).split("\n");
+    const lines = formatNodeStatus(answer, (text) => text).split("\n");
     expect(lines.filter((line) => line.startsWith("certificate"))).toEqual([
       "certificate  k0s server, etcd peer in 12 days (2027-01-01): k0s renews it when it starts",
     ]);
-    expect(metricsOf(answer)).toContain(
+    expect(formatPrometheusMetrics(answer)).toContain(
       'corium_certificate_not_after_timestamp_seconds{certificate="operator CA"} 1798761600\n',
     );
   });
@@ -175,7 +176,7 @@ describe("certificate expiry", () => {
 
 test("lists only the API certificate on an unclaimed node without k0s", async () => {
   const host = fakeHost({ nowMs: CREATED_MS });
-  await openServerIdentity(host, paths, "n1");
-  const state: Pick<State, "claim"> = memoryState();
-  expect((await readCertificateEnds(host, paths, state)).map(({ name }) => name)).toEqual(["api"]);
+  await loadOrCreateServerIdentity(host, paths, "n1");
+  const state: Pick<NodeStateStore, "claim"> = createInMemoryState();
+  expect((await readCertificateExpiries(host, paths, state)).map(({ name }) => name)).toEqual(["api"]);
 });

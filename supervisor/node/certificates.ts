@@ -2,17 +2,17 @@
  * Reads the expiry date of every certificate that this node depends on. It uses only local files and makes no network
  * requests.
  */
-import { readCertificates } from "../../config/certificate.ts";
+import { parsePemCertificates } from "../../config/certificate.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import type { State } from "../../state/open.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 
 /** Classifies a certificate by who renews it and when, which determines what an operator must do before it expires. */
 export type CertificateKind = "api" | "operator-ca" | "k0s" | "cluster-ca" | "kubelet";
 
-export interface CertificateEnd {
+export interface CertificateExpiry {
   /** A name that is unique on the node, such as `k0s server`, `etcd peer`, `kubelet client`, `api` or `operator CA`. */
   readonly name: string;
   readonly kind: CertificateKind;
@@ -21,7 +21,7 @@ export interface CertificateEnd {
 }
 
 /** For each kind of certificate, explains how it is renewed or what to do when it expires. */
-export const RENEWAL: Readonly<Record<CertificateKind, string>> = {
+export const CERTIFICATE_RENEWAL_HINTS: Readonly<Record<CertificateKind, string>> = {
   api: "clients pin it and do not look at its end",
   "operator-ca": "nobody can command this node over the network afterwards: pin a new operator CA at its console",
   k0s: "k0s renews it when it starts: `cctl restart NODE k0scontroller`",
@@ -34,14 +34,14 @@ const MAX_BYTES = 64 * 1024;
 const KUBELET = `${K0S_DATA}/kubelet/pki`;
 
 /** Skips any certificate that cannot be read, because k0s may be writing it. */
-export async function readCertificateEnds(
+export async function readCertificateExpiries(
   host: Host,
   paths: Pick<Paths, "apiDir">,
-  state: Pick<State, "claim">,
-): Promise<readonly CertificateEnd[]> {
-  const found: CertificateEnd[] = [];
+  state: Pick<NodeStateStore, "claim">,
+): Promise<readonly CertificateExpiry[]> {
+  const found: CertificateExpiry[] = [];
   const add = (name: string, kind: CertificateKind, pem: string, path?: string): void => {
-    const [certificate] = readCertificates(pem);
+    const [certificate] = parsePemCertificates(pem);
     if (certificate === undefined) return;
     const isClusterCa = kind === "k0s" && certificate.isCa;
     const pathField = path === undefined ? {} : { path };
@@ -71,17 +71,17 @@ export async function readCertificateEnds(
 export const DAY_MS = 86_400_000;
 
 /** The result is negative once the certificate has expired. */
-export const daysLeft = ({ notAfterMs }: CertificateEnd, nowMs: number): number =>
+export const daysUntilExpiry = ({ notAfterMs }: CertificateExpiry, nowMs: number): number =>
   Math.floor((notAfterMs - nowMs) / DAY_MS);
 
-const formatExpiryDate = ({ notAfterMs }: CertificateEnd): string => new Date(notAfterMs).toISOString().slice(0, 10);
+const formatExpiryDate = ({ notAfterMs }: CertificateExpiry): string => new Date(notAfterMs).toISOString().slice(0, 10);
 
 /**
  * Returns one message for each group of certificates with the same kind and expiry date, because k0s issues a dozen at
  * once.
  */
-export function tellEnds(expiries: readonly CertificateEnd[], nowMs: number): readonly string[] {
-  const groups = new Map<string, CertificateEnd[]>();
+export function formatCertificateExpiries(expiries: readonly CertificateExpiry[], nowMs: number): readonly string[] {
+  const groups = new Map<string, CertificateExpiry[]>();
   for (const expiry of expiries) {
     const key = `${expiry.kind} ${formatExpiryDate(expiry)}`;
     groups.set(key, [...(groups.get(key) ?? []), expiry]);
@@ -89,23 +89,26 @@ export function tellEnds(expiries: readonly CertificateEnd[], nowMs: number): re
   return [...groups.values()].flatMap((group) => {
     const [first] = group;
     if (first === undefined) return [];
-    const days = daysLeft(first, nowMs);
+    const days = daysUntilExpiry(first, nowMs);
     const names = group.map(({ name }) => name).join(", ");
     const when =
       days < 0 ? `ended on ${formatExpiryDate(first)}` : `ends on ${formatExpiryDate(first)}, in ${days} days`;
-    return [`${names}: ${when}; ${RENEWAL[first.kind]}`];
+    return [`${names}: ${when}; ${CERTIFICATE_RENEWAL_HINTS[first.kind]}`];
   });
 }
 
 /** Converts a certificate's expiry to the form used in the API's node status. */
-export function certificateOf(expiry: CertificateEnd, nowMs: number): NonNullable<NodeAnswer["certificates"]>[number] {
+export function toCertificateStatus(
+  expiry: CertificateExpiry,
+  nowMs: number,
+): NonNullable<NodeAnswer["certificates"]>[number] {
   const { name, path, kind, notAfterMs } = expiry;
   const notAfter = new Date(notAfterMs).toISOString();
   return {
     name,
     ...(path === undefined ? {} : { path }),
     notAfter,
-    daysLeft: daysLeft(expiry, nowMs),
-    renewal: RENEWAL[kind],
+    daysLeft: daysUntilExpiry(expiry, nowMs),
+    renewal: CERTIFICATE_RENEWAL_HINTS[kind],
   };
 }

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { identityReader } from "./disk-identities.ts";
+import { createDiskIdentityReader } from "./disk-identities.ts";
 
 test("rescans only when a disk is added or removed, and treats multipath devices as one disk", async () => {
   let lsblkCalls = 0;
@@ -20,7 +20,7 @@ test("rescans only when a disk is added or removed, and treats multipath devices
     },
   });
   for (const name of ["sda", "sdb", "vdb", "dm-0", "md127"]) host.put(`/sys/class/block/${name}/diskseq`, "1\n");
-  const read = identityReader(host);
+  const read = createDiskIdentityReader(host);
   expect((await read()).size).toBe(0);
   isBroken = false;
   const [first, second] = await Promise.all([read(), read()]);

@@ -1,14 +1,14 @@
 /** Maps kernel device names to disk identities. The result is cached until a disk is added or removed. */
-import { readTree } from "../../disks/read-inventory.ts";
-import { identityOf, physicalDisks } from "../../disks/inventory.ts";
-import { parseProperties } from "../../disks/parse.ts";
+import { readBlockDeviceTree } from "../../disks/read-inventory.ts";
+import { getDiskIdentity, findPhysicalDisks } from "../../disks/inventory.ts";
+import { parseKeyValueLines } from "../../disks/parse.ts";
 import type { DiskIdentity } from "../../lib/core/disk.ts";
 import type { Host } from "../../lib/core/ports.ts";
 
 type Identities = ReadonlyMap<string, DiskIdentity>;
-export type ReadIdentities = () => Promise<Identities>;
+export type DiskIdentityReader = () => Promise<Identities>;
 
-export function identityReader(host: Host): ReadIdentities {
+export function createDiskIdentityReader(host: Host): DiskIdentityReader {
   let cached: { readonly key: string; readonly reading: Promise<Identities | undefined> } | undefined;
   return async () => {
     const key = await readDiskCacheKey(host);
@@ -24,17 +24,17 @@ export function identityReader(host: Host): ReadIdentities {
 async function readIdentities(host: Host): Promise<Identities | undefined> {
   // A newly attached disk has no serial number until udev has processed it.
   await host.exec({ argv: ["udevadm", "settle", "--timeout=10"], timeoutMs: 20_000 });
-  const tree = await readTree(host);
+  const tree = await readBlockDeviceTree(host);
   if (!tree.ok) return undefined;
-  const disks = physicalDisks({ tree: tree.value, diskTypes: ["disk"] });
+  const disks = findPhysicalDisks({ tree: tree.value, diskTypes: ["disk"] });
   const found = await Promise.all(
     disks.map(async ({ top, paths: [node = top] }) => {
       // Query udev as well, as was done when the disk was recorded, because lsblk and udev each miss values that the
       // other has.
       const udevInfo = await host.exec({ argv: ["udevadm", "info", "--query=property", `--name=${node.path}`] });
-      const udev = new Map(udevInfo.exitCode === 0 ? [[node.path, parseProperties(udevInfo.stdout)]] : []);
+      const udev = new Map(udevInfo.exitCode === 0 ? [[node.path, parseKeyValueLines(udevInfo.stdout)]] : []);
       // For a multipath disk, the array member is the device-mapper device on top of the paths.
-      return [top.kernelName, identityOf(node, { udev })] as const;
+      return [top.kernelName, getDiskIdentity(node, { udev })] as const;
     }),
   );
   return new Map(found);

@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import { stringify } from "yaml";
 import { ok } from "../../lib/core/result.ts";
-import { memoryState } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
-import { noteSeen, readNode, seenOf } from "./first-start.ts";
+import { advanceNodeRegistrationStage, readOwnNodeReadiness, readNodeRegistrationStage } from "./first-start.ts";
 
 const PEM = "-----BEGIN CERTIFICATE-----\nx\n-----END CERTIFICATE-----\n-----BEGIN KEY-----\nx\n-----END KEY-----\n";
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
@@ -35,7 +35,7 @@ const PODS = [
 
 /** Creates a worker in service. Omit `seen` to simulate state written by an older release. */
 function worker(seen?: "no") {
-  const state = memoryState();
+  const state = createInMemoryState();
   recordBaseline(state, "role: worker\n");
   state.meta.set("in-service-at-ms", "1");
   if (seen !== undefined) state.meta.set("node-seen", seen);
@@ -49,7 +49,7 @@ function worker(seen?: "no") {
       return ok({ status: response === undefined ? 404 : 200, body, url });
     },
   });
-  return { host, state, cluster, asked, look: () => readNode(host, state, "worker") };
+  return { host, state, cluster, asked, look: () => readOwnNodeReadiness(host, state, "worker") };
 }
 
 test("reports a new node as starting, with what it is waiting for, until it has been ready once", async () => {
@@ -64,7 +64,7 @@ test("reports a new node as starting, with what it is waiting for, until it has 
     why: `waiting for the network plug-in; kube-router-b is being started (image ${ROUTER}); agent-c has ErrImagePull (image a:1)`,
   });
   expect(asked.at(-1)).toBe("https://192.0.2.9:6443/api/v1/pods?fieldSelector=spec.nodeName%3Dn1&limit=100");
-  expect(seenOf(state)).toBe("registered");
+  expect(readNodeRegistrationStage(state)).toBe("registered");
   cluster.node = node("True", "");
   expect(await look()).toEqual({ isReady: true });
   // After being ready once, the node is treated like any other.
@@ -89,6 +89,6 @@ test("does not report a node installed by an older release as starting", async (
   expect(await look()).toMatchObject({ isAbsent: true });
   cluster.node = NO_CNI;
   expect(await look()).not.toHaveProperty("isStarting");
-  noteSeen(state, "registered");
-  expect(seenOf(state)).toBe("ready");
+  advanceNodeRegistrationStage(state, "registered");
+  expect(readNodeRegistrationStage(state)).toBe("ready");
 });

@@ -3,18 +3,18 @@
  * be reported as a failure. The furthest stage reached is stored permanently.
  */
 import type { Role } from "../../config/document.ts";
-import { askPods, askReadiness } from "../../k0s/membership/ask.ts";
-import type { Readiness } from "../../k0s/membership/parse.ts";
+import { queryNodePods, queryNodeReadiness } from "../../k0s/membership/ask.ts";
+import type { KubernetesNodeReadiness } from "../../k0s/membership/parse.ts";
 import { describeWaitingPods } from "../../k0s/membership/pods.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import type { State } from "../../state/open.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
 
 /**
  * Returns the Node name and k0s unit of this node's kubelet. Returns undefined if the node is not in service or runs no
  * kubelet.
  */
-export function kubeletOf(state: Pick<State, "meta" | "baseline">, role: Role | undefined) {
+export function findKubeletIdentity(state: Pick<NodeStateStore, "meta" | "baseline">, role: Role | undefined) {
   const baseline = state.meta.get("in-service-at-ms") === undefined ? undefined : state.baseline.get();
   if (baseline === undefined || role === undefined || role === "controller") return undefined;
   const unit = role === "worker" ? ("k0sworker" as const) : ("k0scontroller" as const);
@@ -25,19 +25,19 @@ export function kubeletOf(state: Pick<State, "meta" | "baseline">, role: Role | 
  * The furthest stage a node has reached. `no` means its kubelet has never registered, and `registered` means it has
  * registered but has never been ready.
  */
-export type Seen = "no" | "registered" | "ready";
+export type NodeRegistrationStage = "no" | "registered" | "ready";
 
-const STAGE_ORDER: readonly Seen[] = ["no", "registered", "ready"];
+const STAGE_ORDER: readonly NodeRegistrationStage[] = ["no", "registered", "ready"];
 
 /**
  * Defaults to `ready`, because nodes installed by an older release have no stored stage and have long been in service.
  */
-export const seenOf = ({ meta }: Pick<State, "meta">): Seen =>
+export const readNodeRegistrationStage = ({ meta }: Pick<NodeStateStore, "meta">): NodeRegistrationStage =>
   STAGE_ORDER.find((stage) => stage === meta.get("node-seen")) ?? "ready";
 
 /** The stage only moves forward. If the disk is full, the write is skipped and retried at the next poll. */
-export function noteSeen(state: Pick<State, "meta">, stage: Seen): void {
-  if (STAGE_ORDER.indexOf(stage) <= STAGE_ORDER.indexOf(seenOf(state))) return;
+export function advanceNodeRegistrationStage(state: Pick<NodeStateStore, "meta">, stage: NodeRegistrationStage): void {
+  if (STAGE_ORDER.indexOf(stage) <= STAGE_ORDER.indexOf(readNodeRegistrationStage(state))) return;
   try {
     state.meta.set("node-seen", stage);
   } catch (thrown) {
@@ -45,7 +45,7 @@ export function noteSeen(state: Pick<State, "meta">, stage: Seen): void {
   }
 }
 
-export interface NodeReadiness extends Readiness {
+export interface NodeReadiness extends KubernetesNodeReadiness {
   /** True if the Node has never been ready. `why` then says what it is waiting for. */
   readonly isStarting?: true;
 }
@@ -54,35 +54,35 @@ export interface NodeReadiness extends Readiness {
 const PODS_SHOWN = 3;
 
 /** Asks Kubernetes whether the Node is ready and records the registration stage it has reached. */
-export async function readReadiness(
+export async function readAndRecordReadiness(
   host: Host,
-  state: Pick<State, "meta" | "bootId">,
+  state: Pick<NodeStateStore, "meta" | "bootId">,
   node: string,
-): Promise<Readiness | undefined> {
-  const readiness = await askReadiness(host, node, state.bootId);
-  if (nodeExists(readiness)) noteSeen(state, readiness?.isReady === true ? "ready" : "registered");
+): Promise<KubernetesNodeReadiness | undefined> {
+  const readiness = await queryNodeReadiness(host, node, state.bootId);
+  if (nodeExists(readiness)) advanceNodeRegistrationStage(state, readiness?.isReady === true ? "ready" : "registered");
   return readiness;
 }
 
-const nodeExists = (readiness: Readiness | undefined): boolean =>
+const nodeExists = (readiness: KubernetesNodeReadiness | undefined): boolean =>
   readiness?.isReady !== undefined && readiness.isAbsent !== true;
 
 /**
  * Returns this node's readiness in Kubernetes. Returns undefined if the node runs no kubelet, or if it is past its
  * first start and its kubelet has not joined.
  */
-export async function readNode(
+export async function readOwnNodeReadiness(
   host: Host,
-  state: Pick<State, "meta" | "baseline" | "bootId">,
+  state: Pick<NodeStateStore, "meta" | "baseline" | "bootId">,
   role: Role | undefined,
 ): Promise<NodeReadiness | undefined> {
-  const node = kubeletOf(state, role);
+  const node = findKubeletIdentity(state, role);
   if (node === undefined) return undefined;
-  const readiness = await readReadiness(host, state, node.name);
-  const stage = seenOf(state);
+  const readiness = await readAndRecordReadiness(host, state, node.name);
+  const stage = readNodeRegistrationStage(state);
   // A Node that registered and is now absent was deleted, even if it was never ready.
   if (stage === "ready" || (stage === "registered" && readiness?.isAbsent === true)) return readiness;
-  const pods = describeWaitingPods((nodeExists(readiness) ? await askPods(host, node.name) : undefined) ?? []);
+  const pods = describeWaitingPods((nodeExists(readiness) ? await queryNodePods(host, node.name) : undefined) ?? []);
   return {
     isReady: false,
     isStarting: true,
@@ -90,7 +90,7 @@ export async function readNode(
   };
 }
 
-function describeWaitReason(readiness: Readiness | undefined): string {
+function describeWaitReason(readiness: KubernetesNodeReadiness | undefined): string {
   if (readiness === undefined) return "waiting for its kubelet to join the cluster";
   if (readiness.isAbsent === true) return "waiting for its kubelet to register";
   const reason = readiness.why ?? "";

@@ -3,17 +3,17 @@ import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 
 /** Returns the path of the file that the daemon writes to keep k0s from starting. The file's content is the reason. */
-export const holdPath = (runDir: string): string => `${runDir}/apply-open`;
+export const k0sHoldFilePath = (runDir: string): string => `${runDir}/apply-open`;
 
 /** This file exists while a restore replaces the data, so it is kept across reboots. */
-export const restoreHoldPath = ({ stateDir }: Pick<Paths, "stateDir">): string => `${stateDir}/state/restore-open`;
+export const restoreHoldFilePath = ({ stateDir }: Pick<Paths, "stateDir">): string => `${stateDir}/state/restore-open`;
 
 /** Returns the reason k0s is being kept from starting, or undefined if no hold file exists. */
-export async function readHoldReason({ files }: Pick<Host, "files">, paths: Paths): Promise<string | undefined> {
-  const written = await files.readText(holdPath(paths.runDir));
+export async function readK0sHoldReason({ files }: Pick<Host, "files">, paths: Paths): Promise<string | undefined> {
+  const written = await files.readText(k0sHoldFilePath(paths.runDir));
   if (written.ok) return written.value.trim() || "an interrupted change is being rolled back";
   for (const [path, reason] of [
-    [restoreHoldPath(paths), "a restore is replacing its data"],
+    [restoreHoldFilePath(paths), "a restore is replacing its data"],
     [paths.resetErasing, "a reset is erasing this node"],
   ] as const) {
     const stat = await files.stat(path);

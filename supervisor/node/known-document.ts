@@ -2,11 +2,11 @@
  * Reads the node's current document: the applied one (the baseline), or else the one most recently given to the node.
  */
 import type { Document } from "../../config/document.ts";
-import { ANY_TIME, parseDocument } from "../../config/load.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
 import type { StoredDocument } from "../../state/model.ts";
-import type { State } from "../../state/open.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 
-export interface KnownDocument {
+export interface CurrentNodeDocument {
   readonly stored: StoredDocument;
   readonly document: Document;
 }
@@ -15,15 +15,15 @@ export interface KnownDocument {
  * The returned reader caches the parsed document, because the status is polled every two seconds and a document can be
  * large.
  */
-export function documentReader(state: State): () => KnownDocument | undefined {
-  let cached: KnownDocument | undefined;
+export function createCurrentDocumentReader(state: NodeStateStore): () => CurrentNodeDocument | undefined {
+  let cached: CurrentNodeDocument | undefined;
   return () => {
     const stored = state.baseline.get()?.document ?? state.documents.latest();
     if (stored === undefined) return undefined;
     if (cached !== undefined && cached.stored.sha256 === stored.sha256) return { ...cached, stored };
     // Skip time-dependent checks such as certificate expiry. They matter when a document is applied, not for one that
     // is already running.
-    const { document } = parseDocument(stored.text, { nowMs: ANY_TIME });
+    const { document } = parseDocument(stored.text, { nowMs: ALREADY_APPLIED_TIME });
     return document === undefined ? undefined : (cached = { stored, document });
   };
 }

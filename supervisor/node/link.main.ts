@@ -3,9 +3,13 @@
  * sockets and print JSON. Bootstrap and the daemon run them as separate programs, like arping, so they need no raw
  * socket access of their own.
  */
-import { askLink, hearVrrp } from "../../lib/host/raw-link.ts";
+import { sendIcmpv6Probe, listenForVrrp } from "../../lib/host/raw-link.ts";
 import { realHost } from "../../lib/host/real.ts";
-import { parseAdvertisement, parseNeighbour, solicitation } from "../../k0s/vip/parse.ts";
+import {
+  parseVrrpAdvertisement,
+  parseNeighbourAdvertisement,
+  buildNeighbourSolicitation,
+} from "../../k0s/vip/parse.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { Command } from "../../lib/core/command.ts";
@@ -19,7 +23,7 @@ export const linkCommand: Command = async ([subcommand, device, argument, ...res
   const seconds = Number(argument ?? 4);
   let found: Result<readonly object[] | readonly string[], AppError> | undefined;
   if (hasValidDevice && subcommand === "vrrp" && seconds > 0 && seconds <= MAX_LISTEN_SECONDS)
-    found = await listenForVrrp(device, seconds);
+    found = await vrrp(device, seconds);
   if (hasValidDevice && subcommand === "ask" && argument?.includes(":") === true)
     found = await probeIpv6Neighbour(device, argument);
   if (found === undefined) {
@@ -34,10 +38,10 @@ export const linkCommand: Command = async ([subcommand, device, argument, ...res
   return 0;
 };
 
-async function listenForVrrp(device: string, seconds: number): Promise<Result<readonly object[], AppError>> {
+async function vrrp(device: string, seconds: number): Promise<Result<readonly object[], AppError>> {
   const advertisements = new Map<string, object>();
-  const done = await hearVrrp(device, seconds * 1_000, ({ bytes, from }) => {
-    const advertisement = parseAdvertisement(bytes, from);
+  const done = await listenForVrrp(device, seconds * 1_000, ({ bytes, from }) => {
+    const advertisement = parseVrrpAdvertisement(bytes, from);
     if (advertisement !== undefined)
       advertisements.set(`${advertisement.from} ${advertisement.virtualRouterId}`, advertisement);
   });
@@ -48,8 +52,8 @@ async function probeIpv6Neighbour(device: string, address: string): Promise<Resu
   const mac = await realHost().files.readText(`/sys/class/net/${device}/address`);
   if (!mac.ok) return mac;
   const responders = new Set<string>();
-  const done = await askLink(device, solicitation(address, mac.value.trim()), ({ bytes }) => {
-    const found = parseNeighbour(bytes, address);
+  const done = await sendIcmpv6Probe(device, buildNeighbourSolicitation(address, mac.value.trim()), ({ bytes }) => {
+    const found = parseNeighbourAdvertisement(bytes, address);
     if (found !== undefined) responders.add(found);
   });
   return done.ok ? ok([...responders]) : done;

@@ -3,7 +3,7 @@ import { callK0s } from "../../k0s/call.ts";
 import type { BootFacts, Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 
-export interface Machine {
+export interface MachineInfo {
   readonly hostname: string;
   readonly machineId: string;
   readonly osName: string;
@@ -11,10 +11,10 @@ export interface Machine {
   readonly uptimeSeconds: number;
 }
 
-export async function readMachine(host: Host): Promise<Machine> {
+export async function readMachineInfo(host: Host): Promise<MachineInfo> {
   const [hostname, machineId, release, kernel] = await Promise.all(
     ["/proc/sys/kernel/hostname", "/etc/machine-id", "/etc/os-release", "/proc/sys/kernel/osrelease"].map((path) =>
-      readTrimmed(host, path),
+      readTrimmedFile(host, path),
     ),
   );
   return {
@@ -26,8 +26,8 @@ export async function readMachine(host: Host): Promise<Machine> {
   };
 }
 
-export async function readBootFacts(host: Host, paths: Pick<Paths, "bootFacts">): Promise<BootFacts | undefined> {
-  const text = await readTrimmed(host, paths.bootFacts);
+export async function tryReadBootFacts(host: Host, paths: Pick<Paths, "bootFacts">): Promise<BootFacts | undefined> {
+  const text = await readTrimmedFile(host, paths.bootFacts);
   if (text === undefined) return undefined;
   try {
     const facts = JSON.parse(text) as BootFacts;
@@ -41,7 +41,7 @@ export async function readBootFacts(host: Host, paths: Pick<Paths, "bootFacts">)
  * The returned reader gives a version such as `v1.34.1+k0s.0`, or undefined if there is no k0s. It caches the version,
  * which cannot change on a read-only root filesystem.
  */
-export function k0sVersionReader(host: Host): () => Promise<string | undefined> {
+export function createK0sVersionReader(host: Host): () => Promise<string | undefined> {
   let cached: Promise<string | undefined> | undefined;
   return () => {
     cached ??= callK0s(host, ["version"]).then((result) => {
@@ -53,7 +53,7 @@ export function k0sVersionReader(host: Host): () => Promise<string | undefined> 
   };
 }
 
-export async function readTrimmed(host: Host, path: string): Promise<string | undefined> {
+export async function readTrimmedFile(host: Host, path: string): Promise<string | undefined> {
   const text = await host.files.readText(path, { maxBytes: 65_536 });
   return text.ok ? text.value.trim() : undefined;
 }

@@ -2,15 +2,15 @@ import { expect, test } from "bun:test";
 import type { Disk } from "../../lib/core/disk.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
-import { memoryState } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { layout, mirrorDisk, systemDisk } from "../../test/support/mirror-disks.ts";
-import { reportOtherSystems } from "./other-systems.ts";
+import { mirrorDiskLayout, blankMirrorDisk, installedMirrorDisk } from "../../test/support/mirror-disks.ts";
+import { warnAboutOtherInstallations } from "./other-systems.ts";
 
-const uuidOf = (role: string): string => layout.partitions.find((each) => each.role === role)?.partUuid ?? "";
+const uuidOf = (role: string): string => mirrorDiskLayout.partitions.find((each) => each.role === role)?.partUuid ?? "";
 const partUuids = { esp: "", boot: "", root: uuidOf("rootA"), state: uuidOf("state"), data: uuidOf("data") };
-const own = systemDisk("own");
-const copy = { ...systemDisk("copy"), isSystemDisk: false };
+const own = installedMirrorDisk("own");
+const copy = { ...installedMirrorDisk("copy"), isSystemDisk: false };
 const other: Disk = {
   ...copy,
   identity: { ...copy.identity, serial: "other" },
@@ -21,7 +21,7 @@ async function reportedMessages(
   disks: readonly Disk[],
   boot: BootFacts = { mode: "disk", partUuids },
 ): Promise<readonly string[]> {
-  const state = memoryState();
+  const state = createInMemoryState();
   const ports = {
     host: fakeHost(),
     state,
@@ -30,14 +30,14 @@ async function reportedMessages(
     say: () => undefined,
     signal: new AbortController().signal,
   };
-  await reportOtherSystems(ports);
+  await warnAboutOtherInstallations(ports);
   // A second call in the same boot must report nothing new.
-  await reportOtherSystems(ports);
+  await warnAboutOtherInstallations(ports);
   return state.events.last().map(({ message }) => message);
 }
 
 test("warns about a second Corium disk and about a clone of the system disk", async () => {
-  expect(await reportedMessages([own, mirrorDisk("data"), other])).toEqual([
+  expect(await reportedMessages([own, blankMirrorDisk("data"), other])).toEqual([
     "disk /dev/copy (no model, serial other, 32 GiB) holds another installed Corium; nothing of it is used",
   ]);
   const [warning = ""] = await reportedMessages([own, copy]);
@@ -45,6 +45,6 @@ test("warns about a second Corium disk and about a clone of the system disk", as
 });
 
 test("does not warn about the node's own disks or data disks, or on a live system", async () => {
-  expect(await reportedMessages([own, systemDisk("second-half"), mirrorDisk("data")])).toEqual([]);
+  expect(await reportedMessages([own, installedMirrorDisk("second-half"), blankMirrorDisk("data")])).toEqual([]);
   expect(await reportedMessages([own, other], { mode: "live" })).toEqual([]);
 });

@@ -5,18 +5,18 @@
 import { describeDisk } from "../../disks/describe.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { formatError } from "../../lib/core/app-error.ts";
-import type { Disk, Inventory } from "../../lib/core/disk.ts";
+import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
-import { standingOf } from "../../provision/install/standing.ts";
-import type { State } from "../../state/open.ts";
+import { getDiskInstallState } from "../../provision/install/standing.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 
-export interface OtherSystems {
+export interface OtherInstallationCheckPorts {
   readonly host: Pick<Host, "clock">;
-  readonly state: Pick<State, "events" | "meta" | "bootId">;
+  readonly state: Pick<NodeStateStore, "events" | "meta" | "bootId">;
   readonly boot: BootFacts;
-  readonly inventory: () => Promise<Result<Inventory, AppError>>;
+  readonly inventory: () => Promise<Result<DiskInventory, AppError>>;
   readonly say: (line: string) => void;
   readonly signal: AbortSignal;
 }
@@ -25,7 +25,7 @@ export interface OtherSystems {
 const SCAN_DELAY_MS = 30_000;
 const REPORTED_BOOT_KEY = "said-other-systems";
 
-export async function reportOtherSystems(ports: OtherSystems): Promise<void> {
+export async function warnAboutOtherInstallations(ports: OtherInstallationCheckPorts): Promise<void> {
   const { host, state, boot, say, signal } = ports;
   if (boot.mode !== "disk" || state.meta.get(REPORTED_BOOT_KEY) === state.bootId) return;
   await host.clock.sleep(SCAN_DELAY_MS, signal);
@@ -45,6 +45,6 @@ function describeOtherInstallation(disk: Disk, { partUuids }: BootFacts): string
   const own = new Set(Object.values(partUuids ?? {}).map((each) => each.toLowerCase()));
   if (disk.partitions.some(({ partUuid }) => partUuid !== undefined && own.has(partUuid.toLowerCase())))
     return `disk ${describeDisk(disk)} has the same partitions as the disk of this system: a copy of it; take it out, or the next start may mix the two`;
-  if (standingOf(disk) !== "installed") return undefined;
+  if (getDiskInstallState(disk) !== "installed") return undefined;
   return `disk ${describeDisk(disk)} holds another installed Corium; nothing of it is used`;
 }

@@ -5,11 +5,11 @@
  */
 import { z } from "zod";
 import type { Disk, DiskIdentity } from "../../lib/core/disk.ts";
-import { sameDisk } from "../../lib/core/disk.ts";
-import type { State } from "../../state/open.ts";
+import { isSameDisk } from "../../lib/core/disk.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
-type ConsentStore = Pick<State, "meta" | "events">;
+type ConsentStore = Pick<NodeStateStore, "meta" | "events">;
 
 const schema = z.object({
   atMs: z.number(),
@@ -20,9 +20,9 @@ const schema = z.object({
    */
   disks: z.array(z.custom<DiskIdentity>((value) => typeof value === "object" && value !== null)).optional(),
 });
-export type OwnConsent = z.infer<typeof schema>;
+export type WipeOwnConsent = z.infer<typeof schema>;
 
-export function giveConsent({ meta, events }: ConsentStore, consent: OwnConsent): void {
+export function recordWipeOwnConsent({ meta, events }: ConsentStore, consent: WipeOwnConsent): void {
   meta.set("wipe-own", JSON.stringify(consent));
   const scope =
     consent.disks === undefined ? "what this node made, where its document says wipe" : "an installed Corium";
@@ -31,7 +31,7 @@ export function giveConsent({ meta, events }: ConsentStore, consent: OwnConsent)
 }
 
 /** An unreadable record counts as no consent. */
-export function consentOf({ meta }: Pick<State, "meta">): OwnConsent | undefined {
+export function readWipeOwnConsent({ meta }: Pick<NodeStateStore, "meta">): WipeOwnConsent | undefined {
   const text = meta.get("wipe-own");
   if (text === undefined) return undefined;
   return schema.safeParse(parseJson(text)).data;
@@ -41,21 +41,21 @@ export function consentOf({ meta }: Pick<State, "meta">): OwnConsent | undefined
  * Returns when the operator agreed to erase any of this node's own storage, for the first-boot planner. Returns
  * undefined if there is no consent or it is limited to specific disks.
  */
-export function ownLossSinceMs(state: Pick<State, "meta">): number | undefined {
-  const consent = consentOf(state);
+export function readNodeWideWipeConsentTimeMs(state: Pick<NodeStateStore, "meta">): number | undefined {
+  const consent = readWipeOwnConsent(state);
   return consent === undefined || consent.disks !== undefined ? undefined : consent.atMs;
 }
 
 /** Returns a function that tells the install planner whether the consent covers a disk. */
-export function mayGiveUp(state: Pick<State, "meta">): (disk: Disk) => boolean {
-  const consent = consentOf(state);
+export function createWipeConsentPredicate(state: Pick<NodeStateStore, "meta">): (disk: Disk) => boolean {
+  const consent = readWipeOwnConsent(state);
   return (disk) =>
     consent !== undefined &&
-    (consent.disks === undefined || consent.disks.some((identity) => sameDisk(identity, disk.identity)));
+    (consent.disks === undefined || consent.disks.some((identity) => isSameDisk(identity, disk.identity)));
 }
 
 /** Removes the consent, so that it covers no further wipe. */
-export function spendConsent({ meta, events }: ConsentStore, atMs: number): void {
+export function consumeWipeOwnConsent({ meta, events }: ConsentStore, atMs: number): void {
   if (meta.get("wipe-own") === undefined) return;
   meta.remove("wipe-own");
   const message = "the consent to lose what this node made (--wipe-own) is used up";

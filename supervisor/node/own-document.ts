@@ -7,28 +7,28 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { BootFacts, Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { findDocument } from "../../config/find-document.ts";
-import type { SourceContext } from "../../config/source.ts";
-import { ANY_TIME, parseDocument } from "../../config/load.ts";
-import { checkAuthority } from "../../lib/pki/authority.ts";
+import type { DocumentSearchContext } from "../../config/source.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { validateNewOperatorCa } from "../../lib/pki/authority.ts";
 import { readOperatorCa } from "../../provision/first-boot/read-operator-ca.ts";
-import type { Claim } from "../../state/model.ts";
-import type { State } from "../../state/open.ts";
+import type { NodeClaim } from "../../state/model.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 
-export type OwnDocument =
+export type NodeDocumentLookupResult =
   | { readonly kind: "none" }
   /** `isRunning` is set if this is the document that the node has applied. */
   | { readonly kind: "found"; readonly text: string; readonly origin: string; readonly isRunning?: true }
   | { readonly kind: "failed"; readonly error: AppError };
 
-export interface OwnDocumentInput {
+export interface NodeDocumentLookupOptions {
   readonly host: Host;
   readonly paths: Paths;
-  readonly state: State;
+  readonly state: NodeStateStore;
   readonly boot?: BootFacts;
-  readonly readSeeds?: SourceContext["readSeeds"];
+  readonly readSeeds?: DocumentSearchContext["readSeeds"];
 }
 
-export async function findOwnDocument(input: OwnDocumentInput): Promise<OwnDocument> {
+export async function findNodeDocument(input: NodeDocumentLookupOptions): Promise<NodeDocumentLookupResult> {
   const { host, paths, state, boot, readSeeds } = input;
   const baseline = state.baseline.get();
   if (baseline !== undefined) {
@@ -63,21 +63,23 @@ export interface ApiMode {
   readonly isEnabled: boolean;
   readonly isInsecure: boolean;
   /** The claim to record if the document names an operator CA. */
-  readonly claim?: Omit<Claim, "atMs">;
+  readonly claim?: Omit<NodeClaim, "atMs">;
   readonly problem?: AppError;
 }
 
 /** An invalid document leaves the API at its defaults. Bootstrap is what refuses that document and reports why. */
 export async function readApiMode(
   host: Host,
-  lookup: OwnDocument,
+  lookup: NodeDocumentLookupResult,
   { isClaimed, signal }: { readonly isClaimed: boolean; readonly signal?: AbortSignal },
 ): Promise<ApiMode> {
   const defaultMode: ApiMode = { isEnabled: true, isInsecure: false };
   if (lookup.kind !== "found") return lookup.kind === "none" ? defaultMode : { ...defaultMode, problem: lookup.error };
   // Skip time checks for the applied document, so that a disabled API stays disabled even if a certificate in the
   // document has expired.
-  const { document } = parseDocument(lookup.text, { nowMs: lookup.isRunning === true ? ANY_TIME : host.clock.nowMs() });
+  const { document } = parseDocument(lookup.text, {
+    nowMs: lookup.isRunning === true ? ALREADY_APPLIED_TIME : host.clock.nowMs(),
+  });
   const api = document?.api;
   if (document === undefined || api === undefined) return defaultMode;
   if (!api.enabled) return { ...defaultMode, isEnabled: false };
@@ -86,7 +88,7 @@ export async function readApiMode(
   const authority = await readOperatorCa(host, document, signal);
   if (!authority.ok) return { ...defaultMode, problem: authority.error };
   if (authority.value === undefined) return { ...defaultMode, isInsecure: api.insecure };
-  const checked = checkAuthority(authority.value, host.clock.nowMs());
+  const checked = validateNewOperatorCa(authority.value, host.clock.nowMs());
   if (!checked.ok) return { ...defaultMode, problem: checked.error };
   return {
     ...defaultMode,

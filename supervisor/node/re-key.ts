@@ -7,16 +7,17 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import type { State } from "../../state/open.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 
 /**
  * Returns true from a re-key until the next claim. During that time the CA in the document cannot claim the node,
  * because it may be the CA that was lost.
  */
-export const isReKeyed = ({ meta }: Pick<State, "meta">): boolean => meta.get("re-keyed") !== undefined;
+export const isAwaitingClaimAfterReKey = ({ meta }: Pick<NodeStateStore, "meta">): boolean =>
+  meta.get("re-keyed") !== undefined;
 
 /** Removes the node's claim and returns the fingerprint of the operator CA that lost access. */
-export function reKey(state: State, atMs: number): Result<string, AppError> {
+export function unpinOperatorCa(state: NodeStateStore, atMs: number): Result<string, AppError> {
   const claim = state.claim.get();
   if (claim === undefined) {
     return fail("unclaimed", "nobody has claimed this node", { hint: "started normally it shows its code" });

@@ -1,39 +1,39 @@
 import { expect, test } from "bun:test";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
-import { memoryState } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { reconcileDocument } from "./reconcile-document.ts";
+import { recordUnrecordedConfigFile } from "./reconcile-document.ts";
 
 const paths = nodePaths();
 const operator = { kind: "operator", name: "o", role: "admin", fingerprint: "f", address: "10.0.0.1" } as const;
 
 const setUpWithConfigFile = (text: string) => {
-  const state = memoryState();
+  const state = createInMemoryState();
   state.documents.add({ text: "role: single\n", atMs: 1, requester: operator, origin: "apply" });
   return { state, paths, host: fakeHost({ files: { [paths.config]: text } }) };
 };
 
 test("records a config file that was written but not recorded before the process was killed", async () => {
   const ports = setUpWithConfigFile("role: single\nnode: {name: new}\n");
-  expect(await reconcileDocument(ports)).toBe(true);
+  expect(await recordUnrecordedConfigFile(ports)).toBe(true);
   expect(ports.state.documents.latest()).toMatchObject({
     text: "role: single\nnode: {name: new}\n",
     origin: paths.config,
     requester: { kind: "document" },
   });
-  expect(await reconcileDocument(ports)).toBe(false);
+  expect(await recordUnrecordedConfigFile(ports)).toBe(false);
   expect(ports.state.documents.list()).toHaveLength(2);
 });
 
 test("changes nothing if the config file is already recorded, invalid or missing", async () => {
   for (const text of ["role: single\n", "role: master\n", "half a doc"]) {
     const ports = setUpWithConfigFile(text);
-    expect(await reconcileDocument(ports)).toBe(false);
+    expect(await recordUnrecordedConfigFile(ports)).toBe(false);
     expect(ports.state.documents.list()).toHaveLength(1);
   }
-  const state = memoryState();
-  expect(await reconcileDocument({ state, paths, host: fakeHost({}) })).toBe(false);
+  const state = createInMemoryState();
+  expect(await recordUnrecordedConfigFile({ state, paths, host: fakeHost({}) })).toBe(false);
 });
 
 test("does not record an edited config file once the node is in service", async () => {
@@ -52,6 +52,6 @@ test("does not record an edited config file once the node is in service", async 
     rendered: {},
     atMs: 2,
   });
-  expect(await reconcileDocument(ports)).toBe(false);
+  expect(await recordUnrecordedConfigFile(ports)).toBe(false);
   expect(ports.state.documents.list()).toHaveLength(1);
 });

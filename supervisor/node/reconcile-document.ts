@@ -5,7 +5,7 @@
 import { parseDocument } from "../../config/load.ts";
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import type { State } from "../../state/open.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
 const MAX_BYTES = 1024 * 1024;
@@ -15,14 +15,14 @@ const MAX_BYTES = 1024 * 1024;
  * file is what will be applied, so the history follows it. Its sender never got a response, so it is not attributed to
  * any operator. In service the baseline is authoritative, and apply recovery has already fixed the file.
  */
-export async function reconcileDocument({
+export async function recordUnrecordedConfigFile({
   host,
   paths,
   state,
 }: {
   readonly host: Host;
   readonly paths: Pick<Paths, "config">;
-  readonly state: Pick<State, "baseline" | "documents">;
+  readonly state: Pick<NodeStateStore, "baseline" | "documents">;
 }): Promise<boolean> {
   if (state.baseline.get() !== undefined) return false;
   const text = await host.files.readText(paths.config, { maxBytes: MAX_BYTES });

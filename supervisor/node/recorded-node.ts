@@ -2,22 +2,22 @@
  * Compares the files and units of a node in service with what was recorded when they were written. This file only
  * reads.
  */
-import type { FoundFile, FoundUnit } from "../../apply/drift.ts";
+import type { ObservedFile, ObservedUnit } from "../../apply/drift.ts";
 import type { ExpectedNode } from "../../apply/expected.ts";
-import { handEditDiff, withPlaceholders } from "../../apply/hand-edit.ts";
+import { formatHandEditDiff, restoreSecretPlaceholders } from "../../apply/hand-edit.ts";
 import type { Document } from "../../config/document.ts";
-import { parseUnit } from "../../k0s/parse.ts";
-import { K0S_CONFIG, K0S_MANIFESTS, UNIT_FOLDER } from "../../k0s/paths.ts";
-import { doesAllOf, isSameCommand } from "../../k0s/unit.ts";
+import { parseK0sUnitCommand } from "../../k0s/parse.ts";
+import { K0S_CONFIG, K0S_MANIFESTS, SYSTEMD_UNIT_DIRECTORY } from "../../k0s/paths.ts";
+import { includesAllArguments, isSameUnitCommand } from "../../k0s/unit.ts";
 import type { ReplacedDisk } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Baseline } from "../../state/model.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { type RenderedFile, secretFieldOf } from "../../lib/core/rendered.ts";
-import { passwordsIn } from "../../provision/outbound/passwords.ts";
+import { type RenderedFile, findSecretPlaceholderField } from "../../lib/core/rendered.ts";
+import { listPasswordPlaceholders } from "../../provision/outbound/passwords.ts";
 
-export interface Recorded {
+export interface RecordedNodeConfig {
   /** Identifies this record. Results derived from the record stay valid as long as the ID is unchanged. */
   readonly id: string;
   readonly baseline: Baseline;
@@ -33,7 +33,7 @@ export interface Recorded {
 }
 
 /** Returns the rendered files that Corium still manages. A stack that was handed over to GitOps is excluded. */
-export const ownPaths = ({ baseline, handedOver }: Recorded): readonly string[] =>
+export const listManagedFilePaths = ({ baseline, handedOver }: RecordedNodeConfig): readonly string[] =>
   Object.keys(baseline.rendered).filter(
     (path) => handedOver === undefined || !path.startsWith(`${K0S_MANIFESTS}/${handedOver}/`),
   );
@@ -46,10 +46,10 @@ const MAX_CACHED_DIFFS = 200;
 /**
  * Returns a function that compares a file on disk with its record. The diff is computed once for each distinct content.
  */
-export function fileReader(
+export function createFileDriftReader(
   host: Host,
   renderVersion: number,
-): (recorded: Recorded, path: string) => Promise<FoundFile> {
+): (recorded: RecordedNodeConfig, path: string) => Promise<ObservedFile> {
   const diffs = new Map<string, string | undefined>();
   return async (recorded, path) => {
     const bytes = await host.files.read(path, { maxBytes: MAX_BYTES });
@@ -67,11 +67,11 @@ export function fileReader(
 const holdsSecret = (file: RenderedFile): boolean =>
   file.path === K0S_CONFIG
     ? file.content.includes("<secret:")
-    : secretFieldOf(file) !== undefined || passwordsIn(file).length > 0;
+    : findSecretPlaceholderField(file) !== undefined || listPasswordPlaceholders(file).length > 0;
 
 /** Returns undefined if the file now renders differently than it was recorded, or if none of it can be shown. */
 function computeDiff(
-  { baseline, expected, fingerprintKey }: Recorded,
+  { baseline, expected, fingerprintKey }: RecordedNodeConfig,
   renderVersion: number,
   path: string,
   found: Uint8Array,
@@ -84,7 +84,7 @@ function computeDiff(
   if (!isRecorded) return undefined;
   const { secretFingerprints } = baseline;
   const text = new TextDecoder().decode(found);
-  return handEditDiff({ expected: file, found: text, secretFingerprints, fingerprintKey });
+  return formatHandEditDiff({ expected: file, found: text, secretFingerprints, fingerprintKey });
 }
 
 /**
@@ -92,11 +92,14 @@ function computeDiff(
  * is compared with the copy on disk, with the secret masked. A file that is only a secret is written once at first boot
  * and is skipped.
  */
-export async function differingFiles(host: Host, recorded: Recorded): Promise<readonly string[]> {
+export async function findFilesRenderedDifferently(
+  host: Host,
+  recorded: RecordedNodeConfig,
+): Promise<readonly string[]> {
   const { baseline, expected, fingerprintKey } = recorded;
   if (expected === undefined) return [];
   const { secretFingerprints } = baseline;
-  const differing = ownPaths(recorded).filter((path) => !expected.files.has(path));
+  const differing = listManagedFilePaths(recorded).filter((path) => !expected.files.has(path));
   for (const file of expected.files.values()) {
     const { path, content } = file;
     if (!holdsSecret(file)) {
@@ -105,23 +108,23 @@ export async function differingFiles(host: Host, recorded: Recorded): Promise<re
     }
     if (path !== K0S_CONFIG) continue;
     const found = await host.files.readText(path, { maxBytes: MAX_BYTES });
-    const text = found.ok ? withPlaceholders(found.value, { secretFingerprints, fingerprintKey }) : undefined;
+    const text = found.ok ? restoreSecretPlaceholders(found.value, { secretFingerprints, fingerprintKey }) : undefined;
     if (text !== content) differing.push(path);
   }
   const unit = expected.units.find(isK0sUnit);
   const command = unit === undefined ? undefined : await readCommand(host, unit);
   if (unit !== undefined && command?.ok === true && expected.k0s !== undefined) {
-    if (!doesAllOf(command.value, expected.k0s)) differing.push(`${UNIT_FOLDER}/${unit}`);
+    if (!includesAllArguments(command.value, expected.k0s)) differing.push(`${SYSTEMD_UNIT_DIRECTORY}/${unit}`);
   }
   return differing;
 }
 
 /** Reads the status of the node's expected units. Units that systemd cannot report on are left out. */
-export async function readUnits(
+export async function readManagedUnits(
   host: Host,
-  { expected, baseline }: Recorded,
+  { expected, baseline }: RecordedNodeConfig,
   renderVersion: number,
-): Promise<readonly FoundUnit[]> {
+): Promise<readonly ObservedUnit[]> {
   const isFromOtherRelease = baseline.renderVersion !== renderVersion;
   const units = await Promise.all(
     (expected?.units ?? []).map((name) => readUnit(host, name, expected, isFromOtherRelease)),
@@ -138,12 +141,12 @@ async function readUnit(
   name: string,
   expected: ExpectedNode | undefined,
   isFromOtherRelease: boolean,
-): Promise<FoundUnit | undefined> {
+): Promise<ObservedUnit | undefined> {
   const status = await host.systemd.status(name);
   if (!status.ok) return undefined;
   if (!isK0sUnit(name) || expected?.k0s === undefined) return { name, status: status.value };
   const command = await readCommand(host, name);
-  const isAsInstalled = isFromOtherRelease ? doesAllOf : isSameCommand;
+  const isAsInstalled = isFromOtherRelease ? includesAllArguments : isSameUnitCommand;
   const isOther = command !== undefined && !(command.ok && isAsInstalled(expected.k0s, command.value));
   return { name, status: status.value, isOther };
 }
@@ -151,7 +154,7 @@ async function readUnit(
 const isK0sUnit = (unit: string): boolean => unit.startsWith("k0s");
 
 /** Returns undefined if the unit file cannot be read. */
-async function readCommand(host: Host, unit: string): Promise<ReturnType<typeof parseUnit> | undefined> {
-  const text = await host.files.readText(`${UNIT_FOLDER}/${unit}`, { maxBytes: 64 * 1024 });
-  return text.ok ? parseUnit(text.value) : undefined;
+async function readCommand(host: Host, unit: string): Promise<ReturnType<typeof parseK0sUnitCommand> | undefined> {
+  const text = await host.files.readText(`${SYSTEMD_UNIT_DIRECTORY}/${unit}`, { maxBytes: 64 * 1024 });
+  return text.ok ? parseK0sUnitCommand(text.value) : undefined;
 }

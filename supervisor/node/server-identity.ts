@@ -8,10 +8,10 @@ import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import { mintNode } from "../../lib/pki/issue.ts";
+import { createNodeCertificate } from "../../lib/pki/issue.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import type { KeyPair } from "../../lib/pki/model.ts";
-import { isKeyOf } from "../../lib/pki/verify.ts";
+import { keyMatchesCertificate } from "../../lib/pki/verify.ts";
 
 export interface ServerIdentity extends KeyPair {
   readonly fingerprint: string;
@@ -21,7 +21,7 @@ export interface ServerIdentity extends KeyPair {
  * The key and the certificate share one file, because a power loss could leave two files mismatched. An existing but
  * unusable identity is an error, because a new one would look like an attacker to every operator.
  */
-export async function openServerIdentity(
+export async function loadOrCreateServerIdentity(
   host: Host,
   paths: Pick<Paths, "apiDir">,
   hostname: string,
@@ -29,7 +29,7 @@ export async function openServerIdentity(
   const path = identityPath(paths);
   const existing = await readServerIdentity(host, paths);
   if (existing.ok || existing.error.code !== "ENOENT") return existing;
-  const keyPair = await mintNode({ hostname, nowMs: host.clock.nowMs(), random: host.random });
+  const keyPair = await createNodeCertificate({ hostname, nowMs: host.clock.nowMs(), random: host.random });
   const directory = await host.files.mkdir(paths.apiDir, { mode: 0o700 });
   if (!directory.ok) return directory;
   const text = keyPair.privateKey + keyPair.certificate;
@@ -55,7 +55,7 @@ function parseIdentity(text: string, path: string): Result<ServerIdentity, AppEr
     certificate === undefined ||
     privateKey === undefined ||
     fingerprint === undefined ||
-    !isKeyOf(certificate, privateKey)
+    !keyMatchesCertificate(certificate, privateKey)
   ) {
     return fail("server-identity", `${path} does not hold a certificate with its key`, {
       hint: "restore it from a backup; remove it only if all operators will pin the new fingerprint",

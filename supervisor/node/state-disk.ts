@@ -4,7 +4,7 @@
  */
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import { readMounts } from "../../disks/read-inventory.ts";
+import { readMountReports } from "../../disks/read-inventory.ts";
 
 const MIN_FREE_BYTES = 1024 * 1024;
 
@@ -12,11 +12,14 @@ const MIN_FREE_BYTES = 1024 * 1024;
  * Returns a message if the state partition is full. Returns nothing if the state directory is not a separate mount or
  * cannot be queried.
  */
-export async function fullDisk(host: Host, { stateDir }: Pick<Paths, "stateDir">): Promise<readonly string[]> {
+export async function findStateDiskSpaceProblems(
+  host: Host,
+  { stateDir }: Pick<Paths, "stateDir">,
+): Promise<readonly string[]> {
   // Every status checks this, so findmnt is started only when space is low.
   const free = await host.large.freeBytes(stateDir);
   if (free.ok && free.value >= MIN_FREE_BYTES) return [];
-  const [mount] = await readMounts(host, [stateDir]);
+  const [mount] = await readMountReports(host, [stateDir]);
   if (mount?.availableBytes === undefined || mount.availableBytes >= MIN_FREE_BYTES) return [];
   return [`the disk that holds the state is full, so that nothing can be recorded: make room in ${stateDir}`];
 }

@@ -3,17 +3,17 @@
  * operation must always end.
  */
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { resumeApply } from "../../apply/waiting.ts";
-import { serveApply } from "../../apply/service/serve.ts";
+import { confirmOrCancelApply } from "../../apply/waiting.ts";
+import { handleApplyRequest } from "../../apply/service/serve.ts";
 import type { Operation } from "../../state/model.ts";
 import type { ApplyOutcome } from "../../apply/service/model.ts";
-import { memoryState, type State } from "../../state/open.ts";
+import { createInMemoryState, type NodeStateStore } from "../../state/open.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
-import { type GateService, gateService, removeServices } from "../../test/support/gate-service.ts";
-import { steadyState } from "./steady-state.ts";
+import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/gate-service.ts";
+import { createWriteBufferedState } from "./steady-state.ts";
 
 setDefaultTimeout(120_000);
-afterEach(removeServices);
+afterEach(cleanUpApplyTestNodes);
 
 const BEFORE = "role: single\nnode: {name: n1}\n";
 const ADDON = `${BEFORE}addons:\n  - {name: ingress, chart: "oci://r.example.com/ingress"}\n`;
@@ -39,7 +39,7 @@ class FillableDisk {
     return work();
   }
 
-  below(state: State): State {
+  below(state: NodeStateStore): NodeStateStore {
     const { operations, events } = state;
     return {
       ...state,
@@ -59,18 +59,18 @@ class FillableDisk {
 }
 
 interface BufferedFixture {
-  readonly state: State;
+  readonly state: NodeStateStore;
   readonly said: string[];
   /** Triggers the next retry of the buffered writes. */
   readonly tick: () => Promise<void>;
 }
 
-function createBuffered(state: State): BufferedFixture {
+function createBuffered(state: NodeStateStore): BufferedFixture {
   let next = Promise.withResolvers<void>();
   const said: string[] = [];
   const clock = { sleep: () => next.promise };
   return {
-    state: steadyState(state, { clock, say: (line) => void said.push(line) }),
+    state: createWriteBufferedState(state, { clock, say: (line) => void said.push(line) }),
     said,
     async tick() {
       next.resolve();
@@ -81,14 +81,14 @@ function createBuffered(state: State): BufferedFixture {
 }
 
 interface Node extends BufferedFixture {
-  readonly one: GateService;
+  readonly one: ApplyTestNode;
   readonly disk: FillableDisk;
   readonly post: (document: string, needsConfirmation?: boolean) => Promise<ApplyOutcome>;
   readonly confirm: (operation: string) => Promise<ApplyOutcome>;
 }
 
 function node(): Node {
-  const one = gateService(BEFORE, fakeK0s({ slowness: 0 }), { isInMemory: true });
+  const one = createApplyTestNode(BEFORE, fakeK0s({ slowness: 0 }), { isInMemory: true });
   const disk = new FillableDisk();
   const clocked = createBuffered(disk.below(one.state()));
   const dependencies = {
@@ -102,7 +102,7 @@ function node(): Node {
     one,
     disk,
     post: (document, needsConfirmation = false) =>
-      serveApply(dependencies, {
+      handleApplyRequest(dependencies, {
         text: document,
         requester,
         ownPatch: false,
@@ -110,7 +110,7 @@ function node(): Node {
         ...(needsConfirmation ? { confirmWithinMs: 60_000 } : {}),
       }),
     confirm: (operation) =>
-      resumeApply(dependencies, operation, { word: "confirm", teller: { connection: 2, isOfNewCa: false } }),
+      confirmOrCancelApply(dependencies, operation, { word: "confirm", teller: { connection: 2, isOfNewCa: false } }),
   };
 }
 
@@ -150,7 +150,7 @@ describe("when the disk fills up at any write of an apply", () => {
 });
 
 test("flushes buffered writes in order once there is space, and logs the problem once", async () => {
-  const database = memoryState();
+  const database = createInMemoryState();
   const disk = new FillableDisk();
   const { state, said, tick } = createBuffered(disk.below(database));
   const started = state.operations.begin({ kind: "apply", requester, version: "1", atMs: 1 });
@@ -181,7 +181,7 @@ test("flushes buffered writes in order once there is space, and logs the problem
 });
 
 test("shows an operation's latest message and phase while the disk is full", async () => {
-  const database = memoryState();
+  const database = createInMemoryState();
   const disk = new FillableDisk();
   const { state, tick } = createBuffered(disk.below(database));
   const started = state.operations.begin({ kind: "apply", requester, version: "1", atMs: 1 });
@@ -209,7 +209,7 @@ test("shows an operation's latest message and phase while the disk is full", asy
 
 test("starts the next operation without waiting for the retry of the previous one's end", () => {
   const disk = new FillableDisk();
-  const { state } = createBuffered(disk.below(memoryState()));
+  const { state } = createBuffered(disk.below(createInMemoryState()));
   const begin = () => state.operations.begin({ kind: "apply", requester, version: "1", atMs: 1 });
   const first = begin();
   disk.fullAt = 0;
@@ -221,7 +221,7 @@ test("starts the next operation without waiting for the retry of the previous on
 
 test("does not later write an event from a transaction that was rolled back", async () => {
   const disk = new FillableDisk();
-  const { state, tick } = createBuffered(disk.below(memoryState()));
+  const { state, tick } = createBuffered(disk.below(createInMemoryState()));
   const event = { atMs: 1, kind: "ca-rotated", severity: "info", message: "it was not" } as const;
   const work = () =>
     state.transaction(() => {
@@ -235,16 +235,16 @@ test("does not later write an event from a transaction that was rolled back", as
 });
 
 test("throws a programming error instead of treating it as a full disk", () => {
-  const { state } = createBuffered(memoryState());
+  const { state } = createBuffered(createInMemoryState());
   expect(() => state.operations.end("nothing", { phase: "succeeded" }, 1)).toThrow("no operation nothing");
 });
 
 test("flushes buffered writes before the database is closed", () => {
-  const database = memoryState();
+  const database = createInMemoryState();
   const disk = new FillableDisk();
   let isWritten = false;
   const wrapped = disk.below(database);
-  const add: State["events"]["add"] = (event) => {
+  const add: NodeStateStore["events"]["add"] = (event) => {
     const added = wrapped.events.add(event);
     isWritten = true;
     return added;

@@ -9,10 +9,10 @@
  * immediately.
  */
 import type { Clock } from "../../lib/core/ports.ts";
-import { isOver, type Operation } from "../../state/model.ts";
-import type { Operations } from "../../state/operations.ts";
+import { isOperationFinished, type Operation } from "../../state/model.ts";
+import type { OperationRepository } from "../../state/operations.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
-import type { State } from "../../state/open.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 
 const RETRY_MS = 2_000;
 /**
@@ -31,7 +31,7 @@ interface BufferPorts {
   readonly say: (line: string) => void;
 }
 
-export function steadyState(state: State, { clock, say }: BufferPorts): State {
+export function createWriteBufferedState(state: NodeStateStore, { clock, say }: BufferPorts): NodeStateStore {
   const pending: PendingWrite[] = [];
   const closing = new AbortController();
   let isInTransaction = false;
@@ -82,7 +82,7 @@ export function steadyState(state: State, { clock, say }: BufferPorts): State {
     pending.reduce((current, { tells }) => (tells?.id === operation.id ? tells.change(current) : current), operation);
 
   const { operations, events } = state;
-  const bufferedOperations: Operations = {
+  const bufferedOperations: OperationRepository = {
     ...operations,
     begin(input) {
       // Flush first, because the previous operation may have ended with only its end still buffered.
@@ -118,7 +118,7 @@ export function steadyState(state: State, { clock, say }: BufferPorts): State {
     running() {
       const operation = operations.running();
       const now = operation === undefined ? undefined : withPendingChanges(operation);
-      return now === undefined || isOver(now.phase) ? undefined : now;
+      return now === undefined || isOperationFinished(now.phase) ? undefined : now;
     },
     revision: (id) => operations.revision(id) + pending.filter(({ tells }) => tells?.id === id).length,
   };

@@ -3,17 +3,17 @@
  * secrets.
  */
 import type { Paths } from "../../lib/core/paths.ts";
-import { STATE_FOLDERS } from "../../lib/core/paths.ts";
+import { RESERVED_STATE_DIRECTORIES } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import { temporaryWriter } from "../../lib/core/temporary.ts";
-import { KEPT_ETC } from "../../provision/parts/table.ts";
+import { parseTemporaryFilePid } from "../../lib/core/temporary.ts";
+import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
 
 /** This depth is greater than that of any directory Corium writes. */
 const MAX_DEPTH = 8;
 /** No write takes this long, so an older temporary file is abandoned. */
 const STALE_AFTER_MS = 600_000;
 
-export interface SweepInput {
+export interface TemporaryFileCleanupOptions {
   readonly host: Host;
   readonly paths: Pick<Paths, "stateDir" | "runDir">;
   /**
@@ -27,10 +27,16 @@ export interface SweepInput {
  * Runs at daemon startup and returns the removed paths. It removes only files with Corium's temporary name pattern, in
  * Corium's own directories, whose writer has exited.
  */
-export async function removeTemporaries({ host, paths, isNode }: SweepInput): Promise<readonly string[]> {
-  const etcDirectories = isNode ? KEPT_ETC.filter((path) => path.endsWith("/")).map((path) => path.slice(0, -1)) : [];
+export async function removeStaleTemporaryFiles({
+  host,
+  paths,
+  isNode,
+}: TemporaryFileCleanupOptions): Promise<readonly string[]> {
+  const etcDirectories = isNode
+    ? PERSISTENT_ETC_PATHS.filter((path) => path.endsWith("/")).map((path) => path.slice(0, -1))
+    : [];
   const removed: string[] = [];
-  const stateDirectories = STATE_FOLDERS.map((name) => `${paths.stateDir}/${name}`);
+  const stateDirectories = RESERVED_STATE_DIRECTORIES.map((name) => `${paths.stateDir}/${name}`);
   for (const directory of [...stateDirectories, ...etcDirectories]) await sweep(host, directory, MAX_DEPTH, removed);
   // Do not descend into these directories, because data disks with any number of files may be mounted under them.
   for (const directory of [paths.stateDir, paths.runDir, ...(isNode ? ["/etc"] : [])])
@@ -42,7 +48,7 @@ async function sweep(host: Host, directory: string, depth: number, removed: stri
   const names = await host.files.list(directory);
   for (const name of names.ok ? names.value : []) {
     const path = `${directory}/${name}`;
-    const writerPid = temporaryWriter(name);
+    const writerPid = parseTemporaryFilePid(name);
     if (writerPid === undefined && depth === 0) continue;
     const stat = await host.files.stat(path, { noFollow: true });
     if (!stat.ok || stat.value === null) continue;

@@ -8,32 +8,32 @@ import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import { ok } from "../../lib/core/result.ts";
-import type { VolumeReader } from "../../luks/volumes.ts";
-import { mintRecoveryKey, unlockVolume, volumeReader } from "../../luks/volumes.ts";
-import type { KnownVolume } from "../../luks/model.ts";
-import type { State } from "../../state/open.ts";
-import { escapePath } from "../../lib/core/unit-escape.ts";
-import { documentReader } from "./known-document.ts";
+import type { LuksStatusReader } from "../../luks/volumes.ts";
+import { createLuksRecoveryKey, unlockLuksVolume, createLuksStatusReader } from "../../luks/volumes.ts";
+import type { RecordedLuksVolume } from "../../luks/model.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { escapeSystemdPath } from "../../lib/core/unit-escape.ts";
+import { createCurrentDocumentReader } from "./known-document.ts";
 
-export interface VolumeOpened {
+export interface VolumeUnlockResult {
   /** True if the volume was bound to the TPM again, so it unlocks automatically from the next boot. */
   readonly isBoundAnew: boolean;
   /** Errors from the steps after unlocking. The volume is open despite them. */
   readonly problems: readonly AppError[];
 }
 
-export interface Volumes {
-  readonly read: VolumeReader;
-  known(): readonly KnownVolume[];
-  recovery(volume: KnownVolume, isReplacing: boolean): Promise<Result<Secret, AppError>>;
-  unlock(volume: KnownVolume, key: Secret): Promise<Result<VolumeOpened, AppError>>;
+export interface EncryptedVolumeService {
+  readonly read: LuksStatusReader;
+  known(): readonly RecordedLuksVolume[];
+  recovery(volume: RecordedLuksVolume, isReplacing: boolean): Promise<Result<Secret, AppError>>;
+  unlock(volume: RecordedLuksVolume, key: Secret): Promise<Result<VolumeUnlockResult, AppError>>;
 }
 
 /** Returns the document's encrypted volumes that the node has created, even if its first boot has not finished yet. */
-export function knownVolumes(
+export function listKnownEncryptedVolumes(
   document: Document | undefined,
-  state: Pick<State, "owned" | "journal">,
-): readonly KnownVolume[] {
+  state: Pick<NodeStateStore, "owned" | "journal">,
+): readonly RecordedLuksVolume[] {
   const owned = state.owned.list().filter(({ kind }) => kind === "luks");
   return (document?.luks ?? []).flatMap(({ name, unlock }) => {
     const intent = state.journal
@@ -45,22 +45,22 @@ export function knownVolumes(
   });
 }
 
-export function nodeVolumes(host: Host, state: State): Volumes {
-  const readDocument = documentReader(state);
-  const read = volumeReader(host);
+export function createEncryptedVolumeService(host: Host, state: NodeStateStore): EncryptedVolumeService {
+  const readDocument = createCurrentDocumentReader(state);
+  const read = createLuksStatusReader(host);
   const addEvent = (kind: string, severity: "info" | "warning", message: string): void =>
     void state.events.add({ atMs: host.clock.nowMs(), kind, severity, message });
   return {
     read,
-    known: () => knownVolumes(readDocument()?.document, state),
+    known: () => listKnownEncryptedVolumes(readDocument()?.document, state),
     async recovery(volume, isReplacing) {
-      const minted = await mintRecoveryKey(host, volume, isReplacing);
+      const minted = await createLuksRecoveryKey(host, volume, isReplacing);
       read.forget();
       if (minted.ok) addEvent("recovery-key", "info", `a recovery key of volume ${volume.name} was made and given out`);
       return minted;
     },
     async unlock(volume, key) {
-      const opened = await unlockVolume(host, volume, key);
+      const opened = await unlockLuksVolume(host, volume, key);
       if (!opened.ok) return opened;
       read.forget();
       const { isBoundAnew, problem } = opened.value;
@@ -85,7 +85,7 @@ async function startDependentUnits(
 ): Promise<readonly AppError[]> {
   const mountPoint = document?.luks.find((spec) => spec.name === name)?.mountPoint;
   if (document === undefined || mountPoint === undefined) return [];
-  const unit = `${escapePath(mountPoint)}.mount`;
+  const unit = `${escapeSystemdPath(mountPoint)}.mount`;
   const found = await systemd.status(unit);
   // If first boot never created the mount unit, bootstrap will create and start it.
   if (!found.ok || found.value.loadState !== "loaded") return [];
@@ -105,10 +105,10 @@ async function startDependentUnits(
  * Warns once per boot about TPM-bound volumes without a recovery key. Such a volume is lost if the TPM fails or refuses
  * to unlock it after a firmware change.
  */
-export async function remindOfRecovery(
+export async function warnAboutMissingRecoveryKeys(
   host: Host,
-  state: State,
-  volumes: Pick<Volumes, "known" | "read">,
+  state: NodeStateStore,
+  volumes: Pick<EncryptedVolumeService, "known" | "read">,
 ): Promise<void> {
   const reports = await volumes.read(volumes.known());
   if (reports.length === 0 || state.meta.get("reminded-of-recovery") === state.bootId) return;

@@ -3,10 +3,10 @@ import { expect, test } from "bun:test";
 import { fail } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import { memoryState } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { daemonWatches } from "../watches/all.ts";
-import { remembered, watcher } from "./watch-loop.ts";
+import { createDaemonWatches } from "../watches/all.ts";
+import { createWatchMemory, createWatcher } from "./watch-loop.ts";
 
 test("logs and retries a poll that throws, and does not lose a wake-up during a poll", async () => {
   const logged: string[] = [];
@@ -16,7 +16,7 @@ test("logs and retries a poll that throws, and does not lose a wake-up during a 
     loop.wake();
     throw new Error("no answer");
   };
-  const loop = watcher(
+  const loop = createWatcher(
     { host: fakeHost(), say: (line) => logged.push(line) },
     { look, pollMs: undefined, failure: "blind" },
   );
@@ -29,7 +29,7 @@ test.each(['["a', "null", "{}", "7"])(
   async (text) => {
     const [host, memoryPath] = [fakeHost(), "/run/corium/some.json"];
     host.put(memoryPath, text);
-    const memory = remembered<string[]>({ host, memoryPath }, []);
+    const memory = createWatchMemory<string[]>({ host, memoryPath }, []);
     await memory.load();
     await memory.save();
     expect([memory.value, host.text(memoryPath)]).toEqual([[], text]);
@@ -56,9 +56,9 @@ test.each([
   };
   const logged: string[] = [];
   const controller = new AbortController();
-  await daemonWatches({
+  await createDaemonWatches({
     host: { ...fake, files: { ...fake.files, readText } },
-    state: memoryState(),
+    state: createInMemoryState(),
     paths: nodePaths(),
     version: "1",
     say: (line) => logged.push(line),

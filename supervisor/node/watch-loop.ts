@@ -6,26 +6,29 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { NewEvent } from "../../state/model.ts";
-import type { State } from "../../state/open.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 import { parseJson } from "../../lib/core/json.ts";
-import { aborted } from "./aborted.ts";
+import { waitForAbort } from "./aborted.ts";
 
 /** The dependencies of a watch. `Reads` names the state repositories it needs in addition to the event log. */
-export interface WatchPorts<Reads extends keyof State = never> {
+export interface WatchPorts<Reads extends keyof NodeStateStore = never> {
   readonly host: Host;
-  readonly state: Pick<State, "events" | Reads>;
+  readonly state: Pick<NodeStateStore, "events" | Reads>;
   /** The file under /run in which the watch remembers what it has reported. */
   readonly memoryPath: string;
   readonly say: (line: string) => void;
 }
 
-export function tell({ host, state }: Pick<WatchPorts, "host" | "state">, ...events: readonly NewEvent[]): void {
+export function emitWatchEvents(
+  { host, state }: Pick<WatchPorts, "host" | "state">,
+  ...events: readonly NewEvent[]
+): void {
   const atMs = host.clock.nowMs();
   for (const event of events) state.events.add({ atMs, ...event });
 }
 
 /** Stores what a watch has seen and reported during this boot, so that a restarted daemon does not report it again. */
-export interface Remembered<T> {
+export interface WatchMemory<T> {
   value: T;
   /** Loads the stored value. A missing or damaged file counts as empty, so everything is reported once more. */
   load(): Promise<void>;
@@ -33,7 +36,10 @@ export interface Remembered<T> {
   save(): Promise<Result<void, AppError>>;
 }
 
-export function remembered<T>({ host, memoryPath }: Pick<WatchPorts, "host" | "memoryPath">, empty: T): Remembered<T> {
+export function createWatchMemory<T>(
+  { host, memoryPath }: Pick<WatchPorts, "host" | "memoryPath">,
+  empty: T,
+): WatchMemory<T> {
   let saved = JSON.stringify(empty);
   return {
     value: empty,
@@ -60,7 +66,7 @@ function parseWithSameShape<T>(empty: T, text: string): T {
 interface WatchOptions {
   readonly look: () => Promise<void>;
   /** State that is loaded before the first poll and saved after each one. */
-  readonly memory?: Remembered<unknown>;
+  readonly memory?: WatchMemory<unknown>;
   /** The pause after each poll. If undefined, the watch sleeps until it is woken. */
   readonly pollMs: number | (() => number) | undefined;
   /** An additional pause after each poll, which `wake` does not shorten. */
@@ -82,7 +88,7 @@ export interface Watcher {
   readonly watch: (signal: AbortSignal) => Promise<void>;
 }
 
-export function watcher(
+export function createWatcher(
   { host, say }: { readonly host: Pick<Host, "clock">; readonly say: WatchPorts["say"] },
   { look, memory, pollMs, settleMs, bootMs, failure, isSlow }: WatchOptions,
 ): Watcher {
@@ -109,7 +115,7 @@ export function watcher(
       // memory.
       const abandoned = new Promise<void>((resolve) => (abandonPoll = resolve));
       await Promise.race([round().catch(logFailure), abandoned]);
-      if (pollMs === undefined) await aborted(pause.signal);
+      if (pollMs === undefined) await waitForAbort(pause.signal);
       else await host.clock.sleep(typeof pollMs === "number" ? pollMs : pollMs(), pause.signal);
       if (settleMs !== undefined) await host.clock.sleep(settleMs, signal);
     }

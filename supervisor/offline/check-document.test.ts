@@ -2,12 +2,12 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { CLOUD_INIT_MERGED } from "../../config/find-document.ts";
+import { CLOUD_INIT_MERGED_CONFIG_PATH } from "../../config/find-document.ts";
 import { k0sLock, listedK0sVersions } from "../../k0s/lock.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { checkDocument } from "./check-document.ts";
-import { readDocument } from "../first-boot/obtain-document.ts";
+import { checkDocumentOffline } from "./check-document.ts";
+import { validateFoundDocument } from "../first-boot/obtain-document.ts";
 import { validateCommand } from "./offline.main.ts";
 import { renderCommand } from "./render.main.ts";
 
@@ -15,7 +15,7 @@ const directory = mkdtempSync(join(tmpdir(), "corium-check-"));
 afterAll(() => rmSync(directory, { recursive: true }));
 
 const nowMs = Date.UTC(2027, 0, 1);
-const check = (text: string): readonly Finding[] => checkDocument(text, { file: "n.yaml", nowMs }).findings;
+const check = (text: string): readonly Finding[] => checkDocumentOffline(text, { file: "n.yaml", nowMs }).findings;
 
 test("places a warning about an absent map at the start of the document", () => {
   const joining = "role: controller\njoin: { tokenFrom: { url: 'https://x' } }\n";
@@ -41,7 +41,7 @@ describe("a k0s version that is not in the release's lock file", () => {
       flush: () => Promise.resolve(),
     };
     const found = { kind: "found", origin, sha256: "", pinned: false, notes: [] } as const;
-    const read = readDocument(
+    const read = validateFoundDocument(
       { host: fakeHost({ nowMs }), reporter },
       { ...found, text: `users: [{name: ops}]\ncorium:\n  ${text.replaceAll("\n", "\n  ").trimEnd()}\n` },
     );
@@ -54,7 +54,9 @@ describe("a k0s version that is not in the release's lock file", () => {
       "/x/user-data:1:1 warning beside corium",
       "/x/user-data:5:14 warning kubernetes.version",
     ]);
-    expect(warningsOnNode(CLOUD_INIT_MERGED)).toEqual([`${CLOUD_INIT_MERGED}:5:14 warning kubernetes.version`]);
+    expect(warningsOnNode(CLOUD_INIT_MERGED_CONFIG_PATH)).toEqual([
+      `${CLOUD_INIT_MERGED_CONFIG_PATH}:5:14 warning kubernetes.version`,
+    ]);
   });
 });
 

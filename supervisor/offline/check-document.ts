@@ -1,13 +1,13 @@
 /** Runs every check that needs no node: the parser's checks, and whether k0s would accept the document's patch. */
-import { capFindings } from "../../config/cap.ts";
+import { limitFindings } from "../../config/cap.ts";
 import { parseDocument, type ParsedDocument } from "../../config/load.ts";
 import { listedK0sVersions } from "../../k0s/lock.ts";
 import { addressesToRecord } from "../../k0s/addresses.ts";
 import { renderK0s } from "../../k0s/render.ts";
-import type { Position } from "../../config/yaml.ts";
+import type { TextPosition } from "../../config/yaml.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 
-export function checkDocument(
+export function checkDocumentOffline(
   text: string | Uint8Array,
   options: { readonly file: string; readonly nowMs: number },
 ): ParsedDocument {
@@ -21,12 +21,12 @@ export function checkDocument(
     file: options.file,
   }));
   if (parsed.omitted > 0) return parsed;
-  return { ...parsed, ...capFindings([...parsed.findings, ...positioned].toSorted(byPosition)) };
+  return { ...parsed, ...limitFindings([...parsed.findings, ...positioned].toSorted(byPosition)) };
 
   /**
    * For a missing field, returns the position of the nearest enclosing map that exists, or else of the document itself.
    */
-  function findNearestPosition(path: string): Position | undefined {
+  function findNearestPosition(path: string): TextPosition | undefined {
     for (let at = path; at !== ""; at = parentPath(at)) {
       const found = positionOf(at);
       if (found !== undefined) return found;

@@ -4,16 +4,16 @@
 import type { FieldChange } from "../../api/wire.ts";
 import { diffDocuments, type DocumentDiff } from "../../apply/classify.ts";
 import { canonicalJson } from "../../apply/canonical.ts";
-import { readProposal } from "../../apply/service/proposal.ts";
-import { ANY_TIME } from "../../config/load.ts";
+import { parseProposal } from "../../apply/service/proposal.ts";
+import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
 import type { Command } from "../../lib/core/command.ts";
 import { type Finding, formatFinding } from "../../lib/core/finding.ts";
-import { checkDocument } from "./check-document.ts";
-import { loadDocument, toProblem } from "./offline.main.ts";
-import { type OfflineSpec, readArguments, showData } from "./offline-arguments.ts";
+import { checkDocumentOffline } from "./check-document.ts";
+import { loadAndCheckDocument, findingToJson } from "./offline.main.ts";
+import { type OfflineCommandSpec, parseOfflineArguments, formatAsJsonOrYaml } from "./offline-arguments.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
-const DIFF_SPEC: OfflineSpec = {
+const DIFF_SPEC: OfflineCommandSpec = {
   name: "diff",
   operands: "BASELINE PROPOSAL",
   summary:
@@ -30,32 +30,32 @@ const EXIT_CODES: Readonly<Record<DocumentDiff["result"], number>> = {
 };
 
 export const diffCommand: Command = async (argv, io) => {
-  const args = readArguments(argv, io, DIFF_SPEC);
+  const args = parseOfflineArguments(argv, io, DIFF_SPEC);
   if (typeof args === "number") return args;
   const { positionals, output, flags } = args;
   const [baselineFile = "", proposalFile = ""] = positionals;
   // Both documents are parsed the way a node parses them: a problem that is already in the running document is no
   // reason to refuse.
-  const before = await loadDocument(baselineFile, io, (text, { file }) =>
-    checkDocument(text, { file, nowMs: ANY_TIME }),
+  const before = await loadAndCheckDocument(baselineFile, io, (text, { file }) =>
+    checkDocumentOffline(text, { file, nowMs: ALREADY_APPLIED_TIME }),
   );
-  const after = await loadDocument(proposalFile, io, (text, { file, nowMs }) => {
-    const check = (content: typeof text, atMs: number) => checkDocument(content, { file, nowMs: atMs });
+  const after = await loadAndCheckDocument(proposalFile, io, (text, { file, nowMs }) => {
+    const check = (content: typeof text, atMs: number) => checkDocumentOffline(content, { file, nowMs: atMs });
     if (before.document === undefined) return check(text, nowMs);
-    return { omitted: 0, ...readProposal(check, text, { running: before.document, nowMs }) };
+    return { omitted: 0, ...parseProposal(check, text, { running: before.document, nowMs }) };
   });
   for (const finding of [...before.findings, ...after.findings]) io.err(`${formatFinding(finding)}\n`);
   const [baseline, proposal] = [before.document, after.document];
   if (baseline === undefined || proposal === undefined) {
     const errors = [...before.findings, ...after.findings].filter(({ severity }) => severity === "error");
-    if (output !== "text") io.out(showData(invalidDocumentToJson(errors), output));
+    if (output !== "text") io.out(formatAsJsonOrYaml(invalidDocumentToJson(errors), output));
     return EXIT_CODES.refused;
   }
   // Offline there is no node key for fingerprinting secrets. The key is derived from both documents, which a reader of
   // the output does not have.
   const fingerprintKey = sha256Of(canonicalJson([baseline, proposal]));
   const diff = diffDocuments(baseline, proposal, { fingerprintKey, ownPatch: flags.has("own-patch") });
-  io.out(output === "text" ? diffText(diff) : showData(diffData(diff), output));
+  io.out(output === "text" ? formatDocumentDiff(diff) : formatAsJsonOrYaml(documentDiffToJson(diff), output));
   return EXIT_CODES[diff.result];
 };
 
@@ -67,7 +67,7 @@ const fieldToJson = ({ path, class: fieldClass, old, new: next }: FieldChange): 
   new: next ?? null,
 });
 
-export function diffData({ result, reason, fields, removed, restarts }: DocumentDiff): object {
+export function documentDiffToJson({ result, reason, fields, removed, restarts }: DocumentDiff): object {
   return {
     result,
     ...(reason === undefined ? {} : { reason }),
@@ -79,13 +79,13 @@ export function diffData({ result, reason, fields, removed, restarts }: Document
 
 /** An invalid document is not compared. The result lists its problems instead, each with its file. */
 function invalidDocumentToJson(errors: readonly Finding[]): object {
-  const problems = errors.map((finding) => ({ file: finding.file, ...toProblem(finding) }));
+  const problems = errors.map((finding) => ({ file: finding.file, ...findingToJson(finding) }));
   return { result: "refused", reason: "invalid", fields: [], removed: [], restarts: [], problems };
 }
 
 const formatValue = (value: unknown): string => (value === undefined ? "(not given)" : JSON.stringify(value));
 
-export function diffText({ result, reason, fields, removed, overrides, restarts }: DocumentDiff): string {
+export function formatDocumentDiff({ result, reason, fields, removed, overrides, restarts }: DocumentDiff): string {
   const lines: string[] = [result];
   for (const { path, class: fieldClass, old, new: next, hint } of fields) {
     lines.push(`  ${fieldClass}: ${path}: ${formatValue(old)} -> ${formatValue(next)}`);

@@ -1,12 +1,12 @@
 /** Formats the output of `corium explain` within 80 columns, because it is read on serial consoles. */
 import { stringify } from "yaml";
 import type { FieldClass } from "../../api/wire.ts";
-import type { Explanation } from "../../config/explain.ts";
+import type { FieldDocumentation } from "../../config/explain.ts";
 
 const COLUMNS = 80;
 
 /** Describes, for each field class, what `cctl apply` does when such a field changes on a node in service. */
-export const CLASS_MEANING: Readonly<Record<FieldClass, string>> = {
+export const FIELD_CLASS_DESCRIPTIONS: Readonly<Record<FieldClass, string>> = {
   safe: "a change is applied",
   host: "a change is applied; it touches this machine only",
   guarded: "a change is applied, and taken back unless it is confirmed in time",
@@ -15,12 +15,12 @@ export const CLASS_MEANING: Readonly<Record<FieldClass, string>> = {
   "own-verb": "a change is refused; a command of its own does it",
 };
 
-export function explainText(field: Explanation): string {
+export function formatFieldExplanation(field: FieldDocumentation): string {
   const rows: (readonly [string, string])[] = [["type", field.isRequired ? `${field.kind}, required` : field.kind]];
   if (field.default !== undefined) rows.push(["default", JSON.stringify(field.default)]);
   if (field.rule !== undefined) rows.push(["rule", field.rule]);
   if (field.isSecret) rows.push(["secret", "never shown: not in errors, logs, status or rendered files"]);
-  if (field.class !== undefined) rows.push(["in service", `${field.class}: ${CLASS_MEANING[field.class]}`]);
+  if (field.class !== undefined) rows.push(["in service", `${field.class}: ${FIELD_CLASS_DESCRIPTIONS[field.class]}`]);
   rows.push(["since", field.since]);
   const lines = [field.pattern, ...wrap(field.description, 2), "", ...formatTable(rows)];
   lines.push("", ...formatExamples(field));
@@ -28,7 +28,7 @@ export function explainText(field: Explanation): string {
   return `${lines.join("\n")}\n`;
 }
 
-function formatExamples({ pattern, examples: values }: Explanation): readonly string[] {
+function formatExamples({ pattern, examples: values }: FieldDocumentation): readonly string[] {
   const name = pattern.split(".").at(-1)?.replace("[]", "") ?? pattern;
   const texts = values.map((value) => stringify({ [name]: value }, { lineWidth: 0 }).trimEnd());
   return [texts.length > 1 ? "  examples" : "  example", ...texts.flatMap((text) => text.split("\n")).map(indent)];
@@ -36,7 +36,7 @@ function formatExamples({ pattern, examples: values }: Explanation): readonly st
 
 const indent = (line: string): string => `    ${line}`;
 
-function formatChildFields({ pattern, fields }: Explanation): readonly string[] {
+function formatChildFields({ pattern, fields }: FieldDocumentation): readonly string[] {
   const isMarked = fields.some(({ isRequired }) => isRequired);
   const head = `  fields: corium explain ${pattern.replaceAll("[]", "")}.FIELD says more${isMarked ? "; * is required" : ""}`;
   const rows = fields.map(

@@ -3,7 +3,7 @@ import { parseArgs } from "node:util";
 import { stringify } from "yaml";
 import type { CommandIo } from "../../lib/core/command.ts";
 
-export interface OfflineSpec {
+export interface OfflineCommandSpec {
   readonly name: "validate" | "render" | "diff" | "schema" | "explain";
   /** The operands as shown in the usage line, such as `FILE… | -`. */
   readonly operands: string;
@@ -23,11 +23,11 @@ export interface OfflineOption {
   readonly problem?: (value: string) => string | undefined;
 }
 
-export type OfflineOutput = "text" | "json" | "yaml";
+export type OfflineOutputFormat = "text" | "json" | "yaml";
 
 export interface OfflineArguments {
   readonly positionals: readonly string[];
-  readonly output: OfflineOutput;
+  readonly output: OfflineOutputFormat;
   readonly values: Readonly<Record<string, string | undefined>>;
   readonly flags: ReadonlySet<string>;
 }
@@ -37,7 +37,11 @@ const OUTPUT_FORMATS: readonly string[] = ["text", "json", "yaml"];
 /**
  * Parses an offline command's arguments. Returns an exit status instead if it has printed the help or a usage error.
  */
-export function readArguments(argv: readonly string[], io: CommandIo, spec: OfflineSpec): OfflineArguments | number {
+export function parseOfflineArguments(
+  argv: readonly string[],
+  io: CommandIo,
+  spec: OfflineCommandSpec,
+): OfflineArguments | number {
   const program = io.program ?? "corium";
   const usageError = (what: string): number => {
     io.err(`${program}: ${what}\n${formatUsage(spec, program)}`);
@@ -80,7 +84,7 @@ export function readArguments(argv: readonly string[], io: CommandIo, spec: Offl
     const texts = Object.entries(values).filter((entry): entry is [string, string] => typeof entry[1] === "string");
     return {
       positionals,
-      output: output as OfflineOutput,
+      output: output as OfflineOutputFormat,
       values: Object.fromEntries(texts),
       flags: new Set(Object.keys(values).filter((name) => values[name as keyof typeof values] === true)),
     };
@@ -91,11 +95,11 @@ export function readArguments(argv: readonly string[], io: CommandIo, spec: Offl
   }
 }
 
-export function showData(value: unknown, output: "json" | "yaml"): string {
+export function formatAsJsonOrYaml(value: unknown, output: "json" | "yaml"): string {
   return output === "json" ? `${JSON.stringify(value, null, 2)}\n` : stringify(value, { lineWidth: 0 });
 }
 
-const formatUsage = ({ name, operands, options = [] }: OfflineSpec, program: string): string =>
+const formatUsage = ({ name, operands, options = [] }: OfflineCommandSpec, program: string): string =>
   `usage: ${[program, name, ...["output text|json|yaml", ...options.map(formatOption)].map((each) => `[--${each}]`), operands].join(" ").trimEnd()}\n`;
 
 const formatOption = ({ name, value }: OfflineOption): string => (value === undefined ? name : `${name} ${value}`);

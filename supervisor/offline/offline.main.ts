@@ -3,13 +3,13 @@ import { open } from "node:fs/promises";
 import type { Command, CommandIo } from "../../lib/core/command.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { ParsedDocument } from "../../config/load.ts";
-import { MOST_FINDINGS } from "../../config/cap.ts";
-import { decodeSays } from "../../config/messages/decode.ts";
-import { formatFinding, visible } from "../../lib/core/finding.ts";
-import { checkDocument } from "./check-document.ts";
-import { type OfflineSpec, readArguments, showData } from "./offline-arguments.ts";
+import { MAX_REPORTED_FINDINGS } from "../../config/cap.ts";
+import { decodeMessages } from "../../config/messages/decode.ts";
+import { formatFinding, escapeControlCharacters } from "../../lib/core/finding.ts";
+import { checkDocumentOffline } from "./check-document.ts";
+import { type OfflineCommandSpec, parseOfflineArguments, formatAsJsonOrYaml } from "./offline-arguments.ts";
 
-const VALIDATE_SPEC: OfflineSpec = {
+const VALIDATE_SPEC: OfflineCommandSpec = {
   name: "validate",
   operands: "FILE… | -",
   summary: "Checks documents as the node does. 0: all are valid; 1: one is not, or could not be read; 2: wrong usage.",
@@ -17,16 +17,20 @@ const VALIDATE_SPEC: OfflineSpec = {
 };
 
 export const validateCommand: Command = async (argv, io) => {
-  const args = readArguments(argv, io, VALIDATE_SPEC);
+  const args = parseOfflineArguments(argv, io, VALIDATE_SPEC);
   if (typeof args === "number") return args;
   const { positionals, output } = args;
   const results = [];
-  for (const file of positionals) results.push({ file, ...(await loadDocument(file, io)) });
-  io.out(output === "text" ? results.map(showAsText).join("") : showData(results.map(showAsJson), output));
+  for (const file of positionals) results.push({ file, ...(await loadAndCheckDocument(file, io)) });
+  io.out(
+    output === "text"
+      ? results.map(formatValidationResult).join("")
+      : formatAsJsonOrYaml(results.map(validationResultToJson), output),
+  );
   return results.every(({ document }) => document !== undefined) ? 0 : 1;
 };
 
-const SCHEMA_SPEC: OfflineSpec = {
+const SCHEMA_SPEC: OfflineCommandSpec = {
   name: "schema",
   operands: "",
   summary: "Prints the JSON Schema of the document, for editors.",
@@ -34,14 +38,14 @@ const SCHEMA_SPEC: OfflineSpec = {
 };
 
 export const schemaCommand: Command = async (argv, io) => {
-  const args = readArguments(argv, io, SCHEMA_SPEC);
+  const args = parseOfflineArguments(argv, io, SCHEMA_SPEC);
   if (typeof args === "number") return args;
   const { documentJsonSchema } = await import("../../config/json-schema.ts");
-  io.out(showData(documentJsonSchema(), args.output === "yaml" ? "yaml" : "json"));
+  io.out(formatAsJsonOrYaml(documentJsonSchema(), args.output === "yaml" ? "yaml" : "json"));
   return 0;
 };
 
-const EXPLAIN_SPEC: OfflineSpec = {
+const EXPLAIN_SPEC: OfflineCommandSpec = {
   name: "explain",
   operands: "FIELD",
   summary: "Says what a field of the document is: wireguard.peers.endpoint",
@@ -49,14 +53,14 @@ const EXPLAIN_SPEC: OfflineSpec = {
 };
 
 export const explainCommand: Command = async (argv, io) => {
-  const args = readArguments(argv, io, EXPLAIN_SPEC);
+  const args = parseOfflineArguments(argv, io, EXPLAIN_SPEC);
   if (typeof args === "number") return args;
   const [field = ""] = args.positionals;
-  const [{ explain }, { explainText }] = await Promise.all([
+  const [{ explainField }, { formatFieldExplanation }] = await Promise.all([
     import("../../config/explain.ts"),
     import("./explain-text.ts"),
   ]);
-  const found = explain(field);
+  const found = explainField(field);
   if ("near" in found) {
     const program = io.program ?? "corium";
     io.err(`${program}: the document has no field ${JSON.stringify(field)}\n`);
@@ -64,17 +68,17 @@ export const explainCommand: Command = async (argv, io) => {
     if (found.near.length === 0) io.err(`  ${program} schema prints them all\n`);
     return 1;
   }
-  io.out(args.output === "text" ? explainText(found) : showData(found, args.output));
+  io.out(args.output === "text" ? formatFieldExplanation(found) : formatAsJsonOrYaml(found, args.output));
   return 0;
 };
 
 type LoadedDocument = Pick<ParsedDocument, "findings" | "omitted" | "document">;
 
 /** Reads a document from a file or from standard input (`-`) and runs all offline checks on it. */
-export async function loadDocument(
+export async function loadAndCheckDocument(
   file: string,
   io: CommandIo,
-  check: (...args: Parameters<typeof checkDocument>) => LoadedDocument = checkDocument,
+  check: (...args: Parameters<typeof checkDocumentOffline>) => LoadedDocument = checkDocumentOffline,
 ): Promise<LoadedDocument> {
   const name = file === "-" ? "standard input" : file;
   let content: string | Uint8Array;
@@ -82,7 +86,7 @@ export async function loadDocument(
     content = file === "-" ? await io.readStdin() : await readFileCapped(file);
   } catch (error) {
     const code = error instanceof Error && "code" in error ? String(error.code) : "unreadable";
-    return { findings: [{ severity: "error", path: "", ...decodeSays.unreadable(code), file: name }], omitted: 0 };
+    return { findings: [{ severity: "error", path: "", ...decodeMessages.unreadable(code), file: name }], omitted: 0 };
   }
   return check(content, { file: name, nowMs: Date.now() });
 }
@@ -107,19 +111,19 @@ async function readFileCapped(file: string): Promise<Uint8Array> {
   }
 }
 
-export interface Validated extends Pick<ParsedDocument, "findings" | "omitted" | "document"> {
+export interface FileValidationResult extends Pick<ParsedDocument, "findings" | "omitted" | "document"> {
   readonly file: string;
 }
 
-export function showAsJson({ file, findings, omitted, document }: Validated): unknown {
-  const details = { problems: findings.map(toProblem), ...(omitted === 0 ? {} : { omitted }) };
+export function validationResultToJson({ file, findings, omitted, document }: FileValidationResult): unknown {
+  const details = { problems: findings.map(findingToJson), ...(omitted === 0 ? {} : { omitted }) };
   if (document === undefined) return { file, valid: false, ...details };
   const { role, cluster } = document;
   return { file, valid: true, ...(role === undefined ? {} : { role }), cluster: cluster.name, ...details };
 }
 
 /** Converts a finding for JSON output. The file name is omitted, because it appears next to the list of findings. */
-export const toProblem = ({ severity, code, path, line, column, message, hint }: Finding): object => ({
+export const findingToJson = ({ severity, code, path, line, column, message, hint }: Finding): object => ({
   severity,
   code,
   path,
@@ -129,11 +133,11 @@ export const toProblem = ({ severity, code, path, line, column, message, hint }:
   hint,
 });
 
-export function showAsText({ file, findings, omitted, document }: Validated): string {
+export function formatValidationResult({ file, findings, omitted, document }: FileValidationResult): string {
   const lines = findings.map(formatFinding);
-  const name = file === "-" ? "standard input" : visible(file);
+  const name = file === "-" ? "standard input" : escapeControlCharacters(file);
   const errors = findings.filter(({ severity }) => severity === "error").length;
-  const count = omitted > 0 ? `more than ${MOST_FINDINGS}` : String(errors);
+  const count = omitted > 0 ? `more than ${MAX_REPORTED_FINDINGS}` : String(errors);
   if (document === undefined) lines.push(`${name}: not valid: ${count} ${count === "1" ? "problem" : "problems"}`);
   else lines.push(`${name}: valid: ${document.role ?? "no role yet"} of cluster ${document.cluster.name}`);
   return `${lines.join("\n")}\n`;

@@ -7,14 +7,14 @@ import { isDnsName } from "../../config/names.ts";
 import { addressesToRecord } from "../../k0s/addresses.ts";
 import type { Command } from "../../lib/core/command.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
-import { loadDocument } from "./offline.main.ts";
-import { type OfflineSpec, readArguments, showData } from "./offline-arguments.ts";
+import { loadAndCheckDocument } from "./offline.main.ts";
+import { type OfflineCommandSpec, parseOfflineArguments, formatAsJsonOrYaml } from "./offline-arguments.ts";
 import { renderNode, type RenderedNode } from "../../provision/parts/render.ts";
 
 /** This placeholder is easy to tell apart from a real machine ID. */
 const PLACEHOLDER_MACHINE_ID = "00000000000000000000000000000000";
 
-const RENDER_SPEC: OfflineSpec = {
+const RENDER_SPEC: OfflineCommandSpec = {
   name: "render",
   operands: "FILE | -",
   summary: "Prints every file that the document makes of a node, with placeholders for secrets.",
@@ -42,12 +42,12 @@ const RENDER_SPEC: OfflineSpec = {
 };
 
 export const renderCommand: Command = async (argv, io) => {
-  const args = readArguments(argv, io, RENDER_SPEC);
+  const args = parseOfflineArguments(argv, io, RENDER_SPEC);
   if (typeof args === "number") return args;
   const { positionals, output, values } = args;
   const [file = ""] = positionals;
   const { hostname = "", "machine-id": machineId = PLACEHOLDER_MACHINE_ID, address } = values;
-  const { findings, document } = await loadDocument(file, io);
+  const { findings, document } = await loadAndCheckDocument(file, io);
   for (const finding of findings) io.err(`${formatFinding(finding)}\n`);
   if (document === undefined) return 1;
   const rendered = renderNode({ document, hostname, machineId, addresses: addressesToRecord(document, address) });
@@ -57,13 +57,13 @@ export const renderCommand: Command = async (argv, io) => {
   for (const finding of rendered.findings) {
     if (!isAlreadyReported(finding.path)) io.err(`${formatFinding({ ...finding, file })}\n`);
   }
-  io.out(output === "text" ? renderText(rendered) : showData(renderData(rendered), output));
+  io.out(output === "text" ? formatRenderedNode(rendered) : formatAsJsonOrYaml(renderedNodeToJson(rendered), output));
   return 0;
 };
 
 const octal = (mode: number): string => `0${mode.toString(8).padStart(3, "0")}`;
 
-export function renderData({ files, argv, units }: RenderedNode): object {
+export function renderedNodeToJson({ files, argv, units }: RenderedNode): object {
   const byPath = files.map(({ path, mode, content }) => [path, { mode: octal(mode), content }] as const);
   return { files: Object.fromEntries(byPath), argv, units };
 }
@@ -72,7 +72,7 @@ export function renderData({ files, argv, units }: RenderedNode): object {
 const quoteForDisplay = (word: string): string =>
   /^[\w@%+=:,./<>-]+$/.test(word) && word !== "" ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 
-export function renderText({ files, argv, units }: RenderedNode): string {
+export function formatRenderedNode({ files, argv, units }: RenderedNode): string {
   const parts = files.map(({ path, mode, content }) => {
     const end = content.endsWith("\n") ? "" : "\n";
     return `==> ${path} (${octal(mode)})\n${content}${end}`;

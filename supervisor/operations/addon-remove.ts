@@ -3,16 +3,22 @@
  * add-on from the document.
  */
 import type { RemoveAddonAnswer } from "../../api/cluster.ts";
-import { readCharts } from "../../k0s/charts/ask.ts";
-import type { Release } from "../../k0s/charts/parse.ts";
-import { deleteChart, readVolumes, waitUntilGone } from "../../k0s/charts/uninstall.ts";
-import { describeVolume } from "../../k0s/charts/volumes.ts";
+import { readChartStates } from "../../k0s/charts/ask.ts";
+import type { HelmRelease } from "../../k0s/charts/parse.ts";
+import { deleteChart, readReleaseVolumes, waitForAddonUninstalled } from "../../k0s/charts/uninstall.ts";
+import { describeVolumeAfterUninstall } from "../../k0s/charts/volumes.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import type { Requester } from "../../state/model.ts";
-import { type Begun, beginRun, busyWith, type Run, type RunnerPorts } from "../../state/runner.ts";
+import {
+  type OperationStartResult,
+  beginOperation,
+  operationBusyResult,
+  type OperationHandle,
+  type OperationRunnerPorts,
+} from "../../state/runner.ts";
 
 const STEPS = {
   uninstall: { id: "addon:uninstall", title: "have k0s uninstall it" },
@@ -22,14 +28,14 @@ const STEPS = {
 const NEXT_STEP_HINT =
   "take it out of the document and apply that, to every controller: until then a start of k0s installs it anew";
 
-export interface PlannedRemoval {
+export interface AddonRemovalPlan {
   readonly name: string;
-  readonly release: Release;
+  readonly release: HelmRelease;
   readonly answer: RemoveAddonAnswer;
 }
 
-export async function planRemoval(host: Host, name: string): Promise<Result<PlannedRemoval, AppError>> {
-  const charts = await readCharts(host);
+export async function planAddonRemoval(host: Host, name: string): Promise<Result<AddonRemovalPlan, AppError>> {
+  const charts = await readChartStates(host);
   if (!charts.ok) return charts;
   const chart = charts.value.get(name);
   const release = chart?.released ?? chart?.wanted;
@@ -37,9 +43,9 @@ export async function planRemoval(host: Host, name: string): Promise<Result<Plan
     const hint = `it has: ${[...charts.value.keys()].join(", ") || "none"}`;
     return fail("no-addon", `the cluster has no add-on ${JSON.stringify(name)}`, { hint });
   }
-  const found = await readVolumes(host, release);
+  const found = await readReleaseVolumes(host, release);
   if (!found.ok) return found;
-  const volumes = found.value.map(describeVolume).toSorted();
+  const volumes = found.value.map(describeVolumeAfterUninstall).toSorted();
   const answer: RemoveAddonAnswer = {
     status: "planned",
     volumes,
@@ -54,19 +60,19 @@ export async function planRemoval(host: Host, name: string): Promise<Result<Plan
   return ok({ name, release, answer });
 }
 
-export function beginRemoval(
-  ports: RunnerPorts & { readonly host: Host; readonly version: string },
-  planned: PlannedRemoval,
+export function startAddonRemoval(
+  ports: OperationRunnerPorts & { readonly host: Host; readonly version: string },
+  planned: AddonRemovalPlan,
   requester: Requester,
-): Begun {
-  const run = beginRun(ports, "addon-remove", requester, Object.values(STEPS));
-  if (!run.ok) return busyWith(run.error);
+): OperationStartResult {
+  const run = beginOperation(ports, "addon-remove", requester, Object.values(STEPS));
+  if (!run.ok) return operationBusyResult(run.error);
   return { kind: "begun", operation: run.value.id, ended: remove(ports.host, run.value, planned) };
 }
 
-async function remove(host: Host, run: Run, { name, release }: PlannedRemoval): Promise<void> {
+async function remove(host: Host, run: OperationHandle, { name, release }: AddonRemovalPlan): Promise<void> {
   const deleted = await run.step(STEPS.uninstall, () => deleteChart(host, name));
-  const wait = () => waitUntilGone({ host, report: run.report }, name, release);
+  const wait = () => waitForAddonUninstalled({ host, report: run.report }, name, release);
   const gone = deleted.ok ? await run.step(STEPS.gone, wait) : deleted;
   if (gone.ok)
     return run.succeed({

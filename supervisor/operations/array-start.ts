@@ -3,38 +3,38 @@
  * mounts and k0s.
  */
 import type { ArrayStartAnswer, StoppedArrayAnswer } from "../../api/wire.ts";
-import { arrayName } from "../../config/device.ts";
+import { parseRaidArrayName } from "../../config/device.ts";
 import type { Document } from "../../config/document.ts";
-import { mountPointsOf } from "../../config/mount-points.ts";
+import { listMountPoints } from "../../config/mount-points.ts";
 import { isK0sMount } from "../../disks/mount.ts";
-import { resolveDevice } from "../../disks/select.ts";
-import { unitOf } from "../../k0s/argv.ts";
+import { resolveDiskRef } from "../../disks/select.ts";
+import { k0sUnitNameOf } from "../../k0s/argv.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import type { Inventory } from "../../lib/core/disk.ts";
+import type { DiskInventory } from "../../lib/core/disk.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import { cryptsetupUnit } from "../../luks/argv.ts";
-import { readArrays } from "../../raid/run-steps.ts";
-import { disksWithout } from "../../raid/plan.ts";
-import type { WantedArray } from "../../raid/report.ts";
-import { confirmationOf, explainStart } from "../../raid/start.ts";
-import { startArray } from "../../raid/force-start.ts";
-import { inTheWay } from "../../state/model.ts";
-import { escapePath } from "../../lib/core/unit-escape.ts";
+import { cryptsetupUnitName } from "../../luks/argv.ts";
+import { readArrayReports } from "../../raid/run-steps.ts";
+import { listNonMemberDisks } from "../../raid/plan.ts";
+import type { ExpectedArray } from "../../raid/report.ts";
+import { buildStartConfirmationToken, explainArrayStart } from "../../raid/start.ts";
+import { forceStartArray } from "../../raid/force-start.ts";
+import { formatOperationBusyMessage } from "../../state/model.ts";
+import { escapeSystemdPath } from "../../lib/core/unit-escape.ts";
 import type { StoppedArray } from "../node/array-stopped.ts";
-import { examineStopped, isAssembling, isStopped } from "../node/array-stopped.ts";
-import type { DiskReplacing } from "./disk-replace.ts";
-import { documentReader } from "../node/known-document.ts";
+import { examineStoppedArray, isRaidAssemblyRunning, isArrayStopped } from "../node/array-stopped.ts";
+import type { DiskReplacePorts } from "./disk-replace.ts";
+import { createCurrentDocumentReader } from "../node/known-document.ts";
 
-export interface ArrayStarts {
+export interface ArrayStartService {
   /** Lists the stopped arrays without changing anything. */
   stopped(): Promise<Result<readonly StoppedArrayAnswer[], AppError>>;
   start(name: string, confirmation: string): Promise<Result<ArrayStartAnswer, AppError>>;
 }
 
-type ArrayStartPorts = Pick<DiskReplacing, "host" | "state" | "identities" | "inventory">;
+type ArrayStartPorts = Pick<DiskReplacePorts, "host" | "state" | "identities" | "inventory">;
 
 /**
  * Only these operations block an array start, because they start and stop arrays themselves. Other operations may be
@@ -42,8 +42,8 @@ type ArrayStartPorts = Pick<DiskReplacing, "host" | "state" | "identities" | "in
  */
 const CONFLICTING_OPERATIONS = new Set(["bootstrap", "install", "reset"]);
 
-export function arrayStarts(ports: ArrayStartPorts): ArrayStarts {
-  const readDocument = documentReader(ports.state);
+export function createArrayStartService(ports: ArrayStartPorts): ArrayStartService {
+  const readDocument = createCurrentDocumentReader(ports.state);
   return {
     async stopped() {
       const found = await findStopped(ports, readDocument()?.document);
@@ -56,8 +56,8 @@ export function arrayStarts(ports: ArrayStartPorts): ArrayStarts {
 const toResponse = ({ name, plan, absent }: StoppedArray): StoppedArrayAnswer => ({
   name,
   start: plan.start,
-  explanation: explainStart(name, plan, absent),
-  confirmation: confirmationOf(plan),
+  explanation: explainArrayStart(name, plan, absent),
+  confirmation: buildStartConfirmationToken(plan),
 });
 
 async function findStopped(
@@ -66,11 +66,12 @@ async function findStopped(
 ): Promise<Result<readonly StoppedArray[], AppError>> {
   const { host, state } = ports;
   const running = state.operations.running();
-  if (running !== undefined && CONFLICTING_OPERATIONS.has(running.kind)) return fail("busy", inTheWay(running));
-  if (await isAssembling(host))
+  if (running !== undefined && CONFLICTING_OPERATIONS.has(running.kind))
+    return fail("busy", formatOperationBusyMessage(running));
+  if (await isRaidAssemblyRunning(host))
     return fail("busy", "the boot is still waiting for members of its arrays", { hint: "try again in a minute" });
   if (document === undefined) return ok([]);
-  let wanted: readonly WantedArray[] = state.owned.list().filter(({ kind }) => kind === "raid");
+  let wanted: readonly ExpectedArray[] = state.owned.list().filter(({ kind }) => kind === "raid");
   const unrecorded = document.raid.filter(({ name }) => !wanted.some((each) => each.name === name));
   if (unrecorded.length > 0) {
     const inventory = await ports.inventory();
@@ -78,9 +79,9 @@ async function findStopped(
     wanted = [...wanted, ...findDeclaredArrays(inventory.value, unrecorded)];
   }
   const identities = await ports.identities();
-  const reports = await readArrays(host, wanted, identities);
-  const stopped = wanted.filter((_, at) => reports[at] !== undefined && isStopped(reports[at]));
-  const examined = await Promise.all(stopped.map((array) => examineStopped(ports, array, identities)));
+  const reports = await readArrayReports(host, wanted, identities);
+  const stopped = wanted.filter((_, at) => reports[at] !== undefined && isArrayStopped(reports[at]));
+  const examined = await Promise.all(stopped.map((array) => examineStoppedArray(ports, array, identities)));
   return ok(examined.filter((each) => each !== undefined));
 }
 
@@ -88,14 +89,14 @@ async function findStopped(
  * Finds arrays that first boot has created but not yet recorded. An array matches if it has the declared name and
  * exactly the declared disks.
  */
-function findDeclaredArrays(inventory: Inventory, specs: Document["raid"]): readonly WantedArray[] {
+function findDeclaredArrays(inventory: DiskInventory, specs: Document["raid"]): readonly ExpectedArray[] {
   return specs.flatMap(({ name, devices, spares }) => {
-    const found = [...devices, ...spares].map((ref) => resolveDevice(ref, inventory));
+    const found = [...devices, ...spares].map((ref) => resolveDiskRef(ref, inventory));
     const disks = found.flatMap((disk) => (disk.ok ? [disk.value] : []));
     if (disks.length < found.length) return [];
     const array = inventory.arrays.find(
       (each) =>
-        each.name === name && each.memberPaths.length === disks.length && disksWithout(each, disks).length === 0,
+        each.name === name && each.memberPaths.length === disks.length && listNonMemberDisks(each, disks).length === 0,
     );
     return array === undefined ? [] : [{ name, uuid: array.uuid, disks: disks.map(({ identity }) => identity) }];
   });
@@ -117,11 +118,11 @@ async function startConfirmed(
   }
   const { plan } = array;
   if (plan.start === "impossible") return fail("too-few-members", toResponse(array).explanation.join("; "));
-  if (confirmation !== confirmationOf(plan)) {
+  if (confirmation !== buildStartConfirmationToken(plan)) {
     const hint = `\`cctl array start NODE ${name}\` shows them as they are now`;
     return fail("changed", `the members of array ${name} are not as they were confirmed`, { hint });
   }
-  const started = await startArray(host, array, plan);
+  const started = await forceStartArray(host, array, plan);
   if (!started.ok) return started;
   const isAtRisk = plan.start === "at-risk";
   const risk = isAtRisk ? ", after an unclean stop: data in stripes that were being written may be wrong" : "";
@@ -145,20 +146,22 @@ async function startConfirmed(
  * and on every unit that depends on it.
  */
 async function startDependentUnits({ systemd }: Host, document: Document, name: string): Promise<readonly string[]> {
-  const volumes = document.luks.filter(({ device }) => typeof device === "string" && arrayName(device) === name);
+  const volumes = document.luks.filter(
+    ({ device }) => typeof device === "string" && parseRaidArrayName(device) === name,
+  );
   for (const volume of volumes) {
-    await systemd.resetFailed(cryptsetupUnit(volume.name));
-    const opened = await systemd.start(cryptsetupUnit(volume.name));
+    await systemd.resetFailed(cryptsetupUnitName(volume.name));
+    const opened = await systemd.start(cryptsetupUnitName(volume.name));
     if (!opened.ok) return [`volume ${volume.name} stays locked: \`cctl luks unlock NODE ${volume.name}\` opens it`];
   }
   const arrayMountPoints = [...document.raid.filter((each) => each.name === name), ...volumes].flatMap(
     ({ mountPoint }) => mountPoint ?? [],
   );
-  const mountPoints = mountPointsOf(document).filter((point) =>
+  const mountPoints = listMountPoints(document).filter((point) =>
     arrayMountPoints.some((top) => `${point}/`.startsWith(`${top}/`)),
   );
-  const units = mountPoints.map((point) => `${escapePath(point)}.mount`);
-  if (mountPoints.some(isK0sMount)) units.push(`${unitOf(document)}.service`);
+  const units = mountPoints.map((point) => `${escapeSystemdPath(point)}.mount`);
+  if (mountPoints.some(isK0sMount)) units.push(`${k0sUnitNameOf(document)}.service`);
   const problems: string[] = [];
   for (const unit of units) {
     await systemd.resetFailed(unit);

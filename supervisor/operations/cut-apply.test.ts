@@ -2,14 +2,14 @@ import { expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { takeSnapshot } from "../../apply/undo/undo.ts";
+import { takeUndoSnapshot } from "../../apply/undo/undo.ts";
 import { parseDocument } from "../../config/load.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
-import { openState, type State } from "../../state/open.ts";
+import { openState, type NodeStateStore } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
-import { type CutApply, recoverCutApplies } from "./cut-apply.ts";
-import { holdPath } from "../node/k0s-hold.ts";
+import { type StartupRecoveryPorts, recoverInterruptedChanges } from "./cut-apply.ts";
+import { k0sHoldFilePath } from "../node/k0s-hold.ts";
 
 const DOCUMENT = `role: single
 disks: [{ name: data, device: { serial: A1 }, mountPoint: /var/lib/k0s }]
@@ -22,7 +22,7 @@ test("holds k0s and waits for the data disk before rolling back an apply that a 
   const directory = mkdtempSync(join(tmpdir(), "corium-cut-"));
   try {
     const paths = { database: join(directory, "corium.db"), marker: join(directory, "marker") };
-    const open = (): State => {
+    const open = (): NodeStateStore => {
       const state = openState(paths);
       if (!state.ok) throw new Error(state.error.message);
       return state.value;
@@ -37,7 +37,7 @@ test("holds k0s and waits for the data disk before rolling back an apply that a 
     if (!started.ok) throw new Error("busy");
     const file = { path: MANIFEST, mode: 0o600, content: "new" };
     const plan = { files: [{ action: "write" as const, path: MANIFEST, file, diff: "" }] };
-    const snapshot = await takeSnapshot(host, {
+    const snapshot = await takeUndoSnapshot(host, {
       stateDir: "/var/lib/corium",
       operation: started.value.id,
       plan,
@@ -58,7 +58,7 @@ test("holds k0s and waits for the data disk before rolling back an apply that a 
     if (mount === undefined || k0s === undefined) throw new Error("no such units");
     Object.assign(mount, { activeState: "inactive" });
     const logged: string[] = [];
-    const ports: CutApply = {
+    const ports: StartupRecoveryPorts = {
       host,
       paths: nodePaths(),
       state,
@@ -67,10 +67,10 @@ test("holds k0s and waits for the data disk before rolling back an apply that a 
       say: (line) => logged.push(line),
     };
     const stopping = new AbortController();
-    const { waiting } = await recoverCutApplies(ports, stopping.signal);
+    const { waiting } = await recoverInterruptedChanges(ports, stopping.signal);
     expect(waiting).toBeDefined();
     expect(host.text(MANIFEST)).toBe("new");
-    expect(host.text(holdPath("/run/corium"))).toContain("not mounted");
+    expect(host.text(k0sHoldFilePath("/run/corium"))).toContain("not mounted");
     expect(state.operations.list()[0]).toMatchObject({
       phase: "running",
       message: expect.stringContaining("/var/lib/k0s"),
@@ -80,7 +80,7 @@ test("holds k0s and waits for the data disk before rolling back an apply that a 
     Object.assign(mount, { activeState: "active" });
     await waiting;
     expect(host.text(MANIFEST)).toBe("old");
-    expect(host.text(holdPath("/run/corium"))).toBeUndefined();
+    expect(host.text(k0sHoldFilePath("/run/corium"))).toBeUndefined();
     expect(k0s.activeState).toBe("active");
     expect(state.operations.list()[0]).toMatchObject({ phase: "rolled-back" });
     state.close();

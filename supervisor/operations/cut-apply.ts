@@ -4,27 +4,27 @@
  * then uninstall it with its data once the files are restored.
  */
 import { recoverHandover } from "../../apply/handover/hand-over.ts";
-import { goOnWaiting } from "../../apply/operation.ts";
-import { recoverApplies } from "../../apply/recover.ts";
+import { resumeConfirmationWaits } from "../../apply/operation.ts";
+import { recoverInterruptedApplies } from "../../apply/recover.ts";
 import type { ApplyDependencies } from "../../apply/service/model.ts";
-import { NOT_MOUNTED } from "../../apply/undo/undo.ts";
+import { NOT_MOUNTED_CODE } from "../../apply/undo/undo.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
-import { noteRenewal, refuseOlderK0s } from "../upgrade/standing.ts";
-import { endKeptTrial } from "../upgrade/stay.ts";
-import { isToBePutBack, leftTrial, recoverTrial } from "../upgrade/way-back.ts";
+import { recordRenewedSlotAsGood, checkK0sNotOlderThanDatastore } from "../upgrade/standing.ts";
+import { finishInterruptedKeptTrial } from "../upgrade/stay.ts";
+import { needsFilesRolledBack, findInterruptedTrial, recoverInterruptedTrial } from "../upgrade/way-back.ts";
 import type { BootFacts, Paths } from "../../lib/core/paths.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { repairOrder } from "../../provision/images/order.ts";
-import { holdPath } from "../node/k0s-hold.ts";
-import { isResetting } from "../node/reset-files.ts";
-import { reconcileDocument } from "../node/reconcile-document.ts";
-import { recoverRestore } from "../restore/in-service.ts";
-import { closeCutOff, cutOff, runOf } from "../../state/runner.ts";
+import { repairBundleImportOrder } from "../../provision/images/order.ts";
+import { k0sHoldFilePath } from "../node/k0s-hold.ts";
+import { isResetInProgress } from "../node/reset-files.ts";
+import { recordUnrecordedConfigFile } from "../node/reconcile-document.ts";
+import { recoverInterruptedRestore } from "../restore/in-service.ts";
+import { finishInterruptedOperations, listInterruptedOperations, getOperationHandle } from "../../state/runner.ts";
 
 const RETRY_INTERVAL_MS = 2_000;
 const K0S_UNITS = ["k0scontroller.service", "k0sworker.service"] as const;
 
-export interface CutApply extends ApplyDependencies {
+export interface StartupRecoveryPorts extends ApplyDependencies {
   readonly paths: ApplyDependencies["paths"] & Pick<Paths, "runDir" | "config" | "resetIntent" | "resetErasing">;
   /** Absent when not running on a node. */
   readonly boot?: BootFacts | undefined;
@@ -36,8 +36,8 @@ export interface CutApply extends ApplyDependencies {
  * blocks a trial rollback, `waiting` is set. That promise resolves once everything is rolled back and k0s is started,
  * or when the signal is aborted.
  */
-export async function recoverCutApplies(
-  ports: CutApply,
+export async function recoverInterruptedChanges(
+  ports: StartupRecoveryPorts,
   signal: AbortSignal,
 ): Promise<{ readonly waiting?: Promise<void> }> {
   // Hold k0s first. If this process died during the rollback, systemd would otherwise start k0s alongside the restarted
@@ -50,38 +50,38 @@ export async function recoverCutApplies(
  * Used when the disk was booted in a different machine. Nothing is rolled back, because that could affect the cluster.
  * An operation that needs a rollback stays open until the boot after the move is confirmed.
  */
-export async function postponeCutApplies({
+export async function postponeInterruptedChangeRecovery({
   host,
   paths,
   state,
-}: Pick<CutApply, "host" | "paths" | "state">): Promise<void> {
-  if (cutOff(state).some(({ mayWait }) => mayWait)) return;
-  closeCutOff(state, host.clock.nowMs(), { isResetting: await isResetting(host, paths) });
+}: Pick<StartupRecoveryPorts, "host" | "paths" | "state">): Promise<void> {
+  if (listInterruptedOperations(state).some(({ mayWait }) => mayWait)) return;
+  finishInterruptedOperations(state, host.clock.nowMs(), { isResetting: await isResetInProgress(host, paths) });
 }
 
-async function retryUntilRecovered(ports: CutApply, signal: AbortSignal): Promise<void> {
+async function retryUntilRecovered(ports: StartupRecoveryPorts, signal: AbortSignal): Promise<void> {
   do await ports.host.clock.sleep(RETRY_INTERVAL_MS);
   while (!signal.aborted && (await attemptRecovery(ports)) === "waits");
 }
 
-const findAbandonedTrial = ({ state, boot }: CutApply) => boot && leftTrial({ state, boot });
+const findAbandonedTrial = ({ state, boot }: StartupRecoveryPorts) => boot && findInterruptedTrial({ state, boot });
 
-function needsTrialRollback(ports: CutApply): boolean {
+function needsTrialRollback(ports: StartupRecoveryPorts): boolean {
   const trial = findAbandonedTrial(ports);
-  return trial !== undefined && isToBePutBack(trial);
+  return trial !== undefined && needsFilesRolledBack(trial);
 }
 
-async function holdK0s({ host, paths, say }: CutApply, reason: string): Promise<void> {
-  const held = await host.files.write(holdPath(paths.runDir), `${reason}\n`, { mode: 0o644 });
+async function holdK0s({ host, paths, say }: StartupRecoveryPorts, reason: string): Promise<void> {
+  const held = await host.files.write(k0sHoldFilePath(paths.runDir), `${reason}\n`, { mode: 0o644 });
   if (!held.ok) say(formatError(held.error));
 }
 
 /** Removes the k0s hold and starts k0s, even if an earlier daemon process set the hold. */
-async function releaseK0s({ host, paths, say }: CutApply): Promise<Result<void, AppError>> {
-  const held = await host.files.stat(holdPath(paths.runDir));
+async function releaseK0s({ host, paths, say }: StartupRecoveryPorts): Promise<Result<void, AppError>> {
+  const held = await host.files.stat(k0sHoldFilePath(paths.runDir));
   if (!held.ok) return held;
   if (held.value === null) return ok(undefined);
-  const released = await host.files.remove(holdPath(paths.runDir));
+  const released = await host.files.remove(k0sHoldFilePath(paths.runDir));
   if (!released.ok) return released;
   for (const unit of K0S_UNITS) {
     const started = await host.systemd.start(unit, { noBlock: true });
@@ -90,28 +90,30 @@ async function releaseK0s({ host, paths, say }: CutApply): Promise<Result<void, 
   return released;
 }
 
-async function recover(ports: CutApply): Promise<Result<void, AppError>> {
-  const applies = await recoverApplies(ports);
+async function recover(ports: StartupRecoveryPorts): Promise<Result<void, AppError>> {
+  const applies = await recoverInterruptedApplies(ports);
   if (ports.boot !== undefined) {
-    await endKeptTrial({ ...ports, boot: ports.boot });
-    await noteRenewal({ ...ports, boot: ports.boot });
+    await finishInterruptedKeptTrial({ ...ports, boot: ports.boot });
+    await recordRenewedSlotAsGood({ ...ports, boot: ports.boot });
   }
   if (ports.boot !== undefined && findAbandonedTrial(ports) !== undefined) {
     // Waiting cannot fix a damaged undo record, and the trial's own snapshot does not need it.
-    return applies.ok || applies.error.code === "undo-record" ? recoverTrial({ ...ports, boot: ports.boot }) : applies;
+    return applies.ok || applies.error.code === "undo-record"
+      ? recoverInterruptedTrial({ ...ports, boot: ports.boot })
+      : applies;
   }
   const handover = applies.ok ? await recoverHandover(ports) : applies;
-  return handover.ok ? recoverRestore(ports) : handover;
+  return handover.ok ? recoverInterruptedRestore(ports) : handover;
 }
 
 /**
  * Makes one recovery attempt. Operations stay open while it waits, so nothing else can start on a half-changed node.
  */
-async function attemptRecovery(ports: CutApply): Promise<"over" | "waits"> {
+async function attemptRecovery(ports: StartupRecoveryPorts): Promise<"over" | "waits"> {
   const { host, state, boot, say } = ports;
   const recovered = state.baseline.get() === undefined ? ok(undefined) : await recover(ports);
   if (!recovered.ok) {
-    const isUnmounted = recovered.error.code === NOT_MOUNTED;
+    const isUnmounted = recovered.error.code === NOT_MOUNTED_CODE;
     if (isUnmounted || findAbandonedTrial(ports) !== undefined) {
       reportWaiting(
         ports,
@@ -122,13 +124,13 @@ async function attemptRecovery(ports: CutApply): Promise<"over" | "waits"> {
     }
     say(formatError(recovered.error));
   }
-  if (recovered.ok) await goOnWaiting(ports);
-  closeCutOff(state, host.clock.nowMs(), { isResetting: await isResetting(host, ports.paths) });
-  await reconcileDocument(ports);
+  if (recovered.ok) await resumeConfirmationWaits(ports);
+  finishInterruptedOperations(state, host.clock.nowMs(), { isResetting: await isResetInProgress(host, ports.paths) });
+  await recordUnrecordedConfigFile(ports);
   // Repair the import order now, because k0s imports the image bundles as soon as it starts.
-  const ordered = await repairOrder(host);
+  const ordered = await repairBundleImportOrder(host);
   if (!ordered.ok) say(formatError(ordered.error));
-  const mayStart = boot === undefined ? ok(undefined) : await refuseOlderK0s({ ...ports, boot });
+  const mayStart = boot === undefined ? ok(undefined) : await checkK0sNotOlderThanDatastore({ ...ports, boot });
   if (mayStart.ok) return (await releaseK0s(ports)).ok ? "over" : "waits";
   await holdK0s(ports, [mayStart.error.message, mayStart.error.hint].filter(Boolean).join("; "));
   const message = formatError(mayStart.error);
@@ -137,11 +139,11 @@ async function attemptRecovery(ports: CutApply): Promise<"over" | "waits"> {
   return "over";
 }
 
-function reportWaiting({ host, state, say }: CutApply, message: string): void {
+function reportWaiting({ host, state, say }: StartupRecoveryPorts, message: string): void {
   const atMs = host.clock.nowMs();
-  for (const { id, mayWait, message: before } of cutOff(state)) {
+  for (const { id, mayWait, message: before } of listInterruptedOperations(state)) {
     if (mayWait !== true || before === message) continue;
-    runOf({ host, state }, id).report(message);
+    getOperationHandle({ host, state }, id).report(message);
     state.events.add({ atMs, kind: "apply-waits", severity: "warning", message });
     say(message);
   }

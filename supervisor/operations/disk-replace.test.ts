@@ -1,14 +1,14 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
-import type { Disk, DiskIdentity, Inventory, OwnedStorage } from "../../lib/core/disk.ts";
+import type { Disk, DiskIdentity, DiskInventory, OwnedStorage } from "../../lib/core/disk.ts";
 import { ok } from "../../lib/core/result.ts";
 import { parseDocument } from "../../config/load.ts";
-import type { State } from "../../state/open.ts";
-import { memoryState } from "../../state/open.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
 import type { FakeHost } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import type { DiskReplacing } from "./disk-replace.ts";
-import { beginReplace, planReplace, resumeReplace } from "./disk-replace.ts";
+import type { DiskReplacePorts } from "./disk-replace.ts";
+import { startDiskReplacement, inspectAndPlanDiskReplacement, resumeDiskReplacement } from "./disk-replace.ts";
 
 // The timeout is long because one test simulates a power loss at each of several hundred calls.
 setDefaultTimeout(60_000);
@@ -113,8 +113,8 @@ class FakeMdKernel {
 interface Fixture {
   readonly host: FakeHost;
   readonly kernel: FakeMdKernel;
-  readonly state: State;
-  readonly replacing: DiskReplacing;
+  readonly state: NodeStateStore;
+  readonly replacing: DiskReplacePorts;
 }
 
 function setUp(): Fixture {
@@ -144,7 +144,7 @@ function setUp(): Fixture {
     },
   });
   kernel.show(host);
-  const state = memoryState();
+  const state = createInMemoryState();
   const stored = state.documents.add({ text: document, atMs: 1, requester: { kind: "document" }, origin: "apply" });
   const recorded = { hostname: "n", machineId: "m", addresses: {}, k0sVersion: "v1", inputHash: "h" } as const;
   state.baseline.set({
@@ -158,7 +158,7 @@ function setUp(): Fixture {
   state.owned.put(record);
   // This encrypted volume is on top of the array.
   state.owned.put({ ...record, kind: "luks", name: "secret", uuid: "v" });
-  const replacing: DiskReplacing = {
+  const replacing: DiskReplacePorts = {
     host,
     state,
     version: "1",
@@ -170,7 +170,7 @@ function setUp(): Fixture {
   return { host, kernel, state, replacing };
 }
 
-function inventoryOf(kernel: FakeMdKernel): Inventory {
+function inventoryOf(kernel: FakeMdKernel): DiskInventory {
   const disks = [...kernel.disks].map(([name, { serial, superblock, isOld }]): Disk => {
     const path = `/dev/${name}`;
     const where = "the whole disk";
@@ -200,16 +200,16 @@ function inventoryOf(kernel: FakeMdKernel): Inventory {
 }
 
 async function begin({ replacing }: Fixture): Promise<{ readonly ended: Promise<void> }> {
-  const planned = await planReplace(replacing, request);
+  const planned = await inspectAndPlanDiskReplacement(replacing, request);
   if (!planned.ok) throw new Error(planned.error.message);
   expect(planned.value.findings).toEqual([]);
-  const started = beginReplace(replacing, request, planned.value, { kind: "local" });
+  const started = startDiskReplacement(replacing, request, planned.value, { kind: "local" });
   if (started.kind !== "begun") throw new Error("busy");
   return started;
 }
 
 /** Returns the ports as a restarted daemon sees them, with the running operation abandoned. */
-const portsAfterRestart = ({ replacing, state }: Fixture): DiskReplacing => ({
+const portsAfterRestart = ({ replacing, state }: Fixture): DiskReplacePorts => ({
   ...replacing,
   state: {
     ...state,
@@ -268,11 +268,11 @@ describe("replacing a disk in an array", () => {
 
   test("is refused while another operation is running", async () => {
     const machine = setUp();
-    const planned = await planReplace(machine.replacing, request);
+    const planned = await inspectAndPlanDiskReplacement(machine.replacing, request);
     if (!planned.ok) throw new Error(planned.error.message);
     const busy = setUp();
     busy.state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
-    expect(beginReplace(busy.replacing, request, planned.value, { kind: "local" }).kind).toBe("busy");
+    expect(startDiskReplacement(busy.replacing, request, planned.value, { kind: "local" }).kind).toBe("busy");
     expect(busy.state.replacements.open()).toBeUndefined();
   });
 
@@ -298,16 +298,16 @@ describe("replacing a disk in an array", () => {
   test("resumes after an interruption even if the daemon starts before the array", async () => {
     const machine = setUp();
     const { host, kernel } = machine;
-    const planned = await planReplace(machine.replacing, request);
+    const planned = await inspectAndPlanDiskReplacement(machine.replacing, request);
     if (!planned.ok) throw new Error(planned.error.message);
     host.dieAt(1, "before");
-    const started = beginReplace(machine.replacing, request, planned.value, { kind: "local" });
+    const started = startDiskReplacement(machine.replacing, request, planned.value, { kind: "local" });
     if (started.kind !== "begun") throw new Error("busy");
     await started.ended;
     host.crash();
     host.put("/proc/mdstat", "");
     const sleep = async (): Promise<void> => kernel.show(host);
-    await resumeReplace({ ...portsAfterRestart(machine), host: { ...host, clock: { ...host.clock, sleep } } });
+    await resumeDiskReplacement({ ...portsAfterRestart(machine), host: { ...host, clock: { ...host.clock, sleep } } });
     expectReplaced(machine);
   });
 
@@ -317,17 +317,17 @@ describe("replacing a disk in an array", () => {
       for (let call = 1; ; call += 1) {
         const machine = setUp();
         const { host, kernel, state } = machine;
-        const planned = await planReplace(machine.replacing, request);
+        const planned = await inspectAndPlanDiskReplacement(machine.replacing, request);
         if (!planned.ok) throw new Error(planned.error.message);
         host.dieAt(call, when);
-        const started = beginReplace(machine.replacing, request, planned.value, { kind: "local" });
+        const started = startDiskReplacement(machine.replacing, request, planned.value, { kind: "local" });
         if (started.kind !== "begun") throw new Error("busy");
         await started.ended;
         if (state.replacements.open() === undefined) break;
         powerLosses += 1;
         host.crash();
         kernel.show(host);
-        await resumeReplace(portsAfterRestart(machine));
+        await resumeDiskReplacement(portsAfterRestart(machine));
         expectReplaced(machine);
       }
     }

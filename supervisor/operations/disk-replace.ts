@@ -3,39 +3,49 @@
  * power loss or a daemon restart the same operation resumes.
  */
 import type { Document } from "../../config/document.ts";
-import { ANY_TIME } from "../../config/load.ts";
+import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail, formatError } from "../../lib/core/app-error.ts";
-import type { Inventory } from "../../lib/core/disk.ts";
-import { sameDisk } from "../../lib/core/disk.ts";
+import type { DiskInventory } from "../../lib/core/disk.ts";
+import { isSameDisk } from "../../lib/core/disk.ts";
 import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import { describeIdentity } from "../../disks/describe.ts";
-import { readMirror } from "../../boot/mirror/read.ts";
-import { SYSTEM_ARRAY } from "../../boot/mirror/report.ts";
-import { execute } from "../../provision/machine/execute.ts";
-import { planSystemDisk, systemReplaceId } from "../../provision/storage/mirror/request.ts";
-import type { ReplacePlan, ReplaceRequest } from "../../provision/storage/replace-plan.ts";
-import { planReplacement } from "../../provision/storage/replace-plan.ts";
-import { replaceExecutors } from "../../provision/storage/run-steps.ts";
-import { readArrays } from "../../raid/run-steps.ts";
+import { describeDiskIdentity } from "../../disks/describe.ts";
+import { readSystemMirror } from "../../boot/mirror/read.ts";
+import { SYSTEM_ARRAY_NAME } from "../../boot/mirror/report.ts";
+import { executeSteps } from "../../provision/machine/execute.ts";
+import {
+  planSystemDiskReplaceRequest,
+  systemDiskReplacementStepPrefix,
+} from "../../provision/storage/mirror/request.ts";
+import type { DiskReplacementPlan, DiskReplacementRequest } from "../../provision/storage/replace-plan.ts";
+import { planArrayDiskReplacement } from "../../provision/storage/replace-plan.ts";
+import { diskReplacementExecutors } from "../../provision/storage/run-steps.ts";
+import { readArrayReports } from "../../raid/run-steps.ts";
 import type { Requester } from "../../state/model.ts";
-import type { State } from "../../state/open.ts";
-import type { Replacement } from "../../state/replacements.ts";
-import { type Begun, beginRun, busyWith, cutOff, type Run, takeOver } from "../../state/runner.ts";
-import { isStopped, withAwaitedStart } from "../node/array-stopped.ts";
-import { isStarted, wantedArray } from "../node/array-stopped.ts";
-import type { ReadIdentities } from "../node/disk-identities.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import type { DiskReplacement } from "../../state/replacements.ts";
+import {
+  type OperationStartResult,
+  beginOperation,
+  operationBusyResult,
+  listInterruptedOperations,
+  type OperationHandle,
+  takeOverOperation,
+} from "../../state/runner.ts";
+import { isArrayStopped, addManualStartInfo } from "../node/array-stopped.ts";
+import { hasRaidAssemblyFinished, toWantedArray } from "../node/array-stopped.ts";
+import type { DiskIdentityReader } from "../node/disk-identities.ts";
 
-export interface DiskReplacing {
+export interface DiskReplacePorts {
   readonly host: Host;
-  readonly state: State;
+  readonly state: NodeStateStore;
   readonly version: string;
   readonly parse: (text: string, nowMs: number) => { readonly document?: Document };
-  readonly inventory: () => Promise<Result<Inventory, AppError>>;
-  readonly identities: ReadIdentities;
+  readonly inventory: () => Promise<Result<DiskInventory, AppError>>;
+  readonly identities: DiskIdentityReader;
   /**
    * The installation ID if the system disk is mirrored. Its disks are replaced like those of an array named "system".
    */
@@ -46,11 +56,11 @@ export interface DiskReplacing {
 const START_POLL_MS = 5_000;
 
 /** Returns the replacement plan, or the reasons it is refused. This changes nothing. */
-export async function planReplace(
-  ports: DiskReplacing,
-  request: ReplaceRequest,
-  resumed?: Replacement,
-): Promise<Result<ReplacePlan, AppError>> {
+export async function inspectAndPlanDiskReplacement(
+  ports: DiskReplacePorts,
+  request: DiskReplacementRequest,
+  resumed?: DiskReplacement,
+): Promise<Result<DiskReplacementPlan, AppError>> {
   const { host, state, mirrored } = ports;
   const inventory = await ports.inventory();
   if (!inventory.ok) return inventory;
@@ -63,46 +73,48 @@ export async function planReplace(
     owned,
     intents: state.journal.intents(),
   };
-  if (mirrored !== undefined && request.array === SYSTEM_ARRAY) {
+  if (mirrored !== undefined && request.array === SYSTEM_ARRAY_NAME) {
     // A system disk can be replaced even before the node is in service, because the OS itself runs on it.
-    const mirror = await readMirror(host, mirrored);
-    return mirror.ok ? ok(planSystemDisk({ ...common, installation: mirrored, mirror: mirror.value })) : mirror;
+    const mirror = await readSystemMirror(host, mirrored);
+    return mirror.ok
+      ? ok(planSystemDiskReplaceRequest({ ...common, installation: mirrored, mirror: mirror.value }))
+      : mirror;
   }
   const baseline = state.baseline.get();
   if (baseline === undefined) return fail("no-baseline", "this node is not in service, so it has no arrays");
-  const { document } = ports.parse(baseline.document.text, ANY_TIME);
+  const { document } = ports.parse(baseline.document.text, ALREADY_APPLIED_TIME);
   if (document === undefined) return fail("baseline-unreadable", "the recorded document can't be read any more");
-  const arrays = await readArrays(
+  const arrays = await readArrayReports(
     host,
-    owned.filter(({ kind }) => kind === "raid").map(wantedArray),
+    owned.filter(({ kind }) => kind === "raid").map(toWantedArray),
     await ports.identities(),
   );
-  return ok(planReplacement({ ...common, document, arrays }));
+  return ok(planArrayDiskReplacement({ ...common, document, arrays }));
 }
 
 /** Starts executing the plan in the background. The returned operation reports the progress. */
-export function beginReplace(
-  ports: DiskReplacing,
-  request: ReplaceRequest,
-  plan: ReplacePlan,
+export function startDiskReplacement(
+  ports: DiskReplacePorts,
+  request: DiskReplacementRequest,
+  plan: DiskReplacementPlan,
   requester: Requester,
-): Begun {
+): OperationStartResult {
   const { host, state } = ports;
   const { replaced } = plan;
   if (replaced === undefined) throw new Error("a refused plan was begun");
-  const run = beginRun(ports, "disk-replace", requester);
-  if (!run.ok) return busyWith(run.error);
+  const run = beginOperation(ports, "disk-replace", requester);
+  if (!run.ok) return operationBusyResult(run.error);
   const { isWipeAllowed } = request;
   const replacement = state.replacements.begin({ ...replaced, isWipeAllowed, begunAtMs: host.clock.nowMs() });
   return { kind: "begun", operation: run.value.id, ended: executeReplacement(ports, run.value, replacement, plan) };
 }
 
 /** Runs at daemon startup and resumes a disk replacement that a power loss interrupted. */
-export async function resumeReplace(ports: DiskReplacing, signal?: AbortSignal): Promise<void> {
+export async function resumeDiskReplacement(ports: DiskReplacePorts, signal?: AbortSignal): Promise<void> {
   const { host, state } = ports;
   const replacement = state.replacements.open();
-  const interrupted = cutOff(state).find(({ kind }) => kind === "disk-replace");
-  const run = interrupted === undefined ? undefined : takeOver(ports, interrupted.id);
+  const interrupted = listInterruptedOperations(state).find(({ kind }) => kind === "disk-replace");
+  const run = interrupted === undefined ? undefined : takeOverOperation(ports, interrupted.id);
   // The replacement was recorded as finished, but its operation was not.
   if (replacement === undefined) return run?.succeed();
   if (run === undefined) return state.replacements.end(replacement.id, "failed", host.clock.nowMs());
@@ -113,7 +125,7 @@ export async function resumeReplace(ports: DiskReplacing, signal?: AbortSignal):
       if (signal?.aborted === true) return;
     } while (await isArrayAwaitingStart(ports, replacement.array));
   }
-  const planned = await planReplace(ports, toReplaceRequest(replacement), replacement);
+  const planned = await inspectAndPlanDiskReplacement(ports, toReplaceRequest(replacement), replacement);
   if (!planned.ok) return recordOutcome(ports, run, replacement, planned);
   const { findings } = planned.value;
   if (hasErrors(findings)) {
@@ -125,18 +137,18 @@ export async function resumeReplace(ports: DiskReplacing, signal?: AbortSignal):
 }
 
 /** Returns true if the array is stopped and either the boot process or an operator has yet to start it. */
-async function isArrayAwaitingStart(ports: DiskReplacing, name: string): Promise<boolean> {
+async function isArrayAwaitingStart(ports: DiskReplacePorts, name: string): Promise<boolean> {
   const { host, state } = ports;
   const array = state.owned.list().find((each) => each.kind === "raid" && each.name === name);
   if (array === undefined) return false;
-  const isBootOver = await isStarted(host);
-  const [report] = await readArrays(host, [array]);
-  if (report === undefined || !isStopped(report)) return false;
+  const isBootOver = await hasRaidAssemblyFinished(host);
+  const [report] = await readArrayReports(host, [array]);
+  if (report === undefined || !isArrayStopped(report)) return false;
   if (!isBootOver) return true;
-  return (await withAwaitedStart(ports, report, array, await ports.identities())).awaitsStart !== undefined;
+  return (await addManualStartInfo(ports, report, array, await ports.identities())).awaitsStart !== undefined;
 }
 
-function toReplaceRequest({ array, old, new: next, newLinks, isWipeAllowed }: Replacement): ReplaceRequest {
+function toReplaceRequest({ array, old, new: next, newLinks, isWipeAllowed }: DiskReplacement): DiskReplacementRequest {
   const [link] = newLinks;
   return {
     array,
@@ -147,15 +159,15 @@ function toReplaceRequest({ array, old, new: next, newLinks, isWipeAllowed }: Re
 }
 
 async function executeReplacement(
-  ports: DiskReplacing,
-  run: Run,
-  replacement: Replacement,
-  plan: ReplacePlan,
+  ports: DiskReplacePorts,
+  run: OperationHandle,
+  replacement: DiskReplacement,
+  plan: DiskReplacementPlan,
 ): Promise<void> {
   const { host, state } = ports;
   run.plan(plan.steps);
   try {
-    const result = await execute(plan.steps, replaceExecutors, {
+    const result = await executeSteps(plan.steps, diskReplacementExecutors, {
       host,
       secrets: new Map(),
       journal: state.journal,
@@ -171,9 +183,9 @@ async function executeReplacement(
 }
 
 function recordOutcome(
-  { host, state }: DiskReplacing,
-  run: Run,
-  replacement: Replacement,
+  { host, state }: DiskReplacePorts,
+  run: OperationHandle,
+  replacement: DiskReplacement,
   result: Result<unknown, AppError>,
 ): void {
   const atMs = host.clock.nowMs();
@@ -181,18 +193,22 @@ function recordOutcome(
   state.transaction(() => {
     // An encrypted volume on the array is recorded with the same disks, so update every matching record.
     for (const each of result.ok ? state.owned.list() : [])
-      if (each.disks.some((disk) => sameDisk(disk, old)))
-        state.owned.put({ ...each, disks: each.disks.map((disk) => (sameDisk(disk, old) ? next : disk)) });
+      if (each.disks.some((disk) => isSameDisk(disk, old)))
+        state.owned.put({ ...each, disks: each.disks.map((disk) => (isSameDisk(disk, old) ? next : disk)) });
     state.replacements.end(id, result.ok ? "done" : "failed", atMs);
     // Close leftover intents. A step that finished just before a power loss stays open if the new plan no longer
     // includes it.
     for (const { stepId } of state.journal.intents())
-      if ([`raid:${array}:replace:${id}`, systemReplaceId(id)].some((prefix) => stepId.startsWith(`${prefix}:`)))
+      if (
+        [`raid:${array}:replace:${id}`, systemDiskReplacementStepPrefix(id)].some((prefix) =>
+          stepId.startsWith(`${prefix}:`),
+        )
+      )
         state.journal.close(stepId, atMs);
   });
   if (result.ok) {
-    const oldDiskName = old.sizeBytes === 0 ? (old.serial ?? old.byPath ?? "a disk") : describeIdentity(old);
-    const message = `array ${array}: ${describeIdentity(next)} took the place of ${oldDiskName}`;
+    const oldDiskName = old.sizeBytes === 0 ? (old.serial ?? old.byPath ?? "a disk") : describeDiskIdentity(old);
+    const message = `array ${array}: ${describeDiskIdentity(next)} took the place of ${oldDiskName}`;
     return run.succeed({ kind: "disk-replaced", severity: "info", message });
   }
   const failureReason = formatError(result.error);

@@ -2,28 +2,39 @@
 import { formatError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
-import { drainNode, setCordon } from "../../k0s/nodes/drain.ts";
+import { drainNode, setNodeCordon } from "../../k0s/nodes/drain.ts";
 import type { ClusterNode } from "../../k0s/nodes/model.ts";
 import type { Requester } from "../../state/model.ts";
-import { nameOf } from "../../state/requester.ts";
-import { type Begun, beginRun, busyWith, type Run, type RunnerPorts } from "../../state/runner.ts";
+import { describeRequester } from "../../state/requester.ts";
+import {
+  type OperationStartResult,
+  beginOperation,
+  operationBusyResult,
+  type OperationHandle,
+  type OperationRunnerPorts,
+} from "../../state/runner.ts";
 
-type DrainPorts = RunnerPorts & { readonly host: Host; readonly version: string };
+type DrainPorts = OperationRunnerPorts & { readonly host: Host; readonly version: string };
 
 const STEPS = {
   cordon: { id: "drain:cordon", title: "let no new pods come" },
   evict: { id: "drain:evict", title: "evict its pods" },
 } as const;
 
-export function beginDrain(ports: DrainPorts, node: ClusterNode, requester: Requester): Begun {
-  const run = beginRun(ports, "drain", requester, Object.values(STEPS));
-  if (!run.ok) return busyWith(run.error);
+export function startDrainOperation(ports: DrainPorts, node: ClusterNode, requester: Requester): OperationStartResult {
+  const run = beginOperation(ports, "drain", requester, Object.values(STEPS));
+  if (!run.ok) return operationBusyResult(run.error);
   return { kind: "begun", operation: run.value.id, ended: drain(ports.host, run.value, node, requester) };
 }
 
-async function drain(host: Host, run: Run, { name, isCordoned }: ClusterNode, requester: Requester): Promise<void> {
+async function drain(
+  host: Host,
+  run: OperationHandle,
+  { name, isCordoned }: ClusterNode,
+  requester: Requester,
+): Promise<void> {
   // If the node is already cordoned, leave that cordon attributed to whoever set it.
-  const cordon = async () => (isCordoned ? ok(undefined) : setCordon(host, name, nameOf(requester)));
+  const cordon = async () => (isCordoned ? ok(undefined) : setNodeCordon(host, name, describeRequester(requester)));
   const evict = () => drainNode({ host, report: run.report }, name);
   const cordoned = await run.step(STEPS.cordon, cordon);
   const drained = cordoned.ok ? await run.step(STEPS.evict, evict) : cordoned;

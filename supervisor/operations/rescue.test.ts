@@ -1,31 +1,31 @@
 import { describe, expect, test } from "bun:test";
-import type { Disk, Inventory } from "../../lib/core/disk.ts";
+import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import type { KnownVolume } from "../../luks/model.ts";
-import { PARTITIONS } from "../../boot/layout.ts";
-import { partUuidsOf } from "../../boot/uuids.ts";
-import { memoryState } from "../../state/open.ts";
-import { machine } from "../../test/machines/machines.ts";
+import type { RecordedLuksVolume } from "../../luks/model.ts";
+import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
+import { derivePartitionUuids } from "../../boot/uuids.ts";
+import { createInMemoryState } from "../../state/open.ts";
+import { getRecordedInventory } from "../../test/machines/machines.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { isReKeyed, reKey } from "../node/re-key.ts";
-import { createRescue } from "./rescue.ts";
+import { isAwaitingClaimAfterReKey, unpinOperatorCa } from "../node/re-key.ts";
+import { createRescueService } from "./rescue.ts";
 
-const uuids = partUuidsOf("ab".repeat(16));
+const uuids = derivePartitionUuids("ab".repeat(16));
 const folder = "/run/corium/rescue";
-const vault: KnownVolume = { name: "vault", uuid: "u-1", unlock: "tpm2" };
+const vault: RecordedLuksVolume = { name: "vault", uuid: "u-1", unlock: "tpm2" };
 
 function installed(path: string, type = "ext4"): Disk {
-  const blank = machine("blank-pair").disks.find(({ identity }) => identity.serial === "A");
+  const blank = getRecordedInventory("blank-pair").disks.find(({ identity }) => identity.serial === "A");
   if (blank === undefined) throw new Error("no disk");
   return {
     ...blank,
     path,
     identity: { serial: path, sizeBytes: blank.sizeBytes },
-    partitions: PARTITIONS.map(({ role, number, name }) => ({
+    partitions: SYSTEM_PARTITIONS.map(({ role, number, name }) => ({
       path: `${path}${number}`,
       number,
       sizeBytes: 2 ** 20,
@@ -45,7 +45,7 @@ function setUpRescue(
     readonly files?: Readonly<Record<string, string>>;
   } = {},
 ) {
-  const inventory: Inventory = { disks, arrays: [], unknown: [] };
+  const inventory: DiskInventory = { disks, arrays: [], unknown: [] };
   const host = fakeHost({
     files: {
       "/proc/self/mounts": options.mounts ?? "",
@@ -60,10 +60,10 @@ function setUpRescue(
       e2fsck: () => ({ exitCode: options.e2fsck ?? 0, stdout: "Pass 1: Checking inodes\n\nPass 2\n" }),
     },
   });
-  const state = memoryState();
+  const state = createInMemoryState();
   state.claim.record({ operatorCA: "pem", fingerprint: "SHA256:old", atMs: 1, by: "enroll" });
   const opened: string[] = [];
-  const rescue = createRescue({
+  const rescue = createRescueService({
     host,
     paths: nodePaths(),
     boot,
@@ -72,7 +72,7 @@ function setUpRescue(
       opened.push(database);
       return ok({ ...state, close: () => undefined });
     },
-    reKey,
+    reKey: unpinOperatorCa,
     volumesOf: () => ({
       known: () => [vault],
       read: Object.assign(async () => [{ name: "vault", unlock: "tpm2" as const, state: "locked" as const }], {
@@ -107,7 +107,7 @@ describe("on the rescue boot of the disk itself", () => {
       ["/dev/vda8", true],
     ]);
     expect(await fixture.rescue.reKey("/dev/vda7")).toEqual({ ok: true, value: "SHA256:old" });
-    expect([fixture.opened, isReKeyed(fixture.state), fixture.ran("mount")]).toEqual([
+    expect([fixture.opened, isAwaitingClaimAfterReKey(fixture.state), fixture.ran("mount")]).toEqual([
       ["/var/lib/corium/corium.db"],
       true,
       [],
@@ -205,7 +205,7 @@ describe("when booted from live media", () => {
 
   test("inspects read-only and mounts the state read-write only while re-keying", async () => {
     const files = { [`${folder}/etc/hostname`]: "n7\n", [`${folder}/corium.db`]: "db" };
-    const blank = machine("blank-pair").disks.filter(({ identity }) => identity.serial === "B");
+    const blank = getRecordedInventory("blank-pair").disks.filter(({ identity }) => identity.serial === "B");
     const fixture = setUpRescue(live, [installed("/dev/vda"), ...blank], { files });
     const inspection = await fixture.rescue.look();
     expect(inspection.ok && inspection.value.systems.map(({ name }) => name)).toEqual(["n7"]);

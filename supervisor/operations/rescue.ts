@@ -4,23 +4,23 @@
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { appError, fail } from "../../lib/core/app-error.ts";
-import type { Disk, Inventory, Partition } from "../../lib/core/disk.ts";
+import type { Disk, DiskInventory, Partition } from "../../lib/core/disk.ts";
 import type { BootFacts, Paths } from "../../lib/core/paths.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import { describeDisk } from "../../disks/describe.ts";
-import { PARTITIONS } from "../../boot/layout.ts";
-import { leaveByHand } from "../../k0s/cluster/members.ts";
+import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
+import { formatEtcdLeaveCommand } from "../../k0s/cluster/members.ts";
 import type { Secret } from "../../lib/core/secret.ts";
-import type { unlockVolume } from "../../luks/volumes.ts";
-import { globalAddresses, parseLinks } from "../../provision/machine/facts.ts";
-import { standingOf } from "../../provision/install/standing.ts";
-import type { State } from "../../state/open.ts";
-import { readOtherBoard } from "../node/board.ts";
-import { markErasing, writeResetIntent } from "../node/reset-files.ts";
-import type { Volumes } from "../node/volumes.ts";
+import type { unlockLuksVolume } from "../../luks/volumes.ts";
+import { listGlobalAddresses, parseIpLinks } from "../../provision/machine/facts.ts";
+import { getDiskInstallState } from "../../provision/install/standing.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { readMachineChange } from "../node/board.ts";
+import { markResetErasing, writeResetIntent } from "../node/reset-files.ts";
+import type { EncryptedVolumeService } from "../node/volumes.ts";
 
 /** A Corium installation that the rescue menu can re-key or reset. */
 export interface InstalledSystem {
@@ -33,7 +33,7 @@ export interface InstalledSystem {
 }
 
 /** The ext4 state or data partition of an installed system. */
-export interface FilesystemSeen {
+export interface RescueFilesystem {
   readonly device: string;
   readonly what: "state" | "data";
   readonly disk: string;
@@ -41,17 +41,17 @@ export interface FilesystemSeen {
   readonly problem?: string;
 }
 
-export interface RescueSight {
+export interface RescueInspection {
   readonly isLive: boolean;
   readonly hostname: string;
   readonly systems: readonly InstalledSystem[];
-  readonly filesystems: readonly FilesystemSeen[];
+  readonly filesystems: readonly RescueFilesystem[];
   readonly addresses: readonly string[];
   readonly problems: readonly string[];
 }
 
-export interface Rescue {
-  look(): Promise<Result<RescueSight, AppError>>;
+export interface RescueService {
+  look(): Promise<Result<RescueInspection, AppError>>;
   /** Removes the node's claim and returns the fingerprint of the operator CA that lost access. */
   reKey(device: string): Promise<Result<string, AppError>>;
   /** Records a reset, which the system executes at its next boot. */
@@ -69,30 +69,30 @@ export interface Rescue {
   leave(action: "start" | "reboot" | "poweroff"): Promise<Result<void, AppError>>;
 }
 
-export interface RescueInput {
+export interface RescuePorts {
   readonly host: Host;
   readonly paths: Paths;
   readonly boot: BootFacts;
-  readonly readInventory: () => Promise<Result<Inventory, AppError>>;
+  readonly readInventory: () => Promise<Result<DiskInventory, AppError>>;
   /**
    * SQLite is loaded only on demand, because it needs a writable directory to unpack to and the menu must start without
    * one.
    */
-  readonly openState: (paths: Pick<Paths, "database" | "marker">) => Promise<Result<State, AppError>>;
-  readonly reKey: (state: State, atMs: number) => Result<string, AppError>;
-  readonly volumesOf: (state: State) => Pick<Volumes, "known" | "read">;
-  readonly unlock: typeof unlockVolume;
+  readonly openState: (paths: Pick<Paths, "database" | "marker">) => Promise<Result<NodeStateStore, AppError>>;
+  readonly reKey: (state: NodeStateStore, atMs: number) => Result<string, AppError>;
+  readonly volumesOf: (state: NodeStateStore) => Pick<EncryptedVolumeService, "known" | "read">;
+  readonly unlock: typeof unlockLuksVolume;
 }
 
 const CHECK_TIMEOUT_MS = 3_600_000;
 const ADDRESS_TRIES = 20;
 
-export function createRescue(input: RescueInput): Rescue {
+export function createRescueService(input: RescuePorts): RescueService {
   const { host, paths, boot } = input;
   const mountDirectory = `${paths.runDir}/rescue`;
   const isLive = boot.mode === "live";
 
-  async function inspect(): Promise<Result<RescueSight, AppError>> {
+  async function inspect(): Promise<Result<RescueInspection, AppError>> {
     const inventory = await input.readInventory();
     if (!inventory.ok) return inventory;
     const [mounts, hostname, addresses] = await Promise.all([
@@ -122,8 +122,11 @@ export function createRescue(input: RescueInput): Rescue {
    * Replaces mirror members with their arrays. A mirrored system's filesystems are on arrays that the initramfs has
    * started.
    */
-  async function replaceWithArrays(own: readonly FilesystemSeen[], mounts: string): Promise<readonly FilesystemSeen[]> {
-    const resolved: FilesystemSeen[] = [];
+  async function replaceWithArrays(
+    own: readonly RescueFilesystem[],
+    mounts: string,
+  ): Promise<readonly RescueFilesystem[]> {
+    const resolved: RescueFilesystem[] = [];
     for (const each of own) {
       const array = await host.files.realpath(`/dev/md/corium-${each.what}`);
       const { what, disk } = each;
@@ -160,7 +163,7 @@ export function createRescue(input: RescueInput): Rescue {
 
   async function withState<T>(
     statePaths: Pick<Paths, "database" | "marker">,
-    work: (state: State) => Result<T, AppError> | Promise<Result<T, AppError>>,
+    work: (state: NodeStateStore) => Result<T, AppError> | Promise<Result<T, AppError>>,
   ): Promise<Result<T, AppError>> {
     const stat = await host.files.stat(statePaths.database);
     // Opening a missing database would create an empty one, in which the node would look unclaimed.
@@ -178,7 +181,9 @@ export function createRescue(input: RescueInput): Rescue {
     withState(statePaths, (state) => input.reKey(state, host.clock.nowMs()));
 
   /** Volumes are known only from the state of the booted node, so this fails on live media. */
-  const withVolumes = <T>(work: (state: State) => Promise<Result<T, AppError>>): Promise<Result<T, AppError>> =>
+  const withVolumes = <T>(
+    work: (state: NodeStateStore) => Promise<Result<T, AppError>>,
+  ): Promise<Result<T, AppError>> =>
     isLive
       ? Promise.resolve(
           fail("live", "from the medium no node's volumes are known", {
@@ -188,12 +193,12 @@ export function createRescue(input: RescueInput): Rescue {
       : withState(paths, work);
 
   async function readAddresses(): Promise<readonly string[]> {
-    const links = parseLinks((await host.exec({ argv: ["ip", "-j", "-d", "addr"], timeoutMs: 5_000 })).stdout);
+    const links = parseIpLinks((await host.exec({ argv: ["ip", "-j", "-d", "addr"], timeoutMs: 5_000 })).stdout);
     if (!links.ok) return [];
     return links.value
       .filter(({ isLoopback }) => !isLoopback)
       .flatMap((link) => {
-        const found = globalAddresses(link).map(({ address, prefix }) => `${link.name} ${address}/${prefix}`);
+        const found = listGlobalAddresses(link).map(({ address, prefix }) => `${link.name} ${address}/${prefix}`);
         return found.length === 0 ? [`${link.name} no address`] : found;
       });
   }
@@ -227,13 +232,15 @@ export function createRescue(input: RescueInput): Rescue {
       requestedBy: "somebody at the rescue menu",
       restarts: 0,
     });
-    const marked = written.ok ? await markErasing(host, statePaths) : written;
+    const marked = written.ok ? await markResetErasing(host, statePaths) : written;
     if (!marked.ok) return marked;
-    if ((await readOtherBoard(host, paths)) !== undefined)
+    if ((await readMachineChange(host, paths)) !== undefined)
       return ok([
         "this disk ran on another board: it is reset as a clone, and its place in the cluster stays the original's",
       ]);
-    return ok([`${isLive ? "unless it is a clone, " : ""}other controllers count it still: ${leaveByHand("NODE")}`]);
+    return ok([
+      `${isLive ? "unless it is a clone, " : ""}other controllers count it still: ${formatEtcdLeaveCommand("NODE")}`,
+    ]);
   }
 
   return {
@@ -307,15 +314,15 @@ const lastLine = ({ stdout, stderr, exitCode }: ExecResult): string =>
  * When booted from disk, lists only the partitions of the booted system. From live media, lists those of every
  * installed disk.
  */
-function listFilesystems(inventory: Inventory, boot: BootFacts, mounts: string): readonly FilesystemSeen[] {
+function listFilesystems(inventory: DiskInventory, boot: BootFacts, mounts: string): readonly RescueFilesystem[] {
   const own = boot.partUuids;
   const isOwn = ({ partUuid }: Partition): boolean =>
     own !== undefined && partUuid !== undefined && [own.state, own.data].includes(partUuid.toLowerCase());
   return inventory.disks
-    .filter((disk) => (boot.mode === "live" ? standingOf(disk) === "installed" : disk.partitions.some(isOwn)))
+    .filter((disk) => (boot.mode === "live" ? getDiskInstallState(disk) === "installed" : disk.partitions.some(isOwn)))
     .flatMap((disk) =>
       disk.partitions.flatMap((partition) => {
-        const role = PARTITIONS.find(({ number }) => number === partition.number)?.role;
+        const role = SYSTEM_PARTITIONS.find(({ number }) => number === partition.number)?.role;
         if (role !== "state" && role !== "data") return [];
         if (boot.mode !== "live" && !isOwn(partition)) return [];
         const isMirrorMember = boot.mode !== "live" && boot.isMirrored === true;
@@ -329,7 +336,7 @@ function listFilesystems(inventory: Inventory, boot: BootFacts, mounts: string):
 }
 
 /** Describes one member of a mounted array. The array was checked before it was mounted. */
-const describeMirrorMember = (disk: Disk, { path }: Partition, what: "state" | "data"): FilesystemSeen => ({
+const describeMirrorMember = (disk: Disk, { path }: Partition, what: "state" | "data"): RescueFilesystem => ({
   device: path,
   what,
   disk: describeDisk(disk),
@@ -339,7 +346,7 @@ const describeMirrorMember = (disk: Disk, { path }: Partition, what: "state" | "
 const isMountedIn = (mounts: string, device: string): boolean =>
   mounts.split("\n").some((line) => line.startsWith(`${device} `));
 
-function describeFilesystem(disk: Disk, { path }: Partition, what: "state" | "data", mounts: string): FilesystemSeen {
+function describeFilesystem(disk: Disk, { path }: Partition, what: "state" | "data", mounts: string): RescueFilesystem {
   const types = disk.signatures.filter(({ device }) => device === path).map(({ type }) => type);
   const isMounted = isMountedIn(mounts, path);
   // Writing to a single member of a mirror would make it diverge from the other member.

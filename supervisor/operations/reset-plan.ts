@@ -1,45 +1,45 @@
 /** Reads the node's records, its disks and its cluster membership to plan a reset. This file changes nothing. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import type { Inventory } from "../../lib/core/disk.ts";
+import type { DiskInventory } from "../../lib/core/disk.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import { readMountUnits } from "../../provision/reset/run-steps.ts";
-import { readStanding } from "../../provision/reset/leave.ts";
-import type { ClusterPlace } from "../../provision/reset/model.ts";
+import { readClusterMembership } from "../../provision/reset/leave.ts";
+import type { ClusterMembership } from "../../provision/reset/model.ts";
 import type { ResetPlan } from "../../provision/reset/plan.ts";
 import { planReset } from "../../provision/reset/plan.ts";
-import type { State } from "../../state/open.ts";
-import { documentReader } from "../node/known-document.ts";
-import { readMachine } from "../node/machine.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { createCurrentDocumentReader } from "../node/known-document.ts";
+import { readMachineInfo } from "../node/machine.ts";
 
-export interface ResetReading {
+export interface ResetInspectionPorts {
   readonly host: Host;
   /** Absent if the state database cannot be read. */
-  readonly state?: State;
+  readonly state?: NodeStateStore;
   /** If true, the node is a clone and the cluster is not queried. */
   readonly isClone?: boolean;
-  readonly readInventory: () => Promise<Result<Inventory, AppError>>;
+  readonly readInventory: () => Promise<Result<DiskInventory, AppError>>;
 }
 
-export interface ReadReset {
+export interface PlannedReset {
   readonly hostname: string;
   readonly plan: ResetPlan;
 }
 
-export async function readNodeStanding({
+export async function readClusterMembershipForReset({
   host,
   state,
   isClone,
-}: ResetReading): Promise<Result<ClusterPlace, AppError>> {
+}: ResetInspectionPorts): Promise<Result<ClusterMembership, AppError>> {
   if (isClone === true) return ok({ kind: "clone" });
-  const document = state === undefined ? undefined : documentReader(state)()?.document;
+  const document = state === undefined ? undefined : createCurrentDocumentReader(state)()?.document;
   const peerAddress = state?.baseline.get()?.addresses.peerAddress;
-  const hostname = state?.baseline.get()?.hostname ?? (await readMachine(host)).hostname;
+  const hostname = state?.baseline.get()?.hostname ?? (await readMachineInfo(host)).hostname;
   // Without the hostname the node's own etcd member would not be found, and it would seem to have left already.
   if (hostname === "") return fail("hostname", "the host name can't be read");
-  return readStanding(host, {
+  return readClusterMembership(host, {
     hostname,
     isInService: state?.baseline.get() !== undefined,
     ...(document === undefined ? {} : { storage: document.storage.type }),
@@ -48,20 +48,20 @@ export async function readNodeStanding({
   });
 }
 
-export async function readReset(
-  ports: ResetReading,
-  standing: ClusterPlace,
+export async function inspectAndPlanReset(
+  ports: ResetInspectionPorts,
+  standing: ClusterMembership,
   isWipingDisks: boolean,
-): Promise<Result<ReadReset, AppError>> {
+): Promise<Result<PlannedReset, AppError>> {
   const { host, state } = ports;
   const [machine, inventory, mounts] = [
-    await readMachine(host),
+    await readMachineInfo(host),
     await ports.readInventory(),
     await readMountUnits(host),
   ];
   if (!inventory.ok) return inventory;
   if (!mounts.ok) return mounts;
-  const document = state === undefined ? undefined : documentReader(state)()?.document;
+  const document = state === undefined ? undefined : createCurrentDocumentReader(state)()?.document;
   const plan = planReset({
     hostname: machine.hostname,
     standing,

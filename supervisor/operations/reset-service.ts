@@ -4,16 +4,16 @@ import { fail } from "../../lib/core/app-error.ts";
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { err, ok } from "../../lib/core/result.ts";
-import { mayLeave } from "../../provision/reset/standing.ts";
-import { inTheWay, type Requester } from "../../state/model.ts";
-import type { State } from "../../state/open.ts";
-import { nameOf } from "../../state/requester.ts";
-import { beginRun, cutOff, runOf } from "../../state/runner.ts";
-import { heldError, NOT_HELD } from "../node/board-hold.ts";
-import { readOtherBoard } from "../node/board.ts";
-import { isErasing, removeResetFiles, RESET_UNIT, writeResetIntent } from "../node/reset-files.ts";
-import type { ReadReset, ResetReading } from "./reset-plan.ts";
-import { readNodeStanding, readReset } from "./reset-plan.ts";
+import { checkMayLeaveCluster } from "../../provision/reset/standing.ts";
+import { formatOperationBusyMessage, type Requester } from "../../state/model.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { describeRequester } from "../../state/requester.ts";
+import { beginOperation, listInterruptedOperations, getOperationHandle } from "../../state/runner.ts";
+import { machineChangeError, NO_MACHINE_CHANGE_ERROR } from "../node/board-hold.ts";
+import { readMachineChange } from "../node/board.ts";
+import { isResetErasing, removeResetFiles, RESET_UNIT, writeResetIntent } from "../node/reset-files.ts";
+import type { PlannedReset, ResetInspectionPorts } from "./reset-plan.ts";
+import { readClusterMembershipForReset, inspectAndPlanReset } from "./reset-plan.ts";
 
 export interface ResetRequest {
   readonly isWipingDisks: boolean;
@@ -30,17 +30,17 @@ export interface ResetService {
    * Plans the reset. Fails with the same codes as the reset would: `last-controller`, `quorum`, `unreadable`,
    * `other-board` or `same-board`.
    */
-  plan(request: ResetRequest): Promise<Result<ReadReset, AppError>>;
+  plan(request: ResetRequest): Promise<Result<PlannedReset, AppError>>;
   /** Starts the reset. The request is on disk when this returns. A `busy` error names the operation that blocks it. */
   begin(
     request: ResetRequest,
-    planned: ReadReset,
+    planned: PlannedReset,
     requester: Requester,
   ): Promise<Result<{ readonly operation: string }, AppError & { readonly operation?: string }>>;
 }
 
-export interface ResetServiceInput extends ResetReading {
-  readonly state: State;
+export interface ResetServiceInput extends ResetInspectionPorts {
+  readonly state: NodeStateStore;
   readonly paths: Paths;
   readonly version: string;
 }
@@ -50,44 +50,48 @@ export function createResetService(input: ResetServiceInput): ResetService {
   return {
     async plan(request) {
       const isClone = request.isClone === true;
-      const machineChange = await readOtherBoard(host, paths);
-      if (machineChange !== undefined && !isClone) return err(heldError(machineChange));
-      if (machineChange === undefined && isClone) return err(NOT_HELD);
-      const erasing = await isErasing(host, paths);
+      const machineChange = await readMachineChange(host, paths);
+      if (machineChange !== undefined && !isClone) return err(machineChangeError(machineChange));
+      if (machineChange === undefined && isClone) return err(NO_MACHINE_CHANGE_ERROR);
+      const erasing = await isResetErasing(host, paths);
       if (!erasing.ok) return erasing;
       // A half-erased node is no longer a member of any cluster, so the only option is to continue.
       const membership =
-        erasing.value && !isClone ? ok({ kind: "none" } as const) : await readNodeStanding({ ...input, isClone });
+        erasing.value && !isClone
+          ? ok({ kind: "none" } as const)
+          : await readClusterMembershipForReset({ ...input, isClone });
       if (!membership.ok) return membership;
-      const leaveCheck = mayLeave(membership.value, request.mayDestroyCluster);
+      const leaveCheck = checkMayLeaveCluster(membership.value, request.mayDestroyCluster);
       if (!leaveCheck.ok) return leaveCheck;
-      const planned = await readReset(input, membership.value, request.isWipingDisks);
+      const planned = await inspectAndPlanReset(input, membership.value, request.isWipingDisks);
       return planned.ok && !planned.value.plan.mayWipe.ok ? planned.value.plan.mayWipe : planned;
     },
     async begin(request, { plan }, requester) {
       const atMs = host.clock.nowMs();
       if (request.isClone === true) {
         const failureReason = "the original was at it when its disk was copied";
-        for (const { id } of cutOff(state)) runOf(input, id).end({ phase: "cancelled", failureReason });
+        for (const { id } of listInterruptedOperations(state))
+          getOperationHandle(input, id).end({ phase: "cancelled", failureReason });
       }
-      const run = beginRun(input, "reset", requester, [...plan.leave, ...plan.erase]);
-      if (!run.ok) return err({ code: "busy", message: inTheWay(run.error), operation: run.error.id });
+      const run = beginOperation(input, "reset", requester, [...plan.leave, ...plan.erase]);
+      if (!run.ok)
+        return err({ code: "busy", message: formatOperationBusyMessage(run.error), operation: run.error.id });
       const { id } = run.value;
       const failToStart = (error: AppError): Result<never, AppError> => {
         run.value.fail(error.message);
         return fail("not-begun", `the reset could not be begun: ${error.message}`);
       };
-      const wasErasing = await isErasing(host, paths);
+      const wasErasing = await isResetErasing(host, paths);
       const written = await writeResetIntent(host, paths, {
         version: 1,
         ...request,
         requestedAtMs: atMs,
-        requestedBy: nameOf(requester),
+        requestedBy: describeRequester(requester),
         operation: id,
         restarts: 0,
       });
       if (!written.ok) return failToStart(written.error);
-      const message = `${nameOf(requester)} resets this node${request.isWipingDisks ? ", with its data disks" : ""}`;
+      const message = `${describeRequester(requester)} resets this node${request.isWipingDisks ? ", with its data disks" : ""}`;
       state.events.add({ atMs, kind: "reset-begun", severity: "warning", message });
       // Clear the failed state that an earlier reset may have left on the unit.
       await host.systemd.resetFailed(RESET_UNIT);

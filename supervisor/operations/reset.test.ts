@@ -4,15 +4,15 @@ import { appError } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import type { ResetIntent } from "../../provision/reset/model.ts";
-import { memoryErasable } from "../../state/erase.ts";
-import { recordOverruling } from "../../state/restored.ts";
-import { machine } from "../../test/machines/machines.ts";
+import { createInMemoryErasableState } from "../../state/erase.ts";
+import { recordUnfenceTime } from "../../state/restored.ts";
+import { getRecordedInventory } from "../../test/machines/machines.ts";
 import type { FakeHost, FakeProgram } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
-import { peersPath, stoodDownPath } from "../restore/stand-down.ts";
-import { carryOutReset } from "./reset.ts";
-import { isResetting, readResetIntent, writeResetIntent } from "../node/reset-files.ts";
+import { peerControllersFilePath, fenceFilePath } from "../restore/stand-down.ts";
+import { executeReset } from "./reset.ts";
+import { isResetInProgress, readResetIntent, writeResetIntent } from "../node/reset-files.ts";
 
 const paths = nodePaths();
 const UNIT = "/etc/systemd/system/k0scontroller.service";
@@ -74,7 +74,7 @@ async function setUpReset(node: Node = {}, intentOverrides: Partial<ResetIntent>
   });
   publish(host);
   host.put(UNIT, "[Service]\n");
-  const records = memoryErasable();
+  const records = createInMemoryErasableState();
   const { state } = records;
   const text = `role: ${role}\nnode: { name: node1 }\ncluster: { name: shop }\n`;
   recordBaseline(state, text, { hostname: "node1" });
@@ -93,11 +93,11 @@ async function setUpReset(node: Node = {}, intentOverrides: Partial<ResetIntent>
   await writeResetIntent(host, paths, intent);
   const said: string[] = [];
   const run = () =>
-    carryOutReset({
+    executeReset({
       host,
       paths,
       version: "1",
-      readInventory: async () => ok({ ...machine("blank-pair"), unknown: node.unknown ?? [] }),
+      readInventory: async () => ok({ ...getRecordedInventory("blank-pair"), unknown: node.unknown ?? [] }),
       openErasable: () => ({ ...records, close: () => undefined }),
       say: (line) => void said.push(line),
     });
@@ -119,7 +119,7 @@ describe("a reset", () => {
     expect(state.events.last().map(({ message }) => message)).toEqual([
       "this node was reset by operator alice; its data disks were kept",
     ]);
-    expect(await isResetting(host, paths)).toBe(false);
+    expect(await isResetInProgress(host, paths)).toBe(false);
     expect(said.at(-1)).toContain("waits for a claim together with a document");
     expect(await run()).toBe(0);
   });
@@ -140,8 +140,8 @@ describe("a reset", () => {
     const k0s = (argv: string) => (argv === "reset" ? "" : { exitCode: 1 });
     const { run, host, state } = await setUpReset({ role: "controller", k0s }, { mayDestroyCluster: true });
     await host.systemd.stop("k0scontroller.service");
-    for (const path of [stoodDownPath(paths), peersPath(paths)]) host.put(path, "");
-    recordOverruling(state.meta, 5);
+    for (const path of [fenceFilePath(paths), peerControllersFilePath(paths)]) host.put(path, "");
+    recordUnfenceTime(state.meta, 5);
     expect([await run(), host.paths(`${paths.stateDir}/state`), state.meta.get("data-dates")]).toEqual([
       0,
       [],
@@ -170,7 +170,9 @@ describe("a reset", () => {
   test("refuses to wipe a data disk that cannot be fully read, without leaving the cluster or erasing anything", async () => {
     const unknown = ["/dev/vdb: its last MiB can't be read: Input/output error"];
     const { run, state, programs, said } = await setUpReset({ unknown }, { isWipingDisks: true });
-    const disks = machine("blank-pair").disks.flatMap(({ path, identity }) => (path === "/dev/vdb" ? [identity] : []));
+    const disks = getRecordedInventory("blank-pair").disks.flatMap(({ path, identity }) =>
+      path === "/dev/vdb" ? [identity] : [],
+    );
     state.owned.put({ kind: "disk", name: "data", uuid: "u", disks });
     expect(await run()).toBe(1);
     expect(said.join("\n")).toContain("disk /dev/vdb (");
@@ -205,7 +207,7 @@ describe("a reset", () => {
       "active",
       "[Service]\n",
     ]);
-    expect(await isResetting(host, paths)).toBe(false);
+    expect(await isResetInProgress(host, paths)).toBe(false);
     expect(state.baseline.get()).toBeDefined();
   });
 
@@ -218,7 +220,7 @@ describe("a reset", () => {
     const withoutLeaveRequest = await setUpReset({ role: "controller", k0s: silent });
     expect(await withoutLeaveRequest.run()).toBe(1);
     expect(withoutLeaveRequest.state.baseline.get()).toBeDefined();
-    expect(await isResetting(withoutLeaveRequest.host, paths)).toBe(false);
+    expect(await isResetInProgress(withoutLeaveRequest.host, paths)).toBe(false);
   });
 });
 
@@ -249,7 +251,7 @@ describe("a reset of a disk booted in a different machine", () => {
       kind: "disk",
       name: "data",
       uuid: "u",
-      disks: machine("blank-pair").disks.map(({ identity }) => identity),
+      disks: getRecordedInventory("blank-pair").disks.map(({ identity }) => identity),
     });
     expect([await run(), k0s()]).toEqual([1, []]);
   });
@@ -314,7 +316,7 @@ describe("a reset never deletes files through a mount that must be kept", () => 
     expect(state.operations.get(operation)?.failureReason).toContain("/srv/data can't be unmounted: umount:");
     expect(programs()).not.toContain("/usr/bin/k0s reset");
     // The reset request is kept, and the reset can be requested again.
-    expect(await isResetting(host, paths)).toBe(true);
+    expect(await isResetInProgress(host, paths)).toBe(true);
   });
 
   test("refuses to empty a directory that has anything mounted under it", async () => {

@@ -8,24 +8,30 @@ import { fail, formatError } from "../../lib/core/app-error.ts";
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import type { Executors, StepBase } from "../../lib/core/step.ts";
-import { setCordon } from "../../k0s/nodes/drain.ts";
-import { isUp, service } from "../../k0s/service/control.ts";
-import type { Journal } from "../../provision/machine/execute.ts";
-import { execute } from "../../provision/machine/execute.ts";
-import { eraseExecutors } from "../../provision/reset/run-steps.ts";
-import { leaveExecutors } from "../../provision/reset/leave.ts";
-import type { ResetIntent, ResetPorts, ClusterPlace } from "../../provision/reset/model.ts";
-import { mayLeave } from "../../provision/reset/standing.ts";
+import type { StepExecutorsByKind, StepBase } from "../../lib/core/step.ts";
+import { setNodeCordon } from "../../k0s/nodes/drain.ts";
+import { isUnitActiveOrStarting, k0sServiceName } from "../../k0s/service/control.ts";
+import type { IntentJournal } from "../../provision/machine/execute.ts";
+import { executeSteps } from "../../provision/machine/execute.ts";
+import { createResetEraseExecutors } from "../../provision/reset/run-steps.ts";
+import { createLeaveClusterExecutors } from "../../provision/reset/leave.ts";
+import type { ResetIntent, ResetDependencies, ClusterMembership } from "../../provision/reset/model.ts";
+import { checkMayLeaveCluster } from "../../provision/reset/standing.ts";
 import type { ErasableState } from "../../state/erase.ts";
-import { isOver } from "../../state/model.ts";
-import { beginRun, type Run, takeOver } from "../../state/runner.ts";
-import { readOtherBoard } from "../node/board.ts";
-import { isErasing, markErasing, readResetIntent, removeResetFiles, writeResetIntent } from "../node/reset-files.ts";
-import type { ResetReading } from "./reset-plan.ts";
-import { readNodeStanding, readReset } from "./reset-plan.ts";
+import { isOperationFinished } from "../../state/model.ts";
+import { beginOperation, type OperationHandle, takeOverOperation } from "../../state/runner.ts";
+import { readMachineChange } from "../node/board.ts";
+import {
+  isResetErasing,
+  markResetErasing,
+  readResetIntent,
+  removeResetFiles,
+  writeResetIntent,
+} from "../node/reset-files.ts";
+import type { ResetInspectionPorts } from "./reset-plan.ts";
+import { readClusterMembershipForReset, inspectAndPlanReset } from "./reset-plan.ts";
 
-export interface Resetting extends Pick<ResetReading, "host" | "readInventory"> {
+export interface ResetExecutionPorts extends Pick<ResetInspectionPorts, "host" | "readInventory"> {
   readonly paths: Paths;
   readonly version: string;
   readonly openErasable: () => ErasableState;
@@ -46,7 +52,7 @@ const SHORT_ETCD_TIMEOUT_MS = 30_000;
 const POLL_MS = 10_000;
 
 /** Executes the requested reset and returns the process exit code, which is 0 if no reset was requested. */
-export async function carryOutReset(ports: Resetting): Promise<number> {
+export async function executeReset(ports: ResetExecutionPorts): Promise<number> {
   const { host, paths, say } = ports;
   const read = await readResetIntent(host, paths);
   if (!read.ok) {
@@ -56,7 +62,7 @@ export async function carryOutReset(ports: Resetting): Promise<number> {
   if (read.value === undefined) return 0;
   // A disk in a different machine is always reset as a clone, even if the reset was requested at the rescue menu or on
   // the original before its disk was copied.
-  const isHeld = (await readOtherBoard(host, paths)) !== undefined;
+  const isHeld = (await readMachineChange(host, paths)) !== undefined;
   const intent: ResetIntent = isHeld ? { ...read.value, isClone: true } : read.value;
   const records = ports.openErasable();
   try {
@@ -67,12 +73,12 @@ export async function carryOutReset(ports: Resetting): Promise<number> {
 }
 
 class Reset {
-  readonly #with: Resetting;
+  readonly #with: ResetExecutionPorts;
   readonly #records: ErasableState;
   #intent: ResetIntent;
-  readonly #begun: Run | undefined;
+  readonly #begun: OperationHandle | undefined;
 
-  constructor(ports: Resetting, records: ErasableState, intent: ResetIntent) {
+  constructor(ports: ResetExecutionPorts, records: ErasableState, intent: ResetIntent) {
     this.#with = ports;
     this.#records = records;
     this.#intent = intent;
@@ -81,11 +87,11 @@ class Reset {
 
   async carryOut(): Promise<number> {
     const { host, paths, say } = this.#with;
-    const erasing = await isErasing(host, paths);
+    const erasing = await isResetErasing(host, paths);
     if (!erasing.ok) return this.#fail(erasing.error);
     if (!erasing.value) {
       const left = await this.#leave();
-      const marked = left.ok ? await markErasing(host, paths) : left;
+      const marked = left.ok ? await markResetErasing(host, paths) : left;
       if (!marked.ok)
         return (await this.#isPastReturn()) ? this.#tryAfterRestart(marked.error) : this.#abandon(marked.error);
     }
@@ -100,13 +106,13 @@ class Reset {
   async #leave(): Promise<Result<void, AppError>> {
     const membership = await this.#standing();
     if (!membership.ok) return membership;
-    const leaveCheck = mayLeave(membership.value, this.#intent.mayDestroyCluster);
+    const leaveCheck = checkMayLeaveCluster(membership.value, this.#intent.mayDestroyCluster);
     if (!leaveCheck.ok) return leaveCheck;
-    const read = await readReset(this.#reading(), membership.value, this.#intent.isWipingDisks);
+    const read = await inspectAndPlanReset(this.#reading(), membership.value, this.#intent.isWipingDisks);
     if (!read.ok) return read;
     if (!read.value.plan.mayWipe.ok) return read.value.plan.mayWipe;
     this.#run?.plan([...read.value.plan.leave, ...read.value.plan.erase]);
-    return this.#execute(read.value.plan.leave, leaveExecutors(this.#ports()));
+    return this.#execute(read.value.plan.leave, createLeaveClusterExecutors(this.#ports()));
   }
 
   /**
@@ -115,7 +121,7 @@ class Reset {
    */
   async #isPastReturn(): Promise<boolean> {
     if (this.#intent.isLeaving !== true) return false;
-    const membership = await readNodeStanding(this.#reading());
+    const membership = await readClusterMembershipForReset(this.#reading());
     return !membership.ok || membership.value.kind !== "member";
   }
 
@@ -123,16 +129,16 @@ class Reset {
    * Reads the node's cluster membership. It waits for etcd, because k0s may still be starting after a reboot during the
    * reset.
    */
-  async #standing(): Promise<Result<ClusterPlace, AppError>> {
+  async #standing(): Promise<Result<ClusterMembership, AppError>> {
     const { host, signal } = this.#with;
     const { mayDestroyCluster, isLeaving } = this.#intent;
     const limitMs = mayDestroyCluster || isLeaving === true ? SHORT_ETCD_TIMEOUT_MS : ETCD_TIMEOUT_MS;
     const deadlineMs = host.clock.monotonicMs() + limitMs;
     for (;;) {
-      const membership = await readNodeStanding(this.#reading());
+      const membership = await readClusterMembershipForReset(this.#reading());
       if (!membership.ok || membership.value.kind !== "silent") return membership;
-      const unit = await host.systemd.status(service("k0scontroller"));
-      const isK0sUp = unit.ok && isUp(unit.value);
+      const unit = await host.systemd.status(k0sServiceName("k0scontroller"));
+      const isK0sUp = unit.ok && isUnitActiveOrStarting(unit.value);
       if (!isK0sUp || host.clock.monotonicMs() > deadlineMs) {
         if (isLeaving !== true) return membership;
         this.#warn(
@@ -149,20 +155,20 @@ class Reset {
   async #erase(): Promise<Result<void, AppError>> {
     const { paths } = this.#with;
     const { isWipingDisks } = this.#intent;
-    const read = await readReset(this.#reading(), { kind: "none" }, isWipingDisks);
+    const read = await inspectAndPlanReset(this.#reading(), { kind: "none" }, isWipingDisks);
     if (!read.ok) return read;
     if (isWipingDisks && this.#records.state === undefined)
       this.#warn("no data disk is wiped: the records that say which are this node's can't be read");
-    return this.#execute(read.value.plan.erase, eraseExecutors(paths, this.#ports()));
+    return this.#execute(read.value.plan.erase, createResetEraseExecutors(paths, this.#ports()));
   }
 
-  #reading(): ResetReading {
+  #reading(): ResetInspectionPorts {
     const { host, readInventory } = this.#with;
     const { state } = this.#records;
     return { host, readInventory, isClone: this.#intent.isClone === true, ...(state === undefined ? {} : { state }) };
   }
 
-  #ports(): ResetPorts {
+  #ports(): ResetDependencies {
     const { host } = this.#with;
     return {
       isClone: this.#intent.isClone === true,
@@ -190,11 +196,14 @@ class Reset {
     return written;
   }
 
-  #execute<S extends StepBase>(steps: readonly S[], executors: Executors<S>): Promise<Result<void, AppError>> {
+  #execute<S extends StepBase>(
+    steps: readonly S[],
+    executors: StepExecutorsByKind<S>,
+  ): Promise<Result<void, AppError>> {
     const { host, readInventory, say, signal } = this.#with;
     const { state } = this.#records;
-    const emptyJournal: Journal = { intents: () => [], open: () => undefined, close: () => undefined };
-    return execute(steps, executors, {
+    const emptyJournal: IntentJournal = { intents: () => [], open: () => undefined, close: () => undefined };
+    return executeSteps(steps, executors, {
       host,
       secrets: new Map(),
       journal: state?.journal ?? emptyJournal,
@@ -214,7 +223,7 @@ class Reset {
     if (isCausedByShutdown(error)) return 0;
     const node = this.#records.state?.baseline.get()?.hostname.toLowerCase();
     if (this.#intent.isCordoning === true && this.#intent.isClone !== true && node !== undefined) {
-      const undone = await setCordon(host, node, undefined);
+      const undone = await setNodeCordon(host, node, undefined);
       if (!undone.ok) this.#warn(`${node} stays cordoned: ${undone.error.message}`);
     }
     const removed = await removeResetFiles(host, paths);
@@ -257,15 +266,15 @@ class Reset {
     return 1;
   }
 
-  #takeOverOrBegin(): Run | undefined {
+  #takeOverOrBegin(): OperationHandle | undefined {
     const { host, version } = this.#with;
     const { state } = this.#records;
     if (state === undefined || this.#records.isErased()) return undefined;
     const known = this.#intent.operation === undefined ? undefined : state.operations.get(this.#intent.operation);
-    const open = known !== undefined && !isOver(known.phase) ? known : state.operations.running();
-    if (open?.kind === "reset") return takeOver({ host, state }, open.id);
+    const open = known !== undefined && !isOperationFinished(known.phase) ? known : state.operations.running();
+    if (open?.kind === "reset") return takeOverOperation({ host, state }, open.id);
     // No reset operation is open if the reset was requested at the rescue menu or is resuming after a failure.
-    const run = beginRun({ host, state, version }, "reset", known?.requester ?? { kind: "console" });
+    const run = beginOperation({ host, state, version }, "reset", known?.requester ?? { kind: "console" });
     return run.ok ? run.value : undefined;
   }
 
@@ -277,7 +286,7 @@ class Reset {
   }
 
   /** Returns the reset's operation, or undefined once it has been erased with the other records. */
-  get #run(): Run | undefined {
+  get #run(): OperationHandle | undefined {
     const run = this.#begun;
     return run === undefined || this.#records.state?.operations.get(run.id) === undefined ? undefined : run;
   }

@@ -2,16 +2,22 @@
  * Copies the parts of a backup, other than the document, onto a machine that has not had its first boot. The machine
  * keeps its own claim, keys and disks.
  */
-import type { NodeFile } from "../../lib/archive/model.ts";
-import { ANY_TIME, parseDocument } from "../../config/load.ts";
+import type { BackedUpNodeFile } from "../../lib/archive/model.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { partOf } from "../../provision/parts/table.ts";
-import { givenArchive } from "./datastore/first-boot.ts";
-import { inTurn } from "./datastore/in-turn.ts";
-import { workFolder } from "./datastore/swap.ts";
-import { recordRestored } from "../../state/restored.ts";
-import { keyFolder, keyMode, madeMarkPath, owner, privateKeyPath } from "../../wireguard/render.ts";
+import { findPartForPath } from "../../provision/parts/table.ts";
+import { stagedArchiveInfoPath } from "./datastore/first-boot.ts";
+import { runInSequence } from "./datastore/in-turn.ts";
+import { restoreRuntimeDirectory } from "./datastore/swap.ts";
+import { writeRestoreRecord } from "../../state/restored.ts";
+import {
+  WIREGUARD_KEY_DIRECTORY,
+  WIREGUARD_KEY_MODE,
+  generatedKeyMarkerPath,
+  NETWORKD_FILE_OWNER,
+  overlayPrivateKeyPath,
+} from "../../wireguard/render.ts";
 import type { PlannedRestore, RestorePorts } from "./model.ts";
 
 const PRIVATE = { mode: 0o600 } as const;
@@ -21,34 +27,37 @@ const PRIVATE = { mode: 0o600 } as const;
  * the new document decides whether to render them.
  */
 const isOperatorProvidedFile = (path: string): boolean =>
-  /^\/etc\/corium(?:\/[^./][^/]*)+$/.test(path) && partOf(path) === undefined;
+  /^\/etc\/corium(?:\/[^./][^/]*)+$/.test(path) && findPartForPath(path) === undefined;
 
 /**
  * Prepares the next first boot to restore the backup. After this returns, first boot never creates a new cluster on
  * this machine, regardless of its document.
  */
-export function stageRestore(ports: RestorePorts, planned: PlannedRestore): Promise<Result<void, AppError>> {
+export function stageRestoreForFirstBoot(
+  ports: RestorePorts,
+  planned: PlannedRestore,
+): Promise<Result<void, AppError>> {
   const { host, paths, state } = ports;
   const { files, k0s } = planned.backup;
   const keyPaths = listOverlayKeyPaths(planned);
   const keys = files.filter(({ path }) => keyPaths.includes(path));
   const secrets = files.filter(({ path }) => isOperatorProvidedFile(path) && path !== paths.config);
-  return inTurn([
-    () => host.files.mkdir(workFolder(paths), { mode: 0o700 }),
-    () => host.files.write(givenArchive(paths), JSON.stringify(k0s), PRIVATE),
+  return runInSequence([
+    () => host.files.mkdir(restoreRuntimeDirectory(paths), { mode: 0o700 }),
+    () => host.files.write(stagedArchiveInfoPath(paths), JSON.stringify(k0s), PRIVATE),
     ...secrets.map((file) => () => restoreFileIfAbsent(ports, file)),
-    ...(keys.length === 0 ? [] : [() => host.files.mkdir(keyFolder.path, keyFolder)]),
+    ...(keys.length === 0 ? [] : [() => host.files.mkdir(WIREGUARD_KEY_DIRECTORY.path, WIREGUARD_KEY_DIRECTORY)]),
     ...keys.map(
       ({ path, content }) =>
         () =>
-          host.files.write(path, content, { mode: keyMode, owner }),
+          host.files.write(path, content, { mode: WIREGUARD_KEY_MODE, owner: NETWORKD_FILE_OWNER }),
     ),
-    () => ok(recordRestored(state.meta, planned.restored)),
+    () => ok(writeRestoreRecord(state.meta, planned.restored)),
   ]);
 }
 
 /** Never overwrites a file, because one that this machine was already given is newer than the backup. */
-async function restoreFileIfAbsent({ host }: RestorePorts, file: NodeFile): Promise<Result<void, AppError>> {
+async function restoreFileIfAbsent({ host }: RestorePorts, file: BackedUpNodeFile): Promise<Result<void, AppError>> {
   const existing = await host.files.stat(file.path);
   if (!existing.ok || existing.value !== null) return existing.ok ? ok(undefined) : existing;
   return host.files.write(file.path, file.content, PRIVATE);
@@ -59,8 +68,8 @@ async function restoreFileIfAbsent({ host }: RestorePorts, file: NodeFile): Prom
  * interface with the same name and overlay address.
  */
 function listOverlayKeyPaths({ backup, document }: PlannedRestore): readonly string[] {
-  const before = parseDocument(backup.document, { nowMs: ANY_TIME }).document?.wireguard ?? [];
+  const before = parseDocument(backup.document, { nowMs: ALREADY_APPLIED_TIME }).document?.wireguard ?? [];
   return document.wireguard
     .filter(({ name, address }) => before.some((old) => old.name === name && String(old.address) === String(address)))
-    .flatMap(({ name }) => [privateKeyPath(name), madeMarkPath(name)]);
+    .flatMap(({ name }) => [overlayPrivateKeyPath(name), generatedKeyMarkerPath(name)]);
 }

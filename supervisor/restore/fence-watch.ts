@@ -5,37 +5,37 @@
 import type { Document } from "../../config/document.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
-import { virtualAddressOf } from "../../provision/machine/addresses.ts";
-import { isOnDataDisk } from "../../provision/first-boot/restore-plan.ts";
-import { stop } from "./datastore/swap.ts";
-import { readRestored } from "../../state/restored.ts";
-import { type Greeter, greeter } from "./greet.ts";
-import { type Controller, describeOrder, overrule, readStoodDown } from "./stand-down.ts";
-import type { Trouble } from "../node/trouble.ts";
-import { type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
+import { getVirtualIp } from "../../provision/machine/addresses.ts";
+import { isK0sDataOnDataDisk } from "../../provision/first-boot/restore-plan.ts";
+import { stopK0sController } from "./datastore/swap.ts";
+import { readRestoreRecord } from "../../state/restored.ts";
+import { type RestorePeerChecker, createRestorePeerChecker } from "./greet.ts";
+import { type FencePorts, formatFenceReason, unfenceController, readFenceOrder } from "./stand-down.ts";
+import type { HealthProblem } from "../node/trouble.ts";
+import { type Watcher, createWatcher, type WatchPorts } from "../node/watch-loop.ts";
 
 /** This interval is usually shorter than the time k0s needs from its start to a quorum. */
 const POLL_MS = 5_000;
 
-export interface StandDownWatch extends Controller, Pick<WatchPorts, "say"> {
+export interface FenceWatchPorts extends FencePorts, Pick<WatchPorts, "say"> {
   readonly document: () => Document | undefined;
 }
 
-export interface StandDownWatcher extends Watcher, Pick<Greeter, "answer"> {
+export interface FenceWatcher extends Watcher, Pick<RestorePeerChecker, "answer"> {
   readonly overrule: (who: string) => Promise<Result<void, AppError>>;
-  readonly troubles: () => readonly Trouble[];
+  readonly troubles: () => readonly HealthProblem[];
 }
 
-export function standDownWatcher(ports: StandDownWatch): StandDownWatcher {
+export function createFenceWatcher(ports: FenceWatchPorts): FenceWatcher {
   const { host, state, document } = ports;
-  const { greet, answer } = greeter(ports);
+  const { greet, answer } = createRestorePeerChecker(ports);
   let fenceReason: string | undefined;
   let k0s: "left" | "stopping" | "stopped" = "left";
 
   async function stopAll(): Promise<Result<void, AppError>> {
-    const stopped = await stop(host);
+    const stopped = await stopK0sController(host);
     if (!stopped.ok) return stopped;
-    const vip = virtualAddressOf(document()?.ha);
+    const vip = getVirtualIp(document()?.ha);
     // If keepalived had to be killed, it leaves the virtual IP on the interface.
     if (vip !== undefined) await host.exec({ argv: ["ip", "address", "flush", "to", vip], timeoutMs: 10_000 });
     // Pods outlive k0s and stop only when this unit stops. Restart it so that it is active for the next time.
@@ -44,11 +44,11 @@ export function standDownWatcher(ports: StandDownWatch): StandDownWatcher {
   }
 
   async function look(): Promise<void> {
-    const order = await readStoodDown(ports);
-    fenceReason = order === undefined ? undefined : describeOrder(order);
+    const order = await readFenceOrder(ports);
+    fenceReason = order === undefined ? undefined : formatFenceReason(order);
     if (order === undefined) {
       k0s = "left";
-      return greet((readRestored(state.meta)?.former ?? []).map(({ address }) => address));
+      return greet((readRestoreRecord(state.meta)?.former ?? []).map(({ address }) => address));
     }
     // A reset stops everything itself and needs the pods unit to stay stopped.
     if (k0s === "stopped" || state.operations.running()?.kind === "reset") return;
@@ -60,23 +60,23 @@ export function standDownWatcher(ports: StandDownWatch): StandDownWatcher {
 
   function formatRecoveryHint(): string {
     const currentDocument = document();
-    const flags = `--destroy-cluster${currentDocument !== undefined && isOnDataDisk(currentDocument) ? " --wipe-disks" : ""}`;
+    const flags = `--destroy-cluster${currentDocument !== undefined && isK0sDataOnDataDisk(currentDocument) ? " --wipe-disks" : ""}`;
     return `\`cctl reset NODE ${flags}\` and have it join anew; if the restore was the mistake, switch that node off and \`cctl overrule NODE\``;
   }
 
-  const loop = watcher(ports, { look, pollMs: POLL_MS, isSlow: true, failure: "a former controller may go on" });
+  const loop = createWatcher(ports, { look, pollMs: POLL_MS, isSlow: true, failure: "a former controller may go on" });
   return {
     ...loop,
     troubles: () =>
       fenceReason === undefined ? [] : [{ name: "stood down", message: `${fenceReason}: ${formatRecoveryHint()}` }],
     async answer(request) {
       const response = await answer(request);
-      if (response !== undefined && (await readStoodDown(ports)) !== undefined) loop.wake();
+      if (response !== undefined && (await readFenceOrder(ports)) !== undefined) loop.wake();
       return response;
     },
     async overrule(who) {
       if (k0s === "stopping") return fail("busy", "k0s is still being stopped", { hint: "ask again in a minute" });
-      return overrule(ports, who).finally(loop.wake);
+      return unfenceController(ports, who).finally(loop.wake);
     },
   };
 }

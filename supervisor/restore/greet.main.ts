@@ -7,7 +7,7 @@ import { formatError } from "../../lib/core/app-error.ts";
 import type { Command } from "../../lib/core/command.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { openState } from "../../state/open.ts";
-import { greetPeers } from "./greet.ts";
+import { checkPeersForRestore } from "./greet.ts";
 
 export const greetCommand: Command = async (argv, io) => {
   if (argv.length > 0) {
@@ -20,6 +20,6 @@ export const greetCommand: Command = async (argv, io) => {
     io.err(`corium greet: ${formatError(opened.error)}\n`);
     return 1;
   }
-  await greetPeers({ host: realHost(), paths, state: opened.value }).finally(() => opened.value.close());
+  await checkPeersForRestore({ host: realHost(), paths, state: opened.value }).finally(() => opened.value.close());
   return 0;
 };

@@ -3,26 +3,26 @@
  * whose data predates the other's restore is fenced.
  */
 import { API_PORT } from "../../api/wire.ts";
-import { readMembers } from "../../k0s/cluster/ask.ts";
-import { peerAddressOf } from "../../k0s/cluster/members.ts";
+import { readEtcdMembers } from "../../k0s/cluster/ask.ts";
+import { hostOfPeerUrl } from "../../k0s/cluster/members.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { isSameAddress } from "../../provision/machine/addresses.ts";
 import { readNetwork } from "../../provision/network/read.ts";
-import { readDates, readRestored } from "../../state/restored.ts";
+import { readClusterDataTimestamps, readRestoreRecord } from "../../state/restored.ts";
 import { withDeadline } from "../node/deadline.ts";
 import {
-  type Card,
-  type Greeting,
-  GREETING_BYTES,
-  GREETING_PATH,
-  isOrderFor,
-  seal,
-  type Sealed,
-  unseal,
+  type PeerIdentity,
+  type RestorePeerMessage,
+  MAX_PEER_MESSAGE_BYTES,
+  RESTORE_PEER_CHECK_PATH,
+  isFenceOrderFor,
+  signPeerMessage,
+  type SignedPeerMessage,
+  verifyPeerMessage,
 } from "./greeting.ts";
-import { type Controller, peersPath, readStoodDown, standDown } from "./stand-down.ts";
+import { type FencePorts, peerControllersFilePath, readFenceOrder, fenceController } from "./stand-down.ts";
 
 /**
  * All peers are contacted in parallel, so a powered-off controller delays another controller's k0s start by at most
@@ -35,22 +35,22 @@ const TIMEOUT_MS = 5_000;
  */
 const ETCD_QUERY_TIMEOUT_MS = 2_000;
 
-export interface Greeter {
+export interface RestorePeerChecker {
   /** Contacts the given peers. A peer that is unreachable or does not have this cluster's key is skipped. */
   readonly greet: (addresses: readonly string[]) => Promise<void>;
   /**
    * Handles a peer's message and returns the signed response. Returns undefined if the sender is not from this cluster
    * or this node has no identity to report.
    */
-  readonly answer: (request: unknown) => Promise<Sealed | undefined>;
+  readonly answer: (request: unknown) => Promise<SignedPeerMessage | undefined>;
 }
 
-export function greeter(node: Controller): Greeter {
+export function createRestorePeerChecker(node: FencePorts): RestorePeerChecker {
   const { host, state } = node;
   /**
    * Concurrent callers share this etcd member query, so that replayed messages start only one k0s process at a time.
    */
-  let listing: ReturnType<typeof readMembers> | undefined;
+  let listing: ReturnType<typeof readEtcdMembers> | undefined;
 
   /** Reads the key of the k0s CA. Returns undefined on a worker, which has none. */
   async function readKey(): Promise<Secret | undefined> {
@@ -59,11 +59,11 @@ export function greeter(node: Controller): Greeter {
   }
 
   /** Returns undefined during a restore, because the node's data is not settled yet, and once the node is fenced. */
-  async function readOwnIdentity(): Promise<Card | undefined> {
-    const [dates, baseline] = [readDates(state.meta), state.baseline.get()];
+  async function readOwnIdentity(): Promise<PeerIdentity | undefined> {
+    const [dates, baseline] = [readClusterDataTimestamps(state.meta), state.baseline.get()];
     if (dates === undefined || baseline === undefined || state.operations.running()?.kind === "restore")
       return undefined;
-    if ((await readStoodDown(node)) !== undefined) return undefined;
+    if ((await readFenceOrder(node)) !== undefined) return undefined;
     const generation = { hostname: baseline.hostname, sinceMs: dates.sinceMs };
     if (dates.restore !== undefined) return { ...generation, addresses: [], restoredAtMs: dates.restore.atMs };
     const network = await readNetwork(host);
@@ -72,41 +72,46 @@ export function greeter(node: Controller): Greeter {
     return { ...generation, addresses: [...linkAddresses, ...Object.values(baseline.addresses)] };
   }
 
-  async function isStaleController({ sinceMs, addresses, restoredAtMs }: Card): Promise<boolean> {
-    const [restore, restored] = [readDates(state.meta)?.restore, readRestored(state.meta)];
+  async function isStaleController({ sinceMs, addresses, restoredAtMs }: PeerIdentity): Promise<boolean> {
+    const [restore, restored] = [readClusterDataTimestamps(state.meta)?.restore, readRestoreRecord(state.meta)];
     if (restore === undefined || restored === undefined || sinceMs >= restore.atMs) return false;
     if (restoredAtMs !== undefined || restored.datastore === "sqlite") return true;
     const hasAddress = (address: string): boolean => addresses.some((each) => isSameAddress(each, address));
     // The peer may have rejoined with a clock that is behind. Only etcd's member list can show that.
-    const membersQuery = (listing ??= readMembers(host).finally(() => (listing = undefined)));
+    const membersQuery = (listing ??= readEtcdMembers(host).finally(() => (listing = undefined)));
     const known = sinceMs <= restore.backupAtMs ? restored.former.filter(({ address }) => hasAddress(address)) : [];
     const members = await (known.length > 0
       ? withDeadline(membersQuery, ETCD_QUERY_TIMEOUT_MS, undefined)
       : membersQuery);
     if (members?.ok !== true) return known.length > 0;
-    const peers = members.value.map(({ url }) => peerAddressOf(url));
+    const peers = members.value.map(({ url }) => hostOfPeerUrl(url));
     if (known.length === 0) return !peers.some(hasAddress);
     // Ignore the peer's other addresses, because its overlay address may belong to this node by now.
     return !known.some(({ address }) => peers.some((peer) => isSameAddress(peer, address)));
   }
 
-  async function handlePeerMessage(own: Card, received: Greeting): Promise<Greeting> {
+  async function handlePeerMessage(own: PeerIdentity, received: RestorePeerMessage): Promise<RestorePeerMessage> {
     const { hostname, sinceMs, restoredAtMs } = received.from;
-    if (restoredAtMs !== undefined && isOrderFor(own, received)) await standDown(node, { by: hostname, restoredAtMs });
+    if (restoredAtMs !== undefined && isFenceOrderFor(own, received))
+      await fenceController(node, { by: hostname, restoredAtMs });
     return (await isStaleController(received.from)) ? { from: own, standDown: { hostname, sinceMs } } : { from: own };
   }
 
-  async function send(key: Secret, address: string, greeting: Greeting): Promise<Greeting | undefined> {
+  async function send(
+    key: Secret,
+    address: string,
+    greeting: RestorePeerMessage,
+  ): Promise<RestorePeerMessage | undefined> {
     const response = await host.http({
-      url: `https://${address.includes(":") ? `[${address}]` : address}:${API_PORT}${GREETING_PATH}`,
-      post: JSON.stringify(seal(key, greeting)),
+      url: `https://${address.includes(":") ? `[${address}]` : address}:${API_PORT}${RESTORE_PEER_CHECK_PATH}`,
+      post: JSON.stringify(signPeerMessage(key, greeting)),
       // Nodes do not know each other's certificates, so TLS verification is skipped. The message holds no secrets and
       // its HMAC authenticates the sender.
       isPinned: true,
       timeoutMs: TIMEOUT_MS,
-      maxBytes: GREETING_BYTES,
+      maxBytes: MAX_PEER_MESSAGE_BYTES,
     });
-    return response.ok ? unseal(key, parseJson(new TextDecoder().decode(response.value.body))) : undefined;
+    return response.ok ? verifyPeerMessage(key, parseJson(new TextDecoder().decode(response.value.body))) : undefined;
   }
 
   return {
@@ -124,10 +129,10 @@ export function greeter(node: Controller): Greeter {
     },
     async answer(request) {
       const key = await readKey();
-      const received = key === undefined ? undefined : unseal(key, request);
+      const received = key === undefined ? undefined : verifyPeerMessage(key, request);
       const own = received === undefined ? undefined : await readOwnIdentity();
       if (key === undefined || received === undefined || own === undefined) return undefined;
-      return seal(key, await handlePeerMessage(own, received));
+      return signPeerMessage(key, await handlePeerMessage(own, received));
     },
   };
 }
@@ -136,7 +141,7 @@ export function greeter(node: Controller): Greeter {
  * Runs before k0s starts. Asks every known controller whether the cluster was restored in the meantime, and fences this
  * node if it was.
  */
-export async function greetPeers(node: Controller): Promise<void> {
-  const peers = await node.host.files.readText(peersPath(node.paths));
-  if (peers.ok) await greeter(node).greet(peers.value.match(/\S+/g) ?? []);
+export async function checkPeersForRestore(node: FencePorts): Promise<void> {
+  const peers = await node.host.files.readText(peerControllersFilePath(node.paths));
+  if (peers.ok) await createRestorePeerChecker(node).greet(peers.value.match(/\S+/g) ?? []);
 }

@@ -7,8 +7,8 @@ import { z } from "zod";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 
-export const GREETING_PATH = "/v1/restore/greeting";
-export const GREETING_BYTES = 16 * 1024;
+export const RESTORE_PEER_CHECK_PATH = "/v1/restore/greeting";
+export const MAX_PEER_MESSAGE_BYTES = 16 * 1024;
 
 /** Identifies one generation of a controller's data. Rejoining, a restore and unfencing each start a new generation. */
 const dataGenerationSchema = z.object({ hostname: z.string(), sinceMs: z.number() });
@@ -24,26 +24,26 @@ const peerIdentitySchema = dataGenerationSchema.extend({
 
 const peerMessageSchema = z.object({ from: peerIdentitySchema, standDown: dataGenerationSchema.exactOptional() });
 
-export const sealedSchema = z.strictObject({
+export const signedPeerMessageSchema = z.strictObject({
   text: z.string(),
   mac: z.string().meta({ description: "HMAC-SHA-256 of the text, by the key of k0s's CA" }),
 });
 
-export type Card = Readonly<z.infer<typeof peerIdentitySchema>>;
-export type Greeting = Readonly<z.infer<typeof peerMessageSchema>>;
-export type Sealed = Readonly<z.infer<typeof sealedSchema>>;
+export type PeerIdentity = Readonly<z.infer<typeof peerIdentitySchema>>;
+export type RestorePeerMessage = Readonly<z.infer<typeof peerMessageSchema>>;
+export type SignedPeerMessage = Readonly<z.infer<typeof signedPeerMessageSchema>>;
 
 const computeMac = (key: Secret, text: string): string =>
   createHmac("sha256", `greeting:${key.reveal().trim()}`).update(text).digest("hex");
 
-export function seal(key: Secret, message: Greeting): Sealed {
+export function signPeerMessage(key: Secret, message: RestorePeerMessage): SignedPeerMessage {
   const text = JSON.stringify(message);
   return { text, mac: computeMac(key, text) };
 }
 
 /** Returns the message, or undefined if it was not signed with this key. */
-export function unseal(key: Secret, input: unknown): Greeting | undefined {
-  const { data } = sealedSchema.safeParse(input);
+export function verifyPeerMessage(key: Secret, input: unknown): RestorePeerMessage | undefined {
+  const { data } = signedPeerMessageSchema.safeParse(input);
   if (data === undefined) return undefined;
   const [actual, expected] = [Buffer.from(data.mac), Buffer.from(computeMac(key, data.text))];
   if (actual.length !== expected.length || !timingSafeEqual(actual, expected)) return undefined;
@@ -51,5 +51,5 @@ export function unseal(key: Secret, input: unknown): Greeting | undefined {
 }
 
 /** A fence order names the data generation it applies to, so replaying it later cannot fence a newer generation. */
-export const isOrderFor = (own: Card, { standDown }: Greeting): boolean =>
+export const isFenceOrderFor = (own: PeerIdentity, { standDown }: RestorePeerMessage): boolean =>
   standDown?.hostname === own.hostname && standDown.sinceMs === own.sinceMs;

@@ -2,91 +2,109 @@
  * Restores a backup onto a node in service, as the `restore` operation. It either completes or leaves the old data in
  * place, because any failure or interruption before the last step is rolled back.
  */
-import { missingMount, NOT_MOUNTED } from "../../apply/undo/undo.ts";
+import { findMissingMount, NOT_MOUNTED_CODE } from "../../apply/undo/undo.ts";
 import type { Document } from "../../config/document.ts";
-import { mountPointsOf } from "../../config/mount-points.ts";
+import { listMountPoints } from "../../config/mount-points.ts";
 import { K0S_CONFIG } from "../../k0s/paths.ts";
-import { waitUntilReady } from "../../k0s/service/control.ts";
+import { waitUntilK0sReady } from "../../k0s/service/control.ts";
 import { type AppError, appError, fail, formatError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { archiveFor } from "./datastore/archive.ts";
-import { forgetFormer } from "./datastore/former.ts";
-import { inTurn } from "./datastore/in-turn.ts";
-import { REPLACED, TIDY, UNPACK } from "../../provision/first-boot/restore-plan.ts";
-import { ACCEPTED, readStaged, type Staged } from "./datastore/staged.ts";
-import { keepEntries, listEmptyStacks } from "./datastore/stacks.ts";
+import { buildK0sRestoreArchive } from "./datastore/archive.ts";
+import { deleteStaleControllerObjects } from "./datastore/former.ts";
+import { runInSequence } from "./datastore/in-turn.ts";
 import {
-  commit,
-  discard,
-  isCommitted,
-  isHeld,
-  putBack,
-  setAside,
-  start,
-  type Swap,
-  UNIT,
-  unpack,
+  K0S_PATHS_REPLACED_BY_RESTORE,
+  RESTORE_CLEANUP_STEP,
+  RESTORE_UNPACK_STEP,
+} from "../../provision/first-boot/restore-plan.ts";
+import { RESTORE_ACCEPTED_PATH, readStagedBackupRange, type StagedBackupRange } from "./datastore/staged.ts";
+import { createRestoreEntryFilter, listEmptyK0sStacks } from "./datastore/stacks.ts";
+import {
+  commitDatastoreSwap,
+  deleteOldDatastore,
+  isDatastoreSwapCommitted,
+  isK0sHeldForRestore,
+  rollBackDatastoreSwap,
+  setOldDatastoreAside,
+  startK0sController,
+  type DatastoreSwapPorts,
+  RESTORE_K0S_UNIT,
+  runK0sRestore,
 } from "./datastore/swap.ts";
 import type { Requester } from "../../state/model.ts";
-import type { State } from "../../state/open.ts";
-import { dateRestore, recordRestored } from "../../state/restored.ts";
-import { type Begun, beginRun, busyWith, cutOff, type Run, takeOver } from "../../state/runner.ts";
-import { documentReader } from "../node/known-document.ts";
-import { tell } from "../node/watch-loop.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { recordRestoreTime, writeRestoreRecord } from "../../state/restored.ts";
+import {
+  type OperationStartResult,
+  beginOperation,
+  operationBusyResult,
+  listInterruptedOperations,
+  type OperationHandle,
+  takeOverOperation,
+} from "../../state/runner.ts";
+import { createCurrentDocumentReader } from "../node/known-document.ts";
+import { emitWatchEvents } from "../node/watch-loop.ts";
 import type { PlannedRestore } from "./model.ts";
-import { dropHoldAside, putHoldBack, setHoldAside } from "./stand-down.ts";
+import { deleteSetAsideFenceFile, restoreFenceFile, setFenceFileAside } from "./stand-down.ts";
 
 const STEPS = {
-  aside: { id: "restore:aside", title: `stop ${UNIT} and set its data aside` },
-  unpack: UNPACK,
-  start: { id: "restore:start", title: `start ${UNIT} and wait until it answers` },
-  tidy: TIDY,
+  aside: { id: "restore:aside", title: `stop ${RESTORE_K0S_UNIT} and set its data aside` },
+  unpack: RESTORE_UNPACK_STEP,
+  start: { id: "restore:start", title: `start ${RESTORE_K0S_UNIT} and wait until it answers` },
+  tidy: RESTORE_CLEANUP_STEP,
   discard: { id: "restore:discard", title: "delete the data that was set aside" },
 } as const;
 
-interface NodePorts extends Swap {
-  readonly state: State;
+interface NodePorts extends DatastoreSwapPorts {
+  readonly state: NodeStateStore;
 }
 
-type Planned = Pick<PlannedRestore, "restored" | "hostname"> & { readonly backup: { readonly k0s: Staged } };
+type Planned = Pick<PlannedRestore, "restored" | "hostname"> & { readonly backup: { readonly k0s: StagedBackupRange } };
 
-export function beginRestore(
+export function startInServiceRestore(
   node: NodePorts & { readonly version: string },
   planned: Planned,
   requester: Requester,
-): Begun {
-  const started = beginRun(node, "restore", requester, Object.values(STEPS));
-  if (!started.ok) return busyWith(started.error);
+): OperationStartResult {
+  const started = beginOperation(node, "restore", requester, Object.values(STEPS));
+  if (!started.ok) return operationBusyResult(started.error);
   return { kind: "begun", operation: started.value.id, ended: executeRestore(node, started.value, planned) };
 }
 
-async function executeRestore(node: NodePorts, run: Run, { backup, restored, hostname }: Planned): Promise<void> {
+async function executeRestore(
+  node: NodePorts,
+  run: OperationHandle,
+  { backup, restored, hostname }: Planned,
+): Promise<void> {
   const { host, state } = node;
   // If this fails, the daemon's next start removes the file.
-  const removeStaged = () => host.files.remove(ACCEPTED);
+  const removeStaged = () => host.files.remove(RESTORE_ACCEPTED_PATH);
   const failUnchanged = async (error: AppError): Promise<void> => {
     await removeStaged();
     run.fail(`${formatError(error)}\nnothing was changed`);
   };
-  const stacks = await listEmptyStacks(host.files);
+  const stacks = await listEmptyK0sStacks(host.files);
   if (!stacks.ok) return failUnchanged(stacks.error);
   const config = await host.files.read(K0S_CONFIG);
   if (!config.ok) return failUnchanged(config.error);
-  const warn = (message: string): void => tell(node, { kind: "restore", severity: "warning", message });
-  const k0s = readStaged(host.files, ACCEPTED, backup.k0s);
-  const archive = archiveFor(k0s, config.value, keepEntries(stacks.value), { host, warn });
+  const warn = (message: string): void => emitWatchEvents(node, { kind: "restore", severity: "warning", message });
+  const k0s = readStagedBackupRange(host.files, RESTORE_ACCEPTED_PATH, backup.k0s);
+  const archive = buildK0sRestoreArchive(k0s, config.value, createRestoreEntryFilter(stacks.value), { host, warn });
   const tidy = async (): Promise<Result<void, AppError>> => {
-    for (const message of await forgetFormer(host, restored, hostname)) warn(message);
-    recordRestored(state.meta, restored);
-    return commit(node);
+    for (const message of await deleteStaleControllerObjects(host, restored, hostname)) warn(message);
+    writeRestoreRecord(state.meta, restored);
+    return commitDatastoreSwap(node);
   };
-  const done = await inTurn([
-    () => run.step(STEPS.aside, () => inTurn([() => setAside(node), () => setHoldAside(node)])),
-    () => run.step(STEPS.unpack, () => unpack(node, archive)),
+  const done = await runInSequence([
+    () => run.step(STEPS.aside, () => runInSequence([() => setOldDatastoreAside(node), () => setFenceFileAside(node)])),
+    () => run.step(STEPS.unpack, () => runK0sRestore(node, archive)),
     () =>
       run.step(STEPS.start, () =>
-        inTurn([() => start(host), () => waitUntilReady({ host, report: run.report }, { unit: UNIT })]),
+        runInSequence([
+          () => startK0sController(host),
+          () => waitUntilK0sReady({ host, report: run.report }, { unit: RESTORE_K0S_UNIT }),
+        ]),
       ),
     () => run.step(STEPS.tidy, tidy),
   ]);
@@ -96,18 +114,24 @@ async function executeRestore(node: NodePorts, run: Run, { backup, restored, hos
   await rollBack(node, run, done.error);
 }
 
-async function finish(node: NodePorts, run: Run): Promise<void> {
-  dateRestore(node.state.meta, node.host.clock.nowMs());
-  const discarded = await run.step(STEPS.discard, () => inTurn([() => dropHoldAside(node), () => discard(node)]));
+async function finish(node: NodePorts, run: OperationHandle): Promise<void> {
+  recordRestoreTime(node.state.meta, node.host.clock.nowMs());
+  const discarded = await run.step(STEPS.discard, () =>
+    runInSequence([() => deleteSetAsideFenceFile(node), () => deleteOldDatastore(node)]),
+  );
   if (!discarded.ok) {
     const message = `the data from before the restore takes up room until the next one: ${discarded.error.message}`;
-    tell(node, { kind: "restore", severity: "warning", message });
+    emitWatchEvents(node, { kind: "restore", severity: "warning", message });
   }
   run.succeed({ kind: "restored", severity: "info", message: `the cluster was restored from a backup (${run.id})` });
 }
 
-async function rollBack(node: NodePorts, run: Run | undefined, cause: AppError): Promise<void> {
-  const rolledBack = await inTurn([() => putHoldBack(node), () => putBack(node), () => start(node.host)]);
+async function rollBack(node: NodePorts, run: OperationHandle | undefined, cause: AppError): Promise<void> {
+  const rolledBack = await runInSequence([
+    () => restoreFenceFile(node),
+    () => rollBackDatastoreSwap(node),
+    () => startK0sController(node.host),
+  ]);
   const error = rolledBack.ok
     ? cause
     : appError("stuck", `${cause.message}, and k0s could not be started with its old data`, {
@@ -116,7 +140,7 @@ async function rollBack(node: NodePorts, run: Run | undefined, cause: AppError):
       });
   const message = `the restore came to nothing: ${error.message}${rolledBack.ok ? "; k0s has its old data" : ""}`;
   const event = { kind: "restore-failed", severity: "error", message } as const;
-  if (run === undefined) tell(node, event);
+  if (run === undefined) emitWatchEvents(node, event);
   else run.end({ phase: rolledBack.ok ? "rolled-back" : "failed", failureReason: formatError(error) }, event);
 }
 
@@ -124,28 +148,28 @@ async function rollBack(node: NodePorts, run: Run | undefined, cause: AppError):
  * Fails if the disk for k0s's data is not mounted. The directories under the bare mount point would otherwise be
  * mistaken for that data.
  */
-export async function refuseUnmounted(host: Host, document: Document): Promise<Result<void, AppError>> {
-  const missing = await missingMount(host, REPLACED, mountPointsOf(document));
+export async function checkK0sDataMounted(host: Host, document: Document): Promise<Result<void, AppError>> {
+  const missing = await findMissingMount(host, K0S_PATHS_REPLACED_BY_RESTORE, listMountPoints(document));
   if (!missing.ok || missing.value === undefined) return missing.ok ? ok(undefined) : missing;
-  return fail(NOT_MOUNTED, `the data of k0s is on ${missing.value}, which is not mounted`);
+  return fail(NOT_MOUNTED_CODE, `the data of k0s is on ${missing.value}, which is not mounted`);
 }
 
 /**
  * Finishes or rolls back an interrupted restore. It runs at each daemon start on a node in service, before k0s is up.
- * The caller retries later if it fails with `NOT_MOUNTED`.
+ * The caller retries later if it fails with `NOT_MOUNTED_CODE`.
  */
-export async function recoverRestore(node: NodePorts): Promise<Result<void, AppError>> {
+export async function recoverInterruptedRestore(node: NodePorts): Promise<Result<void, AppError>> {
   const { host, state } = node;
-  const interrupted = cutOff(state).find(({ settledBy }) => settledBy === "set-aside");
-  const held = await isHeld(node);
+  const interrupted = listInterruptedOperations(state).find(({ settledBy }) => settledBy === "set-aside");
+  const held = await isK0sHeldForRestore(node);
   if (!held.ok) return held;
-  const document = interrupted !== undefined || held.value ? documentReader(state)()?.document : undefined;
+  const document = interrupted !== undefined || held.value ? createCurrentDocumentReader(state)()?.document : undefined;
   if (document === undefined) return ok(undefined);
-  const mounted = await refuseUnmounted(host, document);
+  const mounted = await checkK0sDataMounted(host, document);
   if (!mounted.ok) return mounted;
-  const committed = await isCommitted(node);
+  const committed = await isDatastoreSwapCommitted(node);
   if (!committed.ok) return committed;
-  const run = interrupted === undefined ? undefined : takeOver(node, interrupted.id);
+  const run = interrupted === undefined ? undefined : takeOverOperation(node, interrupted.id);
   const stateOf = (step: { readonly id: string }) =>
     interrupted?.steps.find(({ id }) => id === step.id)?.state ?? "pending";
   // Before the tidy step, a commit marker can only come from an earlier restore.

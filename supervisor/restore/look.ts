@@ -1,59 +1,59 @@
 /** Checks whether a backup can be restored onto this node and what the result would be. This file changes nothing. */
 import { isIP } from "node:net";
-import { clusterIdOf, withFileName } from "../../lib/archive/archive.ts";
-import type { Backup, Manifest } from "../../lib/archive/model.ts";
-import { collect } from "../../lib/archive/stream.ts";
+import { computeClusterId, prefixErrorWithFileName } from "../../lib/archive/archive.ts";
+import type { ValidatedBackup, BackupManifest } from "../../lib/archive/model.ts";
+import { collectStream } from "../../lib/archive/stream.ts";
 import type { Document } from "../../config/document.ts";
-import { ANY_TIME, parseDocument } from "../../config/load.ts";
-import { secretFields } from "../../config/secrets.ts";
-import { withoutJoin } from "../../config/without-join.ts";
-import { readMembers } from "../../k0s/cluster/ask.ts";
-import { peerAddressOf } from "../../k0s/cluster/members.ts";
-import { readNodes } from "../../k0s/nodes/drain.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { listSecretFields } from "../../config/secrets.ts";
+import { withoutJoinBlock } from "../../config/without-join.ts";
+import { readEtcdMembers } from "../../k0s/cluster/ask.ts";
+import { hostOfPeerUrl } from "../../k0s/cluster/members.ts";
+import { readClusterNodes } from "../../k0s/nodes/drain.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
-import { readVersion } from "../../k0s/service/control.ts";
+import { readK0sVersion } from "../../k0s/service/control.ts";
 import type { RecordedAddresses } from "../../lib/core/addresses.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { streamFailure } from "../../lib/core/byte-stream.ts";
+import { streamErrorToResult } from "../../lib/core/byte-stream.ts";
 import { type Finding, formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { isSameAddress } from "../../provision/machine/addresses.ts";
 import { readNetwork } from "../../provision/network/read.ts";
-import { whoAnswers } from "./datastore/former.ts";
-import { isOnDataDisk, lintRestore } from "../../provision/first-boot/restore-plan.ts";
-import { lintCni, listRemovals } from "./datastore/removals.ts";
-import { listStrayStacks } from "./datastore/stacks.ts";
-import { handoverInImage } from "../../state/image.ts";
+import { findReachableStaleControllers } from "./datastore/former.ts";
+import { isK0sDataOnDataDisk, lintRestore } from "../../provision/first-boot/restore-plan.ts";
+import { lintRestoreCniChange, listRestoreRemovals } from "./datastore/removals.ts";
+import { listUnknownManifestStacks } from "./datastore/stacks.ts";
+import { readHandoverFromDatabaseImage } from "../../state/image.ts";
 import { MIGRATIONS } from "../../state/migrations/list.ts";
 import type { Baseline } from "../../state/model.ts";
-import { readRestored, type Restored } from "../../state/restored.ts";
-import { inspectAndPlan } from "../first-boot/bootstrap.ts";
-import { documentReader } from "../node/known-document.ts";
-import { readMachine } from "../node/machine.ts";
-import { refuseUnmounted } from "./in-service.ts";
+import { readRestoreRecord, type RestoreRecord } from "../../state/restored.ts";
+import { inspectAndPlanBootstrap } from "../first-boot/bootstrap.ts";
+import { createCurrentDocumentReader } from "../node/known-document.ts";
+import { readMachineInfo } from "../node/machine.ts";
+import { checkK0sDataMounted } from "./in-service.ts";
 import type { PlannedRestore, RestorePorts } from "./model.ts";
-import type { Uploaded } from "./upload.ts";
+import type { UploadedBackup } from "./upload.ts";
 
-type StaleControllers = Restored["former"];
+type StaleControllers = RestoreRecord["former"];
 type InspectionResult = Promise<Result<Omit<PlannedRestore, "backup" | "answering">, AppError>>;
 
 /**
  * `uploaded` is the archive that was decrypted with the operator's key. `documentText` optionally replaces the document
  * in the backup.
  */
-export async function planRestore(
+export async function inspectAndPlanRestore(
   ports: RestorePorts,
-  uploaded: Uploaded,
+  uploaded: UploadedBackup,
   documentText: string | undefined,
 ): Promise<Result<PlannedRestore, AppError>> {
   const { host, state, version } = ports;
-  const k0sVersion = await readVersion(host);
+  const k0sVersion = await readK0sVersion(host);
   if (!k0sVersion.ok) return k0sVersion;
   const reader = { release: version, k0sVersion: k0sVersion.value, stateSchema: MIGRATIONS.at(-1)?.number ?? 0 };
   const opened = await uploaded.unpack(reader);
-  if (!opened.ok) return err(withFileName("the backup", opened.error));
+  if (!opened.ok) return err(prefixErrorWithFileName("the backup", opened.error));
   const backup = opened.value;
   const baseline = state.baseline.get();
   if (baseline !== undefined && documentText !== undefined) {
@@ -66,30 +66,30 @@ export async function planRestore(
     : inspectInService(ports, backup, baseline));
   if (!inspection.ok) return inspection;
   // Before a first boot, a data disk for k0s is not mounted yet.
-  const isMeasurable = baseline !== undefined || !isOnDataDisk(inspection.value.document);
+  const isMeasurable = baseline !== undefined || !isK0sDataOnDataDisk(inspection.value.document);
   const spaceCheck = isMeasurable ? await checkFreeSpace(ports, backup) : ok(undefined);
   if (!spaceCheck.ok) return spaceCheck;
   const k0s = { key: uploaded.key, offset: backup.k0s.offset, sizeBytes: backup.k0s.sizeBytes };
   return ok({
     ...inspection.value,
     backup: { ...backup, k0s },
-    answering: await whoAnswers(host, inspection.value.restored),
+    answering: await findReachableStaleControllers(host, inspection.value.restored),
   });
 }
 
-async function inspectInService(ports: RestorePorts, backup: Backup, baseline: Baseline): InspectionResult {
+async function inspectInService(ports: RestorePorts, backup: ValidatedBackup, baseline: Baseline): InspectionResult {
   const { host, state } = ports;
   const { manifest } = backup;
-  const document = documentReader(state)()?.document;
+  const document = createCurrentDocumentReader(state)()?.document;
   if (document === undefined) return fail("state", "the recorded document of this node can't be read by this release");
   const before = parseBackupDocument(backup);
-  const findings = [...lintRestore(document, manifest), ...lintCni(before, document)];
+  const findings = [...lintRestore(document, manifest), ...lintRestoreCniChange(before, document)];
   if (hasErrors(findings)) return unfitFailure(findings, "restore it onto another machine");
-  const mounted = await refuseUnmounted(host, document);
+  const mounted = await checkK0sDataMounted(host, document);
   if (!mounted.ok) return mounted;
   const ca = await host.files.readText(`${K0S_DATA}/pki/ca.crt`);
   // If the node has lost its certificates, only the cluster name can be compared.
-  if (ca.ok ? clusterIdOf(ca.value) !== manifest.cluster.id : document.cluster.name !== manifest.cluster.name) {
+  if (ca.ok ? computeClusterId(ca.value) !== manifest.cluster.id : document.cluster.name !== manifest.cluster.name) {
     const backupCluster = `${manifest.cluster.name} of ${manifest.hostname}`;
     return fail(
       "other-cluster",
@@ -101,22 +101,22 @@ async function inspectInService(ports: RestorePorts, backup: Backup, baseline: B
   }
   // Both queries fail if the cluster is down, which is expected during a restore.
   const [members, nodes] = await Promise.all([
-    manifest.datastore === "etcd" ? readMembers(host) : ok([]),
-    readNodes(host),
+    manifest.datastore === "etcd" ? readEtcdMembers(host) : ok([]),
+    readClusterNodes(host),
   ]);
-  const present = members.ok ? members.value.map(({ name, url }) => ({ name, address: peerAddressOf(url) })) : [];
+  const present = members.ok ? members.value.map(({ name, url }) => ({ name, address: hostOfPeerUrl(url) })) : [];
   const former = await listStaleControllers(host, manifest, baseline, [
     ...present,
-    ...(readRestored(state.meta)?.former ?? []),
+    ...(readRestoreRecord(state.meta)?.former ?? []),
   ]);
   if (!former.ok) return former;
-  const strayStacks = await listStrayStacks(
+  const strayStacks = await listUnknownManifestStacks(
     host.files,
     document.manifests.map(({ name }) => name),
   );
   if (!strayStacks.ok) return strayStacks;
   return ok({
-    removals: listRemovals({
+    removals: listRestoreRemovals({
       before,
       after: document,
       addons: manifest.addons ?? [],
@@ -134,24 +134,24 @@ async function inspectInService(ports: RestorePorts, backup: Backup, baseline: B
 
 async function inspectBeforeFirstBoot(
   ports: RestorePorts,
-  backup: Backup,
-  uploaded: Uploaded,
+  backup: ValidatedBackup,
+  uploaded: UploadedBackup,
   documentText: string,
 ): InspectionResult {
   const { manifest, database } = backup;
-  const text = withoutJoin(documentText);
+  const text = withoutJoinBlock(documentText);
   const hint = "give it another document with --config";
   const { document, findings } = ports.parse(text, ports.host.clock.nowMs());
   if (document === undefined || hasErrors(findings)) return unfitFailure(findings, hint);
   const before = parseBackupDocument(backup);
-  const otherCni = lintCni(before, document);
+  const otherCni = lintRestoreCniChange(before, document);
   if (hasErrors(otherCni)) return unfitFailure(otherCni, hint);
-  const image = await collect(uploaded.read(database)).then(ok, streamFailure);
-  const handedOver = image.ok ? handoverInImage(image.value) : image;
+  const image = await collectStream(uploaded.read(database)).then(ok, streamErrorToResult);
+  const handedOver = image.ok ? readHandoverFromDatabaseImage(image.value) : image;
   if (!handedOver.ok) return handedOver;
   const firstBoot = { isUnpacked: false, ...(handedOver.value === undefined ? {} : { handedOver: handedOver.value }) };
   const restored = { ...createRestoreRecord(ports.host, manifest), former: [], firstBoot };
-  const planned = await inspectAndPlan(ports, document, sha256Of(text), secretFields(document), {
+  const planned = await inspectAndPlanBootstrap(ports, document, sha256Of(text), listSecretFields(document), {
     isDry: true,
     restored,
   });
@@ -159,11 +159,11 @@ async function inspectBeforeFirstBoot(
   const { plan } = planned.value;
   if (hasErrors(plan.findings))
     return unfitFailure(plan.findings, `switch off what is left of the cluster, or ${hint}`);
-  const { machineId } = await readMachine(ports.host);
+  const { machineId } = await readMachineInfo(ports.host);
   const former = await listStaleControllers(ports.host, manifest, { machineId, addresses: plan.addresses });
   if (!former.ok) return former;
   return ok({
-    removals: listRemovals({
+    removals: listRestoreRemovals({
       before,
       after: document,
       addons: manifest.addons ?? [],
@@ -179,13 +179,13 @@ async function inspectBeforeFirstBoot(
   });
 }
 
-const parseBackupDocument = ({ document }: Backup): Document | undefined =>
-  parseDocument(document, { nowMs: ANY_TIME }).document;
+const parseBackupDocument = ({ document }: ValidatedBackup): Document | undefined =>
+  parseDocument(document, { nowMs: ALREADY_APPLIED_TIME }).document;
 
 const createRestoreRecord = (
   { clock }: Host,
-  { datastore, controllers, at, notRunning = [] }: Manifest,
-): Omit<Restored, "former"> => ({
+  { datastore, controllers, at, notRunning = [] }: BackupManifest,
+): Omit<RestoreRecord, "former"> => ({
   datastore,
   backupAtMs: Date.parse(at),
   controllers: controllers.map(({ name }) => name),
@@ -198,7 +198,7 @@ const createRestoreRecord = (
  */
 async function listStaleControllers(
   host: Host,
-  { controllers, machineId }: Manifest,
+  { controllers, machineId }: BackupManifest,
   own: { readonly machineId: string; readonly addresses: RecordedAddresses },
   additional: StaleControllers = [],
 ): Promise<Result<StaleControllers, AppError>> {
@@ -229,7 +229,7 @@ const unfitFailure = (findings: readonly Finding[], hint: string): Result<never,
  * Requires free space for twice the datastore, because k0s unpacks a copy next to its data and builds the new data from
  * that copy.
  */
-async function checkFreeSpace({ freeBytes }: RestorePorts, { k0s }: Backup): Promise<Result<void, AppError>> {
+async function checkFreeSpace({ freeBytes }: RestorePorts, { k0s }: ValidatedBackup): Promise<Result<void, AppError>> {
   const free = await freeBytes(K0S_DATA);
   if (!free.ok) return free;
   const neededBytes = 2 * k0s.unpackedBytes;

@@ -1,25 +1,25 @@
 /** Defines the dependencies and the plan of a restore, as the API uses them. */
-import type { Backup } from "../../lib/archive/model.ts";
+import type { ValidatedBackup } from "../../lib/archive/model.ts";
 import type { Document } from "../../config/document.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
-import type { Inventory } from "../../lib/core/disk.ts";
+import type { DiskInventory } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host, LargeFiles } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
-import type { Staged } from "./datastore/staged.ts";
-import type { Removals } from "./datastore/removals.ts";
-import type { State } from "../../state/open.ts";
-import type { Restored } from "../../state/restored.ts";
-import type { Upload } from "./upload.ts";
+import type { StagedBackupRange } from "./datastore/staged.ts";
+import type { RestoreRemovals } from "./datastore/removals.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import type { RestoreRecord } from "../../state/restored.ts";
+import type { RestoreUploadReceiver } from "./upload.ts";
 
 export interface RestorePorts {
   readonly host: Host;
-  readonly state: State;
+  readonly state: NodeStateStore;
   readonly paths: Paths;
   readonly version: string;
   readonly freeBytes: LargeFiles["freeBytes"];
-  readonly readInventory: () => Promise<Result<Inventory, AppError>>;
+  readonly readInventory: () => Promise<Result<DiskInventory, AppError>>;
   /** Parses and fully validates a document given to this node. */
   readonly parse: (
     text: string,
@@ -28,24 +28,24 @@ export interface RestorePorts {
 }
 
 export interface RestoreService extends RestorePorts {
-  readonly upload: Upload;
+  readonly upload: RestoreUploadReceiver;
   readonly say: (line: string) => void;
 }
 
 /** A validated restore that is ready to execute. */
 export interface PlannedRestore {
   /** The validated backup. `k0s` locates the k0s archive in the staged upload. */
-  readonly backup: Omit<Backup, "k0s" | "database"> & { readonly k0s: Staged };
-  readonly restored: Restored;
+  readonly backup: Omit<ValidatedBackup, "k0s" | "database"> & { readonly k0s: StagedBackupRange };
+  readonly restored: RestoreRecord;
   /** The node's hostname after the restore. `text` and `document` are the document it will then run. */
   readonly hostname: string;
   readonly text: string;
   readonly document: Document;
   /** The stale controllers that were still reachable during planning. */
-  readonly answering: Restored["former"];
+  readonly answering: RestoreRecord["former"];
   /** The cluster's current Nodes, or an empty list if the cluster does not respond. */
   readonly nodes: readonly string[];
   readonly findings: readonly Finding[];
   /** The objects that k0s will delete because `document` differs from the backup's. */
-  readonly removals: Removals;
+  readonly removals: RestoreRemovals;
 }

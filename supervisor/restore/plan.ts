@@ -1,11 +1,11 @@
 /** Describes for the operator what a restore will lose, keep and warn about. This file is pure. */
-import { secretFilesOf } from "../../config/secret-files.ts";
+import { listReferencedSecretFiles } from "../../config/secret-files.ts";
 import type { RestoreAnswer } from "../../api/restore.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
-import { isOnDataDisk } from "../../provision/first-boot/restore-plan.ts";
+import { isK0sDataOnDataDisk } from "../../provision/first-boot/restore-plan.ts";
 import type { PlannedRestore } from "./model.ts";
-import { WORKLOAD_TIMEOUT_MS } from "./progress.ts";
+import { RESTORE_WORKLOAD_TIMEOUT_MS } from "./progress.ts";
 
 export function describeRestore(planned: PlannedRestore): Omit<RestoreAnswer, "status" | "operation"> {
   const { backup, restored, hostname, document, answering, findings, removals } = planned;
@@ -70,8 +70,8 @@ export function describeRestore(planned: PlannedRestore): Omit<RestoreAnswer, "s
     ],
     former: restored.former.map((each) => ({ ...each, isAnswering: answering.includes(each) })),
     isJoinable: restored.datastore === "etcd" && document.role !== "single",
-    isOnDataDisk: isOnDataDisk(document),
-    secrets: secretFilesOf(document, (field) => !field.startsWith("join.")).map(({ name }) => name),
-    workloadTimeoutSeconds: WORKLOAD_TIMEOUT_MS / 1000,
+    isOnDataDisk: isK0sDataOnDataDisk(document),
+    secrets: listReferencedSecretFiles(document, (field) => !field.startsWith("join.")).map(({ name }) => name),
+    workloadTimeoutSeconds: RESTORE_WORKLOAD_TIMEOUT_MS / 1000,
   };
 }

@@ -3,27 +3,29 @@
  * are running.
  */
 import type { RestoreProgress } from "../../api/restore.ts";
-import type { Meta } from "../../state/meta.ts";
-import { type AwaitedWorkload, readDates, readRestored } from "../../state/restored.ts";
+import type { MetaRepository } from "../../state/meta.ts";
+import { type WorkloadRecovery, readClusterDataTimestamps, readRestoreRecord } from "../../state/restored.ts";
 
 /** After this time a restore reports the Nodes and workloads that are still missing. */
-export const WORKLOAD_TIMEOUT_MS = 10 * 60_000;
+export const RESTORE_WORKLOAD_TIMEOUT_MS = 10 * 60_000;
 
 /** Returns undefined unless a restore has passed the point where it could be rolled back. */
-export function readAwaited(meta: Pick<Meta, "get">): (AwaitedWorkload & { readonly dueMs: number }) | undefined {
-  const workload = readRestored(meta)?.workload;
-  const atMs = workload === undefined ? undefined : readDates(meta)?.restore?.atMs;
+export function readAwaitedRestoreWorkload(
+  meta: Pick<MetaRepository, "get">,
+): (WorkloadRecovery & { readonly dueMs: number }) | undefined {
+  const workload = readRestoreRecord(meta)?.workload;
+  const atMs = workload === undefined ? undefined : readClusterDataTimestamps(meta)?.restore?.atMs;
   if (workload === undefined || atMs === undefined || atMs < workload.sinceMs) return undefined;
-  return { ...workload, dueMs: atMs + WORKLOAD_TIMEOUT_MS };
+  return { ...workload, dueMs: atMs + RESTORE_WORKLOAD_TIMEOUT_MS };
 }
 
-export function readProgress(meta: Pick<Meta, "get">): RestoreProgress {
-  const awaited = readAwaited(meta);
+export function readRestoreProgress(meta: Pick<MetaRepository, "get">): RestoreProgress {
+  const awaited = readAwaitedRestoreWorkload(meta);
   return { state: awaited?.state ?? "none", missing: awaited?.missing ?? [], hints: awaited?.hints ?? [] };
 }
 
 /** Returns suggested commands for each worker whose kubelet has not reported to the restored controller. */
-export function formatWorkerHints(
+export function formatMissingWorkerHints(
   controller: string,
   workers: readonly { readonly name: string; readonly address: string | undefined }[],
 ): readonly string[] {

@@ -3,33 +3,39 @@
  * stores it encrypted with a temporary key and only for a short time.
  */
 import { createHash, type Hash } from "node:crypto";
-import { unpackBackup } from "../../lib/archive/archive.ts";
-import type { Reader } from "../../lib/archive/judge.ts";
-import { type Backup, MAX_BACKUP_BYTES } from "../../lib/archive/model.ts";
+import { validateDecryptedBackup } from "../../lib/archive/archive.ts";
+import type { RestoringRelease } from "../../lib/archive/judge.ts";
+import { type ValidatedBackup, MAX_BACKUP_BYTES } from "../../lib/archive/model.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ByteRange, ByteStream } from "../../lib/core/byte-stream.ts";
-import { type Paths, RESTORE_UPLOADS } from "../../lib/core/paths.ts";
+import { type Paths, RESTORE_UPLOAD_DIRECTORY } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { givenArchive } from "./datastore/first-boot.ts";
-import { ACCEPTED, cipherAt, KEY_BYTES, readStaged, UPLOADING } from "./datastore/staged.ts";
+import { stagedArchiveInfoPath } from "./datastore/first-boot.ts";
+import {
+  RESTORE_ACCEPTED_PATH,
+  createStagedBackupCipher,
+  STAGED_BACKUP_KEY_BYTES,
+  readStagedBackupRange,
+  RESTORE_UPLOADING_PATH,
+} from "./datastore/staged.ts";
 
 /** An upload is kept long enough for the operator to read the plan and power off the controllers it names. */
 const UPLOAD_TTL_MS = 30 * 60_000;
 /** This much space stays free, because the running datastore may be on the same filesystem. */
 const RESERVE_BYTES = 256 * 1024 * 1024;
 
-export interface Upload {
+export interface RestoreUploadReceiver {
   /** Appends a chunk and returns the total number of bytes received. An offset of 0 starts a new upload. */
   add(offset: number, chunk: Uint8Array): Promise<Result<number, AppError>>;
-  whole(sha256: string): Result<Uploaded, AppError>;
+  whole(sha256: string): Result<UploadedBackup, AppError>;
 }
 
-export interface Uploaded {
+export interface UploadedBackup {
   readonly key: string;
   /** Validates the backup. A successful result is cached, because a restore is planned twice. */
-  unpack(reader: Reader): Promise<Result<Backup, AppError>>;
+  unpack(reader: RestoringRelease): Promise<Result<ValidatedBackup, AppError>>;
   read(range: ByteRange): ByteStream;
   /** Moves the file to `RESTORE_ACCEPTED_PATH`. From then on the restore is responsible for deleting it. */
   accept(): Promise<Result<void, AppError>>;
@@ -39,7 +45,7 @@ interface Received {
   readonly key: string;
   readonly hash: Hash;
   sizeBytes: number;
-  unpacked?: Backup;
+  unpacked?: ValidatedBackup;
 }
 
 const uploadMissingFailure = () =>
@@ -47,7 +53,7 @@ const uploadMissingFailure = () =>
     hint: "run the command again",
   });
 
-export function newUpload({ files, large, random }: Host): Upload {
+export function createRestoreUploadReceiver({ files, large, random }: Host): RestoreUploadReceiver {
   let current: Received | undefined;
   let timer: ReturnType<typeof setTimeout> | undefined;
   let last: Promise<unknown> = Promise.resolve();
@@ -60,31 +66,39 @@ export function newUpload({ files, large, random }: Host): Upload {
   const discardUpload = (): Promise<Result<void, AppError>> => {
     current = undefined;
     clearTimeout(timer);
-    return files.remove(UPLOADING);
+    return files.remove(RESTORE_UPLOADING_PATH);
   };
 
   async function write(received: Received, chunk: Uint8Array): Promise<Result<void, AppError>> {
     if (received.sizeBytes + chunk.length > MAX_BACKUP_BYTES) {
       return fail("backup-too-large", `a backup has at most ${MAX_BACKUP_BYTES} bytes`);
     }
-    const free = await large.freeBytes(RESTORE_UPLOADS);
+    const free = await large.freeBytes(RESTORE_UPLOAD_DIRECTORY);
     if (!free.ok) return free;
     if (free.value - chunk.length < RESERVE_BYTES) {
       const [sent, kept] = [received.sizeBytes, RESERVE_BYTES].map(formatSize);
       return fail(
         "no-room",
-        `${RESTORE_UPLOADS} has no space for more than ${sent} of the backup; ${kept} must stay free`,
+        `${RESTORE_UPLOAD_DIRECTORY} has no space for more than ${sent} of the backup; ${kept} must stay free`,
       );
     }
-    return large.writeAt(UPLOADING, received.sizeBytes, cipherAt(received.key, received.sizeBytes).update(chunk));
+    return large.writeAt(
+      RESTORE_UPLOADING_PATH,
+      received.sizeBytes,
+      createStagedBackupCipher(received.key, received.sizeBytes).update(chunk),
+    );
   }
 
   async function add(offset: number, chunk: Uint8Array): Promise<Result<number, AppError>> {
     if (offset === 0) {
       const discarded = await discardUpload();
-      const created = discarded.ok ? await files.mkdir(RESTORE_UPLOADS, { mode: 0o700 }) : discarded;
+      const created = discarded.ok ? await files.mkdir(RESTORE_UPLOAD_DIRECTORY, { mode: 0o700 }) : discarded;
       if (!created.ok) return created;
-      current = { key: Buffer.from(random.bytes(KEY_BYTES)).toString("hex"), hash: createHash("sha256"), sizeBytes: 0 };
+      current = {
+        key: Buffer.from(random.bytes(STAGED_BACKUP_KEY_BYTES)).toString("hex"),
+        hash: createHash("sha256"),
+        sizeBytes: 0,
+      };
     }
     const received = current;
     if (received?.sizeBytes !== offset) {
@@ -103,16 +117,17 @@ export function newUpload({ files, large, random }: Host): Upload {
     return ok(received.sizeBytes);
   }
 
-  function toUploadedBackup(received: Received): Uploaded {
+  function toUploadedBackup(received: Received): UploadedBackup {
     const { key, sizeBytes } = received;
     const isCurrent = (): boolean => current === received && received.sizeBytes === sizeBytes;
-    const read = (range: ByteRange): ByteStream => readStaged(files, UPLOADING, { ...range, key });
+    const read = (range: ByteRange): ByteStream =>
+      readStagedBackupRange(files, RESTORE_UPLOADING_PATH, { ...range, key });
     return {
       key,
       read,
       async unpack(reader) {
         if (received.unpacked !== undefined) return ok(received.unpacked);
-        const unpacked = await unpackBackup(read({ offset: 0, sizeBytes }), reader);
+        const unpacked = await validateDecryptedBackup(read({ offset: 0, sizeBytes }), reader);
         if (!isCurrent()) return uploadMissingFailure();
         if (unpacked.ok) received.unpacked = unpacked.value;
         return unpacked;
@@ -120,7 +135,7 @@ export function newUpload({ files, large, random }: Host): Upload {
       accept: () =>
         queued(async () => {
           if (!isCurrent()) return uploadMissingFailure();
-          const moved = await files.rename(UPLOADING, ACCEPTED);
+          const moved = await files.rename(RESTORE_UPLOADING_PATH, RESTORE_ACCEPTED_PATH);
           await discardUpload();
           return moved;
         }),
@@ -138,8 +153,11 @@ export function newUpload({ files, large, random }: Host): Upload {
  * Runs at daemon startup and removes uploads whose key was lost. An upload for a first boot is kept if its key is still
  * in the file in RAM.
  */
-export async function removeLostUploads({ files }: Host, paths: Pick<Paths, "stateDir" | "runDir">): Promise<void> {
-  await files.remove(UPLOADING);
-  const archiveInfo = await files.stat(givenArchive(paths));
-  if (archiveInfo.ok && archiveInfo.value === null) await files.remove(ACCEPTED);
+export async function removeOrphanedRestoreUploads(
+  { files }: Host,
+  paths: Pick<Paths, "stateDir" | "runDir">,
+): Promise<void> {
+  await files.remove(RESTORE_UPLOADING_PATH);
+  const archiveInfo = await files.stat(stagedArchiveInfoPath(paths));
+  if (archiveInfo.ok && archiveInfo.value === null) await files.remove(RESTORE_ACCEPTED_PATH);
 }

@@ -1,12 +1,12 @@
 import { expect, test } from "bun:test";
 import { ok } from "../../lib/core/result.ts";
-import { memoryState } from "../../state/open.ts";
-import { dateRestore, recordRestored } from "../../state/restored.ts";
+import { createInMemoryState } from "../../state/open.ts";
+import { recordRestoreTime, writeRestoreRecord } from "../../state/restored.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
-import { readClusterFacts } from "../backup/cluster-facts.ts";
-import { readProgress } from "./progress.ts";
-import { restoreWatcher } from "./workload-watch.ts";
+import { readClusterStateForBackup } from "../backup/cluster-facts.ts";
+import { readRestoreProgress } from "./progress.ts";
+import { createRestoredWorkloadWatcher } from "./workload-watch.ts";
 
 const NOW_MS = Date.UTC(2026, 2, 1, 12);
 const [BEFORE, AFTER, MUCH_LATER] = [-3600, 5, 3600].map((seconds) => new Date(NOW_MS + seconds * 1000).toISOString());
@@ -68,20 +68,20 @@ function setUpRestoredCluster(notRunning: readonly string[] = []) {
     const page = { items: all.slice(at, at + 1), metadata: { continue: at + 1 < all.length ? `${at + 1}` : "" } };
     return ok({ url, status: 200, body: Buffer.from(JSON.stringify(page)) });
   });
-  const state = memoryState();
+  const state = createInMemoryState();
   recordBaseline(state, "role: controller+worker\n");
   state.meta.set("in-service-at-ms", "1");
   const workload = { sinceMs: NOW_MS, notRunning, state: "waiting" } as const;
-  recordRestored(state.meta, {
+  writeRestoreRecord(state.meta, {
     datastore: "etcd",
     controllers: [],
     former: [],
     firstBoot: { isUnpacked: true },
     workload,
   });
-  dateRestore(state.meta, NOW_MS);
+  recordRestoreTime(state.meta, NOW_MS);
   const balancer = { isDown: false };
-  const watch = restoreWatcher({
+  const watch = createRestoredWorkloadWatcher({
     host,
     state,
     say: () => {},
@@ -91,7 +91,7 @@ function setUpRestoredCluster(notRunning: readonly string[] = []) {
   const after = async (seconds: number) => {
     await host.clock.sleep(seconds * 1000);
     await watch.round();
-    return readProgress(state.meta);
+    return readRestoreProgress(state.meta);
   };
   return { host, lists, balancer, watch, after, events: () => state.events.last().map(({ kind }) => kind) };
 }
@@ -163,7 +163,7 @@ test("does not wait for anything that was already down at backup time", async ()
   };
   const source = setUpRestoredCluster();
   breakSome(source.lists);
-  const { notRunning } = await readClusterFacts(source.host);
+  const { notRunning } = await readClusterStateForBackup(source.host);
   expect(notRunning).toEqual(["Node w1", "Deployment apps/web"]);
   const { lists, after } = setUpRestoredCluster(notRunning);
   breakSome(lists);
@@ -174,7 +174,7 @@ test("waits for one pod of a workload that was only partly ready at backup time"
   const replicasets = [{ metadata: metadata("web-1", "Deployment web"), spec: { replicas: 3 } }];
   const source = setUpRestoredCluster();
   source.lists["replicasets"] = replicasets;
-  const { lists, after } = setUpRestoredCluster((await readClusterFacts(source.host)).notRunning);
+  const { lists, after } = setUpRestoredCluster((await readClusterStateForBackup(source.host)).notRunning);
   lists["replicasets"] = replicasets;
   expect((await after(0)).missing).toEqual([]);
   lists["pods"]?.pop();

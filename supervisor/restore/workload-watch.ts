@@ -3,14 +3,19 @@
  * is missing.
  */
 import type { RestoreProgress } from "../../api/restore.ts";
-import { findMissing } from "../../k0s/workload/missing.ts";
+import { findMissingWorkloads } from "../../k0s/workload/missing.ts";
 import { readClusterSnapshot } from "../../k0s/workload/snapshot.ts";
-import { type AwaitedWorkload, readRestored, recordRestored } from "../../state/restored.ts";
-import { formatWorkerHints, readAwaited, readProgress, WORKLOAD_TIMEOUT_MS } from "./progress.ts";
-import type { Trouble } from "../node/trouble.ts";
-import { tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
+import { type WorkloadRecovery, readRestoreRecord, writeRestoreRecord } from "../../state/restored.ts";
+import {
+  formatMissingWorkerHints,
+  readAwaitedRestoreWorkload,
+  readRestoreProgress,
+  RESTORE_WORKLOAD_TIMEOUT_MS,
+} from "./progress.ts";
+import type { HealthProblem } from "../node/trouble.ts";
+import { emitWatchEvents, type Watcher, createWatcher, type WatchPorts } from "../node/watch-loop.ts";
 
-export interface RestoreWatch extends Omit<WatchPorts<"meta" | "baseline">, "memoryPath"> {
+export interface RestoredWorkloadWatchPorts extends Omit<WatchPorts<"meta" | "baseline">, "memoryPath"> {
   /** Returns this node's Node, or undefined on a controller that runs no pods. */
   readonly node: () => { readonly name: string } | undefined;
   /** Polls this node's load balancer immediately and returns true if it reaches no controller. */
@@ -31,35 +36,37 @@ const MAX_HINTED_WORKERS = 3;
 
 function formatProgress({ state, missing, hints }: RestoreProgress): string {
   if (state !== "overdue") return ["waiting for the restored workload to run", ...missing].join("; ");
-  const summary = `the workload is not running ${WORKLOAD_TIMEOUT_MS / 60_000} minutes after the restore`;
+  const summary = `the workload is not running ${RESTORE_WORKLOAD_TIMEOUT_MS / 60_000} minutes after the restore`;
   return [summary, ...missing, ...hints].join("; ");
 }
 
-export function restoreWatcher(ports: RestoreWatch): Watcher & { readonly troubles: () => readonly Trouble[] } {
+export function createRestoredWorkloadWatcher(
+  ports: RestoredWorkloadWatchPorts,
+): Watcher & { readonly troubles: () => readonly HealthProblem[] } {
   const { host, state } = ports;
   let runningSinceMs: number | undefined;
 
-  async function inspect({ sinceMs, notRunning }: AwaitedWorkload, untilMs: number): Promise<Findings> {
+  async function inspect({ sinceMs, notRunning }: WorkloadRecovery, untilMs: number): Promise<Findings> {
     const balancer = (await ports.isBalancerDown()) ? ["this node's load balancer reaches no controller"] : [];
     const snapshot = await readClusterSnapshot(host);
     if (!snapshot.ok) return { missing: [`the Kubernetes API: ${snapshot.error.message}`], hints: [] };
     const name = ports.node()?.name;
-    const isNewMachine = readRestored(state.meta)?.firstBoot !== undefined;
+    const isNewMachine = readRestoreRecord(state.meta)?.firstBoot !== undefined;
     const ownNode = name === undefined ? undefined : { name, isNewMachine };
-    const found = findMissing(snapshot.value, { sinceMs, untilMs, ignored: notRunning, ownNode });
+    const found = findMissingWorkloads(snapshot.value, { sinceMs, untilMs, ignored: notRunning, ownNode });
     const overflow = found.length > MAX_LISTED ? [`and ${found.length - MAX_LISTED} more`] : [];
     const workers = found.flatMap(({ silentNode }) => silentNode ?? []).filter((worker) => worker.name !== name);
     return {
       missing: [...balancer, ...found.slice(0, MAX_LISTED).map(({ id, reason }) => `${id}: ${reason}`), ...overflow],
-      hints: formatWorkerHints(state.baseline.get()?.hostname ?? "NODE", workers.slice(0, MAX_HINTED_WORKERS)),
+      hints: formatMissingWorkerHints(state.baseline.get()?.hostname ?? "NODE", workers.slice(0, MAX_HINTED_WORKERS)),
     };
   }
 
   async function look(): Promise<void> {
-    const awaited = readAwaited(state.meta);
+    const awaited = readAwaitedRestoreWorkload(state.meta);
     if (awaited === undefined || awaited.state === "finished") return;
     const findings = await inspect(awaited, awaited.dueMs);
-    const restored = readRestored(state.meta);
+    const restored = readRestoreRecord(state.meta);
     // Another restore may have begun while the cluster was listed.
     if (restored?.workload?.sinceMs !== awaited.sinceMs) return;
     const nowMs = host.clock.monotonicMs();
@@ -68,10 +75,10 @@ export function restoreWatcher(ports: RestoreWatch): Watcher & { readonly troubl
     const isOverdue = runningSinceMs === undefined && host.clock.nowMs() >= awaited.dueMs;
     const next = isFinished ? "finished" : isOverdue ? "overdue" : awaited.state;
     const workload = { ...restored.workload, ...findings, state: next } as const;
-    if (!Bun.deepEquals(workload, restored.workload)) recordRestored(state.meta, { ...restored, workload });
+    if (!Bun.deepEquals(workload, restored.workload)) writeRestoreRecord(state.meta, { ...restored, workload });
     if (next === awaited.state) return;
     runningSinceMs = undefined;
-    tell(
+    emitWatchEvents(
       ports,
       isFinished
         ? { kind: "restore-finished", severity: "info", message: "the restore is finished: the workload is running" }
@@ -83,16 +90,16 @@ export function restoreWatcher(ports: RestoreWatch): Watcher & { readonly troubl
   const isUrgent = (): boolean =>
     state.meta.get("in-service-at-ms") === undefined ||
     runningSinceMs !== undefined ||
-    readAwaited(state.meta)?.state === "waiting";
+    readAwaitedRestoreWorkload(state.meta)?.state === "waiting";
 
   return {
     troubles() {
-      const progress = readProgress(state.meta);
+      const progress = readRestoreProgress(state.meta);
       return ["none", "finished"].includes(progress.state)
         ? []
         : [{ name: "restore", message: formatProgress(progress) }];
     },
-    ...watcher(ports, {
+    ...createWatcher(ports, {
       look,
       pollMs: () => (isUrgent() ? WAITING_POLL_MS : POLL_MS),
       isSlow: true,

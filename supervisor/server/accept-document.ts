@@ -1,14 +1,14 @@
 /** Handles a document that arrives before the first boot. */
 import { type SecretChange, storeSecrets } from "../../provision/machine/store-secrets.ts";
 import type { Requester } from "../../state/model.ts";
-import { problem, type Problem, sentence } from "./problem.ts";
+import { problem, type Problem, formatErrorForResponse } from "./problem.ts";
 import type { ApiServices } from "./services.ts";
 
 /**
  * Writes the document where bootstrap looks first, and starts bootstrap. Returns the error response, or undefined on
  * success.
  */
-export async function acceptDocument(
+export async function acceptFirstBootDocument(
   services: ApiServices,
   text: string,
   requester: Requester,
@@ -25,13 +25,17 @@ export async function acceptDocument(
     });
   }
   const stored = await storeSecrets(host, secrets);
-  if (!stored.ok) return problem(503, sentence(stored.error), { reason: "not-written" });
+  if (!stored.ok) return problem(503, formatErrorForResponse(stored.error), { reason: "not-written" });
   const written = await host.files.write(paths.config, text, { mode: 0o600 });
-  if (!written.ok) return problem(503, sentence(written.error), { reason: "not-written" });
+  if (!written.ok) return problem(503, formatErrorForResponse(written.error), { reason: "not-written" });
   state.documents.add({ text, atMs: host.clock.nowMs(), requester, origin });
   const started = await bootstrap.poke();
   if (started.ok) return undefined;
-  return problem(503, `the document is written, but bootstrap could not be started: ${sentence(started.error)}`, {
-    reason: "bootstrap",
-  });
+  return problem(
+    503,
+    `the document is written, but bootstrap could not be started: ${formatErrorForResponse(started.error)}`,
+    {
+      reason: "bootstrap",
+    },
+  );
 }

@@ -1,16 +1,16 @@
 import { describe, expect, test } from "bun:test";
 
-import { refused, type ApplyOutcome } from "../../apply/service/model.ts";
+import { applyRefusal, type ApplyOutcome } from "../../apply/service/model.ts";
 import type { Baseline } from "../../state/model.ts";
-import type { State } from "../../state/open.ts";
-import { fakeApi, operator } from "../../test/support/fake-api.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { fakeApi, operatorCaller } from "../../test/support/fake-api.ts";
 import type { Caller } from "./caller.ts";
 import { documentJsonSchema } from "../../config/json-schema.ts";
 import { ROUTES } from "./routes/all.ts";
 
 const SINGLE = "role: single\n";
 
-function putInService(state: State): Baseline {
+function putInService(state: NodeStateStore): Baseline {
   const document = state.documents.add({
     text: SINGLE,
     atMs: 1,
@@ -60,7 +60,7 @@ describe("authorization", () => {
       const lower = { readonly: undefined, operator: "readonly", admin: "operator" } as const;
       const role = lower[route.role];
       if (role !== undefined) {
-        const response = await call(route.method, concrete(route.path), { as: operator(role), json: {} });
+        const response = await call(route.method, concrete(route.path), { as: operatorCaller(role), json: {} });
         expect([route.path, response.status, response.json["reason"]]).toEqual([route.path, 403, "role"]);
       }
       const strangers: readonly (readonly [Caller, number])[] = [
@@ -89,7 +89,7 @@ describe("authorization", () => {
   test("authorizes the matched route however the path is spelled", async () => {
     const { call } = await fakeApi();
     for (const path of ["/v1/health/../lifecycle/reboot", "/v1/%6cifecycle/reboot", "/v1/lifecycle/reboot/"]) {
-      const { status } = await call("POST", path, { as: operator("readonly"), json: {} });
+      const { status } = await call("POST", path, { as: operatorCaller("readonly"), json: {} });
       expect([403, 404]).toContain(status);
     }
   });
@@ -147,8 +147,8 @@ describe("every response", () => {
     const apply = (outcome: ApplyOutcome): void => {
       Object.assign(services.apply, { apply: () => Promise.resolve(outcome) });
     };
-    const post = (path: string) => call("POST", path, { as: operator("admin"), json: { document: SINGLE } });
-    apply(refused(409, "rolled-back", "the change was taken back: no room", { operation: "op1" }));
+    const post = (path: string) => call("POST", path, { as: operatorCaller("admin"), json: { document: SINGLE } });
+    apply(applyRefusal(409, "rolled-back", "the change was taken back: no room", { operation: "op1" }));
     const undone = await post("/v1/config");
     expect([undone.status, undone.json["reason"], undone.json["operation"]]).toEqual([503, "state", "op1"]);
     expect(undone.json["error"]).toStartWith("the change was taken back: no room; it is not in the audit: the disk ");
@@ -162,15 +162,15 @@ describe("every response", () => {
   test("truncates a long path in the audit log, so that refusals cannot fill the disk", async () => {
     const { call, state } = await fakeApi();
     const path = `/v1/operations/${"x".repeat(16_000)}/confirm`;
-    expect((await call("POST", path, { as: operator("readonly") })).status).toBe(403);
+    expect((await call("POST", path, { as: operatorCaller("readonly") })).status).toBe(403);
     expect(state.audit.last().map(({ route }) => route)).toEqual([`POST ${path.slice(0, 200)}`]);
   });
 
   test("records changes and refusals in the audit log, without request bodies", async () => {
     const { call, state } = await fakeApi();
-    await call("POST", "/v1/config?dryRun=true", { as: operator("admin"), json: { document: "token: s3cret" } });
-    await call("POST", "/v1/config", { as: operator("readonly", "bob"), json: { document: SINGLE } });
-    await call("GET", "/v1/health", { as: operator("readonly") });
+    await call("POST", "/v1/config?dryRun=true", { as: operatorCaller("admin"), json: { document: "token: s3cret" } });
+    await call("POST", "/v1/config", { as: operatorCaller("readonly", "bob"), json: { document: SINGLE } });
+    await call("GET", "/v1/health", { as: operatorCaller("readonly") });
     const audit = state.audit.last();
     expect(audit.map(({ route, status, outcome }) => [route, status, outcome])).toEqual([
       ["POST /v1/config?dryRun", 400, "invalid-document"],
@@ -190,7 +190,10 @@ describe("POST /v1/config", () => {
       "planned",
       undefined,
     ]);
-    const { status, json } = await call("POST", "/v1/config", { as: operator("admin"), json: { document: SINGLE } });
+    const { status, json } = await call("POST", "/v1/config", {
+      as: operatorCaller("admin"),
+      json: { document: SINGLE },
+    });
     expect([status, json["status"], json["role"]]).toEqual([200, "applied", "single"]);
     expect(fake.text("/etc/corium/config.yaml")).toBe(SINGLE);
     expect(fake.node("/etc/corium/config.yaml")?.mode).toBe(0o600);
@@ -228,14 +231,14 @@ describe("POST /v1/config", () => {
     );
     expect(responses.filter(({ status }) => status === 200)).toHaveLength(1);
     expect(responses.filter(({ status }) => status === 412)).toHaveLength(49);
-    const { json } = await api.call("GET", "/v1/config", { as: operator("admin") });
+    const { json } = await api.call("GET", "/v1/config", { as: operatorCaller("admin") });
     expect(String(json["document"])).toBe(api.fake.text("/etc/corium/config.yaml") ?? "");
   });
 
   test("checks the change and honors If-Match on a node in service", async () => {
     const api = await fakeApi();
     putInService(api.state);
-    const refused = await api.call("POST", "/v1/config", { as: operator("admin"), json: { document: SINGLE } });
+    const refused = await api.call("POST", "/v1/config", { as: operatorCaller("admin"), json: { document: SINGLE } });
     expect([refused.status, refused.json["reason"]]).toEqual([409, "immutable"]);
     expect(api.applied[0]).toMatchObject({ isDryRun: false, ownPatch: false, requester: { name: "alice" } });
     const { headers } = await api.call("GET", "/v1/config");
@@ -279,8 +282,8 @@ test("GET /v1/config redacts secrets for non-admins, and is 404 without a docume
   const { call, state } = await fakeApi();
   expect((await call("GET", "/v1/config")).status).toBe(404);
   putInService(state);
-  expect((await call("GET", "/v1/config", { as: operator("operator") })).json["document"]).toBe("(redacted)");
-  expect((await call("GET", "/v1/config", { as: operator("admin") })).json["document"]).toBe(SINGLE);
+  expect((await call("GET", "/v1/config", { as: operatorCaller("operator") })).json["document"]).toBe("(redacted)");
+  expect((await call("GET", "/v1/config", { as: operatorCaller("admin") })).json["document"]).toBe(SINGLE);
 });
 
 describe("operations", () => {
@@ -288,7 +291,7 @@ describe("operations", () => {
     const { call, state } = await fakeApi();
     const started = state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
     if (!started.ok) throw new Error("busy");
-    const following = call("GET", `/v1/operations/${started.value.id}?follow=true`, { as: operator("readonly") });
+    const following = call("GET", `/v1/operations/${started.value.id}?follow=true`, { as: operatorCaller("readonly") });
     await Bun.sleep(20);
     state.operations.message(started.value.id, "waiting", 2);
     await Bun.sleep(20);
@@ -385,7 +388,7 @@ describe("services", () => {
 
   test("restarts only k0s: 403 for other services, 404 for unknown ones, busy during an operation", async () => {
     const { call, fake, state } = await fakeApi({ units });
-    const restart = (unit: string) => call("POST", `/v1/services/${unit}/restart`, { as: operator("operator") });
+    const restart = (unit: string) => call("POST", `/v1/services/${unit}/restart`, { as: operatorCaller("operator") });
     expect((await restart("k0scontroller")).status).toBe(200);
     expect(fake.calls).toContain("systemd.restart k0scontroller.service");
     expect((await restart("corium-apid.service")).status).toBe(403);
@@ -397,7 +400,7 @@ describe("services", () => {
 });
 
 describe("GET /v1/config/previous", () => {
-  const add = (state: State, text: string) =>
+  const add = (state: NodeStateStore, text: string) =>
     state.documents.add({ text, atMs: 1, requester: { kind: "console" }, origin: "apply" });
 
   test("returns the newest older document that differs and has a role, to admins only, and audits the read", async () => {
@@ -408,14 +411,14 @@ describe("GET /v1/config/previous", () => {
     add(state, SINGLE);
     putInService(state);
     add(state, "role: single\ncluster: {name: later}\n");
-    const { status, json } = await call("GET", "/v1/config/previous", { as: operator("admin") });
+    const { status, json } = await call("GET", "/v1/config/previous", { as: operatorCaller("admin") });
     expect([status, json["document"], json["by"]]).toEqual([
       200,
       "role: single\ncluster: {name: a}\n",
       "somebody at the console",
     ]);
     expect(state.audit.last(1)).toMatchObject([{ route: "GET /v1/config/previous", requester: { name: "alice" } }]);
-    expect((await call("GET", "/v1/config/previous", { as: operator("operator") })).status).toBe(403);
+    expect((await call("GET", "/v1/config/previous", { as: operatorCaller("operator") })).status).toBe(403);
   });
 });
 
@@ -423,7 +426,7 @@ describe("reboot", () => {
   test("responds before rebooting, and leaves the operation open for the next boot", async () => {
     const programs = { systemctl: () => "" };
     const { call, fake, state } = await fakeApi({ programs });
-    const response = await call("POST", "/v1/lifecycle/reboot", { as: operator("admin") });
+    const response = await call("POST", "/v1/lifecycle/reboot", { as: operatorCaller("admin") });
     expect(response.status).toBe(202);
     expect(fake.calls).not.toContain("exec systemctl --no-block reboot");
     await Bun.sleep(20);
@@ -448,7 +451,7 @@ describe("reboot", () => {
 describe("shutdown", () => {
   test("responds before powering off", async () => {
     const { call, state, fake } = await fakeApi({ programs: { systemctl: () => "" } });
-    const response = await call("POST", "/v1/lifecycle/shutdown", { as: operator("admin") });
+    const response = await call("POST", "/v1/lifecycle/shutdown", { as: operatorCaller("admin") });
     expect([response.status, response.json["shuttingDown"]]).toEqual([202, true]);
     expect(state.operations.running()?.kind).toBe("shutdown");
     await Bun.sleep(0);

@@ -1,37 +1,37 @@
-import { includesRole } from "../../lib/core/operator-role.ts";
+import { roleSatisfies } from "../../lib/core/operator-role.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
-import { heldError } from "../node/board-hold.ts";
-import { GREETING_PATH } from "../restore/greeting.ts";
-import type { Asked } from "./asked.ts";
-import { checkBody, readJsonBody } from "./body.ts";
+import { machineChangeError } from "../node/board-hold.ts";
+import { RESTORE_PEER_CHECK_PATH } from "../restore/greeting.ts";
+import type { RequestHead } from "./asked.ts";
+import { validateBody, readJsonBody } from "./body.ts";
 import type { Caller } from "./caller.ts";
-import { STORE_PATH } from "../../api/backup.ts";
+import { BACKUP_STORE_ROUTE } from "../../api/backup.ts";
 import { checkDryRun, readDryRun, refuseDryRunInBody } from "./dry-run.ts";
-import { unlessHeld } from "./etag.ts";
-import { routeFinder } from "./find-route.ts";
-import { type Handle, unexpected, type Wire } from "./http-server.ts";
-import type { Outgoing } from "./outgoing.ts";
-import { Problem, problem, sentence } from "./problem.ts";
-import type { Route, SenderRoute } from "./route.ts";
-import { CLAIMED, ENROLL_PATH, enroll } from "./routes/enroll.ts";
+import { notModifiedIfCached } from "./etag.ts";
+import { createRouteFinder } from "./find-route.ts";
+import { type RequestHandler, logUnexpectedError, type RequestContext } from "./http-server.ts";
+import type { HttpResponse } from "./outgoing.ts";
+import { Problem, problem, formatErrorForResponse } from "./problem.ts";
+import type { Route, BackupSenderRoute } from "./route.ts";
+import { ALREADY_CLAIMED_PROBLEM, ENROLL_PATH, handleEnroll } from "./routes/enroll.ts";
 import { ALL_ROUTES } from "./routes/all.ts";
-import { greeting } from "./routes/former.ts";
-import { isOpenOnOtherBoard } from "./routes/moved.ts";
+import { handlePeerGreeting } from "./routes/former.ts";
+import { isRouteAllowedOnOtherMachine } from "./routes/moved.ts";
 import type { ApiServices } from "./services.ts";
 
 /** These routes need no role, because each authenticates the request itself. */
 const ROUTES_WITHOUT_ROLE = [
-  { method: "POST", path: ENROLL_PATH, role: "none", run: enroll },
-  { method: "POST", path: GREETING_PATH, role: "none", run: greeting },
+  { method: "POST", path: ENROLL_PATH, role: "none", run: handleEnroll },
+  { method: "POST", path: RESTORE_PEER_CHECK_PATH, role: "none", run: handlePeerGreeting },
 ] as const;
 
 /** Creates the API's request handler. `handle` never rejects. */
-export function createApi(services: ApiServices): { readonly handle: Handle } {
-  const findRoute = routeFinder([...ALL_ROUTES, ...ROUTES_WITHOUT_ROLE]);
+export function createApi(services: ApiServices): { readonly handle: RequestHandler } {
+  const findRoute = createRouteFinder([...ALL_ROUTES, ...ROUTES_WITHOUT_ROLE]);
 
-  function dispatch(request: Asked, context: Wire): Outgoing | Promise<Outgoing> {
+  function dispatch(request: RequestHead, context: RequestContext): HttpResponse | Promise<HttpResponse> {
     // A peer announcement is authenticated by its body, not by a client certificate.
-    const isGreeting = request.method === "POST" && request.path === GREETING_PATH;
+    const isGreeting = request.method === "POST" && request.path === RESTORE_PEER_CHECK_PATH;
     const found = (isGreeting ? undefined : refuseCaller(context.caller, services, request)) ?? findRoute(request);
     if (found instanceof Problem) return found;
     const { route, params } = found;
@@ -46,7 +46,7 @@ export function createApi(services: ApiServices): { readonly handle: Handle } {
 
   return {
     async handle(request, context) {
-      let response: Outgoing;
+      let response: HttpResponse;
       try {
         response = await dispatch(request, context);
       } catch (thrown) {
@@ -66,7 +66,7 @@ const describeDatabaseError = ({ code }: { readonly code: string }): string =>
     : `the state database can't be used (${code})`;
 
 /** Builds the response for a failed audit write. The caller must still learn whether the request was executed. */
-function auditFailureResponse(response: Outgoing, isDryRun: boolean, thrown: unknown): Problem {
+function auditFailureResponse(response: HttpResponse, isDryRun: boolean, thrown: unknown): Problem {
   if (!isSqliteError(thrown)) throw thrown;
   const { error, operation } = response instanceof Problem ? response.said : {};
   const summary = error ?? (isDryRun ? "nothing was changed" : "what was asked for was done");
@@ -84,32 +84,32 @@ function exceptionResponse(thrown: unknown): Problem {
   if (isSqliteError(thrown)) {
     return problem(503, `${describeDatabaseError(thrown)}; Kubernetes keeps running`, { reason: "state" });
   }
-  return unexpected(thrown);
+  return logUnexpectedError(thrown);
 }
 
 /** Checks the caller before routing, so that an unauthenticated client cannot find out which routes exist. */
-function refuseCaller(caller: Caller, services: ApiServices, { method, path }: Asked): Problem | undefined {
+function refuseCaller(caller: Caller, services: ApiServices, { method, path }: RequestHead): Problem | undefined {
   switch (caller.kind) {
     case "local":
     case "operator":
       return undefined;
     case "sender":
-      if (`${path}/`.startsWith(`${STORE_PATH}/`)) return undefined;
-      return problem(403, `a sender of backups may use ${STORE_PATH}, and nothing else`, { reason: "role" });
+      if (`${path}/`.startsWith(`${BACKUP_STORE_ROUTE}/`)) return undefined;
+      return problem(403, `a sender of backups may use ${BACKUP_STORE_ROUTE}, and nothing else`, { reason: "role" });
     case "unclaimed":
       if (services.stateProblem !== undefined) {
-        return problem(503, `${sentence(services.stateProblem)}; nobody can be let in until then`, {
+        return problem(503, `${formatErrorForResponse(services.stateProblem)}; nobody can be let in until then`, {
           reason: services.stateProblem.code,
         });
       }
       if (method === "POST" && path === ENROLL_PATH) return undefined;
       return problem(409, "claim first: nobody owns this node yet; run `cctl enroll`", { reason: "claim-first" });
     case "undecided":
-      return problem(503, sentence(caller.error), { reason: caller.error.code });
+      return problem(503, formatErrorForResponse(caller.error), { reason: caller.error.code });
     case "refused":
       // Enrolling a claimed node has its own error, so that the user does not look for a typo in the claim code.
-      if (path === ENROLL_PATH) return CLAIMED;
-      return problem(401, sentence(caller.error), { reason: caller.error.code });
+      if (path === ENROLL_PATH) return ALREADY_CLAIMED_PROBLEM;
+      return problem(401, formatErrorForResponse(caller.error), { reason: caller.error.code });
     case "no-role":
       return problem(
         403,
@@ -120,12 +120,12 @@ function refuseCaller(caller: Caller, services: ApiServices, { method, path }: A
 }
 
 /** Refuses a route that the node cannot serve at the moment, whoever calls. */
-function refuseIfUnavailable(services: ApiServices, route: Route | SenderRoute): Problem | undefined {
+function refuseIfUnavailable(services: ApiServices, route: Route | BackupSenderRoute): Problem | undefined {
   if (services.stateProblem !== undefined && route.needsNoState !== true) {
-    return problem(503, sentence(services.stateProblem), { reason: services.stateProblem.code });
+    return problem(503, formatErrorForResponse(services.stateProblem), { reason: services.stateProblem.code });
   }
-  if (services.otherBoard !== undefined && !isOpenOnOtherBoard(route)) {
-    return problem(409, sentence(heldError(services.otherBoard)), { reason: "other-board" });
+  if (services.otherBoard !== undefined && !isRouteAllowedOnOtherMachine(route)) {
+    return problem(409, formatErrorForResponse(machineChangeError(services.otherBoard)), { reason: "other-board" });
   }
   return undefined;
 }
@@ -136,11 +136,11 @@ function refuseIfUnavailable(services: ApiServices, route: Route | SenderRoute):
  */
 async function runSenderRoute(
   services: ApiServices,
-  route: SenderRoute,
-  { header, query }: Asked,
-  context: Wire,
+  route: BackupSenderRoute,
+  { header, query }: RequestHead,
+  context: RequestContext,
   params: Readonly<Record<string, string>>,
-): Promise<Outgoing> {
+): Promise<HttpResponse> {
   if (context.caller.kind !== "sender") {
     return problem(403, "this is for nodes that send their backups; operators have /v1/backup", { reason: "role" });
   }
@@ -159,10 +159,10 @@ const MAX_AUDITED_PATH_LENGTH = 200;
 async function runRoute(
   services: ApiServices,
   route: Route,
-  request: Asked,
-  context: Wire,
+  request: RequestHead,
+  context: RequestContext,
   params: Readonly<Record<string, string>>,
-): Promise<Outgoing> {
+): Promise<HttpResponse> {
   const { caller } = context;
   if (caller.kind !== "local" && caller.kind !== "operator") {
     return problem(401, "not authorised", { reason: "no-certificate" });
@@ -171,8 +171,8 @@ async function runRoute(
   const { path, query, header } = request;
   const isChange = route.method !== "GET";
   let auditOutcome = "done";
-  const respond = async (): Promise<Outgoing> => {
-    if (!includesRole(caller.role, route.role)) {
+  const respond = async (): Promise<HttpResponse> => {
+    if (!roleSatisfies(caller.role, route.role)) {
       return problem(403, `this needs the role ${route.role}, and the certificate has ${caller.role}`, {
         reason: "role",
       });
@@ -185,7 +185,7 @@ async function runRoute(
     if (route.body !== undefined) {
       const read = await readJsonBody(request, context, route.body.limitBytes);
       if (!read.ok) return read.error;
-      const checked = checkBody(route.body.schema, read.value);
+      const checked = validateBody(route.body.schema, read.value);
       if (!checked.ok) return checked.error;
       body = checked.value;
     }
@@ -202,12 +202,12 @@ async function runRoute(
       note: (outcome) => void (auditOutcome = outcome),
       isStillAllowed: () => {
         const current = context.recheck();
-        return (current.kind === "local" || current.kind === "operator") && includesRole(current.role, route.role);
+        return (current.kind === "local" || current.kind === "operator") && roleSatisfies(current.role, route.role);
       },
     });
   };
   const response = await respond();
-  if (!isChange) return route.hasEtag === true ? unlessHeld(header, response) : response;
+  if (!isChange) return route.hasEtag === true ? notModifiedIfCached(header, response) : response;
   if (services.stateProblem === undefined) {
     const requested = readDryRun(query);
     const isDryRun = requested.ok && requested.value;

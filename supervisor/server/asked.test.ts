@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { askedOf } from "./asked.ts";
-import { routeFinder } from "./find-route.ts";
+import { parseRequestHead } from "./asked.ts";
+import { createRouteFinder } from "./find-route.ts";
 import { Problem } from "./problem.ts";
 
 test.each([
@@ -14,15 +14,15 @@ test.each([
   ["/v1/x/%2e%2E/health", "/v1/health"],
   ["http://[", undefined],
 ])("the path of %s is %s", (target, path) => {
-  expect(askedOf("GET", target, [])?.path).toBe(path);
+  expect(parseRequestHead("GET", target, [])?.path).toBe(path);
 });
 
 test("finds a header case-insensitively and joins repeated values", () => {
-  const request = askedOf("GET", "/", ["If-Match", '"a"', "x", "if-match", "IF-MATCH", '"b"']);
+  const request = parseRequestHead("GET", "/", ["If-Match", '"a"', "x", "if-match", "IF-MATCH", '"b"']);
   expect([request?.header("if-match"), request?.header("host")]).toEqual(['"a", "b"', undefined]);
 });
 
-const find = routeFinder([
+const find = createRouteFinder([
   { method: "GET", path: "/a/:name" },
   { method: "PUT", path: "/a/:name" },
   { method: "POST", path: "/a/own" },

@@ -1,23 +1,23 @@
 /** The method, path, query and headers of a request. */
-export interface Asked {
+export interface RequestHead {
   readonly method: string;
   /** The path with dot segments resolved, still percent-encoded. */
   readonly path: string;
-  readonly query: Query;
+  readonly query: QueryParameters;
   /** Returns a header by its lowercase name. Repeated headers are joined with commas. */
   readonly header: (name: string) => string | undefined;
 }
 
-export type Query = Pick<URLSearchParams, "get" | "getAll" | "has" | "keys">;
+export type QueryParameters = Pick<URLSearchParams, "get" | "getAll" | "has" | "keys">;
 
-const NO_QUERY: Query = new URLSearchParams();
+const NO_QUERY: QueryParameters = new URLSearchParams();
 /** Matches paths that URL parsing would leave unchanged. */
 const SIMPLE_PATH = /^(?:\/[\w-]+)+$/;
 /** The Host header is never used, because the client controls it and it may be empty. */
 const ORIGIN = "http://node";
 
 /** `headers` alternates names and values. Returns undefined if the target is not a valid URL. */
-export function askedOf(method: string, target: string, headers: readonly string[]): Asked | undefined {
+export function parseRequestHead(method: string, target: string, headers: readonly string[]): RequestHead | undefined {
   function header(name: string): string | undefined {
     const values = headers.filter((_, at) => at % 2 === 1 && headers[at - 1]?.toLowerCase() === name);
     return values.length === 0 ? undefined : values.join(", ");

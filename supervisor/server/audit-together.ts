@@ -1,13 +1,13 @@
 /** Audit rows that arrive together are written in one transaction, so they share one disk sync. */
 import type { AuditRecord } from "../../state/model.ts";
-import type { State } from "../../state/open.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 
 type AuditRow = Omit<AuditRecord, "seq">;
 
-const batches = new WeakMap<State, { readonly rows: AuditRow[]; readonly written: Promise<void> }>();
+const batches = new WeakMap<NodeStateStore, { readonly rows: AuditRow[]; readonly written: Promise<void> }>();
 
 /** Resolves when the row is durable, and rejects with whatever `audit.add` throws. */
-export function auditTogether(state: State, row: AuditRow): Promise<void> {
+export function addAuditRowBatched(state: NodeStateStore, row: AuditRow): Promise<void> {
   const batch = batches.getOrInsertComputed(state, () => {
     const rows: AuditRow[] = [];
     const written = new Promise((resolve) => setImmediate(resolve)).then(() => {

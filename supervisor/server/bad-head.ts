@@ -5,7 +5,7 @@
 import type { ErrorBody } from "../../api/wire.ts";
 import { version } from "../../lib/core/version.ts";
 
-export interface ParserError {
+export interface HttpParserError {
   readonly code?: string;
   /** The last packet received, which holds the whole request head or its end. */
   readonly rawPacket?: Buffer;
@@ -20,7 +20,7 @@ function isRequestLineTooLong(packet = ""): boolean {
 }
 
 function classifyParserError(
-  { code, rawPacket }: ParserError,
+  { code, rawPacket }: HttpParserError,
   headBytes: number,
 ): readonly [status: string, ErrorBody] {
   if (code === "ERR_HTTP_REQUEST_TIMEOUT") {
@@ -38,7 +38,7 @@ function classifyParserError(
       ];
 }
 
-export function refuseHead(error: ParserError, headBytes: number): string {
+export function formatParserErrorResponse(error: HttpParserError, headBytes: number): string {
   const [status, body] = classifyParserError(error, headBytes);
   const text = `${JSON.stringify(body)}\n`;
   const head = [

@@ -3,14 +3,14 @@ import type { ZodType } from "zod";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { err, ok } from "../../lib/core/result.ts";
-import type { Asked } from "./asked.ts";
-import type { BodyProblem, Wire } from "./http-server.ts";
+import type { RequestHead } from "./asked.ts";
+import type { BodyReadError, RequestContext } from "./http-server.ts";
 import { problem, type Problem } from "./problem.ts";
 
 /** Reads and parses a JSON body. On failure the error is the response to send. */
 export async function readJsonBody(
-  { header }: Asked,
-  context: Wire,
+  { header }: RequestHead,
+  context: RequestContext,
   limitBytes: number,
 ): Promise<Result<unknown, Problem>> {
   const type = header("content-type")?.split(";")[0]?.trim().toLowerCase();
@@ -18,7 +18,7 @@ export async function readJsonBody(
     return err(problem(415, "send the body as application/json", { reason: "content-type" }));
   }
   const text = await context.readBody(limitBytes);
-  if (!text.ok) return err(bodyRefusal(text.error, limitBytes));
+  if (!text.ok) return err(bodyErrorResponse(text.error, limitBytes));
   try {
     return ok(JSON.parse(text.value));
   } catch {
@@ -33,8 +33,8 @@ const BATCH_BYTES = 4 * 1024 * 1024;
  * Streams a body that belongs at `offset` in a file, and returns the offset reached. `write` ends the upload by
  * returning an error response.
  */
-export async function readInBatches(
-  context: Wire,
+export async function readBodyInBatches(
+  context: RequestContext,
   { offset, limitBytes }: { readonly offset: number; readonly limitBytes: number },
   write: (offset: number, bytes: Uint8Array) => Promise<Problem | undefined>,
 ): Promise<Result<number, Problem>> {
@@ -53,12 +53,12 @@ export async function readInBatches(
     if (batchBytes >= BATCH_BYTES) refusal = await flush();
     return refusal === undefined;
   });
-  if (!read.ok) return err(bodyRefusal(read.error, limitBytes));
+  if (!read.ok) return err(bodyErrorResponse(read.error, limitBytes));
   refusal ??= await flush();
   return refusal === undefined ? ok(endOffset) : err(refusal);
 }
 
-export function bodyRefusal(reason: BodyProblem, limitBytes: number): Problem {
+export function bodyErrorResponse(reason: BodyReadError, limitBytes: number): Problem {
   switch (reason) {
     case "too-large":
       return problem(413, `the body is larger than the ${limitBytes} bytes that this route takes`);
@@ -69,7 +69,7 @@ export function bodyRefusal(reason: BodyProblem, limitBytes: number): Problem {
   }
 }
 
-export function checkBody(schema: ZodType, value: unknown): Result<unknown, Problem> {
+export function validateBody(schema: ZodType, value: unknown): Result<unknown, Problem> {
   const parsed = schema.safeParse(value);
   if (parsed.success) return ok(parsed.data);
   const problems = parsed.error.issues.map((issue): Finding => ({

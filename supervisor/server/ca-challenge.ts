@@ -11,7 +11,7 @@ export interface CaChallenge {
   take(): string | undefined;
 }
 
-export function caChallenge({ clock, random }: Pick<Host, "clock" | "random">): CaChallenge {
+export function createCaChallenge({ clock, random }: Pick<Host, "clock" | "random">): CaChallenge {
   let issued: { readonly nonce: string; readonly untilMs: number } | undefined;
   return {
     give() {

@@ -2,32 +2,38 @@ import { beforeAll, expect, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
 
 import { realRandom } from "../../lib/host/random.ts";
-import { issueClient, mintAuthority } from "../../lib/pki/issue.ts";
+import { issueClientCertificate, createOperatorCa } from "../../lib/pki/issue.ts";
 import type { KeyPair } from "../../lib/pki/model.ts";
-import type { State } from "../../state/open.ts";
-import { memoryState } from "../../state/open.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import type { Credentials } from "./caller.ts";
-import { createDoor } from "./caller.ts";
+import type { ConnectionCredentials } from "./caller.ts";
+import { createAuthenticator } from "./caller.ts";
 
 const NOW = Date.UTC(2026, 0, 1);
 const DAY_MS = 86_400_000;
 let ca: KeyPair;
 let alice: Uint8Array;
 beforeAll(async () => {
-  ca = await mintAuthority({ commonName: "ops", nowMs: NOW, random: realRandom });
-  const issued = await issueClient({ authority: ca, name: "alice", role: "operator", nowMs: NOW, random: realRandom });
+  ca = await createOperatorCa({ commonName: "ops", nowMs: NOW, random: realRandom });
+  const issued = await issueClientCertificate({
+    authority: ca,
+    name: "alice",
+    role: "operator",
+    nowMs: NOW,
+    random: realRandom,
+  });
   alice = new Uint8Array(new X509Certificate(issued.certificate).raw);
 });
 
-const claim = (state: State, operatorCA = ca.certificate): void =>
+const claim = (state: NodeStateStore, operatorCA = ca.certificate): void =>
   void state.claim.record({ operatorCA, fingerprint: "SHA256:x", atMs: NOW, by: "enroll" });
 
 test("reevaluates one connection on each request: unclaimed, accepted, expired, revoked", () => {
-  const state = memoryState();
+  const state = createInMemoryState();
   const fake = fakeHost({ nowMs: NOW });
-  const authenticate = createDoor(state, fake.clock);
-  const connection: Credentials = { certificate: alice, address: "10.0.0.9" };
+  const authenticate = createAuthenticator(state, fake.clock);
+  const connection: ConnectionCredentials = { certificate: alice, address: "10.0.0.9" };
   expect(authenticate(connection).kind).toBe("unclaimed");
   claim(state);
   expect(authenticate(connection)).toMatchObject({
@@ -40,9 +46,9 @@ test("reevaluates one connection on each request: unclaimed, accepted, expired, 
   expect(authenticate(connection).kind).toBe("operator");
   state.meta.raiseTimeFloor(NOW + 91 * DAY_MS);
   expect(authenticate(connection)).toMatchObject({ kind: "refused", error: { code: "certificate-expired" } });
-  const fresh = memoryState();
+  const fresh = createInMemoryState();
   claim(fresh);
-  const other = createDoor(fresh, fake.clock);
+  const other = createAuthenticator(fresh, fake.clock);
   const verdict = other(connection);
   if (verdict.kind !== "operator" || connection.verdict?.identity.ok !== true) throw new Error("not let in");
   fresh.claim.revoke(connection.verdict.identity.value.issuer, connection.verdict.identity.value.serial, NOW);
@@ -50,9 +56,9 @@ test("reevaluates one connection on each request: unclaimed, accepted, expired, 
 });
 
 test("distinguishes a missing certificate from an unreadable one on a claimed node", () => {
-  const state = memoryState();
+  const state = createInMemoryState();
   claim(state);
-  const authenticate = createDoor(state, fakeHost({ nowMs: NOW }).clock);
+  const authenticate = createAuthenticator(state, fakeHost({ nowMs: NOW }).clock);
   expect(authenticate({ address: "" })).toMatchObject({ kind: "refused", error: { code: "no-certificate" } });
   expect(authenticate({ address: "", certificate: new Uint8Array([1]) })).toMatchObject({
     kind: "refused",
@@ -61,29 +67,41 @@ test("distinguishes a missing certificate from an unreadable one on a claimed no
 });
 
 test("admits nobody, not even to enroll, when the node's claim cannot be read", () => {
-  const state = memoryState();
+  const state = createInMemoryState();
   claim(state, "no certificate at all");
   const { clock } = fakeHost({ nowMs: NOW });
-  expect(createDoor(state, clock)({ address: "", certificate: alice })).toMatchObject({
+  expect(createAuthenticator(state, clock)({ address: "", certificate: alice })).toMatchObject({
     kind: "undecided",
     error: { code: "pinned-ca" },
   });
   const get = (): never => {
     throw Object.assign(new Error("disk I/O error"), { code: "SQLITE_IOERR" });
   };
-  const broken: State = { ...state, claim: { ...state.claim, get } };
-  expect(createDoor(broken, clock)({ address: "" })).toMatchObject({ kind: "undecided", error: { code: "state" } });
+  const broken: NodeStateStore = { ...state, claim: { ...state.claim, get } };
+  expect(createAuthenticator(broken, clock)({ address: "" })).toMatchObject({
+    kind: "undecided",
+    error: { code: "state" },
+  });
 });
 
 test("accepts both CAs while a new one awaits confirmation and reports which was used, then only one", async () => {
-  const state = memoryState();
+  const state = createInMemoryState();
   claim(state);
-  const next = await mintAuthority({ commonName: "next", nowMs: NOW, random: realRandom });
-  const issued = await issueClient({ authority: next, name: "bob", role: "admin", nowMs: NOW, random: realRandom });
-  const bob: Credentials = { address: "", certificate: new Uint8Array(new X509Certificate(issued.certificate).raw) };
-  const old: Credentials = { address: "", certificate: alice };
+  const next = await createOperatorCa({ commonName: "next", nowMs: NOW, random: realRandom });
+  const issued = await issueClientCertificate({
+    authority: next,
+    name: "bob",
+    role: "admin",
+    nowMs: NOW,
+    random: realRandom,
+  });
+  const bob: ConnectionCredentials = {
+    address: "",
+    certificate: new Uint8Array(new X509Certificate(issued.certificate).raw),
+  };
+  const old: ConnectionCredentials = { address: "", certificate: alice };
   let waiting: string | undefined;
-  const authenticate = createDoor(state, fakeHost({ nowMs: NOW }).clock, () => waiting);
+  const authenticate = createAuthenticator(state, fakeHost({ nowMs: NOW }).clock, () => waiting);
   const kinds = () => [old, bob].map((credentials) => authenticate(credentials).kind);
   expect(kinds()).toEqual(["operator", "refused"]);
   waiting = next.certificate;
@@ -99,7 +117,11 @@ test("accepts both CAs while a new one awaits confirmation and reports which was
 });
 
 test("a pending new CA grants no access to an unclaimed node", async () => {
-  const next = await mintAuthority({ commonName: "next", nowMs: NOW, random: realRandom });
-  const authenticate = createDoor(memoryState(), fakeHost({ nowMs: NOW }).clock, () => next.certificate);
+  const next = await createOperatorCa({ commonName: "next", nowMs: NOW, random: realRandom });
+  const authenticate = createAuthenticator(
+    createInMemoryState(),
+    fakeHost({ nowMs: NOW }).clock,
+    () => next.certificate,
+  );
   expect(authenticate({ address: "", certificate: alice }).kind).toBe("unclaimed");
 });

@@ -1,20 +1,20 @@
 /** Identifies the caller of each request from the connection's certificate and the CA that is pinned at that moment. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { appError } from "../../lib/core/app-error.ts";
-import { last } from "../../lib/core/last.ts";
+import { createLastValueCache } from "../../lib/core/last.ts";
 import type { OperatorRole } from "../../lib/core/operator-role.ts";
 import type { Clock } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { err, ok } from "../../lib/core/result.ts";
-import type { Authority } from "../../lib/pki/authority.ts";
-import { parseAuthority } from "../../lib/pki/authority.ts";
+import type { OperatorCa } from "../../lib/pki/authority.ts";
+import { parseOperatorCa } from "../../lib/pki/authority.ts";
 import { fingerprintOfDer } from "../../lib/pki/fingerprint.ts";
 import type { ClientIdentity } from "../../lib/pki/model.ts";
-import { checkStanding, readClient } from "../../lib/pki/verify.ts";
+import { checkExpiryAndRevocation, verifyClientCertificate } from "../../lib/pki/verify.ts";
 import type { Requester } from "../../state/model.ts";
-import type { State } from "../../state/open.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
-import { documentReader } from "../node/known-document.ts";
+import { createCurrentDocumentReader } from "../node/known-document.ts";
 
 export type Caller =
   /** The caller is root, on the Unix socket. */
@@ -37,7 +37,7 @@ export type Caller =
   /** The claim cannot be read, so every caller is refused. */
   | { readonly kind: "undecided"; readonly error: AppError };
 
-export const localCaller = (kind: "local" | "console"): Caller => ({
+export const createLocalCaller = (kind: "local" | "console"): Caller => ({
   kind: "local",
   role: "admin",
   requester: { kind },
@@ -47,7 +47,7 @@ export const localCaller = (kind: "local" | "console"): Caller => ({
  * The client certificate of a connection. The result of its signature check is cached here, with the CAs it was checked
  * against.
  */
-export interface Credentials {
+export interface ConnectionCredentials {
   readonly certificate?: Uint8Array;
   readonly address: string;
   verdict?: SignatureCheck;
@@ -56,14 +56,14 @@ export interface Credentials {
 interface SignatureCheck {
   readonly of: TrustedCas;
   /** The CA that issued the certificate, or the pinned CA if neither did. */
-  readonly authority: Authority;
+  readonly authority: OperatorCa;
   readonly identity: Result<ClientIdentity, AppError>;
 }
 
 /** While a new CA awaits confirmation, both CAs are trusted. */
 interface TrustedCas {
-  readonly pinned: Authority;
-  readonly incoming?: Authority;
+  readonly pinned: OperatorCa;
+  readonly incoming?: OperatorCa;
 }
 
 /**
@@ -75,13 +75,17 @@ interface ClaimRecords {
   readonly revoked: WeakMap<ClientIdentity, boolean>;
 }
 
-export type Door = (credentials: Credentials) => Caller;
+export type Authenticator = (credentials: ConnectionCredentials) => Caller;
 
 /**
  * Creates the function that identifies the caller of a request. `newCa` returns the PEM of a CA that awaits
  * confirmation.
  */
-export function createDoor(state: State, clock: Clock, newCa: () => string | undefined = () => undefined): Door {
+export function createAuthenticator(
+  state: NodeStateStore,
+  clock: Clock,
+  newCa: () => string | undefined = () => undefined,
+): Authenticator {
   let trusted: TrustedCas | undefined;
   const trustedCasFor = (pem: string): TrustedCas => {
     const incoming = newCa();
@@ -91,22 +95,22 @@ export function createDoor(state: State, clock: Clock, newCa: () => string | und
     }
     return trusted;
   };
-  const lastRecords = last<ClaimRecords>();
+  const lastRecords = createLastValueCache<ClaimRecords>();
   const readRecords = (): ClaimRecords => ({
     operatorCA: state.claim.get()?.operatorCA,
     floorMs: state.meta.timeFloorMs(),
     revoked: new WeakMap(),
   });
 
-  const readDocument = documentReader(state);
-  const identifySender = ({ certificate }: Credentials): Caller | undefined => {
+  const readDocument = createCurrentDocumentReader(state);
+  const identifySender = ({ certificate }: ConnectionCredentials): Caller | undefined => {
     if (certificate === undefined || state.baseline.get() === undefined) return undefined;
     const presented = fingerprintOfDer(certificate);
     const sender = readDocument()?.document.backupStore?.senders.find(({ fingerprint }) => fingerprint === presented);
     return sender && { kind: "sender", name: sender.name };
   };
 
-  const authenticate = (credentials: Credentials): Caller => {
+  const authenticate = (credentials: ConnectionCredentials): Caller => {
     const { operatorCA, floorMs, revoked } = lastRecords(state.revision(), readRecords);
     if (operatorCA === undefined) return { kind: "unclaimed" };
     const cas = trustedCasFor(operatorCA);
@@ -114,7 +118,7 @@ export function createDoor(state: State, clock: Clock, newCa: () => string | und
     if (!verdict.ok) return { kind: "refused", error: verdict.error };
     const { authority, identity } = verdict.value;
     if (!identity.ok) return identifySender(credentials) ?? { kind: "refused", error: identity.error };
-    const validity = checkStanding(identity.value, authority, {
+    const validity = checkExpiryAndRevocation(identity.value, authority, {
       nowMs: Math.max(clock.nowMs(), floorMs),
       isRevoked(issuer, serial) {
         if (!revoked.has(identity.value)) revoked.set(identity.value, state.claim.isRevoked(issuer, serial));
@@ -143,8 +147,8 @@ export function createDoor(state: State, clock: Clock, newCa: () => string | und
   };
 }
 
-function parseTrustedCa(pem: string): Authority {
-  const parsed = parseAuthority(pem);
+function parseTrustedCa(pem: string): OperatorCa {
+  const parsed = parseOperatorCa(pem);
   if (!parsed.ok) throw new UnreadableCaError(parsed.error);
   return parsed.value;
 }
@@ -163,7 +167,7 @@ class UnreadableCaError extends Error {
 }
 
 /** Tries the new CA first, because a renewed CA that keeps its key also verifies the old CA's certificates. */
-function checkSignature(credentials: Credentials, of: TrustedCas): Result<SignatureCheck, AppError> {
+function checkSignature(credentials: ConnectionCredentials, of: TrustedCas): Result<SignatureCheck, AppError> {
   const { certificate, verdict } = credentials;
   if (certificate === undefined) {
     return err(
@@ -171,11 +175,11 @@ function checkSignature(credentials: Credentials, of: TrustedCas): Result<Signat
     );
   }
   if (verdict?.of === of) return ok(verdict);
-  const byNew = of.incoming === undefined ? undefined : readClient(certificate, of.incoming);
+  const byNew = of.incoming === undefined ? undefined : verifyClientCertificate(certificate, of.incoming);
   const result: SignatureCheck =
     of.incoming !== undefined && byNew?.ok === true
       ? { of, authority: of.incoming, identity: byNew }
-      : { of, authority: of.pinned, identity: readClient(certificate, of.pinned) };
+      : { of, authority: of.pinned, identity: verifyClientCertificate(certificate, of.pinned) };
   credentials.verdict = result;
   return ok(result);
 }

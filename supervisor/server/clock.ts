@@ -3,53 +3,59 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import { setClock } from "../../provision/machine/set-clock.ts";
-import { isClockSynced, readImageTime } from "../../provision/first-boot/gather.ts";
+import { setSystemClock } from "../../provision/machine/set-clock.ts";
+import { isClockSynced, readImageBuildTimeMs } from "../../provision/first-boot/gather.ts";
 import type { ApiServices } from "./services.ts";
 
 /**
  * This header carries the enrolling client's time in ISO 8601. Older nodes ignore it, and older versions of cctl do not
  * send it.
  */
-export const TIME_HEADER = "corium-time";
+export const CLIENT_TIME_HEADER = "corium-time";
 
 /** A smaller difference is not worth stepping the clock. */
 const MIN_CLOCK_STEP_MS = 60_000;
 
 type ClockServices = Pick<ApiServices, "host" | "state">;
 
-export const minuteOf = (ms: number): string => new Date(ms).toISOString().replace(/:\d\d\.\d+Z$/, "Z");
+export const formatIsoMinute = (ms: number): string => new Date(ms).toISOString().replace(/:\d\d\.\d+Z$/, "Z");
 
 /** The current time cannot be earlier than the time at which the running image was built. */
-export async function checkTime({ host }: Pick<ClockServices, "host">, toMs: number): Promise<Result<void, AppError>> {
-  const imageMs = await readImageTime(host);
+export async function refuseTimeBeforeImageBuild(
+  { host }: Pick<ClockServices, "host">,
+  toMs: number,
+): Promise<Result<void, AppError>> {
+  const imageMs = await readImageBuildTimeMs(host);
   if (toMs >= imageMs) return ok(undefined);
-  return fail("too-early", `it is later than ${minuteOf(toMs)}: this image was built at ${minuteOf(imageMs)}`);
+  return fail(
+    "too-early",
+    `it is later than ${formatIsoMinute(toMs)}: this image was built at ${formatIsoMinute(imageMs)}`,
+  );
 }
 
 /**
  * Records the time as confirmed, even if a later time was confirmed before. A wrong later time would make valid
  * certificates look expired.
  */
-export function believe({ state }: Pick<ClockServices, "state">, atMs: number, source: string): void {
+export function recordConfirmedTime({ state }: Pick<ClockServices, "state">, atMs: number, source: string): void {
   const before = state.meta.timeFloorMs();
   state.meta.set("time-floor-ms", String(Math.floor(atMs)));
   if (before <= atMs) return;
-  const message = `${minuteOf(atMs)} is the time, says ${source}, and not ${minuteOf(before)}, which this node had confirmed`;
+  const message = `${formatIsoMinute(atMs)} is the time, says ${source}, and not ${formatIsoMinute(before)}, which this node had confirmed`;
   state.events.add({ atMs, kind: "clock-set", severity: "warning", message });
 }
 
-export async function takeTime(
+export async function setClockAndRecord(
   { host, state }: ClockServices,
   toMs: number,
   source: string,
 ): Promise<Result<void, AppError>> {
   const previousMs = host.clock.nowMs();
-  const set = await setClock(host, toMs);
+  const set = await setSystemClock(host, toMs);
   if (!set.ok) return set;
   const atMs = host.clock.nowMs();
-  believe({ state }, atMs, source);
-  const message = `the clock said ${minuteOf(previousMs)} and was set to ${minuteOf(atMs)} by ${source}`;
+  recordConfirmedTime({ state }, atMs, source);
+  const message = `the clock said ${formatIsoMinute(previousMs)} and was set to ${formatIsoMinute(atMs)} by ${source}`;
   state.events.add({ atMs, kind: "clock-set", severity: "info", message });
   return ok(undefined);
 }
@@ -58,13 +64,17 @@ export async function takeTime(
  * A machine with no clock battery and no NTP server takes the time from the client that claims it. A synchronized clock
  * is left alone. A failure only adds an event, and the claim still succeeds.
  */
-export async function takeClaimersTime(services: ClockServices, sent: string | null, source: string): Promise<void> {
+export async function setClockFromEnrollingClient(
+  services: ClockServices,
+  sent: string | null,
+  source: string,
+): Promise<void> {
   const { host, state } = services;
   const toMs = sent === null ? Number.NaN : Date.parse(sent);
   if (Number.isNaN(toMs) || Math.abs(toMs - host.clock.nowMs()) < MIN_CLOCK_STEP_MS || (await isClockSynced(host)))
     return;
-  const checked = await checkTime(services, toMs);
-  const result = checked.ok ? await takeTime(services, toMs, source) : checked;
+  const checked = await refuseTimeBeforeImageBuild(services, toMs);
+  const result = checked.ok ? await setClockAndRecord(services, toMs, source) : checked;
   if (result.ok) return;
   const message = `the claimer's time was not taken: ${result.error.message}`;
   state.events.add({ atMs: host.clock.nowMs(), kind: "clock-set", severity: "warning", message });

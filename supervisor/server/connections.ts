@@ -1,7 +1,7 @@
 import type { ClientIdentity } from "../../lib/pki/model.ts";
 
 /** An open connection whose client certificate was issued by the operator CA. */
-export interface Certified {
+export interface AuthenticatedConnection {
   readonly number: number;
   readonly identity: Pick<ClientIdentity, "issuer" | "serial">;
   /** Closes the connection immediately, even in the middle of a response. */
@@ -12,18 +12,18 @@ export interface Certified {
  * Numbers the connections of both listeners in the order they open. A change can only be confirmed over a connection
  * that was opened after it.
  */
-export interface Connections {
+export interface ConnectionRegistry {
   /** Returns the number for a new connection. */
   open(): number;
   readonly last: number;
-  certified(): readonly Certified[];
+  certified(): readonly AuthenticatedConnection[];
   /** Registers the function with which the TLS listener lists its open connections. */
-  listWith(list: Connections["certified"]): void;
+  listWith(list: ConnectionRegistry["certified"]): void;
 }
 
-export function countConnections(): Connections {
+export function createConnectionRegistry(): ConnectionRegistry {
   let last = 0;
-  let list: Connections["certified"] | undefined;
+  let list: ConnectionRegistry["certified"] | undefined;
   return {
     open: () => (last += 1),
     get last() {

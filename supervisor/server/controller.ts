@@ -1,25 +1,25 @@
 /** Guards the routes that only a controller in service can serve. */
 import type { Document } from "../../config/document.ts";
-import { ANY_TIME } from "../../config/load.ts";
+import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
 import type { Baseline } from "../../state/model.ts";
 import { problem, type Problem } from "./problem.ts";
 import type { ApiServices } from "./services.ts";
 
-export interface OnController {
+export interface ControllerContext {
   readonly document: Document;
   readonly baseline: Baseline;
 }
 
 /** Returns the document that the node runs, whatever its role. */
-export function runningDocument({ state, config }: ApiServices): Document | undefined {
+export function readRunningDocument({ state, config }: ApiServices): Document | undefined {
   const text = state.baseline.get()?.document.text;
-  return text === undefined ? undefined : config.parse(text, ANY_TIME).document;
+  return text === undefined ? undefined : config.parse(text, ALREADY_APPLIED_TIME).document;
 }
 
 /** Fails with a response that explains why this node cannot serve the request and which node can. */
-export function onController(services: ApiServices): Result<OnController, Problem> {
-  const [baseline, document] = [services.state.baseline.get(), runningDocument(services)];
+export function requireController(services: ApiServices): Result<ControllerContext, Problem> {
+  const [baseline, document] = [services.state.baseline.get(), readRunningDocument(services)];
   if (baseline === undefined || document?.role === undefined) {
     return err(problem(409, "this node is in no cluster yet", { reason: "not-in-service" }));
   }

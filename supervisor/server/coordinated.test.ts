@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { FakeApi } from "../../test/support/fake-api.ts";
-import { fakeApi, operator } from "../../test/support/fake-api.ts";
+import { fakeApi, operatorCaller } from "../../test/support/fake-api.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
 
 const NODE_DOCUMENT = "role: controller\nnode: {name: n2}\naddons: [{name: old, chart: 'oci://r.example.com/old'}]\n";
@@ -96,7 +96,7 @@ describe("POST /v1/operations/ID/confirm and cancel", () => {
     async (role) => {
       const { api, id } = await apiWithPendingApply();
       for (const verb of ["confirm", "cancel"]) {
-        const as = operator(role);
+        const as = operatorCaller(role);
         expect((await api.call("POST", `/v1/operations/${id}/${verb}`, { as })).status).toBe(403);
         expect((await api.call("POST", `/v1/operations/none/${verb}`)).status).toBe(404);
       }

@@ -5,7 +5,7 @@ const TICKS = 20;
  * while the daemon is stalled by a slow disk or a starved CPU. A plain timer would then fire before the daemon had read
  * data that arrived in time.
  */
-export function deadline(timeoutMs: number, onTimeout: () => void): () => void {
+export function startClientTimeout(timeoutMs: number, onTimeout: () => void): () => void {
   let remaining = TICKS;
   const ticks = setInterval(() => {
     if ((remaining -= 1) > 0) return;

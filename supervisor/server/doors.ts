@@ -1,20 +1,31 @@
 /** Starts the API's two listeners: the TLS port and the local Unix socket. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import type { Connections } from "./connections.ts";
-import { type Listener, listenOnSocket, listenOnTls, ownAddresses, readNow, type TlsOptions } from "./listener.ts";
-import { type ReachPorts, withinReach } from "./reach.ts";
+import type { ConnectionRegistry } from "./connections.ts";
+import {
+  type Listener,
+  listenOnSocket,
+  listenOnTls,
+  listOwnAddresses,
+  readSmallFileSync,
+  type TlsListenerOptions,
+} from "./listener.ts";
+import { type AddressFilterPorts, withAddressFilter } from "./reach.ts";
 import type { ServeOptions } from "./serve-options.ts";
 
 /** Opens the port first, so that a second daemon fails before it can take over the first one's socket. */
-export async function openDoors(
+export async function startListeners(
   { paths, port, address }: Pick<ServeOptions, "paths" | "port" | "address">,
-  tls: Omit<TlsOptions, "port" | "address"> & { readonly connections: Connections },
-  reach: Pick<ReachPorts, "wasReKeyed">,
+  tls: Omit<TlsListenerOptions, "port" | "address"> & { readonly connections: ConnectionRegistry },
+  reach: Pick<AddressFilterPorts, "wasReKeyed">,
 ): Promise<Result<{ readonly remote: Listener; readonly local: Listener }, AppError>> {
   let remote: Listener | undefined;
   try {
-    const handle = withinReach(tls.handle, { ...reach, ownAddresses, readNow });
+    const handle = withAddressFilter(tls.handle, {
+      ...reach,
+      ownAddresses: listOwnAddresses,
+      readNow: readSmallFileSync,
+    });
     remote = await listenOnTls({ ...tls, handle, port, ...(address === undefined ? {} : { address }) });
     return ok({
       remote,

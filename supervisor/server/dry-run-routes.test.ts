@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
-import { DESCRIBED, type Described } from "../../test/openapi/page.ts";
-import { type CallOptions, fakeApi } from "../../test/support/fake-api.ts";
+import { DOCUMENTED_ROUTES, type DocumentedRoute } from "../../test/openapi/page.ts";
+import { type FakeApiCallOptions, fakeApi } from "../../test/support/fake-api.ts";
 import { hasDryRun } from "./dry-run.ts";
 
 /** Sends one request to a new node, and returns the response with everything that the request did there. */
-async function send(route: Described, query: string, options: CallOptions = { json: {} }) {
+async function send(route: DocumentedRoute, query: string, options: FakeApiCallOptions = { json: {} }) {
   let hostCalls = 0;
   const { call, state } = await fakeApi({ onCall: () => void (hostCalls += 1) });
   hostCalls = 0;
@@ -21,7 +21,7 @@ async function send(route: Described, query: string, options: CallOptions = { js
 }
 
 const REFUSED = { status: 400, effects: { hostCalls: 0, events: [] } };
-const CHANGING = DESCRIBED.filter(({ method }) => method !== "GET");
+const CHANGING = DOCUMENTED_ROUTES.filter(({ method }) => method !== "GET");
 
 describe.each(CHANGING.map((route) => [`${route.method} ${route.path}`, route] as const))("%s", (_name, route) => {
   if (!hasDryRun(route))

@@ -1,16 +1,16 @@
 /** Decides for every route whether a request is a dry run. A request that asks for one never acts, however it asks. */
 import { err, ok, type Result } from "../../lib/core/result.ts";
-import type { Query } from "./asked.ts";
-import { bodyRefusal } from "./body.ts";
-import type { Wire } from "./http-server.ts";
+import type { QueryParameters } from "./asked.ts";
+import { bodyErrorResponse } from "./body.ts";
+import type { RequestContext } from "./http-server.ts";
 import { problem, type Problem } from "./problem.ts";
-import { type RouteFacts, SMALL_BODY_BYTES } from "./route.ts";
+import { type RouteDefinition, MAX_SMALL_BODY_BYTES } from "./route.ts";
 
 const invalid = (error: string): Result<never, Problem> =>
   err(problem(400, `${error}; nothing was done`, { reason: "invalid-query" }));
 
 /** `?dryRun` without a value means true. Other spellings and other values are refused, not guessed. */
-export function readDryRun(query: Query): Result<boolean, Problem> {
+export function readDryRun(query: QueryParameters): Result<boolean, Problem> {
   const other = [...query.keys()].find((key) => key !== "dryRun" && /dry[^a-z]?run/i.test(key));
   if (other !== undefined) return invalid(`${other.slice(0, 40)} is not known, only dryRun is`);
   const [text, ...more] = query.getAll("dryRun");
@@ -20,16 +20,16 @@ export function readDryRun(query: Query): Result<boolean, Problem> {
   return invalid(`dryRun is ${JSON.stringify(text.slice(0, 40))}, and takes true or false`);
 }
 
-type DryRunRoute = Pick<RouteFacts, "method" | "path" | "query" | "dryRunRefusal">;
+type DryRunRoute = Pick<RouteDefinition, "method" | "path" | "query" | "dryRunRefusal">;
 
-export const hasDryRun = ({ query = [] }: Pick<RouteFacts, "query">): boolean =>
+export const hasDryRun = ({ query = [] }: Pick<RouteDefinition, "query">): boolean =>
   query.some(({ name }) => name === "dryRun");
 
 const noDryRun = ({ method, path, dryRunRefusal }: DryRunRoute): Problem =>
   dryRunRefusal ?? problem(400, `${method} ${path} has no dry run; nothing was done`, { reason: "dry-run" });
 
 /** Refuses a dry run of a route that has none. A GET changes nothing, so it ignores the parameter. */
-export function checkDryRun(route: DryRunRoute, query: Query): Result<boolean, Problem> {
+export function checkDryRun(route: DryRunRoute, query: QueryParameters): Result<boolean, Problem> {
   if (route.method === "GET") return ok(false);
   const isDryRun = readDryRun(query);
   return isDryRun.ok && isDryRun.value && !hasDryRun(route) ? err(noDryRun(route)) : isDryRun;
@@ -40,11 +40,11 @@ const DRY_RUN_IN_BODY = /dry[^a-z]?run(?!"? ?[:=] ?"?false\b)/i;
 
 /** A route that takes no body ignores one, and so would act on `{"dryRun": true}`. The schemas of the others refuse that field. */
 export async function refuseDryRunInBody(
-  route: DryRunRoute & Pick<RouteFacts, "body" | "bytes">,
-  context: Pick<Wire, "readBody">,
+  route: DryRunRoute & Pick<RouteDefinition, "body" | "bytes">,
+  context: Pick<RequestContext, "readBody">,
 ): Promise<Problem | undefined> {
   if (route.method === "GET" || route.body !== undefined || route.bytes !== undefined) return undefined;
-  const body = await context.readBody(SMALL_BODY_BYTES);
-  if (!body.ok) return bodyRefusal(body.error, SMALL_BODY_BYTES);
+  const body = await context.readBody(MAX_SMALL_BODY_BYTES);
+  if (!body.ok) return bodyErrorResponse(body.error, MAX_SMALL_BODY_BYTES);
   return DRY_RUN_IN_BODY.test(body.value) ? noDryRun(route) : undefined;
 }

@@ -13,21 +13,22 @@ import { ok } from "../../lib/core/result.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
 /** The rate limit starts after this many wrong codes. */
-export const FREE_TRIES = 5;
+export const CLAIM_ATTEMPTS_BEFORE_THROTTLING = 5;
 /**
  * After that, all clients together get one attempt per interval. There is no lockout, so that junk requests cannot
  * force a site visit.
  */
-export const SLOW_TRY_MS = 10_000;
+export const THROTTLED_CLAIM_INTERVAL_MS = 10_000;
 
 const CODE_ALPHABET = "0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 const CODE_LENGTH = 8;
 
-export type Attempt = { readonly kind: "right" | "wrong" } | { readonly kind: "throttled"; readonly waitMs: number };
+export type ClaimAttemptResult =
+  { readonly kind: "right" | "wrong" } | { readonly kind: "throttled"; readonly waitMs: number };
 
-export interface Enrolment {
+export interface Enrollment {
   /** Checks a code. The attempt is counted and saved before the result is returned. */
-  attempt(code: string): Promise<Attempt>;
+  attempt(code: string): Promise<ClaimAttemptResult>;
   /** In insecure mode no code is required, and the consoles show a prominent warning. */
   setInsecure(isInsecure: boolean): Promise<Result<void, AppError>>;
   isInsecure(): boolean;
@@ -45,11 +46,11 @@ const schema = z.object({
 });
 type EnrollmentFile = z.infer<typeof schema>;
 
-export async function openEnrolment(
+export async function openEnrollment(
   host: Host,
   path: string,
   fingerprint: string,
-): Promise<Result<Enrolment, AppError>> {
+): Promise<Result<Enrollment, AppError>> {
   const old = await host.files.readText(path, { maxBytes: 4096 });
   const previous = old.ok ? parseEnrollmentFile(old.value) : undefined;
   const code = previous?.code ?? previous?.hiddenCode ?? generateCode(host.random.bytes(CODE_LENGTH));
@@ -78,8 +79,8 @@ export async function openEnrolment(
   return ok({
     async attempt(submitted) {
       const nowMs = host.clock.monotonicMs();
-      const waitMs = lastTryMs === undefined ? 0 : lastTryMs + SLOW_TRY_MS - nowMs;
-      if (wrongTries >= FREE_TRIES && waitMs > 0) return { kind: "throttled", waitMs };
+      const waitMs = lastTryMs === undefined ? 0 : lastTryMs + THROTTLED_CLAIM_INTERVAL_MS - nowMs;
+      if (wrongTries >= CLAIM_ATTEMPTS_BEFORE_THROTTLING && waitMs > 0) return { kind: "throttled", waitMs };
       // The attempt is recorded before the comparison, with no await in between, so that concurrent attempts all count.
       lastTryMs = nowMs;
       const isRight = isSameCode(submitted, code);

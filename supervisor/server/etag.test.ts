@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { fakeApi, operator } from "../../test/support/fake-api.ts";
+import { fakeApi, operatorCaller } from "../../test/support/fake-api.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
 
 async function apiInService() {
@@ -7,7 +7,7 @@ async function apiInService() {
   recordBaseline(api.state, "role: single\n");
   const get = (path: string, cachedEtag?: string, role: "readonly" | "admin" = "admin") =>
     api.call("GET", path, {
-      as: operator(role),
+      as: operatorCaller(role),
       headers: cachedEtag === undefined ? {} : { "if-none-match": cachedEtag },
     });
   const etagOf = async (path: string, role?: "readonly"): Promise<string> =>

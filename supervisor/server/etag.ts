@@ -1,32 +1,33 @@
 /** Implements conditional requests (RFC 9110, section 13). */
 import { sha256Of } from "../../lib/core/sha256.ts";
-import type { Asked } from "./asked.ts";
-import type { Answer, Outgoing } from "./outgoing.ts";
-import { json } from "./problem.ts";
+import type { RequestHead } from "./asked.ts";
+import type { SuccessResponse, HttpResponse } from "./outgoing.ts";
+import { jsonResponse } from "./problem.ts";
 
 /** Returns a JSON response whose ETag is a hash of the body, for bodies that have no version of their own. */
-export function jsonWithEtag<Body>(body: Body): Answer<200, Body> {
+export function jsonWithEtag<Body>(body: Body): SuccessResponse<200, Body> {
   const hash = sha256Of(JSON.stringify(body));
-  return json(200, body, { etag: `"${hash.slice(0, 32)}"` });
+  return jsonResponse(200, body, { etag: `"${hash.slice(0, 32)}"` });
 }
 
 /** Splits a header into entity tags, keeping any `W/` prefix. A tag may contain a comma. */
-export const tagsIn = (list: string): readonly string[] =>
+export const parseEntityTags = (list: string): readonly string[] =>
   list.match(/(?<=^|,)\s*(?:\*|(?:W\/)?"[^"]*")\s*(?=,|$)/g)?.map((tag) => tag.trim()) ?? [];
 
 const withoutWeakPrefix = (tag: string): string => tag.replace(/^W\//, "");
 
 /** Checks whether If-None-Match is `*` or lists this ETag, using the weak comparison. */
-export function isHeld(header: Asked["header"], etag: string): boolean {
+export function matchesIfNoneMatch(header: RequestHead["header"], etag: string): boolean {
   const list = header("if-none-match");
   return (
-    list !== undefined && tagsIn(list).some((tag) => tag === "*" || withoutWeakPrefix(tag) === withoutWeakPrefix(etag))
+    list !== undefined &&
+    parseEntityTags(list).some((tag) => tag === "*" || withoutWeakPrefix(tag) === withoutWeakPrefix(etag))
   );
 }
 
 /** Replaces a response with 304 if the client already has it. */
-export function unlessHeld(header: Asked["header"], response: Outgoing): Outgoing {
+export function notModifiedIfCached(header: RequestHead["header"], response: HttpResponse): HttpResponse {
   const { etag } = response.headers;
-  if (response.status !== 200 || etag === undefined || !isHeld(header, etag)) return response;
+  if (response.status !== 200 || etag === undefined || !matchesIfNoneMatch(header, etag)) return response;
   return { status: 304, headers: { etag, "cache-control": "no-store" }, body: "" };
 }

@@ -1,7 +1,7 @@
 /** Matches a request to a route. */
 import { TrieRouter } from "hono/router/trie-router";
 import { tryDecode } from "hono/utils/url";
-import type { Asked } from "./asked.ts";
+import type { RequestHead } from "./asked.ts";
 import { problem, type Problem } from "./problem.ts";
 
 export interface FoundRoute<R> {
@@ -10,9 +10,9 @@ export interface FoundRoute<R> {
 }
 
 /** Creates a function that returns the matching route, or a 404 or 405 response. HEAD matches the GET route. */
-export function routeFinder<R extends { readonly method: string; readonly path: string }>(
+export function createRouteFinder<R extends { readonly method: string; readonly path: string }>(
   routes: readonly R[],
-): (asked: Pick<Asked, "method" | "path">) => FoundRoute<R> | Problem {
+): (asked: Pick<RequestHead, "method" | "path">) => FoundRoute<R> | Problem {
   const router = new TrieRouter<R>();
   for (const route of routes) router.add("ALL", route.path, route);
   const search = (path: string): readonly FoundRoute<R>[] =>

@@ -6,20 +6,20 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 
 import type { Result } from "../../lib/core/result.ts";
 import { err, ok } from "../../lib/core/result.ts";
-import { type Asked, askedOf } from "./asked.ts";
+import { type RequestHead, parseRequestHead } from "./asked.ts";
 import type { Caller } from "./caller.ts";
-import { deadline } from "./deadline.ts";
-import type { Outgoing } from "./outgoing.ts";
+import { startClientTimeout } from "./deadline.ts";
+import type { HttpResponse } from "./outgoing.ts";
 import { type Problem, problem } from "./problem.ts";
-import { send } from "./send.ts";
+import { sendResponse } from "./send.ts";
 
-export type BodyProblem = "too-large" | "timeout" | "broken";
+export type BodyReadError = "too-large" | "timeout" | "broken";
 
 /** Receives one chunk of a request body, and returns false to stop reading. */
-export type TakeBytes = (bytes: Uint8Array) => Promise<boolean>;
+export type ChunkConsumer = (bytes: Uint8Array) => Promise<boolean>;
 
 /** The caller, the connection and the body of a request. */
-export interface Wire {
+export interface RequestContext {
   readonly caller: Caller;
   /**
    * Identifies the caller again, because the CA may have changed or the certificate may have been revoked or expired
@@ -33,20 +33,20 @@ export interface Wire {
   readonly isInReach?: true;
   /** The connection's sequence number. Later connections have higher numbers. */
   readonly connection: number;
-  readonly readBody: (limitBytes: number) => Promise<Result<string, BodyProblem>>;
+  readonly readBody: (limitBytes: number) => Promise<Result<string, BodyReadError>>;
   /**
    * Reads a body of any size in chunks, waiting for the consumer after each. It times out only if the sender pauses.
    */
-  readonly readBytes: (limitBytes: number, consume: TakeBytes) => Promise<Result<void, BodyProblem>>;
+  readonly readBytes: (limitBytes: number, consume: ChunkConsumer) => Promise<Result<void, BodyReadError>>;
   /** The signal is aborted when the client disconnects or the server stops. */
   readonly signal: () => AbortSignal;
 }
 
-export type Handle = (asked: Asked, wire: Wire) => Outgoing | Promise<Outgoing>;
+export type RequestHandler = (asked: RequestHead, wire: RequestContext) => HttpResponse | Promise<HttpResponse>;
 
 /** The connection on which a request arrived. */
-export interface Line extends Pick<Wire, "address" | "calledAt" | "connection" | "recheck"> {
-  readonly handle: Handle;
+export interface ConnectionContext extends Pick<RequestContext, "address" | "calledAt" | "connection" | "recheck"> {
+  readonly handle: RequestHandler;
   readonly limits: Readonly<Record<"bodyMs" | "slowReaderMs", number>>;
 }
 
@@ -65,7 +65,11 @@ const waitForBatch = (): Promise<void> =>
   ));
 
 /** Serves one HTTP request. It never rejects: a failure ends only this request. */
-export async function exchange(incoming: IncomingMessage, outgoing: ServerResponse, connection: Line): Promise<void> {
+export async function serveRequest(
+  incoming: IncomingMessage,
+  outgoing: ServerResponse,
+  connection: ConnectionContext,
+): Promise<void> {
   const { bodyMs, slowReaderMs } = connection.limits;
   let disconnect: AbortController | undefined;
   let isDisconnected = false;
@@ -78,10 +82,10 @@ export async function exchange(incoming: IncomingMessage, outgoing: ServerRespon
   incoming.on("error", onDisconnect);
   const signal = (): AbortSignal =>
     isDisconnected ? AbortSignal.abort(REQUEST_ENDED) : (disconnect ??= new AbortController()).signal;
-  const asked = askedOf(incoming.method ?? "GET", incoming.url ?? "/", incoming.rawHeaders);
+  const asked = parseRequestHead(incoming.method ?? "GET", incoming.url ?? "/", incoming.rawHeaders);
   await waitForBatch();
   let isBodyRead = false;
-  let response: Outgoing;
+  let response: HttpResponse;
   try {
     if (asked === undefined) response = problem(400, "this request line or a header can't be read");
     else {
@@ -103,7 +107,7 @@ export async function exchange(incoming: IncomingMessage, outgoing: ServerRespon
       });
     }
   } catch (thrown) {
-    response = unexpected(thrown);
+    response = logUnexpectedError(thrown);
   }
   const hasBody =
     asked === undefined ||
@@ -112,15 +116,15 @@ export async function exchange(incoming: IncomingMessage, outgoing: ServerRespon
   // An unread body would be parsed as the next request, and draining it would cost the work that the refusal saved.
   const mustClose = hasBody && (!isBodyRead || !incoming.complete);
   try {
-    await send(response, incoming, outgoing, { mustClose, signal, slowReaderMs });
+    await sendResponse(response, incoming, outgoing, { mustClose, signal, slowReaderMs });
   } catch (thrown) {
-    unexpected(thrown);
+    logUnexpectedError(thrown);
     incoming.socket.destroy();
   }
 }
 
 /** Logs an exception to the journal and returns a 500 response that contains no details. */
-export function unexpected(thrown: unknown): Problem {
+export function logUnexpectedError(thrown: unknown): Problem {
   process.stderr.write(`${thrown instanceof Error ? (thrown.stack ?? thrown.message) : String(thrown)}\n`);
   return problem(500, "something unexpected happened; the journal of corium-apid says what");
 }
@@ -129,18 +133,18 @@ async function readBody(
   incoming: IncomingMessage,
   limitBytes: number,
   timeoutMs: number,
-): Promise<Result<string, BodyProblem>> {
+): Promise<Result<string, BodyReadError>> {
   if (Number(incoming.headers["content-length"] ?? 0) > limitBytes) return err("too-large");
   if (incoming.destroyed) return err("broken");
   const chunks: Buffer[] = [];
   let size = 0;
   return new Promise((resolve) => {
-    const settle = (result: Result<string, BodyProblem>): void => {
+    const settle = (result: Result<string, BodyReadError>): void => {
       cancelTimeout();
       incoming.off("data", onData);
       resolve(result);
     };
-    const cancelTimeout = deadline(timeoutMs, () => settle(err("timeout")));
+    const cancelTimeout = startClientTimeout(timeoutMs, () => settle(err("timeout")));
     // The size is counted while reading, because a chunked body has no declared length.
     const onData = (chunk: Buffer): void => {
       size += chunk.length;
@@ -158,15 +162,15 @@ async function readBytes(
   incoming: IncomingMessage,
   limitBytes: number,
   pauseMs: number,
-  consume: TakeBytes,
-): Promise<Result<void, BodyProblem>> {
+  consume: ChunkConsumer,
+): Promise<Result<void, BodyReadError>> {
   if (Number(incoming.headers["content-length"] ?? 0) > limitBytes) return err("too-large");
   // Stopping early must not destroy the socket, because the error response still has to be sent.
   const chunks: AsyncIterator<Buffer> = incoming.iterator({ destroyOnReturn: false });
   for (let size = 0; ;) {
-    const timeout = Promise.withResolvers<BodyProblem>();
-    const cancelTimeout = deadline(pauseMs, () => timeout.resolve("timeout"));
-    const next = await Promise.race([chunks.next().catch((): BodyProblem => "broken"), timeout.promise]);
+    const timeout = Promise.withResolvers<BodyReadError>();
+    const cancelTimeout = startClientTimeout(pauseMs, () => timeout.resolve("timeout"));
+    const next = await Promise.race([chunks.next().catch((): BodyReadError => "broken"), timeout.promise]);
     cancelTimeout();
     if (typeof next === "string") return err(next);
     if (next.done === true) return incoming.complete ? ok(undefined) : err("broken");

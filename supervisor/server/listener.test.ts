@@ -10,21 +10,21 @@ import type { TLSSocket } from "node:tls";
 
 import { realClock } from "../../lib/host/clock.ts";
 import { realRandom } from "../../lib/host/random.ts";
-import { checkAuthority } from "../../lib/pki/authority.ts";
-import { issueClient, mintAuthority } from "../../lib/pki/issue.ts";
-import { mintServer } from "../../test/support/mint-server.ts";
+import { validateNewOperatorCa } from "../../lib/pki/authority.ts";
+import { issueClientCertificate, createOperatorCa } from "../../lib/pki/issue.ts";
+import { createLegacyServerCertificate } from "../../test/support/mint-server.ts";
 import type { KeyPair } from "../../lib/pki/model.ts";
-import { memoryState } from "../../state/open.ts";
-import { createDoor } from "./caller.ts";
-import { countConnections } from "./connections.ts";
-import type { Handle } from "./http-server.ts";
+import { createInMemoryState } from "../../state/open.ts";
+import { createAuthenticator } from "./caller.ts";
+import { createConnectionRegistry } from "./connections.ts";
+import type { RequestHandler } from "./http-server.ts";
 import type { Listener } from "./listener.ts";
 import { listenOnSocket, listenOnTls } from "./listener.ts";
-import { json } from "./problem.ts";
+import { jsonResponse } from "./problem.ts";
 
 const HEAD_MS = 700;
 const IDLE_MS = 2_500;
-const state = memoryState();
+const state = createInMemoryState();
 const directory = mkdtempSync(join(tmpdir(), "corium-listener-"));
 let listener: Listener;
 let alice: KeyPair;
@@ -32,7 +32,7 @@ let cancelled = 0;
 let waiting = 0;
 const disk = { isFree: Promise.withResolvers<void>(), takenBytes: 0 };
 
-const handle: Handle = async (request, wire) => {
+const handle: RequestHandler = async (request, wire) => {
   const { path: pathname } = request;
   if (pathname === "/stream") {
     const pull = (controller: ReadableStreamDefaultController): void => controller.enqueue(new Uint8Array(65_536));
@@ -53,24 +53,24 @@ const handle: Handle = async (request, wire) => {
     });
   }
   const body = request.method === "POST" ? await wire.readBody(1_000) : undefined;
-  return json(200, { path: pathname, caller: wire.caller.kind, body, connection: wire.connection });
+  return jsonResponse(200, { path: pathname, caller: wire.caller.kind, body, connection: wire.connection });
 };
 
 beforeAll(async () => {
   const nowMs = Date.now();
-  const ca = await mintAuthority({ commonName: "ops", nowMs, random: realRandom });
-  alice = await issueClient({ authority: ca, name: "alice", role: "admin", nowMs, random: realRandom });
-  const authority = checkAuthority(ca.certificate, nowMs);
+  const ca = await createOperatorCa({ commonName: "ops", nowMs, random: realRandom });
+  alice = await issueClientCertificate({ authority: ca, name: "alice", role: "admin", nowMs, random: realRandom });
+  const authority = validateNewOperatorCa(ca.certificate, nowMs);
   if (!authority.ok) throw new Error(authority.error.message);
   const { pem, fingerprint } = authority.value;
   state.claim.record({ operatorCA: pem, fingerprint, atMs: nowMs, by: "enroll" });
-  const server = await mintServer({ hostname: "n1", nowMs, random: realRandom });
+  const server = await createLegacyServerCertificate({ hostname: "n1", nowMs, random: realRandom });
   listener = await listenOnTls({
     port: 0,
     address: "127.0.0.1",
     certificate: server.certificate,
     privateKey: server.privateKey,
-    door: createDoor(state, realClock),
+    door: createAuthenticator(state, realClock),
     handle,
     limits: {
       headMs: HEAD_MS,
@@ -315,11 +315,11 @@ test("creates the Unix socket for root only, replacing one left by a dead daemon
 
 test("numbers connections in order across both listeners, and keeps the number for every request", async () => {
   const path = join(directory, "numbered.sock");
-  const connections = countConnections();
+  const connections = createConnectionRegistry();
   const local = await listenOnSocket({ path, handle, connections });
-  const server = await mintServer({ hostname: "n1", nowMs: Date.now(), random: realRandom });
+  const server = await createLegacyServerCertificate({ hostname: "n1", nowMs: Date.now(), random: realRandom });
   const { certificate, privateKey } = server;
-  const door = createDoor(state, realClock);
+  const door = createAuthenticator(state, realClock);
   const remote = await listenOnTls({
     port: 0,
     address: "127.0.0.1",

@@ -13,19 +13,19 @@ import { networkInterfaces } from "node:os";
 import { createServer as createTlsServer } from "node:tls";
 import type { TLSSocket } from "node:tls";
 
-import { last } from "../../lib/core/last.ts";
-import { answerOddRequests } from "./odd-requests.ts";
-import type { Credentials, Door } from "./caller.ts";
-import type { Connections } from "./connections.ts";
-import { countConnections } from "./connections.ts";
-import { localCaller } from "./caller.ts";
-import { deadline } from "./deadline.ts";
-import type { Handle } from "./http-server.ts";
-import { exchange } from "./http-server.ts";
+import { createLastValueCache } from "../../lib/core/last.ts";
+import { handleMalformedRequests } from "./odd-requests.ts";
+import type { ConnectionCredentials, Authenticator } from "./caller.ts";
+import type { ConnectionRegistry } from "./connections.ts";
+import { createConnectionRegistry } from "./connections.ts";
+import { createLocalCaller } from "./caller.ts";
+import { startClientTimeout } from "./deadline.ts";
+import type { RequestHandler } from "./http-server.ts";
+import { serveRequest } from "./http-server.ts";
 import { problem } from "./problem.ts";
 import { TLS_SETTINGS } from "./tls-settings.ts";
 
-export interface Limits {
+export interface ListenerLimits {
   readonly headMs: number;
   readonly bodyMs: number;
   readonly idleMs: number;
@@ -37,7 +37,7 @@ export interface Limits {
   readonly headBytes: number;
 }
 
-export const LIMITS: Limits = {
+export const DEFAULT_LISTENER_LIMITS: ListenerLimits = {
   headMs: 10_000,
   bodyMs: 30_000,
   idleMs: 120_000,
@@ -55,19 +55,19 @@ export interface Listener {
   close(): Promise<void>;
 }
 
-export interface TlsOptions {
+export interface TlsListenerOptions {
   readonly port: number;
   /** The default is all IPv4 and IPv6 addresses. */
   readonly address?: string;
   readonly certificate: string;
   readonly privateKey: string;
-  readonly door: Door;
-  readonly handle: Handle;
-  readonly limits?: Partial<Limits>;
-  readonly connections?: Connections;
+  readonly door: Authenticator;
+  readonly handle: RequestHandler;
+  readonly limits?: Partial<ListenerLimits>;
+  readonly connections?: ConnectionRegistry;
 }
 
-interface Connection extends Credentials {
+interface Connection extends ConnectionCredentials {
   readonly socket: Socket;
   readonly number: number;
   readonly calledAt: string;
@@ -97,17 +97,17 @@ const connectionKey = ({ remoteAddress, remotePort, localAddress }: Socket): str
   [remoteAddress, remotePort, localAddress].join(" ");
 
 /** Returns the addresses of the interfaces that are up. */
-export const ownAddresses = (): readonly string[] =>
+export const listOwnAddresses = (): readonly string[] =>
   Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address));
 
 /**
  * Two writes within one tick of the filesystem's clock get the same ctime, so a file younger than this is not cached.
  */
 const SETTLED_MS = 1_000;
-const lastRead = last<string>();
+const lastRead = createLastValueCache<string>();
 
 /** Reads a small file that every request checks. An asynchronous read would cost more than the request itself. */
-export function readNow(path: string): string | undefined {
+export function readSmallFileSync(path: string): string | undefined {
   try {
     const stat = statSync(path, { throwIfNoEntry: false });
     if (stat === undefined) return "";
@@ -118,10 +118,10 @@ export function readNow(path: string): string | undefined {
   }
 }
 
-export function listenOnTls(options: TlsOptions): Promise<Listener> {
-  const limits = { ...LIMITS, ...options.limits };
+export function listenOnTls(options: TlsListenerOptions): Promise<Listener> {
+  const limits = { ...DEFAULT_LISTENER_LIMITS, ...options.limits };
   const connections = new Map<Socket, Connection>();
-  const numbers = options.connections ?? countConnections();
+  const numbers = options.connections ?? createConnectionRegistry();
   numbers.listWith(() =>
     [...connections.values()].flatMap(({ number, socket, verdict }) =>
       verdict?.identity.ok === true ? { number, identity: verdict.identity.value, end: () => socket.destroy() } : [],
@@ -157,7 +157,7 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
       connection.bytesAtQuiet = connection.socket.bytesRead;
       connection.headSince = undefined;
     });
-    void exchange(incoming, outgoing, {
+    void serveRequest(incoming, outgoing, {
       address: connection.address,
       calledAt: connection.calledAt,
       connection: connection.number,
@@ -170,7 +170,7 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
       },
     });
   });
-  answerOddRequests(httpServer, limits.headBytes);
+  handleMalformedRequests(httpServer, limits.headBytes);
   // Like `allowHalfOpen` below, this leaves a half-closed connection to the TLS server's `end` handler.
   Object.assign(httpServer, { httpAllowHalfOpen: true });
 
@@ -202,7 +202,7 @@ export function listenOnTls(options: TlsOptions): Promise<Listener> {
   server.on("tlsClientError", (_error, socket) => socket.destroy());
   server.on("connection", (socket: Socket) => {
     const key = connectionKey(socket);
-    const cancelTimeout = deadline(limits.headMs, () => socket.destroy());
+    const cancelTimeout = startClientTimeout(limits.headMs, () => socket.destroy());
     raw.add(socket);
     handshakes.set(key, cancelTimeout);
     socket.once("close", () => {
@@ -288,29 +288,29 @@ function readPeerCertificate(socket: TLSSocket): Uint8Array | undefined {
   return raw === undefined || raw.length === 0 ? undefined : new Uint8Array(raw);
 }
 
-export interface SocketOptions {
+export interface SocketListenerOptions {
   readonly path: string;
-  readonly handle: Handle;
-  readonly limits?: Partial<Limits>;
-  readonly connections?: Connections;
+  readonly handle: RequestHandler;
+  readonly limits?: Partial<ListenerLimits>;
+  readonly connections?: ConnectionRegistry;
 }
 
 /**
  * Listens on the local socket. The only access control is the file itself, which is created owned by root with mode
  * 0600.
  */
-export function listenOnSocket(options: SocketOptions): Promise<Listener> {
-  const limits = { ...LIMITS, ...options.limits };
-  const connections = options.connections ?? countConnections();
+export function listenOnSocket(options: SocketListenerOptions): Promise<Listener> {
+  const limits = { ...DEFAULT_LISTENER_LIMITS, ...options.limits };
+  const connections = options.connections ?? createConnectionRegistry();
   const numbers = new WeakMap<Socket, number>();
   const httpServer = createServer((incoming, outgoing) => {
     const isConsole = incoming.headers["corium-client"] === "console";
-    const recheck = () => localCaller(isConsole ? "console" : "local");
+    const recheck = () => createLocalCaller(isConsole ? "console" : "local");
     const connection = numbers.get(incoming.socket) ?? 0;
-    void exchange(incoming, outgoing, { address: "", connection, recheck, limits, handle: options.handle });
+    void serveRequest(incoming, outgoing, { address: "", connection, recheck, limits, handle: options.handle });
   });
   httpServer.on("connection", (socket) => void numbers.set(socket, connections.open()));
-  answerOddRequests(httpServer, limits.headBytes);
+  handleMalformedRequests(httpServer, limits.headBytes);
   // A killed daemon may have left the socket behind. systemd ensures that only one daemon runs.
   rmSync(options.path, { force: true });
   return new Promise((resolve, reject) => {

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { NodeAnswer } from "../../api/wire.ts";
-import { metricsOf } from "./metrics.ts";
+import { formatPrometheusMetrics } from "./metrics.ts";
 
 const node: NodeAnswer = {
   hostname: "n1",
@@ -37,7 +37,7 @@ const node: NodeAnswer = {
 };
 
 test("exports a degraded array, a locked volume and a peer's last handshake", () => {
-  const text = metricsOf(node);
+  const text = formatPrometheusMetrics(node);
   for (const line of [
     'corium_build_info{version="1.2.3",slot="A",kernel="6.12"} 1',
     "corium_healthy 0",
@@ -61,7 +61,7 @@ test("exports a degraded array, a locked volume and a peer's last handshake", ()
 });
 
 test("emits only valid Prometheus lines and declares each metric family once", () => {
-  const lines = metricsOf(node).trimEnd().split("\n");
+  const lines = formatPrometheusMetrics(node).trimEnd().split("\n");
   const label = '[a-z]+="(?:[^"\\\\]|\\\\.)*"';
   const sample = new RegExp(`^([a-z_]+)(?:\\{${label}(?:,${label})*\\})? [0-9.e+-]+$`);
   const declaredFamilies = new Set<string>();
@@ -76,18 +76,20 @@ test("emits only valid Prometheus lines and declares each metric family once", (
 });
 
 test("exports the state of a failing add-on", () => {
-  expect(metricsOf(node)).not.toContain("corium_addon_state");
+  expect(formatPrometheusMetrics(node)).not.toContain("corium_addon_state");
   const addons = [{ name: "web", state: "failing", version: "1.0.0", problem: "not ready in time" }] as const;
   const line = 'corium_addon_state{addon="web",state="failing",version="1.0.0"} 1\n';
-  expect(metricsOf({ ...node, addons })).toContain(line);
+  expect(formatPrometheusMetrics({ ...node, addons })).toContain(line);
 });
 
 test("exports the CNI handover as 1 once GitOps owns it, and omits it if there is no handover", () => {
-  expect(metricsOf(node)).not.toContain("corium_handover");
+  expect(formatPrometheusMetrics(node)).not.toContain("corium_handover");
   const handover = { status: "True", reason: "HandedOver", message: "", since: "" } as const;
-  expect(metricsOf({ ...node, handover })).toContain('corium_handover{reason="HandedOver"} 1\n');
+  expect(formatPrometheusMetrics({ ...node, handover })).toContain('corium_handover{reason="HandedOver"} 1\n');
   const waiting = { ...handover, status: "False", reason: "WaitingForArgoCD" } as const;
-  expect(metricsOf({ ...node, handover: waiting })).toContain('corium_handover{reason="WaitingForArgoCD"} 0\n');
+  expect(formatPrometheusMetrics({ ...node, handover: waiting })).toContain(
+    'corium_handover{reason="WaitingForArgoCD"} 0\n',
+  );
 });
 
 test("exports CPU, memory, disk and sensor usage, and lists system filesystems as mounts", () => {
@@ -98,7 +100,7 @@ test("exports CPU, memory, disk and sensor usage, and lists system filesystems a
     disks: [{ device: "/dev/sda", readBytes: 512, writtenBytes: 1024 }],
     temperatures: [{ sensor: "coretemp", celsius: 55.5 }],
   };
-  expect(metricsOf({ ...node, usage }).split("\n")).toEqual(
+  expect(formatPrometheusMetrics({ ...node, usage }).split("\n")).toEqual(
     expect.arrayContaining([
       "# TYPE corium_processor_busy_seconds_total counter",
       "corium_processor_busy_seconds_total 2.5",
@@ -109,7 +111,7 @@ test("exports CPU, memory, disk and sensor usage, and lists system filesystems a
       'corium_temperature_celsius{sensor="coretemp"} 55.5',
     ]),
   );
-  expect(metricsOf(node)).not.toMatch(/processor|memory|corium_load/);
+  expect(formatPrometheusMetrics(node)).not.toMatch(/processor|memory|corium_load/);
 });
 
 test.each([
@@ -119,6 +121,6 @@ test.each([
   ["controller", {}, []],
 ] as const)("node readiness of a %s with %j is %j", (role, readiness, lines) => {
   const kubernetes = { version: "v1", service: "k0s.service", active: true, ...readiness };
-  const all = metricsOf({ ...node, role, kubernetes }).split("\n");
+  const all = formatPrometheusMetrics({ ...node, role, kubernetes }).split("\n");
   expect(all.filter((line) => line.startsWith("corium_kubernetes_node_ready"))).toEqual([...lines]);
 });

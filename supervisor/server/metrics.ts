@@ -6,7 +6,7 @@ import type { EtcdAnswer } from "../../api/etcd.ts";
 import type { UsageAnswer } from "../../api/usage.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
 
-export const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
+export const METRICS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
 type Labels = Readonly<Record<string, string>>;
 type Sample = readonly [labels: Labels, value: number];
@@ -35,7 +35,7 @@ const escape = (text: string): string => text.replaceAll("\\", "\\\\").replaceAl
 
 const bit = (value: boolean): number => (value ? 1 : 0);
 
-export function metricsOf(node: NodeAnswer): string {
+export function formatPrometheusMetrics(node: NodeAnswer): string {
   const { arrays, mounts, volumes = [] } = node.storage;
   const peers = node.overlay.flatMap(({ name, peers: overlayPeers }) =>
     overlayPeers.map((peer) => ({ name, ...peer })),

@@ -1,7 +1,7 @@
 import type { StreamMark } from "../../api/wire.ts";
-import type { Found } from "../../lib/core/found.ts";
-import type { Answer } from "./outgoing.ts";
-import { isTrue } from "./paging.ts";
+import type { LogBatch } from "../../lib/core/found.ts";
+import type { SuccessResponse } from "./outgoing.ts";
+import { isQueryFlagSet } from "./paging.ts";
 import type { QueryParameter, RouteContext } from "./route.ts";
 
 /** Encodes values as newline-delimited JSON, no faster than the client reads them. */
@@ -26,16 +26,19 @@ const HEARTBEAT_MS = 5_000;
 /** The server's slow-reader timeout applies to each chunk, so chunks are kept small. */
 const LINES_PER_CHUNK = 100;
 
-export const HEARTBEAT_QUERY: QueryParameter = {
+export const HEARTBEAT_QUERY_PARAMETER: QueryParameter = {
   name: "heartbeat",
   type: "boolean",
   description: 'true: also lines with "mark", one at once, one every 5 s and one at the end',
 };
 
 /** Streams the results of repeated polls. The stream ends when the client disconnects or is no longer authorized. */
-export function streamOf<T>(context: RouteContext, polls: AsyncIterable<Found<T>>): Answer<"lines", T | StreamMark> {
+export function ndjsonResponse<T>(
+  context: RouteContext,
+  polls: AsyncIterable<LogBatch<T>>,
+): SuccessResponse<"lines", T | StreamMark> {
   const { clock } = context.services.host;
-  const hasMarks = isTrue(context.query.get("heartbeat"));
+  const hasMarks = isQueryFlagSet(context.query.get("heartbeat"));
   const markLine = (mark: StreamMark["mark"], after?: string): StreamMark[] => [
     { mark, ...(after !== undefined && { after }) },
   ];

@@ -1,7 +1,7 @@
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
 
-import { type ParserError, refuseHead } from "./bad-head.ts";
+import { type HttpParserError, formatParserErrorResponse } from "./bad-head.ts";
 
 interface LatestRequest {
   readonly incoming: IncomingMessage;
@@ -13,16 +13,17 @@ interface LatestRequest {
  * Responds to a request that the parser rejects and closes the connection, instead of crashing. Upgrade requests and
  * unknown `Expect` values are ignored.
  */
-export function answerOddRequests(server: Server, headBytes: number): void {
+export function handleMalformedRequests(server: Server, headBytes: number): void {
   const latest = new WeakMap<Duplex, LatestRequest>();
   const refused = new WeakSet<Duplex>();
   server.prependListener("request", (incoming, outgoing) => {
     latest.set(incoming.socket, { incoming, outgoing, before: latest.get(incoming.socket)?.outgoing });
   });
-  server.on("clientError", (error: Error & ParserError, socket) => {
+  server.on("clientError", (error: Error & HttpParserError, socket) => {
     if (refused.has(socket)) return;
     refused.add(socket);
-    const refuse = (): void => void (socket.writable ? socket.end(refuseHead(error, headBytes)) : socket.destroy());
+    const refuse = (): void =>
+      void (socket.writable ? socket.end(formatParserErrorResponse(error, headBytes)) : socket.destroy());
     // A complete request that came earlier is still executed, so the error must wait for that request's response.
     const last = latest.get(socket);
     const pending = last?.incoming.complete === true ? last.outgoing : last?.before;

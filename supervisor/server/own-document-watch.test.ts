@@ -1,19 +1,19 @@
 import { beforeAll, expect, test } from "bun:test";
 
 import { realRandom } from "../../lib/host/random.ts";
-import { mintAuthority } from "../../lib/pki/issue.ts";
-import type { State } from "../../state/open.ts";
-import { findOwnDocument, readApiMode } from "../node/own-document.ts";
-import { isReKeyed, reKey } from "../node/re-key.ts";
+import { createOperatorCa } from "../../lib/pki/issue.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { findNodeDocument, readApiMode } from "../node/own-document.ts";
+import { isAwaitingClaimAfterReKey, unpinOperatorCa } from "../node/re-key.ts";
 import type { FakeApi } from "../../test/support/fake-api.ts";
-import { fakeApi, fakeCode } from "../../test/support/fake-api.ts";
-import { joinToken } from "../../test/support/first-boot.ts";
+import { fakeApi, readFakeClaimCode } from "../../test/support/fake-api.ts";
+import { createFakeJoinToken } from "../../test/support/first-boot.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
 import { watchOwnDocument } from "./own-document-watch.ts";
 
 let pem = "";
 beforeAll(async () => {
-  pem = (await mintAuthority({ commonName: "ops", nowMs: Date.UTC(2026, 0, 1), random: realRandom })).certificate;
+  pem = (await createOperatorCa({ commonName: "ops", nowMs: Date.UTC(2026, 0, 1), random: realRandom })).certificate;
 });
 
 interface RunningWatch {
@@ -23,7 +23,7 @@ interface RunningWatch {
   readonly stop: () => void;
 }
 
-async function watch(text?: string, prepare?: (state: State) => void): Promise<RunningWatch> {
+async function watch(text?: string, prepare?: (state: NodeStateStore) => void): Promise<RunningWatch> {
   const api = await fakeApi();
   prepare?.(api.state);
   if (text !== undefined) api.fake.put("/etc/corium/config.yaml", text);
@@ -32,9 +32,9 @@ async function watch(text?: string, prepare?: (state: State) => void): Promise<R
   let looks = 0;
   const findOwn = () => {
     looks += 1;
-    return findOwnDocument({ host: fake, paths: services.paths, state });
+    return findNodeDocument({ host: fake, paths: services.paths, state });
   };
-  const mode = await readApiMode(fake, await findOwn(), { isClaimed: isReKeyed(state) });
+  const mode = await readApiMode(fake, await findOwn(), { isClaimed: isAwaitingClaimAfterReKey(state) });
   const ended = watchOwnDocument({ services, state, mode, findOwn, say: () => {}, signal: stopping.signal });
   return { api, ended, looks: () => looks, stop: () => stopping.abort() };
 }
@@ -49,20 +49,20 @@ test("a CA in the document claims the node and removes the claim code from the c
   stop();
   expect(await ended).toBe(false);
   expect(api.state.claim.get()).toMatchObject({ by: "document" });
-  expect(fakeCode(api.fake)).toBe("");
+  expect(readFakeClaimCode(api.fake)).toBe("");
   expect(api.state.events.last().map(({ kind }) => kind)).toEqual(["claimed"]);
 });
 
 test("after re-keying, the lost CA in the document does not claim the node and the code stays", async () => {
   const { api, ended, stop } = await watch(withCa(), (state) => {
     state.claim.record({ operatorCA: pem, fingerprint: "SHA256:lost", atMs: 1, by: "document" });
-    reKey(state, 2);
+    unpinOperatorCa(state, 2);
   });
   await letTimePass();
   api.fake.put("/etc/corium/config.yaml", `${withCa()}# touched\n`);
   await letTimePass();
   expect(api.state.claim.get()).toBeUndefined();
-  expect(fakeCode(api.fake)).not.toBe("");
+  expect(readFakeClaimCode(api.fake)).not.toBe("");
   stop();
   expect(await ended).toBe(false);
 });
@@ -71,10 +71,10 @@ test("picks up a document written later, and reads an unchanged one only once", 
   const { api, ended, looks, stop } = await watch();
   await letTimePass();
   expect(looks()).toBe(1);
-  expect(fakeCode(api.fake)).not.toBe("");
+  expect(readFakeClaimCode(api.fake)).not.toBe("");
   api.fake.put("/etc/corium/config.yaml", "role: single\napi: {enabled: true, insecure: true}\n");
   await letTimePass();
-  expect(fakeCode(api.fake)).toBe("");
+  expect(readFakeClaimCode(api.fake)).toBe("");
   expect(looks()).toBe(2);
   api.fake.put("/etc/corium/config.yaml", "role: single\napi: {enabled: false}\n");
   expect(await ended).toBe(true);
@@ -85,7 +85,7 @@ test("removes the claim code when another process claims the node", async () => 
   const { api, ended, stop } = await watch();
   api.state.claim.record({ operatorCA: pem, fingerprint: "SHA256:x", atMs: 1, by: "document" });
   await letTimePass();
-  expect(fakeCode(api.fake)).toBe("");
+  expect(readFakeClaimCode(api.fake)).toBe("");
   stop();
   expect(await ended).toBe(false);
 });
@@ -108,10 +108,10 @@ test("keeps running when a full disk prevents recording the time", async () => {
 
 test("a disabled API stays disabled after the CA in the node's join token has expired", async () => {
   const { state, fake, services } = await fakeApi();
-  const token = joinToken("kubelet-bootstrap", pem);
+  const token = createFakeJoinToken("kubelet-bootstrap", pem);
   const off = `role: worker\ncluster: {endpoint: 192.0.2.10}\njoin: {token: "${token}"}\napi: {enabled: false}\n`;
   recordBaseline(state, off, { atMs: fake.clock.nowMs() });
   fake.setNow(Date.UTC(2040, 0, 1));
-  const own = await findOwnDocument({ host: fake, paths: services.paths, state });
+  const own = await findNodeDocument({ host: fake, paths: services.paths, state });
   expect(await readApiMode(fake, own, { isClaimed: true })).toMatchObject({ isEnabled: false });
 });

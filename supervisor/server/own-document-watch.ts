@@ -1,10 +1,10 @@
 import { formatError } from "../../lib/core/app-error.ts";
 import { isClockSynced } from "../../provision/first-boot/gather.ts";
-import { documentReader } from "../node/known-document.ts";
+import { createCurrentDocumentReader } from "../node/known-document.ts";
 import type { ApiMode } from "../node/own-document.ts";
 import { readApiMode } from "../node/own-document.ts";
-import { isReKeyed } from "../node/re-key.ts";
-import type { State } from "../../state/open.ts";
+import { isAwaitingClaimAfterReKey } from "../node/re-key.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
 import type { ApiServices } from "./services.ts";
 
@@ -18,7 +18,7 @@ const RESPONSE_GRACE_MS = 1_000;
 
 interface OwnDocumentWatch {
   readonly services: ApiServices;
-  readonly state: State;
+  readonly state: NodeStateStore;
   readonly mode: ApiMode | undefined;
   readonly findOwn: ApiServices["config"]["findOwn"];
   readonly say: (text: string) => void;
@@ -40,7 +40,7 @@ export async function watchOwnDocument({
 }: OwnDocumentWatch): Promise<boolean> {
   const { host, enrolment } = services;
   let next = mode;
-  const readDocument = documentReader(state);
+  const readDocument = createCurrentDocumentReader(state);
   /** The apply that disabled the API must have finished first. */
   const isTurnedOff = (): boolean =>
     state.baseline.get() !== undefined &&
@@ -75,7 +75,7 @@ export async function watchOwnDocument({
       return true;
     }
     // Once the node is claimed, even by bootstrap, the claim code is removed from the consoles.
-    const isMember = state.baseline.get() !== undefined && !isReKeyed(state);
+    const isMember = state.baseline.get() !== undefined && !isAwaitingClaimAfterReKey(state);
     if (isClaimable && (state.claim.get() !== undefined || isMember)) {
       await enrolment?.close();
       isClaimable = false;
@@ -86,7 +86,7 @@ export async function watchOwnDocument({
       // A URL that has responded is not fetched again, but a change to the local file is picked up.
       if (isSettled && text === lastText) continue;
       lastText = text;
-      next = await readApiMode(host, await findOwn(), { isClaimed: isReKeyed(state), signal });
+      next = await readApiMode(host, await findOwn(), { isClaimed: isAwaitingClaimAfterReKey(state), signal });
       isSettled = next.problem === undefined;
     }
   }
@@ -94,7 +94,7 @@ export async function watchOwnDocument({
 }
 
 /** If the disk is full, the time floor stays unchanged until the next hourly attempt. */
-function raiseTimeFloor({ meta }: State, toMs: number, say: OwnDocumentWatch["say"]): void {
+function raiseTimeFloor({ meta }: NodeStateStore, toMs: number, say: OwnDocumentWatch["say"]): void {
   try {
     meta.raiseTimeFloor(toMs);
   } catch (thrown) {
@@ -108,7 +108,7 @@ async function readLocalDocument({ host, paths }: ApiServices): Promise<string> 
   return text.ok ? text.value : "";
 }
 
-function claimByDocument(state: State, claim: NonNullable<ApiMode["claim"]>, atMs: number): void {
+function claimByDocument(state: NodeStateStore, claim: NonNullable<ApiMode["claim"]>, atMs: number): void {
   if (!state.claim.record({ ...claim, atMs }).ok) return;
   const message = `claimed by the document for ${claim.fingerprint}`;
   state.events.add({ atMs, kind: "claimed", severity: "info", message });

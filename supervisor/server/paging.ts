@@ -1,17 +1,21 @@
 /** Parses the query parameters that the list routes share. On failure the error is the response to send. */
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import type { Query } from "./asked.ts";
+import type { QueryParameters } from "./asked.ts";
 import { problem, type Problem } from "./problem.ts";
 
-export const invalidQuery = (message: string): Result<never, Problem> =>
+export const invalidQueryError = (message: string): Result<never, Problem> =>
   err(problem(400, message, { reason: "invalid-query" }));
 
 /** Reads an integer from 1 to `max`. The value is undefined if the parameter is absent. */
-export function readCount(query: Query, name: string, max: number): Result<number | undefined, Problem> {
+export function readCountParameter(
+  query: QueryParameters,
+  name: string,
+  max: number,
+): Result<number | undefined, Problem> {
   const text = query.get(name);
   if (text === null) return ok(undefined);
   const isCount = /^\d{1,15}$/.test(text) && Number(text) >= 1 && Number(text) <= max;
-  return isCount ? ok(Number(text)) : invalidQuery(`${name} is a number from 1 to ${max}`);
+  return isCount ? ok(Number(text)) : invalidQueryError(`${name} is a number from 1 to ${max}`);
 }
 
-export const isTrue = (value: string | null): boolean => value === "" || value === "true";
+export const isQueryFlagSet = (value: string | null): boolean => value === "" || value === "true";

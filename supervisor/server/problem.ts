@@ -1,19 +1,19 @@
-import { type AppError, withoutStop } from "../../lib/core/app-error.ts";
+import { type AppError, stripTrailingPeriod } from "../../lib/core/app-error.ts";
 import type { ErrorBody } from "../../api/wire.ts";
-import type { Answer, Outgoing } from "./outgoing.ts";
+import type { SuccessResponse, HttpResponse } from "./outgoing.ts";
 
-export type FailureStatus = 400 | 401 | 403 | 404 | 405 | 408 | 409 | 412 | 413 | 414 | 415 | 429 | 431 | 500 | 503;
+export type HttpErrorStatus = 400 | 401 | 403 | 404 | 405 | 408 | 409 | 412 | 413 | 414 | 415 | 429 | 431 | 500 | 503;
 
-type ResponseHeaders = Outgoing["headers"];
+type ResponseHeaders = HttpResponse["headers"];
 
 /** An error response of the API. */
-export class Problem implements Outgoing<string> {
-  readonly status: FailureStatus;
+export class Problem implements HttpResponse<string> {
+  readonly status: HttpErrorStatus;
   readonly headers: ResponseHeaders;
   readonly body: string;
   readonly said: ErrorBody;
 
-  constructor(status: FailureStatus, said: ErrorBody, headers: ResponseHeaders = {}) {
+  constructor(status: HttpErrorStatus, said: ErrorBody, headers: ResponseHeaders = {}) {
     ({ headers: this.headers, body: this.body } = asJson(said, headers));
     this.status = status;
     this.said = said;
@@ -22,42 +22,47 @@ export class Problem implements Outgoing<string> {
 
 /** Creates an error response. `error` should tell the user what to do next. */
 export const problem = (
-  status: FailureStatus,
+  status: HttpErrorStatus,
   error: string,
   more: Omit<ErrorBody, "error"> = {},
   headers: ResponseHeaders = {},
 ): Problem => new Problem(status, { error, ...more }, headers);
 
 /** Turns a service's refusal into an error response. */
-export const refusalOf = ({ status, body }: { readonly status: FailureStatus; readonly body: ErrorBody }): Problem =>
-  new Problem(status, body);
+export const problemFromRefusal = ({
+  status,
+  body,
+}: {
+  readonly status: HttpErrorStatus;
+  readonly body: ErrorBody;
+}): Problem => new Problem(status, body);
 
 /** Joins the error and its causes on one line, followed by their hints. */
-export function sentence(error: AppError): string {
+export function formatErrorForResponse(error: AppError): string {
   const chain: string[] = [];
   const hints: string[] = [];
   for (let current: AppError | undefined = error; current !== undefined; current = current.cause) {
     chain.push(current.message, ...(current.details ?? []).slice(0, 8));
     if (current.hint !== undefined) hints.push(current.hint);
   }
-  return [chain.map(withoutStop).join(": "), ...hints].join("; ");
+  return [chain.map(stripTrailingPeriod).join(": "), ...hints].join("; ");
 }
 
-export const json = <Status extends 200 | 202, const Body>(
+export const jsonResponse = <Status extends 200 | 202, const Body>(
   status: Status,
   body: Body,
   headers: ResponseHeaders = {},
-): Answer<Status, Body> => ({ status, ...asJson(body, headers) });
+): SuccessResponse<Status, Body> => ({ status, ...asJson(body, headers) });
 
 const asJson = (value: unknown, headers: ResponseHeaders) =>
   asText(`${JSON.stringify(value)}\n`, "application/json", headers);
 
-export const plainText = (text: string, type: string): Answer<"text", string> => ({
+export const textResponse = (text: string, type: string): SuccessResponse<"text", string> => ({
   status: 200,
   ...asText(text, type),
 });
 
-const asText = (body: string, type: string, more: ResponseHeaders = {}): Omit<Outgoing<string>, "status"> => ({
+const asText = (body: string, type: string, more: ResponseHeaders = {}): Omit<HttpResponse<string>, "status"> => ({
   headers: {
     "content-type": type,
     "content-length": String(Buffer.byteLength(body)),
@@ -68,24 +73,24 @@ const asText = (body: string, type: string, more: ResponseHeaders = {}): Omit<Ou
 });
 
 /** The server's slow-reader timeout applies to each chunk, so chunks are kept small. */
-export const PIECE_BYTES = 64 * 1024;
+export const RESPONSE_CHUNK_BYTES = 64 * 1024;
 
-export function inPieces(bytes: Uint8Array): ReadableStream<Uint8Array> {
+export function streamInChunks(bytes: Uint8Array): ReadableStream<Uint8Array> {
   let offset = 0;
   return new ReadableStream({
     pull: (stream) =>
-      offset < bytes.length ? stream.enqueue(bytes.subarray(offset, (offset += PIECE_BYTES))) : stream.close(),
+      offset < bytes.length ? stream.enqueue(bytes.subarray(offset, (offset += RESPONSE_CHUNK_BYTES))) : stream.close(),
   });
 }
 
-export const fileHeaders = (sizeBytes: number): ResponseHeaders => ({
+export const fileResponseHeaders = (sizeBytes: number): ResponseHeaders => ({
   "content-type": "application/octet-stream",
   "content-length": String(sizeBytes),
   "cache-control": "no-store",
 });
 
-export const file = (bytes: Uint8Array): Answer<"bytes", string> => ({
+export const fileResponse = (bytes: Uint8Array): SuccessResponse<"bytes", string> => ({
   status: 200,
-  headers: fileHeaders(bytes.length),
-  body: inPieces(bytes),
+  headers: fileResponseHeaders(bytes.length),
+  body: streamInChunks(bytes),
 });

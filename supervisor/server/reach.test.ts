@@ -6,25 +6,25 @@ import { Socket } from "node:net";
 import { connect } from "node:tls";
 import { parseDocument } from "../../config/load.ts";
 import { realRandom } from "../../lib/host/random.ts";
-import { mintServer } from "../../test/support/mint-server.ts";
-import { REACH_FILE } from "../../provision/parts/host-files.ts";
-import { GREETING_PATH } from "../restore/greeting.ts";
+import { createLegacyServerCertificate } from "../../test/support/mint-server.ts";
+import { API_ACCESS_FILE } from "../../provision/parts/host-files.ts";
+import { RESTORE_PEER_CHECK_PATH } from "../restore/greeting.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { asked } from "../../test/support/asked.ts";
+import { createRequestHead } from "../../test/support/asked.ts";
 import type { Caller } from "./caller.ts";
-import type { Handle, Wire } from "./http-server.ts";
+import type { RequestHandler, RequestContext } from "./http-server.ts";
 import { listenOnTls } from "./listener.ts";
-import { json } from "./problem.ts";
-import { refuseLockOut, withinReach } from "./reach.ts";
+import { jsonResponse } from "./problem.ts";
+import { refuseIfCallerLockedOut, withAddressFilter } from "./reach.ts";
 
 const fake = fakeHost();
-const echo: Handle = (_, { isInReach }) => json(200, isInReach === true ? "in reach" : "excepted");
+const echo: RequestHandler = (_, { isInReach }) => jsonResponse(200, isInReach === true ? "in reach" : "excepted");
 const ports = {
   readNow: (path: string) => fake.text(path) ?? "",
   ownAddresses: () => ["127.0.0.1", "127.0.0.2", "127.0.0.3"],
 };
-const handle = withinReach(echo, { ...ports, wasReKeyed: false });
-const server = await mintServer({ hostname: "n1", nowMs: Date.now(), random: realRandom });
+const handle = withAddressFilter(echo, { ...ports, wasReKeyed: false });
+const server = await createLegacyServerCertificate({ hostname: "n1", nowMs: Date.now(), random: realRandom });
 const listener = await listenOnTls({ ...server, port: 0, door: () => ({ kind: "unclaimed" }), handle });
 afterAll(() => listener.close());
 
@@ -50,33 +50,33 @@ test.each([
   [LISTEN_ON_LOST_ADDRESS, "127.0.1.5", "127.0.0.3", "excepted"],
   [LISTEN_ON_LOST_ADDRESS, "127.0.2.5", "127.0.0.3", "api.allowFrom does not have"],
 ])("with %j a call from %s at %s: %s", async (file, from, at, expected) => {
-  fake.put(REACH_FILE, file);
+  fake.put(API_ACCESS_FILE, file);
   expect(await request(from, at)).toContain(expected);
 });
 
 test("admits other nodes without an allowFrom entry", async () => {
-  fake.put(REACH_FILE, LISTEN_AND_ALLOW);
-  expect(await request("127.0.2.5", "127.0.0.3", GREETING_PATH)).toContain("excepted");
-  const wire = { address: "2001:db8::9", caller: { kind: "sender" } as Caller } as Wire;
-  expect((await handle(asked("GET", "/v1/backup-store"), wire)).status).toBe(200);
+  fake.put(API_ACCESS_FILE, LISTEN_AND_ALLOW);
+  expect(await request("127.0.2.5", "127.0.0.3", RESTORE_PEER_CHECK_PATH)).toContain("excepted");
+  const wire = { address: "2001:db8::9", caller: { kind: "sender" } as Caller } as RequestContext;
+  expect((await handle(createRequestHead("GET", "/v1/backup-store"), wire)).status).toBe(200);
 });
 
 test("suspends the address limits after re-keying until they admit an operator", async () => {
-  fake.put(REACH_FILE, "allowFrom 198.51.100.0/24\n");
-  const reKeyed = withinReach(echo, { ...ports, wasReKeyed: true });
+  fake.put(API_ACCESS_FILE, "allowFrom 198.51.100.0/24\n");
+  const reKeyed = withAddressFilter(echo, { ...ports, wasReKeyed: true });
   const call = async (kind: Caller["kind"], address: string) =>
-    (await reKeyed(asked("GET", "/v1/node"), { address, caller: { kind } } as Wire)).body;
+    (await reKeyed(createRequestHead("GET", "/v1/node"), { address, caller: { kind } } as RequestContext)).body;
   expect(await call("unclaimed", "198.51.100.1")).toContain("in reach");
   expect(await call("unclaimed", "192.0.2.7")).toContain("excepted");
   expect(await call("operator", "192.0.2.7")).toContain("excepted");
-  fake.put(REACH_FILE, "allowFrom 192.0.2.7/32\n");
+  fake.put(API_ACCESS_FILE, "allowFrom 192.0.2.7/32\n");
   expect(await call("operator", "192.0.2.7")).toContain("in reach");
   expect(await call("operator", "192.0.2.8")).toContain("api.allowFrom does not have");
 });
 
 test("refuses a first document that would lock out its sender", () => {
   const { document } = parseDocument("api: {allowFrom: [192.0.2.0/24, 'fe80::/64']}", { nowMs: 0 });
-  const statusFor = (address: string) => refuseLockOut(document, { address } as Wire)?.status;
+  const statusFor = (address: string) => refuseIfCallerLockedOut(document, { address } as RequestContext)?.status;
   expect(["192.0.2.7", "fe80::1%eno1", "", "198.51.100.7"].map(statusFor)).toEqual([
     undefined,
     undefined,

@@ -4,12 +4,12 @@
  * cannot fail.
  */
 import type { Document } from "../../config/document.ts";
-import { contains, parseCidr, parseIp } from "../../config/ip.ts";
-import { forNow, last } from "../../lib/core/last.ts";
+import { cidrContains, parseCidr, parseIp } from "../../config/ip.ts";
+import { memoizeForCurrentTick, createLastValueCache } from "../../lib/core/last.ts";
 import { isSameAddress } from "../../provision/machine/addresses.ts";
-import { linesOf, REACH_FILE } from "../../provision/parts/host-files.ts";
-import { GREETING_PATH } from "../restore/greeting.ts";
-import type { Handle, Wire } from "./http-server.ts";
+import { parseConfigLines, API_ACCESS_FILE } from "../../provision/parts/host-files.ts";
+import { RESTORE_PEER_CHECK_PATH } from "../restore/greeting.ts";
+import type { RequestHandler, RequestContext } from "./http-server.ts";
 import { problem, type Problem } from "./problem.ts";
 
 /** An upgrade's health check calls the daemon on this address. */
@@ -20,14 +20,14 @@ function isAllowed(ranges: readonly string[], address: string): boolean {
   const ip = parseIp(address.replace(/%.*/, ""));
   const has = (range: string): boolean => {
     const cidr = parseCidr(range);
-    return ip !== undefined && cidr !== undefined && contains(cidr, ip);
+    return ip !== undefined && cidr !== undefined && cidrContains(cidr, ip);
   };
   return ranges.length === 0 || ranges.some(has);
 }
 
 const addressRefused = (message: string): Problem => problem(403, message, { reason: "not-in-reach" });
 
-export interface ReachPorts {
+export interface AddressFilterPorts {
   /** Returns the file's current text: empty if it does not exist, undefined if it cannot be read. */
   readonly readNow: (path: string) => string | undefined;
   readonly ownAddresses: () => readonly string[];
@@ -39,16 +39,16 @@ export interface ReachPorts {
 }
 
 function parseRules(text: string) {
-  const lines = linesOf(text).map((line) => line.split(" "));
+  const lines = parseConfigLines(text).map((line) => line.split(" "));
   const valuesOf = (key: string): readonly string[] =>
     lines.flatMap(([name, value = ""]) => (name === key ? value : []));
   const [listen, allowFrom] = [valuesOf("listen"), valuesOf("allowFrom")];
   const isListed = (address: string): boolean => listen.some((one) => isSameAddress(one, address));
   // The result is cached, because parsing addresses costs more than the rest of a request.
-  const cachedCheck = last<Readonly<Record<"isRightCaller" | "isRightAddress", boolean>>>();
+  const cachedCheck = createLastValueCache<Readonly<Record<"isRightCaller" | "isRightAddress", boolean>>>();
   return {
     isListed,
-    judge: ({ address, calledAt }: Wire) =>
+    judge: ({ address, calledAt }: RequestContext) =>
       cachedCheck(`${address} ${calledAt ?? ""}`, () => ({
         isRightCaller: isAllowed(allowFrom, address),
         isRightAddress: listen.length === 0 || (calledAt !== undefined && isListed(calledAt)),
@@ -57,13 +57,16 @@ function parseRules(text: string) {
 }
 
 /** Applies the filter to the TLS port. The local socket is always served. */
-export function withinReach(handle: Handle, { readNow, ownAddresses, wasReKeyed }: ReachPorts): Handle {
+export function withAddressFilter(
+  handle: RequestHandler,
+  { readNow, ownAddresses, wasReKeyed }: AddressFilterPorts,
+): RequestHandler {
   let isSuspended = wasReKeyed;
-  const lastRules = last<ReturnType<typeof parseRules>>();
-  const readRules = forNow(() => readNow(REACH_FILE));
+  const lastRules = createLastValueCache<ReturnType<typeof parseRules>>();
+  const readRules = memoizeForCurrentTick(() => readNow(API_ACCESS_FILE));
   return (request, context) => {
     const text = readRules();
-    if (text === undefined) return problem(503, `${REACH_FILE} can't be read; try again`);
+    if (text === undefined) return problem(503, `${API_ACCESS_FILE} can't be read; try again`);
     const { isListed, judge } = lastRules(text, () => parseRules(text));
     const { isRightCaller, isRightAddress } = judge(context);
     if (isRightCaller && isRightAddress) {
@@ -71,7 +74,7 @@ export function withinReach(handle: Handle, { readNow, ownAddresses, wasReKeyed 
       return handle(request, { ...context, isInReach: true });
     }
     // Other nodes authenticate with their own keys, and the address of a restored controller is not known in advance.
-    const isNode = context.caller.kind === "sender" || request.path === GREETING_PATH;
+    const isNode = context.caller.kind === "sender" || request.path === RESTORE_PEER_CHECK_PATH;
     if (isNode || isSuspended || context.address === LOOPBACK) return handle(request, context);
     if (!isRightCaller)
       return addressRefused(`api.allowFrom does not have ${context.address}, which this call comes from`);
@@ -82,7 +85,11 @@ export function withinReach(handle: Handle, { readNow, ownAddresses, wasReKeyed 
 }
 
 /** A first boot cannot be rolled back, so its document must allow the address that it is sent from. */
-export function refuseLockOut(document: Document | undefined, { address }: Wire, hint = "add it"): Problem | undefined {
+export function refuseIfCallerLockedOut(
+  document: Document | undefined,
+  { address }: RequestContext,
+  hint = "add it",
+): Problem | undefined {
   if (address === "" || address === LOOPBACK || isAllowed(document?.api?.allowFrom ?? [], address)) return undefined;
   const error = `api.allowFrom does not have ${address}, which this call comes from, so the node would lock you out; ${hint}, and take it out with an apply once the node is in service`;
   return problem(409, error, { reason: "not-in-reach" });

@@ -11,21 +11,26 @@ import { join } from "node:path";
 import { realRandom } from "../../lib/host/random.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
-import { issueClient, mintAuthority } from "../../lib/pki/issue.ts";
-import { openState, type State } from "../../state/open.ts";
-import { steadyState } from "../node/steady-state.ts";
-import { RECENT_MS } from "../status/shared-look.ts";
-import { type CallOptions, fakeApi, operator } from "../../test/support/fake-api.ts";
-import { inService, machine, nothing, statusOf } from "../../test/support/status-of.ts";
-import { createDoor, localCaller } from "./caller.ts";
-import { readNow } from "./listener.ts";
+import { issueClientCertificate, createOperatorCa } from "../../lib/pki/issue.ts";
+import { openState, type NodeStateStore } from "../../state/open.ts";
+import { createWriteBufferedState } from "../node/steady-state.ts";
+import { RECENT_SNAPSHOT_MAX_AGE_MS } from "../status/shared-look.ts";
+import { type FakeApiCallOptions, fakeApi, operatorCaller } from "../../test/support/fake-api.ts";
+import {
+  markBootstrapped,
+  createStatusTestHost,
+  emptyStatusCollectors,
+  createTestStatusService,
+} from "../../test/support/status-of.ts";
+import { createAuthenticator, createLocalCaller } from "./caller.ts";
+import { readSmallFileSync } from "./listener.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "corium-remembered-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-function twoConnections(): readonly [ours: State, theirs: State] {
+function twoConnections(): readonly [ours: NodeStateStore, theirs: NodeStateStore] {
   const paths = nodePaths(mkdtempSync(join(directory, "state-")));
-  const open = (): State => {
+  const open = (): NodeStateStore => {
     const opened = openState(paths);
     if (!opened.ok) throw new Error(opened.error.message);
     return opened.value;
@@ -37,19 +42,19 @@ const throwsSqliteError = (code: string) => (): never => {
   throw Object.assign(new Error("the disk fails"), { code });
 };
 
-const host = machine();
+const host = createStatusTestHost();
 const now = { nowMs: host.clock.nowMs(), random: realRandom };
 const [ca, other] = [
-  await mintAuthority({ commonName: "ops", ...now }),
-  await mintAuthority({ commonName: "b", ...now }),
+  await createOperatorCa({ commonName: "ops", ...now }),
+  await createOperatorCa({ commonName: "b", ...now }),
 ];
 const alice = new X509Certificate(
-  (await issueClient({ authority: ca, name: "alice", role: "admin", ...now })).certificate,
+  (await issueClientCertificate({ authority: ca, name: "alice", role: "admin", ...now })).certificate,
 );
 const claimOf = ({ certificate }: typeof ca) =>
   ({ operatorCA: certificate, fingerprint: "x", atMs: 1, by: "enroll" }) as const;
 
-test.each<[string, (state: State) => void, object]>([
+test.each<[string, (state: NodeStateStore) => void, object]>([
   ["a revocation", (state) => state.claim.revoke("CN=ops", alice.serialNumber, 1), { error: { code: "revoked" } }],
   ["a new CA", (state) => state.claim.replace(claimOf(other)), { error: { code: "wrong-ca" } }],
   ["a re-keying or a reset", (state) => state.claim.forget(), { kind: "unclaimed" }],
@@ -62,7 +67,7 @@ test.each<[string, (state: State) => void, object]>([
   for (const writer of [0, 1] as const) {
     const states = twoConnections();
     states[0].claim.record(claimOf(ca));
-    const authenticate = createDoor(states[0], host.clock);
+    const authenticate = createAuthenticator(states[0], host.clock);
     const connection = { certificate: alice.raw, address: "" };
     expect([authenticate(connection).kind, authenticate(connection).kind]).toEqual(["operator", "operator"]);
     write(states[writer]);
@@ -75,7 +80,7 @@ test.each<[string, (state: State) => void, object]>([
 test("does not reuse a cached authentication once the database is unreadable", () => {
   const state = { ...twoConnections()[0] };
   state.claim.record(claimOf(ca));
-  const authenticate = createDoor(state, host.clock);
+  const authenticate = createAuthenticator(state, host.clock);
   const connection = { certificate: alice.raw, address: "" };
   expect(authenticate(connection).kind).toBe("operator");
   state.revision = throwsSqliteError("SQLITE_IOERR");
@@ -84,7 +89,7 @@ test("does not reuse a cached authentication once the database is unreadable", (
 
 test("does not cache a claim whose transaction was rolled back", () => {
   const [state] = twoConnections();
-  const authenticate = createDoor(state, host.clock);
+  const authenticate = createAuthenticator(state, host.clock);
   const connection = { certificate: alice.raw, address: "" };
   const claimAndFail = (): never => {
     state.claim.record(claimOf(ca));
@@ -94,19 +99,21 @@ test("does not cache a claim whose transaction was rolled back", () => {
   expect(authenticate(connection).kind).toBe("unclaimed");
 });
 
-async function node(state: State) {
+async function node(state: NodeStateStore) {
   let collections = 0;
-  const own = machine();
+  const own = createStatusTestHost();
   const hardware = async () => ({ cores: (collections += 1) });
-  const status = statusOf(state, { host: own, collectors: { ...nothing, hardware } });
+  const status = createTestStatusService(state, { host: own, collectors: { ...emptyStatusCollectors, hardware } });
   const api = await fakeApi({ state, status: { ...status, disks: async () => ok([]) } });
-  const get = (path: string, more: CallOptions = {}) => api.call("GET", path, { as: operator("readonly"), ...more });
+  const get = (path: string, more: FakeApiCallOptions = {}) =>
+    api.call("GET", path, { as: operatorCaller("readonly"), ...more });
   /** Returns the sequence number of the status collection that produced the response. */
-  const look = async (more?: CallOptions) => ((await get("/v1/node", more)).json["machine"] as { cores: number }).cores;
+  const look = async (more?: FakeApiCallOptions) =>
+    ((await get("/v1/node", more)).json["machine"] as { cores: number }).cores;
   return { api, get, look, clock: own.clock };
 }
 
-const begin = (state: State): string => {
+const begin = (state: NodeStateStore): string => {
   const started = state.operations.begin({ kind: "drain", requester: { kind: "local" }, version: "1", atMs: 1 });
   if (!started.ok) throw new Error("busy");
   return started.value.id;
@@ -115,9 +122,9 @@ const begin = (state: State): string => {
 test("caches the status for a second, except for local callers and no-cache requests", async () => {
   const { look, clock } = await node(twoConnections()[0]);
   expect([await look(), await look()]).toEqual([1, 1]);
-  await clock.sleep(RECENT_MS);
+  await clock.sleep(RECENT_SNAPSHOT_MAX_AGE_MS);
   expect([await look(), await look()]).toEqual([2, 2]);
-  expect(await look({ as: localCaller("local") })).toBe(3);
+  expect(await look({ as: createLocalCaller("local") })).toBe(3);
   expect(await look({ headers: { "cache-control": "No-Cache" } })).toBe(4);
 });
 
@@ -127,11 +134,11 @@ test("status, health and config immediately show what another process has record
   const seen = async () => [
     (await get("/v1/health")).json["role"],
     (await get("/v1/node")).json["role"],
-    (await get("/v1/config", { as: operator("admin") })).json["document"],
+    (await get("/v1/config", { as: operatorCaller("admin") })).json["document"],
   ];
   expect(await seen()).toEqual([undefined, undefined, undefined]);
   for (const role of ["single", "controller"]) {
-    inService(theirs, `role: ${role}\n`);
+    markBootstrapped(theirs, `role: ${role}\n`);
     expect(await seen()).toEqual([role, role, `role: ${role}\n`]);
   }
   const operation = async () => (await get("/v1/node")).json["operation"];
@@ -147,7 +154,7 @@ test("status, health and config immediately show what another process has record
 test("invalidates the cached status when an operation ends, even if a full disk prevents recording it", async () => {
   const [ours] = twoConnections();
   const full = { ...ours, operations: { ...ours.operations, end: throwsSqliteError("SQLITE_FULL") } };
-  const state = steadyState(full, { clock: { sleep: () => new Promise(() => {}) }, say: () => {} });
+  const state = createWriteBufferedState(full, { clock: { sleep: () => new Promise(() => {}) }, say: () => {} });
   const { get } = await node(state);
   const id = begin(state);
   expect((await get("/v1/node")).json).toHaveProperty("operation");
@@ -165,10 +172,10 @@ test("invalidates the cached status on a changing request, even if nothing could
 
 test("audits each admin's read of the document before responding, and refuses the read if auditing fails", async () => {
   const [ours, theirs] = twoConnections();
-  inService(ours);
+  markBootstrapped(ours);
   const audit = { ...ours.audit };
   const { get } = await node({ ...ours, audit });
-  const read = (name: string) => get("/v1/config", { as: operator("admin", name) });
+  const read = (name: string) => get("/v1/config", { as: operatorCaller("admin", name) });
   const auditRowsAtResponse = async (name: string) => [(await read(name)).status, theirs.audit.last().length];
   expect((await Promise.all(["a", "b"].map(auditRowsAtResponse))).flat()).toEqual([200, 2, 200, 2]);
   expect((await get("/v1/config")).json["document"]).toBe("(redacted)");
@@ -180,11 +187,11 @@ test("reads the current content of an access rule file, whether rewritten, repla
   const path = join(directory, "reach");
   for (const text of ["allowFrom 192.0.2.1/32\n", "allowFrom 192.0.2.2/32\n"]) {
     writeFileSync(path, text);
-    expect(readNow(path)).toBe(text);
+    expect(readSmallFileSync(path)).toBe(text);
   }
   writeFileSync(`${path}.new`, "listen 192.0.2.3\n");
   renameSync(`${path}.new`, path);
-  expect(readNow(path)).toBe("listen 192.0.2.3\n");
+  expect(readSmallFileSync(path)).toBe("listen 192.0.2.3\n");
   rmSync(path);
-  expect([readNow(path), readNow(directory)]).toEqual(["", undefined]);
+  expect([readSmallFileSync(path), readSmallFileSync(directory)]).toEqual(["", undefined]);
 });

@@ -7,23 +7,23 @@ import type { ZodType, z } from "zod";
 import type { OperationId } from "../../api/answers.ts";
 import type { OperatorRole } from "../../lib/core/operator-role.ts";
 import type { Requester } from "../../state/model.ts";
-import type { Asked, Query } from "./asked.ts";
-import type { Wire } from "./http-server.ts";
-import type { FailureStatus, Problem } from "./problem.ts";
-import type { Reply } from "./reply.ts";
+import type { RequestHead, QueryParameters } from "./asked.ts";
+import type { RequestContext } from "./http-server.ts";
+import type { HttpErrorStatus, Problem } from "./problem.ts";
+import type { RouteResult } from "./reply.ts";
 import type { ApiServices } from "./services.ts";
 
 export interface RouteContext<B = unknown> {
   readonly services: ApiServices;
   readonly params: Readonly<Record<string, string>>;
-  readonly query: Query;
+  readonly query: QueryParameters;
   /** True only on a route that declares the parameter `dryRun`; `run` must then change nothing. */
   readonly isDryRun: boolean;
-  readonly header: Asked["header"];
+  readonly header: RequestHead["header"];
   readonly body: B;
   readonly requester: Requester;
   readonly role: OperatorRole;
-  readonly wire: Wire;
+  readonly wire: RequestContext;
   /** Sets the outcome that the audit log records on success, instead of `done`. It must not contain a secret. */
   readonly note: (outcome: string) => void;
   /** Checks whether the caller is still authorized. Long-lived streams call it. */
@@ -38,7 +38,7 @@ export interface QueryParameter {
 }
 
 /** The parts of a route's declaration other than its role and its handler. */
-export interface RouteFacts<I extends OperationId = OperationId> {
+export interface RouteDefinition<I extends OperationId = OperationId> {
   /** The operation's key in api/answers.ts, which lists the responses that `run` may return. */
   readonly id: I;
   readonly method: "GET" | "POST" | "DELETE" | "PUT";
@@ -50,7 +50,7 @@ export interface RouteFacts<I extends OperationId = OperationId> {
   /** Replaces the usual refusal of `dryRun=true` on a route that does not declare that parameter. */
   readonly dryRunRefusal?: Problem;
   /** Documents this route's own error statuses, in addition to those common to all routes with a query or a body. */
-  readonly refuses?: Readonly<Partial<Record<FailureStatus, string>>>;
+  readonly refuses?: Readonly<Partial<Record<HttpErrorStatus, string>>>;
   /**
    * The response has an ETag. A GET then honors If-None-Match automatically; other methods check their conditions
    * themselves.
@@ -63,34 +63,34 @@ export interface RouteFacts<I extends OperationId = OperationId> {
   readonly needsNoState?: true;
 }
 
-interface RouteOf<I extends OperationId, B = unknown> extends RouteFacts<I> {
+interface RouteOf<I extends OperationId, B = unknown> extends RouteDefinition<I> {
   readonly role: OperatorRole;
-  readonly run: (context: RouteContext<B>) => Reply<NoInfer<I>> | Promise<Reply<NoInfer<I>>>;
+  readonly run: (context: RouteContext<B>) => RouteResult<NoInfer<I>> | Promise<RouteResult<NoInfer<I>>>;
 }
 
 export type Route = { [I in OperationId]: RouteOf<I> }[OperationId];
 
-export interface SenderContext extends Pick<RouteContext, "services" | "params" | "header" | "wire"> {
+export interface BackupSenderContext extends Pick<RouteContext, "services" | "params" | "header" | "wire"> {
   /** The sending node's name in `backupStore.senders`. */
   readonly sender: string;
 }
 
-interface SenderRouteOf<I extends OperationId> extends RouteFacts<I> {
+interface SenderRouteOf<I extends OperationId> extends RouteDefinition<I> {
   readonly role: "sender";
-  readonly run: (context: SenderContext) => Promise<Reply<I>>;
+  readonly run: (context: BackupSenderContext) => Promise<RouteResult<I>>;
 }
 
 /**
  * A route for a node that stores its backups here. `sender` is separate from the operator roles: neither includes the
  * other.
  */
-export type SenderRoute = { [I in OperationId]: SenderRouteOf<I> }[OperationId];
+export type BackupSenderRoute = { [I in OperationId]: SenderRouteOf<I> }[OperationId];
 
-export const SMALL_BODY_BYTES = 64 * 1024;
-export const DOCUMENT_BODY_BYTES = 1024 * 1024;
+export const MAX_SMALL_BODY_BYTES = 64 * 1024;
+export const MAX_DOCUMENT_BODY_BYTES = 1024 * 1024;
 
 /** Declares a route with a JSON body. `run` receives the body as parsed by the schema. */
-export function withBody<I extends OperationId, S extends ZodType>(
+export function defineRouteWithBody<I extends OperationId, S extends ZodType>(
   route: Omit<RouteOf<I, z.output<S>>, "body"> & { readonly schema: S; readonly limitBytes: number },
 ): Route {
   const { schema, limitBytes, ...rest } = route;

@@ -1,16 +1,22 @@
 import { beforeAll, describe, expect, test } from "bun:test";
 import type { ApplyOutcome, ApplyRequest } from "../../apply/service/model.ts";
 import { realRandom } from "../../lib/host/random.ts";
-import { mintAuthority } from "../../lib/pki/issue.ts";
-import { type FakeApi, type FakeAnswer, fakeApi, fakeCode, operator } from "../../test/support/fake-api.ts";
+import { createOperatorCa } from "../../lib/pki/issue.ts";
+import {
+  type FakeApi,
+  type FakeApiResponse,
+  fakeApi,
+  readFakeClaimCode,
+  operatorCaller,
+} from "../../test/support/fake-api.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
-import { gateService } from "../../test/support/gate-service.ts";
-import { serveApply } from "../../apply/service/serve.ts";
+import { createApplyTestNode } from "../../test/support/gate-service.ts";
+import { handleApplyRequest } from "../../apply/service/serve.ts";
 
 const NOW = Date.UTC(2026, 0, 1);
 let operatorCA = "";
 beforeAll(async () => {
-  operatorCA = (await mintAuthority({ commonName: "ops", nowMs: NOW, random: realRandom })).certificate;
+  operatorCA = (await createOperatorCa({ commonName: "ops", nowMs: NOW, random: realRandom })).certificate;
 });
 
 const VRRP = "/etc/corium/secrets/vrrp";
@@ -19,13 +25,13 @@ const document = `role: controller
 cluster: { name: harbour, endpoint: 10.0.0.10 }
 ha: { enabled: true, virtualIP: 10.0.0.10/24, authPassFrom: { file: ${VRRP} } }
 `;
-const enroll = (api: FakeApi, json: object): Promise<FakeAnswer> =>
+const enroll = (api: FakeApi, json: object): Promise<FakeApiResponse> =>
   api.call("POST", "/v1/enroll", {
     as: { kind: "unclaimed" },
-    json: { code: fakeCode(api.fake), operatorCA, ...json },
+    json: { code: readFakeClaimCode(api.fake), operatorCA, ...json },
   });
-const apply = (api: FakeApi, json: object, query = ""): Promise<FakeAnswer> =>
-  api.call("POST", `/v1/config${query}`, { as: operator("admin"), json });
+const apply = (api: FakeApi, json: object, query = ""): Promise<FakeApiResponse> =>
+  api.call("POST", `/v1/config${query}`, { as: operatorCaller("admin"), json });
 const recordedOutput = ({ state }: FakeApi): string =>
   JSON.stringify([state.audit.last(), state.events.last(), state.operations.list(), state.documents.list()]);
 
@@ -120,9 +126,9 @@ wireguard:
   - { name: wg0, address: 10.9.0.1/17, listenPort: 51820, privateKeyFrom: { file: /etc/corium/secrets/own }, peers: [${peers.map(peer).join()}] }
   - { name: wg1, address: 10.9.200.1/24, listenPort: 51821, generateKey: true, peers: [${peer(200)}] }
 `;
-  const { dependencies } = gateService(withPeers(1), undefined, { isInMemory: true });
+  const { dependencies } = createApplyTestNode(withPeers(1), undefined, { isInMemory: true });
   const { apply: gate } = (await fakeApi()).services;
-  const api = await fakeApi({ apply: { ...gate, apply: (request) => serveApply(dependencies, request) } });
+  const api = await fakeApi({ apply: { ...gate, apply: (request) => handleApplyRequest(dependencies, request) } });
   recordBaseline(api.state, withPeers(1));
   const planFor = async (...peers: readonly number[]): Promise<unknown> => {
     const { json } = await apply(api, { document: withPeers(...peers) }, "?dryRun=true");

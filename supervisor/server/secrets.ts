@@ -3,18 +3,23 @@ import { z } from "zod";
 
 import type { ApplyOutcome } from "../../apply/service/model.ts";
 import type { Document } from "../../config/document.ts";
-import { MAX_SECRETS, SECRETS_FOLDER, secretFilesOf, secretProblem } from "../../config/secret-files.ts";
+import {
+  MAX_SECRET_FILES,
+  NODE_SECRETS_DIRECTORY,
+  listReferencedSecretFiles,
+  validateSecretFile,
+} from "../../config/secret-files.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { appError } from "../../lib/core/app-error.ts";
-import { missingSecrets, presentSecrets, storeSecrets } from "../../provision/machine/store-secrets.ts";
+import { findMissingSecrets, snapshotSecrets, storeSecrets } from "../../provision/machine/store-secrets.ts";
 import type { ApplyAnswer } from "../../api/wire.ts";
-import { problem, type Problem, sentence } from "./problem.ts";
+import { problem, type Problem, formatErrorForResponse } from "./problem.ts";
 import type { ApiServices } from "./services.ts";
-import { keyPathsOf } from "../../wireguard/render.ts";
-import { changesPassword, isPasswordField } from "../../provision/outbound/passwords.ts";
+import { overlayKeyPathsByField } from "../../wireguard/render.ts";
+import { changesPassword, isOutboundPasswordField } from "../../provision/outbound/passwords.ts";
 
-export const secretsSchema = z.record(z.string(), z.string()).meta({
-  description: `by name, each becomes a file below ${SECRETS_FOLDER}, where the document names it; never given out again`,
+export const requestSecretsSchema = z.record(z.string(), z.string()).meta({
+  description: `by name, each becomes a file below ${NODE_SECRETS_DIRECTORY}, where the document names it; never given out again`,
 });
 
 const OPERATOR_CA = "api.operatorCA";
@@ -22,17 +27,18 @@ const OPERATOR_CA = "api.operatorCA";
 type Secrets = Readonly<Record<string, string>>;
 
 /** Returns an error response if any secret is invalid, and undefined otherwise. */
-export function refuseSecrets(secrets: Secrets = {}): Problem | undefined {
+export function refuseInvalidSecrets(secrets: Secrets = {}): Problem | undefined {
   const entries = Object.entries(secrets);
-  const errors = entries.flatMap(([name, text]) => secretProblem(name, text) ?? []);
-  if (entries.length > MAX_SECRETS) errors.push(appError("secret-count", `more than ${MAX_SECRETS} secrets at once`));
+  const errors = entries.flatMap(([name, text]) => validateSecretFile(name, text) ?? []);
+  if (entries.length > MAX_SECRET_FILES)
+    errors.push(appError("secret-count", `more than ${MAX_SECRET_FILES} secrets at once`));
   const [first] = errors;
   if (first === undefined) return undefined;
-  return problem(400, `nothing was changed: ${errors.map(sentence).join("; ")}`, { reason: first.code });
+  return problem(400, `nothing was changed: ${errors.map(formatErrorForResponse).join("; ")}`, { reason: first.code });
 }
 
 /** Stores the secrets and, if the first boot has not finished, restarts bootstrap so that it finds them. */
-export async function takeSecrets(
+export async function storeSecretsWithoutDocument(
   services: ApiServices,
   secrets: Secrets,
   isDryRun: boolean,
@@ -51,9 +57,13 @@ export async function takeSecrets(
   if (state.baseline.get() !== undefined) return { ...answer, status: "reconciled" };
   const started = await bootstrap.poke();
   if (started.ok) return { ...answer, status: "applied" };
-  return problem(503, `the secrets are stored, but bootstrap could not be started: ${sentence(started.error)}`, {
-    reason: "bootstrap",
-  });
+  return problem(
+    503,
+    `the secrets are stored, but bootstrap could not be started: ${formatErrorForResponse(started.error)}`,
+    {
+      reason: "bootstrap",
+    },
+  );
 }
 
 /** Stores the secrets before the apply reads them, and restores the previous ones if the apply is refused. */
@@ -65,7 +75,7 @@ export async function applyWithSecrets(
   if (Object.keys(secrets).length === 0) return apply.run();
   const planned = await apply.plan();
   if (planned.kind === "refused") return planned;
-  const before = await presentSecrets(host, Object.keys(secrets));
+  const before = await snapshotSecrets(host, Object.keys(secrets));
   if (!before.ok) return storeFailed(before.error);
   const stored = await storeSecrets(host, secrets);
   if (!stored.ok) return storeFailed(stored.error);
@@ -80,25 +90,26 @@ export async function applyWithSecrets(
  * the node, so the operator CA is needed only if the apply changes it. An apply also needs only the keys whose files it
  * writes, and passwords whose source changed.
  */
-export async function missingIn(
+export async function findMissingSecretsForApply(
   { host }: Pick<ApiServices, "host">,
   document: Document,
   plan?: Pick<ApplyAnswer, "fields" | "files">,
 ): Promise<Pick<ApplyAnswer, "missingSecrets">> {
   const changes = (prefix: string): boolean | undefined => plan?.fields.some(({ path }) => path.startsWith(prefix));
-  const fileOf = keyPathsOf(document);
-  const needed = secretFilesOf(document, (field) => {
+  const fileOf = overlayKeyPathsByField(document);
+  const needed = listReferencedSecretFiles(document, (field) => {
     if (field.startsWith(OPERATOR_CA)) return changes(OPERATOR_CA) === true;
     if (field.startsWith("ha.")) return changes("ha.authPassFrom.") ?? true;
     if (field.startsWith("backup.")) return changes("backup.s3.") ?? true;
-    if (isPasswordField(field)) return plan === undefined || changesPassword(plan.fields, field);
+    if (isOutboundPasswordField(field)) return plan === undefined || changesPassword(plan.fields, field);
     return plan?.files.some(({ path }) => path === fileOf.get(field)) ?? true;
   });
-  const missing = await missingSecrets(
+  const missing = await findMissingSecrets(
     host,
     needed.map(({ name }) => name),
   );
   return missing.length === 0 ? {} : { missingSecrets: missing };
 }
 
-const storeFailed = (error: AppError): Problem => problem(503, sentence(error), { reason: "not-written" });
+const storeFailed = (error: AppError): Problem =>
+  problem(503, formatErrorForResponse(error), { reason: "not-written" });

@@ -2,11 +2,11 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 
 import { version } from "../../lib/core/version.ts";
-import { deadline } from "./deadline.ts";
-import type { Outgoing } from "./outgoing.ts";
-import { inPieces } from "./problem.ts";
+import { startClientTimeout } from "./deadline.ts";
+import type { HttpResponse } from "./outgoing.ts";
+import { streamInChunks } from "./problem.ts";
 
-export interface Sending {
+export interface SendResponseOptions {
   /** The connection is closed after this response. */
   readonly mustClose: boolean;
   readonly signal: () => AbortSignal;
@@ -18,11 +18,11 @@ export interface Sending {
 const MAX_SINGLE_WRITE_BYTES = 64 * 1024;
 const LINGER_MS = 500;
 
-export async function send(
-  response: Outgoing,
+export async function sendResponse(
+  response: HttpResponse,
   incoming: IncomingMessage,
   outgoing: ServerResponse,
-  { mustClose, signal, slowReaderMs }: Sending,
+  { mustClose, signal, slowReaderMs }: SendResponseOptions,
 ): Promise<void> {
   // Requests that are refused before routing get the version header too.
   const headers: Record<string, string> = { "corium-version": version, ...response.headers };
@@ -40,14 +40,14 @@ export async function send(
   if (mustClose) setTimeout(() => incoming.socket.destroy(), LINGER_MS).unref();
 }
 
-const toStream = (body: Outgoing["body"]): ReadableStream<Uint8Array> =>
-  typeof body === "string" ? inPieces(Buffer.from(body)) : body;
+const toStream = (body: HttpResponse["body"]): ReadableStream<Uint8Array> =>
+  typeof body === "string" ? streamInChunks(Buffer.from(body)) : body;
 
 /**
  * The end of the body closes the connection. A client that is still uploading would see the reset before it reads the
  * response.
  */
-function delayEndOfBody({ body }: Outgoing, { socket }: IncomingMessage): ReadableStream<Uint8Array> {
+function delayEndOfBody({ body }: HttpResponse, { socket }: IncomingMessage): ReadableStream<Uint8Array> {
   socket.pause();
   const delay = new TransformStream<Uint8Array, Uint8Array>({
     flush: () => new Promise<void>((resolve) => setTimeout(resolve, LINGER_MS)),
@@ -96,7 +96,7 @@ function waitForDrain(outgoing: ServerResponse, disconnected: AbortSignal, timeo
     };
     const onDrain = settle(true);
     const onDisconnect = settle(false);
-    const cancelTimeout = deadline(timeoutMs, settle(false));
+    const cancelTimeout = startClientTimeout(timeoutMs, settle(false));
     outgoing.once("drain", onDrain);
     disconnected.addEventListener("abort", onDisconnect, { once: true });
   });

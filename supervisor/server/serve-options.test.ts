@@ -1,8 +1,10 @@
 import { expect, test } from "bun:test";
-import { HEAP_ENVIRONMENT } from "../../lib/core/heap-environment.ts";
-import { forbiddenIn } from "./serve-options.ts";
+import { DAEMON_GC_ENVIRONMENT } from "../../lib/core/heap-environment.ts";
+import { findForbiddenEnvVariables } from "./serve-options.ts";
 
 test("allows only the Bun variables that select the interpreter and size the heap", () => {
   const refused = { BUN_JSC_useJIT: "0", BUN_JSC_useBaselineJITCodeSharing: "0", BUN_OPTIONS: "" };
-  expect(forbiddenIn({ ...refused, ...HEAP_ENVIRONMENT, BUN_JSC_useBaselineJIT: "0" })).toEqual(Object.keys(refused));
+  expect(findForbiddenEnvVariables({ ...refused, ...DAEMON_GC_ENVIRONMENT, BUN_JSC_useBaselineJIT: "0" })).toEqual(
+    Object.keys(refused),
+  );
 });

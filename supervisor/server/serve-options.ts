@@ -1,5 +1,5 @@
 /** Parses the arguments of `corium serve` and checks its environment. */
-import { HEAP_ENVIRONMENT } from "../../lib/core/heap-environment.ts";
+import { DAEMON_GC_ENVIRONMENT } from "../../lib/core/heap-environment.ts";
 import { nodePaths, type Paths } from "../../lib/core/paths.ts";
 import { API_PORT } from "../../api/wire.ts";
 
@@ -10,9 +10,11 @@ const FORBIDDEN_ENVIRONMENT = /^(NODE_TLS_REJECT_UNAUTHORIZED|NODE_OPTIONS|NODE_
 /**
  * The first only selects between the JIT compiler and the interpreter. Test images set it (iso/build/test-files.ts).
  */
-const ALLOWED_ENVIRONMENT = ["BUN_JSC_useBaselineJIT", ...Object.keys(HEAP_ENVIRONMENT)];
+const ALLOWED_ENVIRONMENT = ["BUN_JSC_useBaselineJIT", ...Object.keys(DAEMON_GC_ENVIRONMENT)];
 
-export const forbiddenIn = (environment: Readonly<Record<string, string | undefined>>): readonly string[] =>
+export const findForbiddenEnvVariables = (
+  environment: Readonly<Record<string, string | undefined>>,
+): readonly string[] =>
   Object.keys(environment).filter((name) => !ALLOWED_ENVIRONMENT.includes(name) && FORBIDDEN_ENVIRONMENT.test(name));
 
 export interface ServeOptions {
@@ -27,7 +29,7 @@ export interface ServeOptions {
 }
 
 /** Returns undefined if the arguments are invalid. */
-export function parseOptions(argv: readonly string[]): ServeOptions | undefined {
+export function parseServeOptions(argv: readonly string[]): ServeOptions | undefined {
   let stateDir: string | undefined;
   let runDir: string | undefined;
   let address: string | undefined;

@@ -1,5 +1,5 @@
 /** The services that routes use. The daemon supplies real ones, and tests supply fakes. */
-import type { Teller, Word } from "../../apply/hold.ts";
+import type { ApplyDecisionSender, ApplyDecision } from "../../apply/hold.ts";
 import type { ApplyOutcome, ApplyRequest } from "../../apply/service/model.ts";
 import type { AdoptOutcome, AdoptRequest } from "../../apply/adopt.ts";
 import type { Document } from "../../config/document.ts";
@@ -9,36 +9,36 @@ import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
-import type { KnownVolume } from "../../luks/model.ts";
-import type { State } from "../../state/open.ts";
+import type { RecordedLuksVolume } from "../../luks/model.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 import type { BackupPorts } from "../backup/model.ts";
 import type { Installer } from "../first-boot/installer.ts";
-import type { ArrayDuty } from "../watches/array-duty.ts";
-import type { OtherBoard } from "../node/board-hold.ts";
-import type { HalfMembers } from "../watches/half-members.ts";
-import type { StandDownWatcher } from "../restore/fence-watch.ts";
+import type { RaidArrayService } from "../watches/array-duty.ts";
+import type { MachineChange } from "../node/board-hold.ts";
+import type { UnfinishedJoinWatcher } from "../watches/half-members.ts";
+import type { FenceWatcher } from "../restore/fence-watch.ts";
 import type { ResetService } from "../operations/reset-service.ts";
 import type { RestoreService } from "../restore/model.ts";
 import type { ConfigStatusAnswer, DiskAnswer, HealthAnswer, NodeAnswer } from "../../api/wire.ts";
 import type { UpgradeService } from "../upgrade/model.ts";
 import type { CaChallenge } from "./ca-challenge.ts";
-import type { Connections } from "./connections.ts";
-import type { Enrolment } from "./enrolment.ts";
+import type { ConnectionRegistry } from "./connections.ts";
+import type { Enrollment } from "./enrolment.ts";
 
 export interface ApiServices {
   readonly host: Host;
   readonly paths: Paths;
   readonly version: string;
-  readonly state: State;
+  readonly state: NodeStateStore;
   /** Set when the database is unusable. Routes that depend on it then respond with 503. */
   readonly stateProblem?: AppError;
   /**
    * Set when the system disk is in another machine and may be a clone. Changes that could reach the cluster are then
    * refused.
    */
-  readonly otherBoard?: OtherBoard | undefined;
+  readonly otherBoard?: MachineChange | undefined;
   /** Present while the node is unclaimed and can be claimed. */
-  readonly enrolment?: Enrolment;
+  readonly enrolment?: Enrollment;
   readonly config: ConfigService;
   readonly bootstrap: BootstrapControl;
   readonly status: StatusService;
@@ -50,17 +50,17 @@ export interface ApiServices {
   /** The system booted from its disk. Otherwise /var is in memory or belongs to the host. */
   readonly isInstalled?: boolean;
   readonly caChallenge: CaChallenge;
-  readonly connections: Pick<Connections, "certified">;
+  readonly connections: Pick<ConnectionRegistry, "certified">;
   readonly volumes: VolumeService;
   /** Replaces a disk of an array. */
-  readonly disks: ArrayDuty["disks"];
+  readonly disks: RaidArrayService["disks"];
   /** Present only on a node. Elsewhere the disks belong to the host. */
-  readonly diskAdditions?: ArrayDuty["additions"];
-  readonly arrayStarts: ArrayDuty["starts"];
+  readonly diskAdditions?: RaidArrayService["additions"];
+  readonly arrayStarts: RaidArrayService["starts"];
   /** Present only on a node. Elsewhere the units and directories belong to the host. */
   readonly backups?: BackupPorts;
   /** Removes the etcd members that were left by interrupted joins of other controllers. */
-  readonly halfMembers: Pick<HalfMembers, "free">;
+  readonly halfMembers: Pick<UnfinishedJoinWatcher, "free">;
   /** Present only on a node in service that has lost its baseline, the record of what it runs. */
   readonly adopt?: (request: AdoptRequest) => Promise<AdoptOutcome>;
   /** Absent on the live system, which stores nothing. */
@@ -68,24 +68,24 @@ export interface ApiServices {
   /** Absent on the live system. */
   readonly restore?: RestoreService;
   /** Present only on a node that has its database and runs on its original machine. */
-  readonly standDown?: Pick<StandDownWatcher, "answer" | "overrule">;
+  readonly standDown?: Pick<FenceWatcher, "answer" | "overrule">;
 }
 
-export interface ParsedText {
+export interface ParsedDocumentText {
   readonly findings: readonly Finding[];
   readonly document?: Document;
 }
 
 /** The result of looking up the node's document in the places where bootstrap would look. */
-export type OwnDocument =
+export type NodeDocumentLookup =
   | { readonly kind: "none" }
   | { readonly kind: "found"; readonly text: string; readonly origin: string; readonly isRunning?: true }
   | { readonly kind: "failed"; readonly error: AppError };
 
 export interface ConfigService {
   /** `nowMs` overrides the current time. */
-  readonly parse: (text: string, nowMs?: number) => ParsedText;
-  readonly findOwn: () => Promise<OwnDocument>;
+  readonly parse: (text: string, nowMs?: number) => ParsedDocumentText;
+  readonly findOwn: () => Promise<NodeDocumentLookup>;
   /** Replaces secrets with fingerprints, for readers without the admin role. */
   readonly redact: (text: string) => string;
 }
@@ -120,15 +120,18 @@ export interface ApplyService {
    */
   greet(connection: number): Promise<void>;
   /** Confirms or rolls back an apply that awaits confirmation. */
-  resume(operation: string, told: { readonly word: Word; readonly teller: Teller }): Promise<ApplyOutcome>;
+  resume(
+    operation: string,
+    told: { readonly word: ApplyDecision; readonly teller: ApplyDecisionSender },
+  ): Promise<ApplyOutcome>;
 }
 
 /** Manages this node's encrypted volumes. */
 export interface VolumeService {
-  known(): readonly KnownVolume[];
-  recovery(volume: KnownVolume, isReplacing: boolean): Promise<Result<Secret, AppError>>;
+  known(): readonly RecordedLuksVolume[];
+  recovery(volume: RecordedLuksVolume, isReplacing: boolean): Promise<Result<Secret, AppError>>;
   unlock(
-    volume: KnownVolume,
+    volume: RecordedLuksVolume,
     key: Secret,
   ): Promise<Result<{ readonly isBoundAnew: boolean; readonly problems: readonly AppError[] }, AppError>>;
 }

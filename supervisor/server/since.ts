@@ -1,5 +1,5 @@
 /** Parses an age (`90s`, `15m`, `2h`, `1d`) or an ISO 8601 time with a zone into Unix milliseconds. */
-export function parseSince(text: string, nowMs: number): number | undefined {
+export function parseSinceParameter(text: string, nowMs: number): number | undefined {
   const age = /^(\d{1,6})([smhd])$/.exec(text);
   if (age !== null) {
     const unitMs = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }[age[2] as "s" | "m" | "h" | "d"];

@@ -9,7 +9,7 @@ import { K0S_DATA } from "../../k0s/paths.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
 /** The cluster CA's private key, used to key the digest. Every controller has it, and no readonly user does. */
-export const CLUSTER_KEY = `${K0S_DATA}/pki/ca.key`;
+export const CLUSTER_CA_KEY_PATH = `${K0S_DATA}/pki/ca.key`;
 
 /**
  * Returns a keyed digest of the document's cluster-wide settings. It is undefined on workers, and until k0s has created
@@ -21,7 +21,7 @@ export async function readClusterDigest(
   handedOver?: string,
 ): Promise<string | undefined> {
   if (document?.role === undefined || document.role === "worker") return undefined;
-  const key = await host.files.readText(CLUSTER_KEY, { maxBytes: 64 * 1024 });
+  const key = await host.files.readText(CLUSTER_CA_KEY_PATH, { maxBytes: 64 * 1024 });
   if (!key.ok) return undefined;
   return clusterDigest(document, sha256Of(`cluster-digest:${key.value}`), handedOver);
 }

@@ -1,28 +1,28 @@
 /** Creates the collectors that report each subsystem's status in the format of `NodeAnswer`. */
-import { mountPointsOf } from "../../config/mount-points.ts";
-import { readMounts } from "../../disks/read-inventory.ts";
-import { joinSystem, systemArrays } from "../../boot/mirror/report.ts";
-import type { VipMemory } from "../../k0s/vip/watch.ts";
+import { listMountPoints } from "../../config/mount-points.ts";
+import { readMountReports } from "../../disks/read-inventory.ts";
+import { combineSystemArrayReports, listExpectedSystemArrays } from "../../boot/mirror/report.ts";
+import type { VipWatchState } from "../../k0s/vip/watch.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import { globalAddresses, parseLinks } from "../../provision/machine/facts.ts";
-import { readArrays } from "../../raid/run-steps.ts";
-import { readOverlay } from "../../wireguard/run-steps.ts";
-import type { OverlayMemory } from "../../wireguard/watch.ts";
-import type { State } from "../../state/open.ts";
-import { withAwaitedStart } from "../node/array-stopped.ts";
-import { reportCare } from "../disk-health/report.ts";
-import type { ReadIdentities } from "../node/disk-identities.ts";
-import { readNode } from "../node/first-start.ts";
-import type { Collectors } from "./status.ts";
-import { readHa } from "./vip-status.ts";
-import type { Volumes } from "../node/volumes.ts";
-import { knownVolumes } from "../node/volumes.ts";
-import { storageInUse } from "../node/storage-in-use.ts";
+import { listGlobalAddresses, parseIpLinks } from "../../provision/machine/facts.ts";
+import { readArrayReports } from "../../raid/run-steps.ts";
+import { readOverlayReports } from "../../wireguard/run-steps.ts";
+import type { OverlayWatchState } from "../../wireguard/watch.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { addManualStartInfo } from "../node/array-stopped.ts";
+import { readDiskHealthReport } from "../disk-health/report.ts";
+import type { DiskIdentityReader } from "../node/disk-identities.ts";
+import { readOwnNodeReadiness } from "../node/first-start.ts";
+import type { StatusCollectors } from "./status.ts";
+import { readVipStatus } from "./vip-status.ts";
+import type { EncryptedVolumeService } from "../node/volumes.ts";
+import { listKnownEncryptedVolumes } from "../node/volumes.ts";
+import { listActiveOwnedStorage } from "../node/storage-in-use.ts";
 
-export function nodeCollectors(
+export function createStatusCollectors(
   host: Host,
-  state: State,
+  state: NodeStateStore,
   {
     hardware,
     volumes,
@@ -31,21 +31,21 @@ export function nodeCollectors(
     vip,
     boot,
   }: {
-    readonly hardware: Collectors["hardware"];
-    readonly volumes: Pick<Volumes, "read">;
-    readonly identities: ReadIdentities;
+    readonly hardware: StatusCollectors["hardware"];
+    readonly volumes: Pick<EncryptedVolumeService, "read">;
+    readonly identities: DiskIdentityReader;
     /** Returns what the overlay watch has learned about the peers over time. */
-    readonly peers: () => OverlayMemory;
+    readonly peers: () => OverlayWatchState;
     /** Returns what the virtual IP watch has learned. */
-    readonly vip: () => VipMemory;
+    readonly vip: () => VipWatchState;
     readonly boot?: BootFacts;
   },
-): Collectors {
-  const system = boot?.isMirrored === true ? systemArrays(boot.installation ?? "") : [];
+): StatusCollectors {
+  const system = boot?.isMirrored === true ? listExpectedSystemArrays(boot.installation ?? "") : [];
   return {
     async arrays(document) {
       const levels = new Map(document?.raid.map((raid) => [raid.name, raid]));
-      const wanted = storageInUse(state)
+      const wanted = listActiveOwnedStorage(state)
         .filter(({ kind }) => kind === "raid")
         .map(({ name, uuid, disks }) => {
           const spec = levels.get(name);
@@ -59,25 +59,25 @@ export function nodeCollectors(
       // Reading the disk identities queries every disk, so skip it when there are no arrays.
       if (system.length + wanted.length === 0) return [];
       const disks = await identities();
-      const reports = await readArrays(host, [...system, ...wanted], disks);
-      const joined = joinSystem(reports.slice(0, system.length));
+      const reports = await readArrayReports(host, [...system, ...wanted], disks);
+      const joined = combineSystemArrayReports(reports.slice(0, system.length));
       const others = reports
         .slice(system.length)
-        .map((report, at) => withAwaitedStart({ host, state }, report, wanted[at], disks));
+        .map((report, at) => addManualStartInfo({ host, state }, report, wanted[at], disks));
       return [...(joined === undefined ? [] : [joined]), ...(await Promise.all(others))];
     },
-    volumes: (document) => volumes.read(knownVolumes(document, state)),
-    care: () => reportCare(state, identities),
-    mounts: (document) => readMounts(host, document === undefined ? [] : mountPointsOf(document)),
-    overlay: (document) => readOverlay(host, document?.wireguard ?? [], peers()),
-    ha: (document) => readHa(host, document, vip()),
+    volumes: (document) => volumes.read(listKnownEncryptedVolumes(document, state)),
+    care: () => readDiskHealthReport(state, identities),
+    mounts: (document) => readMountReports(host, document === undefined ? [] : listMountPoints(document)),
+    overlay: (document) => readOverlayReports(host, document?.wireguard ?? [], peers()),
+    ha: (document) => readVipStatus(host, document, vip()),
     async addresses() {
       const result = await host.exec({ argv: ["ip", "-j", "-d", "addr"], timeoutMs: 5_000 });
-      const links = parseLinks(result.stdout);
+      const links = parseIpLinks(result.stdout);
       if (!links.ok || links.value.length === 0) return undefined;
-      return links.value.flatMap((link) => globalAddresses(link).map(({ address }) => address));
+      return links.value.flatMap((link) => listGlobalAddresses(link).map(({ address }) => address));
     },
     hardware,
-    readiness: (document) => readNode(host, state, document?.role),
+    readiness: (document) => readOwnNodeReadiness(host, state, document?.role),
   };
 }

@@ -1,20 +1,24 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { ConfigReason } from "../../api/wire.ts";
-import { expectedNode } from "../../apply/expected.ts";
-import { nodeFingerprintKey } from "../../apply/fingerprint-key.ts";
-import { inputHash, secretFingerprints } from "../../apply/input-hash.ts";
+import { renderExpectedNode } from "../../apply/expected.ts";
+import { ensureFingerprintKey } from "../../apply/fingerprint-key.ts";
+import { hashRenderInputs, computeSecretFingerprints } from "../../apply/input-hash.ts";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
 import type { Document } from "../../config/document.ts";
 import { parseDocument } from "../../config/load.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import type { Baseline } from "../../state/model.ts";
-import { memoryState, type State } from "../../state/open.ts";
+import { createInMemoryState, type NodeStateStore } from "../../state/open.ts";
 import { type FakeHost, fakeHost } from "../../test/support/fake-host.ts";
-import { plain, services, world } from "../../test/support/first-boot.ts";
+import {
+  RAID_NODE_DOCUMENT,
+  createFakeBootstrapServices,
+  createFirstBootMachine,
+} from "../../test/support/first-boot.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
-import { bootstrap } from "../first-boot/bootstrap.ts";
-import { type ConfigFacts, configReader, type ConfigWorld } from "./config-status.ts";
+import { runBootstrap } from "../first-boot/bootstrap.ts";
+import { type ObservedNodeFacts, createConfigStatusReader, type ConfigStatusDependencies } from "./config-status.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -54,8 +58,8 @@ const MANIFEST = `manifests:
 
 interface TestNode {
   readonly host: FakeHost;
-  readonly state: State;
-  readonly look: (facts?: Partial<ConfigFacts>) => Promise<readonly ConfigReason[]>;
+  readonly state: NodeStateStore;
+  readonly look: (facts?: Partial<ObservedNodeFacts>) => Promise<readonly ConfigReason[]>;
   readonly found: () => Promise<string>;
 }
 
@@ -66,13 +70,16 @@ function documentOf(text: string): Document {
 }
 
 /** Creates a node in service with this document, with all files and units as they were rendered. */
-function createNode(text: string, more: Partial<Baseline> & Pick<ConfigWorld, "renderVersion"> = {}): TestNode {
+function createNode(
+  text: string,
+  more: Partial<Baseline> & Pick<ConfigStatusDependencies, "renderVersion"> = {},
+): TestNode {
   const { renderVersion, ...recorded } = more;
-  const state = memoryState();
+  const state = createInMemoryState();
   const host = fakeHost({ files: { "/etc/corium/vrrp": `${PASS}\n`, [paths.config]: text } });
   const document = documentOf(text);
   const facts = { hostname: "n1", machineId: "m", addresses: recorded.addresses ?? {} };
-  const { files, units } = expectedNode({ document, node: facts, owned: [] });
+  const { files, units } = renderExpectedNode({ document, node: facts, owned: [] });
   const rendered: Record<string, string> = {};
   for (const { path, content, mode } of files.values()) {
     const filled = content.replace(/<secret:ha\.authPassFrom>/, PASS);
@@ -84,22 +91,22 @@ function createNode(text: string, more: Partial<Baseline> & Pick<ConfigWorld, "r
     host.unitTable.set(unit, { ...active, restarts: 0, result: "success", mainPid: 9, journal: [] });
   }
   const field = "ha.authPassFrom";
-  const fingerprintKey = nodeFingerprintKey(state.meta, host.random);
+  const fingerprintKey = ensureFingerprintKey(state.meta, host.random);
   const known = text.includes(field.slice(3)) ? new Map([[field, new Secret(field, PASS)]]) : new Map<string, Secret>();
   recordBaseline(state, text, {
     rendered,
     k0sVersion: K0S,
     renderVersion: RENDER_VERSION,
-    secretFingerprints: secretFingerprints(known, fingerprintKey),
+    secretFingerprints: computeSecretFingerprints(known, fingerprintKey),
     ...recorded,
   });
-  const read = configReader({
+  const read = createConfigStatusReader({
     host,
     paths,
     state,
     ...(renderVersion === undefined ? {} : { renderVersion }),
   });
-  const all: ConfigFacts = { hostname: "n1", k0sVersion: K0S, arrays: [], mounts: [], links: [], addresses: [] };
+  const all: ObservedNodeFacts = { hostname: "n1", k0sVersion: K0S, arrays: [], mounts: [], links: [], addresses: [] };
   return {
     host,
     state,
@@ -136,8 +143,8 @@ test("reports a renderer change for a manifest that contains text resembling a s
 });
 
 test("reports a node without a baseline as unconfigured", async () => {
-  const state = memoryState();
-  const read = configReader({ host: fakeHost(), paths, state });
+  const state = createInMemoryState();
+  const read = createConfigStatusReader({ host: fakeHost(), paths, state });
   expect(await read({ hostname: "n1", arrays: [], mounts: [], links: [] })).toEqual({
     state: "unconfigured",
     reasons: [],
@@ -253,7 +260,7 @@ describe("pending", () => {
 
   test("is pending exactly when the hash of the render inputs changes", async () => {
     const node = createNode(HA, { addresses: { nodeIp: "192.0.2.2" } });
-    const fingerprintKey = nodeFingerprintKey(node.state.meta, node.host.random);
+    const fingerprintKey = ensureFingerprintKey(node.state.meta, node.host.random);
     const inputs = {
       document: documentOf(HA),
       secrets: node.state.baseline.get()?.secretFingerprints ?? {},
@@ -262,20 +269,20 @@ describe("pending", () => {
       hostname: "n1",
       k0sVersion: K0S,
     };
-    const recorded = inputHash(inputs);
+    const recorded = hashRenderInputs(inputs);
     const here = { addresses: ["192.0.2.2"] };
     const reformatted = `# mine\n${HA}`;
     node.host.put(paths.config, reformatted);
-    expect(inputHash({ ...inputs, document: documentOf(reformatted) })).toBe(recorded);
+    expect(hashRenderInputs({ ...inputs, document: documentOf(reformatted) })).toBe(recorded);
     expect(await node.look(here)).toEqual([]);
     const changed = HA + ADDON;
     node.host.put(paths.config, changed);
-    expect(inputHash({ ...inputs, document: documentOf(changed) })).not.toBe(recorded);
+    expect(hashRenderInputs({ ...inputs, document: documentOf(changed) })).not.toBe(recorded);
     expect(codes(await node.look(here))).toEqual(["document-edited restarts-k0s"]);
     node.host.put(paths.config, HA);
     node.host.put("/etc/corium/vrrp", "other");
-    const other = secretFingerprints(new Map([["ha.authPassFrom", new Secret("x", "other")]]), fingerprintKey);
-    expect(inputHash({ ...inputs, secrets: other })).not.toBe(recorded);
+    const other = computeSecretFingerprints(new Map([["ha.authPassFrom", new Secret("x", "other")]]), fingerprintKey);
+    expect(hashRenderInputs({ ...inputs, secrets: other })).not.toBe(recorded);
     expect(codes(await node.look(here))).toEqual(["secret-changed restarts-k0s"]);
   });
 });
@@ -398,10 +405,10 @@ describe("drifted", () => {
     let key = 0;
     const meta = {
       ...node.state.meta,
-      get: (name: Parameters<State["meta"]["get"]>[0]) => ((key += 1), node.state.meta.get(name)),
+      get: (name: Parameters<NodeStateStore["meta"]["get"]>[0]) => ((key += 1), node.state.meta.get(name)),
     };
-    const read = configReader({ host: node.host, paths, state: { ...node.state, meta } });
-    const facts: ConfigFacts = { hostname: "n1", arrays: [], mounts: [], links: [] };
+    const read = createConfigStatusReader({ host: node.host, paths, state: { ...node.state, meta } });
+    const facts: ObservedNodeFacts = { hostname: "n1", arrays: [], mounts: [], links: [] };
     node.host.put(K0S_YAML, "x: 1\n");
     const [first, second] = [await read(facts), await read(facts)];
     // The fingerprint key is read once for each time the document is parsed and rendered.
@@ -413,11 +420,11 @@ describe("drifted", () => {
 
 describe("after a first boot", () => {
   /** Runs the real bootstrap, so the array, filesystem and mount have the UUIDs that it chose. */
-  async function bootstrappedNode(more: { readonly renderVersion?: number } = {}, text = plain) {
-    const of = world(text, { "/etc/corium/config.yaml": text, "/etc/corium/password": "the first" });
-    expect(await bootstrap(services(of))).toBe(0);
+  async function bootstrappedNode(more: { readonly renderVersion?: number } = {}, text = RAID_NODE_DOCUMENT) {
+    const of = createFirstBootMachine(text, { "/etc/corium/config.yaml": text, "/etc/corium/password": "the first" });
+    expect(await runBootstrap(createFakeBootstrapServices(of))).toBe(0);
     const { host, state } = of;
-    const read = configReader({ host, paths, state, ...more });
+    const read = createConfigStatusReader({ host, paths, state, ...more });
     const hostname = host.text("/proc/sys/kernel/hostname")?.trim() ?? "";
     const k0sVersion = state.baseline.get()?.k0sVersion;
     return { of, look: () => read({ hostname, k0sVersion, arrays: [], mounts: [], links: [], addresses: undefined }) };
@@ -425,7 +432,7 @@ describe("after a first boot", () => {
 
   test("does not report proxy and registry passwords as drift, and reports a changed password file as pending", async () => {
     const login = "user: me, passwordFrom: { file: /etc/corium/password }";
-    const text = `${plain}proxy: { https: "http://p", ${login} }\nregistries: [{ host: r.net, ${login} }]\n`;
+    const text = `${RAID_NODE_DOCUMENT}proxy: { https: "http://p", ${login} }\nregistries: [{ host: r.net, ${login} }]\n`;
     const { of, look } = await bootstrappedNode({}, text);
     expect(await look()).toEqual({ state: "in-sync", reasons: [] });
     of.host.put("/etc/corium/password", "the second");

@@ -4,48 +4,54 @@
  */
 import type { ConfigReason, ConfigStatusAnswer } from "../../api/wire.ts";
 import { diffDocuments } from "../../apply/classify.ts";
-import { driftReasons, type FoundNode } from "../../apply/drift.ts";
-import { expectedNode } from "../../apply/expected.ts";
-import { nodeFingerprintKey } from "../../apply/fingerprint-key.ts";
-import { fingerprint } from "../../apply/fingerprint.ts";
+import { findDriftReasons, type ObservedNode } from "../../apply/drift.ts";
+import { renderExpectedNode } from "../../apply/expected.ts";
+import { ensureFingerprintKey } from "../../apply/fingerprint-key.ts";
+import { fingerprintSecret } from "../../apply/fingerprint.ts";
 import {
-  addressChanged,
-  documentEdited,
-  documentNotTaken,
-  handoverWaits,
-  k0sChanged,
-  rendererChanged,
-  secretChanged,
-  type SourceOne,
-  watchedSecrets,
+  addressChangedReason,
+  describeConfigFileEdit,
+  documentRejectedReason,
+  handoverPendingReason,
+  k0sVersionChangedReason,
+  rendererChangedReason,
+  secretChangedReason,
+  type ConfigFileState,
+  listFileBackedSecrets,
 } from "../../apply/pending.ts";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
-import { ANY_TIME, parseDocument } from "../../config/load.ts";
-import { secretFields } from "../../config/secrets.ts";
-import { last } from "../../lib/core/last.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { listSecretFields } from "../../config/secrets.ts";
+import { createLastValueCache } from "../../lib/core/last.ts";
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import { goneAddresses } from "../../provision/machine/addresses.ts";
-import { judgeText } from "../../provision/machine/secrets.ts";
+import { findMissingAddresses } from "../../provision/machine/addresses.ts";
+import { classifySecretText } from "../../provision/machine/secrets.ts";
 import type { Baseline, OperationKind } from "../../state/model.ts";
-import type { State } from "../../state/open.ts";
-import { differingFiles, fileReader, ownPaths, type Recorded, readUnits } from "../node/recorded-node.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import {
+  findFilesRenderedDifferently,
+  createFileDriftReader,
+  listManagedFilePaths,
+  type RecordedNodeConfig,
+  readManagedUnits,
+} from "../node/recorded-node.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
 export type ConfigStatus = Pick<ConfigStatusAnswer, "state" | "reasons">;
 
 /** Facts about the machine that other collectors have already read. */
-export interface ConfigFacts extends Pick<FoundNode, "arrays" | "mounts" | "links"> {
+export interface ObservedNodeFacts extends Pick<ObservedNode, "arrays" | "mounts" | "links"> {
   readonly hostname: string;
   /** The node's addresses without prefix length, or undefined if they cannot be read. */
   readonly addresses?: readonly string[] | undefined;
   readonly k0sVersion?: string | undefined;
 }
 
-export interface ConfigWorld {
+export interface ConfigStatusDependencies {
   readonly host: Host;
   readonly paths: Pick<Paths, "config">;
-  readonly state: Pick<State, "baseline" | "meta" | "owned" | "replacements" | "operations" | "handover">;
+  readonly state: Pick<NodeStateStore, "baseline" | "meta" | "owned" | "replacements" | "operations" | "handover">;
   /** Overrides the render version in tests. Defaults to this release's. */
   readonly renderVersion?: number;
 }
@@ -54,7 +60,14 @@ export interface ConfigWorld {
  * These operations write the files that are checked for drift. While one runs, a difference from the baseline is not
  * drift.
  */
-export const WRITING: readonly OperationKind[] = ["apply", "render", "baseline-adopt", "handover", "reset", "disk-add"];
+export const CONFIG_WRITING_OPERATIONS: readonly OperationKind[] = [
+  "apply",
+  "render",
+  "baseline-adopt",
+  "handover",
+  "reset",
+  "disk-add",
+];
 
 /** These operations stop k0s, or keep it from starting, on purpose. */
 const K0S_STOPPING_OPERATIONS: readonly OperationKind[] = ["upgrade", "restore"];
@@ -66,43 +79,54 @@ const MAX_BYTES = 2 * 1024 * 1024;
  * Returns a function that reports whether a node is in sync, pending or drifted. It caches its comparisons between
  * calls.
  */
-export function configReader(dependencies: ConfigWorld): (facts: ConfigFacts) => Promise<ConfigStatus> {
+export function createConfigStatusReader(
+  dependencies: ConfigStatusDependencies,
+): (facts: ObservedNodeFacts) => Promise<ConfigStatus> {
   const { host, state } = dependencies;
   const renderVersion = dependencies.renderVersion ?? RENDER_VERSION;
-  const cachedRecorded = last<Recorded>();
-  const readFile = fileReader(host, renderVersion);
+  const cachedRecorded = createLastValueCache<RecordedNodeConfig>();
+  const readFile = createFileDriftReader(host, renderVersion);
   const readSource = createDocumentFileChecker(dependencies);
 
-  async function findPendingReasons(recorded: Recorded, facts: ConfigFacts): Promise<readonly ConfigReason[]> {
+  async function findPendingReasons(
+    recorded: RecordedNodeConfig,
+    facts: ObservedNodeFacts,
+  ): Promise<readonly ConfigReason[]> {
     const { baseline } = recorded;
     const edited = await readSource(recorded);
     const reasons = edited === undefined ? [] : [edited];
-    if (recorded.refused !== undefined) reasons.push(documentNotTaken(recorded.refused));
+    if (recorded.refused !== undefined) reasons.push(documentRejectedReason(recorded.refused));
     reasons.push(...(await findChangedSecrets(host, recorded)));
     if (renderVersion !== baseline.renderVersion) {
-      reasons.push(rendererChanged(renderVersion, baseline.renderVersion, await differingFiles(host, recorded)));
+      reasons.push(
+        rendererChangedReason(
+          renderVersion,
+          baseline.renderVersion,
+          await findFilesRenderedDifferently(host, recorded),
+        ),
+      );
     }
-    const gone = facts.addresses === undefined ? [] : goneAddresses(baseline.addresses, facts.addresses);
-    if (gone.length > 0) reasons.push(addressChanged(gone));
+    const gone = facts.addresses === undefined ? [] : findMissingAddresses(baseline.addresses, facts.addresses);
+    if (gone.length > 0) reasons.push(addressChangedReason(gone));
     if (facts.k0sVersion !== undefined && facts.k0sVersion !== baseline.k0sVersion) {
-      reasons.push(k0sChanged(facts.k0sVersion, baseline.k0sVersion));
+      reasons.push(k0sVersionChangedReason(facts.k0sVersion, baseline.k0sVersion));
     }
     const condition = state.handover.condition();
     if (condition?.status === "True" && recorded.handedOver === undefined) {
-      reasons.push(handoverWaits(condition.message));
+      reasons.push(handoverPendingReason(condition.message));
     }
     return reasons;
   }
 
-  async function findDriftReasons(recorded: Recorded, facts: ConfigFacts): Promise<readonly ConfigReason[]> {
+  async function drift(recorded: RecordedNodeConfig, facts: ObservedNodeFacts): Promise<readonly ConfigReason[]> {
     const running = state.operations.running()?.kind;
-    if (running !== undefined && WRITING.includes(running)) return [];
+    if (running !== undefined && CONFIG_WRITING_OPERATIONS.includes(running)) return [];
     const [files, units] = await Promise.all([
-      Promise.all(ownPaths(recorded).map((path) => readFile(recorded, path))),
-      readUnits(host, recorded, renderVersion),
+      Promise.all(listManagedFilePaths(recorded).map((path) => readFile(recorded, path))),
+      readManagedUnits(host, recorded, renderVersion),
     ]);
     const mayBeStopped = running !== undefined && K0S_STOPPING_OPERATIONS.includes(running);
-    return driftReasons(recorded.baseline, {
+    return findDriftReasons(recorded.baseline, {
       ...facts,
       files,
       units: units.map((unit) => ({ ...unit, mayBeStopped })),
@@ -116,19 +140,19 @@ export function configReader(dependencies: ConfigWorld): (facts: ConfigFacts) =>
     const handedOver = state.handover.done()?.stack;
     const id = `${baseline.document.id} ${baseline.atMs} ${replaced.length} ${handedOver ?? ""}`;
     const recorded = cachedRecorded(id, () => {
-      const { document, findings } = parseDocument(baseline.document.text, { nowMs: ANY_TIME });
-      const fingerprintKey = nodeFingerprintKey(state.meta, host.random);
+      const { document, findings } = parseDocument(baseline.document.text, { nowMs: ALREADY_APPLIED_TIME });
+      const fingerprintKey = ensureFingerprintKey(state.meta, host.random);
       const common = { id, baseline, replaced, handedOver, fingerprintKey };
       if (document === undefined) {
         const refused = findings.find(({ severity }) => severity === "error");
         return refused === undefined ? common : { ...common, refused };
       }
       const owned = state.owned.list();
-      return { ...common, document, expected: expectedNode({ document, node: baseline, owned, handedOver }) };
+      return { ...common, document, expected: renderExpectedNode({ document, node: baseline, owned, handedOver }) };
     });
     const [pendingReasons, driftedReasons] = await Promise.all([
       findPendingReasons(recorded, facts),
-      findDriftReasons(recorded, facts),
+      drift(recorded, facts),
     ]);
     const found = pendingReasons.length > 0 ? "pending" : driftedReasons.length > 0 ? "drifted" : "in-sync";
     return { state: found, reasons: [...pendingReasons, ...driftedReasons] };
@@ -138,18 +162,19 @@ export function configReader(dependencies: ConfigWorld): (facts: ConfigFacts) =>
 function createDocumentFileChecker({
   host,
   paths: { config },
-}: ConfigWorld): (recorded: Recorded) => Promise<ConfigReason | undefined> {
-  const cachedComparison = last<SourceOne>();
+}: ConfigStatusDependencies): (recorded: RecordedNodeConfig) => Promise<ConfigReason | undefined> {
+  const cachedComparison = createLastValueCache<ConfigFileState>();
   return async (recorded) => {
     const { document: stored } = recorded.baseline;
     const text = await host.files.readText(config, { maxBytes: MAX_BYTES });
     if (!text.ok) {
-      if (text.error.code !== "ENOENT") return documentEdited(config, { is: "unreadable", why: text.error.message });
-      return cameFromConfigFile(stored.origin, config) ? documentEdited(config, { is: "deleted" }) : undefined;
+      if (text.error.code !== "ENOENT")
+        return describeConfigFileEdit(config, { is: "unreadable", why: text.error.message });
+      return cameFromConfigFile(stored.origin, config) ? describeConfigFileEdit(config, { is: "deleted" }) : undefined;
     }
     const sha256 = sha256Of(text.value);
     if (sha256 === stored.sha256) return undefined;
-    return documentEdited(
+    return describeConfigFileEdit(
       config,
       cachedComparison(`${recorded.id} ${sha256}`, () => compareWithBaseline(recorded, text.value)),
     );
@@ -160,8 +185,11 @@ function createDocumentFileChecker({
 const cameFromConfigFile = (origin: Baseline["document"]["origin"], config: string): boolean =>
   origin === config || origin === "apply" || origin === "enroll" || origin === "install";
 
-function compareWithBaseline({ baseline, document: before, ...recorded }: Recorded, text: string): SourceOne {
-  const { findings, document } = parseDocument(text, { nowMs: ANY_TIME });
+function compareWithBaseline(
+  { baseline, document: before, ...recorded }: RecordedNodeConfig,
+  text: string,
+): ConfigFileState {
+  const { findings, document } = parseDocument(text, { nowMs: ALREADY_APPLIED_TIME });
   if (document === undefined || before === undefined) {
     return { is: "invalid", first: findings.find(({ severity }) => severity === "error") };
   }
@@ -180,15 +208,15 @@ function compareWithBaseline({ baseline, document: before, ...recorded }: Record
 /** A missing secret file is not reported, because the node already has the value it needs. */
 async function findChangedSecrets(
   host: Host,
-  { baseline, document, fingerprintKey }: Recorded,
+  { baseline, document, fingerprintKey }: RecordedNodeConfig,
 ): Promise<readonly ConfigReason[]> {
   const reasons: ConfigReason[] = [];
-  for (const { path, file } of document === undefined ? [] : watchedSecrets(secretFields(document))) {
+  for (const { path, file } of document === undefined ? [] : listFileBackedSecrets(listSecretFields(document))) {
     const known = baseline.secretFingerprints[path];
     const text = known === undefined ? undefined : await host.files.readText(file, { maxBytes: MAX_BYTES });
-    const now = text?.ok === true ? judgeText(text.value, file) : undefined;
-    if (now?.kind === "value" && fingerprint(fingerprintKey, now.text) !== known)
-      reasons.push(secretChanged(path, file));
+    const now = text?.ok === true ? classifySecretText(text.value, file) : undefined;
+    if (now?.kind === "value" && fingerprintSecret(fingerprintKey, now.text) !== known)
+      reasons.push(secretChangedReason(path, file));
   }
   return reasons;
 }

@@ -2,10 +2,10 @@
 import type { EtcdAnswer } from "../../api/etcd.ts";
 
 /** The health check that fails when etcd has lost its quorum, which makes the node unhealthy. */
-export const QUORUM_CHECK = "etcd quorum";
+export const ETCD_QUORUM_CHECK_NAME = "etcd quorum";
 
 /** Describes how many members are up and how many more may fail. */
-export function describeQuorum({ members, quorum, quorumMargin }: EtcdAnswer): string {
+export function describeEtcdQuorum({ members, quorum, quorumMargin }: EtcdAnswer): string {
   const count = `${quorum + quorumMargin} of ${members.length} members up`;
   if (quorumMargin < 0) return `${count}, quorum lost (needs ${quorum})`;
   if (members.length === 1) return count;
@@ -13,11 +13,11 @@ export function describeQuorum({ members, quorum, quorumMargin }: EtcdAnswer): s
 }
 
 /** Describes a member that is down, with the next step. */
-export function describeLostMember(
+export function describeDownEtcdMember(
   { name, address, downSince }: EtcdAnswer["members"][number],
   etcd: EtcdAnswer,
 ): string {
   // Without a quorum etcd can't remove a member.
   const ifGone = etcd.quorumMargin < 0 ? "restore a backup (`cctl restore`)" : "replace it (`cctl cluster replace`)";
-  return `${name} (${address}) has not responded since ${downSince ?? ""}; ${describeQuorum(etcd)}; start it, or if it is gone for good, ${ifGone}`;
+  return `${name} (${address}) has not responded since ${downSince ?? ""}; ${describeEtcdQuorum(etcd)}; start it, or if it is gone for good, ${ifGone}`;
 }

@@ -1,16 +1,16 @@
 /** Reports the status of the CNI handover to GitOps. */
 import type { NodeAnswer } from "../../api/wire.ts";
-import { wishOf } from "../../apply/handover/model.ts";
+import { handoverSettingsOf } from "../../apply/handover/model.ts";
 import type { Document } from "../../config/document.ts";
-import type { State } from "../../state/open.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 
 /** Returns undefined if no handover is configured and none has been done. */
-export function handoverOf(
-  { handover }: Pick<State, "handover">,
+export function readHandoverStatus(
+  { handover }: Pick<NodeStateStore, "handover">,
   document: Document | undefined,
 ): NodeAnswer["handover"] {
   const [condition, done] = [handover.condition(), handover.done()];
-  const desired = document === undefined ? undefined : wishOf(document);
+  const desired = document === undefined ? undefined : handoverSettingsOf(document);
   if (condition === undefined || (desired === undefined && done === undefined)) return undefined;
   const { status, reason, message, atMs } = condition;
   const stack = done?.stack ?? (desired?.mode === "disabled" ? undefined : desired?.stack);

@@ -1,14 +1,23 @@
 import { expect, test } from "bun:test";
 
-import { memoryState } from "../../state/open.ts";
-import { inService, machine, paths, statusOf as status } from "../../test/support/status-of.ts";
+import { createInMemoryState } from "../../state/open.ts";
+import {
+  markBootstrapped,
+  createStatusTestHost,
+  statusTestPaths,
+  createTestStatusService,
+} from "../../test/support/status-of.ts";
 
 test("reports unhealthy when k0s is down or the state disk is full", async () => {
-  const state = memoryState();
-  inService(state);
-  expect(await status(state).health(true)).toMatchObject({ status: "ok", verdict: "healthy", problems: [] });
-  const stopped = status(state, {
-    host: machine({ units: { "k0scontroller.service": { activeState: "failed" } } }),
+  const state = createInMemoryState();
+  markBootstrapped(state);
+  expect(await createTestStatusService(state).health(true)).toMatchObject({
+    status: "ok",
+    verdict: "healthy",
+    problems: [],
+  });
+  const stopped = createTestStatusService(state, {
+    host: createStatusTestHost({ units: { "k0scontroller.service": { activeState: "failed" } } }),
   });
   expect(await stopped.health(true)).toMatchObject({
     status: "degraded",
@@ -19,9 +28,11 @@ test("reports unhealthy when k0s is down or the state disk is full", async () =>
   expect(await stopped.health()).toEqual({ status: "ok", role: "single", version: "1.2.3" });
 
   const statusWithFreeBytes = (avail: number) => {
-    const filesystems = [{ target: paths.stateDir, source: "/dev/vda7", fstype: "ext4", size: 2 ** 30, avail }];
+    const filesystems = [
+      { target: statusTestPaths.stateDir, source: "/dev/vda7", fstype: "ext4", size: 2 ** 30, avail },
+    ];
     const programs = { findmnt: () => JSON.stringify({ filesystems }) };
-    return status(state, { host: machine({ programs, freeBytes: () => avail }) });
+    return createTestStatusService(state, { host: createStatusTestHost({ programs, freeBytes: () => avail }) });
   };
   const full = await statusWithFreeBytes(4096).health(true);
   expect(full).toMatchObject({ status: "degraded", verdict: "unhealthy" });
@@ -30,12 +41,12 @@ test("reports unhealthy when k0s is down or the state disk is full", async () =>
 });
 
 test("reports a clock that has jumped back as a clock problem", async () => {
-  const state = memoryState();
-  inService(state);
-  const host = machine({ nowMs: Date.UTC(2000, 0, 1) });
+  const state = createInMemoryState();
+  markBootstrapped(state);
+  const host = createStatusTestHost({ nowMs: Date.UTC(2000, 0, 1) });
   state.meta.raiseTimeFloor(Date.UTC(2026, 0, 1));
-  const { problems } = await status(state, { host }).health(true);
+  const { problems } = await createTestStatusService(state, { host }).health(true);
   state.meta.set("time-floor-ms", String(host.clock.nowMs() + 30_000));
-  expect((await status(state, { host }).health(true)).problems).toEqual([]);
+  expect((await createTestStatusService(state, { host }).health(true)).problems).toEqual([]);
   expect(problems).toEqual([expect.stringMatching(/^clock: it says 2000-01-01.* it is after 2026-01-01/)]);
 });

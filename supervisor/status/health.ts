@@ -1,17 +1,17 @@
 /** Derives a health check for each part of the node, and an overall verdict, from facts that are already collected. */
 import type { NodeAnswer } from "../../api/wire.ts";
-import { startAdvice } from "../../raid/start.ts";
-import { describeHold, type OtherBoard, WAYS_ON } from "../node/board-hold.ts";
+import { formatArrayStartHint } from "../../raid/start.ts";
+import { formatMachineChangeHold, type MachineChange, MACHINE_CHANGE_HINT } from "../node/board-hold.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
-import { countMembers } from "../../raid/report.ts";
-import { QUORUM_CHECK } from "./etcd-health.ts";
-import type { Trouble } from "../node/trouble.ts";
+import { formatMemberCount } from "../../raid/report.ts";
+import { ETCD_QUORUM_CHECK_NAME } from "./etcd-health.ts";
+import type { HealthProblem } from "../node/trouble.ts";
 
 type Check = NodeAnswer["health"]["checks"][number];
 
-export interface Judged {
+export interface NodeHealthInputs {
   readonly problems: readonly string[];
-  readonly otherBoard?: OtherBoard | undefined;
+  readonly otherBoard?: MachineChange | undefined;
   readonly isInService: boolean;
   readonly bootstrap: BootstrapStatus["state"];
   readonly kubernetes: NodeAnswer["kubernetes"];
@@ -30,14 +30,14 @@ export interface Judged {
   /** One message for each expired certificate. */
   readonly ended: readonly string[];
   /** Problems reported by the cluster watches. */
-  readonly troubles: readonly Trouble[];
+  readonly troubles: readonly HealthProblem[];
 }
 
 /** An array in one of these states is healthy or doing routine maintenance. */
 const WORKING_ARRAY_STATES = new Set(["healthy", "checking", "resyncing", "reshaping"]);
 const FAILED_ARRAY_STATES = new Set(["failed", "inactive", "missing"]);
 
-export function judgeHealth(inputs: Judged): readonly Check[] {
+export function evaluateHealthChecks(inputs: NodeHealthInputs): readonly Check[] {
   const checks: Check[] = [
     {
       name: "state",
@@ -46,7 +46,11 @@ export function judgeHealth(inputs: Judged): readonly Check[] {
     },
   ];
   if (inputs.otherBoard !== undefined) {
-    checks.push({ name: "board", ok: false, message: `${describeHold(inputs.otherBoard)}; ${WAYS_ON}` });
+    checks.push({
+      name: "board",
+      ok: false,
+      message: `${formatMachineChangeHold(inputs.otherBoard)}; ${MACHINE_CHANGE_HINT}`,
+    });
   }
   // The hints for a node in service would mislead while it is held back: a clone must not be given the original's
   // address.
@@ -89,8 +93,8 @@ export function judgeHealth(inputs: Judged): readonly Check[] {
   for (const name of inputs.unread) checks.push({ name, ok: false, message: "could not be read" });
   for (const array of inputs.arrays) {
     const isFine = WORKING_ARRAY_STATES.has(array.state);
-    const advice = array.awaitsStart === undefined ? "" : `; ${startAdvice(array.name, array.awaitsStart)}`;
-    const message = `${array.state}, ${countMembers(array)}${advice}`;
+    const advice = array.awaitsStart === undefined ? "" : `; ${formatArrayStartHint(array.name, array.awaitsStart)}`;
+    const message = `${array.state}, ${formatMemberCount(array)}${advice}`;
     checks.push({ name: `array ${array.name}`, ok: isFine, ...(isFine ? {} : { message }) });
   }
   if (!isServing) return checks;
@@ -131,18 +135,19 @@ function describeVipProblem({ vip, holder, others = [], state }: NonNullable<Nod
   return `${vip} has more than one holder: ${[...(holder === true ? ["this node"] : []), ...others].join(" and ")}`;
 }
 
-export function verdictOf(checks: readonly Check[]): NodeAnswer["health"]["verdict"] {
+export function overallHealthVerdict(checks: readonly Check[]): NodeAnswer["health"]["verdict"] {
   const failed = checks.filter(({ ok }) => !ok);
   if (failed.length === 0) return "healthy";
   const isCritical = failed.some(
     ({ name, message }) =>
-      ["k0s", "state", "board", QUORUM_CHECK].includes(name) || FAILED_ARRAY_STATES.has(message?.split(",")[0] ?? ""),
+      ["k0s", "state", "board", ETCD_QUORUM_CHECK_NAME].includes(name) ||
+      FAILED_ARRAY_STATES.has(message?.split(",")[0] ?? ""),
   );
   return isCritical ? "unhealthy" : "degraded";
 }
 
 /** Returns a message for each failed check. */
-export const failedIn = (checks: readonly Check[]): readonly string[] =>
+export const describeFailedChecks = (checks: readonly Check[]): readonly string[] =>
   checks.flatMap(({ name, ok, message }) => (ok ? [] : [message === undefined ? name : `${name}: ${message}`]));
 
 /** An NTP server may step the clock back by a few seconds. */
@@ -152,7 +157,7 @@ const CLOCK_STEP_TOLERANCE_MS = 60_000;
  * Reports a clock that is behind the last confirmed time. Certificates issued since then are not yet valid, and k0s
  * does not start with them.
  */
-export function clockTrouble(nowMs: number, confirmedMs: number): readonly Trouble[] {
+export function detectClockSetBack(nowMs: number, confirmedMs: number): readonly HealthProblem[] {
   if (nowMs + CLOCK_STEP_TOLERANCE_MS >= confirmedMs) return [];
   const [now, later] = [nowMs, confirmedMs].map((ms) => new Date(ms).toISOString());
   const message = `it says ${now}, but it is after ${later}: a time server, \`cctl time set\` or the key s of the console sets it`;

@@ -1,19 +1,19 @@
 import { expect, test } from "bun:test";
 import type { K0sStanding } from "../../k0s/standing.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
-import { memoryState } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
 import type { FakeUnit } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import type { NodeReadiness } from "../node/first-start.ts";
-import { judgeHealth } from "./health.ts";
-import { readKubernetes } from "./kubernetes-status.ts";
+import { evaluateHealthChecks } from "./health.ts";
+import { readKubernetesStatus } from "./kubernetes-status.ts";
 
 /** Returns the Kubernetes status and the health checks that fail because of it. */
 async function inspect(unit: Partial<FakeUnit>, readiness?: NodeReadiness, files: Record<string, string> = {}) {
   const host = fakeHost({ files, units: { "k0scontroller.service": unit } });
   const collectors = { readiness: async () => readiness };
-  const kubernetes = await readKubernetes(
-    { host, paths: nodePaths(), state: memoryState(), collectors },
+  const kubernetes = await readKubernetesStatus(
+    { host, paths: nodePaths(), state: createInMemoryState(), collectors },
     undefined,
     async () => "v1",
   );
@@ -30,7 +30,7 @@ function failedChecks(kubernetes: K0sStanding | undefined): readonly (string | u
     lost: undefined,
     troubles: [],
   } as const;
-  return judgeHealth({ ...nothing, ...rest, kubernetes })
+  return evaluateHealthChecks({ ...nothing, ...rest, kubernetes })
     .filter(({ ok }) => !ok)
     .map(({ name, message }) => `${name}: ${message}`);
 }

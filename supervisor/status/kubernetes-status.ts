@@ -1,24 +1,24 @@
 /** Reads the status of k0s and its Node by querying systemd, k0s and Kubernetes independently. */
 import type { Document } from "../../config/document.ts";
-import { readLastError } from "../../k0s/service/control.ts";
-import { isBetweenRuns } from "../../k0s/service/exits.ts";
+import { readK0sExitReason } from "../../k0s/service/control.ts";
+import { isAwaitingAutoRestart } from "../../k0s/service/exits.ts";
 import type { K0sStanding } from "../../k0s/standing.ts";
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import type { State } from "../../state/open.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 import type { NodeReadiness } from "../node/first-start.ts";
-import { readHoldReason } from "../node/k0s-hold.ts";
-import { part } from "./part.ts";
+import { readK0sHoldReason } from "../node/k0s-hold.ts";
+import { awaitStatusPart } from "./part.ts";
 
-export interface KubernetesSources {
+export interface KubernetesStatusSources {
   readonly host: Host;
   readonly paths: Paths;
-  readonly state: Pick<State, "baseline">;
+  readonly state: Pick<NodeStateStore, "baseline">;
   readonly collectors: { readiness(document: Document | undefined): Promise<NodeReadiness | undefined> };
 }
 
-export async function readKubernetes(
-  { host, paths, state, collectors }: KubernetesSources,
+export async function readKubernetesStatus(
+  { host, paths, state, collectors }: KubernetesStatusSources,
   document: Document | undefined,
   readVersion: () => Promise<string | undefined>,
 ): Promise<K0sStanding | undefined> {
@@ -29,11 +29,11 @@ export async function readKubernetes(
   const isActive = status.value.activeState === "active";
   // systemd responds immediately, but k0s may not. Anything that k0s does not report in time is omitted.
   const [reportedVersion, readiness, lastError] = await Promise.all([
-    part(readVersion(), undefined),
-    isActive ? part(collectors.readiness(document), undefined) : undefined,
-    isBetweenRuns(status.value) ? part(readLastError(host, unit), undefined) : undefined,
+    awaitStatusPart(readVersion(), undefined),
+    isActive ? awaitStatusPart(collectors.readiness(document), undefined) : undefined,
+    isAwaitingAutoRestart(status.value) ? awaitStatusPart(readK0sExitReason(host, unit), undefined) : undefined,
   ]);
-  const holdReason = isActive ? undefined : await part(readHoldReason(host, paths), undefined);
+  const holdReason = isActive ? undefined : await awaitStatusPart(readK0sHoldReason(host, paths), undefined);
   const version = reportedVersion ?? state.baseline.get()?.k0sVersion;
   if (version === undefined) return undefined;
   return {

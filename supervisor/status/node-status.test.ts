@@ -2,32 +2,42 @@ import { describe, expect, test } from "bun:test";
 
 import { realRandom } from "../../lib/host/random.ts";
 import { ok } from "../../lib/core/result.ts";
-import { mintAuthority } from "../../lib/pki/issue.ts";
+import { createOperatorCa } from "../../lib/pki/issue.ts";
 import type { OperationKind } from "../../state/model.ts";
-import type { State } from "../../state/open.ts";
-import { memoryState } from "../../state/open.ts";
-import { closeCutOff } from "../../state/runner.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
+import { finishInterruptedOperations } from "../../state/runner.ts";
 import type { FakeHostOptions } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { inService, machine, nothing, paths, statusOf as status, VERSION } from "../../test/support/status-of.ts";
-import { bootstrapControl } from "../node/bootstrap-control.ts";
-import { findOwnDocument, readApiMode } from "../node/own-document.ts";
-import type { Collectors, StatusInput } from "./status.ts";
+import {
+  markBootstrapped,
+  createStatusTestHost,
+  emptyStatusCollectors,
+  statusTestPaths,
+  createTestStatusService,
+  STATUS_TEST_K0S_VERSION,
+} from "../../test/support/status-of.ts";
+import { createBootstrapControl } from "../node/bootstrap-control.ts";
+import { findNodeDocument, readApiMode } from "../node/own-document.ts";
+import type { StatusCollectors, NodeStatusDependencies } from "./status.ts";
 
 describe("status", () => {
   test("reports a fresh machine as in maintenance and omits unknown fields", async () => {
-    const node = await status(memoryState(), { boot: { mode: "live" } }).node();
+    const node = await createTestStatusService(createInMemoryState(), { boot: { mode: "live" } }).node();
     expect(node).toMatchObject({ phase: "maintenance", bootstrapped: false, config: { state: "unconfigured" } });
     for (const key of ["role", "cluster", "ha", "operation"]) expect(node).not.toHaveProperty(key);
     expect(node.management).toEqual({});
-    expect((await status(memoryState()).health()).status).toBe("maintenance");
+    expect((await createTestStatusService(createInMemoryState()).health()).status).toBe("maintenance");
   });
 
   test("shares a cached status only with callers that accept its age", async () => {
     let collections = 0;
-    const host = machine();
+    const host = createStatusTestHost();
     const hardware = async (): Promise<{ readonly cores: number }> => ({ cores: (collections += 1) });
-    const shared = status(memoryState(), { host, collectors: { ...nothing, hardware } });
+    const shared = createTestStatusService(createInMemoryState(), {
+      host,
+      collectors: { ...emptyStatusCollectors, hardware },
+    });
     const node = (maxAgeMs?: number) => shared.node(maxAgeMs);
     expect((await node(3_000)).machine?.cores).toBe(1);
     expect((await node(3_000)).machine?.cores).toBe(1);
@@ -37,11 +47,13 @@ describe("status", () => {
   });
 
   test("reports role, OS, Kubernetes and health of a node in service", async () => {
-    const state = memoryState();
-    inService(state, "role: single\ncluster: {name: shop}\n");
-    const host = machine({ files: { "/etc/corium/config.yaml": "role: single\ncluster: {name: shop}\n" } });
+    const state = createInMemoryState();
+    markBootstrapped(state, "role: single\ncluster: {name: shop}\n");
+    const host = createStatusTestHost({
+      files: { "/etc/corium/config.yaml": "role: single\ncluster: {name: shop}\n" },
+    });
     const boot = { mode: "disk", slot: "A", rootHash: "abc" } as const;
-    const node = await status(state, { host, boot }).node();
+    const node = await createTestStatusService(state, { host, boot }).node();
     expect(node).toMatchObject({
       hostname: "n1",
       phase: "in-service",
@@ -52,7 +64,7 @@ describe("status", () => {
         kernel: "6.12.48",
         booted: { slot: "A", version: "1.2.3", digest: "abc" },
       },
-      kubernetes: { version: VERSION, service: "k0scontroller.service", active: true, nodeReady: true },
+      kubernetes: { version: STATUS_TEST_K0S_VERSION, service: "k0scontroller.service", active: true, nodeReady: true },
       health: { verdict: "healthy" },
       config: { state: "in-sync", reasons: [] },
     });
@@ -60,53 +72,61 @@ describe("status", () => {
   });
 
   test("includes the role and arrays if the first boot finishes during the collection", async () => {
-    const state = memoryState();
+    const state = createInMemoryState();
     const array = { name: "data", level: "raid1", state: "healthy", active: 2, expected: 2 };
     const arrays = async () => {
       if (state.baseline.get() !== undefined) return [array];
-      inService(state);
+      markBootstrapped(state);
       return [];
     };
-    const node = await status(state, { collectors: { ...nothing, arrays } }).node();
+    const node = await createTestStatusService(state, { collectors: { ...emptyStatusCollectors, arrays } }).node();
     expect([node.phase, node.role, node.storage.arrays]).toEqual(["in-service", "single", [array]]);
   });
 
   test("flags the k0s simulator", async () => {
-    const state = memoryState();
-    inService(state);
-    const node = await status(state, { host: machine({ programs: { k0s: () => `${VERSION}-sim\n` } }) }).node();
+    const state = createInMemoryState();
+    markBootstrapped(state);
+    const node = await createTestStatusService(state, {
+      host: createStatusTestHost({ programs: { k0s: () => `${STATUS_TEST_K0S_VERSION}-sim\n` } }),
+    }).node();
     expect(node.kubernetes?.standIn).toBe(true);
   });
 
   test("is degraded for a degraded array or missing mount, and unhealthy for a stopped k0s or lost database", async () => {
-    const state = memoryState();
-    inService(state);
+    const state = createInMemoryState();
+    markBootstrapped(state);
     const array = { name: "data", level: "raid1", state: "degraded", active: 1, expected: 2 };
     const mount = { path: "/var/lib/k0s", source: "", filesystem: "", mounted: false };
-    const collectors: Collectors = { ...nothing, arrays: async () => [array], mounts: async () => [mount] };
-    const degraded = await status(state, { collectors }).node();
+    const collectors: StatusCollectors = {
+      ...emptyStatusCollectors,
+      arrays: async () => [array],
+      mounts: async () => [mount],
+    };
+    const degraded = await createTestStatusService(state, { collectors }).node();
     expect(degraded.health.verdict).toBe("degraded");
     expect(degraded.health.checks.filter((check) => !check.ok).map(({ name }) => name)).toEqual([
       "array data",
       "mount /var/lib/k0s",
     ]);
-    const stopped = machine({ units: { "k0scontroller.service": { activeState: "failed" } } });
-    expect((await status(state, { host: stopped }).node()).health.verdict).toBe("unhealthy");
-    const lost = status(memoryState(), { stateProblem: { code: "state-lost", message: "the database is not there" } });
+    const stopped = createStatusTestHost({ units: { "k0scontroller.service": { activeState: "failed" } } });
+    expect((await createTestStatusService(state, { host: stopped }).node()).health.verdict).toBe("unhealthy");
+    const lost = createTestStatusService(createInMemoryState(), {
+      stateProblem: { code: "state-lost", message: "the database is not there" },
+    });
     expect(await lost.node()).toMatchObject({ phase: "degraded", health: { verdict: "unhealthy" } });
     expect((await lost.health()).status).toBe("degraded");
   });
 
   test("is degraded, with a hint, for a locked volume or one whose disk is missing", async () => {
-    const state = memoryState();
-    inService(state);
+    const state = createInMemoryState();
+    markBootstrapped(state);
     const volumes = [
       { name: "vault", unlock: "tpm2", state: "locked", hasRecoveryKey: true },
       { name: "attic", unlock: "passphrase", state: "missing" },
       { name: "cellar", unlock: "tpm2", state: "open", hasRecoveryKey: false },
     ] as const;
-    const { health, storage } = await status(state, {
-      collectors: { ...nothing, volumes: async () => volumes },
+    const { health, storage } = await createTestStatusService(state, {
+      collectors: { ...emptyStatusCollectors, volumes: async () => volumes },
     }).node();
     expect(storage.volumes).toEqual(volumes);
     expect(health.verdict).toBe("degraded");
@@ -114,15 +134,15 @@ describe("status", () => {
       { name: "volume vault", ok: false, message: "locked; `cctl luks unlock NODE vault` opens it" },
       { name: "volume attic", ok: false, message: "the device that it lies on is missing" },
     ]);
-    expect((await status(state).node()).storage).not.toHaveProperty("volumes");
+    expect((await createTestStatusService(state).node()).storage).not.toHaveProperty("volumes");
   });
 
   test("reports an interrupted reset, which blocks k0s, but not one that is still running", async () => {
-    const state = memoryState();
-    inService(state, "role: single\n");
-    const host = machine({ files: { [paths.resetErasing]: "" } });
+    const state = createInMemoryState();
+    markBootstrapped(state, "role: single\n");
+    const host = createStatusTestHost({ files: { [statusTestPaths.resetErasing]: "" } });
     const messages = async () => {
-      const { health } = await status(state, { host }).node();
+      const { health } = await createTestStatusService(state, { host }).node();
       return [health.verdict === "healthy", health.checks.map(({ message }) => message).join("\n")] as const;
     };
     expect(await messages()).toEqual([false, expect.stringContaining("a reset has begun to erase this node")]);
@@ -132,36 +152,43 @@ describe("status", () => {
 
   test("reports an unreadable recorded document without touching what runs", async () => {
     for (const text of ["role: single\nnode: {name: [", "role: single\nfromTheFuture: true\n"]) {
-      const state = memoryState();
-      inService(state, text);
-      const host = machine();
-      const { phase, health, kubernetes } = await status(state, { host }).node();
+      const state = createInMemoryState();
+      markBootstrapped(state, text);
+      const host = createStatusTestHost();
+      const { phase, health, kubernetes } = await createTestStatusService(state, { host }).node();
       expect(phase).toBe("degraded");
       expect(health.checks.find(({ name }) => name === "state")?.message).toContain(
         "the recorded document can't be read",
       );
       expect(kubernetes?.active).toBe(true);
-      expect((await status(state, { host }).health()).status).toBe("degraded");
+      expect((await createTestStatusService(state, { host }).health()).status).toBe("degraded");
       expect(host.calls.filter((call) => /write|restart|stop|start/.test(call))).toEqual([]);
     }
   });
 
   test("reports k0s as active even if k0s does not respond in time", async () => {
-    const state = memoryState();
-    inService(state);
-    const collectors: Collectors = { ...nothing, readiness: () => Promise.reject(new Error("too late")) };
+    const state = createInMemoryState();
+    markBootstrapped(state);
+    const collectors: StatusCollectors = {
+      ...emptyStatusCollectors,
+      readiness: () => Promise.reject(new Error("too late")),
+    };
     const programs = { k0s: () => ({ exitCode: null, timedOut: true }) };
-    const node = await status(state, { host: machine({ programs }), collectors }).node();
-    expect(node.kubernetes).toEqual({ version: VERSION, service: "k0scontroller.service", active: true });
+    const node = await createTestStatusService(state, { host: createStatusTestHost({ programs }), collectors }).node();
+    expect(node.kubernetes).toEqual({
+      version: STATUS_TEST_K0S_VERSION,
+      service: "k0scontroller.service",
+      active: true,
+    });
     expect(node.health.verdict).toBe("healthy");
   });
 
   test("takes node readiness from Kubernetes, and is degraded if it is false or unknown", async () => {
-    const state = memoryState();
-    inService(state);
-    const reportFor = async (readiness: Awaited<ReturnType<Collectors["readiness"]>>) => {
-      const { kubernetes, health } = await status(state, {
-        collectors: { ...nothing, readiness: async () => readiness },
+    const state = createInMemoryState();
+    markBootstrapped(state);
+    const reportFor = async (readiness: Awaited<ReturnType<StatusCollectors["readiness"]>>) => {
+      const { kubernetes, health } = await createTestStatusService(state, {
+        collectors: { ...emptyStatusCollectors, readiness: async () => readiness },
       }).node();
       const checkMessage = health.checks.find(({ name }) => name === "node")?.message;
       return [kubernetes?.nodeReady, kubernetes?.nodeMessage, health.verdict, checkMessage];
@@ -174,16 +201,22 @@ describe("status", () => {
   });
 
   test("omits a failing collector and keeps the others", async () => {
-    const collectors: Collectors = { ...nothing, overlay: () => Promise.reject(new Error("wg is gone")) };
-    const node = await status(memoryState(), { collectors }).node();
+    const collectors: StatusCollectors = {
+      ...emptyStatusCollectors,
+      overlay: () => Promise.reject(new Error("wg is gone")),
+    };
+    const node = await createTestStatusService(createInMemoryState(), { collectors }).node();
     expect(node).toMatchObject({ overlay: [], machine: { cores: 2 } });
   });
 
   test("is degraded when the arrays cannot be read", async () => {
-    const state = memoryState();
-    inService(state);
-    const collectors: Collectors = { ...nothing, arrays: () => Promise.reject(new Error("mdadm hangs")) };
-    const { health } = await status(state, { collectors }).node();
+    const state = createInMemoryState();
+    markBootstrapped(state);
+    const collectors: StatusCollectors = {
+      ...emptyStatusCollectors,
+      arrays: () => Promise.reject(new Error("mdadm hangs")),
+    };
+    const { health } = await createTestStatusService(state, { collectors }).node();
     expect(health.verdict).toBe("degraded");
     expect(health.checks).toContainEqual({ name: "arrays", ok: false, message: "could not be read" });
   });
@@ -192,13 +225,13 @@ describe("status", () => {
     let collections = 0;
     let disk = "old";
     const slow = Promise.withResolvers<undefined>();
-    const arrays: Collectors["arrays"] = async () => {
+    const arrays: StatusCollectors["arrays"] = async () => {
       collections += 1;
       const name = disk;
       if (collections === 1) await slow.promise;
       return [{ name, level: "raid1", state: "healthy", active: 2, expected: 2, members: [] }];
     };
-    const one = status(memoryState(), { collectors: { ...nothing, arrays } });
+    const one = createTestStatusService(createInMemoryState(), { collectors: { ...emptyStatusCollectors, arrays } });
     const first = one.node();
     await Bun.sleep(1);
     // `cctl disk replace` has finished and requests the status while another collection is running.
@@ -215,7 +248,7 @@ describe("status", () => {
   });
 
   test("reports the running operation and its step", async () => {
-    const state = memoryState();
+    const state = createInMemoryState();
     const started = state.operations.begin({
       kind: "bootstrap",
       requester: { kind: "document" },
@@ -225,7 +258,7 @@ describe("status", () => {
     if (!started.ok) throw new Error("busy");
     state.operations.step(started.value.id, { id: "a", title: "create the array", state: "running" }, 2);
     state.operations.message(started.value.id, "waiting for /dev/md/data", 3);
-    expect((await status(state).node()).operation).toEqual({
+    expect((await createTestStatusService(state).node()).operation).toEqual({
       id: started.value.id,
       kind: "bootstrap",
       step: "create the array",
@@ -235,21 +268,21 @@ describe("status", () => {
 });
 
 test("expired certificates make a node in service degraded", async () => {
-  const authority = await mintAuthority({ commonName: "ca", nowMs: Date.UTC(2014, 0, 1), random: realRandom });
-  const state = memoryState();
-  inService(state);
-  const host = machine({ files: { "/var/lib/k0s/pki/ca.crt": authority.certificate } });
-  const { health, certificates } = await status(state, { host }).node();
+  const authority = await createOperatorCa({ commonName: "ca", nowMs: Date.UTC(2014, 0, 1), random: realRandom });
+  const state = createInMemoryState();
+  markBootstrapped(state);
+  const host = createStatusTestHost({ files: { "/var/lib/k0s/pki/ca.crt": authority.certificate } });
+  const { health, certificates } = await createTestStatusService(state, { host }).node();
   expect(health.verdict).toBe("degraded");
   expect(health.checks.find(({ name }) => name === "certificates")?.message).toStartWith("k0s ca: ended on 2024-01-01");
   expect(certificates).toMatchObject([{ name: "k0s ca", path: "/var/lib/k0s/pki/ca.crt", daysLeft: -731 }]);
 });
 
 test("a node that has lost its cluster membership is degraded, with a recovery hint", async () => {
-  const state = memoryState();
-  inService(state);
+  const state = createInMemoryState();
+  markBootstrapped(state);
   const lost = () => ({ is: "deleted", sinceMs: 0, cure: "restart it" }) as const;
-  const { health } = await status(state, { lost }).node();
+  const { health } = await createTestStatusService(state, { lost }).node();
   expect(health.verdict).toBe("degraded");
   expect(health.checks.find(({ name }) => name === "cluster")?.message).toBe(
     "the cluster does not know this node any more: its Node object was deleted (since 1970-01-01T00:00:00.000Z); restart it",
@@ -257,20 +290,20 @@ test("a node that has lost its cluster membership is degraded, with a recovery h
 });
 
 test("a failing add-on makes a node degraded, and a pending one does not", async () => {
-  const state = memoryState();
-  inService(state);
+  const state = createInMemoryState();
+  markBootstrapped(state);
   const web = { name: "web", state: "failing", problem: "no such chart" } as const;
-  const failing = await status(state, { addons: () => [web] }).node();
+  const failing = await createTestStatusService(state, { addons: () => [web] }).node();
   expect([failing.health.verdict, failing.addons]).toEqual(["degraded", [web]]);
   expect(failing.health.checks).toContainEqual({ name: "add-on web", ok: false, message: "no such chart" });
-  const pending = await status(state, { addons: () => [{ name: "web", state: "pending" }] }).node();
+  const pending = await createTestStatusService(state, { addons: () => [{ name: "web", state: "pending" }] }).node();
   expect(pending.health.verdict).toBe("healthy");
 });
 
 describe("bootstrap control", () => {
   const control = (more: FakeHostOptions = {}) => {
-    const host = machine(more);
-    return { host, control: bootstrapControl(host, paths) };
+    const host = createStatusTestHost(more);
+    return { host, control: createBootstrapControl(host, statusTestPaths) };
   };
   const statusFile = (state: string): Record<string, string> => ({
     "/run/corium/bootstrap.json": JSON.stringify({ state, kind: "bootstrap" }),
@@ -292,7 +325,7 @@ describe("bootstrap control", () => {
       if (host.clock.monotonicMs() > 5_000) host.put("/run/corium/bootstrap.json", statusFile("waiting")[path] ?? "");
     };
     const path = "/run/corium/bootstrap.json";
-    const patient = bootstrapControl({ ...host, clock: { ...host.clock, sleep } }, paths);
+    const patient = createBootstrapControl({ ...host, clock: { ...host.clock, sleep } }, statusTestPaths);
     expect(await patient.settled()).toBe("waiting");
     host.drop(path);
     // A bootstrap that never reports may be working.
@@ -312,7 +345,7 @@ describe("bootstrap control", () => {
   });
 
   test("does not attribute the previous run's status to a restarted bootstrap", async () => {
-    const host = machine({
+    const host = createStatusTestHost({
       units: { "corium-bootstrap.service": { activeState: "failed" } },
       files: statusFile("failed"),
     });
@@ -321,7 +354,7 @@ describe("bootstrap control", () => {
       if (unit !== undefined) unit.activeState = "activating";
       return ok(undefined);
     };
-    const failed = bootstrapControl({ ...host, systemd: { ...host.systemd, start } }, paths);
+    const failed = createBootstrapControl({ ...host, systemd: { ...host.systemd, start } }, statusTestPaths);
     expect(await failed.state()).toBe("failed");
     await failed.poke();
     expect(await failed.state()).toBe("running");
@@ -341,13 +374,15 @@ describe("bootstrap control", () => {
 describe("API mode from the node's own document", () => {
   const mode = async (text: string | undefined) => {
     const host = fakeHost(text === undefined ? {} : { files: { "/etc/corium/config.yaml": text } });
-    return readApiMode(host, await findOwnDocument({ host, paths, state: memoryState() }), { isClaimed: false });
+    return readApiMode(host, await findNodeDocument({ host, paths: statusTestPaths, state: createInMemoryState() }), {
+      isClaimed: false,
+    });
   };
 
   test("uses the local document immediately, without waiting for a lower-priority USB drive", async () => {
     const host = fakeHost({ files: { "/etc/corium/config.yaml": "role: single\napi: {enabled: false}\n" } });
     const readSeeds = () => new Promise<never>(() => undefined);
-    const own = await findOwnDocument({ host, paths, state: memoryState(), readSeeds });
+    const own = await findNodeDocument({ host, paths: statusTestPaths, state: createInMemoryState(), readSeeds });
     expect(own).toMatchObject({ kind: "found", origin: "/etc/corium/config.yaml" });
   });
 
@@ -366,12 +401,15 @@ describe("API mode from the node's own document", () => {
 
 test("closes operations left by a dead process, except a bootstrap or reset that resumes itself", () => {
   const phaseAfterCrash = (kind: OperationKind, isInService: boolean, isResetting = false): string => {
-    const state = memoryState();
+    const state = createInMemoryState();
     if (isInService) state.meta.set("in-service-at-ms", "1");
     const started = state.operations.begin({ kind, requester: { kind: "local" }, version: "1", atMs: 1 });
     if (!started.ok) throw new Error("busy");
-    const dead: State = { ...state, operations: { ...state.operations, abandoned: () => state.operations.list() } };
-    closeCutOff(dead, 2, { isResetting });
+    const dead: NodeStateStore = {
+      ...state,
+      operations: { ...state.operations, abandoned: () => state.operations.list() },
+    };
+    finishInterruptedOperations(dead, 2, { isResetting });
     return state.operations.get(started.value.id)?.phase ?? "";
   };
   expect(phaseAfterCrash("apply", true)).toBe("failed");
@@ -384,19 +422,25 @@ test("closes operations left by a dead process, except a bootstrap or reset that
 });
 
 describe("addresses", () => {
-  const withAddress = (state: State): void => {
-    const baseline = inService(state);
+  const withAddress = (state: NodeStateStore): void => {
+    const baseline = markBootstrapped(state);
     state.baseline.set({ ...baseline, addresses: { apiAddress: "192.0.2.2", nodeIp: "192.0.2.2" } });
   };
-  const failedChecksWith = async (collectors: Partial<Collectors>, more: Partial<StatusInput> = {}) => {
-    const state = memoryState();
+  const failedChecksWith = async (
+    collectors: Partial<StatusCollectors>,
+    more: Partial<NodeStatusDependencies> = {},
+  ) => {
+    const state = createInMemoryState();
     withAddress(state);
-    const result = await status(state, { collectors: { ...nothing, ...collectors }, ...more }).node();
+    const result = await createTestStatusService(state, {
+      collectors: { ...emptyStatusCollectors, ...collectors },
+      ...more,
+    }).node();
     return { verdict: result.health.verdict, failed: result.health.checks.filter(({ ok: isOk }) => !isOk) };
   };
 
   test("reports a lost address and that k0s waits for it", async () => {
-    const host = machine({ units: { "k0scontroller.service": { activeState: "inactive" } } });
+    const host = createStatusTestHost({ units: { "k0scontroller.service": { activeState: "inactive" } } });
     const { verdict, failed } = await failedChecksWith({ addresses: async () => ["192.0.2.77"] }, { host });
     expect(verdict).toBe("unhealthy");
     expect(failed.map(({ name }) => name)).toEqual(["k0s", "address"]);
@@ -405,7 +449,7 @@ describe("addresses", () => {
   });
 
   test("reports a down overlay as such, not as a lost address", async () => {
-    const host = machine({ units: { "k0scontroller.service": { activeState: "inactive" } } });
+    const host = createStatusTestHost({ units: { "k0scontroller.service": { activeState: "inactive" } } });
     const down = [{ name: "wg0", up: false, addresses: ["192.0.2.2/24"], peers: [] }];
     const { failed } = await failedChecksWith({ addresses: async () => [], overlay: async () => down }, { host });
     expect(failed.map(({ name, message }) => [name, message])).toEqual([

@@ -5,9 +5,9 @@
 import type { Clock } from "../../lib/core/ports.ts";
 
 /** A snapshot may be reused for this long after it started, as long as no change is known. */
-export const RECENT_MS = 1_000;
+export const RECENT_SNAPSHOT_MAX_AGE_MS = 1_000;
 
-export interface SharedLook<T> {
+export interface SnapshotCache<T> {
   /**
    * Returns a snapshot that starts after this call, because an older one could show finished work as still in progress.
    */
@@ -35,11 +35,11 @@ interface Snapshot<T> {
  * Creates a cache of snapshots taken by `take`. `revision` must return a new number after each database write by any
  * process.
  */
-export function sharedLook<T>(
+export function createSnapshotCache<T>(
   take: () => Promise<T>,
   clock: Pick<Clock, "monotonicMs">,
   revision: () => number,
-): SharedLook<T> {
+): SnapshotCache<T> {
   let latest: Snapshot<T> | undefined;
   /** The queued snapshot, which starts when the current one finishes. */
   let next: Promise<T> | undefined;
@@ -69,7 +69,10 @@ export function sharedLook<T>(
   return {
     now,
     recent: () =>
-      reuseIf((snapshot) => clock.monotonicMs() - snapshot.beganMs < RECENT_MS && snapshot.revision === revision()),
+      reuseIf(
+        (snapshot) =>
+          clock.monotonicMs() - snapshot.beganMs < RECENT_SNAPSHOT_MAX_AGE_MS && snapshot.revision === revision(),
+      ),
     within: (maxAgeMs) => reuseIf(({ endedMs }) => endedMs === undefined || clock.monotonicMs() - endedMs < maxAgeMs),
     outdate() {
       if (latest !== undefined) latest.isOutdated = true;

@@ -4,38 +4,38 @@
  */
 import type { HealthAnswer, NodeAnswer } from "../../api/wire.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
-import { last } from "../../lib/core/last.ts";
+import { createLastValueCache } from "../../lib/core/last.ts";
 import type { BootFacts, Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Document } from "../../config/document.ts";
 import type { Baseline, Operation } from "../../state/model.ts";
-import type { State } from "../../state/open.ts";
-import type { OtherBoard } from "../node/board-hold.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import type { MachineChange } from "../node/board-hold.ts";
 import type { BootstrapControl } from "../node/bootstrap-control.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
-import { certificateOf, readCertificateEnds, tellEnds } from "../node/certificates.ts";
-import { readAutomatic } from "./automatic-status.ts";
-import { awaitedReader } from "./awaited-document.ts";
+import { toCertificateStatus, readCertificateExpiries, formatCertificateExpiries } from "../node/certificates.ts";
+import { readAutoUpgradeStatus } from "./automatic-status.ts";
+import { createPendingDocumentReader } from "./awaited-document.ts";
 import { readClusterDigest } from "./cluster-digest.ts";
-import { type ConfigFacts, type ConfigStatus, configReader } from "./config-status.ts";
-import { standingReader } from "../backup/standing.ts";
-import { failingDisks } from "../disk-health/report.ts";
-import { goneAddresses } from "../../provision/machine/addresses.ts";
-import { clockTrouble, failedIn, judgeHealth, verdictOf } from "./health.ts";
-import type { Trouble } from "../node/trouble.ts";
-import { handoverOf } from "./handover-status.ts";
-import type { KnownDocument } from "../node/known-document.ts";
-import { documentReader } from "../node/known-document.ts";
-import { type Lost, tellLost } from "./membership-status.ts";
+import { type ObservedNodeFacts, type ConfigStatus, createConfigStatusReader } from "./config-status.ts";
+import { createBackupStatusReader } from "../backup/standing.ts";
+import { findFailingDisks } from "../disk-health/report.ts";
+import { findMissingAddresses } from "../../provision/machine/addresses.ts";
+import { detectClockSetBack, describeFailedChecks, evaluateHealthChecks, overallHealthVerdict } from "./health.ts";
+import type { HealthProblem } from "../node/trouble.ts";
+import { readHandoverStatus } from "./handover-status.ts";
+import type { CurrentNodeDocument } from "../node/known-document.ts";
+import { createCurrentDocumentReader } from "../node/known-document.ts";
+import { type MembershipLoss, formatMembershipLoss } from "./membership-status.ts";
 import type { NodeReadiness } from "../node/first-start.ts";
-import { readKubernetes } from "./kubernetes-status.ts";
-import { k0sVersionReader, readMachine } from "../node/machine.ts";
+import { readKubernetesStatus } from "./kubernetes-status.ts";
+import { createK0sVersionReader, readMachineInfo } from "../node/machine.ts";
 import type { UpgradeService } from "../upgrade/model.ts";
-import { part } from "./part.ts";
-import { sharedLook } from "./shared-look.ts";
-import { usageReader } from "./usage.ts";
-import { isErasing } from "../node/reset-files.ts";
-import { fullDisk } from "../node/state-disk.ts";
+import { awaitStatusPart } from "./part.ts";
+import { createSnapshotCache } from "./shared-look.ts";
+import { createUsageReader } from "./usage.ts";
+import { isResetErasing } from "../node/reset-files.ts";
+import { findStateDiskSpaceProblems } from "../node/state-disk.ts";
 
 type Volumes = NonNullable<NodeAnswer["storage"]["volumes"]>;
 
@@ -43,7 +43,7 @@ type Volumes = NonNullable<NodeAnswer["storage"]["volumes"]>;
  * Reads the status of each subsystem. The composition root provides the implementations, because only it knows all
  * subsystems.
  */
-export interface Collectors {
+export interface StatusCollectors {
   arrays(document: Document | undefined): Promise<NodeAnswer["storage"]["arrays"]>;
   mounts(document: Document | undefined): Promise<NodeAnswer["storage"]["mounts"]>;
   volumes(document: Document | undefined): Promise<Volumes>;
@@ -58,28 +58,28 @@ export interface Collectors {
   hardware(): Promise<NodeAnswer["machine"]>;
 }
 
-export interface StatusInput {
+export interface NodeStatusDependencies {
   readonly host: Host;
   readonly paths: Paths;
-  readonly state: State;
+  readonly state: NodeStateStore;
   readonly stateProblem?: AppError;
   readonly boot?: BootFacts;
-  readonly otherBoard?: OtherBoard | undefined;
+  readonly otherBoard?: MachineChange | undefined;
   readonly version: string;
   readonly bootstrap: BootstrapControl;
-  readonly collectors: Collectors;
+  readonly collectors: StatusCollectors;
   readonly upgrades?: Pick<UpgradeService, "status"> | undefined;
   /** Returns the loss of cluster membership that the membership watch has detected, if any. */
-  readonly lost?: () => Lost;
+  readonly lost?: () => MembershipLoss;
   /** Returns the state of the cluster's add-ons from the add-on watch. */
   readonly addons?: () => NodeAnswer["addons"];
   /** Returns the etcd members from the etcd watch. */
   readonly etcd?: () => NodeAnswer["etcd"];
   /** Returns the other cluster problems that watches have detected. */
-  readonly troubles?: () => readonly Trouble[];
+  readonly troubles?: () => readonly HealthProblem[];
 }
 
-export interface Status {
+export interface NodeStatusService {
   /** Returns the node's health. With `withVerdict`, it inspects the machine and includes the verdict of all checks. */
   health(withVerdict?: boolean): Promise<HealthAnswer>;
   /** Returns a status that is at most `maxAgeMs` old. By default it collects a fresh one. */
@@ -95,13 +95,13 @@ export interface Status {
 
 type Phase = NodeAnswer["phase"];
 
-export function createStatus(input: StatusInput): Status {
+export function createNodeStatusService(input: NodeStatusDependencies): NodeStatusService {
   const { host, paths, state, collectors } = input;
-  const readKnown = documentReader(state);
-  const readPendingDocument = awaitedReader(host, paths.stateDir, state);
-  const readBackups = standingReader(input);
-  const readUsage = usageReader(host, paths);
-  const readK0sVersion = k0sVersionReader(host);
+  const readKnown = createCurrentDocumentReader(state);
+  const readPendingDocument = createPendingDocumentReader(host, paths.stateDir, state);
+  const readBackups = createBackupStatusReader(input);
+  const readUsage = createUsageReader(host, paths);
+  const readK0sVersion = createK0sVersionReader(host);
   const isInService = (): boolean =>
     state.baseline.get() !== undefined && state.meta.get("in-service-at-ms") !== undefined;
   const problems = (): readonly string[] => [
@@ -114,7 +114,7 @@ export function createStatus(input: StatusInput): Status {
   ];
   /** An interrupted reset keeps k0s from starting, and nothing else would explain why. */
   const findInterruptedReset = async (): Promise<readonly string[]> => {
-    const erasing = await isErasing(host, paths);
+    const erasing = await isResetErasing(host, paths);
     const isUnderWay = state.operations.running()?.kind === "reset";
     if (!erasing.ok || !erasing.value || isUnderWay) return [];
     return ["a reset has begun to erase this node and is not over: `cctl reset` it again, or restart it"];
@@ -126,29 +126,30 @@ export function createStatus(input: StatusInput): Status {
     if (state.claim.get() === undefined) return "maintenance";
     return input.boot?.mode === "live" ? "live" : "provisioning";
   };
-  const readConfig = configReader(input);
-  const configStatus = async (facts: Omit<ConfigFacts, "k0sVersion">): Promise<ConfigStatus> => {
+  const readConfig = createConfigStatusReader(input);
+  const configStatus = async (facts: Omit<ObservedNodeFacts, "k0sVersion">): Promise<ConfigStatus> => {
     const running = state.operations.running();
     if (running?.phase === "awaiting-confirmation") return awaitingConfirmationStatus(running);
     // Starting the k0s binary is expensive, so skip it until there is a baseline to compare with.
-    const k0sVersion = state.baseline.get() === undefined ? undefined : await part(readK0sVersion(), undefined);
+    const k0sVersion =
+      state.baseline.get() === undefined ? undefined : await awaitStatusPart(readK0sVersion(), undefined);
     return readConfig({ ...facts, k0sVersion });
   };
 
   const collect = async (): Promise<NodeAnswer> => {
     const known = readKnown();
     const document = known?.document;
-    const machine = await readMachine(host);
+    const machine = await readMachineInfo(host);
     const unread: string[] = [];
     const collectList = async <T>(name: string, work: Promise<readonly T[]>): Promise<readonly T[]> => {
-      const found = await part<readonly T[] | undefined>(work, undefined);
+      const found = await awaitStatusPart<readonly T[] | undefined>(work, undefined);
       if (found === undefined) unread.push(name);
       return found ?? [];
     };
     const overlays = readPendingDocument().then((awaited) => collectors.overlay(awaited ?? document));
-    const pendingUsage = part(readUsage(), undefined);
-    const pendingDiskHealth = part(collectors.care(), null);
-    const pendingBackup = part(readBackups(document), null);
+    const pendingUsage = awaitStatusPart(readUsage(), undefined);
+    const pendingDiskHealth = awaitStatusPart(collectors.care(), null);
+    const pendingBackup = awaitStatusPart(readBackups(document), null);
     const [
       digest,
       bootstrap,
@@ -164,15 +165,15 @@ export function createStatus(input: StatusInput): Status {
     ] = await Promise.all([
       readClusterDigest(host, state.baseline.get() === undefined ? undefined : document, state.handover.done()?.stack),
       isInService() ? ("done" as const) : input.bootstrap.state(),
-      readKubernetes(input, document, readK0sVersion).catch(() => undefined),
+      readKubernetesStatus(input, document, readK0sVersion).catch(() => undefined),
       collectList("arrays", collectors.arrays(document)),
       collectList("mounts", collectors.mounts(document)),
       collectList("volumes", collectors.volumes(document)),
       collectList("overlay", overlays),
-      part(collectors.ha(document), undefined),
-      part(collectors.addresses(), undefined),
-      part(collectors.hardware(), undefined),
-      part(readCertificateEnds(host, paths, state), []),
+      awaitStatusPart(collectors.ha(document), undefined),
+      awaitStatusPart(collectors.addresses(), undefined),
+      awaitStatusPart(collectors.hardware(), undefined),
+      awaitStatusPart(readCertificateExpiries(host, paths, state), []),
     ]);
     const care = await pendingDiskHealth;
     if (care === null) unread.push("disk health");
@@ -185,8 +186,8 @@ export function createStatus(input: StatusInput): Status {
     // An overlay address never counts as lost. A down overlay has its own check, and a DHCP reservation would not help.
     const overlayAddresses = overlay.flatMap((each) => each.addresses.map((cidr) => cidr.split("/")[0] ?? ""));
     const etcd = input.etcd?.();
-    const checks = judgeHealth({
-      problems: [...problems(), ...(await findInterruptedReset()), ...(await fullDisk(host, paths))],
+    const checks = evaluateHealthChecks({
+      problems: [...problems(), ...(await findInterruptedReset()), ...(await findStateDiskSpaceProblems(host, paths))],
       otherBoard: input.otherBoard,
       isInService: isInService(),
       bootstrap,
@@ -198,27 +199,27 @@ export function createStatus(input: StatusInput): Status {
       overlay,
       ha,
       addons,
-      lost: tellLost(input.lost?.() ?? {}),
+      lost: formatMembershipLoss(input.lost?.() ?? {}),
       troubles: [
         ...(input.troubles?.() ?? []),
-        ...failingDisks(care?.disks ?? []),
+        ...findFailingDisks(care?.disks ?? []),
         ...(backup?.problem === undefined ? [] : [{ name: "backup", message: backup.problem }]),
-        ...clockTrouble(nowMs, state.meta.timeFloorMs()),
+        ...detectClockSetBack(nowMs, state.meta.timeFloorMs()),
       ],
-      ended: tellEnds(
+      ended: formatCertificateExpiries(
         certificateExpiries.filter((end) => end.kind !== "api" && end.notAfterMs <= nowMs),
         nowMs,
       ),
       gone:
         addresses === undefined
           ? []
-          : goneAddresses(state.baseline.get()?.addresses ?? {}, [...addresses, ...overlayAddresses]),
+          : findMissingAddresses(state.baseline.get()?.addresses ?? {}, [...addresses, ...overlayAddresses]),
     });
     const claim = state.claim.get();
     const operation = state.operations.running();
     const upgrade = await input.upgrades?.status();
-    const automatic = await readAutomatic(input, document, upgrade?.ok === true ? upgrade.value : undefined);
-    const handover = handoverOf(state, document);
+    const automatic = await readAutoUpgradeStatus(input, document, upgrade?.ok === true ? upgrade.value : undefined);
+    const handover = readHandoverStatus(state, document);
     const usage = await pendingUsage;
     return {
       hostname: machine.hostname,
@@ -233,7 +234,7 @@ export function createStatus(input: StatusInput): Status {
       ...(usage && { usage }),
       ...(kubernetes === undefined ? {} : { kubernetes }),
       ...(etcd && { etcd }),
-      health: { verdict: verdictOf(checks), uptimeSeconds: machine.uptimeSeconds, checks },
+      health: { verdict: overallHealthVerdict(checks), uptimeSeconds: machine.uptimeSeconds, checks },
       management: {
         ...(claim === undefined ? {} : { claimedBy: claim.fingerprint }),
         ...(claim?.by === "insecure" ? { unauthenticated: true } : {}),
@@ -250,7 +251,7 @@ export function createStatus(input: StatusInput): Status {
         ...(config.state === "unconfigured" && document?.role !== undefined && { givenRole: document.role }),
         ...(digest === undefined ? {} : { clusterDigest: digest }),
       },
-      certificates: certificateExpiries.map((end) => certificateOf(end, nowMs)),
+      certificates: certificateExpiries.map((end) => toCertificateStatus(end, nowMs)),
       ...(operation === undefined ? {} : { operation: summarizeOperation(operation) }),
     };
   };
@@ -264,9 +265,9 @@ export function createStatus(input: StatusInput): Status {
     const snapshot = await collect();
     return recorded() === before ? snapshot : collectConsistent();
   };
-  const snapshots = sharedLook(collectConsistent, host.clock, () => state.revision());
+  const snapshots = createSnapshotCache(collectConsistent, host.clock, () => state.revision());
   const node = (maxAgeMs = 0): Promise<NodeAnswer> => (maxAgeMs > 0 ? snapshots.within(maxAgeMs) : snapshots.now());
-  const recordedHealth = last<{ readonly role: Document["role"]; readonly phase: Phase | undefined }>();
+  const recordedHealth = createLastValueCache<{ readonly role: Document["role"]; readonly phase: Phase | undefined }>();
 
   return {
     async health(withVerdict = false) {
@@ -282,17 +283,19 @@ export function createStatus(input: StatusInput): Status {
         status: isDegraded ? "degraded" : phase === "maintenance" ? "maintenance" : "ok",
         ...(role === undefined ? {} : { role }),
         version: input.version,
-        ...(evaluated === undefined ? {} : { verdict: evaluated.verdict, problems: failedIn(evaluated.checks) }),
+        ...(evaluated === undefined
+          ? {}
+          : { verdict: evaluated.verdict, problems: describeFailedChecks(evaluated.checks) }),
       };
     },
     async config() {
       const document = readKnown()?.document;
       const [{ hostname }, arrays, mounts, links, addresses] = await Promise.all([
-        readMachine(host),
-        part(collectors.arrays(document), []),
-        part(collectors.mounts(document), []),
-        part(collectors.overlay(document), []),
-        part(collectors.addresses(), undefined),
+        readMachineInfo(host),
+        awaitStatusPart(collectors.arrays(document), []),
+        awaitStatusPart(collectors.mounts(document), []),
+        awaitStatusPart(collectors.overlay(document), []),
+        awaitStatusPart(collectors.addresses(), undefined),
       ]);
       return configStatus({ hostname, arrays, mounts, links, addresses });
     },
@@ -311,7 +314,10 @@ function awaitingConfirmationStatus({ id, message }: Operation): ConfigStatus {
   return { state: "pending", reasons: [{ code: "awaiting-confirmation", message: `operation ${id} waits${detail}` }] };
 }
 
-function clusterIdentityOf(known: KnownDocument | undefined, baseline: Baseline | undefined): Partial<NodeAnswer> {
+function clusterIdentityOf(
+  known: CurrentNodeDocument | undefined,
+  baseline: Baseline | undefined,
+): Partial<NodeAnswer> {
   // A document that has not been applied yet describes the desired state, not the current one.
   if (known === undefined || baseline === undefined) return {};
   const { role, cluster } = known.document;
@@ -322,7 +328,7 @@ function clusterIdentityOf(known: KnownDocument | undefined, baseline: Baseline 
   };
 }
 
-function bootedReleaseOf({ boot, version }: StatusInput): NodeAnswer["os"]["booted"] {
+function bootedReleaseOf({ boot, version }: NodeStatusDependencies): NodeAnswer["os"]["booted"] {
   return {
     ...(boot?.slot === undefined ? {} : { slot: boot.slot }),
     version,

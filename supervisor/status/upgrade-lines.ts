@@ -4,11 +4,17 @@ import type { ReleaseAnswer, UpgradeAnswer } from "../../api/upgrade.ts";
 /** Formats a release as its version and the start of its digest, which distinguishes two builds of one version. */
 export const describeRelease = ({ version, digest }: ReleaseAnswer): string => `${version} (${digest.slice(0, 8)})`;
 
-export type ReleaseLine = readonly [label: "running" | "kept" | "target" | "previous" | "failed", text: string];
+export type LabeledReleaseLine = readonly [label: "running" | "kept" | "target" | "previous" | "failed", text: string];
 
-export function releaseLines({ running, kept, target, previous, failed }: UpgradeAnswer): readonly ReleaseLine[] {
+export function formatReleaseLines({
+  running,
+  kept,
+  target,
+  previous,
+  failed,
+}: UpgradeAnswer): readonly LabeledReleaseLine[] {
   const withK0s = (release: ReleaseAnswer): string => `${describeRelease(release)}, k0s ${release.k0sVersion}`;
-  const lines: ReleaseLine[] = [["running", withK0s(running)]];
+  const lines: LabeledReleaseLine[] = [["running", withK0s(running)]];
   if (kept !== undefined) lines.push(["kept", `${withK0s(kept)}, which the next boot starts`]);
   if (target !== undefined) {
     lines.push(["target", `${withK0s(target)}, ${target.state === "trial" ? "on trial" : "staged"}`]);

@@ -1,9 +1,9 @@
 /** Parses CPU, memory and disk usage from the files in /proc. */
 import type { UsageAnswer } from "../../api/usage.ts";
-import { parseMemory } from "../../provision/machine/facts.ts";
+import { parseMemTotalBytes } from "../../provision/machine/facts.ts";
 
 /** CPU and disk counters, which only increase while the machine runs. */
-export interface Counters {
+export interface UsageCounters {
   readonly atMs: number;
   readonly processor?: { readonly count: number; readonly busyTicks: number; readonly allTicks: number };
   readonly disks: readonly {
@@ -19,7 +19,7 @@ const TICKS_PER_SECOND = 100;
 const SECTOR_BYTES = 512;
 const WHOLE_DISK = /^((s|v|xv)d[a-z]+|nvme\d+n\d+|mmcblk\d+)$/;
 
-export function parseCounters(stat: string, diskstats: string, atMs: number): Counters {
+export function parseUsageCounters(stat: string, diskstats: string, atMs: number): UsageCounters {
   const disks = diskstats.split("\n").flatMap((line) => {
     const [, , name = "", ...rest] = line.trim().split(/\s+/);
     const [, , read, , , , written, , , busyMs] = rest.map(Number);
@@ -36,9 +36,9 @@ export function parseCounters(stat: string, diskstats: string, atMs: number): Co
 }
 
 /** Computes CPU and disk utilization between two samples, or since boot if `before` is undefined. */
-export function sharesBetween(
-  before: Counters | undefined,
-  now: Counters,
+export function computeUtilization(
+  before: UsageCounters | undefined,
+  now: UsageCounters,
 ): { overSeconds: number; processor: UsageAnswer["processor"]; disks: NonNullable<UsageAnswer["disks"]> } {
   const spanMs = now.atMs - (before?.atMs ?? 0);
   const { busyTicks = 0, allTicks = 0 } = before?.processor ?? {};
@@ -60,11 +60,11 @@ export function sharesBetween(
 const busyPercentOf = (part: number, whole: number): { readonly busyPercent?: number } =>
   part < 0 || whole <= 0 ? {} : { busyPercent: Math.min(100, Math.round((part / whole) * 1000) / 10) };
 
-export const parseLoad = (loadavg: string): readonly number[] | undefined =>
+export const parseLoadAverage = (loadavg: string): readonly number[] | undefined =>
   /^([\d.]+) ([\d.]+) ([\d.]+) /.exec(loadavg)?.slice(1).map(Number);
 
 export function parseMemoryUse(meminfo: string): UsageAnswer["memory"] {
-  const totalBytes = parseMemory(meminfo);
+  const totalBytes = parseMemTotalBytes(meminfo);
   const available = /^MemAvailable:\s+(\d+) kB/m.exec(meminfo)?.[1];
   return totalBytes === 0 || available === undefined
     ? undefined

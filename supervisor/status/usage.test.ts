@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 
 import { realHost } from "../../lib/host/real.ts";
-import { memoryState } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { machine, paths, statusOf } from "../../test/support/status-of.ts";
-import { usageReader } from "./usage.ts";
+import { createStatusTestHost, statusTestPaths, createTestStatusService } from "../../test/support/status-of.ts";
+import { createUsageReader } from "./usage.ts";
 
 const stat = (user: number, idle: number): string =>
   `cpu  ${user} 0 0 ${idle} 100 0 0 0 7 0\ncpu0 1 1\ncpu1 1 1\nintr 5\n`;
@@ -12,7 +12,7 @@ const disk = (name: string, busyMs: number): string => `   8  0 ${name} 1 0 4 0 
 
 test("measures utilization against an earlier sample that is at least a second old", async () => {
   const host = fakeHost();
-  const read = usageReader(host, paths);
+  const read = createUsageReader(host, statusTestPaths);
   const after = async (ms: number, user: number, idle: number, busyMs: number) => {
     await host.clock.sleep(ms);
     host.put("/proc/stat", stat(user, idle));
@@ -40,7 +40,9 @@ test("reports memory, load, the system filesystems and the highest temperature o
     ...chip(2, { name: "drivetemp\n", temp1_input: "30000\n" }),
     ...chip(3, { name: "acpitz\n", temp1_input: "\n" }),
   };
-  const { usage } = await statusOf(memoryState(), { host: machine({ files, freeBytes: () => 7 }) }).node();
+  const { usage } = await createTestStatusService(createInMemoryState(), {
+    host: createStatusTestHost({ files, freeBytes: () => 7 }),
+  }).node();
   expect(usage?.processor).toEqual({ count: 2, busyPercent: 25, busySeconds: 2.5, load: [0.5, 1.25, 2] });
   expect(usage?.memory).toEqual({ totalBytes: 4 << 20, availableBytes: 1 << 20 });
   expect(usage?.filesystems).toEqual([{ path: "/var", sizeBytes: 2 ** 40, availableBytes: 7 }]);
@@ -51,12 +53,12 @@ test("reports memory, load, the system filesystems and the highest temperature o
 });
 
 test("omits usage when the machine provides no data", async () => {
-  expect(await statusOf(memoryState()).node()).not.toHaveProperty("usage");
+  expect(await createTestStatusService(createInMemoryState()).node()).not.toHaveProperty("usage");
 });
 
 test("parses the real kernel's files without starting a program", async () => {
   const exec = () => Promise.reject(new Error("a program was started"));
-  const usage = await usageReader({ ...realHost(), exec }, { stateDir: "/" })();
+  const usage = await createUsageReader({ ...realHost(), exec }, { stateDir: "/" })();
   expect(usage?.processor?.load).toHaveLength(3);
   expect(usage?.memory?.availableBytes).toBeLessThan(usage?.memory?.totalBytes ?? 0);
   expect(usage?.filesystems?.at(-1)?.sizeBytes).toBeGreaterThan(0);

@@ -2,8 +2,14 @@
 import type { UsageAnswer } from "../../api/usage.ts";
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import { readTrimmed } from "../node/machine.ts";
-import { type Counters, parseCounters, parseLoad, parseMemoryUse, sharesBetween } from "./usage-figures.ts";
+import { readTrimmedFile } from "../node/machine.ts";
+import {
+  type UsageCounters,
+  parseUsageCounters,
+  parseLoadAverage,
+  parseMemoryUse,
+  computeUtilization,
+} from "./usage-figures.ts";
 
 /** The kernel counts in hundredths of a second, so a shorter interval is too imprecise. */
 const MIN_SAMPLE_INTERVAL_MS = 1_000;
@@ -11,19 +17,19 @@ const HWMON_DIRECTORY = "/sys/class/hwmon";
 /** These sensors are skipped, because reading them sends a command to a disk and may keep it awake. */
 const DISK_SENSORS = new Set(["drivetemp", "nvme"]);
 
-export function usageReader(host: Host, paths: Pick<Paths, "stateDir">): () => Promise<UsageAnswer | undefined> {
-  let older: Counters | undefined;
-  let newer: Counters | undefined;
+export function createUsageReader(host: Host, paths: Pick<Paths, "stateDir">): () => Promise<UsageAnswer | undefined> {
+  let older: UsageCounters | undefined;
+  let newer: UsageCounters | undefined;
   return async () => {
     const [[stat, diskstats, loadavg, meminfo], filesystems, temperatures] = await Promise.all([
       Promise.all(["stat", "diskstats", "loadavg", "meminfo"].map((name) => readProc(host, name))),
       readFilesystems(host, ["/var", paths.stateDir]),
       readTemperatures(host),
     ]);
-    const now = parseCounters(stat ?? "", diskstats ?? "", host.clock.monotonicMs());
+    const now = parseUsageCounters(stat ?? "", diskstats ?? "", host.clock.monotonicMs());
     if (newer === undefined || now.atMs - newer.atMs >= MIN_SAMPLE_INTERVAL_MS) [older, newer] = [newer, now];
-    const { processor, disks, overSeconds } = sharesBetween(older, now);
-    const load = parseLoad(loadavg ?? "");
+    const { processor, disks, overSeconds } = computeUtilization(older, now);
+    const load = parseLoadAverage(loadavg ?? "");
     const memory = parseMemoryUse(meminfo ?? "");
     const usage = {
       ...((processor !== undefined || disks.length > 0) && { overSeconds }),
@@ -75,10 +81,11 @@ async function readTemperatures(host: Host): Promise<readonly Temperature[]> {
 }
 
 async function readChip(host: Host, directory: string): Promise<Temperature | undefined> {
-  const sensor = await readTrimmed(host, `${directory}/name`);
+  const sensor = await readTrimmedFile(host, `${directory}/name`);
   if (sensor === undefined || DISK_SENSORS.has(sensor)) return undefined;
   const celsiusIn = async (name: string): Promise<number | undefined> => {
-    const celsius = Math.round(Number.parseInt((await readTrimmed(host, `${directory}/${name}`)) ?? "", 10) / 100) / 10;
+    const celsius =
+      Math.round(Number.parseInt((await readTrimmedFile(host, `${directory}/${name}`)) ?? "", 10) / 100) / 10;
     // An unconnected sensor input reads 0, 127 or -128.
     return celsius !== 0 && celsius > -60 && celsius < 127 ? celsius : undefined;
   };

@@ -1,23 +1,23 @@
 /** Builds the virtual IP's part of the node status. */
 import type { Document } from "../../config/document.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
-import { isHeldHere } from "../../k0s/vip/ask.ts";
-import type { VipMemory } from "../../k0s/vip/watch.ts";
+import { isAddressAssignedHere } from "../../k0s/vip/ask.ts";
+import type { VipWatchState } from "../../k0s/vip/watch.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import { virtualAddressOf } from "../../provision/machine/addresses.ts";
+import { getVirtualIp } from "../../provision/machine/addresses.ts";
 
 /**
  * Returns `NodeAnswer.ha`. Whether this node holds the virtual IP is checked now. The list of other holders is up to a
  * minute old.
  */
-export async function readHa(
+export async function readVipStatus(
   host: Host,
   document: Document | undefined,
-  { isHeld, others, told }: VipMemory,
+  { isHeld, others, told }: VipWatchState,
 ): Promise<NodeAnswer["ha"]> {
-  const vip = virtualAddressOf(document?.ha);
+  const vip = getVirtualIp(document?.ha);
   if (vip === undefined) return undefined;
-  const holder = await isHeldHere(host, vip);
+  const holder = await isAddressAssignedHere(host, vip);
   // The address may have just moved, in which case the watch's memory is out of date.
   const isMemoryCurrent = holder !== undefined && holder === isHeld;
   return {

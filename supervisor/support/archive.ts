@@ -4,29 +4,34 @@
  */
 import { promisify } from "node:util";
 import { zstdCompress } from "node:zlib";
-import { fitsTar, type Member, packTar } from "../../lib/archive/tar.ts";
-import type { Mask } from "../logs/mask.ts";
-import { secretMasker } from "../logs/node-secrets.ts";
+import { fitsUstarNameFields, type InMemoryTarFile, packTar } from "../../lib/archive/tar.ts";
+import type { SecretMask } from "../logs/mask.ts";
+import { createNodeSecretMasker } from "../logs/node-secrets.ts";
 import { withDeadline } from "../node/deadline.ts";
-import { type Content, PART_BYTES, type SupportPart, type SupportPorts } from "./model.ts";
+import {
+  type SupportPartContent,
+  SUPPORT_PART_BUDGET_BYTES,
+  type SupportArchivePart,
+  type SupportArchiveDependencies,
+} from "./model.ts";
 
-export const LIMITS = { partMs: 30_000, wholeMs: 120_000, wholeBytes: 32 * 1024 * 1024 };
+export const SUPPORT_ARCHIVE_LIMITS = { partMs: 30_000, wholeMs: 120_000, wholeBytes: 32 * 1024 * 1024 };
 /** Concurrency is low, because a node that needs a support archive is often short of memory and CPU. */
 const CONCURRENT_PARTS = 3;
 const ROOT_DIRECTORY = "corium-support";
 const MODE = 0o600;
 
-export async function supportArchive(
-  ports: SupportPorts,
-  parts: readonly SupportPart[],
-  limits = LIMITS,
+export async function buildSupportArchive(
+  ports: SupportArchiveDependencies,
+  parts: readonly SupportArchivePart[],
+  limits = SUPPORT_ARCHIVE_LIMITS,
 ): Promise<Uint8Array> {
   const { clock } = ports.host;
   const untilMs = clock.monotonicMs() + limits.wholeMs;
-  const masker = secretMasker(ports, { isWary: true });
+  const masker = createNodeSecretMasker(ports, { isWary: true });
   // Collect the secrets both before and after reading, because an apply may replace one in between.
   await masker();
-  const contents = new Map<SupportPart, Content | string>();
+  const contents = new Map<SupportArchivePart, SupportPartContent | string>();
   const queue = parts.values();
   const work = async (): Promise<void> => {
     for (const part of queue) {
@@ -36,14 +41,14 @@ export async function supportArchive(
   await Promise.all(Array.from({ length: CONCURRENT_PARTS }, work));
 
   const mask = await masker();
-  const members: Member[] = [];
+  const members: InMemoryTarFile[] = [];
   const faults: string[] = [];
   let remainingBytes = limits.wholeBytes;
   for (const part of parts) {
     const name = `${ROOT_DIRECTORY}/${part.name}`;
-    const read = fitsTar(name) ? (contents.get(part) ?? "") : "its name is too long for an archive";
+    const read = fitsUstarNameFields(name) ? (contents.get(part) ?? "") : "its name is too long for an archive";
     const content = typeof read === "string" ? undefined : Buffer.from(await renderMasked(read, mask, ports));
-    const fits = content !== undefined && content.length <= Math.min(remainingBytes, 2 * PART_BYTES);
+    const fits = content !== undefined && content.length <= Math.min(remainingBytes, 2 * SUPPORT_PART_BUDGET_BYTES);
     const fault = typeof read === "string" ? `missing: ${read}` : fits ? read.note : "missing: it is too large";
     if (fault !== undefined) faults.push(`${part.name}: ${mask(fault).replace(/\s+/g, " ")}`);
     if (!fits) continue;
@@ -60,7 +65,7 @@ export async function supportArchive(
 }
 
 /** Returns the part's content, or a string that says why it is missing. */
-async function readPart({ read }: SupportPart, timeMs: number): Promise<Content | string> {
+async function readPart({ read }: SupportArchivePart, timeMs: number): Promise<SupportPartContent | string> {
   if (timeMs <= 0) return "no time was left for it";
   const reading = Promise.try(read).catch((thrown) => (thrown instanceof Error ? thrown.message : String(thrown)));
   return withDeadline(reading, timeMs, `no answer in ${Math.ceil(timeMs / 1000)} s`);
@@ -69,7 +74,11 @@ async function readPart({ read }: SupportPart, timeMs: number): Promise<Content 
 /** Masking yields to other requests after this many lines. */
 const LINES_PER_YIELD = 500;
 
-async function renderMasked(content: Content, mask: Mask, { host }: SupportPorts): Promise<string> {
+async function renderMasked(
+  content: SupportPartContent,
+  mask: SecretMask,
+  { host }: SupportArchiveDependencies,
+): Promise<string> {
   if ("json" in content) {
     // A diff shows lines of files that are left out here, or shown only in part.
     const masked = (key: string, value: unknown): unknown =>
@@ -88,7 +97,7 @@ async function renderMasked(content: Content, mask: Mask, { host }: SupportPorts
 function renderIndex(
   version: string,
   nowMs: number,
-  members: readonly Member[],
+  members: readonly InMemoryTarFile[],
   faults: readonly string[],
 ): Uint8Array {
   const lines = [

@@ -1,25 +1,25 @@
 /** The types that describe a support archive's inputs and contents. */
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import type { State } from "../../state/open.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 
-export interface SupportPorts {
+export interface SupportArchiveDependencies {
   readonly host: Host;
   readonly paths: Paths;
-  readonly state: State;
+  readonly state: NodeStateStore;
   readonly version: string;
 }
 
 /** The unmasked content of one file in a support archive. archive.ts masks all of them in one place. */
-export type Content =
+export type SupportPartContent =
   /** `note` describes what is wrong with the content or missing from it. */
   | { readonly text: string; readonly note?: string | undefined }
   | { readonly json: unknown; readonly note?: string | undefined };
 
 /** One file of a support archive. If `read` throws, the archive's index lists the file as missing, with the reason. */
-export interface SupportPart {
+export interface SupportArchivePart {
   readonly name: string;
-  readonly read: () => Content | Promise<Content>;
+  readonly read: () => SupportPartContent | Promise<SupportPartContent>;
 }
 
-export const PART_BYTES = 4 * 1024 * 1024;
+export const SUPPORT_PART_BUDGET_BYTES = 4 * 1024 * 1024;

@@ -2,12 +2,17 @@
 import { callK0s } from "../../k0s/call.ts";
 import { K0S_CONFIG, K0S_JOIN_TOKEN, K0S_MANIFESTS } from "../../k0s/paths.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
-import { keyFolder } from "../../wireguard/render.ts";
+import { WIREGUARD_KEY_DIRECTORY } from "../../wireguard/render.ts";
 import type { JournalSource } from "../logs/argv.ts";
-import { PAGE_LINES, readPage } from "../logs/journal.ts";
-import { KERNEL } from "../logs/parse.ts";
-import { type Content, PART_BYTES, type SupportPart, type SupportPorts } from "./model.ts";
-import { shownDocument, shownK0sConfig } from "./shown.ts";
+import { JOURNAL_PAGE_LINES, readJournalPage } from "../logs/journal.ts";
+import { KERNEL_LOG_SOURCE } from "../logs/parse.ts";
+import {
+  type SupportPartContent,
+  SUPPORT_PART_BUDGET_BYTES,
+  type SupportArchivePart,
+  type SupportArchiveDependencies,
+} from "./model.ts";
+import { redactDocumentForSupport, redactK0sConfigForSupport } from "./shown.ts";
 
 const TOOL_TIMEOUT_MS = 10_000;
 const JOURNAL_LINES = 10_000;
@@ -41,19 +46,22 @@ const KERNEL_FILES = ["mdstat", "cmdline", "meminfo", "loadavg", "uptime", "vers
 const JOURNALS: Readonly<Record<string, JournalSource>> = {
   corium: { units: ["corium-*", "rauc.service"] },
   k0s: { units: ["k0scontroller.service", "k0sworker.service"] },
-  kernel: { units: KERNEL, boot: 0 },
-  "kernel-previous": { units: KERNEL, boot: -1 },
+  kernel: { units: KERNEL_LOG_SOURCE, boot: 0 },
+  "kernel-previous": { units: KERNEL_LOG_SOURCE, boot: -1 },
   boot: { units: [], boot: 0 },
   "boot-previous": { units: [], boot: -1 },
 };
 
 const partsFromTable = <T>(
   table: Readonly<Record<string, T>>,
-  part: (name: string, row: T) => SupportPart,
-): SupportPart[] => Object.entries(table).map(([name, row]) => part(name, row));
+  part: (name: string, row: T) => SupportArchivePart,
+): SupportArchivePart[] => Object.entries(table).map(([name, row]) => part(name, row));
 
 /** Returns the support archive parts that need no database: kernel files, journals and tool output. */
-export function machineParts({ host, paths }: SupportPorts, isController: boolean): readonly SupportPart[] {
+export function machineSupportParts(
+  { host, paths }: SupportArchiveDependencies,
+  isController: boolean,
+): readonly SupportArchivePart[] {
   const limits = { timeoutMs: TOOL_TIMEOUT_MS, maxOutputBytes: FILE_BYTES };
   return [
     ...KERNEL_FILES.map((name) => ({ name: `machine/${name}.txt`, read: () => fileText(host, `/proc/${name}`) })),
@@ -73,10 +81,14 @@ export function machineParts({ host, paths }: SupportPorts, isController: boolea
   ];
 }
 
-export function recordParts({ host, state, paths }: SupportPorts): readonly SupportPart[] {
-  const document = async (): Promise<Content> => {
+export function databaseSupportParts({
+  host,
+  state,
+  paths,
+}: SupportArchiveDependencies): readonly SupportArchivePart[] {
+  const document = async (): Promise<SupportPartContent> => {
     const known = state.baseline.get()?.document ?? state.documents.latest();
-    return { text: shownDocument((known ?? (await fileText(host, paths.config))).text) };
+    return { text: redactDocumentForSupport((known ?? (await fileText(host, paths.config))).text) };
   };
   return [
     { name: "operations.json", read: () => ({ json: state.operations.list(MAX_OPERATIONS) }) },
@@ -88,20 +100,20 @@ export function recordParts({ host, state, paths }: SupportPorts): readonly Supp
 
 const isPrivate = (path: string): boolean =>
   path === K0S_JOIN_TOKEN ||
-  [keyFolder.path, K0S_MANIFESTS].some((directory) => `${path}/`.startsWith(`${directory}/`));
+  [WIREGUARD_KEY_DIRECTORY.path, K0S_MANIFESTS].some((directory) => `${path}/`.startsWith(`${directory}/`));
 
 /**
  * Returns the rendered files as they are on the node, including manual changes. Keys, the join token and manifests are
  * never included.
  */
-export function renderedParts({ host, state }: SupportPorts): readonly SupportPart[] {
+export function renderedFileSupportParts({ host, state }: SupportArchiveDependencies): readonly SupportArchivePart[] {
   const baseline = state.baseline.get();
   if (baseline === undefined) return [];
-  const read = async (path: string): Promise<Content> => {
+  const read = async (path: string): Promise<SupportPartContent> => {
     const { text } = await fileText(host, path);
     if (path !== K0S_CONFIG) return { text };
     if (state.operations.running()?.kind === "apply") throw new Error("an apply is changing it");
-    return { text: shownK0sConfig(text, baseline.document.text) };
+    return { text: redactK0sConfigForSupport(text, baseline.document.text) };
   };
   return Object.keys(baseline.rendered)
     .filter((path) => path.startsWith("/") && !isPrivate(path))
@@ -115,7 +127,7 @@ async function fileText({ files }: Host, path: string): Promise<{ readonly text:
 }
 
 /** Keeps the output of a failing tool, because on a broken node that output is the evidence. */
-function toolText({ argv, stdout, stderr, exitCode, failure, timedOut, truncated }: ExecResult): Content {
+function toolText({ argv, stdout, stderr, exitCode, failure, timedOut, truncated }: ExecResult): SupportPartContent {
   if (failure !== undefined) throw new Error(`${argv[0] ?? ""} can't be run (${failure})`);
   // Drop a truncated last line, because the mask would not recognize half of a secret.
   const completeLines = (text: string): string =>
@@ -127,19 +139,19 @@ function toolText({ argv, stdout, stderr, exitCode, failure, timedOut, truncated
 }
 
 /** Reads the newest journal lines, up to the size and time limits. */
-async function journalText(host: Host, source: JournalSource): Promise<Content> {
+async function journalText(host: Host, source: JournalSource): Promise<SupportPartContent> {
   const untilMs = host.clock.monotonicMs() + JOURNAL_TIMEOUT_MS;
   const lines: string[] = [];
-  const toContent = (note?: string): Content => ({ text: lines.toReversed().join(""), note });
+  const toContent = (note?: string): SupportPartContent => ({ text: lines.toReversed().join(""), note });
   let bytes = 0;
   for (let from: string | undefined; ;) {
-    const page = await readPage(host, source, { direction: "older", from, count: PAGE_LINES });
+    const page = await readJournalPage(host, source, { direction: "older", from, count: JOURNAL_PAGE_LINES });
     if (!page.ok && page.error.code === "no-boot") return { text: `${page.error.message}\n` };
     if (!page.ok) return toContent(page.error.message);
     for (const { at, unit, level, message } of page.value.lines) {
       const line = `${at} ${unit} ${level} ${message}\n`;
       bytes += Buffer.byteLength(line);
-      if (bytes > PART_BYTES || lines.length === JOURNAL_LINES) return toContent();
+      if (bytes > SUPPORT_PART_BUDGET_BYTES || lines.length === JOURNAL_LINES) return toContent();
       lines.push(line);
     }
     from = page.value.lines.at(-1)?.cursor;

@@ -1,9 +1,9 @@
 /** Redacts the document and k0s.yaml by removing every field that could hold a secret of any name or length. */
 import { parse, stringify } from "yaml";
-import { getAt } from "../../config/path.ts";
-import { redactPlain } from "../../config/redact.ts";
-import { rawDocument } from "../logs/document-secrets.ts";
-import { MASKED } from "../logs/mask.ts";
+import { getValueAtPath } from "../../config/path.ts";
+import { redactRawDocument } from "../../config/redact.ts";
+import { parseRawDocument } from "../logs/document-secrets.ts";
+import { SECRET_PLACEHOLDER } from "../logs/mask.ts";
 
 const isMap = (value: unknown): value is Readonly<Record<string, unknown>> =>
   typeof value === "object" && value !== null && !Array.isArray(value);
@@ -13,7 +13,7 @@ function maskKeys(value: unknown, keys: readonly string[]): unknown {
   if (!isMap(value)) return value;
   const entries = Object.entries(value).map(([key, inner]) => [
     key,
-    keys.includes(key) ? MASKED : maskKeys(inner, keys),
+    keys.includes(key) ? SECRET_PLACEHOLDER : maskKeys(inner, keys),
   ]);
   return Object.fromEntries(entries);
 }
@@ -22,17 +22,17 @@ function maskKeys(value: unknown, keys: readonly string[]): unknown {
  * Serializes the document again, which also drops its comments. All manifest content is masked, because any manifest
  * may hold a secret, not only a Secret.
  */
-export function shownDocument(text: string): string {
-  const raw = rawDocument(text);
+export function redactDocumentForSupport(text: string): string {
+  const raw = parseRawDocument(text);
   if (!isMap(raw)) throw new Error("it can't be read, and so its secrets can't be told from the rest");
-  return stringify(maskKeys(redactPlain(raw, { isForReaders: true }), ["content"]), { lineWidth: 0 });
+  return stringify(maskKeys(redactRawDocument(raw, { isForReaders: true }), ["content"]), { lineWidth: 0 });
 }
 
 /**
  * Redacts k0s.yaml, given the `document` that it was rendered from. Fields set by the document's patch keep only their
  * key.
  */
-export function shownK0sConfig(text: string, document: string): string {
+export function redactK0sConfigForSupport(text: string, document: string): string {
   let config: unknown;
   try {
     config = parse(text, { logLevel: "error" });
@@ -40,14 +40,14 @@ export function shownK0sConfig(text: string, document: string): string {
     // The parser's error message is not passed on, because it quotes the file.
     throw new Error("it is no YAML, and so its secrets can't be told from the rest");
   }
-  const patch = getAt(rawDocument(document), ["k0s", "patch"]);
+  const patch = getValueAtPath(parseRawDocument(document), ["k0s", "patch"]);
   return stringify(maskKeys(maskPatchedValues(config, patch), ["values", "authPass"]), { lineWidth: 0 });
 }
 
 function maskPatchedValues(value: unknown, patch: unknown): unknown {
   if (patch === undefined) return value;
-  if (!isMap(value) || !isMap(patch)) return MASKED;
+  if (!isMap(value) || !isMap(patch)) return SECRET_PLACEHOLDER;
   return Object.fromEntries(
-    Object.entries(value).map(([key, inner]) => [key, maskPatchedValues(inner, getAt(patch, [key]))]),
+    Object.entries(value).map(([key, inner]) => [key, maskPatchedValues(inner, getValueAtPath(patch, [key]))]),
   );
 }

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { NEW, TwoSlots } from "../../test/support/two-slots.ts";
+import { NEW_RELEASE, TwoSlotMachine } from "../../test/support/two-slots.ts";
 
 const CHART = {
   metadata: { name: "k0s-addon-chart-web" },
@@ -8,8 +8,8 @@ const CHART = {
 };
 
 test("waits for a running Helm add-on upgrade to finish before rebooting", async () => {
-  const node = new TwoSlots({ leastSleepMs: 10_000 });
-  await node.stage(NEW);
+  const node = new TwoSlotMachine({ leastSleepMs: 10_000 });
+  await node.stage(NEW_RELEASE);
   const k0s = node.host.programs.get("k0s");
   const records = ["apps web 2 2026-01-01T00:00:00Z\n", "apps web 2 2026-01-01T00:00:00Z\n", ""];
   node.host.programs.set("k0s", (request, fake) => {
@@ -18,5 +18,5 @@ test("waits for a running Helm add-on upgrade to finish before rebooting", async
     return k0s?.(request, fake) ?? "";
   });
   await node.start("apply");
-  expect([records, node.running]).toEqual([[], NEW]);
+  expect([records, node.running]).toEqual([[], NEW_RELEASE]);
 }, 120_000);

@@ -2,69 +2,79 @@
  * Implements the old release's part of an upgrade or rollback: it takes a backup and a snapshot, records the trial and
  * boots the other slot once.
  */
-import { bootState } from "../../boot/run-bootstate.ts";
-import { judgeRelease } from "../../lib/bundle/judge.ts";
-import type { TrialBody } from "../../api/upgrade.ts";
-import { waitForHelm } from "../../k0s/charts/ask.ts";
+import { runBootStateRequest } from "../../boot/run-bootstate.ts";
+import { checkUpgradeAllowed } from "../../lib/bundle/judge.ts";
+import type { TrialBootBody } from "../../api/upgrade.ts";
+import { waitForHelmIdle } from "../../k0s/charts/ask.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { tool } from "../../disks/tool.ts";
-import { beginRun, type Run } from "../../state/runner.ts";
-import { backUpFirst, checkBackup } from "./backup-first.ts";
-import { readGround, recordCluster } from "./look.ts";
-import { type Asking, SETTLE_SECONDS, type Started, type UpgradePorts } from "./model.ts";
-import { convertedBy, planUpgrade } from "./plan.ts";
-import { type Side, type Trial, trialFlag, writeTrial } from "./records.ts";
-import { checkSlotHolds } from "./slots.ts";
-import { takeSnapshot } from "./snapshot.ts";
-import { busy, datastoreK0sOf, type NodeSlots, readNodeSlots } from "./standing.ts";
-import { ALL_STEPS, STEPS } from "./steps.ts";
-import { comeBack } from "./way-back.ts";
+import { runCommand } from "../../disks/tool.ts";
+import { beginOperation, type OperationHandle } from "../../state/runner.ts";
+import { createPreUpgradeBackup, checkPreUpgradeBackupPossible } from "./backup-first.ts";
+import { readPreStartHealth, captureKubernetesHealth } from "./look.ts";
+import {
+  type UpgradeRequestOptions,
+  TRIAL_SETTLE_SECONDS,
+  type UpgradeStartResult,
+  type UpgradePorts,
+} from "./model.ts";
+import { findDatastoreToConvert, planUpgrade } from "./plan.ts";
+import { type ReleaseInSlot, type TrialRecord, trialFlagPath, writeTrialRecord } from "./records.ts";
+import { verifySlotHoldsRelease } from "./slots.ts";
+import { takePreUpgradeSnapshot } from "./snapshot.ts";
+import { upgradeBusyFailure, findDatastoreK0sVersion, type NodeSlotState, readNodeSlotState } from "./standing.ts";
+import { UPGRADE_STEPS_WITHOUT_BACKUP, UPGRADE_STEPS } from "./steps.ts";
+import { rollBackTrial } from "./way-back.ts";
 
 /** The reboot is delayed this long so that the API response reaches the client first. */
 const RESPONSE_GRACE_MS = 1_000;
 const RETRY_MS = 10_000;
 
-type TrialParameters = Pick<Trial, "isRollback" | "from" | "to" | "settleMs">;
+type TrialParameters = Pick<TrialRecord, "isRollback" | "from" | "to" | "settleMs">;
 
-export async function beginTrial(
+export async function startTrialBoot(
   ports: UpgradePorts,
-  request: TrialBody & Asking,
+  request: TrialBootBody & UpgradeRequestOptions,
   isRollback: boolean,
-): Promise<Started> {
-  const node = await readNodeSlots(ports);
+): Promise<UpgradeStartResult> {
+  const node = await readNodeSlotState(ports);
   if (!node.ok) return node;
   const sides = selectTrialSlots(node.value, isRollback);
   if (!sides.ok) return sides;
   const { from, to } = sides.value;
-  const slotCheck = await checkSlotHolds(ports, to.slot, to.release);
+  const slotCheck = await verifySlotHoldsRelease(ports, to.slot, to.release);
   if (!slotCheck.ok) return slotCheck;
   const plan = planUpgrade({ document: node.value.document, from: from.release, to: to.release });
   // Return a dry run before checking the backup, because cctl creates its backup key only after the operator has
   // confirmed the plan.
   if (request.isDryRun) return ok({ plan, ended: Promise.resolve() });
   const isBackedUp = plan.backupFolder !== undefined && request.skipBackup !== true;
-  const ready = isBackedUp ? await checkBackup(ports, request) : ok(undefined);
+  const ready = isBackedUp ? await checkPreUpgradeBackupPossible(ports, request) : ok(undefined);
   if (!ready.ok) return ready;
-  const run = beginRun(ports, "upgrade", request.requester, isBackedUp ? [STEPS.backup, ...ALL_STEPS] : ALL_STEPS);
-  if (!run.ok) return busy(run.error);
-  const parameters = { isRollback, from, to, settleMs: (request.settleSeconds ?? SETTLE_SECONDS.usual) * 1000 };
+  const run = beginOperation(
+    ports,
+    "upgrade",
+    request.requester,
+    isBackedUp ? [UPGRADE_STEPS.backup, ...UPGRADE_STEPS_WITHOUT_BACKUP] : UPGRADE_STEPS_WITHOUT_BACKUP,
+  );
+  if (!run.ok) return upgradeBusyFailure(run.error);
+  const parameters = { isRollback, from, to, settleMs: (request.settleSeconds ?? TRIAL_SETTLE_SECONDS.usual) * 1000 };
   const execute = async (): Promise<void> => {
-    const backUp = () => backUpFirst(ports, node.value, request, run.value);
-    const releases = isBackedUp ? await run.value.step(STEPS.backup, backUp) : ok(node.value.releases);
+    const backUp = () => createPreUpgradeBackup(ports, node.value, request, run.value);
+    const releases = isBackedUp ? await run.value.step(UPGRADE_STEPS.backup, backUp) : ok(node.value.releases);
     if (!releases.ok) return failOperation(run.value, releases.error);
     return rebootIntoTrial(ports, { ...node.value, releases: releases.value }, parameters, run.value);
   };
   return ok({ plan, operation: run.value.id, ended: execute() });
 }
 
-const failOperation = (run: Run, error: AppError): void =>
+const failOperation = (run: OperationHandle, error: AppError): void =>
   run.fail(formatError(error), { kind: "upgrade-failed", severity: "error", message: error.message });
 
 function selectTrialSlots(
-  node: NodeSlots,
+  node: NodeSlotState,
   isRollback: boolean,
-): Result<{ readonly from: Side; readonly to: Side }, AppError> {
+): Result<{ readonly from: ReleaseInSlot; readonly to: ReleaseInSlot }, AppError> {
   const { releases, other } = node;
   const running = releases.slots[releases.good];
   if (running === undefined || other.release === undefined || releases.isStaged === isRollback) {
@@ -77,10 +87,10 @@ function selectTrialSlots(
   // Consent was given at staging, or is implied by the rollback. Only the checks that no consent can override are
   // repeated.
   const consent = { kubernetes: true, allowDowngrade: true };
-  const compatible = judgeRelease({
+  const compatible = checkUpgradeAllowed({
     running,
     offered: other.release,
-    datastoreK0s: datastoreK0sOf(node),
+    datastoreK0s: findDatastoreK0sVersion(node),
     failed: [],
     consent,
   });
@@ -90,32 +100,32 @@ function selectTrialSlots(
 
 async function rebootIntoTrial(
   ports: UpgradePorts,
-  node: NodeSlots,
+  node: NodeSlotState,
   parameters: TrialParameters,
-  run: Run,
+  run: OperationHandle,
 ): Promise<void> {
   const { host, state, boot } = ports;
   const rebootAtMs = host.clock.monotonicMs() + RESPONSE_GRACE_MS;
-  const recorded = await run.step(STEPS.snapshot, async () => {
-    if (node.document.role !== "worker") await waitForHelm({ host, report: run.report });
+  const recorded = await run.step(UPGRADE_STEPS.snapshot, async () => {
+    if (node.document.role !== "worker") await waitForHelmIdle({ host, report: run.report });
     return recordTrial(ports, node, parameters, run.id);
   });
   if (!recorded.ok) return failOperation(run, recorded.error);
   const { slot, release } = parameters.to;
-  const armed = await run.step(STEPS.arm, () => bootState(host, boot, { kind: "set-primary", slot }));
+  const armed = await run.step(UPGRADE_STEPS.arm, () => runBootStateRequest(host, boot, { kind: "set-primary", slot }));
   if (armed.ok) {
     const message = `restarting into release ${release.version}, on trial`;
-    run.onStep(STEPS.reboot, "running");
+    run.onStep(UPGRADE_STEPS.reboot, "running");
     run.report(message);
     state.events.add({ atMs: host.clock.nowMs(), kind: "upgrade-trial", severity: "info", message });
     await host.clock.sleep(Math.max(0, rebootAtMs - host.clock.monotonicMs()));
   }
-  const rebooted = armed.ok ? await tool(host, ["systemctl", "--no-block", "reboot"]) : armed;
+  const rebooted = armed.ok ? await runCommand(host, ["systemctl", "--no-block", "reboot"]) : armed;
   if (rebooted.ok) return;
   const trial = { ...recorded.value, verdict: { reason: rebooted.error.message, isBlameless: true } };
-  writeTrial(state, trial);
+  writeTrialRecord(state, trial);
   // Keep retrying the rollback, because the slot may be armed and nothing else would end the operation.
-  while (!(await comeBack(ports, trial)).ok) await host.clock.sleep(RETRY_MS);
+  while (!(await rollBackTrial(ports, trial)).ok) await host.clock.sleep(RETRY_MS);
 }
 
 /**
@@ -124,21 +134,21 @@ async function rebootIntoTrial(
  */
 async function recordTrial(
   ports: UpgradePorts,
-  node: NodeSlots,
+  node: NodeSlotState,
   parameters: TrialParameters,
   operation: string,
-): Promise<Result<Trial, AppError>> {
+): Promise<Result<TrialRecord, AppError>> {
   const { host, paths, state } = ports;
   const { document } = node;
-  const ground = await readGround(ports, document);
+  const ground = await readPreStartHealth(ports, document);
   if (!ground.ok) return ground;
-  const before = { ground: ground.value, cluster: await recordCluster(ports, document) };
-  const snapshot = await takeSnapshot(ports, node);
+  const before = { ground: ground.value, cluster: await captureKubernetesHealth(ports, document) };
+  const snapshot = await takePreUpgradeSnapshot(ports, node);
   if (!snapshot.ok) return snapshot;
-  const flagged = await host.files.write(trialFlag(paths.stateDir, parameters.to.slot), "", { mode: 0o600 });
+  const flagged = await host.files.write(trialFlagPath(paths.stateDir, parameters.to.slot), "", { mode: 0o600 });
   if (!flagged.ok) return flagged;
-  const converts = convertedBy(document, parameters.from.release, parameters.to.release);
-  const trial: Trial = {
+  const converts = findDatastoreToConvert(document, parameters.from.release, parameters.to.release);
+  const trial: TrialRecord = {
     ...parameters,
     operation,
     askedIn: state.bootId,
@@ -146,6 +156,6 @@ async function recordTrial(
     snapshot: snapshot.value,
     ...(converts && { converts }),
   };
-  writeTrial(state, trial);
+  writeTrialRecord(state, trial);
   return ok(trial);
 }

@@ -3,7 +3,7 @@ import { K0S_DATA } from "../../k0s/paths.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { minuteMs, tool } from "../../disks/tool.ts";
+import { ONE_MINUTE_MS, runCommand } from "../../disks/tool.ts";
 
 const DATASTORE = `${K0S_DATA}/db`;
 /**
@@ -11,11 +11,11 @@ const DATASTORE = `${K0S_DATA}/db`;
  * never mistakes it for its own.
  */
 const coldCopyPath = (operation: string): string => `${DATASTORE}.before-${operation}`;
-export const SET_ASIDE = `${DATASTORE}.failed-trial`;
+export const FAILED_TRIAL_DATASTORE_PATH = `${DATASTORE}.failed-trial`;
 const PARTIAL_COPY = `${DATASTORE}.copying`;
 
 /** An existing copy is kept, because it was made before the newer k0s ran. */
-export async function makeColdCopy(host: Host, operation: string): Promise<Result<void, AppError>> {
+export async function createDatastoreColdCopy(host: Host, operation: string): Promise<Result<void, AppError>> {
   const existing = await host.files.stat(coldCopyPath(operation));
   if (!existing.ok) return existing;
   if (existing.value !== null) return ok(undefined);
@@ -25,7 +25,7 @@ export async function makeColdCopy(host: Host, operation: string): Promise<Resul
     ["cp", "-a", DATASTORE, PARTIAL_COPY],
     ["sync", "--file-system", PARTIAL_COPY],
   ]) {
-    const done = await tool(host, argv, { timeoutMs: 30 * minuteMs });
+    const done = await runCommand(host, argv, { timeoutMs: 30 * ONE_MINUTE_MS });
     if (done.ok) continue;
     await host.files.remove(PARTIAL_COPY, { recursive: true });
     return done;
@@ -33,21 +33,21 @@ export async function makeColdCopy(host: Host, operation: string): Promise<Resul
   return host.files.rename(PARTIAL_COPY, coldCopyPath(operation));
 }
 
-export const dropColdCopy = (host: Host, operation: string): Promise<Result<void, AppError>> =>
+export const deleteDatastoreColdCopy = (host: Host, operation: string): Promise<Result<void, AppError>> =>
   host.files.remove(coldCopyPath(operation), { recursive: true });
 
 /**
  * Puts the copy back in place. The datastore that the newer k0s changed is set aside rather than deleted. This is safe
  * to run again after an interruption at any point.
  */
-export async function returnToColdCopy({ files }: Host, operation: string): Promise<Result<void, AppError>> {
+export async function restoreDatastoreColdCopy({ files }: Host, operation: string): Promise<Result<void, AppError>> {
   const [copy, datastore] = [await files.stat(coldCopyPath(operation)), await files.stat(DATASTORE)];
   if (!copy.ok) return copy;
   if (!datastore.ok) return datastore;
   if (copy.value === null) return files.remove(PARTIAL_COPY, { recursive: true });
   if (datastore.value !== null) {
-    const emptied = await files.remove(SET_ASIDE, { recursive: true });
-    const aside = emptied.ok ? await files.rename(DATASTORE, SET_ASIDE) : emptied;
+    const emptied = await files.remove(FAILED_TRIAL_DATASTORE_PATH, { recursive: true });
+    const aside = emptied.ok ? await files.rename(DATASTORE, FAILED_TRIAL_DATASTORE_PATH) : emptied;
     if (!aside.ok) return aside;
   }
   return files.rename(coldCopyPath(operation), DATASTORE);

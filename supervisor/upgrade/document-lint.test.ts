@@ -1,8 +1,8 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { bareDocumentSchema } from "../../config/json-schema.ts";
-import { getAt } from "../../config/path.ts";
-import { readExamples } from "../../test/support/examples.ts";
-import { documentRefusals } from "./document-lint.ts";
+import { minimalDocumentJsonSchema } from "../../config/json-schema.ts";
+import { getValueAtPath } from "../../config/path.ts";
+import { readExampleDocuments } from "../../test/support/examples.ts";
+import { findDocumentErrorsUnderSchema } from "./document-lint.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -21,17 +21,17 @@ disks:
 
 /** Returns the current document schema with one field replaced or removed. */
 function schemaWith(path: readonly string[], field: object | undefined) {
-  const schema = structuredClone(bareDocumentSchema());
+  const schema = structuredClone(minimalDocumentJsonSchema());
   const schemaPath = path.flatMap((key) => (key === "[]" ? ["items"] : ["properties", key]));
-  const parent = getAt(schema, schemaPath.slice(0, -1)) as Record<string, unknown>;
+  const parent = getValueAtPath(schema, schemaPath.slice(0, -1)) as Record<string, unknown>;
   if (field === undefined) delete parent[schemaPath.at(-1) ?? ""];
   else parent[schemaPath.at(-1) ?? ""] = field;
   return schema;
 }
 
 test("every example is valid under this release's schema as a bundle carries it", () => {
-  const schema = JSON.parse(JSON.stringify(bareDocumentSchema())) as Record<string, unknown>;
-  expect(readExamples().flatMap(({ text }) => documentRefusals(text, schema))).toEqual([]);
+  const schema = JSON.parse(JSON.stringify(minimalDocumentJsonSchema())) as Record<string, unknown>;
+  expect(readExampleDocuments().flatMap(({ text }) => findDocumentErrorsUnderSchema(text, schema))).toEqual([]);
 });
 
 test.each([
@@ -41,16 +41,18 @@ test.each([
   [["join", "token"], { type: "string", pattern: "^H4sI" }, "join.token (line 5): invalid string"],
   [["join", "token"], { type: "number" }, "join.token (line 5): invalid input"],
 ])("reports field %j and its line, but not its value, under schema %j", (path, field, expectedMessage) => {
-  const refusals = documentRefusals(DOCUMENT, schemaWith(path, field));
+  const refusals = findDocumentErrorsUnderSchema(DOCUMENT, schemaWith(path, field));
   expect(refusals).toEqual([expect.stringContaining(expectedMessage)]);
   expect(refusals.join()).not.toContain(SECRET);
 });
 
 test("reports a newly required field", () => {
   const schema = { type: "object", properties: { site: { type: "string" } }, required: ["site"] };
-  expect(documentRefusals(DOCUMENT, schema)).toEqual([expect.stringMatching(/^site\b.*expected string/)]);
+  expect(findDocumentErrorsUnderSchema(DOCUMENT, schema)).toEqual([expect.stringMatching(/^site\b.*expected string/)]);
 });
 
 test("reports nothing for a schema with keywords that this release cannot handle", () => {
-  expect(documentRefusals(DOCUMENT, { type: "object", properties: { node: { $ref: "elsewhere.json" } } })).toEqual([]);
+  expect(
+    findDocumentErrorsUnderSchema(DOCUMENT, { type: "object", properties: { node: { $ref: "elsewhere.json" } } }),
+  ).toEqual([]);
 });

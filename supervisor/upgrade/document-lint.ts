@@ -1,9 +1,9 @@
 /** Finds the parts of the node's running document that another release's schema would reject. */
 import { z } from "zod";
-import { bareDocumentSchema } from "../../config/json-schema.ts";
-import { ANY_TIME, parseDocument } from "../../config/load.ts";
-import { formatPath, type Path } from "../../config/path.ts";
-import { shownPath } from "../../config/shown-key.ts";
+import { minimalDocumentJsonSchema } from "../../config/json-schema.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { formatDocumentPath, type DocumentPath } from "../../config/path.ts";
+import { maskSecretKeysInPath } from "../../config/shown-key.ts";
 
 type JsonSchema = Readonly<Record<string, unknown>>;
 
@@ -24,7 +24,8 @@ function readSchema(schema: JsonSchema): z.ZodType {
  */
 function findSchemaErrors(schema: JsonSchema, raw: unknown): ReadonlyMap<string, string> {
   const issues = readSchema(schema).safeParse(raw).error?.issues ?? [];
-  const formatIssuePath = (path: readonly PropertyKey[]): string => formatPath(shownPath(path as Path));
+  const formatIssuePath = (path: readonly PropertyKey[]): string =>
+    formatDocumentPath(maskSecretKeysInPath(path as DocumentPath));
   return new Map(
     issues.flatMap((issue): [string, string][] =>
       issue.code === "unrecognized_keys"
@@ -38,11 +39,11 @@ function findSchemaErrors(schema: JsonSchema, raw: unknown): ReadonlyMap<string,
  * Returns one line for each rejected field. A JSON schema is stricter than the parser, which also accepts empty entries
  * and alternative spellings, so errors that the running release's own schema also reports are ignored.
  */
-export function documentRefusals(text: string, schema: JsonSchema): readonly string[] {
-  const { raw, positionOf } = parseDocument(text, { nowMs: ANY_TIME });
+export function findDocumentErrorsUnderSchema(text: string, schema: JsonSchema): readonly string[] {
+  const { raw, positionOf } = parseDocument(text, { nowMs: ALREADY_APPLIED_TIME });
   const errors = findSchemaErrors(schema, raw);
   if (errors.size === 0) return [];
-  const currentErrors = findSchemaErrors(bareDocumentSchema(), raw);
+  const currentErrors = findSchemaErrors(minimalDocumentJsonSchema(), raw);
   return [...errors]
     .filter(([path]) => !currentErrors.has(path))
     .map(([path, message]) => {

@@ -3,11 +3,11 @@ import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
 import { createHash } from "node:crypto";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
-import { cutPieces } from "../../lib/bundle/pieces.ts";
+import { splitIntoChunks } from "../../lib/bundle/pieces.ts";
 import { realHttp } from "../../lib/host/http.ts";
-import { bundleOf } from "../../test/support/two-slots-tools.ts";
-import { ASKING, NEW, OLD, TwoSlots } from "../../test/support/two-slots.ts";
-import { INBOX } from "./inbox.ts";
+import { buildFakeUpgradeBundle } from "../../test/support/two-slots-tools.ts";
+import { LOCAL_UPGRADE_REQUEST, NEW_RELEASE, OLD_RELEASE, TwoSlotMachine } from "../../test/support/two-slots.ts";
+import { BUNDLE_INBOX_PATH } from "./inbox.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -16,7 +16,7 @@ const noise = (seed: string, outputLength: number): Buffer =>
   createHash("shake128", { outputLength }).update(seed).digest();
 const SHARED = noise("shared", 1_200_000);
 const bundleWith = (own: Buffer): Buffer =>
-  Buffer.concat([bundleOf(NEW).subarray(0, -8), SHARED, own, Buffer.alloc(8)]);
+  Buffer.concat([buildFakeUpgradeBundle(NEW_RELEASE).subarray(0, -8), SHARED, own, Buffer.alloc(8)]);
 const BUNDLE = bundleWith(noise("own", 100_000));
 const SECRET = "s3cret";
 
@@ -44,7 +44,9 @@ async function stageFromServer(behavior: ServerBehavior, path = "/b.raucb") {
     if (url.startsWith("/moved")) return response.writeHead(302, { location: url.slice("/moved".length) }).end();
     if (status !== undefined || !url.endsWith(SECRET)) return response.writeHead(status ?? 403).end("no");
     if (url.includes(".pieces"))
-      return listed === null ? response.writeHead(404).end() : response.end(JSON.stringify(cutPieces(listed, true)));
+      return listed === null
+        ? response.writeHead(404).end()
+        : response.end(JSON.stringify(splitIntoChunks(listed, true)));
     const [from = 0, last = Infinity] = hasRanges ? (headers.range?.match(/\d+/g)?.map(Number) ?? []) : [];
     if (hasRanges && from >= file.length) return response.writeHead(416).end();
     const requested = file.subarray(from, Math.min(last + 1, file.length));
@@ -57,20 +59,20 @@ async function stageFromServer(behavior: ServerBehavior, path = "/b.raucb") {
   const server = createServer((request, response) => void respond(request, response));
   servers.push(server);
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  const node = new TwoSlots();
+  const node = new TwoSlotMachine();
   node.host.setHttp(realHttp);
   // Break the connection only when the node writes, because Bun drops data it has not yet delivered when a connection
   // breaks.
   node.onCall = () => void broken?.socket?.end();
-  node.running = { ...OLD, hashOffsetBytes: SHARED.length };
+  node.running = { ...OLD_RELEASE, hashOffsetBytes: SHARED.length };
   node.show();
   node.host.put(node.disks.device("root", "A"), SHARED);
-  if (behavior.inbox !== undefined) node.host.put(INBOX, behavior.inbox);
+  if (behavior.inbox !== undefined) node.host.put(BUNDLE_INBOX_PATH, behavior.inbox);
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}${path}?token=${SECRET}`;
-  const started = await node.service().stage({ ...ASKING, url });
+  const started = await node.service().stage({ ...LOCAL_UPGRADE_REQUEST, url });
   if (started.ok) await started.value.ended;
   expect(JSON.stringify(node.database.prepare("SELECT * FROM entries").all())).not.toContain(SECRET);
-  const isThere = file.equals(node.host.node(INBOX)?.content ?? Buffer.of(0));
+  const isThere = file.equals(node.host.node(BUNDLE_INBOX_PATH)?.content ?? Buffer.of(0));
   return { end: node.last()?.failureReason ?? node.last()?.phase, isThere, sentBytes };
 }
 

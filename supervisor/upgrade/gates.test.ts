@@ -5,17 +5,17 @@
  */
 import { describe, expect, test } from "bun:test";
 import type { Document } from "../../config/document.ts";
-import { askReadiness } from "../../k0s/membership/ask.ts";
+import { queryNodeReadiness } from "../../k0s/membership/ask.ts";
 import k0sStatus from "../../k0s/testdata/status-controller.json";
 import { ok } from "../../lib/core/result.ts";
-import { memoryState } from "../../state/open.ts";
-import { beginRun } from "../../state/runner.ts";
+import { createInMemoryState } from "../../state/open.ts";
+import { beginOperation } from "../../state/runner.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { inService } from "../../test/support/status-of.ts";
-import { KUBELET_CONFIG, parse } from "../../test/support/two-slots-node.ts";
-import { passGateB } from "./gates.ts";
-import type { Cluster } from "./judge.ts";
-import { readGround, recordCluster } from "./look.ts";
+import { markBootstrapped } from "../../test/support/status-of.ts";
+import { FAKE_KUBELET_KUBECONFIG, parseDocumentCached } from "../../test/support/two-slots-node.ts";
+import { waitForKubernetesHealthGate } from "./gates.ts";
+import type { RecordedKubernetesHealth } from "./judge.ts";
+import { readPreStartHealth, captureKubernetesHealth } from "./look.ts";
 import before from "./testdata/before.json";
 import brokenNetwork from "./testdata/broken-network.json";
 import deadKubelet from "./testdata/dead-kubelet.json";
@@ -30,13 +30,13 @@ interface Capture {
   readonly pods: object;
 }
 
-const document = parse("role: single\n").document as Document;
+const document = parseDocumentCached("role: single\n").document as Document;
 
 /** Creates ports that simulate the node at the moment of the capture. */
 async function portsAt(capture: Capture) {
   const host = fakeHost({
     nowMs: Date.parse(capture.bootedAt) + 1000,
-    files: { "/var/lib/k0s/kubelet.conf": KUBELET_CONFIG, "/proc/cmdline": "" },
+    files: { "/var/lib/k0s/kubelet.conf": FAKE_KUBELET_KUBECONFIG, "/proc/cmdline": "" },
     programs: {
       k0s: ({ argv }) => (argv[1] === "status" ? JSON.stringify(k0sStatus) : "ok"),
       ip: () => "[]",
@@ -47,27 +47,27 @@ async function portsAt(capture: Capture) {
     },
   });
   await host.clock.sleep(Date.parse(capture.at) - host.clock.nowMs());
-  const state = { ...memoryState(), bootId: capture.bootId };
-  inService(state);
+  const state = { ...createInMemoryState(), bootId: capture.bootId };
+  markBootstrapped(state);
   return { host, state, boot: { mode: "disk" } as const };
 }
 
-const record = async (): Promise<Cluster> => recordCluster(await portsAt(before), document);
+const record = async (): Promise<RecordedKubernetesHealth> => captureKubernetesHealth(await portsAt(before), document);
 
-async function outcomeOf(cluster: Cluster, capture: Capture): Promise<string> {
+async function outcomeOf(cluster: RecordedKubernetesHealth, capture: Capture): Promise<string> {
   const ports = await portsAt(capture);
   const host = fakeHost({ nowMs: Date.parse(before.at) });
-  const upgrade = beginRun({ host, state: ports.state, version: "1" }, "upgrade", { kind: "local" });
-  const ground = await readGround(ports, document);
+  const upgrade = beginOperation({ host, state: ports.state, version: "1" }, "upgrade", { kind: "local" });
+  const ground = await readPreStartHealth(ports, document);
   if (!upgrade.ok || !ground.ok) throw new Error("failed to set up the trial");
   const trial = { operation: upgrade.value.id, settleMs: 0, before: { ground: ground.value, cluster } };
-  const passed = await passGateB({ ports, trial, run: upgrade.value }, document, 0);
+  const passed = await waitForKubernetesHealthGate({ ports, trial, run: upgrade.value }, document, 0);
   return passed.ok ? "passed" : passed.error.message;
 }
 
 describe.each([
   ["this release", record],
-  ["an older release", async (): Promise<Cluster> => before.olderRecord],
+  ["an older release", async (): Promise<RecordedKubernetesHealth> => before.olderRecord],
 ])("gate B with a record written by %s", (_name, recorded) => {
   test("fails for a dead kubelet although its Node still says Ready", async () => {
     expect(deadKubelet.node.status.conditions).toMatchObject([{ type: "Ready", status: "True" }]);
@@ -98,9 +98,9 @@ test("the record contains the fields that an older release's gate reads in a rol
 
 test("a Node is not ready once its kubelet's Lease has expired, whatever its condition says", async () => {
   const { host, state } = await portsAt(goodBoot);
-  expect(await askReadiness(host, "solo", state.bootId)).toMatchObject({ isReady: true });
+  expect(await queryNodeReadiness(host, "solo", state.bootId)).toMatchObject({ isReady: true });
   await host.clock.sleep(45_000);
-  expect(await askReadiness(host, "solo", state.bootId)).toEqual({
+  expect(await queryNodeReadiness(host, "solo", state.bootId)).toEqual({
     isReady: false,
     why: expect.stringContaining("the kubelet stopped reporting"),
   });

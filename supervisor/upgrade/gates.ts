@@ -3,17 +3,22 @@
  * the bootloader.
  */
 import type { Document } from "../../config/document.ts";
-import { unitOf } from "../../k0s/argv.ts";
-import { askReadiness } from "../../k0s/membership/ask.ts";
-import { readLastError, readStatus, service } from "../../k0s/service/control.ts";
+import { k0sUnitNameOf } from "../../k0s/argv.ts";
+import { queryNodeReadiness } from "../../k0s/membership/ask.ts";
+import { readK0sExitReason, readK0sStatus, k0sServiceName } from "../../k0s/service/control.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import type { Run } from "../../state/runner.ts";
-import { kubeletOf } from "../node/first-start.ts";
-import { clusterLacks, groundLacks } from "./judge.ts";
-import { bootTimeMs, type Looking, readCluster, readGround } from "./look.ts";
-import type { Trial } from "./records.ts";
-import { inferPods } from "./workload.ts";
+import type { OperationHandle } from "../../state/runner.ts";
+import { findKubeletIdentity } from "../node/first-start.ts";
+import { findKubernetesRegressions, findPreStartRegressions } from "./judge.ts";
+import {
+  computeBootTimeMs,
+  type HealthInspectionPorts,
+  readNodeKubernetesSnapshot,
+  readPreStartHealth,
+} from "./look.ts";
+import type { TrialRecord } from "./records.ts";
+import { inferPodExpectations } from "./workload.ts";
 
 const PAUSE_MS = { least: 500, most: 5_000 } as const;
 /** A kubelet or pod that starts and then crashes does so within this time. */
@@ -22,17 +27,17 @@ const STEADY_MS = 60_000;
 const LOOP_RESTARTS = 5;
 const API_UNIT = "corium-apid.service";
 /** The error code for a trial failure that is not caused by the release, such as unreachable controllers. */
-export const OUTSIDE = "outside";
+export const EXTERNAL_FAILURE_CODE = "outside";
 
-export interface GateContext {
-  readonly ports: Looking;
-  readonly trial: Pick<Trial, "operation" | "before" | "settleMs">;
-  readonly run: Pick<Run, "report">;
+export interface TrialGateContext {
+  readonly ports: HealthInspectionPorts;
+  readonly trial: Pick<TrialRecord, "operation" | "before" | "settleMs">;
+  readonly run: Pick<OperationHandle, "report">;
 }
 
 type Regressions = Result<readonly string[], AppError>;
 
-async function checkPreStartHealth({ ports, trial }: GateContext, document: Document): Promise<Regressions> {
+async function checkPreStartHealth({ ports, trial }: TrialGateContext, document: Document): Promise<Regressions> {
   const { systemd } = ports.host;
   const daemon = await systemd.status(API_UNIT);
   if (daemon.ok && daemon.value.restarts >= LOOP_RESTARTS) {
@@ -42,29 +47,31 @@ async function checkPreStartHealth({ ports, trial }: GateContext, document: Docu
   }
   // Wait for the daemon even if the document disables the API, because its startup recovers from a power loss.
   if (daemon.ok && daemon.value.activeState === "activating") return ok(["the API is starting"]);
-  const preStart = await readGround(ports, document);
-  return ok(preStart.ok ? groundLacks(trial.before.ground, preStart.value) : [preStart.error.message]);
+  const preStart = await readPreStartHealth(ports, document);
+  return ok(preStart.ok ? findPreStartRegressions(trial.before.ground, preStart.value) : [preStart.error.message]);
 }
 
 /** Gate A: waits until the API, the network and the disks are as healthy as before the upgrade. */
-export const passGateA = (context: GateContext, document: Document): Promise<Result<void, AppError>> =>
-  waitForGate(context, "A", 0, () => checkPreStartHealth(context, document));
+export const waitForPreStartHealthGate = (
+  context: TrialGateContext,
+  document: Document,
+): Promise<Result<void, AppError>> => waitForGate(context, "A", 0, () => checkPreStartHealth(context, document));
 
 /** Returns a function that compares Kubernetes on this node with the trial's record. */
-function createClusterCheck({ ports, trial }: GateContext, document: Document): () => Promise<readonly string[]> {
+function createClusterCheck({ ports, trial }: TrialGateContext, document: Document): () => Promise<readonly string[]> {
   const { host, state } = ports;
   let before = trial.before.cluster;
-  let bootedAtMs = bootTimeMs(host.clock);
+  let bootedAtMs = computeBootTimeMs(host.clock);
   return async () => {
-    const now = await readCluster(ports, document);
+    const now = await readNodeKubernetesSnapshot(ports, document);
     // NTP may step the clock forward after containers have started. Keep the earliest boot time so that they do not
     // appear to predate the boot.
-    bootedAtMs = Math.min(bootedAtMs, bootTimeMs(host.clock));
+    bootedAtMs = Math.min(bootedAtMs, computeBootTimeMs(host.clock));
     if (before.pods === undefined && before.waitingPods && before.notReady === undefined && now.pods) {
       const requestedAtMs = state.operations.get(trial.operation)?.createdAtMs ?? bootedAtMs;
-      before = { ...before, pods: inferPods(now.pods, before.waitingPods, requestedAtMs) };
+      before = { ...before, pods: inferPodExpectations(now.pods, before.waitingPods, requestedAtMs) };
     }
-    return clusterLacks(before, now, bootedAtMs);
+    return findKubernetesRegressions(before, now, bootedAtMs);
   };
 }
 
@@ -72,19 +79,19 @@ function createClusterCheck({ ports, trial }: GateContext, document: Document): 
  * Gate B: waits until k0s, the Node and its pods are as healthy as before the upgrade and have stayed so for
  * `steadyMs`.
  */
-export async function passGateB(
-  context: GateContext,
+export async function waitForKubernetesHealthGate(
+  context: TrialGateContext,
   document: Document,
   steadyMs = STEADY_MS,
 ): Promise<Result<void, AppError>> {
   const { ports, trial } = context;
   const { host } = ports;
-  const unit = unitOf(document);
+  const unit = k0sUnitNameOf(document);
   const checkCluster = createClusterCheck(context, document);
   const passed = await waitForGate(context, "B", steadyMs, async () => {
-    const k0s = await host.systemd.status(service(unit));
+    const k0s = await host.systemd.status(k0sServiceName(unit));
     if (k0s.ok && k0s.value.restarts >= LOOP_RESTARTS && trial.before.cluster.silence === undefined) {
-      const logOutput = await readLastError(host, unit);
+      const logOutput = await readK0sExitReason(host, unit);
       return fail(
         "k0s-loops",
         `k0s ends and is started again and again${logOutput === undefined ? "" : `: ${logOutput}`}`,
@@ -100,16 +107,18 @@ export async function passGateB(
     await isWorkerDisconnected(ports, document),
     await checkPreStartHealth(context, document),
   ];
-  return isExternal && preStart.ok && preStart.value.length === 0 ? fail(OUTSIDE, passed.error.message) : passed;
+  return isExternal && preStart.ok && preStart.value.length === 0
+    ? fail(EXTERNAL_FAILURE_CODE, passed.error.message)
+    : passed;
 }
 
-async function isWorkerDisconnected({ host, state }: Looking, { role }: Document): Promise<boolean> {
-  const status = await readStatus(host);
+async function isWorkerDisconnected({ host, state }: HealthInspectionPorts, { role }: Document): Promise<boolean> {
+  const status = await readK0sStatus(host);
   if (!status.ok || status.value.role !== "worker" || status.value.isConnected === true) return false;
   // k0s may connect through the node-local load balancer, which is a pod, so a dead kubelet also disconnects it. This
   // request bypasses the load balancer.
-  const node = kubeletOf(state, role)?.name;
-  return node === undefined || (await askReadiness(host, node, state.bootId))?.isReady === undefined;
+  const node = findKubeletIdentity(state, role)?.name;
+  return node === undefined || (await queryNodeReadiness(host, node, state.bootId))?.isReady === undefined;
 }
 
 /**
@@ -117,7 +126,7 @@ async function isWorkerDisconnected({ host, state }: Looking, { role }: Document
  * check that finds a regression.
  */
 async function waitForGate(
-  { ports, trial, run }: GateContext,
+  { ports, trial, run }: TrialGateContext,
   gate: "A" | "B",
   steadyMs: number,
   check: () => Promise<Regressions>,

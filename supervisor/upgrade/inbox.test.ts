@@ -1,10 +1,10 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { createHash } from "node:crypto";
-import { cutPieces, listBehind, LONGEST_PIECE_BYTES } from "../../lib/bundle/pieces.ts";
+import { splitIntoChunks, buildChunkListTrailer, MAX_CHUNK_BYTES } from "../../lib/bundle/pieces.ts";
 import type { LargeFiles } from "../../lib/core/ports.ts";
-import { bundleOf } from "../../test/support/two-slots-tools.ts";
-import { ASKING, NEW, OLD, TwoSlots } from "../../test/support/two-slots.ts";
-import { INBOX } from "./inbox.ts";
+import { buildFakeUpgradeBundle } from "../../test/support/two-slots-tools.ts";
+import { LOCAL_UPGRADE_REQUEST, NEW_RELEASE, OLD_RELEASE, TwoSlotMachine } from "../../test/support/two-slots.ts";
+import { BUNDLE_INBOX_PATH } from "./inbox.ts";
 import { createUpgradeService } from "./service.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -20,12 +20,12 @@ const BUNDLE = Buffer.concat([noise("head", 96), KERNEL, Buffer.alloc(2_000_000)
  * many were read from the root partition.
  */
 function nodeWith(image: Buffer) {
-  const node = new TwoSlots();
+  const node = new TwoSlotMachine();
   const root = node.disks.device("root", "A");
-  node.running = { ...OLD, hashOffsetBytes: image.length };
+  node.running = { ...OLD_RELEASE, hashOffsetBytes: image.length };
   node.show();
   node.host.put(root, image);
-  node.host.put("/dev/zero", Buffer.alloc(LONGEST_PIECE_BYTES));
+  node.host.put("/dev/zero", Buffer.alloc(MAX_CHUNK_BYTES));
   node.disks.slots.A.kernel = KERNEL;
   const ports = node.ports();
   const send = async () => {
@@ -35,17 +35,17 @@ function nodeWith(image: Buffer) {
       return ports.host.large.readAt(path, offset, length);
     };
     const service = createUpgradeService({ ...ports, host: { ...ports.host, large: { ...ports.host.large, readAt } } });
-    const missing = await service.offer(cutPieces(BUNDLE, true));
+    const missing = await service.offer(splitIntoChunks(BUNDLE, true));
     for (const [offset, length] of missing.ok ? missing.value : []) {
       await service.receive(offset, BUNDLE.subarray(offset, offset + length));
       sentBytes += length;
     }
-    return { isWhole: BUNDLE.equals(node.host.node(INBOX)?.content ?? Buffer.of()), readBytes, sentBytes };
+    return { isWhole: BUNDLE.equals(node.host.node(BUNDLE_INBOX_PATH)?.content ?? Buffer.of()), readBytes, sentBytes };
   };
   return { send };
 }
 
-const listed = (): Buffer => Buffer.concat([SQUASHFS, listBehind(SQUASHFS)]);
+const listed = (): Buffer => Buffer.concat([SQUASHFS, buildChunkListTrailer(SQUASHFS)]);
 
 test("reads an image with a chunk list only once, and does not upload the kernel or zeros", async () => {
   expect(listed().length % 4096).toBe(0);
@@ -66,22 +66,22 @@ test.each([1, 2_000_000])(
     const { send } = nodeWith(listed().fill(0xff, 500_000, 500_000 + length));
     expect((await send()).isWhole).toBe(false);
     const { isWhole, sentBytes } = await send();
-    expect([isWhole, sentBytes < length + 2 * LONGEST_PIECE_BYTES]).toEqual([true, true]);
+    expect([isWhole, sentBytes < length + 2 * MAX_CHUNK_BYTES]).toEqual([true, true]);
   },
 );
 
 test("verifies a bundle once for both its dry run and its staging, and again after any write", async () => {
-  const node = new TwoSlots();
-  const [service, bundle] = [node.service(), bundleOf(NEW)];
+  const node = new TwoSlotMachine();
+  const [service, bundle] = [node.service(), buildFakeUpgradeBundle(NEW_RELEASE)];
   const stage = async (isDryRun: boolean) => {
-    const started = await service.stage({ ...ASKING, isDryRun });
+    const started = await service.stage({ ...LOCAL_UPGRADE_REQUEST, isDryRun });
     if (started.ok) await started.value.ended;
     return started.ok ? "taken" : started.error.code;
   };
   const checks = (): number => node.host.calls.filter((call) => /^exec veritysetup.*raucb/.test(call)).length;
   await service.receive(0, bundle, true);
   expect(await stage(true)).toBe("taken");
-  await service.offer(cutPieces(bundle, true));
+  await service.offer(splitIntoChunks(bundle, true));
   expect([await stage(false), checks()]).toEqual(["taken", 1]);
   await service.receive(bundle.indexOf("\npayload") + 1, Buffer.from("q"));
   expect(await stage(false)).toBe("damaged");

@@ -2,28 +2,28 @@
  * Manages the inbox, the single file that holds the upgrade bundle being transferred to this node. Its content is
  * untrusted until staging has verified it.
  */
-import { lengthOf, planFill, type Source, type Stretch } from "../../lib/bundle/fill.ts";
+import { totalRangeLength, planBundleAssembly, type ChunkSource, type BundleByteRange } from "../../lib/bundle/fill.ts";
 import type { BundleInfo } from "../../lib/bundle/parse.ts";
 import {
-  cutPieces,
-  LARGEST_BUNDLE_BYTES,
-  LONGEST_PIECE_BYTES,
-  type Piece,
-  sizeOfPieces,
+  splitIntoChunks,
+  MAX_BUNDLE_BYTES,
+  MAX_CHUNK_BYTES,
+  type Chunk,
+  totalChunkBytes,
 } from "../../lib/bundle/pieces.ts";
-import { checkBundle } from "../../lib/bundle/rauc.ts";
-import { readListedPieces, readPieces } from "../../lib/bundle/read-pieces.ts";
-import { argumentValue, parseCmdline } from "../../config/cmdline.ts";
+import { verifyBundle } from "../../lib/bundle/rauc.ts";
+import { readStoredChunkList, readChunks } from "../../lib/bundle/read-pieces.ts";
+import { findKernelArgumentValue, parseCmdline } from "../../config/cmdline.ts";
 import { formatSize } from "../../disks/describe.ts";
-import { withMount } from "../../disks/with-mount.ts";
+import { withTemporaryMount } from "../../disks/with-mount.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import { UPGRADE_FOLDER } from "../../lib/core/paths.ts";
+import { UPGRADE_BUNDLE_DIRECTORY } from "../../lib/core/paths.ts";
 import type { FileStat, LargeFiles } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { UpgradePorts } from "./model.ts";
-import { findSlots, type SlotDevices } from "./slots.ts";
+import { findSlotDevices, type SlotDevices } from "./slots.ts";
 
-export const INBOX = `${UPGRADE_FOLDER}/bundle.raucb`;
+export const BUNDLE_INBOX_PATH = `${UPGRADE_BUNDLE_DIRECTORY}/bundle.raucb`;
 
 /** This much space stays free for the journal, the datastore and pods. */
 const RESERVED_BYTES = 256 * 1024 * 1024;
@@ -31,18 +31,18 @@ const RESERVED_BYTES = 256 * 1024 * 1024;
 /** Transferring this few bytes is faster than searching the running slot for them. */
 const MIN_REUSE_BYTES = 1024 * 1024;
 
-export async function sizeOfInbox({ host }: Pick<UpgradePorts, "host">): Promise<number> {
-  const stat = await host.files.stat(INBOX);
+export async function readBundleInboxSize({ host }: Pick<UpgradePorts, "host">): Promise<number> {
+  const stat = await host.files.stat(BUNDLE_INBOX_PATH);
   return stat.ok ? (stat.value?.sizeBytes ?? 0) : 0;
 }
 
-export const emptyInbox = ({ host }: Pick<UpgradePorts, "host">): Promise<Result<void, AppError>> =>
-  host.files.remove(INBOX);
+export const clearBundleInbox = ({ host }: Pick<UpgradePorts, "host">): Promise<Result<void, AppError>> =>
+  host.files.remove(BUNDLE_INBOX_PATH);
 
 /** Fails unless the data partition has room for `moreBytes` plus a reserve. */
-export async function checkRoom({ host }: UpgradePorts, moreBytes: number): Promise<Result<void, AppError>> {
-  const created = await host.files.mkdir(UPGRADE_FOLDER, { mode: 0o700 });
-  const free = created.ok ? await host.large.freeBytes(UPGRADE_FOLDER) : created;
+export async function checkBundleFreeSpace({ host }: UpgradePorts, moreBytes: number): Promise<Result<void, AppError>> {
+  const created = await host.files.mkdir(UPGRADE_BUNDLE_DIRECTORY, { mode: 0o700 });
+  const free = created.ok ? await host.large.freeBytes(UPGRADE_BUNDLE_DIRECTORY) : created;
   if (!free.ok) return free;
   const needed = moreBytes + RESERVED_BYTES;
   if (free.value >= needed) return ok(undefined);
@@ -54,21 +54,21 @@ export async function checkRoom({ host }: UpgradePorts, moreBytes: number): Prom
 /**
  * Writes bytes of a bundle that has no chunk list. Its total size is unknown, so free space is checked for each write.
  */
-export async function appendToInbox(
+export async function appendToBundleInbox(
   ports: UpgradePorts,
   offset: number,
   bytes: Uint8Array,
 ): Promise<Result<void, AppError>> {
-  if (offset + bytes.length > LARGEST_BUNDLE_BYTES) return tooLarge();
-  const emptied = offset === 0 ? await emptyInbox(ports) : ok(undefined);
-  const spaceCheck = emptied.ok ? await checkRoom(ports, bytes.length) : emptied;
-  if (spaceCheck.ok) return ports.host.large.writeAt(INBOX, offset, bytes);
+  if (offset + bytes.length > MAX_BUNDLE_BYTES) return tooLarge();
+  const emptied = offset === 0 ? await clearBundleInbox(ports) : ok(undefined);
+  const spaceCheck = emptied.ok ? await checkBundleFreeSpace(ports, bytes.length) : emptied;
+  if (spaceCheck.ok) return ports.host.large.writeAt(BUNDLE_INBOX_PATH, offset, bytes);
   // A stream cannot be resumed, so the partial file would only keep the disk full.
-  await emptyInbox(ports);
+  await clearBundleInbox(ports);
   return spaceCheck;
 }
 
-const tooLarge = () => fail("too-large", `a bundle has at most ${formatSize(LARGEST_BUNDLE_BYTES)}`);
+const tooLarge = () => fail("too-large", `a bundle has at most ${formatSize(MAX_BUNDLE_BYTES)}`);
 
 /**
  * Resizes the inbox for this bundle, fills in the chunks that the node already has and returns the ranges that are
@@ -78,37 +78,41 @@ const tooLarge = () => fail("too-large", `a bundle has at most ${formatSize(LARG
  * the bundle fails verification. When it is offered again the inbox is not empty, and only chunks that were actually
  * hashed are trusted.
  */
-export async function prepareInbox(
+export async function prepareBundleInbox(
   ports: UpgradePorts,
-  wanted: readonly Piece[],
-): Promise<Result<readonly Stretch[], AppError>> {
+  wanted: readonly Chunk[],
+): Promise<Result<readonly BundleByteRange[], AppError>> {
   const { host } = ports;
   const { large } = host;
-  const sizeBytes = sizeOfPieces(wanted);
-  if (sizeBytes > LARGEST_BUNDLE_BYTES) return tooLarge();
-  const existingBytes = await sizeOfInbox(ports);
-  const spaceCheck = await checkRoom(ports, sizeBytes - existingBytes);
-  const sized = spaceCheck.ok && existingBytes !== sizeBytes ? await large.resize(INBOX, sizeBytes) : spaceCheck;
-  const present = sized.ok ? await readPieces(large, INBOX, existingBytes) : sized;
+  const sizeBytes = totalChunkBytes(wanted);
+  if (sizeBytes > MAX_BUNDLE_BYTES) return tooLarge();
+  const existingBytes = await readBundleInboxSize(ports);
+  const spaceCheck = await checkBundleFreeSpace(ports, sizeBytes - existingBytes);
+  const sized =
+    spaceCheck.ok && existingBytes !== sizeBytes ? await large.resize(BUNDLE_INBOX_PATH, sizeBytes) : spaceCheck;
+  const present = sized.ok ? await readChunks(large, BUNDLE_INBOX_PATH, existingBytes) : sized;
   if (!present.ok) return present;
-  const missingRanges = planFill(wanted, present.value, []).missing;
-  const running = lengthOf(missingRanges) <= MIN_REUSE_BYTES ? undefined : await findRunningSlot(ports);
+  const missingRanges = planBundleAssembly(wanted, present.value, []).missing;
+  const running = totalRangeLength(missingRanges) <= MIN_REUSE_BYTES ? undefined : await findRunningSlot(ports);
   if (running === undefined) return ok(missingRanges);
   const { root, boot, hashOffsetBytes } = running;
-  const listed = existingBytes === 0 ? await readListedPieces(large, root.path, hashOffsetBytes) : undefined;
+  const listed = existingBytes === 0 ? await readStoredChunkList(large, root.path, hashOffsetBytes) : undefined;
   const image =
     listed === undefined ? await scanChunks(large, root.path, hashOffsetBytes) : { ...root, pieces: listed };
-  const fillWith = (extraSources: readonly Source[]) =>
-    fill(large, planFill(wanted, present.value, [image, zeros(), ...extraSources]));
+  const fillWith = (extraSources: readonly ChunkSource[]) =>
+    fill(large, planBundleAssembly(wanted, present.value, [image, zeros(), ...extraSources]));
   // Scan only the kernel and the initrd, which take up an eighth of their partition.
-  const filled = await withMount(host, boot.path, "ext4", "ro", async (directory) =>
+  const filled = await withTemporaryMount(host, boot.path, "ext4", "ro", async (directory) =>
     fillWith([await scanChunks(large, `${directory}/vmlinuz`), await scanChunks(large, `${directory}/initrd`)]),
   );
   return filled.ok ? filled : fillWith([]);
 }
 
 /** Returns a source of zero chunks, which match the free blocks in a bundle's boot image. */
-const zeros = (): Source => ({ path: "/dev/zero", pieces: cutPieces(new Uint8Array(LONGEST_PIECE_BYTES), true) });
+const zeros = (): ChunkSource => ({
+  path: "/dev/zero",
+  pieces: splitIntoChunks(new Uint8Array(MAX_CHUNK_BYTES), true),
+});
 
 /**
  * Copies the locally available chunks into the inbox and returns the ranges that must be transferred, including any
@@ -116,20 +120,20 @@ const zeros = (): Source => ({ path: "/dev/zero", pieces: cutPieces(new Uint8Arr
  */
 async function fill(
   large: LargeFiles,
-  { copies, missing }: ReturnType<typeof planFill>,
-): Promise<Result<readonly Stretch[], AppError>> {
-  const unread: Stretch[] = [];
+  { copies, missing }: ReturnType<typeof planBundleAssembly>,
+): Promise<Result<readonly BundleByteRange[], AppError>> {
+  const unread: BundleByteRange[] = [];
   for (const { from, offset, length } of copies) {
     const read = await large.readAt(from.path, from.offset, length);
     if (!read.ok) unread.push({ offset, length });
-    const written = read.ok ? await large.writeAt(INBOX, offset, read.value) : ok(undefined);
+    const written = read.ok ? await large.writeAt(BUNDLE_INBOX_PATH, offset, read.value) : ok(undefined);
     if (!written.ok) return written;
   }
   return ok([...missing, ...unread]);
 }
 
-async function scanChunks(large: LargeFiles, path: string, limitBytes?: number): Promise<Source> {
-  const pieces = await readPieces(large, path, limitBytes);
+async function scanChunks(large: LargeFiles, path: string, limitBytes?: number): Promise<ChunkSource> {
+  const pieces = await readChunks(large, path, limitBytes);
   return { path, pieces: pieces.ok ? pieces.value : [] };
 }
 
@@ -137,13 +141,13 @@ async function findRunningSlot(
   ports: UpgradePorts,
 ): Promise<(SlotDevices & { readonly hashOffsetBytes: number }) | undefined> {
   const { host, boot } = ports;
-  const [slots, cmdline] = [await findSlots(ports), await host.files.readText("/proc/cmdline")];
+  const [slots, cmdline] = [await findSlotDevices(ports), await host.files.readText("/proc/cmdline")];
   if (!slots.ok || !cmdline.ok || boot.slot === undefined) return undefined;
-  const hashOffsetBytes = Number(argumentValue(parseCmdline(cmdline.value), "corium.hashoffset") ?? 0);
+  const hashOffsetBytes = Number(findKernelArgumentValue(parseCmdline(cmdline.value), "corium.hashoffset") ?? 0);
   return hashOffsetBytes > 0 ? { ...slots.value[boot.slot], hashOffsetBytes } : undefined;
 }
 
-export interface InboxPorts extends UpgradePorts {
+export interface BundleInboxPorts extends UpgradePorts {
   /** Verifies the bundle's signature and integrity, and returns its metadata. */
   readonly checkInbox: () => Promise<Result<BundleInfo, AppError>>;
 }
@@ -153,7 +157,7 @@ export interface InboxPorts extends UpgradePorts {
  * this process clear the cache. Writes from another process, such as the timer, are detected by the file's modification
  * time.
  */
-export function rememberingVerdict(ports: UpgradePorts): InboxPorts {
+export function withCachedBundleCheck(ports: UpgradePorts): BundleInboxPorts {
   const { host } = ports;
   const { large } = host;
   let cached: { readonly stat: FileStat; readonly info: BundleInfo } | undefined;
@@ -168,14 +172,14 @@ export function rememberingVerdict(ports: UpgradePorts): InboxPorts {
       },
     },
     async checkInbox() {
-      const found = await host.files.stat(INBOX);
+      const found = await host.files.stat(BUNDLE_INBOX_PATH);
       if (!found.ok) return found;
       const stat = found.value;
       if (stat === null || stat.sizeBytes === 0) {
         return fail("no-bundle", "no bundle was sent to this node", { hint: "cctl upgrade NODE FILE" });
       }
       if (cached?.stat.mtimeMs === stat.mtimeMs && cached.stat.sizeBytes === stat.sizeBytes) return ok(cached.info);
-      const checked = await checkBundle(host, large, { path: INBOX, sizeBytes: stat.sizeBytes });
+      const checked = await verifyBundle(host, large, { path: BUNDLE_INBOX_PATH, sizeBytes: stat.sizeBytes });
       cached = checked.ok ? { stat, info: checked.value } : undefined;
       return checked;
     },

@@ -6,7 +6,7 @@ import type { NodePod } from "../../k0s/membership/pods.ts";
 import { findStoppedPods, type RecordedPod } from "./workload.ts";
 
 /** The node's health before k0s starts: its API, network, mounts and kernel arguments. */
-export interface Ground {
+export interface PreStartHealth {
   readonly hasDaemon: boolean;
   readonly hostname: string;
   /**
@@ -35,13 +35,13 @@ interface KubernetesHealth {
 }
 
 /** The current health of Kubernetes on this node. */
-export interface ClusterSnapshot extends KubernetesHealth {
+export interface NodeKubernetesSnapshot extends KubernetesHealth {
   /** The node's pods. Absent if they could not be listed. */
   readonly pods?: readonly NodePod[];
 }
 
 /** The health of Kubernetes on this node before the reboot, as stored in the trial record. */
-export interface Cluster extends KubernetesHealth {
+export interface RecordedKubernetesHealth extends KubernetesHealth {
   /**
    * Describes the pods with a waiting container; absent if pods could not be listed. The gate of an older release needs this
    * in a rollback, and an older release records nothing else about pods.
@@ -50,9 +50,9 @@ export interface Cluster extends KubernetesHealth {
   readonly pods?: readonly RecordedPod[];
 }
 
-export interface Outlook {
-  readonly ground: Ground;
-  readonly cluster: Cluster;
+export interface PreUpgradeHealth {
+  readonly ground: PreStartHealth;
+  readonly cluster: RecordedKubernetesHealth;
 }
 
 const findMissing = (before: readonly string[], now: readonly string[]): readonly string[] =>
@@ -61,7 +61,7 @@ const findMissing = (before: readonly string[], now: readonly string[]): readonl
 /**
  * Gate A: returns a message for each part of the API, network or mounts that worked before the reboot and does not now.
  */
-export const groundLacks = (before: Ground, now: Ground): readonly string[] => [
+export const findPreStartRegressions = (before: PreStartHealth, now: PreStartHealth): readonly string[] => [
   ...(before.hasDaemon && !now.hasDaemon ? ["the API does not answer"] : []),
   ...(before.hostname === now.hostname ? [] : [`the node is called ${now.hostname}, not ${before.hostname}`]),
   ...findMissing(before.links, now.links).map((link) => `${link} is not up with an address`),
@@ -76,7 +76,11 @@ export const groundLacks = (before: Ground, now: Ground): readonly string[] => [
 const PODS_SHOWN = 3;
 
 /** Gate B: describes what worked before the reboot and does not work in this boot. */
-export function clusterLacks(before: Cluster, now: ClusterSnapshot, bootedAtMs: number): readonly string[] {
+export function findKubernetesRegressions(
+  before: RecordedKubernetesHealth,
+  now: NodeKubernetesSnapshot,
+  bootedAtMs: number,
+): readonly string[] {
   if (before.silence !== undefined) return [];
   if (now.silence !== undefined) return [`k0s does not answer: ${now.silence}`];
   const hasLostKubelet = before.isKubeletReporting === true && now.isKubeletReporting !== true;

@@ -1,39 +1,39 @@
 /** Defines the upgrade operations of a node, which the API and the `upgrades.automatic` timer both use. */
 import type { ApplyDependencies } from "../../apply/service/model.ts";
 import type { BootFacts, Paths } from "../../lib/core/paths.ts";
-import type { Piece } from "../../lib/bundle/pieces.ts";
-import type { Range, StageBody, TrialBody, UpgradeAnswer, UpgradeBegun } from "../../api/upgrade.ts";
+import type { Chunk } from "../../lib/bundle/pieces.ts";
+import type { Range, StageUpgradeBody, TrialBootBody, UpgradeAnswer, UpgradeBegun } from "../../api/upgrade.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { Requester } from "../../state/model.ts";
 import type { BackupPorts } from "../backup/model.ts";
 
-export interface NodePorts extends ApplyDependencies {
+export interface UpgradeNodePorts extends ApplyDependencies {
   readonly boot: BootFacts;
 }
 
-export interface UpgradePorts extends NodePorts {
-  readonly paths: NodePorts["paths"] & Pick<Paths, "database">;
+export interface UpgradePorts extends UpgradeNodePorts {
+  readonly paths: UpgradeNodePorts["paths"] & Pick<Paths, "database">;
   /** Absent for the automatic upgrade timer, which never changes the k0s minor version and so needs no backup. */
   readonly backups?: BackupPorts;
 }
 
 /** The minimum, default and maximum time after boot within which a release must be as healthy as the previous one. */
-export const SETTLE_SECONDS = { least: 60, usual: 900, most: 86_400 } as const;
+export const TRIAL_SETTLE_SECONDS = { least: 60, usual: 900, most: 86_400 } as const;
 
-export interface Asking {
+export interface UpgradeRequestOptions {
   readonly requester: Requester;
   readonly isDryRun: boolean;
 }
 
 /** An error from an upgrade request. `code` is `busy` if another operation is running. */
-export type Refusal = AppError & { readonly operation?: string };
+export type UpgradeRefusal = AppError & { readonly operation?: string };
 
 /**
  * `ended` resolves when this process has finished its part of the operation. A trial's operation continues after the
  * reboot.
  */
-export type Started = Result<UpgradeBegun & { readonly ended: Promise<void> }, Refusal>;
+export type UpgradeStartResult = Result<UpgradeBegun & { readonly ended: Promise<void> }, UpgradeRefusal>;
 
 export interface UpgradeService {
   readonly status: () => Promise<Result<UpgradeAnswer, AppError>>;
@@ -41,16 +41,16 @@ export interface UpgradeService {
    * Prepares the inbox for a bundle with these chunks, fills in those that the node already has and returns the missing
    * ranges.
    */
-  readonly offer: (pieces: readonly Piece[]) => Promise<Result<readonly Range[], Refusal>>;
+  readonly offer: (pieces: readonly Chunk[]) => Promise<Result<readonly Range[], UpgradeRefusal>>;
   /**
    * Writes bytes of the offered bundle. With `isStream`, the bundle was not offered first and its bytes must arrive in
    * order from offset 0.
    */
-  readonly receive: (offset: number, bytes: Uint8Array, isStream?: boolean) => Promise<Result<void, Refusal>>;
+  readonly receive: (offset: number, bytes: Uint8Array, isStream?: boolean) => Promise<Result<void, UpgradeRefusal>>;
   /** Verifies the whole bundle and then writes it to the inactive slot. */
-  readonly stage: (request: StageBody & Asking) => Promise<Started>;
+  readonly stage: (request: StageUpgradeBody & UpgradeRequestOptions) => Promise<UpgradeStartResult>;
   /** Boots the staged release once. The release is kept if it passes both health gates. */
-  readonly apply: (request: TrialBody & Asking) => Promise<Started>;
+  readonly apply: (request: TrialBootBody & UpgradeRequestOptions) => Promise<UpgradeStartResult>;
   /** Boots the previous release once. The release is kept if it passes both health gates. */
-  readonly rollback: (request: TrialBody & Asking) => Promise<Started>;
+  readonly rollback: (request: TrialBootBody & UpgradeRequestOptions) => Promise<UpgradeStartResult>;
 }

@@ -1,11 +1,11 @@
 /** Describes the effects of starting another release, as shown to the operator beforehand. */
-import { type Installed, k0sStep } from "../../lib/bundle/model.ts";
+import { type InstalledRelease, k0sMinorDistance } from "../../lib/bundle/model.ts";
 import type { Document } from "../../config/document.ts";
 import type { ReleaseAnswer, UpgradePlan } from "../../api/upgrade.ts";
-import { ASKED_FOLDER } from "../backup/model.ts";
-import type { Trial } from "./records.ts";
+import { ON_DEMAND_BACKUP_DIR } from "../backup/model.ts";
+import type { TrialRecord } from "./records.ts";
 
-export const answerOf = ({ version, digest, k0sVersion }: Installed): ReleaseAnswer => ({
+export const toReleaseSummary = ({ version, digest, k0sVersion }: InstalledRelease): ReleaseAnswer => ({
   version,
   digest,
   k0sVersion,
@@ -15,8 +15,12 @@ export const answerOf = ({ version, digest, k0sVersion }: Installed): ReleaseAns
  * Returns the kind of datastore that a different k0s minor version will open. Returns undefined on a worker or if the
  * minor version is unchanged.
  */
-export const convertedBy = (document: Document, from: Installed, to: Installed): Trial["converts"] =>
-  k0sStep(from, to) === 0 || document.role === "worker" ? undefined : (document.storage.type ?? "etcd");
+export const findDatastoreToConvert = (
+  document: Document,
+  from: InstalledRelease,
+  to: InstalledRelease,
+): TrialRecord["converts"] =>
+  k0sMinorDistance(from, to) === 0 || document.role === "worker" ? undefined : (document.storage.type ?? "etcd");
 
 const IRREVERSIBLE_EFFECTS = {
   sqlite: "once the release is marked good, Kubernetes can't go back to its older minor version",
@@ -25,14 +29,14 @@ const IRREVERSIBLE_EFFECTS = {
 
 interface PlanInput {
   readonly document: Document;
-  readonly from: Installed;
-  readonly to: Installed;
+  readonly from: InstalledRelease;
+  readonly to: InstalledRelease;
   /** The previous release, which staging overwrites. */
-  readonly overwritten?: Installed | undefined;
+  readonly overwritten?: InstalledRelease | undefined;
 }
 
 export function planUpgrade({ document, from, to, overwritten }: PlanInput): UpgradePlan {
-  const converts = convertedBy(document, from, to);
+  const converts = findDatastoreToConvert(document, from, to);
   const pods = document.role === "controller" ? "" : " and its pods";
   const effects = [
     `the machine restarts; k0s${pods} stop until it is up again`,
@@ -45,10 +49,10 @@ export function planUpgrade({ document, from, to, overwritten }: PlanInput): Upg
     converts !== undefined && IRREVERSIBLE_EFFECTS[converts],
   ];
   return {
-    from: answerOf(from),
-    to: answerOf(to),
-    k0s: k0sStep(from, to) !== 0 ? "minor" : from.k0sVersion === to.k0sVersion ? "same" : "patch",
-    ...(converts !== undefined && { backupFolder: ASKED_FOLDER }),
+    from: toReleaseSummary(from),
+    to: toReleaseSummary(to),
+    k0s: k0sMinorDistance(from, to) !== 0 ? "minor" : from.k0sVersion === to.k0sVersion ? "same" : "patch",
+    ...(converts !== undefined && { backupFolder: ON_DEMAND_BACKUP_DIR }),
     effects: effects.filter((line) => line !== false),
     oneWay: oneWay.filter((line) => line !== false),
   };

@@ -3,54 +3,54 @@
  * fields may only be added, and an older release preserves the fields it does not know.
  */
 import type { Slot } from "../../boot/bootenv.ts";
-import type { Installed } from "../../lib/bundle/model.ts";
+import type { InstalledRelease } from "../../lib/bundle/model.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
-import type { State } from "../../state/open.ts";
-import type { Outlook } from "./judge.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import type { PreUpgradeHealth } from "./judge.ts";
 
-export interface Failed {
-  readonly release: Installed;
+export interface FailedRelease {
+  readonly release: InstalledRelease;
   readonly atMs: number;
   readonly reason: string;
 }
 
-export interface Snapshot {
+export interface UpgradeSnapshotRef {
   readonly path: string;
   readonly atMs: number;
   readonly version: string;
 }
 
-export interface Releases {
+export interface SlotReleasesRecord {
   /** The slot that is marked good and boots by default. */
   readonly good: Slot;
   /** The release in each slot. Only complete, bootable releases are listed. */
-  readonly slots: Readonly<Partial<Record<Slot, Installed | undefined>>>;
+  readonly slots: Readonly<Partial<Record<Slot, InstalledRelease | undefined>>>;
   /** True if the other slot holds a release that has not been tried yet, rather than the previous release. */
   readonly isStaged: boolean;
   /** The releases that failed their trial. This list and `snapshots` are ordered newest first. */
-  readonly failed: readonly Failed[];
-  readonly snapshots: readonly Snapshot[];
+  readonly failed: readonly FailedRelease[];
+  readonly snapshots: readonly UpgradeSnapshotRef[];
   /** The most recent backup taken before a k0s minor version change. */
-  readonly backup?: Snapshot;
+  readonly backup?: UpgradeSnapshotRef;
 }
 
-export interface Side {
+export interface ReleaseInSlot {
   readonly slot: Slot;
-  readonly release: Installed;
+  readonly release: InstalledRelease;
 }
 
-export const runs = ({ boot }: { readonly boot: BootFacts }, { slot, release }: Side): boolean =>
+export const isBootedRelease = ({ boot }: { readonly boot: BootFacts }, { slot, release }: ReleaseInSlot): boolean =>
   boot.slot === slot && boot.rootHash === release.digest;
 
-export interface Trial {
+export interface TrialRecord {
   readonly operation: string;
   readonly isRollback: boolean;
-  readonly from: Side;
-  readonly to: Side;
+  readonly from: ReleaseInSlot;
+  readonly to: ReleaseInSlot;
   /** The ID of the boot during which the trial was requested. */
   readonly askedIn?: string;
   readonly settleMs: number;
-  readonly before: Outlook;
+  readonly before: PreUpgradeHealth;
   readonly snapshot: string;
   /** The kind of datastore that a different k0s minor version is about to open. */
   readonly converts?: "sqlite" | "etcd";
@@ -62,7 +62,7 @@ export interface Trial {
   readonly verdict?: { readonly reason: string; readonly isBlameless: boolean };
 }
 
-type Store = Pick<State, "meta">;
+type Store = Pick<NodeStateStore, "meta">;
 
 const MAX_FAILURES = 20;
 
@@ -70,9 +70,9 @@ const MAX_FAILURES = 20;
  * If the record does not match `booted`, the booted release wins. That happens after a first boot, a reset or a renewal
  * from the ISO.
  */
-export function readReleases({ meta }: Store, booted: Side): Releases {
+export function readSlotReleases({ meta }: Store, booted: ReleaseInSlot): SlotReleasesRecord {
   const text = meta.get("releases");
-  const stored = text === undefined ? undefined : (JSON.parse(text) as Releases);
+  const stored = text === undefined ? undefined : (JSON.parse(text) as SlotReleasesRecord);
   // The boot menu never offers a staged slot. Outside a trial it can only be running because a renewal wrote that same
   // release.
   const isRenewed = stored?.isStaged === true && stored.good !== booted.slot && meta.get("trial") === undefined;
@@ -81,34 +81,41 @@ export function readReleases({ meta }: Store, booted: Side): Releases {
   return { failed: [], snapshots: [], ...stored, good: booted.slot, slots, isStaged: false };
 }
 
-export const writeReleases = ({ meta }: Store, releases: Releases): void =>
+export const writeSlotReleases = ({ meta }: Store, releases: SlotReleasesRecord): void =>
   meta.set("releases", JSON.stringify(releases));
 
-export const withSlot = (releases: Releases, slot: Slot, staged: Installed | undefined): Releases => ({
+export const withStagedRelease = (
+  releases: SlotReleasesRecord,
+  slot: Slot,
+  staged: InstalledRelease | undefined,
+): SlotReleasesRecord => ({
   ...releases,
   slots: { ...releases.slots, [slot]: staged },
   isStaged: staged !== undefined,
 });
 
-export const withoutFailure = (releases: Releases, { digest }: Installed): Releases => ({
+export const withoutFailedRelease = (
+  releases: SlotReleasesRecord,
+  { digest }: InstalledRelease,
+): SlotReleasesRecord => ({
   ...releases,
   failed: releases.failed.filter(({ release }) => release.digest !== digest),
 });
 
-export const withFailure = (releases: Releases, failure: Failed): Releases => ({
+export const withFailedRelease = (releases: SlotReleasesRecord, failure: FailedRelease): SlotReleasesRecord => ({
   ...releases,
-  failed: [failure, ...withoutFailure(releases, failure.release).failed].slice(0, MAX_FAILURES),
+  failed: [failure, ...withoutFailedRelease(releases, failure.release).failed].slice(0, MAX_FAILURES),
 });
 
-export function readTrial({ meta }: Store): Trial | undefined {
+export function readTrialRecord({ meta }: Store): TrialRecord | undefined {
   const text = meta.get("trial");
-  return text === undefined ? undefined : (JSON.parse(text) as Trial);
+  return text === undefined ? undefined : (JSON.parse(text) as TrialRecord);
 }
 
-export const writeTrial = ({ meta }: Store, trial: Trial): void => meta.set("trial", JSON.stringify(trial));
+export const writeTrialRecord = ({ meta }: Store, trial: TrialRecord): void => meta.set("trial", JSON.stringify(trial));
 
 /**
  * While this flag file exists, `corium-trial@SLOT.service` runs when that slot boots. A release that cannot open the
  * database writes the reason into the file. The flag is removed as soon as the slot is marked good.
  */
-export const trialFlag = (stateDir: string, slot: Slot): string => `${stateDir}/state/trial-${slot}`;
+export const trialFlagPath = (stateDir: string, slot: Slot): string => `${stateDir}/state/trial-${slot}`;

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { PARTITIONS } from "../../boot/layout.ts";
+import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { findSlots } from "./slots.ts";
+import { findSlotDevices } from "./slots.ts";
 
 const ROOT = { path: "/dev/mapper/corium-root", type: "crypt" };
 
@@ -12,7 +12,7 @@ const ROOT = { path: "/dev/mapper/corium-root", type: "crypt" };
 const disk = (name: string, rootPartitionNumber?: number) => ({
   path: `/dev/${name}`,
   type: "disk",
-  children: PARTITIONS.map(({ number, name: partlabel }) => ({
+  children: SYSTEM_PARTITIONS.map(({ number, name: partlabel }) => ({
     path: `/dev/${name}${number}`,
     type: "part",
     partn: number,
@@ -23,7 +23,7 @@ const disk = (name: string, rootPartitionNumber?: number) => ({
 });
 
 const slotsAmong = (...blockdevices: readonly object[]) =>
-  findSlots({
+  findSlotDevices({
     host: fakeHost({ programs: { lsblk: () => JSON.stringify({ blockdevices }) } }),
     boot: { mode: "disk" },
   });

@@ -1,35 +1,40 @@
 /** Inspects the two A/B slots of the running system: the booted release, the default slot and the slots' devices. */
 import { type BootEnv, encodeSlotEnv, type Slot } from "../../boot/bootenv.ts";
-import { PARTITIONS } from "../../boot/layout.ts";
-import { bootState } from "../../boot/run-bootstate.ts";
-import { slotLink } from "../../boot/slot-links.ts";
-import { type Installed, ownReleaseSchema, type Release, RELEASE_FILE } from "../../lib/bundle/model.ts";
+import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
+import { runBootStateRequest } from "../../boot/run-bootstate.ts";
+import { raucSlotLinkPath } from "../../boot/slot-links.ts";
+import {
+  type InstalledRelease,
+  imageReleaseSchema,
+  type Release,
+  RELEASE_METADATA_FILE,
+} from "../../lib/bundle/model.ts";
 import type { BlockNode } from "../../disks/model.ts";
-import { readTree } from "../../disks/read-inventory.ts";
-import { withMount } from "../../disks/with-mount.ts";
+import { readBlockDeviceTree } from "../../disks/read-inventory.ts";
+import { withTemporaryMount } from "../../disks/with-mount.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { readCarriedArguments } from "./look.ts";
+import { readCarriedKernelArguments } from "./look.ts";
 import type { UpgradePorts } from "./model.ts";
-import type { Side } from "./records.ts";
+import type { ReleaseInSlot } from "./records.ts";
 
 type BootPorts = Pick<UpgradePorts, "host" | "boot">;
 
-export async function readBooted({ host, boot }: BootPorts): Promise<Result<Side, AppError>> {
+export async function readBootedRelease({ host, boot }: BootPorts): Promise<Result<ReleaseInSlot, AppError>> {
   const { slot, rootHash } = boot;
   if (boot.mode !== "disk" || slot === undefined || rootHash === undefined) {
     return fail("not-installed", "this system runs from a medium, and has no slots", { hint: "boot the newer medium" });
   }
-  const text = await host.files.readText(RELEASE_FILE);
+  const text = await host.files.readText(RELEASE_METADATA_FILE);
   if (!text.ok) return text;
-  const release = ownReleaseSchema.safeParse(parseJson(text.value)).data;
-  if (release === undefined) return fail("no-release", `${RELEASE_FILE} does not say which release this is`);
+  const release = imageReleaseSchema.safeParse(parseJson(text.value)).data;
+  if (release === undefined) return fail("no-release", `${RELEASE_METADATA_FILE} does not say which release this is`);
   return ok({ slot, release: { ...release, digest: rootHash } });
 }
 
 export async function readBootEnv({ host, boot }: BootPorts): Promise<Result<BootEnv, AppError>> {
-  const output = await bootState(host, boot, { kind: "show" });
+  const output = await runBootStateRequest(host, boot, { kind: "show" });
   return output.ok ? ok(JSON.parse(output.value) as BootEnv) : output;
 }
 
@@ -44,11 +49,11 @@ const carriesRoot = (node: BlockNode): boolean => node.path === RUNNING_ROOT || 
  * Finds the slots' devices by starting from the running root rather than by UUID, because a clone of this disk in the
  * same machine has the same UUIDs. On a mirrored system the devices are RAID arrays.
  */
-export async function findSlots({ host, boot }: BootPorts): Promise<Result<Record<Slot, SlotDevices>, AppError>> {
-  const tree = await readTree(host);
+export async function findSlotDevices({ host, boot }: BootPorts): Promise<Result<Record<Slot, SlotDevices>, AppError>> {
+  const tree = await readBlockDeviceTree(host);
   if (!tree.ok) return tree;
   const partitions = tree.value.filter(carriesRoot).flatMap(({ children }) => children);
-  const [bootA, bootB, rootA, rootB] = PARTITIONS.filter(({ role }) => /^(boot|root)/.test(role)).map(
+  const [bootA, bootB, rootA, rootB] = SYSTEM_PARTITIONS.filter(({ role }) => /^(boot|root)/.test(role)).map(
     ({ number, name }) => {
       const found = partitions.filter((each) => each.partitionNumber === number && each.partLabel === name);
       return (boot.isMirrored === true ? found.flatMap(({ children }) => children) : found)[0];
@@ -62,13 +67,13 @@ export async function findSlots({ host, boot }: BootPorts): Promise<Result<Recor
   return ok({ A: { root: rootA, boot: bootA }, B: { root: rootB, boot: bootB } });
 }
 
-export async function linkSlots(
+export async function createSlotSymlinks(
   { host }: BootPorts,
   slots: Record<Slot, SlotDevices>,
 ): Promise<Result<void, AppError>> {
   for (const slot of ["A", "B"] as const) {
     for (const kind of ["root", "boot"] as const) {
-      const linked = await host.files.symlink(slots[slot][kind].path, slotLink(kind, slot));
+      const linked = await host.files.symlink(slots[slot][kind].path, raucSlotLinkPath(kind, slot));
       if (!linked.ok) return linked;
     }
   }
@@ -81,23 +86,23 @@ export async function writeSlotEnv(
   { boot }: SlotDevices,
   { version, digest, hashOffsetBytes }: Release,
 ): Promise<Result<void, AppError>> {
-  const args = await readCarriedArguments(ports);
+  const args = await readCarriedKernelArguments(ports);
   if (!args.ok) return args;
   const bytes = encodeSlotEnv({ version, rootHash: digest, hashOffsetBytes, args: args.value });
-  return withMount(ports.host, boot.path, "ext4", "rw", (root) =>
+  return withTemporaryMount(ports.host, boot.path, "ext4", "rw", (root) =>
     ports.host.files.write(`${root}/slot.env`, bytes, { mode: 0o644 }),
   );
 }
 
 /** Checks the slot's own slot.env, because the database records only what was written to it. */
-export async function checkSlotHolds(
+export async function verifySlotHoldsRelease(
   ports: BootPorts,
   slot: Slot,
-  { version, digest }: Installed,
+  { version, digest }: InstalledRelease,
 ): Promise<Result<void, AppError>> {
-  const slots = await findSlots(ports);
+  const slots = await findSlotDevices(ports);
   if (!slots.ok) return slots;
-  const env = await withMount(ports.host, slots.value[slot].boot.path, "ext4", "ro", (root) =>
+  const env = await withTemporaryMount(ports.host, slots.value[slot].boot.path, "ext4", "ro", (root) =>
     ports.host.files.readText(`${root}/slot.env`),
   );
   if (env.ok && env.value.includes(`\nroothash=${digest}\n`)) return ok(undefined);

@@ -2,23 +2,23 @@
  * Saves what a new release may change before it boots: the rendered files, their record and a copy of the database. A
  * rollback restores the first two. The database is never rolled back, and its copy exists only for manual repair.
  */
-import { expectedNode } from "../../apply/expected.ts";
-import { missingMount, NOT_MOUNTED } from "../../apply/undo/undo.ts";
-import { mountPointsOf } from "../../config/mount-points.ts";
+import { renderExpectedNode } from "../../apply/expected.ts";
+import { findMissingMount, NOT_MOUNTED_CODE } from "../../apply/undo/undo.ts";
+import { listMountPoints } from "../../config/mount-points.ts";
 import { formatSize } from "../../disks/describe.ts";
-import type { WantedFile } from "../../lib/files/write.ts";
-import { unitOf } from "../../k0s/argv.ts";
-import { K0S_DATA, unitFile } from "../../k0s/paths.ts";
+import type { DesiredFile } from "../../lib/files/write.ts";
+import { k0sUnitNameOf } from "../../k0s/argv.ts";
+import { K0S_DATA, k0sUnitFilePath } from "../../k0s/paths.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { changeParts } from "../../provision/parts/change.ts";
+import { applyPartFiles } from "../../provision/parts/change.ts";
 import type { Baseline } from "../../state/model.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
-import type { NodePorts, UpgradePorts } from "./model.ts";
-import { type Trial, writeReleases } from "./records.ts";
-import type { InService, NodeSlots } from "./standing.ts";
+import type { UpgradeNodePorts, UpgradePorts } from "./model.ts";
+import { type TrialRecord, writeSlotReleases } from "./records.ts";
+import type { InServiceConfig, NodeSlotState } from "./standing.ts";
 
 const MAX_SNAPSHOTS = 3;
 /** This much space on the state partition stays free for the database. */
@@ -39,24 +39,27 @@ const contentFilePath = (directory: string): string => `${directory}/files.json`
  * Fails if a data disk that a trial may change is not mounted. Files under the bare mount point would look absent, and
  * files restored there would later be hidden by the mount.
  */
-export async function checkMounted(
-  { host }: NodePorts,
-  { baseline, document }: InService,
+export async function checkTrialMountsPresent(
+  { host }: UpgradeNodePorts,
+  { baseline, document }: InServiceConfig,
 ): Promise<Result<void, AppError>> {
   const paths = [...Object.keys(baseline.rendered), `${K0S_DATA}/db`];
-  const missing = await missingMount(host, paths, mountPointsOf(document));
+  const missing = await findMissingMount(host, paths, listMountPoints(document));
   if (!missing.ok) return missing;
   if (missing.value === undefined) return ok(undefined);
-  return fail(NOT_MOUNTED, `${missing.value} is not mounted, and holds what a trial may change`);
+  return fail(NOT_MOUNTED_CODE, `${missing.value} is not mounted, and holds what a trial may change`);
 }
 
-async function readSnapshotContent(ports: NodePorts, node: InService): Promise<Result<SnapshotContent, AppError>> {
+async function readSnapshotContent(
+  ports: UpgradeNodePorts,
+  node: InServiceConfig,
+): Promise<Result<SnapshotContent, AppError>> {
   const [{ host, state }, { baseline, document }] = [ports, node];
-  const mounted = await checkMounted(ports, node);
+  const mounted = await checkTrialMountsPresent(ports, node);
   if (!mounted.ok) return mounted;
-  const expected = expectedNode({ document, node: baseline, owned: state.owned.list() }).files;
+  const expected = renderExpectedNode({ document, node: baseline, owned: state.owned.list() }).files;
   const files: SnapshotContent["files"][number][] = [];
-  for (const path of [...Object.keys(baseline.rendered), unitFile(unitOf(document))]) {
+  for (const path of [...Object.keys(baseline.rendered), k0sUnitFilePath(k0sUnitNameOf(document))]) {
     const stat = await host.files.stat(path);
     if (!stat.ok) return stat;
     if (stat.value === null) {
@@ -77,7 +80,10 @@ async function readSnapshotContent(ports: NodePorts, node: InService): Promise<R
 }
 
 /** Returns the snapshot's directory. A retry on an unchanged node reuses the existing snapshot. */
-export async function takeSnapshot(ports: UpgradePorts, node: NodeSlots): Promise<Result<string, AppError>> {
+export async function takePreUpgradeSnapshot(
+  ports: UpgradePorts,
+  node: NodeSlotState,
+): Promise<Result<string, AppError>> {
   const { host, paths, state } = ports;
   const saved = await readSnapshotContent(ports, node);
   if (!saved.ok) return saved;
@@ -96,7 +102,7 @@ export async function takeSnapshot(ports: UpgradePorts, node: NodeSlots): Promis
   }
   const others = node.releases.snapshots.filter((each) => each.path !== path);
   const snapshots = [existing ?? { path, atMs: host.clock.nowMs(), version }, ...others].slice(0, MAX_SNAPSHOTS);
-  writeReleases(state, { ...node.releases, snapshots });
+  writeSlotReleases(state, { ...node.releases, snapshots });
   const names = await host.files.list(snapshotsDirectory);
   for (const directory of (names.ok ? names.value : []).map((name) => `${snapshotsDirectory}/${name}`)) {
     if (!snapshots.some((each) => each.path === directory)) await host.files.remove(directory, { recursive: true });
@@ -129,10 +135,10 @@ async function copyDatabase({ host, paths, state }: UpgradePorts, directory: str
 /**
  * Restores the files that differ and then their record. This is safe to run again after an interruption at any point.
  */
-export async function restoreSnapshot(
-  ports: NodePorts,
-  { snapshot: directory, from }: Trial,
-  { baseline, document }: InService,
+export async function restorePreUpgradeSnapshot(
+  ports: UpgradeNodePorts,
+  { snapshot: directory, from }: TrialRecord,
+  { baseline, document }: InServiceConfig,
 ): Promise<Result<void, AppError>> {
   const { host, state } = ports;
   const warn = (message: string) =>
@@ -147,18 +153,19 @@ export async function restoreSnapshot(
   const saved = JSON.parse(text.value) as SnapshotContent;
   const added = Object.keys(baseline.rendered).filter((path) => !(path in saved.baseline.rendered));
   const all: SnapshotContent["files"] = [...saved.files, ...added.map((path) => ({ path }))];
-  const differing: WantedFile[] = [];
+  const differing: DesiredFile[] = [];
   for (const { content, mode = 0o600, ...file } of all) {
     const found = await host.files.read(file.path);
     if (!found.ok && found.error.code !== "ENOENT") return found;
     const isSame = (found.ok ? Buffer.from(found.value).toString("base64") : undefined) === content;
     // An interrupted attempt may have restored these files without notifying the services that use them.
     const wasRendered =
-      file.path === unitFile(unitOf(document)) || baseline.rendered[file.path] !== saved.baseline.rendered[file.path];
+      file.path === k0sUnitFilePath(k0sUnitNameOf(document)) ||
+      baseline.rendered[file.path] !== saved.baseline.rendered[file.path];
     if (isSame && !wasRendered) continue;
     differing.push(content === undefined ? file : { ...file, mode, content: Buffer.from(content, "base64") });
   }
-  const changed = await changeParts({ host, reason: "recovery", warn }, differing);
+  const changed = await applyPartFiles({ host, reason: "recovery", warn }, differing);
   if (!changed.ok) return changed;
   state.transaction(() => {
     state.baseline.set(saved.baseline);

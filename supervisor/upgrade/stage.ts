@@ -3,23 +3,29 @@
  * before the first byte, and it is recorded as staged after the last, so an interruption leaves a slot that is never
  * booted.
  */
-import { judgeRelease } from "../../lib/bundle/judge.ts";
+import { checkUpgradeAllowed } from "../../lib/bundle/judge.ts";
 import type { Release } from "../../lib/bundle/model.ts";
-import { installBundle, readRootBack } from "../../lib/bundle/rauc.ts";
+import { installBundle, verifyWrittenRoot } from "../../lib/bundle/rauc.ts";
 import type { Slot } from "../../boot/bootenv.ts";
-import type { StageBody, UpgradePlan } from "../../api/upgrade.ts";
+import type { StageUpgradeBody, UpgradePlan } from "../../api/upgrade.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { beginRun, type Run } from "../../state/runner.ts";
-import { documentRefusals } from "./document-lint.ts";
-import { download } from "./download.ts";
-import { INBOX, type InboxPorts } from "./inbox.ts";
-import type { Asking, Started, UpgradePorts } from "./model.ts";
+import { beginOperation, type OperationHandle } from "../../state/runner.ts";
+import { findDocumentErrorsUnderSchema } from "./document-lint.ts";
+import { downloadBundle } from "./download.ts";
+import { BUNDLE_INBOX_PATH, type BundleInboxPorts } from "./inbox.ts";
+import type { UpgradeRequestOptions, UpgradeStartResult, UpgradePorts } from "./model.ts";
 import { planUpgrade } from "./plan.ts";
-import { withSlot, writeReleases } from "./records.ts";
-import { checkSlotHolds, findSlots, linkSlots, type SlotDevices, writeSlotEnv } from "./slots.ts";
-import { busy, datastoreK0sOf, type NodeSlots, readNodeSlots } from "./standing.ts";
+import { withStagedRelease, writeSlotReleases } from "./records.ts";
+import {
+  verifySlotHoldsRelease,
+  findSlotDevices,
+  createSlotSymlinks,
+  type SlotDevices,
+  writeSlotEnv,
+} from "./slots.ts";
+import { upgradeBusyFailure, findDatastoreK0sVersion, type NodeSlotState, readNodeSlotState } from "./standing.ts";
 
 const STEPS = {
   download: { id: "stage:download", title: "download the bundle" },
@@ -35,8 +41,11 @@ interface CheckedBundle {
   readonly isStaged: boolean;
 }
 
-export async function stage(ports: InboxPorts, request: StageBody & Asking): Promise<Started> {
-  const node = await readNodeSlots(ports);
+export async function stageBundle(
+  ports: BundleInboxPorts,
+  request: StageUpgradeBody & UpgradeRequestOptions,
+): Promise<UpgradeStartResult> {
+  const node = await readNodeSlotState(ports);
   if (!node.ok) return node;
   const { booted, other } = node.value;
   if (booted.slot === other.slot) {
@@ -47,59 +56,59 @@ export async function stage(ports: InboxPorts, request: StageBody & Asking): Pro
   const { url, isDryRun, requester } = request;
   if (url !== undefined) {
     const steps = isDryRun ? [STEPS.download, STEPS.check] : Object.values(STEPS);
-    const run = beginRun(ports, "stage", requester, steps);
-    if (!run.ok) return busy(run.error);
+    const run = beginOperation(ports, "stage", requester, steps);
+    if (!run.ok) return upgradeBusyFailure(run.error);
     return ok({ operation: run.value.id, ended: fetchAndStage(ports, node.value, { ...request, url }, run.value) });
   }
   const checked = await checkBundleFits(ports, node.value, request);
   if (!checked.ok) return checked;
   const { plan, isStaged } = checked.value;
   if (isDryRun || isStaged) return ok({ plan, ended: Promise.resolve() });
-  const run = beginRun(ports, "stage", requester, [STEPS.write, STEPS.verify]);
-  if (!run.ok) return busy(run.error);
+  const run = beginOperation(ports, "stage", requester, [STEPS.write, STEPS.verify]);
+  if (!run.ok) return upgradeBusyFailure(run.error);
   return ok({ plan, operation: run.value.id, ended: writeToSlot(ports, node.value, checked.value, run.value) });
 }
 
 async function fetchAndStage(
-  ports: InboxPorts,
-  node: NodeSlots,
-  request: StageBody & Asking & { readonly url: string },
-  run: Run,
+  ports: BundleInboxPorts,
+  node: NodeSlotState,
+  request: StageUpgradeBody & UpgradeRequestOptions & { readonly url: string },
+  run: OperationHandle,
 ): Promise<void> {
-  const fetched = await run.step(STEPS.download, () => download(ports, request.url, run.report));
+  const fetched = await run.step(STEPS.download, () => downloadBundle(ports, request.url, run.report));
   run.report(undefined);
   const checked = fetched.ok ? await run.step(STEPS.check, () => checkBundleFits(ports, node, request)) : fetched;
   if (!checked.ok) return failOperation(run, checked.error);
   return request.isDryRun || checked.value.isStaged ? run.succeed() : writeToSlot(ports, node, checked.value, run);
 }
 
-const failOperation = (run: Run, error: AppError): void =>
+const failOperation = (run: OperationHandle, error: AppError): void =>
   run.fail(formatError(error), { kind: "stage-failed", severity: "error", message: error.message });
 
 /** Verifies the bundle and checks that its release fits this node, without writing anything. */
 async function checkBundleFits(
-  ports: InboxPorts,
-  node: NodeSlots,
-  consent: StageBody,
+  ports: BundleInboxPorts,
+  node: NodeSlotState,
+  consent: StageUpgradeBody,
 ): Promise<Result<CheckedBundle, AppError>> {
   const { booted, other, releases, baseline, document } = node;
   const bundle = await ports.checkInbox();
   if (!bundle.ok) return bundle;
   const { release, documentSchema } = bundle.value;
-  const compatible = judgeRelease({
+  const compatible = checkUpgradeAllowed({
     running: booted.release,
     offered: release,
-    datastoreK0s: datastoreK0sOf(node),
+    datastoreK0s: findDatastoreK0sVersion(node),
     failed: releases.failed.map(({ release: { digest }, reason }) => ({ digest, reason })),
     consent,
   });
   if (!compatible.ok) return compatible;
-  const details = documentRefusals(baseline.document.text, documentSchema);
+  const details = findDocumentErrorsUnderSchema(baseline.document.text, documentSchema);
   if (details.length > 0) {
     const hint = "change these with `cctl apply` first";
     return fail("document", `release ${release.version} would refuse this node's document`, { details, hint });
   }
-  const slots = await findSlots(ports);
+  const slots = await findSlotDevices(ports);
   if (!slots.ok) return slots;
   for (const [kind, bytes] of [
     ["root", release.rootBytes],
@@ -115,31 +124,31 @@ async function checkBundleFits(
   const isStaged =
     releases.isStaged &&
     other.release?.digest === release.digest &&
-    (await checkSlotHolds(ports, other.slot, release)).ok;
+    (await verifySlotHoldsRelease(ports, other.slot, release)).ok;
   return ok({ release, slots: slots.value, plan, isStaged });
 }
 
 async function writeToSlot(
   ports: UpgradePorts,
-  node: NodeSlots,
+  node: NodeSlotState,
   { release, slots }: CheckedBundle,
-  run: Run,
+  run: OperationHandle,
 ): Promise<void> {
   const { host, state } = ports;
   const { slot } = node.other;
   const written = await run.step(STEPS.write, async () => {
-    writeReleases(state, withSlot(node.releases, slot, undefined));
+    writeSlotReleases(state, withStagedRelease(node.releases, slot, undefined));
     run.report(`writing ${formatSize(release.rootBytes + release.bootBytes)} into slot ${slot}`);
-    const linked = await linkSlots(ports, slots);
-    return linked.ok ? installBundle(host, INBOX) : linked;
+    const linked = await createSlotSymlinks(ports, slots);
+    return linked.ok ? installBundle(host, BUNDLE_INBOX_PATH) : linked;
   });
   if (!written.ok) return failOperation(run, written.error);
   const verified = await run.step(STEPS.verify, async () => {
     run.report(undefined);
-    const read = await readRootBack(host, slots[slot].root.path, release);
+    const read = await verifyWrittenRoot(host, slots[slot].root.path, release);
     return read.ok ? writeSlotEnv(ports, slots[slot], release) : read;
   });
   if (!verified.ok) return failOperation(run, verified.error);
-  writeReleases(state, withSlot(node.releases, slot, release));
+  writeSlotReleases(state, withStagedRelease(node.releases, slot, release));
   run.succeed({ kind: "staged", severity: "info", message: `release ${release.version} is staged in slot ${slot}` });
 }

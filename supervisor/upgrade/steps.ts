@@ -1,10 +1,10 @@
-import { RENDER_STEPS } from "../../apply/rerender/model.ts";
+import { RERENDER_STEPS } from "../../apply/rerender/model.ts";
 
 /**
  * Defines the steps of the `upgrade` operation. The running release executes those up to the reboot, and the release on
  * trial executes the rest.
  */
-export const STEPS = {
+export const UPGRADE_STEPS = {
   backup: { id: "upgrade:backup", title: "make a backup, the way back over a minor version of k0s" },
   snapshot: { id: "upgrade:snapshot", title: "keep what the other release may change" },
   arm: { id: "upgrade:arm", title: "have the other slot boot once" },
@@ -14,7 +14,7 @@ export const STEPS = {
   good: { id: "upgrade:good", title: "mark the slot good" },
 } as const;
 
-const { snapshot, arm, reboot, gateA, gateB, good } = STEPS;
+const { snapshot, arm, reboot, gateA, gateB, good } = UPGRADE_STEPS;
 
 /** The usual steps of an upgrade. Only a few upgrades start with the additional backup step. */
-export const ALL_STEPS = [snapshot, arm, reboot, gateA, ...RENDER_STEPS, gateB, good];
+export const UPGRADE_STEPS_WITHOUT_BACKUP = [snapshot, arm, reboot, gateA, ...RERENDER_STEPS, gateB, good];

@@ -3,20 +3,20 @@
  * unit reboots the machine.
  */
 import { parseDocument } from "../../config/load.ts";
-import { realNotify } from "../../lib/host/notify.ts";
+import { createSystemdNotify } from "../../lib/host/notify.ts";
 import { realHost } from "../../lib/host/real.ts";
 import { listedK0sVersions } from "../../k0s/lock.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { Command } from "../../lib/core/command.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { version } from "../../lib/core/version.ts";
-import { KEPT_ETC } from "../../provision/parts/table.ts";
+import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
 import { openState } from "../../state/open.ts";
-import { readBootFacts } from "../node/machine.ts";
-import { aborted } from "../node/aborted.ts";
-import { trialFlag } from "./records.ts";
+import { tryReadBootFacts } from "../node/machine.ts";
+import { waitForAbort } from "../node/aborted.ts";
+import { trialFlagPath } from "./records.ts";
 import { readBootEnv } from "./slots.ts";
-import { carryOutTrial } from "./trial.ts";
+import { runTrialBoot } from "./trial.ts";
 
 const KEEPALIVE_INTERVAL_MS = 10_000;
 /**
@@ -26,26 +26,26 @@ const KEEPALIVE = "WATCHDOG=1\nEXTEND_TIMEOUT_USEC=180000000";
 
 export const trialCommand: Command = async (argv, io) => {
   const paths = nodePaths();
-  const host = realHost({ keptEtc: { folder: paths.keptEtc, paths: KEPT_ETC } });
-  const boot = await readBootFacts(host, paths);
+  const host = realHost({ keptEtc: { folder: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } });
+  const boot = await tryReadBootFacts(host, paths);
   if (argv.length > 0 || boot?.slot === undefined || io.env["NOTIFY_SOCKET"] === undefined) {
     io.err("usage: corium trial (started by systemd, in the first boot after `cctl upgrade`)\n");
     return 2;
   }
-  const flag = trialFlag(paths.stateDir, boot.slot);
-  const notify = realNotify(io.env["NOTIFY_SOCKET"]);
+  const flag = trialFlagPath(paths.stateDir, boot.slot);
+  const notify = createSystemdNotify(io.env["NOTIFY_SOCKET"]);
   const openGate = (): void => notify("READY=1");
   setInterval(() => notify(KEEPALIVE), KEEPALIVE_INTERVAL_MS);
   const runTrial = async (): Promise<string | undefined> => {
     const state = openState(paths);
     if (!state.ok) return state.error.message;
     const parse = (text: string, nowMs: number) => parseDocument(text, { nowMs, k0sVersions: listedK0sVersions });
-    const outcome = await carryOutTrial({ host, paths, state: state.value, version, parse, boot, openGate });
-    if (outcome === "going-back") await aborted(io.signal);
+    const outcome = await runTrialBoot({ host, paths, state: state.value, version, parse, boot, openGate });
+    if (outcome === "going-back") await waitForAbort(io.signal);
     return undefined;
   };
   // A manual reboot ends the trial immediately, without waiting for it to finish.
-  const failure = await Promise.race([runTrial(), aborted(io.signal)]).catch((thrown: unknown) => String(thrown));
+  const failure = await Promise.race([runTrial(), waitForAbort(io.signal)]).catch((thrown: unknown) => String(thrown));
   if (typeof failure === "string") {
     io.err(`corium trial: ${failure}\n`);
     const env = await readBootEnv({ host, boot });

@@ -3,52 +3,52 @@
  * good. A rollback does not depend on this release. GRUB has already cleared the trial, so any reboot starts the old
  * slot, whether it is caused by this program, a panic, the watchdog or a power loss.
  */
-import { renderOnTrial } from "../../apply/rerender/rerender.ts";
-import { bootState } from "../../boot/run-bootstate.ts";
+import { rerenderOnTrialBoot } from "../../apply/rerender/rerender.ts";
+import { runBootStateRequest } from "../../boot/run-bootstate.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
-import { tool } from "../../disks/tool.ts";
-import { type Run, takeOver } from "../../state/runner.ts";
-import { makeColdCopy } from "./cold-copy.ts";
-import { OUTSIDE, passGateA, passGateB } from "./gates.ts";
-import type { NodePorts } from "./model.ts";
-import { readTrial, runs, type Trial, trialFlag, writeTrial } from "./records.ts";
+import { runCommand } from "../../disks/tool.ts";
+import { type OperationHandle, takeOverOperation } from "../../state/runner.ts";
+import { createDatastoreColdCopy } from "./cold-copy.ts";
+import { EXTERNAL_FAILURE_CODE, waitForPreStartHealthGate, waitForKubernetesHealthGate } from "./gates.ts";
+import type { UpgradeNodePorts } from "./model.ts";
+import { readTrialRecord, isBootedRelease, type TrialRecord, trialFlagPath, writeTrialRecord } from "./records.ts";
 import { readBootEnv } from "./slots.ts";
-import { type InService, readInService } from "./standing.ts";
-import { stay } from "./stay.ts";
-import { STEPS } from "./steps.ts";
+import { type InServiceConfig, readInServiceConfig } from "./standing.ts";
+import { finishKeptTrial } from "./stay.ts";
+import { UPGRADE_STEPS } from "./steps.ts";
 
-export interface TrialPorts extends NodePorts {
+export interface TrialPorts extends UpgradeNodePorts {
   /** Signals to systemd that k0s may start. */
   readonly openGate: () => void;
 }
 
 interface TrialContext {
   readonly ports: TrialPorts;
-  readonly trial: Trial;
-  readonly run: Run;
+  readonly trial: TrialRecord;
+  readonly run: OperationHandle;
 }
 
 /** Returns `going-back` if the trial failed and the machine is rebooting. k0s is then not released. */
-export async function carryOutTrial(ports: TrialPorts): Promise<"over" | "going-back"> {
+export async function runTrialBoot(ports: TrialPorts): Promise<"over" | "going-back"> {
   const { host, state, boot } = ports;
-  const trial = readTrial(state);
-  if (trial === undefined || !runs(ports, trial.to)) {
-    if (boot.slot !== undefined) await host.files.remove(trialFlag(ports.paths.stateDir, boot.slot));
+  const trial = readTrialRecord(state);
+  if (trial === undefined || !isBootedRelease(ports, trial.to)) {
+    if (boot.slot !== undefined) await host.files.remove(trialFlagPath(ports.paths.stateDir, boot.slot));
     return "over";
   }
-  const context = { ports, trial, run: takeOver(ports, trial.operation) };
-  context.run.onStep(STEPS.reboot, "done");
+  const context = { ports, trial, run: takeOverOperation(ports, trial.operation) };
+  context.run.onStep(UPGRADE_STEPS.reboot, "done");
   const passed = await runGates(context);
   if (passed.ok || (await isSlotKept(context))) {
     ports.openGate();
-    await stay(ports, trial, context.run, passed.ok ? undefined : passed.error);
+    await finishKeptTrial(ports, trial, context.run, passed.ok ? undefined : passed.error);
     return "over";
   }
-  const verdict = { reason: formatError(passed.error), isBlameless: passed.error.code === OUTSIDE };
-  writeTrial(state, { ...(readTrial(state) ?? trial), verdict });
+  const verdict = { reason: formatError(passed.error), isBlameless: passed.error.code === EXTERNAL_FAILURE_CODE };
+  writeTrialRecord(state, { ...(readTrialRecord(state) ?? trial), verdict });
   context.run.report(`going back to ${trial.from.release.version}: ${passed.error.message}`);
-  const rebooted = await tool(host, ["systemctl", "--no-block", "reboot"]);
+  const rebooted = await runCommand(host, ["systemctl", "--no-block", "reboot"]);
   // Throwing still leads to a reboot, because the unit reboots the machine when its program fails.
   if (!rebooted.ok) throw new Error(formatError(rebooted.error));
   return "going-back";
@@ -56,7 +56,7 @@ export async function carryOutTrial(ports: TrialPorts): Promise<"over" | "going-
 
 async function isSlotKept({ ports, trial }: TrialContext): Promise<boolean> {
   // Decide this without reading the ESP, or a release that cannot read it would reboot into itself forever.
-  if (trial.converts === "etcd" && readTrial(ports.state)?.reached === "k0s") return true;
+  if (trial.converts === "etcd" && readTrialRecord(ports.state)?.reached === "k0s") return true;
   const env = await readBootEnv(ports);
   return env.ok && env.value.good === trial.to.slot;
 }
@@ -64,8 +64,8 @@ async function isSlotKept({ ports, trial }: TrialContext): Promise<boolean> {
 async function runGates(context: TrialContext): Promise<Result<unknown, AppError>> {
   const { ports, trial, run } = context;
   const { host, state, boot } = ports;
-  const markGood = () => run.step(STEPS.good, () => bootState(host, boot, { kind: "mark-good" }));
-  const node = readInService(ports);
+  const markGood = () => run.step(UPGRADE_STEPS.good, () => runBootStateRequest(host, boot, { kind: "mark-good" }));
+  const node = readInServiceConfig(ports);
   if (!node.ok) return node;
   const { document } = node.value;
   // If power was lost after the slot was marked good, there is no rollback to prepare for.
@@ -78,25 +78,25 @@ async function runGates(context: TrialContext): Promise<Result<unknown, AppError
     const marked = trial.converts === "etcd" ? await markGood() : ready;
     if (!marked.ok) return marked;
   }
-  writeTrial(state, { ...trial, reached: "k0s" });
+  writeTrialRecord(state, { ...trial, reached: "k0s" });
   // From now on a reboot starts this slot. With the flag still present, a crashing trial program would cause a reboot
   // loop.
-  if (isGood || trial.converts === "etcd") await host.files.remove(trialFlag(ports.paths.stateDir, trial.to.slot));
+  if (isGood || trial.converts === "etcd") await host.files.remove(trialFlagPath(ports.paths.stateDir, trial.to.slot));
   ports.openGate();
-  const gateB = await run.step(STEPS.gateB, () => passGateB(context, document));
+  const gateB = await run.step(UPGRADE_STEPS.gateB, () => waitForKubernetesHealthGate(context, document));
   return gateB.ok ? markGood() : gateB;
 }
 
-async function prepareForK0s(context: TrialContext, node: InService): Promise<Result<unknown, AppError>> {
+async function prepareForK0s(context: TrialContext, node: InServiceConfig): Promise<Result<unknown, AppError>> {
   const { ports, trial, run } = context;
-  writeTrial(ports.state, { ...trial, reached: trial.reached ?? "gate-a" });
-  const passed = await run.step(STEPS.gateA, () => passGateA(context, node.document));
+  writeTrialRecord(ports.state, { ...trial, reached: trial.reached ?? "gate-a" });
+  const passed = await run.step(UPGRADE_STEPS.gateA, () => waitForPreStartHealthGate(context, node.document));
   if (!passed.ok) return passed;
   run.report(undefined);
-  writeTrial(ports.state, { ...trial, reached: "render" });
+  writeTrialRecord(ports.state, { ...trial, reached: "render" });
   // Record the k0s version in the baseline. That keeps an older k0s away from the datastore even when the newer one
   // cannot be asked for its version.
   const baseline = { ...node.baseline, k0sVersion: trial.to.release.k0sVersion };
-  const rendered = await renderOnTrial(ports, run, { ...node, baseline });
-  return rendered.ok && trial.converts === "sqlite" ? makeColdCopy(ports.host, trial.operation) : rendered;
+  const rendered = await rerenderOnTrialBoot(ports, run, { ...node, baseline });
+  return rendered.ok && trial.converts === "sqlite" ? createDatastoreColdCopy(ports.host, trial.operation) : rendered;
 }

@@ -2,30 +2,30 @@
  * Rolls back a trial boot that did not finish. The old release runs this at daemon startup, before k0s. It is safe to
  * run again after an interruption at any point.
  */
-import { bootState } from "../../boot/run-bootstate.ts";
-import { unitOf } from "../../k0s/argv.ts";
-import { isUp, service } from "../../k0s/service/control.ts";
+import { runBootStateRequest } from "../../boot/run-bootstate.ts";
+import { k0sUnitNameOf } from "../../k0s/argv.ts";
+import { isUnitActiveOrStarting, k0sServiceName } from "../../k0s/service/control.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { cutOff, takeOver } from "../../state/runner.ts";
-import { returnToColdCopy, SET_ASIDE } from "./cold-copy.ts";
-import type { NodePorts } from "./model.ts";
+import { listInterruptedOperations, takeOverOperation } from "../../state/runner.ts";
+import { restoreDatastoreColdCopy, FAILED_TRIAL_DATASTORE_PATH } from "./cold-copy.ts";
+import type { UpgradeNodePorts } from "./model.ts";
 import {
-  readReleases,
-  readTrial,
-  runs,
-  type Trial,
-  trialFlag,
-  withFailure,
-  withSlot,
-  writeReleases,
-  writeTrial,
+  readSlotReleases,
+  readTrialRecord,
+  isBootedRelease,
+  type TrialRecord,
+  trialFlagPath,
+  withFailedRelease,
+  withStagedRelease,
+  writeSlotReleases,
+  writeTrialRecord,
 } from "./records.ts";
 import { readBootEnv } from "./slots.ts";
-import { checkMounted, restoreSnapshot } from "./snapshot.ts";
-import { readInService } from "./standing.ts";
+import { checkTrialMountsPresent, restorePreUpgradeSnapshot } from "./snapshot.ts";
+import { readInServiceConfig } from "./standing.ts";
 
-type TrialWithVerdict = Trial & Required<Pick<Trial, "verdict">>;
+type TrialWithVerdict = TrialRecord & Required<Pick<TrialRecord, "verdict">>;
 
 const REBOOT_CAUSES = "a panic, a hang or a power cut";
 
@@ -33,21 +33,22 @@ const REBOOT_CAUSES = "a panic, a hang or a power cut";
  * Returns the trial that no process will continue. When the trial slot boots, its unit continues the trial, except in
  * the boot that requested it.
  */
-export function leftTrial(ports: Pick<NodePorts, "state" | "boot">): Trial | undefined {
-  const trial = readTrial(ports.state);
-  if (trial === undefined || !cutOff(ports.state).some(({ id }) => id === trial.operation)) return undefined;
-  return runs(ports, trial.to) && trial.askedIn !== ports.state.bootId ? undefined : trial;
+export function findInterruptedTrial(ports: Pick<UpgradeNodePorts, "state" | "boot">): TrialRecord | undefined {
+  const trial = readTrialRecord(ports.state);
+  if (trial === undefined || !listInterruptedOperations(ports.state).some(({ id }) => id === trial.operation))
+    return undefined;
+  return isBootedRelease(ports, trial.to) && trial.askedIn !== ports.state.bootId ? undefined : trial;
 }
 
-export const isToBePutBack = ({ reached, isPutBack }: Trial): boolean =>
+export const needsFilesRolledBack = ({ reached, isPutBack }: TrialRecord): boolean =>
   (reached === "render" || reached === "k0s") && isPutBack !== true;
 
-/** `error.code` is `NOT_MOUNTED` while a disk that files must be restored to is missing. */
-export async function recoverTrial(ports: NodePorts): Promise<Result<void, AppError>> {
+/** `error.code` is `NOT_MOUNTED_CODE` while a disk that files must be restored to is missing. */
+export async function recoverInterruptedTrial(ports: UpgradeNodePorts): Promise<Result<void, AppError>> {
   const { state } = ports;
-  const trial = leftTrial(ports);
+  const trial = findInterruptedTrial(ports);
   if (trial === undefined) return ok(undefined);
-  if (!runs(ports, trial.from) && !runs(ports, trial.to)) {
+  if (!isBootedRelease(ports, trial.from) && !isBootedRelease(ports, trial.to)) {
     // An etcd that the newer k0s may have written cannot be rolled back, so the baseline must keep the newer version.
     const rolledBack =
       trial.converts === "etcd" && trial.reached === "k0s"
@@ -66,8 +67,8 @@ export async function recoverTrial(ports: NodePorts): Promise<Result<void, AppEr
   if (!verdict.ok) return verdict;
   const decided = { ...trial, verdict: verdict.value };
   // Store the verdict now, because the evidence it is based on is about to be cleared.
-  writeTrial(state, decided);
-  return comeBack(ports, decided);
+  writeTrialRecord(state, decided);
+  return rollBackTrial(ports, decided);
 }
 
 /**
@@ -75,12 +76,12 @@ export async function recoverTrial(ports: NodePorts): Promise<Result<void, AppEr
  * operation.
  */
 async function findVerdict(
-  ports: NodePorts,
-  { to, reached }: Trial,
+  ports: UpgradeNodePorts,
+  { to, reached }: TrialRecord,
   lastMessage: string | undefined,
 ): Promise<Result<TrialWithVerdict["verdict"], AppError>> {
   const blameRelease = (reason: string) => ok({ reason, isBlameless: false });
-  const note = await ports.host.files.readText(trialFlag(ports.paths.stateDir, to.slot));
+  const note = await ports.host.files.readText(trialFlagPath(ports.paths.stateDir, to.slot));
   if (note.ok && note.value !== "") return blameRelease(note.value);
   if (reached !== undefined) {
     return blameRelease(
@@ -93,26 +94,26 @@ async function findVerdict(
   return blameRelease(`it did not boot as far as its program: a root that was not found, ${REBOOT_CAUSES}`);
 }
 
-async function restoreFilesAndDatastore(ports: NodePorts, trial: Trial): Promise<Result<void, AppError>> {
+async function restoreFilesAndDatastore(ports: UpgradeNodePorts, trial: TrialRecord): Promise<Result<void, AppError>> {
   const { host, state } = ports;
-  if (!isToBePutBack(trial)) return ok(undefined);
-  const node = readInService(ports);
+  if (!needsFilesRolledBack(trial)) return ok(undefined);
+  const node = readInServiceConfig(ports);
   if (!node.ok) return node;
-  const mounted = await checkMounted(ports, node.value);
+  const mounted = await checkTrialMountsPresent(ports, node.value);
   if (!mounted.ok) return mounted;
   // k0s is running here only if a daemon died before it could set the hold.
-  const unit = service(unitOf(node.value.document));
+  const unit = k0sServiceName(k0sUnitNameOf(node.value.document));
   const k0s = await host.systemd.status(unit);
-  const stopped = k0s.ok && isUp(k0s.value) ? await host.systemd.stop(unit) : k0s;
+  const stopped = k0s.ok && isUnitActiveOrStarting(k0s.value) ? await host.systemd.stop(unit) : k0s;
   if (!stopped.ok) return stopped;
   // Handle the cold copy first, because an interrupted copy may have filled the disk.
-  const datastoreRestored = await returnToColdCopy(host, trial.operation);
-  const restored = datastoreRestored.ok ? await restoreSnapshot(ports, trial, node.value) : datastoreRestored;
-  if (restored.ok) writeTrial(state, { ...trial, isPutBack: true });
+  const datastoreRestored = await restoreDatastoreColdCopy(host, trial.operation);
+  const restored = datastoreRestored.ok ? await restorePreUpgradeSnapshot(ports, trial, node.value) : datastoreRestored;
+  if (restored.ok) writeTrialRecord(state, { ...trial, isPutBack: true });
   return restored;
 }
 
-export async function comeBack(ports: NodePorts, trial: TrialWithVerdict): Promise<Result<void, AppError>> {
+export async function rollBackTrial(ports: UpgradeNodePorts, trial: TrialWithVerdict): Promise<Result<void, AppError>> {
   const { host, state, boot } = ports;
   const { from, to, reached, verdict, isRollback } = trial;
   const env = await readBootEnv(ports);
@@ -121,38 +122,41 @@ export async function comeBack(ports: NodePorts, trial: TrialWithVerdict): Promi
   if (env.value.good === to.slot) return ok(undefined);
   const rolledBack = await restoreFilesAndDatastore(ports, trial);
   if (!rolledBack.ok) return rolledBack;
-  const disarmed = await bootState(host, boot, { kind: "set-primary", slot: from.slot });
+  const disarmed = await runBootStateRequest(host, boot, { kind: "set-primary", slot: from.slot });
   if (!disarmed.ok) return disarmed;
   // The boot menu must not offer a release that was never good. The target of a rollback was good once and may be the
   // only way to access the node.
   const marked = isRollback
     ? disarmed
-    : await bootState(host, boot, { kind: "set-state", slot: to.slot, verdict: "bad" });
+    : await runBootStateRequest(host, boot, { kind: "set-state", slot: to.slot, verdict: "bad" });
   if (!marked.ok) return marked;
   if (!verdict.isBlameless) {
-    const releases = readReleases(state, from);
+    const releases = readSlotReleases(state, from);
     const failure = { release: to.release, atMs: host.clock.nowMs(), reason: verdict.reason };
-    writeReleases(state, withFailure(isRollback ? releases : withSlot(releases, to.slot, undefined), failure));
+    writeSlotReleases(
+      state,
+      withFailedRelease(isRollback ? releases : withStagedRelease(releases, to.slot, undefined), failure),
+    );
   }
   if (verdict.isBlameless && reached === undefined) {
     return endTrialOperation(ports, trial, "failed", `release ${to.release.version} was not tried: ${verdict.reason}`);
   }
   const dataLossNote =
     trial.converts === "sqlite" && reached === "k0s"
-      ? `; what Kubernetes wrote during the trial is set aside in ${SET_ASIDE}`
+      ? `; what Kubernetes wrote during the trial is set aside in ${FAILED_TRIAL_DATASTORE_PATH}`
       : "";
   const message = `back on ${from.release.version}, since ${to.release.version} failed its trial: ${verdict.reason}${dataLossNote}`;
   return endTrialOperation(ports, trial, "rolled-back", message);
 }
 
 async function endTrialOperation(
-  ports: NodePorts,
-  trial: Trial,
+  ports: UpgradeNodePorts,
+  trial: TrialRecord,
   phase: "failed" | "rolled-back",
   message: string,
 ): Promise<Result<void, AppError>> {
   const { host, paths, state } = ports;
-  const run = takeOver(ports, trial.operation);
+  const run = takeOverOperation(ports, trial.operation);
   state.transaction(() => {
     for (const step of state.operations.get(run.id)?.steps ?? [])
       if (step.state === "running") run.onStep(step, "failed");
@@ -160,6 +164,6 @@ async function endTrialOperation(
     run.end({ phase, failureReason: message }, { kind: "upgrade-failed", severity: "error", message });
   });
   // A leftover flag is harmless, because a trial boot without a record removes it.
-  await host.files.remove(trialFlag(paths.stateDir, trial.to.slot));
+  await host.files.remove(trialFlagPath(paths.stateDir, trial.to.slot));
   return ok(undefined);
 }

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { type NodePod, readPodPage } from "../../k0s/membership/pods.ts";
-import { findStoppedPods, inferPods, recordPods } from "./workload.ts";
+import { type NodePod, parsePodPage } from "../../k0s/membership/pods.ts";
+import { findStoppedPods, inferPodExpectations, recordPodExpectations } from "./workload.ts";
 
 /**
  * Converts minutes since the first boot to a timestamp. The upgrade starts at minute 60 and the node boots again at
@@ -28,7 +28,7 @@ function pod(name: string, container: object, overrides: { metadata?: object; sp
     spec: overrides.spec,
     status: { startTime: at(1), containerStatuses: [container], ...overrides.status },
   };
-  return readPodPage(200, JSON.stringify({ items: [item] }))?.pods[0] as NodePod;
+  return parsePodPage(200, JSON.stringify({ items: [item] }))?.pods[0] as NodePod;
 }
 
 const rejected = { status: { phase: "Failed", reason: "UnexpectedAdmissionError" } };
@@ -99,7 +99,9 @@ test.each<[string, NodePod[], NodePod[], string[]]>([
     ["shop/nllb is being started"],
   ],
 ])("%s", (_name, before, now, stopped) => {
-  expect(findStoppedPods(recordPods(before, UPGRADE_START_MS, FIRST_BOOT_MS), now, BOOT_MS)).toEqual(stopped);
+  expect(findStoppedPods(recordPodExpectations(before, UPGRADE_START_MS, FIRST_BOOT_MS), now, BOOT_MS)).toEqual(
+    stopped,
+  );
 });
 
 describe("with a record from an older release", () => {
@@ -121,6 +123,8 @@ describe("with a record from an older release", () => {
     ["a pod with many restarts may crash", pod("a-1", { ...CRASHES, restartCount: 40 }), [], 0],
     ["a pod with many restarts must start", pod("a-1", { ...STUCK, restartCount: 40 }), [], 1],
   ])("%s", (_name, now, waitingPods, count) => {
-    expect(findStoppedPods(inferPods([now], waitingPods, UPGRADE_START_MS), [now], BOOT_MS)).toHaveLength(count);
+    expect(findStoppedPods(inferPodExpectations([now], waitingPods, UPGRADE_START_MS), [now], BOOT_MS)).toHaveLength(
+      count,
+    );
   });
 });

@@ -5,7 +5,7 @@
  * workload must have as many working pods on this node as before, or as many as it still has here. A pod that left the
  * node does not count as missing.
  */
-import { describeWaiting, type NodeContainer, type NodePod } from "../../k0s/membership/pods.ts";
+import { describeWaitingContainer, type NodeContainer, type NodePod } from "../../k0s/membership/pods.ts";
 
 /**
  * What is expected of a pod after the upgrade reboot. It is stored in the trial record, so fields may only be added.
@@ -48,7 +48,11 @@ const crashedShortlyBefore = ({ containers }: NodePod, atMs: number, bootedAtMs:
     );
 
 /** Records what is expected of each pod after the reboot. */
-export function recordPods(pods: readonly NodePod[], nowMs: number, bootedAtMs: number): readonly RecordedPod[] {
+export function recordPodExpectations(
+  pods: readonly NodePod[],
+  nowMs: number,
+  bootedAtMs: number,
+): readonly RecordedPod[] {
   return buildExpectations(pods, (pod) => {
     // The clock may have been adjusted since the containers started, so any start time counts here.
     if (!meetsExpectation(pod, "ready", 0)) return "nothing";
@@ -63,7 +67,7 @@ const RESTARTS_OF_A_REBOOT = 2;
  * Reconstructs the expectations from the first pod list after the reboot, for an older release that recorded only the
  * waiting pods.
  */
-export function inferPods(
+export function inferPodExpectations(
   pods: readonly NodePod[],
   waitingPods: readonly string[],
   upgradeStartMs: number,
@@ -119,7 +123,7 @@ export function findStoppedPods(
 function describeStopped(pod: NodePod, bootedAtMs: number): string {
   const { namespace, name, failure, containers } = pod;
   if (failure !== undefined) return `${namespace}/${name} has failed (${failure})`;
-  const waiting = describeWaiting(pod);
+  const waiting = describeWaitingContainer(pod);
   if (waiting !== undefined) return `${namespace}/${waiting}`;
   if (!meetsExpectation(pod, "started", bootedAtMs)) return `${namespace}/${name} has not started since the boot`;
   return `${namespace}/${name} ${containers.every(({ isRunning }) => isRunning) ? "is not ready" : "has exited"}`;

@@ -1,11 +1,11 @@
 import { describe, expect, test } from "bun:test";
 import { ADMIN_KUBECONFIG } from "../../k0s/paths.ts";
 import { ok } from "../../lib/core/result.ts";
-import { memoryState } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
-import { KUBECONFIG } from "../../test/support/fake-nodes-api.ts";
-import { addonWatcher } from "./addon-watch.ts";
+import { FAKE_KUBECONFIG } from "../../test/support/fake-nodes-api.ts";
+import { createAddonWatcher } from "./addon-watch.ts";
 
 const UNIT = "k0scontroller.service";
 const MINUTE_MS = 60_000;
@@ -20,8 +20,8 @@ interface ChartConfig {
 async function createWatchedNode(charts: readonly ChartConfig[]) {
   const k0s = fakeK0s({ slowness: 0 });
   const fake = fakeHost({ programs: { k0s: k0s.program }, units: { [UNIT]: { activeState: "inactive" } } });
-  const state = memoryState();
-  const watcher = addonWatcher({
+  const state = createInMemoryState();
+  const watcher = createAddonWatcher({
     host: fake,
     state,
     isController: () => true,
@@ -91,7 +91,7 @@ describe("the state of add-ons", () => {
     node.k0s.charts.fails = () => "no matches for kind";
     await node.look();
     await node.look();
-    const again = addonWatcher({
+    const again = createAddonWatcher({
       host: node.fake,
       state: node.state,
       isController: () => true,
@@ -118,7 +118,7 @@ describe("the state of add-ons", () => {
     const runs = (): number => node.fake.calls.filter((call) => call.includes("kubectl")).length;
     const [reports, runsBefore] = [await node.look(), runs()];
     const body = Buffer.from(JSON.stringify({ items: node.k0s.charts.list() }));
-    node.fake.put(ADMIN_KUBECONFIG, KUBECONFIG);
+    node.fake.put(ADMIN_KUBECONFIG, FAKE_KUBECONFIG);
     node.fake.setHttp(async ({ url }) => ok({ status: 200, url, body }));
     expect([await node.look(), runs()]).toEqual([reports, runsBefore]);
     node.fake.setHttp(async ({ url }) => ok({ status: 503, url, body }));

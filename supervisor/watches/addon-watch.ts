@@ -2,14 +2,20 @@
  * Watches the cluster's add-ons from a controller. The watch reports their problems and repairs the states that k0s
  * cannot recover from by itself (docs/adr/0409-add-ons.md).
  */
-import { pollCharts, readAsked, readRefused } from "../../k0s/charts/ask.ts";
-import { freeHeldUp, letGo } from "../../k0s/charts/mend.ts";
-import { type ChartState, isStuckLeaving } from "../../k0s/charts/parse.ts";
-import { isHeldUp } from "../../k0s/charts/pending.ts";
-import { type AddonReport, reportAddons } from "../../k0s/charts/report.ts";
-import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
+import { pollChartStates, readConfiguredCharts, readChartRejection } from "../../k0s/charts/ask.ts";
+import { clearAbandonedHelmOperation, unblockChartDeletion } from "../../k0s/charts/mend.ts";
+import { type ChartState, isChartDeletionStuck } from "../../k0s/charts/parse.ts";
+import { isBlockedByHelmOperation } from "../../k0s/charts/pending.ts";
+import { type AddonReport, buildAddonReports } from "../../k0s/charts/report.ts";
+import {
+  createWatchMemory,
+  emitWatchEvents,
+  type Watcher,
+  createWatcher,
+  type WatchPorts,
+} from "../node/watch-loop.ts";
 
-export interface AddonWatch extends WatchPorts<"operations"> {
+export interface AddonWatchDependencies extends WatchPorts<"operations"> {
   /** Returns true if the node is in service and has a control plane to query. */
   readonly isController: () => boolean;
 }
@@ -33,11 +39,11 @@ function withoutProblem(report: AddonReport): AddonReport {
   return known;
 }
 
-export function addonWatcher(watch: AddonWatch): AddonWatcher {
+export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher {
   const { host, state, isController, say } = watch;
   let reports: readonly AddonReport[] | undefined;
   /** Holds the names of the add-ons whose problem has been reported. */
-  const memory = remembered<readonly string[]>(watch, []);
+  const memory = createWatchMemory<readonly string[]>(watch, []);
   /**
    * The add-ons that failed at the last poll. One failure is not reported, because a retry may succeed a second later.
    */
@@ -45,7 +51,7 @@ export function addonWatcher(watch: AddonWatch): AddonWatcher {
   const pendingSinceMs = new Map<string, number>();
 
   const emitEvent = (severity: "info" | "error", message: string): void => {
-    tell(watch, { kind: "addon", severity, message });
+    emitWatchEvents(watch, { kind: "addon", severity, message });
   };
 
   const reportChanges = async (found: readonly AddonReport[]): Promise<void> => {
@@ -82,13 +88,13 @@ export function addonWatcher(watch: AddonWatch): AddonWatcher {
   };
 
   const repair = async (name: string, chart: ChartState): Promise<void> => {
-    if (isStuckLeaving(chart)) {
-      const gone = await letGo(host, name, chart);
+    if (isChartDeletionStuck(chart)) {
+      const gone = await unblockChartDeletion(host, name, chart);
       if (gone.ok)
         emitEvent("info", `add-on ${name} never was installed, and k0s could not let go of it: it was helped`);
       else say(gone.error.message);
-    } else if (isHeldUp(chart)) {
-      const freed = await freeHeldUp(host, name, chart);
+    } else if (isBlockedByHelmOperation(chart)) {
+      const freed = await clearAbandonedHelmOperation(host, name, chart);
       if (!freed.ok) say(freed.error.message);
       else if (freed.value) emitEvent("info", `an upgrade of add-on ${name} was cut off, and is begun anew`);
     }
@@ -97,13 +103,15 @@ export function addonWatcher(watch: AddonWatch): AddonWatcher {
   const poll = async (): Promise<void> => {
     // A running operation monitors the add-ons that it changes.
     if (!isController() || state.operations.running()?.phase === "running") return;
-    const configured = await readAsked(host);
+    const configured = await readConfiguredCharts(host);
     if (configured.size === 0 && reports?.length === 0) return;
-    const charts = await pollCharts(host);
+    const charts = await pollChartStates(host);
     // k0s is down or starting, which its own health check reports.
     if (!charts.ok) return;
-    const refused = configured.size === 0 ? undefined : await readRefused(host);
-    await reportChanges(flagOverdue(reportAddons(charts.value, configured, { refused, nowMs: host.clock.nowMs() })));
+    const refused = configured.size === 0 ? undefined : await readChartRejection(host);
+    await reportChanges(
+      flagOverdue(buildAddonReports(charts.value, configured, { refused, nowMs: host.clock.nowMs() })),
+    );
     for (const [name, chart] of charts.value) await repair(name, chart);
   };
 
@@ -111,7 +119,7 @@ export function addonWatcher(watch: AddonWatch): AddonWatcher {
     const isHealthy = reports?.every((report) => report.state === "released" && report.problem === undefined) ?? true;
     return isHealthy && suspects.size === 0 ? POLL_MS : FAST_POLL_MS;
   };
-  const loop = watcher(watch, { look: poll, memory, pollMs, failure: "add-ons could not be watched" });
+  const loop = createWatcher(watch, { look: poll, memory, pollMs, failure: "add-ons could not be watched" });
   return {
     ...loop,
     addons: () => reports,

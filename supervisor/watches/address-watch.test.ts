@@ -1,15 +1,15 @@
 import { expect, test } from "bun:test";
-import { memoryState } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { withTimeline } from "../../test/support/timeline.ts";
-import { addressWatcher } from "./address-watch.ts";
+import { createAddressWatcher } from "./address-watch.ts";
 
 const trie = (...addresses: readonly string[]): string =>
   `Local:\n${addresses.map((address) => `     |-- ${address}\n        /32 host LOCAL\n`).join("")}`;
 
 async function runTimeline(plan: readonly (readonly [seconds: number, ...addresses: string[]])[]) {
   const host = fakeHost({ files: { "/proc/net/fib_trie": trie("192.0.2.2") } });
-  const state = memoryState();
+  const state = createInMemoryState();
   const ending = new AbortController();
   const recorded = { apiAddress: "192.0.2.2", peerAddress: "192.0.2.2", nodeIp: "192.0.2.2" };
   const changes = plan.map(
@@ -25,7 +25,7 @@ async function runTimeline(plan: readonly (readonly [seconds: number, ...address
     memoryPath: "/run/corium/addresses.json",
     say: () => {},
   };
-  await addressWatcher(watch).watch(ending.signal);
+  await createAddressWatcher(watch).watch(ending.signal);
   return { said: state.events.last().map(({ kind, message }) => `${kind}: ${message}`), calls: host.calls };
 }
 

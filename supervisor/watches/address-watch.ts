@@ -2,11 +2,17 @@
  * Reports when an address that the node was bootstrapped with disappears or returns. The watch reads /proc and runs no
  * programs.
  */
-import { isHeldHere } from "../../k0s/vip/ask.ts";
+import { isAddressAssignedHere } from "../../k0s/vip/ask.ts";
 import type { RecordedAddresses } from "../../lib/core/addresses.ts";
-import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
+import {
+  createWatchMemory,
+  emitWatchEvents,
+  type Watcher,
+  createWatcher,
+  type WatchPorts,
+} from "../node/watch-loop.ts";
 
-export interface AddressWatch extends WatchPorts {
+export interface AddressWatchDependencies extends WatchPorts {
   /** Returns the recorded addresses. There are none before the node is in service. */
   readonly recorded: () => RecordedAddresses;
   /** Returns true during an apply. The apply may move the node, so the recorded addresses may be out of date. */
@@ -17,8 +23,8 @@ const POLL_MS = 15_000;
 /** A booting machine needs time to get its addresses. */
 const BOOT_GRACE_MS = 60_000;
 
-export function addressWatcher(watch: AddressWatch): Watcher {
-  const memory = remembered<readonly string[]>(watch, []);
+export function createAddressWatcher(watch: AddressWatchDependencies): Watcher {
+  const memory = createWatchMemory<readonly string[]>(watch, []);
   let before: readonly string[] = [];
   async function poll(): Promise<void> {
     if (watch.isChanging()) return;
@@ -36,22 +42,22 @@ export function addressWatcher(watch: AddressWatch): Watcher {
     reportChanges(watch, reported, next);
     memory.value = next;
   }
-  return watcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "addresses could not be watched" });
+  return createWatcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "addresses could not be watched" });
 }
 
-async function findMissingAddresses({ host, recorded }: AddressWatch): Promise<readonly string[]> {
+async function findMissingAddresses({ host, recorded }: AddressWatchDependencies): Promise<readonly string[]> {
   const wanted = new Set(Object.values(recorded()).filter((address): address is string => address !== undefined));
   const gone: string[] = [];
-  for (const address of wanted) if ((await isHeldHere(host, address)) === false) gone.push(address);
+  for (const address of wanted) if ((await isAddressAssignedHere(host, address)) === false) gone.push(address);
   return gone;
 }
 
-function reportChanges(watch: AddressWatch, before: readonly string[], now: readonly string[]): void {
+function reportChanges(watch: AddressWatchDependencies, before: readonly string[], now: readonly string[]): void {
   for (const address of now.filter((each) => !before.includes(each))) {
     const message = `address ${address} is on no interface; this node was bootstrapped with it, and k0s is not started without`;
-    tell(watch, { kind: "address-gone", severity: "error", message });
+    emitWatchEvents(watch, { kind: "address-gone", severity: "error", message });
   }
   for (const address of before.filter((each) => !now.includes(each))) {
-    tell(watch, { kind: "address-back", severity: "info", message: `address ${address} is there again` });
+    emitWatchEvents(watch, { kind: "address-back", severity: "info", message: `address ${address} is there again` });
   }
 }

@@ -2,53 +2,61 @@
  * The daemon's service for RAID arrays. It plans and starts disk changes, watches the arrays, and resumes an
  * interrupted disk replacement or addition.
  */
-import type { Refused } from "../../apply/service/model.ts";
+import type { ApplyRefusal } from "../../apply/service/model.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
-import type { ReplacePlan, ReplaceRequest } from "../../provision/storage/replace-plan.ts";
-import { restoreRefusal } from "../../raid/force-start.ts";
+import type { DiskReplacementPlan, DiskReplacementRequest } from "../../provision/storage/replace-plan.ts";
+import { disableDirtyDegradedStart } from "../../raid/force-start.ts";
 import type { Requester } from "../../state/model.ts";
-import type { Begun } from "../../state/runner.ts";
-import { type ArrayStarts, arrayStarts } from "../operations/array-start.ts";
-import { type ArrayWatch, arrayWatcher } from "./array-watch.ts";
-import { beginAddition, resumeAddition } from "../operations/disk-add/carry-out.ts";
-import { lookAtAddition } from "../operations/disk-add/look.ts";
-import type { AddRequest, DiskAdding, PlannedAddition } from "../operations/disk-add/model.ts";
-import type { DiskReplacing } from "../operations/disk-replace.ts";
-import { beginReplace, planReplace, resumeReplace } from "../operations/disk-replace.ts";
+import type { OperationStartResult } from "../../state/runner.ts";
+import { type ArrayStartService, createArrayStartService } from "../operations/array-start.ts";
+import { type ArrayWatchDependencies, createArrayWatcher } from "./array-watch.ts";
+import { startDiskAddition, resumeDiskAddition } from "../operations/disk-add/carry-out.ts";
+import { previewDiskAddition } from "../operations/disk-add/look.ts";
+import type { DiskAddRequest, DiskAddPorts, PlannedDiskAddition } from "../operations/disk-add/model.ts";
+import type { DiskReplacePorts } from "../operations/disk-replace.ts";
+import {
+  startDiskReplacement,
+  inspectAndPlanDiskReplacement,
+  resumeDiskReplacement,
+} from "../operations/disk-replace.ts";
 
-export interface ArrayDuty {
+export interface RaidArrayService {
   readonly disks: {
-    plan(request: ReplaceRequest): Promise<Result<ReplacePlan, AppError>>;
-    begin(request: ReplaceRequest, plan: ReplacePlan, requester: Requester): Begun;
+    plan(request: DiskReplacementRequest): Promise<Result<DiskReplacementPlan, AppError>>;
+    begin(request: DiskReplacementRequest, plan: DiskReplacementPlan, requester: Requester): OperationStartResult;
   };
   readonly additions: {
-    plan(request: AddRequest): Promise<PlannedAddition | Refused>;
-    begin(planned: PlannedAddition, requester: Requester): Begun;
+    plan(request: DiskAddRequest): Promise<PlannedDiskAddition | ApplyRefusal>;
+    begin(planned: PlannedDiskAddition, requester: Requester): OperationStartResult;
   };
-  readonly starts: ArrayStarts;
+  readonly starts: ArrayStartService;
   /** Resumes interrupted work and watches the arrays until the signal aborts. */
   watch(signal: AbortSignal): Promise<void>;
 }
 
-export function arrayDuty(dependencies: DiskReplacing & DiskAdding & ArrayWatch): ArrayDuty {
+export function createRaidArrayService(
+  dependencies: DiskReplacePorts & DiskAddPorts & ArrayWatchDependencies,
+): RaidArrayService {
   const { host, say } = dependencies;
   return {
     disks: {
-      plan: (request) => planReplace(dependencies, request),
-      begin: (request, plan, requester) => beginReplace(dependencies, request, plan, requester),
+      plan: (request) => inspectAndPlanDiskReplacement(dependencies, request),
+      begin: (request, plan, requester) => startDiskReplacement(dependencies, request, plan, requester),
     },
     additions: {
-      plan: (request) => lookAtAddition(dependencies, request),
-      begin: (planned, requester) => beginAddition(dependencies, planned, requester),
+      plan: (request) => previewDiskAddition(dependencies, request),
+      begin: (planned, requester) => startDiskAddition(dependencies, planned, requester),
     },
-    starts: arrayStarts(dependencies),
+    starts: createArrayStartService(dependencies),
     async watch(signal) {
-      void resumeReplace(dependencies, signal).catch((thrown: unknown) => say(`disk replacement: ${String(thrown)}`));
-      void resumeAddition(dependencies, signal).catch((thrown: unknown) => say(`disk add: ${String(thrown)}`));
-      const restored = await restoreRefusal(host);
+      void resumeDiskReplacement(dependencies, signal).catch((thrown: unknown) =>
+        say(`disk replacement: ${String(thrown)}`),
+      );
+      void resumeDiskAddition(dependencies, signal).catch((thrown: unknown) => say(`disk add: ${String(thrown)}`));
+      const restored = await disableDirtyDegradedStart(host);
       if (!restored.ok) say(restored.error.message);
-      await arrayWatcher(dependencies).watch(signal);
+      await createArrayWatcher(dependencies).watch(signal);
     },
   };
 }

@@ -1,12 +1,12 @@
 import { describe, expect, test } from "bun:test";
 import type { OwnedStorage } from "../../lib/core/disk.ts";
-import { memoryState } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
 import type { FakeHost } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { glance } from "../../raid/tend.ts";
-import type { Memory } from "../../raid/watch.ts";
-import { arrayWatcher, tendArrays } from "./array-watch.ts";
-import { remembered } from "../node/watch-loop.ts";
+import { readArrayChangeFingerprint } from "../../raid/tend.ts";
+import type { ArrayWatchState } from "../../raid/watch.ts";
+import { createArrayWatcher, inspectAndRepairArrays } from "./array-watch.ts";
+import { createWatchMemory } from "../node/watch-loop.ts";
 
 const uuid = "557c5b94:881be2de:bc5f369b:49d8761f";
 const owned: OwnedStorage = {
@@ -76,7 +76,7 @@ function machine(): { host: FakeHost; kernel: Kernel; show: () => void } {
 
 function createWatchedNode() {
   const { host, kernel, show } = machine();
-  const state = memoryState();
+  const state = createInMemoryState();
   const watch = {
     host,
     state,
@@ -84,12 +84,12 @@ function createWatchedNode() {
     identities: async () => new Map([...kernel.disks].map(([name, serial]) => [name, { serial, sizeBytes: 1 }])),
     say: () => {},
   };
-  const memory = remembered<Memory | undefined>(watch, undefined);
+  const memory = createWatchMemory<ArrayWatchState | undefined>(watch, undefined);
   const see = async (change: () => void = () => {}): Promise<readonly string[]> => {
     change();
     show();
     const before = state.events.last().length;
-    await tendArrays(watch, [owned], memory);
+    await inspectAndRepairArrays(watch, [owned], memory);
     return state.events
       .last()
       .slice(before)
@@ -169,7 +169,7 @@ describe("arrays at run time", () => {
     const eventCount = state.events.last().length;
     const ending = new AbortController();
     state.owned.put(owned);
-    const running = arrayWatcher(watch).watch(ending.signal);
+    const running = createArrayWatcher(watch).watch(ending.signal);
     await Bun.sleep(20);
     ending.abort();
     await running;
@@ -185,7 +185,7 @@ test("the change check notices disks and states, but not the speed of a rebuild"
       "/proc/mdstat",
       `md127 : active raid1 vdd[2] vdb[0]\n      203776 blocks super 1.2 [2/1] [U_]\n      [=====>...............]  recovery = ${percent}% (60032/203776) finish=${speed}min speed=60032K/sec\n      bitmap: 1/1 pages [4KB], 65536KB chunk\n`,
     );
-    return glance(host);
+    return readArrayChangeFingerprint(host);
   };
   expect(await at("29.3", "0.1")).toBe(await at("29.9", "2.4"));
   expect(await at("29.3", "0.1")).not.toBe(await at("31.0", "0.1"));

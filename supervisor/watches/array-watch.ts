@@ -3,69 +3,83 @@
  * only if they changed, or periodically as a safety net (docs/adr/0303-array-watch.md).
  */
 import type { DiskIdentity, OwnedStorage } from "../../lib/core/disk.ts";
-import { sameDisk } from "../../lib/core/disk.ts";
+import { isSameDisk } from "../../lib/core/disk.ts";
 import { formatError } from "../../lib/core/app-error.ts";
-import type { WantedArray } from "../../raid/report.ts";
-import { startAdvice } from "../../raid/start.ts";
-import type { ArrayAction, Memory } from "../../raid/watch.ts";
-import { decide } from "../../raid/watch.ts";
-import { carryOut, glance, look } from "../../raid/tend.ts";
-import { withAwaitedStart } from "../node/array-stopped.ts";
-import type { ReadIdentities } from "../node/disk-identities.ts";
-import { storageInUse } from "../node/storage-in-use.ts";
-import { type Remembered, remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
-import { isStarted, wantedArray } from "../node/array-stopped.ts";
+import type { ExpectedArray } from "../../raid/report.ts";
+import { formatArrayStartHint } from "../../raid/start.ts";
+import type { ArrayAction, ArrayWatchState } from "../../raid/watch.ts";
+import { planArrayMaintenance } from "../../raid/watch.ts";
+import { executeArrayAction, readArrayChangeFingerprint, inspectArrays } from "../../raid/tend.ts";
+import { addManualStartInfo } from "../node/array-stopped.ts";
+import type { DiskIdentityReader } from "../node/disk-identities.ts";
+import { listActiveOwnedStorage } from "../node/storage-in-use.ts";
+import {
+  type WatchMemory,
+  createWatchMemory,
+  emitWatchEvents,
+  type Watcher,
+  createWatcher,
+  type WatchPorts,
+} from "../node/watch-loop.ts";
+import { hasRaidAssemblyFinished, toWantedArray } from "../node/array-stopped.ts";
 
-export interface ArrayWatch extends WatchPorts<"owned" | "meta" | "operations" | "replacements"> {
-  readonly identities: ReadIdentities;
+export interface ArrayWatchDependencies extends WatchPorts<"owned" | "meta" | "operations" | "replacements"> {
+  readonly identities: DiskIdentityReader;
 }
 
 const POLL_MS = 3_000;
 const FULL_INSPECTION_INTERVAL_MS = 60_000;
 
-export function arrayWatcher(watch: ArrayWatch): Watcher {
+export function createArrayWatcher(watch: ArrayWatchDependencies): Watcher {
   const { host } = watch;
-  const memory = remembered<Memory | undefined>(watch, undefined);
+  const memory = createWatchMemory<ArrayWatchState | undefined>(watch, undefined);
   let seen: string | undefined;
   let inspectedAtMs = 0;
   async function inspectIfChanged(): Promise<void> {
-    const arrays = storageInUse(watch.state).filter(({ kind }) => kind === "raid");
+    const arrays = listActiveOwnedStorage(watch.state).filter(({ kind }) => kind === "raid");
     if (arrays.length === 0) return;
-    const now = await glance(host);
+    const now = await readArrayChangeFingerprint(host);
     if (now === seen && host.clock.monotonicMs() - inspectedAtMs < FULL_INSPECTION_INTERVAL_MS) return;
     inspectedAtMs = host.clock.monotonicMs();
-    await tendArrays(watch, arrays, memory);
+    await inspectAndRepairArrays(watch, arrays, memory);
     // If it was too early to decide anything, the next poll inspects again.
     if (memory.value !== undefined) seen = now;
   }
-  return watcher(watch, { look: inspectIfChanged, memory, pollMs: POLL_MS, failure: "arrays could not be watched" });
+  return createWatcher(watch, {
+    look: inspectIfChanged,
+    memory,
+    pollMs: POLL_MS,
+    failure: "arrays could not be watched",
+  });
 }
 
 /**
  * Inspects the arrays once, emits the resulting events and runs the repairs. The memory stays empty while the boot is
  * still assembling arrays.
  */
-export async function tendArrays(
-  watch: ArrayWatch,
+export async function inspectAndRepairArrays(
+  watch: ArrayWatchDependencies,
   arrays: readonly OwnedStorage[],
-  memory: Remembered<Memory | undefined>,
+  memory: WatchMemory<ArrayWatchState | undefined>,
 ): Promise<void> {
   const { host, state } = watch;
   const isFirst = memory.value === undefined;
   const leaving = state.replacements.open()?.old;
-  const wanted = arrays.map(wantedArray).map((array) => (leaving === undefined ? array : withoutDisk(array, leaving)));
+  const wanted = arrays
+    .map(toWantedArray)
+    .map((array) => (leaving === undefined ? array : withoutDisk(array, leaving)));
   const identities = await watch.identities();
-  const found = await look(host, wanted, identities);
-  if (isFirst && found.arrays.some(({ path }) => path === undefined) && !(await isStarted(host))) return;
+  const found = await inspectArrays(host, wanted, identities);
+  if (isFirst && found.arrays.some(({ path }) => path === undefined) && !(await hasRaidAssemblyFinished(host))) return;
   const actionable = isProvisioning(state) ? { ...found, returned: [] } : found;
-  const decided = decide(memory.value, actionable, leaving?.serial === undefined ? [] : [leaving.serial]);
-  tell(watch, ...decided.events);
+  const decided = planArrayMaintenance(memory.value, actionable, leaving?.serial === undefined ? [] : [leaving.serial]);
+  emitWatchEvents(watch, ...decided.events);
   for (const array of isFirst ? found.arrays : []) {
     const recorded = arrays.find(({ uuid }) => uuid === array.uuid);
-    const { awaitsStart } = await withAwaitedStart(watch, array, recorded, identities);
+    const { awaitsStart } = await addManualStartInfo(watch, array, recorded, identities);
     if (awaitsStart === undefined) continue;
-    const message = `array ${array.name}: ${startAdvice(array.name, awaitsStart)}`;
-    tell(watch, { kind: "array-awaits-start", severity: "error", message });
+    const message = `array ${array.name}: ${formatArrayStartHint(array.name, awaitsStart)}`;
+    emitWatchEvents(watch, { kind: "array-awaits-start", severity: "error", message });
   }
   memory.value = decided.memory;
   // Save before the actions, which may take a long time.
@@ -73,12 +87,12 @@ export async function tendArrays(
   for (const action of decided.actions) await runAction(watch, action);
 }
 
-async function runAction(watch: ArrayWatch, action: ArrayAction): Promise<void> {
-  const result = await carryOut(watch.host, action);
+async function runAction(watch: ArrayWatchDependencies, action: ArrayAction): Promise<void> {
+  const result = await executeArrayAction(watch.host, action);
   if (result.ok) return;
   watch.say(formatError(result.error));
   if (action.kind !== "re-add") return;
-  tell(watch, {
+  emitWatchEvents(watch, {
     kind: "array-member-refused",
     severity: "warning",
     message: `array ${action.name}: ${action.device} came back but could not be added: ${result.error.details?.at(-1) ?? result.error.message}`,
@@ -86,13 +100,13 @@ async function runAction(watch: ArrayWatch, action: ArrayAction): Promise<void> 
 }
 
 /** A disk that is being replaced must be neither reported as missing nor re-added. */
-const withoutDisk = (array: WantedArray, leaving: DiskIdentity): WantedArray => ({
+const withoutDisk = (array: ExpectedArray, leaving: DiskIdentity): ExpectedArray => ({
   ...array,
-  disks: (array.disks ?? []).filter((disk) => !sameDisk(disk, leaving)),
+  disks: (array.disks ?? []).filter((disk) => !isSameDisk(disk, leaving)),
 });
 
 /** Installation and bootstrap create and start arrays themselves. */
-const isProvisioning = (state: ArrayWatch["state"]): boolean => {
+const isProvisioning = (state: ArrayWatchDependencies["state"]): boolean => {
   const kind = state.operations.running()?.kind;
   return kind === "bootstrap" || kind === "install";
 };

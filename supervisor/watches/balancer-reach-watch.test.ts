@@ -3,10 +3,10 @@ import { stringify } from "yaml";
 import captured from "../../k0s/testdata/worker-config.json";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
-import { memoryState } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
-import { balancerReachWatcher } from "./balancer-reach-watch.ts";
+import { createBalancerReachabilityWatcher } from "./balancer-reach-watch.ts";
 
 const [BALANCER, ENDPOINT, RESTORED] = ["127.0.0.1:7450", "10.77.0.100:6443", "10.77.0.30:6443"];
 const kubeconfig = (
@@ -32,9 +32,9 @@ function worker() {
     const data = { ...captured.data, apiServerAddresses: cluster.apiServerAddresses };
     return ok({ url, status: 200, body: Buffer.from(JSON.stringify({ ...captured, data })) });
   });
-  const state = memoryState();
+  const state = createInMemoryState();
   recordBaseline(state, "role: worker\n");
-  const watch = balancerReachWatcher({
+  const watch = createBalancerReachabilityWatcher({
     host,
     state,
     node: () => ({ unit: "k0sworker" }),

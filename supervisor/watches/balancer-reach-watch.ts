@@ -3,20 +3,26 @@
  * so it is stranded when all controllers it knows are gone, as after a restore onto a new machine. On startup k0s also
  * queries the cluster's endpoint, so the watch restarts k0s once the endpoint lists a new controller that responds.
  */
-import { probeBalancer, readBalancerTargets, readPublishedControllers } from "../../k0s/ask-balancer.ts";
+import { probeNodeBalancer, readBalancerTargets, readPublishedControllers } from "../../k0s/ask-balancer.ts";
 import type { K0sUnit } from "../../k0s/paths.ts";
-import { service } from "../../k0s/service/control.ts";
-import { isAnswering } from "../../provision/first-boot/probe-network.ts";
-import type { Trouble } from "../node/trouble.ts";
-import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
+import { k0sServiceName } from "../../k0s/service/control.ts";
+import { isEndpointResponding } from "../../provision/first-boot/probe-network.ts";
+import type { HealthProblem } from "../node/trouble.ts";
+import {
+  createWatchMemory,
+  emitWatchEvents,
+  type Watcher,
+  createWatcher,
+  type WatchPorts,
+} from "../node/watch-loop.ts";
 
-export interface BalancerReachWatch extends WatchPorts<"baseline" | "operations"> {
+export interface BalancerReachabilityDependencies extends WatchPorts<"baseline" | "operations"> {
   /** Returns undefined unless the node is in service with a kubelet. */
   readonly node: () => { readonly unit: K0sUnit } | undefined;
 }
 
-export interface BalancerReachWatcher extends Watcher {
-  readonly troubles: () => readonly Trouble[];
+export interface BalancerReachabilityWatcher extends Watcher {
+  readonly troubles: () => readonly HealthProblem[];
   /** Probes the balancer now, and wakes the watch if that fails. */
   readonly isDown: () => Promise<boolean>;
 }
@@ -33,9 +39,11 @@ const FAILING_POLL_MS = 5_000;
 /** The balancer is a pod, which needs some time after k0s has started. */
 const GRACE_MS = 60_000;
 
-export function balancerReachWatcher(watch: BalancerReachWatch): BalancerReachWatcher {
+export function createBalancerReachabilityWatcher(
+  watch: BalancerReachabilityDependencies,
+): BalancerReachabilityWatcher {
   const { host, state } = watch;
-  const memory = remembered<Memory>(watch, {});
+  const memory = createWatchMemory<Memory>(watch, {});
   let failingSinceMs: number | undefined;
 
   async function restartIfStranded(unit: K0sUnit, targets: readonly string[]): Promise<void> {
@@ -43,22 +51,22 @@ export function balancerReachWatcher(watch: BalancerReachWatch): BalancerReachWa
     const restartedFor = published.join(", ");
     if (restartedFor === memory.value.restartedFor || published.some((each) => targets.includes(each))) return;
     // Restored data lists the stale controllers until the new leader rewrites it.
-    const reachable = await Promise.all(published.map((each) => isAnswering(host, each)));
+    const reachable = await Promise.all(published.map((each) => isEndpointResponding(host, each)));
     if (!reachable.includes(true) || state.operations.running() !== undefined) return;
     memory.value = { ...memory.value, restartedFor };
     await memory.save();
     const message = `restarting ${unit}: the node-local load balancer has only ${targets.join(", ")}, and the controllers are now at ${restartedFor}`;
-    tell(watch, { kind: "balancer", severity: "warning", message });
-    const restarted = await host.systemd.restart(service(unit));
+    emitWatchEvents(watch, { kind: "balancer", severity: "warning", message });
+    const restarted = await host.systemd.restart(k0sServiceName(unit));
     if (!restarted.ok) watch.say(`failed to restart ${unit}: ${restarted.error.message}`);
   }
 
   async function poll(): Promise<void> {
     const unit = watch.node()?.unit;
-    const probed = unit === undefined ? undefined : await probeBalancer(host);
+    const probed = unit === undefined ? undefined : await probeNodeBalancer(host);
     if (unit === undefined || probed === undefined || probed.ok) {
       if (probed?.ok === true && Object.keys(memory.value).length > 0) {
-        tell(watch, {
+        emitWatchEvents(watch, {
           kind: "balancer",
           severity: "info",
           message: "the node-local load balancer reaches a controller again",
@@ -77,12 +85,12 @@ export function balancerReachWatcher(watch: BalancerReachWatch): BalancerReachWa
       const known = targets.length === 0 ? "" : ` of ${targets.join(", ")}`;
       const message = `the node-local load balancer reaches no controller${known} (${probed.error.message}); check the controllers and the pod nllb-* of this node; \`cctl restart NODE ${unit}\` makes k0s read their addresses again`;
       memory.value = { ...memory.value, message };
-      tell(watch, { kind: "balancer", severity: "error", message });
+      emitWatchEvents(watch, { kind: "balancer", severity: "error", message });
     }
     if (targets.length > 0) await restartIfStranded(unit, targets);
   }
 
-  const loop = watcher(watch, {
+  const loop = createWatcher(watch, {
     look: poll,
     memory,
     pollMs: () => (failingSinceMs === undefined ? POLL_MS : FAILING_POLL_MS),
@@ -94,7 +102,7 @@ export function balancerReachWatcher(watch: BalancerReachWatch): BalancerReachWa
     troubles: () =>
       memory.value.message === undefined ? [] : [{ name: "load balancer", message: memory.value.message }],
     async isDown() {
-      const isDown = (await probeBalancer(host))?.ok === false;
+      const isDown = (await probeNodeBalancer(host))?.ok === false;
       if (isDown && failingSinceMs === undefined) loop.wake();
       return isDown;
     },

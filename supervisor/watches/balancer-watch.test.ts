@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import { ok } from "../../lib/core/result.ts";
-import { memoryState } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
 import { type Timeline, withTimeline } from "../../test/support/timeline.ts";
-import { balancerWatcher } from "./balancer-watch.ts";
+import { createMissingBalancerWatcher } from "./balancer-watch.ts";
 
 const KUBELET = `clusters: [{cluster: {server: "https://192.0.2.9:6443", certificate-authority-data: Y2E=}}]
 users: [{user: {client-certificate: /k.pem, client-key: /k.pem}}]
@@ -31,10 +31,10 @@ async function runWatch(
   plan: Timeline,
   unit: "k0sworker" | "k0scontroller" = "k0sworker",
 ) {
-  const state = memoryState();
+  const state = createInMemoryState();
   recordBaseline(state, "role: worker\n");
   const ending = new AbortController();
-  const watcher = balancerWatcher({
+  const watcher = createMissingBalancerWatcher({
     host: withTimeline(host, [...plan, [plan.at(-1)?.[0] ?? 0, () => ending.abort()]]),
     state,
     node: () => ({ unit }),

@@ -3,18 +3,24 @@
  * node has none until k0s restarts. The watch checks once a minute and reports this, but never restarts k0s:
  * docs/adr/0408-node-local-balancer.md.
  */
-import { lacksBalancer } from "../../k0s/ask-balancer.ts";
+import { isNodeBalancerMissing } from "../../k0s/ask-balancer.ts";
 import type { K0sUnit } from "../../k0s/paths.ts";
-import type { Trouble } from "../node/trouble.ts";
-import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
+import type { HealthProblem } from "../node/trouble.ts";
+import {
+  createWatchMemory,
+  emitWatchEvents,
+  type Watcher,
+  createWatcher,
+  type WatchPorts,
+} from "../node/watch-loop.ts";
 
-export interface BalancerWatch extends WatchPorts<"baseline"> {
+export interface MissingBalancerWatchDependencies extends WatchPorts<"baseline"> {
   /** Returns undefined unless the node is in service with a kubelet. */
   readonly node: () => { readonly unit: K0sUnit } | undefined;
 }
 
-export interface BalancerWatcher extends Watcher {
-  readonly troubles: () => readonly Trouble[];
+export interface MissingBalancerWatcher extends Watcher {
+  readonly troubles: () => readonly HealthProblem[];
 }
 
 const POLL_MS = 60_000;
@@ -24,17 +30,17 @@ function describeMissingBalancer(unit: K0sUnit): string {
   return `k0s was started before its cluster had a load balancer on each node, and this one has none: logs, webhooks and Services may fail here; restart it with \`cctl restart NODE ${unit}\`${ordering}`;
 }
 
-export function balancerWatcher(watch: BalancerWatch): BalancerWatcher {
+export function createMissingBalancerWatcher(watch: MissingBalancerWatchDependencies): MissingBalancerWatcher {
   const { host, state, node } = watch;
   /** Holds the unit that needs a restart, once two consecutive polls agree. */
-  const memory = remembered<{ readonly unit?: K0sUnit }>(watch, {});
+  const memory = createWatchMemory<{ readonly unit?: K0sUnit }>(watch, {});
   let wasMissing: boolean | undefined;
 
   async function poll(): Promise<void> {
     const baseline = state.baseline.get();
     const unit = node()?.unit;
     const isMissing =
-      baseline === undefined || unit === undefined ? undefined : await lacksBalancer(host, baseline.k0sVersion);
+      baseline === undefined || unit === undefined ? undefined : await isNodeBalancerMissing(host, baseline.k0sVersion);
     if (isMissing === undefined || unit === undefined) return;
     const isConfirmed = isMissing === wasMissing;
     wasMissing = isMissing;
@@ -42,7 +48,7 @@ export function balancerWatcher(watch: BalancerWatch): BalancerWatcher {
     if ((isMissing && !isConfirmed) || isMissing === (memory.value.unit !== undefined)) return;
     memory.value = isMissing ? { unit } : {};
     if (isMissing) {
-      tell(watch, { kind: "balancer", severity: "warning", message: describeMissingBalancer(unit) });
+      emitWatchEvents(watch, { kind: "balancer", severity: "warning", message: describeMissingBalancer(unit) });
     }
   }
 
@@ -51,6 +57,6 @@ export function balancerWatcher(watch: BalancerWatch): BalancerWatcher {
       memory.value.unit === undefined
         ? []
         : [{ name: "load balancer", message: describeMissingBalancer(memory.value.unit) }],
-    ...watcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "the load balancer could not be watched" }),
+    ...createWatcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "the load balancer could not be watched" }),
   };
 }

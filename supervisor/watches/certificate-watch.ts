@@ -1,20 +1,20 @@
 /** Emits one event each at 60, 30 and 7 days before a certificate expires, and one on expiry. */
 import type { NewEvent } from "../../state/model.ts";
-import { type CertificateEnd, DAY_MS, tellEnds } from "../node/certificates.ts";
-import { tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
+import { type CertificateExpiry, DAY_MS, formatCertificateExpiries } from "../node/certificates.ts";
+import { emitWatchEvents, type Watcher, createWatcher, type WatchPorts } from "../node/watch-loop.ts";
 
-export interface CertificateWatch extends Omit<WatchPorts<"meta">, "memoryPath"> {
-  readonly read: () => Promise<readonly CertificateEnd[]>;
+export interface CertificateWatchDependencies extends Omit<WatchPorts<"meta">, "memoryPath"> {
+  readonly read: () => Promise<readonly CertificateExpiry[]>;
 }
 
 /**
  * Maps each certificate's name to its expiry time and the smallest warning threshold (in days) already reported. A
  * different expiry time means a new certificate.
  */
-export type ToldEnds = Readonly<Record<string, readonly [notAfterMs: number, days: number]>>;
+export type ReportedCertificateExpiries = Readonly<Record<string, readonly [notAfterMs: number, days: number]>>;
 
-export interface CertificateDecision {
-  readonly told: ToldEnds;
+export interface CertificateWarningPlan {
+  readonly told: ReportedCertificateExpiries;
   readonly events: readonly NewEvent[];
 }
 
@@ -32,13 +32,13 @@ const BOOT_GRACE_MS = 15 * 60_000;
  * Decides which certificate expiry events are due. Only the nearest threshold is reported, so a machine that was off
  * gets one event per certificate instead of three.
  */
-export function decideCertificates(
-  reported: ToldEnds,
-  expiries: readonly CertificateEnd[],
+export function planCertificateWarnings(
+  reported: ReportedCertificateExpiries,
+  expiries: readonly CertificateExpiry[],
   nowMs: number,
-): CertificateDecision {
+): CertificateWarningPlan {
   const next: Record<string, readonly [number, number]> = {};
-  const due = new Map<number, CertificateEnd[]>();
+  const due = new Map<number, CertificateExpiry[]>();
   for (const expiry of expiries.filter(({ kind }) => kind !== "api")) {
     const thresholds = expiry.kind === "kubelet" ? KUBELET_THRESHOLDS : THRESHOLDS;
     const reached = thresholds.find((days) => expiry.notAfterMs - nowMs < days * DAY_MS || expiry.notAfterMs <= nowMs);
@@ -49,7 +49,7 @@ export function decideCertificates(
     if (!isKnown || reached < before[1]) due.set(reached, [...(due.get(reached) ?? []), expiry]);
   }
   const events = [...due].flatMap(([days, certificates]) =>
-    tellEnds(certificates, nowMs).map((sentence) => ({
+    formatCertificateExpiries(certificates, nowMs).map((sentence) => ({
       kind: "certificate",
       severity: days <= 7 ? ("error" as const) : ("warning" as const),
       message: `certificate ${sentence}`,
@@ -58,18 +58,22 @@ export function decideCertificates(
   return { told: next, events };
 }
 
-export function certificateWatcher(watch: CertificateWatch): Watcher {
+export function createCertificateWatcher(watch: CertificateWatchDependencies): Watcher {
   const failure = "certificates could not be watched";
-  return watcher(watch, { look: () => poll(watch), pollMs: POLL_MS, bootMs: BOOT_GRACE_MS, failure });
+  return createWatcher(watch, { look: () => poll(watch), pollMs: POLL_MS, bootMs: BOOT_GRACE_MS, failure });
 }
 
 /** The reported thresholds are stored in the database, so that they survive a reboot. */
-async function poll(watch: CertificateWatch): Promise<void> {
+async function poll(watch: CertificateWatchDependencies): Promise<void> {
   const { host, state, read } = watch;
   const atMs = host.clock.nowMs();
   const before = state.meta.get("told-certificates") ?? "{}";
-  const { told, events } = decideCertificates(JSON.parse(before) as ToldEnds, await read(), atMs);
-  tell(watch, ...events);
+  const { told, events } = planCertificateWarnings(
+    JSON.parse(before) as ReportedCertificateExpiries,
+    await read(),
+    atMs,
+  );
+  emitWatchEvents(watch, ...events);
   const after = JSON.stringify(told);
   if (after !== before) state.meta.set("told-certificates", after);
 }

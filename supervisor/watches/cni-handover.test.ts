@@ -1,14 +1,14 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { type FakeK0s, fakeK0s } from "../../test/support/fake-k0s.ts";
-import { type GateService, gateService, removeServices } from "../../test/support/gate-service.ts";
-import { handoverWatcher } from "./cni-handover.ts";
+import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/gate-service.ts";
+import { createCniHandoverWatcher } from "./cni-handover.ts";
 
 const AUTOMATIC = `role: single
 node: {name: n1}
 network: {cni: custom, handover: {mode: automatic, stack: cni, application: {name: cni, namespace: argocd}}}
 manifests: [{name: cni, files: [{name: a.yaml, content: "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"}]}]
 `;
-afterEach(removeServices);
+afterEach(cleanUpApplyTestNodes);
 
 const addSyncedApplication = (k0s: FakeK0s): void => {
   const status = { sync: { status: "Synced" }, health: { status: "Healthy" } };
@@ -24,7 +24,7 @@ const addSyncedApplication = (k0s: FakeK0s): void => {
  * is called before each query returns.
  */
 async function runWatch(
-  service: GateService,
+  service: ApplyTestNode,
   seconds: number,
   onQuery: (count: number) => void | Promise<void> = () => undefined,
 ): Promise<readonly number[]> {
@@ -46,18 +46,20 @@ async function runWatch(
     if (fake.clock.monotonicMs() >= until) signal.abort();
   };
   const host = { ...fake, clock: { ...fake.clock, sleep } };
-  await handoverWatcher({ ...service.dependencies, host, say: (line) => expect(line).toBe("") }).watch(signal.signal);
+  await createCniHandoverWatcher({ ...service.dependencies, host, say: (line) => expect(line).toBe("") }).watch(
+    signal.signal,
+  );
   return queries.map((atMs) => (atMs - (queries[0] ?? 0)) / 1000);
 }
 
-const phases = (service: GateService) =>
+const phases = (service: ApplyTestNode) =>
   service
     .state()
     .operations.list()
     .map(({ kind, phase }) => `${kind} ${phase}`);
 
 test("polls every 30 s while Argo CD is absent, without an error", async () => {
-  const service = gateService(AUTOMATIC, fakeK0s({ slowness: 0 }));
+  const service = createApplyTestNode(AUTOMATIC, fakeK0s({ slowness: 0 }));
   expect(await runWatch(service, 120)).toEqual([0, 30, 60, 90]);
   expect(service.state().handover.condition()).toMatchObject({ status: "False", reason: "WaitingForArgoCD" });
   expect([phases(service), service.state().events.last().length]).toEqual([[], 1]);
@@ -65,7 +67,7 @@ test("polls every 30 s while Argo CD is absent, without an error", async () => {
 
 test("hands over once the application is Synced and Healthy, then stops polling", async () => {
   const k0s = fakeK0s({ slowness: 0 });
-  const service = gateService(AUTOMATIC, k0s);
+  const service = createApplyTestNode(AUTOMATIC, k0s);
   const queries = await runWatch(service, 300, (count) => {
     if (count === 3) addSyncedApplication(k0s);
   });
@@ -81,7 +83,7 @@ test("does not hand over automatically on one of several controllers", async () 
   const k0s = fakeK0s({ slowness: 0 });
   k0s.controlPlane = { members: ["n1", "n2"], leader: "n1" };
   addSyncedApplication(k0s);
-  const service = gateService(
+  const service = createApplyTestNode(
     `${AUTOMATIC.replace("single", "controller")}cluster: {endpoint: api.example.com}\n`,
     k0s,
   );
@@ -90,7 +92,7 @@ test("does not hand over automatically on one of several controllers", async () 
 });
 
 test("sends one query at a time with a 20 s timeout, and blocks no other operation", async () => {
-  const service = gateService(AUTOMATIC, fakeK0s({ slowness: 0 }));
+  const service = createApplyTestNode(AUTOMATIC, fakeK0s({ slowness: 0 }));
   const responseGate = Promise.withResolvers<void>();
   let open = 0;
   const watching = runWatch(service, 600, async () => {
@@ -117,7 +119,7 @@ test("sends one query at a time with a 20 s timeout, and blocks no other operati
 });
 
 test("stops immediately, even while a query is outstanding", async () => {
-  const service = gateService(AUTOMATIC, fakeK0s({ slowness: 0 }));
+  const service = createApplyTestNode(AUTOMATIC, fakeK0s({ slowness: 0 }));
   const queries = Promise.withResolvers<void>();
   const never = Promise.withResolvers<string>();
   service.fake.programs.set("k0s", () => {
@@ -125,7 +127,7 @@ test("stops immediately, even while a query is outstanding", async () => {
     return never.promise;
   });
   const signal = new AbortController();
-  const watching = handoverWatcher({ ...service.dependencies, say: () => undefined }).watch(signal.signal);
+  const watching = createCniHandoverWatcher({ ...service.dependencies, say: () => undefined }).watch(signal.signal);
   await queries.promise;
   signal.abort();
   await watching;
@@ -136,7 +138,7 @@ describe("with another operation running or failed", () => {
   test("waits for a running operation to finish", async () => {
     const k0s = fakeK0s({ slowness: 0 });
     addSyncedApplication(k0s);
-    const service = gateService(AUTOMATIC, k0s);
+    const service = createApplyTestNode(AUTOMATIC, k0s);
     const started = service
       .state()
       .operations.begin({ kind: "drain", requester: { kind: "local" }, version: "1", atMs: 1 });
@@ -150,7 +152,7 @@ describe("with another operation running or failed", () => {
   test("does not retry a failed handover, so k0s is stopped only once", async () => {
     const k0s = fakeK0s({ slowness: 0 });
     addSyncedApplication(k0s);
-    const service = gateService(AUTOMATIC, k0s);
+    const service = createApplyTestNode(AUTOMATIC, k0s);
     const unit = service.fake.unitTable.get("k0scontroller.service");
     if (unit === undefined) throw new Error("no unit");
     unit.onStop = () => Object.assign(unit, { activeState: "deactivating", mainPid: 9 });
@@ -162,7 +164,7 @@ describe("with another operation running or failed", () => {
 
 test("records a handover by an earlier release in the cluster, retrying until it succeeds", async () => {
   const k0s = fakeK0s({ slowness: 0 });
-  const service = gateService(AUTOMATIC.replace("role: single", "role: controller"), k0s);
+  const service = createApplyTestNode(AUTOMATIC.replace("role: single", "role: controller"), k0s);
   service.state().handover.finish({ stack: "cni", keptAt: "/var/lib/k0s/handed-over/cni", atMs: 1 });
   const created: unknown[] = [];
   service.fake.programs.set("k0s", (request, fake) => {

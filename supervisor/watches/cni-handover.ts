@@ -2,21 +2,21 @@
  * Implements `network.handover.mode: automatic`. The watch runs as its own task, so that a slow cluster delays nothing
  * else. It hands over only if this is the sole controller, and never retries a failed handover.
  */
-import { mayBeSeveral } from "../../apply/cluster-content.ts";
-import { beginHandover } from "../../apply/handover/hand-over.ts";
+import { canHaveMultipleControllers } from "../../apply/cluster-content.ts";
+import { startHandover } from "../../apply/handover/hand-over.ts";
 import {
   type HandoverDependencies,
-  isGivenUp,
-  lookAtHandover,
-  nodeOf,
+  hasAutomaticHandoverFailed,
+  refreshHandoverCondition,
+  readRecordedNode,
   planHandover,
 } from "../../apply/handover/look.ts";
-import { publishHandover } from "../../k0s/cluster/handover-record.ts";
-import { type Watcher, watcher } from "../node/watch-loop.ts";
+import { publishHandoverRecord } from "../../k0s/cluster/handover-record.ts";
+import { type Watcher, createWatcher } from "../node/watch-loop.ts";
 
 const POLL_MS = 30_000;
 
-export interface HandoverWatch extends HandoverDependencies {
+export interface CniHandoverWatchDependencies extends HandoverDependencies {
   readonly say: (line: string) => void;
 }
 
@@ -24,7 +24,7 @@ export interface HandoverWatch extends HandoverDependencies {
  * Creates the watch that hands the CNI over to GitOps. A handover that is interrupted by a daemon stop is picked up at
  * the next start.
  */
-export function handoverWatcher(watch: HandoverWatch): Watcher {
+export function createCniHandoverWatcher(watch: CniHandoverWatchDependencies): Watcher {
   const failure = "the hand-over of the CNI could not be looked at";
   let isPublished = false;
   /**
@@ -33,22 +33,22 @@ export function handoverWatcher(watch: HandoverWatch): Watcher {
    */
   async function publish(): Promise<void> {
     const stack = watch.state.handover.done()?.stack;
-    const node = stack === undefined || isPublished ? undefined : nodeOf(watch);
+    const node = stack === undefined || isPublished ? undefined : readRecordedNode(watch);
     if (stack === undefined || node === undefined) return;
-    isPublished = !mayBeSeveral(node.document) || (await publishHandover(watch.host, stack)).ok;
+    isPublished = !canHaveMultipleControllers(node.document) || (await publishHandoverRecord(watch.host, stack)).ok;
   }
-  return watcher(watch, { look: () => poll(watch).then(publish), pollMs: POLL_MS, isSlow: true, failure });
+  return createWatcher(watch, { look: () => poll(watch).then(publish), pollMs: POLL_MS, isSlow: true, failure });
 }
 
-async function poll(watch: HandoverWatch): Promise<void> {
-  if (watch.state.handover.done() !== undefined || isGivenUp(watch)) return;
-  const condition = await lookAtHandover(watch);
+async function poll(watch: CniHandoverWatchDependencies): Promise<void> {
+  if (watch.state.handover.done() !== undefined || hasAutomaticHandoverFailed(watch)) return;
+  const condition = await refreshHandoverCondition(watch);
   if (condition?.reason !== "Synced") return;
   const planned = await planHandover(watch, condition);
   if (planned.kind !== "planned") return;
   // Several controllers must hand over one at a time with the leader last, which needs a coordinator that sees them
   // all.
   if ((planned.plan.controlPlane?.members.length ?? 1) > 1) return;
-  const started = beginHandover(watch, planned.plan, { kind: "document" });
+  const started = startHandover(watch, planned.plan, { kind: "document" });
   if (started.kind === "begun") await started.ended;
 }

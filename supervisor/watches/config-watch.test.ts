@@ -3,10 +3,10 @@ import type { ConfigReason } from "../../api/wire.ts";
 import { parseDocument } from "../../config/load.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { EventRecord } from "../../state/model.ts";
-import { memoryState } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
-import { configWatcher } from "./config-watch.ts";
+import { createConfigWatcher } from "./config-watch.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -25,7 +25,7 @@ const edited: ConfigReason = { code: "document-edited", message: "edited", path:
 
 /** Creates a watcher with polling turned off, so that only a file change or an operation can trigger it. */
 function createFixture() {
-  const state = memoryState();
+  const state = createInMemoryState();
   recordBaseline(state, TEXT, { rendered: { "/etc/k0s/k0s.yaml": "x" } });
   const host = fakeHost();
   const { document } = parseDocument(TEXT, { nowMs: 0 });
@@ -35,7 +35,7 @@ function createFixture() {
   let watched: readonly string[] = [];
   const begin = (before: () => Promise<void> = async () => undefined) => {
     const ending = new AbortController();
-    const watcher = configWatcher({
+    const watcher = createConfigWatcher({
       host,
       state,
       paths,

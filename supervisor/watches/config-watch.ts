@@ -3,15 +3,21 @@
  * changes and at the end of each operation, and never corrects anything.
  */
 import type { ConfigReason } from "../../api/wire.ts";
-import { watchedSecrets } from "../../apply/pending.ts";
+import { listFileBackedSecrets } from "../../apply/pending.ts";
 import type { Document } from "../../config/document.ts";
-import { secretFields } from "../../config/secrets.ts";
+import { listSecretFields } from "../../config/secrets.ts";
 import type { Paths } from "../../lib/core/paths.ts";
 import type { WatchPaths } from "../../lib/core/ports.ts";
-import { type ConfigStatus, WRITING } from "../status/config-status.ts";
-import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
+import { type ConfigStatus, CONFIG_WRITING_OPERATIONS } from "../status/config-status.ts";
+import {
+  createWatchMemory,
+  emitWatchEvents,
+  type Watcher,
+  createWatcher,
+  type WatchPorts,
+} from "../node/watch-loop.ts";
 
-export interface ConfigWatch extends WatchPorts<"baseline" | "operations"> {
+export interface ConfigWatchDependencies extends WatchPorts<"baseline" | "operations"> {
   readonly paths: Pick<Paths, "config" | "marker">;
   readonly watchPaths: WatchPaths;
   readonly read: () => Promise<ConfigStatus>;
@@ -35,8 +41,8 @@ const BOOT_GRACE_MS = 60_000;
 const MAX_EVENTS_PER_CHECK = 5;
 const MAX_DOCUMENT_BYTES = 2 * 1024 * 1024;
 
-export function configWatcher(watch: ConfigWatch): Watcher {
-  const memory = remembered<readonly string[]>(watch, []);
+export function createConfigWatcher(watch: ConfigWatchDependencies): Watcher {
+  const memory = createWatchMemory<readonly string[]>(watch, []);
   /** The watch on the files whose changes trigger a check. It is undefined after the watcher has stopped. */
   let fileWatch: { readonly key: string; readonly files: ReturnType<WatchPaths> } | undefined;
 
@@ -63,7 +69,7 @@ export function configWatcher(watch: ConfigWatch): Watcher {
     if (!saved.ok) watch.say(saved.error.message);
   }
 
-  const loop: Watcher = watcher(watch, {
+  const loop: Watcher = createWatcher(watch, {
     // Refresh the watched files, because an apply may have added some.
     look: () => poll().finally(() => fileWatch && updateFileWatch()),
     pollMs: watch.pollMs,
@@ -87,7 +93,7 @@ export function configWatcher(watch: ConfigWatch): Watcher {
  * Persists a manual edit of the config file so that it survives a reboot. /etc is volatile except for what Corium
  * saves.
  */
-async function persistManualEdit({ host, paths, state, keptConfig, say }: ConfigWatch): Promise<void> {
+async function persistManualEdit({ host, paths, state, keptConfig, say }: ConfigWatchDependencies): Promise<void> {
   if (keptConfig === undefined || isWriting(state)) return;
   const limit = { maxBytes: MAX_DOCUMENT_BYTES };
   const [edited, kept] = [await host.files.readText(paths.config, limit), await host.files.readText(keptConfig, limit)];
@@ -101,24 +107,24 @@ async function persistManualEdit({ host, paths, state, keptConfig, say }: Config
  * Returns the files to watch: the config file, the rendered files, the secret files, and the marker that appears with
  * the first baseline.
  */
-function inputPaths({ state, paths, document }: ConfigWatch): readonly string[] {
+function inputPaths({ state, paths, document }: ConfigWatchDependencies): readonly string[] {
   const known = document();
-  const secrets = known === undefined ? [] : watchedSecrets(secretFields(known)).map(({ file }) => file);
+  const secrets = known === undefined ? [] : listFileBackedSecrets(listSecretFields(known)).map(({ file }) => file);
   const rendered = Object.keys(state.baseline.get()?.rendered ?? {});
   return [...new Set([paths.config, paths.marker, ...rendered, ...secrets])].toSorted();
 }
 
 const keyOf = ({ code, path = "" }: ConfigReason): string => `${code} ${path}`;
 
-const isWriting = ({ operations }: ConfigWatch["state"]): boolean =>
-  WRITING.includes(operations.running()?.kind ?? "drain");
+const isWriting = ({ operations }: ConfigWatchDependencies["state"]): boolean =>
+  CONFIG_WRITING_OPERATIONS.includes(operations.running()?.kind ?? "drain");
 
 /**
  * Returns the differences that were already reported and persist, plus new ones seen in two consecutive checks. Returns
  * undefined while an operation is writing files.
  */
 async function readConfirmedReasons(
-  { host, state, read }: ConfigWatch,
+  { host, state, read }: ConfigWatchDependencies,
   reported: readonly string[],
 ): Promise<readonly ConfigReason[] | undefined> {
   if (isWriting(state)) return undefined;
@@ -131,18 +137,18 @@ async function readConfirmedReasons(
   return second.filter((reason) => before.has(keyOf(reason)));
 }
 
-function reportChanges(watch: ConfigWatch, changes: "in-sync" | readonly ConfigReason[]): void {
+function reportChanges(watch: ConfigWatchDependencies, changes: "in-sync" | readonly ConfigReason[]): void {
   if (changes === "in-sync") {
     const message = "the node is what was applied again";
-    tell(watch, { kind: "config-in-sync", severity: "info", message });
+    emitWatchEvents(watch, { kind: "config-in-sync", severity: "info", message });
     return;
   }
   for (const { class: effect, message } of changes.slice(0, MAX_EVENTS_PER_CHECK)) {
     const kind = effect === undefined ? "config-drifted" : "config-pending";
-    tell(watch, { kind, severity: "warning", message });
+    emitWatchEvents(watch, { kind, severity: "warning", message });
   }
   const more = changes.length - MAX_EVENTS_PER_CHECK;
   if (more <= 0) return;
   const message = `and ${more} more differences; \`cctl diff\` shows all of them`;
-  tell(watch, { kind: "config-drifted", severity: "warning", message });
+  emitWatchEvents(watch, { kind: "config-drifted", severity: "warning", message });
 }

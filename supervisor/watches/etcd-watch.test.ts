@@ -1,26 +1,26 @@
 import { expect, test } from "bun:test";
-import { metricsOf } from "../server/metrics.ts";
-import { readOwnPeerAddress } from "../../k0s/cluster/etcd-peers.ts";
+import { formatPrometheusMetrics } from "../server/metrics.ts";
+import { readOwnEtcdPeerAddress } from "../../k0s/cluster/etcd-peers.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
-import { memoryState } from "../../state/open.ts";
-import { beginRun } from "../../state/runner.ts";
-import { createAuthority, issue } from "../../test/qemu/k0s-sim/certificates.ts";
-import { inService, machine, statusOf } from "../../test/support/status-of.ts";
-import { etcdWatcher } from "./etcd-watch.ts";
+import { createInMemoryState } from "../../state/open.ts";
+import { beginOperation } from "../../state/runner.ts";
+import { createSimAuthority, issueSimCertificate } from "../../test/qemu/k0s-sim/certificates.ts";
+import { markBootstrapped, createStatusTestHost, createTestStatusService } from "../../test/support/status-of.ts";
+import { createEtcdWatcher } from "./etcd-watch.ts";
 
 const member = (number: number) => ({ name: `n${number}`, peerURLs: [`https://192.0.2.${number}:2380`] });
 
 const PKI = "/var/lib/k0s/pki/etcd";
-const authority = await createAuthority("etcd-ca");
+const authority = await createSimAuthority("etcd-ca");
 const certificateFor = async (address: string): Promise<string> =>
-  (await issue(authority, { commonName: address, organization: "etcd-peer", sans: [address] })).cert;
+  (await issueSimCertificate(authority, { commonName: address, organization: "etcd-peer", sans: [address] })).cert;
 const certificate = await certificateFor("192.0.2.1");
 
 /** Creates controller n1 of three. Its `k0s.yaml` has no peer address. */
 function controller() {
   const cluster = { members: [1, 2, 3].map((number) => member(number)) as object[], down: [] as number[] };
-  const host = machine({
+  const host = createStatusTestHost({
     nowMs: Date.UTC(2026, 0, 1),
     files: {
       [`${PKI}/ca.crt`]: authority.cert,
@@ -32,9 +32,15 @@ function controller() {
         ? fail("refused", "connection refused")
         : ok({ status: 200, url, body: Buffer.from(JSON.stringify(cluster.members)) }),
   });
-  const state = memoryState();
-  inService(state, "role: controller\n");
-  const watch = etcdWatcher({ host, state, hasEtcd: () => true, memoryPath: "/run/corium/etcd.json", say: () => {} });
+  const state = createInMemoryState();
+  markBootstrapped(state, "role: controller\n");
+  const watch = createEtcdWatcher({
+    host,
+    state,
+    hasEtcd: () => true,
+    memoryPath: "/run/corium/etcd.json",
+    say: () => {},
+  });
   return {
     cluster,
     host,
@@ -45,7 +51,7 @@ function controller() {
         await host.clock.sleep(10_000);
       }
     },
-    status: () => statusOf(state, { host, etcd: watch.health, troubles: watch.troubles }).node(),
+    status: () => createTestStatusService(state, { host, etcd: watch.health, troubles: watch.troubles }).node(),
     events: () => state.events.last().map(({ severity, message }) => `${severity}: ${message}`),
   };
 }
@@ -61,8 +67,10 @@ test("a lost member and the quorum margin show in status, events and metrics unt
     "n3 (192.0.2.3) has not responded since 2026-01-01T00:00:10.000Z; 2 of 3 members up, one more failure loses quorum; start it, or if it is gone for good, replace it (`cctl cluster replace`)";
   expect(node.health.verdict).toBe("degraded");
   expect(node.health.checks).toContainEqual({ name: "etcd member n3", ok: false, message });
-  expect(metricsOf(node)).toContain('corium_etcd_member_up{member="n2"} 1\ncorium_etcd_member_up{member="n3"} 0\n');
-  expect(metricsOf(node)).toContain("\ncorium_etcd_quorum_margin 0\n");
+  expect(formatPrometheusMetrics(node)).toContain(
+    'corium_etcd_member_up{member="n2"} 1\ncorium_etcd_member_up{member="n3"} 0\n',
+  );
+  expect(formatPrometheusMetrics(node)).toContain("\ncorium_etcd_quorum_margin 0\n");
   cluster.down = [];
   await runFor(10);
   expect((await status()).health.verdict).toBe("healthy");
@@ -107,7 +115,7 @@ test("a lost member that is removed no longer counts", async () => {
 test("this node's own member counts as lost after two minutes, but not while an operation has stopped it", async () => {
   const { cluster, host, state, runFor, status, events } = controller();
   await runFor(10);
-  const restore = beginRun({ host, state, version: "1" }, "restore", { kind: "local" });
+  const restore = beginOperation({ host, state, version: "1" }, "restore", { kind: "local" });
   cluster.down = [1];
   await runFor(600);
   if (restore.ok) restore.value.succeed();
@@ -128,7 +136,7 @@ test("a lone member that is still listed at its old address is up", async () => 
 test("this node's IPv6 address has the same notation as in the member list", async () => {
   const { host } = controller();
   host.put(`${PKI}/peer.crt`, await certificateFor("fd99::12"));
-  expect(await readOwnPeerAddress(host)).toBe("fd99::12");
+  expect(await readOwnEtcdPeerAddress(host)).toBe("fd99::12");
 });
 
 test("an external etcd, for which k0s makes no peer certificate, is not watched", async () => {

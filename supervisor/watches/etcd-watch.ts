@@ -3,12 +3,18 @@
  * their own checks, and must continue while a controller restarts.
  */
 import type { EtcdAnswer } from "../../api/etcd.ts";
-import { type PeerProbe, probePeers, readOwnPeerAddress } from "../../k0s/cluster/etcd-peers.ts";
-import { describeLostMember, describeQuorum, QUORUM_CHECK } from "../status/etcd-health.ts";
-import type { Trouble } from "../node/trouble.ts";
-import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
+import { type EtcdPeerProbe, probeEtcdPeers, readOwnEtcdPeerAddress } from "../../k0s/cluster/etcd-peers.ts";
+import { describeDownEtcdMember, describeEtcdQuorum, ETCD_QUORUM_CHECK_NAME } from "../status/etcd-health.ts";
+import type { HealthProblem } from "../node/trouble.ts";
+import {
+  createWatchMemory,
+  emitWatchEvents,
+  type Watcher,
+  createWatcher,
+  type WatchPorts,
+} from "../node/watch-loop.ts";
 
-export interface EtcdWatch extends WatchPorts<"operations"> {
+export interface EtcdWatchDependencies extends WatchPorts<"operations"> {
   /** Returns whether this is a controller in service that keeps its cluster in etcd. */
   readonly hasEtcd: () => boolean;
 }
@@ -16,7 +22,7 @@ export interface EtcdWatch extends WatchPorts<"operations"> {
 export interface EtcdWatcher extends Watcher {
   /** Returns undefined while this node's own member does not respond. */
   readonly health: () => EtcdAnswer | undefined;
-  readonly troubles: () => readonly Trouble[];
+  readonly troubles: () => readonly HealthProblem[];
 }
 
 interface Memory {
@@ -34,15 +40,15 @@ const LOST_AFTER_MS = 30_000;
 /** This node's own member gets longer, because it is also down from boot until k0s has started it. */
 const OWN_LOST_AFTER_MS = 120_000;
 
-export function etcdWatcher(watch: EtcdWatch): EtcdWatcher {
+export function createEtcdWatcher(watch: EtcdWatchDependencies): EtcdWatcher {
   const { host, state } = watch;
   const { clock } = host;
-  const memory = remembered<Memory>(watch, {});
+  const memory = createWatchMemory<Memory>(watch, {});
   /** Maps each unresponsive peer address to the monotonic time of its first consecutive failure. */
   let silentSinceMs = new Map<string, number>();
   let ownSilentSinceMs: number | undefined;
 
-  function assess(probes: readonly PeerProbe[]): EtcdAnswer {
+  function assess(probes: readonly EtcdPeerProbe[]): EtcdAnswer {
     const nowMs = clock.monotonicMs();
     const silent = probes.filter(({ isUp }) => !isUp);
     silentSinceMs = new Map(silent.map(({ address }) => [address, silentSinceMs.get(address) ?? nowMs]));
@@ -60,11 +66,15 @@ export function etcdWatcher(watch: EtcdWatch): EtcdWatcher {
     const [wereDown, areDown] = [downMembers(before), downMembers(now)];
     for (const member of areDown.filter(({ address }) => !wereDown.some((one) => one.address === address))) {
       const severity = now.quorumMargin < 0 ? "error" : "warning";
-      tell(watch, { kind: "etcd", severity, message: `etcd member ${describeLostMember(member, now)}` });
+      emitWatchEvents(watch, { kind: "etcd", severity, message: `etcd member ${describeDownEtcdMember(member, now)}` });
     }
     for (const { name, address } of wereDown.filter((was) => !areDown.some((one) => one.address === was.address))) {
       const change = now.members.some((one) => one.address === address) ? "is up again" : "was removed";
-      tell(watch, { kind: "etcd", severity: "info", message: `etcd member ${name} ${change}; ${describeQuorum(now)}` });
+      emitWatchEvents(watch, {
+        kind: "etcd",
+        severity: "info",
+        message: `etcd member ${name} ${change}; ${describeEtcdQuorum(now)}`,
+      });
     }
   }
 
@@ -77,20 +87,20 @@ export function etcdWatcher(watch: EtcdWatch): EtcdWatcher {
     if (memory.value.ownFailure !== undefined || clock.monotonicMs() - ownSilentSinceMs < OWN_LOST_AFTER_MS) return;
     const ownFailure = `etcd on this node does not respond: ${reason}; see \`cctl logs NODE k0scontroller\``;
     memory.value = { ...memory.value, ownFailure };
-    tell(watch, { kind: "etcd", severity: "error", message: ownFailure });
+    emitWatchEvents(watch, { kind: "etcd", severity: "error", message: ownFailure });
   }
 
   async function poll(): Promise<void> {
-    const address = watch.hasEtcd() ? await readOwnPeerAddress(host) : undefined;
+    const address = watch.hasEtcd() ? await readOwnEtcdPeerAddress(host) : undefined;
     if (address === undefined) {
       memory.value = {};
       return;
     }
-    const probes = await probePeers(host, address);
+    const probes = await probeEtcdPeers(host, address);
     if (!probes.ok) return noteOwnFailure(probes.error.message);
     ownSilentSinceMs = undefined;
     if (memory.value.ownFailure !== undefined) {
-      tell(watch, { kind: "etcd", severity: "info", message: "etcd on this node responds again" });
+      emitWatchEvents(watch, { kind: "etcd", severity: "info", message: "etcd on this node responds again" });
     }
     const etcd = assess(probes.value);
     // After a boot, a member that has never responded must not be shown as up during its grace period.
@@ -105,15 +115,15 @@ export function etcdWatcher(watch: EtcdWatch): EtcdWatcher {
 
   const health = (): EtcdAnswer | undefined => (ownSilentSinceMs === undefined ? memory.value.etcd : undefined);
 
-  function troubles(): readonly Trouble[] {
+  function troubles(): readonly HealthProblem[] {
     const [etcd, { ownFailure }] = [health(), memory.value];
-    if (ownFailure !== undefined) return [{ name: QUORUM_CHECK, message: ownFailure }];
+    if (ownFailure !== undefined) return [{ name: ETCD_QUORUM_CHECK_NAME, message: ownFailure }];
     if (etcd === undefined) return [];
     return [
-      ...(etcd.quorumMargin < 0 ? [{ name: QUORUM_CHECK, message: describeQuorum(etcd) }] : []),
+      ...(etcd.quorumMargin < 0 ? [{ name: ETCD_QUORUM_CHECK_NAME, message: describeEtcdQuorum(etcd) }] : []),
       ...downMembers(etcd).map((member) => ({
         name: `etcd member ${member.name}`,
-        message: describeLostMember(member, etcd),
+        message: describeDownEtcdMember(member, etcd),
       })),
     ];
   }
@@ -122,7 +132,7 @@ export function etcdWatcher(watch: EtcdWatch): EtcdWatcher {
   return {
     health,
     troubles,
-    ...watcher(watch, { look: poll, memory, pollMs, isSlow: true, failure: "failed to watch etcd" }),
+    ...createWatcher(watch, { look: poll, memory, pollMs, isSlow: true, failure: "failed to watch etcd" }),
   };
 }
 

@@ -2,19 +2,25 @@
  * Reports a controller from before a restore that is still running and not fenced, because its API is off, its release
  * is older, or an admin unfenced it. Controllers that have rejoined are no longer probed.
  */
-import { readMembers, readUnfinished } from "../../k0s/cluster/ask.ts";
-import { peerAddressOf } from "../../k0s/cluster/members.ts";
+import { readEtcdMembers, readJoiningEtcdPeers } from "../../k0s/cluster/ask.ts";
+import { hostOfPeerUrl } from "../../k0s/cluster/members.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { isSameAddress } from "../../provision/machine/addresses.ts";
-import { doorOf } from "../restore/datastore/former.ts";
-import type { Swap } from "../restore/datastore/swap.ts";
-import { readRestored, recordRestored, type Restored } from "../../state/restored.ts";
-import { readStoodDown } from "../restore/stand-down.ts";
-import type { Trouble } from "../node/trouble.ts";
-import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
+import { formatControllerProbeAddress } from "../restore/datastore/former.ts";
+import type { DatastoreSwapPorts } from "../restore/datastore/swap.ts";
+import { readRestoreRecord, writeRestoreRecord, type RestoreRecord } from "../../state/restored.ts";
+import { readFenceOrder } from "../restore/stand-down.ts";
+import type { HealthProblem } from "../node/trouble.ts";
+import {
+  createWatchMemory,
+  emitWatchEvents,
+  type Watcher,
+  createWatcher,
+  type WatchPorts,
+} from "../node/watch-loop.ts";
 
-type StaleControllers = Restored["former"];
+type StaleControllers = RestoreRecord["former"];
 
 const POLL_MS = 30_000;
 /**
@@ -29,14 +35,14 @@ const PROBE_CERTIFICATE_FILES = {
 const describeStaleController = ({ name, address }: StaleControllers[number]): string =>
   `${name} (${address}) is running with the cluster's data from before the restore, and may go on as a second cluster: \`cctl reset ${address} --destroy-cluster\` it, or switch it off`;
 
-export function formerWatcher(
-  watch: WatchPorts<"meta" | "operations"> & Pick<Swap, "paths">,
-): Watcher & { readonly troubles: () => readonly Trouble[] } {
+export function createStaleControllerWatcher(
+  watch: WatchPorts<"meta" | "operations"> & Pick<DatastoreSwapPorts, "paths">,
+): Watcher & { readonly troubles: () => readonly HealthProblem[] } {
   const { host, state } = watch;
-  const memory = remembered<StaleControllers>(watch, []);
+  const memory = createWatchMemory<StaleControllers>(watch, []);
 
   /** Only a server with this cluster's keys counts, because the address may now belong to another machine. */
-  async function findRespondingWithOurKeys({ datastore, former }: Restored): Promise<StaleControllers> {
+  async function findRespondingWithOurKeys({ datastore, former }: RestoreRecord): Promise<StaleControllers> {
     const [trust, certificate, key] = await Promise.all(
       PROBE_CERTIFICATE_FILES[datastore].map((name) => host.files.readText(`${K0S_DATA}/pki/${name}`)),
     );
@@ -51,7 +57,7 @@ export function formerWatcher(
     } as const;
     const responses = await Promise.all(
       former.map(({ address }) =>
-        host.http({ ...requestOptions, url: `https://${doorOf(address, datastore)}/version` }),
+        host.http({ ...requestOptions, url: `https://${formatControllerProbeAddress(address, datastore)}/version` }),
       ),
     );
     return former.filter((_, at) => responses[at]?.ok === true);
@@ -59,22 +65,22 @@ export function formerWatcher(
 
   /** Returns the controllers that are neither etcd members nor joining, or undefined if etcd does not respond. */
   async function excludeEtcdMembers(responding: StaleControllers): Promise<StaleControllers | undefined> {
-    const [joining, members] = [await readUnfinished(host), await readMembers(host)];
+    const [joining, members] = [await readJoiningEtcdPeers(host), await readEtcdMembers(host)];
     if (!joining.ok || !members.ok) return undefined;
-    const addresses = members.value.map(({ url }) => peerAddressOf(url));
+    const addresses = members.value.map(({ url }) => hostOfPeerUrl(url));
     const isOutside = (memberAddresses: readonly string[]) => (controller: StaleControllers[number]) =>
       !memberAddresses.some((each) => isSameAddress(each, controller.address));
-    const restored = readRestored(state.meta);
+    const restored = readRestoreRecord(state.meta);
     if (restored !== undefined)
-      recordRestored(state.meta, { ...restored, former: restored.former.filter(isOutside(addresses)) });
+      writeRestoreRecord(state.meta, { ...restored, former: restored.former.filter(isOutside(addresses)) });
     return responding.filter(isOutside([...addresses, ...joining.value]));
   }
 
   async function poll(): Promise<void> {
-    const restored = readRestored(state.meta);
+    const restored = readRestoreRecord(state.meta);
     if (restored === undefined || state.operations.running() !== undefined) return;
     // After a later restore this node is itself stale, and must not advise resetting the others.
-    const shouldProbe = restored.former.length > 0 && (await readStoodDown(watch)) === undefined;
+    const shouldProbe = restored.former.length > 0 && (await readFenceOrder(watch)) === undefined;
     const responding = shouldProbe ? await findRespondingWithOurKeys(restored) : [];
     const found =
       responding.length > 0 && restored.datastore === "etcd" ? await excludeEtcdMembers(responding) : responding;
@@ -82,7 +88,11 @@ export function formerWatcher(
     for (const controller of found.filter(
       ({ address }) => !memory.value.some((reported) => reported.address === address),
     )) {
-      tell(watch, { kind: "former-controller", severity: "error", message: describeStaleController(controller) });
+      emitWatchEvents(watch, {
+        kind: "former-controller",
+        severity: "error",
+        message: describeStaleController(controller),
+      });
     }
     memory.value = found;
   }
@@ -90,7 +100,7 @@ export function formerWatcher(
   return {
     troubles: () =>
       memory.value.map((controller) => ({ name: "former controller", message: describeStaleController(controller) })),
-    ...watcher(watch, {
+    ...createWatcher(watch, {
       look: poll,
       memory,
       pollMs: POLL_MS,

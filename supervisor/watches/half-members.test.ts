@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import { readControlPlane } from "../../k0s/cluster/ask.ts";
-import { memoryState } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { servePeerPort } from "../../test/support/fake-peer-port.ts";
 import { type Timeline, withTimeline } from "../../test/support/timeline.ts";
-import { halfMembers } from "./half-members.ts";
+import { createUnfinishedJoinWatcher } from "./half-members.ts";
 
 /** Creates an etcd cluster of two working controllers, to which a test can add unfinished members. */
 function cluster() {
@@ -30,14 +30,14 @@ function cluster() {
 }
 
 async function runWatch({ host }: ReturnType<typeof cluster>, plan: Timeline, isAsked = true) {
-  const state = memoryState();
+  const state = createInMemoryState();
   const ending = new AbortController();
   const say = (line: string): void => {
     throw new Error(line);
   };
   const timed = withTimeline(host, [...plan, [plan.at(-1)?.[0] ?? 0, () => ending.abort()]]);
   const memoryPath = "/run/corium/half-members.json";
-  const halves = halfMembers({ host: timed, state, isAsked: () => isAsked, memoryPath, say });
+  const halves = createUnfinishedJoinWatcher({ host: timed, state, isAsked: () => isAsked, memoryPath, say });
   await halves.watch(ending.signal);
   return { halves, state };
 }
@@ -114,7 +114,13 @@ test("k0s is started only while etcd's peer port lists a member without a name",
 
 test("a normal join that one poll happened to see does not fail the check before the next poll", async () => {
   const { host, members } = cluster();
-  const halves = halfMembers({ host, state: memoryState(), isAsked: () => true, memoryPath: "/run/h", say: () => {} });
+  const halves = createUnfinishedJoinWatcher({
+    host,
+    state: createInMemoryState(),
+    isAsked: () => true,
+    memoryPath: "/run/h",
+    say: () => {},
+  });
   members.set("", JOINING_PEER_URL);
   await halves.round();
   members.delete("");

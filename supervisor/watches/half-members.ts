@@ -3,14 +3,20 @@
  * its own machine and every other from becoming a controller. A controller checks for such members every two minutes,
  * and removes them only on request.
  */
-import { freeUnfinished, readUnfinished } from "../../k0s/cluster/ask.ts";
-import { readLocalMembers } from "../../k0s/cluster/etcd-peers.ts";
+import { removeJoiningEtcdPeer, readJoiningEtcdPeers } from "../../k0s/cluster/ask.ts";
+import { readLocalEtcdMembers } from "../../k0s/cluster/etcd-peers.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
-import type { Trouble } from "../node/trouble.ts";
-import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
+import type { HealthProblem } from "../node/trouble.ts";
+import {
+  createWatchMemory,
+  emitWatchEvents,
+  type Watcher,
+  createWatcher,
+  type WatchPorts,
+} from "../node/watch-loop.ts";
 
-export interface HalfMemberWatch extends WatchPorts {
+export interface UnfinishedJoinWatchDependencies extends WatchPorts {
   /** Returns true if this is a controller in service whose cluster uses etcd. */
   readonly isAsked: () => boolean;
 }
@@ -18,8 +24,8 @@ export interface HalfMemberWatch extends WatchPorts {
 /** Maps each peer address to the monotonic time when it was first seen, and whether it was reported. */
 type Memory = Readonly<Record<string, { readonly sinceMs: number; readonly isTold?: true }>>;
 
-export interface HalfMembers extends Watcher {
-  readonly troubles: () => readonly Trouble[];
+export interface UnfinishedJoinWatcher extends Watcher {
+  readonly troubles: () => readonly HealthProblem[];
   /**
    * Removes the unfinished members and returns their addresses. Never removes a working member or one that may still be
    * joining.
@@ -34,13 +40,13 @@ const JOIN_GRACE_MS = 60_000;
 const describeUnfinishedJoin = (address: string): string =>
   `the controller ${address} has begun to join etcd and is not through, and until then no other can join; if its join was cut off, \`cctl free-member NODE\` lets go of it`;
 
-export function halfMembers(watch: HalfMemberWatch): HalfMembers {
+export function createUnfinishedJoinWatcher(watch: UnfinishedJoinWatchDependencies): UnfinishedJoinWatcher {
   const { host, isAsked } = watch;
-  const memory = remembered<Memory>(watch, {});
+  const memory = createWatchMemory<Memory>(watch, {});
   const isOverdue = ({ sinceMs }: Memory[string]): boolean => host.clock.monotonicMs() - sinceMs >= JOIN_GRACE_MS;
 
   async function refreshUnfinished(): Promise<Result<readonly string[], AppError>> {
-    const found = await readUnfinished(host);
+    const found = await readJoiningEtcdPeers(host);
     if (!found.ok) return found;
     const sinceMs = host.clock.monotonicMs();
     memory.value = Object.fromEntries(found.value.map((address) => [address, memory.value[address] ?? { sinceMs }]));
@@ -50,7 +56,7 @@ export function halfMembers(watch: HalfMemberWatch): HalfMembers {
   async function poll(): Promise<void> {
     if (!isAsked()) return;
     // Starting k0s is expensive, so it is only asked to confirm what the local list shows.
-    if ((await readLocalMembers(host))?.every(({ name }) => name !== "") === true) {
+    if ((await readLocalEtcdMembers(host))?.every(({ name }) => name !== "") === true) {
       memory.value = {};
       return;
     }
@@ -58,7 +64,7 @@ export function halfMembers(watch: HalfMemberWatch): HalfMembers {
     if (!(await refreshUnfinished()).ok) return;
     for (const [address, known] of Object.entries(memory.value)) {
       if (known.isTold === true || !isOverdue(known)) continue;
-      tell(watch, { kind: "half-member", severity: "error", message: describeUnfinishedJoin(address) });
+      emitWatchEvents(watch, { kind: "half-member", severity: "error", message: describeUnfinishedJoin(address) });
       memory.value = { ...memory.value, [address]: { ...known, isTold: true } };
     }
   }
@@ -78,13 +84,13 @@ export function halfMembers(watch: HalfMemberWatch): HalfMembers {
         });
       }
       for (const address of found.value) {
-        const freed = await freeUnfinished(host, address);
+        const freed = await removeJoiningEtcdPeer(host, address);
         if (!freed.ok) return freed;
         const { [address]: _gone, ...others } = memory.value;
         memory.value = others;
       }
       return found;
     },
-    ...watcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "etcd's members could not be watched" }),
+    ...createWatcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "etcd's members could not be watched" }),
   };
 }

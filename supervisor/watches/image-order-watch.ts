@@ -3,15 +3,20 @@
  * started.
  */
 import { formatError } from "../../lib/core/app-error.ts";
-import { repairOrder } from "../../provision/images/order.ts";
-import { type Watcher, type WatchPorts, watcher } from "../node/watch-loop.ts";
+import { repairBundleImportOrder } from "../../provision/images/order.ts";
+import { type Watcher, type WatchPorts, createWatcher } from "../node/watch-loop.ts";
 
 const POLL_MS = 300_000;
 
-export function imageOrderWatcher(ports: Pick<WatchPorts, "host" | "say">): Watcher {
+export function createImageBundleOrderWatcher(ports: Pick<WatchPorts, "host" | "say">): Watcher {
   async function poll(): Promise<void> {
-    const repaired = await repairOrder(ports.host);
+    const repaired = await repairBundleImportOrder(ports.host);
     if (!repaired.ok) ports.say(formatError(repaired.error));
   }
-  return watcher(ports, { look: poll, pollMs: POLL_MS, bootMs: 60_000, failure: "failed to order the image bundles" });
+  return createWatcher(ports, {
+    look: poll,
+    pollMs: POLL_MS,
+    bootMs: 60_000,
+    failure: "failed to order the image bundles",
+  });
 }

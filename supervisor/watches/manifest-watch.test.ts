@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
-import { objectsIn } from "../../k0s/objects/wanted.ts";
-import { memoryState } from "../../state/open.ts";
+import { parseManifestObjects } from "../../k0s/objects/wanted.ts";
+import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { fakeStacks } from "../../test/support/fake-stacks.ts";
 import { type Timeline, withTimeline } from "../../test/support/timeline.ts";
-import { manifestWatcher } from "./manifest-watch.ts";
+import { createManifestWatcher } from "./manifest-watch.ts";
 
 const STACK_DIRECTORY = "/var/lib/k0s/manifests/site";
 const WIDGET = "widgets.example.org/v1 Widget";
@@ -25,7 +25,7 @@ function controller(text: string) {
 async function runWatch(
   { host }: ReturnType<typeof controller>,
   plan: Timeline,
-  state = memoryState(),
+  state = createInMemoryState(),
   names: readonly string[] = ["site"],
 ) {
   const ending = new AbortController();
@@ -33,7 +33,7 @@ async function runWatch(
     throw new Error(line);
   };
   const timed = withTimeline(host, [...plan, [plan.at(-1)?.[0] ?? 0, () => ending.abort()]]);
-  const watcher = manifestWatcher({
+  const watcher = createManifestWatcher({
     host: timed,
     state,
     stateDir: "/var/lib/corium",
@@ -82,7 +82,7 @@ test("clears the problem of a stack that has been handed over", async () => {
   const node = controller(POOL);
   node.stacks.unknownKinds.add(WIDGET);
   expect((await runWatch(node, [[5 * MINUTE, () => undefined]])).watcher.troubles()).toHaveLength(1);
-  const later = await runWatch(node, [[5 * MINUTE, () => undefined]], memoryState(), []);
+  const later = await runWatch(node, [[5 * MINUTE, () => undefined]], createInMemoryState(), []);
   expect(later.watcher.troubles()).toEqual([]);
 });
 
@@ -98,7 +98,7 @@ test("does not report a manifest that k0s applies on one of its own retries", as
 
 test("keeps the directory of a rolled-back stack until its objects are gone, so that k0s deletes them", async () => {
   const node = controller("");
-  const [object] = objectsIn(MAP);
+  const [object] = parseManifestObjects(MAP);
   if (object === undefined) throw new Error("no object");
   const clusterObjects = node.stacks.there as Map<string, typeof object>;
   clusterObjects.set("ConfigMap/shop/c", object);
@@ -113,9 +113,9 @@ test("keeps the directory of a rolled-back stack until its objects are gone, so 
   };
   node.host.put("/var/lib/corium/undo/op1/record.json", JSON.stringify(record));
 
-  await runWatch(node, [[10 * MINUTE, () => undefined]], memoryState(), []);
+  await runWatch(node, [[10 * MINUTE, () => undefined]], createInMemoryState(), []);
   expect(await node.host.files.stat(STACK_DIRECTORY)).toMatchObject({ value: { kind: "directory" } });
   clusterObjects.clear();
-  await runWatch(node, [[5 * MINUTE, () => undefined]], memoryState(), []);
+  await runWatch(node, [[5 * MINUTE, () => undefined]], createInMemoryState(), []);
   expect(await node.host.files.stat(STACK_DIRECTORY)).toEqual({ ok: true, value: null });
 });

@@ -1,14 +1,14 @@
 import { describe, expect, test } from "bun:test";
 import { stringify } from "yaml";
-import { askMembership, askReadiness } from "../../k0s/membership/ask.ts";
+import { queryClusterMembership, queryNodeReadiness } from "../../k0s/membership/ask.ts";
 import { appError } from "../../lib/core/app-error.ts";
 import type { HttpRequest } from "../../lib/core/ports.ts";
 import { err, ok } from "../../lib/core/result.ts";
-import { memoryState } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { type Seen, seenOf } from "../node/first-start.ts";
-import { membershipWatcher } from "./membership-watch.ts";
-import { tellLost } from "../status/membership-status.ts";
+import { type NodeRegistrationStage, readNodeRegistrationStage } from "../node/first-start.ts";
+import { createMembershipWatcher } from "./membership-watch.ts";
+import { formatMembershipLoss } from "../status/membership-status.ts";
 
 const PEM = "/var/lib/k0s/kubelet/pki/kubelet-client-current.pem";
 const pemBlock = (label: string): string => `-----BEGIN ${label}-----\n${label}\n-----END ${label}-----`;
@@ -47,7 +47,7 @@ function machine(files: Readonly<Record<string, string>> = {}) {
 describe("querying membership with the kubelet's credentials", () => {
   test("requests its own Node with the kubelet's certificate, trusting only the cluster's CA", async () => {
     const { host, asked } = machine();
-    expect(await askMembership(host, "w1")).toBe("known");
+    expect(await queryClusterMembership(host, "w1")).toBe("known");
     expect(asked[0]).toMatchObject({
       url: "https://192.0.2.9:6443/api/v1/nodes/w1",
       trust: "the CA",
@@ -62,10 +62,10 @@ describe("querying membership with the kubelet's credentials", () => {
     for (const says of [403, 500, 503, "refused", "tls-expired"] as const) {
       const { host, cluster } = machine();
       cluster.says = says;
-      expect(await askMembership(host, "w1")).toBeUndefined();
+      expect(await queryClusterMembership(host, "w1")).toBeUndefined();
     }
     const { host, asked } = machine({ "/var/lib/k0s/kubelet.conf": "half: [" });
-    expect(await askMembership(host, "w1")).toBeUndefined();
+    expect(await queryClusterMembership(host, "w1")).toBeUndefined();
     expect(asked).toEqual([]);
   });
 });
@@ -110,32 +110,36 @@ describe("node readiness, which k0s itself does not know", () => {
   ] satisfies readonly (readonly [string, FakeResponse, unknown])[])("%s", async (_name, says, expected) => {
     const { host, cluster } = machine();
     cluster.says = says;
-    expect(await askReadiness(host, "w1", "boot")).toEqual(expected);
+    expect(await queryNodeReadiness(host, "w1", "boot")).toEqual(expected);
   });
 
   test("is undefined without a kubelet, and sends no request", async () => {
     const { host, asked } = machine({ "/var/lib/k0s/kubelet.conf": "half: [" });
-    expect(await askReadiness(host, "w1", "boot")).toBeUndefined();
+    expect(await queryNodeReadiness(host, "w1", "boot")).toBeUndefined();
     expect(asked).toEqual([]);
   });
 });
 
-async function runWatch(plan: readonly FakeResponse[], unit: "k0sworker" | "k0scontroller" = "k0sworker", seen?: Seen) {
+async function runWatch(
+  plan: readonly FakeResponse[],
+  unit: "k0sworker" | "k0scontroller" = "k0sworker",
+  seen?: NodeRegistrationStage,
+) {
   const { host, cluster } = machine();
-  const state = memoryState();
+  const state = createInMemoryState();
   if (seen !== undefined) state.meta.set("node-seen", seen);
   const ending = new AbortController();
   const told: (string | undefined)[] = [];
   let round = 0;
   cluster.says = plan[0] ?? 200;
   const sleep = async (ms: number): Promise<void> => {
-    told.push(tellLost(watcher.lost()));
+    told.push(formatMembershipLoss(watcher.lost()));
     await host.clock.sleep(ms);
     round += 1;
     cluster.says = plan[round] ?? 200;
     if (round === plan.length) ending.abort();
   };
-  const watcher = membershipWatcher({
+  const watcher = createMembershipWatcher({
     host: { ...host, clock: { ...host.clock, sleep } },
     state,
     node: () => ({ name: "w1", unit }),
@@ -147,7 +151,7 @@ async function runWatch(plan: readonly FakeResponse[], unit: "k0sworker" | "k0sc
   await watcher.watch(ending.signal);
   return {
     told,
-    seen: seenOf(state),
+    seen: readNodeRegistrationStage(state),
     events: state.events.last().map(({ severity, message }) => `${severity} ${message}`),
   };
 }

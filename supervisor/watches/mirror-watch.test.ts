@@ -1,42 +1,46 @@
 import { describe, expect, test } from "bun:test";
-import { decodeBootEnv, encodeBootEnv, FIRST_GENERATION, newBootEnv } from "../../boot/bootenv.ts";
+import { decodeBootEnv, encodeBootEnv, FIRST_BOOT_ENV_GENERATION, createInitialBootEnv } from "../../boot/bootenv.ts";
 import type { BootEnv } from "../../boot/bootenv.ts";
-import { bootState } from "../../boot/run-bootstate.ts";
-import { partUuidsOf, twinOf } from "../../boot/uuids.ts";
+import { runBootStateRequest } from "../../boot/run-bootstate.ts";
+import { derivePartitionUuids, deriveMirrorTwinId } from "../../boot/uuids.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
-import type { FakeDisk, FakeMirror } from "../../test/support/fake-mirror.ts";
-import { fakeMirror, INSTALLATION } from "../../test/support/fake-mirror.ts";
-import { mirrorTender, mirrorWatcher } from "./mirror-watch.ts";
+import type { FakeMirrorDisk, FakeMirror } from "../../test/support/fake-mirror.ts";
+import { fakeMirror, MIRROR_INSTALLATION_ID } from "../../test/support/fake-mirror.ts";
+import { createSystemMirrorReconciler, createSystemMirrorWatcher } from "./mirror-watch.ts";
 
 const encoded = (more: Partial<BootEnv> = {}): string =>
-  new TextDecoder().decode(encodeBootEnv({ ...newBootEnv(INSTALLATION), ...more }));
+  new TextDecoder().decode(encodeBootEnv({ ...createInitialBootEnv(MIRROR_INSTALLATION_ID), ...more }));
 
 function machine() {
   const mirror = fakeMirror(encoded());
   const told: string[] = [];
   const { host } = mirror;
-  const tend = mirrorTender({ host, installation: INSTALLATION, tell: (how, what) => told.push(`${how}: ${what}`) });
+  const tend = createSystemMirrorReconciler({
+    host,
+    installation: MIRROR_INSTALLATION_ID,
+    tell: (how, what) => told.push(`${how}: ${what}`),
+  });
   return { ...mirror, told, tend };
 }
 
-const generation = ({ esp }: FakeDisk): number => {
+const generation = ({ esp }: FakeMirrorDisk): number => {
   const env = decodeBootEnv(new TextEncoder().encode(esp.get("corium/env") ?? ""));
-  return env.ok ? env.value.generation - newBootEnv(INSTALLATION).generation : -1;
+  return env.ok ? env.value.generation - createInitialBootEnv(MIRROR_INSTALLATION_ID).generation : -1;
 };
 /** Returns the boot facts for a boot from the given disk. */
 const facts = (installation: string): BootFacts => {
-  const { esp, bootA: boot, rootA: root, state, data } = partUuidsOf(installation);
+  const { esp, bootA: boot, rootA: root, state, data } = derivePartitionUuids(installation);
   return {
     mode: "disk",
     slot: "A",
-    installation: INSTALLATION,
+    installation: MIRROR_INSTALLATION_ID,
     isMirrored: true,
     partUuids: { esp, boot, root, state, data },
   };
 };
-const markSlotBad = (mirror: FakeMirror, from = INSTALLATION) =>
-  bootState(mirror.host, facts(from), { kind: "set-state", slot: "B", verdict: "bad" });
+const markSlotBad = (mirror: FakeMirror, from = MIRROR_INSTALLATION_ID) =>
+  runBootStateRequest(mirror.host, facts(from), { kind: "set-state", slot: "B", verdict: "bad" });
 const writesTo = ({ host }: FakeMirror, name: string): readonly string[] =>
   host.calls.filter((call) => new RegExp(`^exec (mkfs|dd of|mount .*rw.*) .*${name}`).test(call));
 
@@ -59,7 +63,12 @@ describe("a mirrored system", () => {
     let isReplaced = true;
     const told: string[] = [];
     const tell = (_: string, what: string): unknown => told.push(what);
-    const tend = mirrorTender({ host: mirror.host, installation: INSTALLATION, tell, isReplaced: () => isReplaced });
+    const tend = createSystemMirrorReconciler({
+      host: mirror.host,
+      installation: MIRROR_INSTALLATION_ID,
+      tell,
+      isReplaced: () => isReplaced,
+    });
     await tend();
     expect([told, mirror.host.calls.filter((call) => call.startsWith("exec"))]).toEqual([[], []]);
     isReplaced = false;
@@ -84,7 +93,7 @@ describe("a mirrored system", () => {
   });
 
   test("writes the boot environment to both disks, whichever was booted", async () => {
-    for (const from of [INSTALLATION, twinOf(INSTALLATION)]) {
+    for (const from of [MIRROR_INSTALLATION_ID, deriveMirrorTwinId(MIRROR_INSTALLATION_ID)]) {
       const mirror = machine();
       expect(await markSlotBad(mirror, from)).toEqual({ ok: true, value: "" });
       expect(mirror.disks.map(generation)).toEqual([1, 1]);
@@ -112,7 +121,7 @@ describe("a mirrored system", () => {
     // Setting a value that the newer environment already has changes nothing, and a real change builds on it.
     expect(await markSlotBad(mirror)).toEqual({ ok: true, value: "" });
     expect(mirror.disks.map(generation)).toEqual([0, 1]);
-    await bootState(mirror.host, facts(INSTALLATION), { kind: "set-primary", slot: "B" });
+    await runBootStateRequest(mirror.host, facts(MIRROR_INSTALLATION_ID), { kind: "set-primary", slot: "B" });
     expect(mirror.disks.map(generation)).toEqual([2, 2]);
   });
 
@@ -189,8 +198,8 @@ describe("a mirrored system", () => {
       disks[0].core = "older";
       disks[0].code = "older";
       disks[0].esp.set("EFI/BOOT/BOOTX64.EFI", "older");
-      disks[0].esp.set("corium/env", encoded({ generation: FIRST_GENERATION }));
-      disks[1].esp.set("corium/env", encoded({ generation: FIRST_GENERATION + 1 }));
+      disks[0].esp.set("corium/env", encoded({ generation: FIRST_BOOT_ENV_GENERATION }));
+      disks[1].esp.set("corium/env", encoded({ generation: FIRST_BOOT_ENV_GENERATION + 1 }));
       const before = host.calls.length;
       if (dieAt !== undefined) host.dieAt(before + dieAt, "before");
       try {
@@ -200,7 +209,7 @@ describe("a mirrored system", () => {
       }
       const callCount = host.calls.length - before;
       reboot();
-      const again = mirrorTender({ host, installation: INSTALLATION, tell: () => undefined });
+      const again = createSystemMirrorReconciler({ host, installation: MIRROR_INSTALLATION_ID, tell: () => undefined });
       for (let round = 0; round < 5; round++) await again();
       for (const { core, code, esp } of disks)
         expect({ dieAt, core, code, shim: esp.get("EFI/BOOT/BOOTX64.EFI") }).toEqual({
@@ -223,7 +232,7 @@ describe("a mirrored system", () => {
     disks[0].core = "older";
     host.put("/run/corium/esp.lock", String(host.clock.monotonicMs()));
     const [shown] = await Promise.all([
-      bootState(host, facts(INSTALLATION), { kind: "get-primary" }),
+      runBootStateRequest(host, facts(MIRROR_INSTALLATION_ID), { kind: "get-primary" }),
       tend(),
       (async () => {
         await host.clock.sleep(2_000);
@@ -236,7 +245,7 @@ describe("a mirrored system", () => {
     // The lock of a killed process expires.
     host.put("/run/corium/esp.lock", "0");
     await host.clock.sleep(400_000);
-    expect((await bootState(host, facts(INSTALLATION), { kind: "get-primary" })).ok).toBe(true);
+    expect((await runBootStateRequest(host, facts(MIRROR_INSTALLATION_ID), { kind: "get-primary" })).ok).toBe(true);
   });
 
   test("does not merge a disk that ran on its own, and reports it once", async () => {
@@ -265,9 +274,9 @@ describe("a mirrored system", () => {
 test("keeps watching the mirror after a check throws", async () => {
   const logged: string[] = [];
   const ending = new AbortController();
-  await mirrorWatcher({
+  await createSystemMirrorWatcher({
     host: machine().host,
-    installation: INSTALLATION,
+    installation: MIRROR_INSTALLATION_ID,
     tell: () => undefined,
     say: (line) => (logged.push(line) === 2 ? ending.abort() : undefined),
     isReplaced: () => {

@@ -2,21 +2,21 @@
  * Keeps both disks of a mirrored system identical. The watch re-adds a disk that returns, and rewrites its boot loader
  * and boot environment once it is in sync. Until then GRUB prefers the other disk.
  */
-import { newestEnv } from "../../boot/bootenv.ts";
-import { readEnv, withEspLock } from "../../boot/esp.ts";
-import { readMirror, readMirrorArrays } from "../../boot/mirror/read.ts";
-import { copyLoader } from "../../boot/mirror/loader.ts";
-import type { Mirror, MirrorArray, MirrorDisk } from "../../boot/mirror/model.ts";
-import { espOf, isWhole } from "../../boot/mirror/parse.ts";
-import { rejoin } from "../../boot/mirror/rejoin.ts";
+import { findNewestBootEnv } from "../../boot/bootenv.ts";
+import { readEspBootEnv, withEspLock } from "../../boot/esp.ts";
+import { readSystemMirror, readMirrorArrays } from "../../boot/mirror/read.ts";
+import { syncBootloader } from "../../boot/mirror/loader.ts";
+import type { SystemMirror, MirrorArray, MirrorDisk } from "../../boot/mirror/model.ts";
+import { getEspPath, isMirrorFullySynced } from "../../boot/mirror/parse.ts";
+import { rejoinMirrorMembers } from "../../boot/mirror/rejoin.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { fail, formatError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import { type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
+import { type Watcher, createWatcher, type WatchPorts } from "../node/watch-loop.ts";
 
-export interface MirrorWatch {
+export interface SystemMirrorWatchDependencies {
   readonly host: Pick<Host, "exec" | "files" | "clock">;
   readonly installation: string;
   readonly tell: (severity: "info" | "warning" | "error", message: string) => void;
@@ -31,9 +31,9 @@ const POLL_MS = 10_000;
  */
 const MAX_UNREADABLE_CHECKS = 3;
 
-export const mirrorWatcher = (watch: MirrorWatch & Pick<WatchPorts, "say">): Watcher =>
-  watcher(watch, {
-    look: mirrorTender(watch),
+export const createSystemMirrorWatcher = (watch: SystemMirrorWatchDependencies & Pick<WatchPorts, "say">): Watcher =>
+  createWatcher(watch, {
+    look: createSystemMirrorReconciler(watch),
     pollMs: POLL_MS,
     failure: "the mirror of the system could not be watched",
   });
@@ -42,7 +42,12 @@ export const mirrorWatcher = (watch: MirrorWatch & Pick<WatchPorts, "say">): Wat
  * Returns a function that checks the system mirror once and makes any needed repairs. If nothing has changed since the
  * last call, it only reads a few sysfs files.
  */
-export function mirrorTender({ host, installation, tell, isReplaced = () => false }: MirrorWatch): () => Promise<void> {
+export function createSystemMirrorReconciler({
+  host,
+  installation,
+  tell,
+  isReplaced = () => false,
+}: SystemMirrorWatchDependencies): () => Promise<void> {
   let lastHandled = "";
   let wasWhole = true;
   let unreadable = 0;
@@ -57,13 +62,13 @@ export function mirrorTender({ host, installation, tell, isReplaced = () => fals
     const names = await host.files.list("/sys/block");
     const current = JSON.stringify([names, await readMirrorArrays(host, installation)]);
     if (current === lastHandled) return;
-    const read = await readMirror(host, installation);
+    const read = await readSystemMirror(host, installation);
     if (!read.ok) return reportErrorOnce(read.error);
     const mirror = read.value;
-    const isWholeNow = isWhole(mirror);
+    const isWholeNow = isMirrorFullySynced(mirror);
     if (!isWholeNow && wasWhole)
       tell("warning", `the system runs without its mirror: ${describeDegradedMirror(mirror)}`);
-    const { added, problems } = await rejoin(host, mirror, installation);
+    const { added, problems } = await rejoinMirrorMembers(host, mirror, installation);
     problems.forEach(reportErrorOnce);
     if (added.length > 0) tell("info", `taken back into the mirror and being copied to: ${added.join(", ")}`);
     if (isWholeNow) {
@@ -80,7 +85,7 @@ export function mirrorTender({ host, installation, tell, isReplaced = () => fals
   };
 }
 
-const describeDegradedMirror = ({ arrays, disks }: Mirror): string => {
+const describeDegradedMirror = ({ arrays, disks }: SystemMirror): string => {
   const working = disks.filter(({ isInSync }) => isInSync).map(({ path }) => path);
   return working.length === 1 ? `${working[0]} alone has everything` : arrays.map(describeArray).join("; ");
 };
@@ -90,16 +95,16 @@ const describeArray = ({ role, members }: MirrorArray): string =>
 
 /** Copies the boot loader from the disk whose environment GRUB would use to the other disks, one at a time. */
 async function syncBootLoaders(
-  host: MirrorWatch["host"],
-  { disks }: Mirror,
-  tell: MirrorWatch["tell"],
+  host: SystemMirrorWatchDependencies["host"],
+  { disks }: SystemMirror,
+  tell: SystemMirrorWatchDependencies["tell"],
   treatUnreadableAsLost: boolean,
 ): Promise<Result<void, AppError>> {
   const inSync = disks.filter(({ isInSync }) => isInSync);
   const source = await findDiskWithNewestEnv(host, inSync, treatUnreadableAsLost);
   if (!source.ok) return source;
   for (const disk of inSync.filter((each) => each !== source.value)) {
-    const copied = await copyLoader(host, source.value, disk);
+    const copied = await syncBootloader(host, source.value, disk);
     if (!copied.ok) return copied;
     if (copied.value)
       tell("info", `boot loader and boot environment of ${disk.path} are those of ${source.value.path} again`);
@@ -109,15 +114,15 @@ async function syncBootLoaders(
 
 /** Fails on an unreadable environment unless it counts as lost, because it may be the newest one. */
 async function findDiskWithNewestEnv(
-  host: MirrorWatch["host"],
+  host: SystemMirrorWatchDependencies["host"],
   disks: readonly MirrorDisk[],
   treatUnreadableAsLost: boolean,
 ): Promise<Result<MirrorDisk, AppError>> {
   const read = [];
-  for (const disk of disks) read.push({ disk, env: await readEnv(host, espOf(disk)) });
+  for (const disk of disks) read.push({ disk, env: await readEspBootEnv(host, getEspPath(disk)) });
   const lost = read.find(({ env }) => !env.ok);
   if (lost?.env.ok === false && !treatUnreadableAsLost) return lost.env;
-  const newest = newestEnv(read.flatMap(({ env }) => (env.ok ? [env.value] : [])));
+  const newest = findNewestBootEnv(read.flatMap(({ env }) => (env.ok ? [env.value] : [])));
   const found = read.find(({ env }) => env.ok && env.value === newest);
   if (found !== undefined) return ok(found.disk);
   return lost?.env.ok === false ? lost.env : fail("mirror", "no disk of the system has everything");

@@ -1,17 +1,26 @@
 /** Updates this controller's peer address in etcd after a move whose operation failed to do so or was interrupted. */
-import { tellEtcd } from "../../apply/move/arrive.ts";
-import { tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
+import { updateEtcdPeerUrl } from "../../apply/move/arrive.ts";
+import { emitWatchEvents, type Watcher, createWatcher, type WatchPorts } from "../node/watch-loop.ts";
 
 const POLL_MS = 30_000;
 
-export function moveWatcher(watch: Omit<WatchPorts<"meta" | "operations">, "memoryPath">): Watcher {
+export function createEtcdPeerAddressWatcher(watch: Omit<WatchPorts<"meta" | "operations">, "memoryPath">): Watcher {
   const { host, state } = watch;
   async function poll(): Promise<void> {
     const address = state.meta.get("peer-address-due");
     if (address === undefined || state.operations.running() !== undefined) return;
-    const updated = await tellEtcd(host, state);
+    const updated = await updateEtcdPeerUrl(host, state);
     if (updated.ok)
-      tell(watch, { kind: "moved", severity: "info", message: `etcd has this controller at ${address} now` });
+      emitWatchEvents(watch, {
+        kind: "moved",
+        severity: "info",
+        message: `etcd has this controller at ${address} now`,
+      });
   }
-  return watcher(watch, { look: poll, pollMs: POLL_MS, failure: "etcd could not be told of the move", isSlow: true });
+  return createWatcher(watch, {
+    look: poll,
+    pollMs: POLL_MS,
+    failure: "etcd could not be told of the move",
+    isSlow: true,
+  });
 }

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
-import { memoryState } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { withTimeline } from "../../test/support/timeline.ts";
 import type { WatchedOverlay } from "../../wireguard/watch.ts";
-import { overlayWatcher } from "./overlay-watch.ts";
+import { createOverlayWatcher } from "./overlay-watch.ts";
 
 const key = "STD2rTn0C9aHb+DNkcYnXFbNPo2gHX9/sCGGnafboTE=";
 const startMs = 1_800_000_000_000;
@@ -33,14 +33,14 @@ function machine() {
   return { host, kernel };
 }
 
-const eventLines = (state: ReturnType<typeof memoryState>): string[] =>
+const eventLines = (state: ReturnType<typeof createInMemoryState>): string[] =>
   state.events.since(0).map(({ kind, message }) => `${kind}: ${message}`);
 
 test("follows a hub that changes its address, polling twice a minute", async () => {
   const { host, kernel } = machine();
-  const state = memoryState();
+  const state = createInMemoryState();
   const ending = new AbortController();
-  const watcher = overlayWatcher({
+  const watcher = createOverlayWatcher({
     host: withTimeline(host, [
       [61, () => (kernel.hubAt = "192.0.2.9")],
       [601, () => ending.abort()],
@@ -64,12 +64,14 @@ test("follows a hub that changes its address, polling twice a minute", async () 
 
 test("does not repeat events after a daemon restart", async () => {
   const { host } = machine();
-  const state = memoryState();
+  const state = createInMemoryState();
   const run = async (): Promise<void> => {
     const ending = new AbortController();
     const timed = withTimeline(host, [[90, () => ending.abort()]]);
     const memoryPath = "/run/corium/overlays.json";
-    await overlayWatcher({ host: timed, state, overlays: () => [wg0], memoryPath, say: () => {} }).watch(ending.signal);
+    await createOverlayWatcher({ host: timed, state, overlays: () => [wg0], memoryPath, say: () => {} }).watch(
+      ending.signal,
+    );
   };
   await run();
   await run();
@@ -78,17 +80,17 @@ test("does not repeat events after a daemon restart", async () => {
 
 test("runs no program if the document has no overlay", async () => {
   const { host } = machine();
-  const options = { host, state: memoryState(), overlays: () => [], memoryPath: "/run/x", say: () => {} };
-  await overlayWatcher(options).round();
+  const options = { host, state: createInMemoryState(), overlays: () => [], memoryPath: "/run/x", say: () => {} };
+  await createOverlayWatcher(options).round();
   expect(host.calls).toEqual([]);
 });
 
 test("does not revert a new endpoint that awaits confirmation", async () => {
   const { host, kernel } = machine();
   Object.assign(kernel, { endpoint: "198.51.100.1:51820", heardAt: 0 });
-  const state = memoryState();
+  const state = createInMemoryState();
   state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: startMs });
-  await overlayWatcher({
+  await createOverlayWatcher({
     host,
     state,
     overlays: () => [wg0],

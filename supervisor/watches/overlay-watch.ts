@@ -3,14 +3,20 @@
  * have gone silent and why (docs/adr/0306-overlay-watch.md). It runs `wg show` every 30 seconds, and probes peers that
  * are silent or new.
  */
-import type { OverlayMemory, WatchedOverlay } from "../../wireguard/watch.ts";
-import { decide, withAnswer } from "../../wireguard/watch.ts";
-import { ask, readInterfaces, refreshEndpoints } from "../../wireguard/ask-peers.ts";
-import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
-import type { State } from "../../state/open.ts";
+import type { OverlayWatchState, WatchedOverlay } from "../../wireguard/watch.ts";
+import { updateOverlayWatch, withProbeResult } from "../../wireguard/watch.ts";
+import { runPeerProbe, readWireguardInterfaces, refreshPeerEndpoints } from "../../wireguard/ask-peers.ts";
+import {
+  createWatchMemory,
+  emitWatchEvents,
+  type Watcher,
+  createWatcher,
+  type WatchPorts,
+} from "../node/watch-loop.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 
-export interface OverlayWatch extends WatchPorts {
-  readonly state: Pick<State, "events" | "operations">;
+export interface OverlayWatchDependencies extends WatchPorts {
+  readonly state: Pick<NodeStateStore, "events" | "operations">;
   /** Returns the overlays that the document currently declares. */
   readonly overlays: () => readonly WatchedOverlay[];
 }
@@ -19,32 +25,32 @@ const POLL_MS = 30_000;
 
 export interface OverlayWatcher extends Watcher {
   /** Returns what the watch has learned about the peers so far. */
-  readonly memory: () => OverlayMemory;
+  readonly memory: () => OverlayWatchState;
 }
 
-export function overlayWatcher(watch: OverlayWatch): OverlayWatcher {
+export function createOverlayWatcher(watch: OverlayWatchDependencies): OverlayWatcher {
   const { host, overlays } = watch;
-  const memory = remembered<OverlayMemory>(watch, []);
+  const memory = createWatchMemory<OverlayWatchState>(watch, []);
 
   const poll = async (): Promise<void> => {
     const specs = overlays();
     // Skip during an apply: the document is still the old one, so a peer would be reverted to its old endpoint.
     if (specs.length === 0 || watch.state.operations.running()?.kind === "apply") return;
-    const interfaces = await readInterfaces(host);
-    const decided = decide(memory.value, specs, interfaces, host.clock.nowMs() / 1000);
+    const interfaces = await readWireguardInterfaces(host);
+    const decided = updateOverlayWatch(memory.value, specs, interfaces, host.clock.nowMs() / 1000);
     memory.value = decided.memory;
-    tell(watch, ...decided.events);
-    for (const message of await refreshEndpoints(host, specs, interfaces, memory.value)) {
-      tell(watch, { kind: "overlay-endpoint", severity: "info", message });
+    emitWatchEvents(watch, ...decided.events);
+    for (const message of await refreshPeerEndpoints(host, specs, interfaces, memory.value)) {
+      emitWatchEvents(watch, { kind: "overlay-endpoint", severity: "info", message });
     }
     for (const probe of decided.probes) {
-      const probeResult = await ask(host, probe);
-      memory.value = withAnswer(memory.value, probe, probeResult, host.clock.nowMs() / 1000);
+      const probeResult = await runPeerProbe(host, probe);
+      memory.value = withProbeResult(memory.value, probe, probeResult, host.clock.nowMs() / 1000);
     }
   };
 
   return {
     memory: () => memory.value,
-    ...watcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "overlays could not be watched" }),
+    ...createWatcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "overlays could not be watched" }),
   };
 }

@@ -1,7 +1,7 @@
 /** Prunes old events, audit entries and operations to their limits (state/prune.ts). */
-import { readRecords } from "../../apply/undo/undo.ts";
+import { readUndoRecords } from "../../apply/undo/undo.ts";
 import type { Paths } from "../../lib/core/paths.ts";
-import { type Watcher, type WatchPorts, watcher } from "../node/watch-loop.ts";
+import { type Watcher, type WatchPorts, createWatcher } from "../node/watch-loop.ts";
 
 const POLL_MS = 3_600_000;
 /** The poll interval while there is more to remove. */
@@ -9,16 +9,18 @@ const BACKLOG_POLL_MS = 1_000;
 /** Pruning waits after a boot, because the machine is busy and its clock may still be wrong. */
 const BOOT_DELAY_MS = 600_000;
 
-export function pruneWatcher(ports: Omit<WatchPorts<"prune">, "memoryPath"> & { readonly paths: Paths }): Watcher {
+export function createDatabasePruneWatcher(
+  ports: Omit<WatchPorts<"prune">, "memoryPath"> & { readonly paths: Paths },
+): Watcher {
   const { host, state, paths } = ports;
   let removed = 0;
   async function poll(): Promise<void> {
     removed = 0;
-    const records = await readRecords(host, paths.stateDir);
+    const records = await readUndoRecords(host, paths.stateDir);
     // Without the undo records it is unknown which operations are still needed. The status reports that error.
     if (!records.ok) return;
     removed = state.prune({ nowMs: host.clock.nowMs(), named: records.value.map(({ operation }) => operation) });
   }
   const pollMs = (): number => (removed > 0 ? BACKLOG_POLL_MS : POLL_MS);
-  return watcher(ports, { look: poll, pollMs, bootMs: BOOT_DELAY_MS, failure: "old entries can't be removed" });
+  return createWatcher(ports, { look: poll, pollMs, bootMs: BOOT_DELAY_MS, failure: "old entries can't be removed" });
 }

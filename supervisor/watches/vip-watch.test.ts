@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
 import type { Document } from "../../config/document.ts";
-import { memoryState } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
 import { makeDocument } from "../../test/support/document-fixture.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { type Timeline, withTimeline } from "../../test/support/timeline.ts";
-import { vipWatcher } from "./vip-watch.ts";
-import { readHa } from "../status/vip-status.ts";
+import { createVipWatcher } from "./vip-watch.ts";
+import { readVipStatus } from "../status/vip-status.ts";
 
 const vip = "10.0.0.50";
 const other = "52:54:00:00:00:02";
@@ -48,14 +48,14 @@ function machine() {
 }
 
 async function runWatch(host: ReturnType<typeof fakeHost>, plan: Timeline) {
-  const state = memoryState();
+  const state = createInMemoryState();
   const ending = new AbortController();
   const say = (line: string): void => {
     throw new Error(line);
   };
   const timed = withTimeline(host, [...plan, [plan.at(-1)?.[0] ?? 0, () => ending.abort()]]);
   const memoryPath = "/run/corium/vip.json";
-  const watcher = vipWatcher({ host: timed, state, document: () => document, memoryPath, say });
+  const watcher = createVipWatcher({ host: timed, state, document: () => document, memoryPath, say });
   await watcher.watch(ending.signal);
   return { watcher, kinds: state.events.last().map(({ kind }) => kind) };
 }
@@ -72,21 +72,26 @@ test("detects a second holder within a minute, shows it in the status, and repor
   ]);
   expect(kinds).toEqual(["vip-held", "vip-contested", "vip-settled"]);
   expect(contested).toMatchObject({ isHeld: true, others: [other], told: "contested" });
-  expect(await readHa(host, document, watcher.memory())).toEqual({ vip, holder: true, others: [], state: "held" });
+  expect(await readVipStatus(host, document, watcher.memory())).toEqual({
+    vip,
+    holder: true,
+    others: [],
+    state: "held",
+  });
 });
 
 test("reports the current holder after a failover, without outdated details", async () => {
   const { host, show } = machine();
   const { watcher } = await runWatch(host, [[30, () => undefined]]);
-  expect(await readHa(host, document, watcher.memory())).toEqual({
+  expect(await readVipStatus(host, document, watcher.memory())).toEqual({
     vip,
     holder: false,
     others: [other],
     state: "elsewhere",
   });
   show({ isHere: true, others: [] });
-  expect(await readHa(host, document, watcher.memory())).toEqual({ vip, holder: true });
-  expect(await readHa(host, makeDocument(), watcher.memory())).toBeUndefined();
+  expect(await readVipStatus(host, document, watcher.memory())).toEqual({ vip, holder: true });
+  expect(await readVipStatus(host, makeDocument(), watcher.memory())).toBeUndefined();
 });
 
 test("probes the link about once a minute while nothing changes", async () => {

@@ -3,15 +3,21 @@
  * Once a minute, and soon after a change, it probes the link for other holders (docs/adr/0307-virtual-address.md).
  */
 import type { Document } from "../../config/document.ts";
-import { announce, isHeldHere, whoAnswers } from "../../k0s/vip/ask.ts";
-import type { VipDecision, VipMemory } from "../../k0s/vip/watch.ts";
-import { askAgainMs, noteAnswers, noteHolding } from "../../k0s/vip/watch.ts";
+import { sendGratuitousArp, isAddressAssignedHere, probeAddressOwners } from "../../k0s/vip/ask.ts";
+import type { VipWatchUpdate, VipWatchState } from "../../k0s/vip/watch.ts";
+import { nextVipProbeDelayMs, updateVipFromProbe, updateVipHolding } from "../../k0s/vip/watch.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import { ownAddressOn, virtualAddressOf, vrrpLink } from "../../provision/machine/addresses.ts";
+import { findOwnAddressOnLink, getVirtualIp, findVrrpLink } from "../../provision/machine/addresses.ts";
 import { readNetwork } from "../../provision/network/read.ts";
-import { remembered, tell, type Watcher, watcher, type WatchPorts } from "../node/watch-loop.ts";
+import {
+  createWatchMemory,
+  emitWatchEvents,
+  type Watcher,
+  createWatcher,
+  type WatchPorts,
+} from "../node/watch-loop.ts";
 
-export interface VipWatch extends WatchPorts {
+export interface VipWatchDependencies extends WatchPorts {
   /** Returns the document once the node is in service. Before that it cannot hold the address, though others may. */
   readonly document: () => Document | undefined;
 }
@@ -19,42 +25,47 @@ export interface VipWatch extends WatchPorts {
 const POLL_MS = 3_000;
 
 export interface VipWatcher extends Watcher {
-  readonly memory: () => VipMemory;
+  readonly memory: () => VipWatchState;
 }
 
-export function vipWatcher(watch: VipWatch): VipWatcher {
+export function createVipWatcher(watch: VipWatchDependencies): VipWatcher {
   const { host, document: read } = watch;
-  const memory = remembered<VipMemory>(watch, {});
+  const memory = createWatchMemory<VipWatchState>(watch, {});
   let probedAtMs = Number.NEGATIVE_INFINITY;
 
-  const applyDecision = (decided: VipDecision): void => {
-    tell(watch, ...decided.events);
+  const applyDecision = (decided: VipWatchUpdate): void => {
+    emitWatchEvents(watch, ...decided.events);
     memory.value = decided.memory;
   };
 
   const poll = async (): Promise<void> => {
     const document = read();
-    const vip = virtualAddressOf(document?.ha);
+    const vip = getVirtualIp(document?.ha);
     if (document === undefined || vip === undefined) return;
-    const isHeld = await isHeldHere(host, vip);
+    const isHeld = await isAddressAssignedHere(host, vip);
     if (isHeld === undefined) return;
     if (isHeld !== memory.value.isHeld) probedAtMs = host.clock.monotonicMs();
-    applyDecision(noteHolding(memory.value, isHeld, vip));
-    if (host.clock.monotonicMs() - probedAtMs >= askAgainMs(memory.value)) {
+    applyDecision(updateVipHolding(memory.value, isHeld, vip));
+    if (host.clock.monotonicMs() - probedAtMs >= nextVipProbeDelayMs(memory.value)) {
       const others = await probeOtherHolders(host, document, vip);
       probedAtMs = host.clock.monotonicMs();
       // If the address has moved meanwhile, the probe results are stale.
-      if (others !== undefined && (await isHeldHere(host, vip)) === isHeld) {
+      if (others !== undefined && (await isAddressAssignedHere(host, vip)) === isHeld) {
         const isLeftAlone = isHeld && others.length === 0 && (memory.value.others ?? []).length > 0;
         if (isLeftAlone) await announceVip(host, document);
-        applyDecision(noteAnswers(memory.value, { isHeld, others }, vip));
+        applyDecision(updateVipFromProbe(memory.value, { isHeld, others }, vip));
       }
     }
   };
 
   return {
     memory: () => memory.value,
-    ...watcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "the virtual address could not be watched" }),
+    ...createWatcher(watch, {
+      look: poll,
+      memory,
+      pollMs: POLL_MS,
+      failure: "the virtual address could not be watched",
+    }),
   };
 }
 
@@ -63,18 +74,18 @@ export function vipWatcher(watch: VipWatch): VipWatcher {
  * rotation cannot cause two holders.
  */
 export async function announceVip(host: Host, document: Document): Promise<boolean> {
-  const vip = virtualAddressOf(document.ha);
-  if (vip === undefined || vip.includes(":") || (await isHeldHere(host, vip)) !== true) return false;
+  const vip = getVirtualIp(document.ha);
+  if (vip === undefined || vip.includes(":") || (await isAddressAssignedHere(host, vip)) !== true) return false;
   const network = await readNetwork(host);
-  const link = network.ok ? vrrpLink(document, network.value) : undefined;
-  return link !== undefined && announce(host, link.name, vip);
+  const link = network.ok ? findVrrpLink(document, network.value) : undefined;
+  return link !== undefined && sendGratuitousArp(host, link.name, vip);
 }
 
 /** Probes on the link that VRRP uses, from one of this node's own addresses. */
 async function probeOtherHolders(host: Host, document: Document, vip: string): Promise<readonly string[] | undefined> {
   const network = await readNetwork(host);
-  const link = network.ok ? vrrpLink(document, network.value) : undefined;
+  const link = network.ok ? findVrrpLink(document, network.value) : undefined;
   if (link === undefined) return undefined;
-  const own = ownAddressOn(link, vip);
-  return whoAnswers(host, { device: link.name, address: vip, ...(own === undefined ? {} : { own }) });
+  const own = findOwnAddressOnLink(link, vip);
+  return probeAddressOwners(host, { device: link.name, address: vip, ...(own === undefined ? {} : { own }) });
 }

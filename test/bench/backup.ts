@@ -3,17 +3,22 @@ import { Database } from "bun:sqlite";
 import { randomBytes } from "node:crypto";
 import { existsSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { versionOf } from "../../iso/compile.ts";
+import { readBuildVersion } from "../../iso/compile.ts";
 import { writeNodeBundle } from "../../cctl/packaging/node-bundle.ts";
 import type { Operation } from "../../state/model.ts";
-import { documentOf, foundCluster, IN_SERVICE_MS, type Member } from "../../sandbox/container/cluster.ts";
-import { type Lab, openLab } from "../../sandbox/container/lab.ts";
-import { GATEWAY } from "../../sandbox/container/network.ts";
+import {
+  renderMemberDocument,
+  bootContainerCluster,
+  IN_SERVICE_TIMEOUT_MS,
+  type ClusterMemberSpec,
+} from "../../sandbox/container/cluster.ts";
+import { type ContainerLab, openContainerLab } from "../../sandbox/container/lab.ts";
+import { GATEWAY_ADDRESS } from "../../sandbox/container/network.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
-import { nodeFolder } from "../runner/needs.ts";
-import { S3_KEY, type S3Server, startS3 } from "../support/s3-server.ts";
-import { measure, type Measured, type Usage } from "./backup/measure.ts";
-import type { Bench } from "./model.ts";
+import { nodeJsBinDirectory } from "../runner/needs.ts";
+import { TEST_S3_CREDENTIALS, type FakeS3Server, startFakeS3Server } from "../support/s3-server.ts";
+import { measureCommand, type CommandMeasurement, type ResourceUsage } from "./backup/measure.ts";
+import type { Benchmark } from "./model.ts";
 
 const MIB = 2 ** 20;
 const SIZES_MIB = (process.env["CORIUM_BENCH_MIB"] ?? "100,1024,2048").split(",").map(Number);
@@ -21,12 +26,12 @@ const GOAL_MIB = 200;
 /** The fake bucket holds its objects in memory. */
 const OTHER_PATHS_UP_TO_MIB = 1024;
 const ROW_BYTES = 64 * 1024;
-const SOURCE: Member = { name: "source", number: 11, role: "single" };
+const SOURCE: ClusterMemberSpec = { name: "source", number: 11, role: "single" };
 
 interface Rig {
-  readonly lab: Lab;
+  readonly lab: ContainerLab;
   readonly source: ContainerNode;
-  readonly s3: S3Server;
+  readonly s3: FakeS3Server;
   readonly recipient: string;
   /** The command that starts cctl on Node 22, if that is installed. */
   readonly onNode: readonly string[] | undefined;
@@ -34,18 +39,18 @@ interface Rig {
 
 const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
 const verdict = (isMet: boolean): string => (isMet ? "met" : "MISSED");
-const showUsage = (name: string, { peakBytes, cpuMs }: Usage): string =>
+const showUsage = (name: string, { peakBytes, cpuMs }: ResourceUsage): string =>
   `    ${name}: peak ${Math.round(peakBytes / MIB)} MiB, CPU ${seconds(cpuMs)}; goal under ${GOAL_MIB} MiB: ${verdict(peakBytes < GOAL_MIB * MIB)}`;
-const showRatio = (ms: number, baseline: Measured): string =>
+const showRatio = (ms: number, baseline: CommandMeasurement): string =>
   `${seconds(ms)}; ${(ms / baseline.wallMs).toFixed(2)} of the pipeline, goal at most 2: ${verdict(ms <= 2 * baseline.wallMs)}`;
-const showProcesses = (run: Measured): readonly string[] => [
+const showProcesses = (run: CommandMeasurement): readonly string[] => [
   ...run.daemons.map((usage) => showUsage("daemon", usage)),
   showUsage("cctl", run),
 ];
 
 /** Adds a table that k0s ignores. Each row is half random bytes and half JSON, so it compresses to a little over half. */
 async function fillDatastore({ lab, source }: Rig, sizeBytes: number): Promise<void> {
-  await source.shell.must("systemctl stop k0scontroller", IN_SERVICE_MS);
+  await source.shell.must("systemctl stop k0scontroller", IN_SERVICE_TIMEOUT_MS);
   const path = join(source.directory, "var/lib/k0s/db/state.db");
   {
     using database = new Database(path);
@@ -56,19 +61,19 @@ async function fillDatastore({ lab, source }: Rig, sizeBytes: number): Promise<v
       database.run("INSERT INTO filler VALUES (?)", [Buffer.concat([randomBytes(ROW_BYTES / 2), text])]);
     }
   }
-  await source.shell.must("sync --file-system /var/lib/k0s; systemctl start k0scontroller", IN_SERVICE_MS);
-  await source.shell.must("until k0s kubectl get --raw /readyz; do sleep 2; done", IN_SERVICE_MS);
-  await lab.operator.waitInService(source.name, IN_SERVICE_MS);
+  await source.shell.must("sync --file-system /var/lib/k0s; systemctl start k0scontroller", IN_SERVICE_TIMEOUT_MS);
+  await source.shell.must("until k0s kubectl get --raw /readyz; do sleep 2; done", IN_SERVICE_TIMEOUT_MS);
+  await lab.operator.waitInService(source.name, IN_SERVICE_TIMEOUT_MS);
 }
 
 function runCctl(
   { lab, source }: Rig,
   argv: readonly string[],
   program: readonly string[] = [join(source.directory, "../root/usr/bin/cctl")],
-): Promise<Measured> {
+): Promise<CommandMeasurement> {
   const cwd = lab.operator.directory;
   const env = { PATH: process.env["PATH"] ?? "", HOME: cwd, CORIUM_DIR: join(cwd, "store") };
-  return measure([...lab.network.enter, ...program, ...argv], { cwd, env }, [source]);
+  return measureCommand([...lab.network.enter, ...program, ...argv], { cwd, env }, [source]);
 }
 
 async function* measureSize(rig: Rig, sizeMib: number): AsyncIterable<string> {
@@ -80,7 +85,7 @@ async function* measureSize(rig: Rig, sizeMib: number): AsyncIterable<string> {
   // tar exits with 1 because the running k0s writes to the database.
   const pipeline = `{ tar -c -C "$0" db/state.db pki manifests || [ $? = 1 ]; } | gzip | age -r "$1" >pipeline.age`;
   const data = join(source.directory, "var/lib/k0s");
-  const baseline = await measure(["bash", "-o", "pipefail", "-c", pipeline, data, recipient], { cwd });
+  const baseline = await measureCommand(["bash", "-o", "pipefail", "-c", pipeline, data, recipient], { cwd });
   rmSync(join(cwd, "pipeline.age"));
   const backup = await runCctl(rig, ["backup", source.name, "--file", "b.age"]);
   yield `datastore of ${sizeMib} MiB, backup of ${Math.round(statSync(join(cwd, "b.age")).size / MIB)} MiB`;
@@ -119,12 +124,12 @@ async function* measureOtherPaths(rig: Rig): AsyncIterable<string> {
   yield* showProcesses(scheduled);
 }
 
-async function openRig(lab: Lab, s3: S3Server): Promise<Rig> {
+async function openRig(lab: ContainerLab, s3: FakeS3Server): Promise<Rig> {
   const { operator } = lab;
-  const [source] = (await foundCluster(lab, [SOURCE])) as [ContainerNode];
+  const [source] = (await bootContainerCluster(lab, [SOURCE])) as [ContainerNode];
   const recipient = (await operator.must(["backup", "key"])).trim();
   const fingerprint = /(SHA256:\S+) +10\./.exec(await operator.must(["pki", "show"]))?.[1];
-  const endpoint = s3.endpoint.replace("127.0.0.1", GATEWAY);
+  const endpoint = s3.endpoint.replace("127.0.0.1", GATEWAY_ADDRESS);
   // The node is its own receiver, so the daemon's peak covers both ends of that transfer.
   const blocks = {
     backupStore: { senders: [{ name: source.name, fingerprint }] },
@@ -133,28 +138,33 @@ async function openRig(lab: Lab, s3: S3Server): Promise<Rig> {
       recipients: [recipient],
       schedule: "yearly",
       path: "/var/corium/backups",
-      s3: { endpoint, bucket: "shop", accessKeyId: S3_KEY.id, secretAccessKey: S3_KEY.secret },
+      s3: {
+        endpoint,
+        bucket: "shop",
+        accessKeyId: TEST_S3_CREDENTIALS.id,
+        secretAccessKey: TEST_S3_CREDENTIALS.secret,
+      },
       receiver: { address: source.address, fingerprint },
     },
   };
   const fields = Object.entries(blocks)
     .map(([name, value]) => `${name}: ${JSON.stringify(value)}\n`)
     .join("");
-  writeFileSync(join(operator.directory, "node.yaml"), documentOf({ ...SOURCE, fields }, [SOURCE]));
-  await operator.must(["apply", source.name, "--file", "node.yaml", "--yes"], IN_SERVICE_MS);
-  const [node, bundle] = [join(nodeFolder, "node"), join(operator.directory, "bundle")];
+  writeFileSync(join(operator.directory, "node.yaml"), renderMemberDocument({ ...SOURCE, fields }, [SOURCE]));
+  await operator.must(["apply", source.name, "--file", "node.yaml", "--yes"], IN_SERVICE_TIMEOUT_MS);
+  const [node, bundle] = [join(nodeJsBinDirectory, "node"), join(operator.directory, "bundle")];
   if (!existsSync(node)) return { lab, source, s3, recipient, onNode: undefined };
-  writeNodeBundle(bundle, await versionOf(false));
+  writeNodeBundle(bundle, await readBuildVersion(false));
   writeFileSync(join(bundle, "package.json"), '{"type":"module"}');
   return { lab, source, s3, recipient, onNode: [node, join(bundle, "cctl.js")] };
 }
 
-export const backup: Bench = {
+export const backupBenchmark: Benchmark = {
   name: "backup",
   title: "cctl backup and cctl restore of a container node, against tar | gzip | age of its datastore",
   async run() {
     if (process.getuid?.() !== 0 || Bun.which("age") === null) return ["not measured: it needs root and age"];
-    const [lab, s3] = [await openLab(), startS3()];
+    const [lab, s3] = [await openContainerLab(), startFakeS3Server()];
     const lines = [lab.k0s.isReal ? "with a real k0s" : "with the k0s simulator"];
     try {
       const rig = await openRig(lab, s3);

@@ -1,12 +1,16 @@
 /** Measures Corium's CPU time and memory on idle nodes that are in service. */
-import { foundCluster, IN_SERVICE_MS, type Member } from "../../sandbox/container/cluster.ts";
-import type { Lab } from "../../sandbox/container/lab.ts";
+import {
+  bootContainerCluster,
+  IN_SERVICE_TIMEOUT_MS,
+  type ClusterMemberSpec,
+} from "../../sandbox/container/cluster.ts";
+import type { ContainerLab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
-import { serveCharts } from "../qemu/harness/chart-repository.ts";
+import { startChartRepository } from "../qemu/harness/chart-repository.ts";
 import { until } from "../../sandbox/until.ts";
-import { type Bench, median, verdict } from "./model.ts";
+import { type Benchmark, median, formatGoalResult } from "./model.ts";
 import { withRealK0s } from "./real-k0s.ts";
-import { type ProcessUsage, readEndedUnitsCpuMs, readProcesses } from "./usage.ts";
+import { type ProcessUsage, readEndedUnitsCpuMs, readCoriumProcessUsage } from "./usage.ts";
 
 const GOALS = { cpuPercent: 0.5, privateMiB: 64 };
 const SETTLE_MS = 30_000;
@@ -20,12 +24,12 @@ systemd-run --quiet --unit=screen --property=StandardOutput=null script --quiet 
 until [ -e /dev/tty1 ]; do sleep 0.1; done
 systemctl start corium-console@tty1`;
 
-export const idle: Bench = {
+export const idleBenchmark: Benchmark = {
   name: "idle",
   title: "CPU time and private memory of Corium's units, on a single node and in an HA cluster with add-ons",
   run: () =>
     withRealK0s(async (plainLab) => {
-      const lab: Lab = {
+      const lab: ContainerLab = {
         ...plainLab,
         boot: async (name, number) => {
           const node = await plainLab.boot(name, number);
@@ -33,10 +37,10 @@ export const idle: Bench = {
           return node;
         },
       };
-      const charts = await serveCharts();
+      const charts = await startChartRepository();
       try {
         const clusters = [[{ name: "single", number: 21, role: "single" }], haMembers(charts.url)] as const;
-        const nodes = (await Promise.all(clusters.map((members) => foundCluster(lab, members)))).flat();
+        const nodes = (await Promise.all(clusters.map((members) => bootContainerCluster(lab, members)))).flat();
         for (const node of nodes) await waitUntilHealthy(lab, node);
         await Bun.sleep(SETTLE_MS);
         return (await Promise.all(nodes.map(measure))).flat();
@@ -46,17 +50,22 @@ export const idle: Bench = {
     }),
 };
 
-function haMembers(repository: string): readonly Member[] {
+function haMembers(repository: string): readonly ClusterMemberSpec[] {
   const addon = { chart: "site/hello", version: "1.2.3", repository: { name: "site", url: repository } };
   const addons = ["one", "two", "three"].map((name) => ({ name, namespace: name, ...addon }));
   const fields = `addons: ${JSON.stringify(addons)}\n`;
   return [
-    ...[1, 2, 3].map((n): Member => ({ name: `controller${n}`, number: 10 + n, role: "controller+worker", fields })),
+    ...[1, 2, 3].map((n): ClusterMemberSpec => ({
+      name: `controller${n}`,
+      number: 10 + n,
+      role: "controller+worker",
+      fields,
+    })),
     { name: "worker", number: 14, role: "worker" },
   ];
 }
 
-async function waitUntilHealthy(lab: Lab, { name }: ContainerNode): Promise<void> {
+async function waitUntilHealthy(lab: ContainerLab, { name }: ContainerNode): Promise<void> {
   const isHealthy = async (): Promise<boolean> => {
     const status = await lab.operator.status(name);
     const areReleased = name.startsWith("controller")
@@ -64,19 +73,23 @@ async function waitUntilHealthy(lab: Lab, { name }: ContainerNode): Promise<void
       : true;
     return status?.health.verdict === "healthy" && status.kubernetes?.nodeReady === true && areReleased === true;
   };
-  await until(`${name} to be healthy`, isHealthy, { limitMs: IN_SERVICE_MS, everyMs: 2000 });
+  await until(`${name} to be healthy`, isHealthy, { limitMs: IN_SERVICE_TIMEOUT_MS, everyMs: 2000 });
 }
 
 const sum = (processes: readonly ProcessUsage[], key: "cpuMs" | "privateMiB", unit = ""): number =>
   processes.filter((each) => each.unit.startsWith(unit)).reduce((total, each) => total + each[key], 0);
 
 async function measure(node: ContainerNode): Promise<readonly string[]> {
-  const [startedMs, endedBeforeMs, first] = [performance.now(), readEndedUnitsCpuMs(node), readProcesses(node)];
+  const [startedMs, endedBeforeMs, first] = [
+    performance.now(),
+    readEndedUnitsCpuMs(node),
+    readCoriumProcessUsage(node),
+  ];
   const since = Math.floor(Date.now() / 1000);
   const samples = [first];
   while (performance.now() - startedMs < WINDOW_MS) {
     await Bun.sleep(SAMPLE_MS);
-    samples.push(readProcesses(node));
+    samples.push(readCoriumProcessUsage(node));
   }
   const last = samples.at(-1) ?? [];
   const units = new Set(last.map(({ unit }) => unit));
@@ -96,8 +109,8 @@ async function measure(node: ContainerNode): Promise<readonly string[]> {
   return [
     `${node.name}:`,
     `  CPU ${cpuTotal.toFixed(2)} % of a core (daemon ${cpu("corium-apid").toFixed(2)}, consoles ${cpu("corium-console").toFixed(2)}, ` +
-      `ended units ${ended.toFixed(2)}); ${verdict(cpuTotal < GOALS.cpuPercent, `under ${GOALS.cpuPercent}`)}`,
+      `ended units ${ended.toFixed(2)}); ${formatGoalResult(cpuTotal < GOALS.cpuPercent, `under ${GOALS.cpuPercent}`)}`,
     `  private memory ${mib(memoryTotal)} MiB (daemon ${mib(memory("corium-apid"))}, consoles ${mib(memory("corium-console"))}), ` +
-      `highest sample ${Math.max(...memoryTotal).toFixed(0)}; ${verdict(median(memoryTotal) < GOALS.privateMiB, `under ${GOALS.privateMiB}`)}`,
+      `highest sample ${Math.max(...memoryTotal).toFixed(0)}; ${formatGoalResult(median(memoryTotal) < GOALS.privateMiB, `under ${GOALS.privateMiB}`)}`,
   ];
 }

@@ -1,5 +1,5 @@
 /** A benchmark. Compare ratios within one run, because absolute times depend on the machine. */
-export interface Bench {
+export interface Benchmark {
   /** The name for running only this benchmark, with `bun run bench NAME`. */
   readonly name: string;
   /** One sentence that says what is measured and what it is compared with. */
@@ -17,7 +17,7 @@ export function median(values: readonly number[]): number {
  * Returns the wall-clock milliseconds of each task in each round. The tasks are interleaved, so that background load
  * affects them equally.
  */
-export function inTurns(rounds: number, tasks: readonly (() => void)[]): readonly (readonly number[])[] {
+export function timeInterleaved(rounds: number, tasks: readonly (() => void)[]): readonly (readonly number[])[] {
   const times = tasks.map((): number[] => []);
   for (let round = 0; round < rounds; round++) {
     for (const [index, task] of tasks.entries()) {
@@ -29,4 +29,4 @@ export function inTurns(rounds: number, tasks: readonly (() => void)[]): readonl
   return times;
 }
 
-export const verdict = (isMet: boolean, goal: string): string => `goal ${goal}: ${isMet ? "met" : "MISSED"}`;
+export const formatGoalResult = (isMet: boolean, goal: string): string => `goal ${goal}: ${isMet ? "met" : "MISSED"}`;

@@ -3,15 +3,22 @@
  * here; see docs/benchmarks.md.
  */
 import { availableParallelism, release } from "node:os";
-import { backup } from "./backup.ts";
-import { daemon } from "./daemon.ts";
-import { idle } from "./idle.ts";
-import type { Bench } from "./model.ts";
-import { start } from "./start.ts";
-import { status } from "./status.ts";
-import { validate } from "./validate.ts";
+import { backupBenchmark } from "./backup.ts";
+import { daemonBenchmark } from "./daemon.ts";
+import { idleBenchmark } from "./idle.ts";
+import type { Benchmark } from "./model.ts";
+import { startupBenchmark } from "./start.ts";
+import { statusBenchmark } from "./status.ts";
+import { validateBenchmark } from "./validate.ts";
 
-const BENCHES: readonly Bench[] = [idle, start, daemon, validate, status, backup];
+const BENCHES: readonly Benchmark[] = [
+  idleBenchmark,
+  startupBenchmark,
+  daemonBenchmark,
+  validateBenchmark,
+  statusBenchmark,
+  backupBenchmark,
+];
 
 const print = (text: string): void => void process.stdout.write(`${text}\n`);
 

@@ -1,13 +1,13 @@
 /** Times a single node from power on to Ready, against the same container with k0s alone. */
 import { cpSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { readNodeReport } from "../../k0s/membership/parse.ts";
-import { IN_SERVICE_MS } from "../../sandbox/container/cluster.ts";
-import type { Lab } from "../../sandbox/container/lab.ts";
+import { parseNodeReport } from "../../k0s/membership/parse.ts";
+import { IN_SERVICE_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
+import type { ContainerLab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
 import { readIfPresent } from "../../sandbox/container/process.ts";
 import { until } from "../../sandbox/until.ts";
-import { type Bench, median, verdict } from "./model.ts";
+import { type Benchmark, median, formatGoalResult } from "./model.ts";
 import { withRealK0s } from "./real-k0s.ts";
 
 const PAIRS = Number(process.env["CORIUM_BENCH_PAIRS"] ?? 3);
@@ -24,7 +24,7 @@ interface Boot {
 
 type Boots = Readonly<Record<"first boot" | "later boot", Boot>>;
 
-export const start: Bench = {
+export const startupBenchmark: Benchmark = {
   name: "start",
   title: "a single node from power on to Ready, against bare k0s in the same container",
   run: () =>
@@ -53,7 +53,7 @@ export const start: Bench = {
 };
 
 /** Creates a node whose document is already on disk and names the operator CA, as after an unattended installation. */
-function createCoriumNode(lab: Lab): ContainerNode {
+function createCoriumNode(lab: ContainerLab): ContainerNode {
   const node = lab.create(NAME, NUMBER);
   const operatorCA = readIfPresent(join(lab.operator.directory, "store/operator-ca.pem"));
   const document = { role: "single", node: { name: NAME }, api: { enabled: true, operatorCA } };
@@ -63,7 +63,7 @@ function createCoriumNode(lab: Lab): ContainerNode {
 }
 
 /** Creates a node with the k0s.yaml and k0s unit from a first boot, but with Corium's units and drop-ins masked. */
-function createBareNode(lab: Lab, keptEtc: string): ContainerNode {
+function createBareNode(lab: ContainerLab, keptEtc: string): ContainerNode {
   const node = lab.create(NAME, NUMBER);
   cpSync(keptEtc, join(node.directory, "state/etc"), { recursive: true, verbatimSymlinks: true });
   const masks = join(node.directory, "state/etc/systemd/system");
@@ -78,9 +78,12 @@ function createBareNode(lab: Lab, keptEtc: string): ContainerNode {
   return node;
 }
 
-async function timeBoots(lab: Lab, node: ContainerNode, apiPort: number): Promise<Boots> {
+async function timeBoots(lab: ContainerLab, node: ContainerNode, apiPort: number): Promise<Boots> {
   const first = await timeBoot(node, apiPort);
-  await node.shell.must("while systemctl list-jobs | grep -q corium-bootstrap; do sleep 1; done", IN_SERVICE_MS);
+  await node.shell.must(
+    "while systemctl list-jobs | grep -q corium-bootstrap; do sleep 1; done",
+    IN_SERVICE_TIMEOUT_MS,
+  );
   await node.powerOff();
   const later = await timeBoot(node, apiPort);
   await lab.destroy(node);
@@ -99,12 +102,12 @@ async function timeBoot(node: ContainerNode, apiPort: number): Promise<Boot> {
     try {
       const url = `https://127.0.0.1:${apiPort}/api/v1/nodes/${NAME}`;
       const response = await fetch(url, { tls, signal: AbortSignal.timeout(1000) });
-      return readNodeReport(response.status, await response.text(), bootId).isReady === true;
+      return parseNodeReport(response.status, await response.text(), bootId).isReady === true;
     } catch {
       return false;
     }
   };
-  await until(`${NAME} to be Ready`, isReady, { limitMs: IN_SERVICE_MS });
+  await until(`${NAME} to be Ready`, isReady, { limitMs: IN_SERVICE_TIMEOUT_MS });
   const readyMs = Date.now();
   // The first entry counts, in case k0s was restarted.
   const journal = await node.shell.must("journalctl --boot --unit=k0scontroller --output=short-unix _PID=1");
@@ -120,7 +123,8 @@ function formatBoots(kind: string, corium: readonly Boot[], bare: readonly Boot[
   const coriumSeconds = median(corium.map(({ ready }) => ready));
   const overContainer = coriumSeconds / median(bare.map(({ ready }) => ready));
   const overProcess = coriumSeconds / median(bare.map(({ ready, k0sStarted }) => ready - k0sStarted));
-  const formatRatio = (ratio: number): string => `${ratio.toFixed(2)}; ${verdict(ratio <= GOAL_RATIO, "at most 1.10")}`;
+  const formatRatio = (ratio: number): string =>
+    `${ratio.toFixed(2)}; ${formatGoalResult(ratio <= GOAL_RATIO, "at most 1.10")}`;
   return [
     `${kind}:`,
     `  Corium:   ${describe(corium)}`,

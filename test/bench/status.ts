@@ -1,18 +1,18 @@
 import { X509Certificate } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { kubernetesPath } from "../runner/needs.ts";
-import { daemonProgram } from "../support/daemon.ts";
-import type { Bench } from "./model.ts";
-import { runProgram, showTimes, timePrograms } from "./programs.ts";
+import { pathWithKubernetesTools } from "../runner/needs.ts";
+import { createDaemonHarness } from "../support/daemon.ts";
+import type { Benchmark } from "./model.ts";
+import { runAndMeasureCpuMs, formatProgramTimes, timePrograms } from "./programs.ts";
 
-export const status: Bench = {
+export const statusBenchmark: Benchmark = {
   name: "status",
   title: "cctl status against kubectl get --raw of the same route, of one daemon, with one client certificate",
   async run() {
-    const kubectl = Bun.which("kubectl", { PATH: kubernetesPath });
+    const kubectl = Bun.which("kubectl", { PATH: pathWithKubernetesTools });
     if (kubectl === null) return ["kubectl is not installed; ./dev test puts it into out/kubernetes, by micromamba"];
-    const program = daemonProgram();
+    const program = createDaemonHarness();
     try {
       program.build();
       const daemon = await program.start();
@@ -25,14 +25,17 @@ export const status: Bench = {
         ["enroll", address, ...claim],
         ["pki", "export"],
       ])
-        runProgram([...cctl, ...argv], env);
+        runAndMeasureCpuMs([...cctl, ...argv], env);
       writeFileSync(env.KUBECONFIG, kubeconfigFor(address, join(program.folder, ".corium")));
       const times = timePrograms(
         { "cctl status": [...cctl, "status", "n1"], "kubectl get --raw": [kubectl, "get", "--raw", "/v1/node"] },
         env,
       );
       const ratio = times["cctl status"].wallMs / times["kubectl get --raw"].wallMs;
-      return [...showTimes(times), `cctl takes ${ratio.toFixed(2)} times as long as kubectl; the goal is at most 1`];
+      return [
+        ...formatProgramTimes(times),
+        `cctl takes ${ratio.toFixed(2)} times as long as kubectl; the goal is at most 1`,
+      ];
     } finally {
       await program.dispose();
     }

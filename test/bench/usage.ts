@@ -26,7 +26,7 @@ export function parsePrivateMiB(rollup: string): number {
   return mib("Pss_Anon") + mib("Pss_Shmem") + mib("SwapPss");
 }
 
-export function readProcesses(node: ContainerNode): readonly ProcessUsage[] {
+export function readCoriumProcessUsage(node: ContainerNode): readonly ProcessUsage[] {
   const inUnit = new RegExp(`/corium-node-${node.launcherPid()}/.*/(corium-[^/]+)\\.service$`, "m");
   return readdirSync("/proc")
     .filter((name) => /^\d+$/.test(name))

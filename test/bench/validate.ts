@@ -1,14 +1,14 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { compile } from "../../iso/compile.ts";
-import type { Bench } from "./model.ts";
-import { showTimes, timePrograms } from "./programs.ts";
+import { compileBinary } from "../../iso/compile.ts";
+import type { Benchmark } from "./model.ts";
+import { formatProgramTimes, timePrograms } from "./programs.ts";
 
 const LINES = 200;
 
 /** Builds a realistic 200-line document with an overlay with many peers, disks, labels and an add-on with values. */
-export function longDocument(): string {
+export function buildBenchmarkDocument(): string {
   const head = `role: controller+worker
 cluster:
   name: harbour
@@ -53,16 +53,16 @@ wireguard:
   return `${lines.join("\n")}\n`;
 }
 
-export const validate: Bench = {
+export const validateBenchmark: Benchmark = {
   name: "validate",
   title: `corium validate of a valid document of ${LINES} lines against corium version, start-up included`,
   async run() {
     const directory = mkdtempSync(join(tmpdir(), "corium-bench-"));
     try {
       const corium = join(directory, "corium");
-      compile(join(import.meta.dir, "../../main.ts"), corium, "0.0.0-bench");
+      compileBinary(join(import.meta.dir, "../../main.ts"), corium, "0.0.0-bench");
       const document = join(directory, "node.yaml");
-      writeFileSync(document, longDocument());
+      writeFileSync(document, buildBenchmarkDocument());
       const times = timePrograms({
         version: [corium, "version"],
         validate: [corium, "validate", document],
@@ -70,7 +70,7 @@ export const validate: Bench = {
       });
       const ratio = times.validate.wallMs / times.version.wallMs;
       return [
-        ...showTimes(times),
+        ...formatProgramTimes(times),
         `validate takes ${ratio.toFixed(2)} times as long as version; the goal is at most 60 ms`,
       ];
     } finally {

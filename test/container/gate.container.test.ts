@@ -6,17 +6,17 @@
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
-import type { Cluster } from "../../supervisor/upgrade/judge.ts";
+import type { RecordedKubernetesHealth } from "../../supervisor/upgrade/judge.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
-import { foundCluster, IN_SERVICE_MS } from "../../sandbox/container/cluster.ts";
-import { openLab } from "../../sandbox/container/lab.ts";
+import { bootContainerCluster, IN_SERVICE_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
+import { openContainerLab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
-import { fetchPage, REAL_PODS, webServer, WORKLOAD_IMAGE } from "./harness/workload.ts";
+import { fetchWebServerPage, NEEDS_REAL_PODS, renderWebServerManifest, WORKLOAD_IMAGE } from "./harness/workload.ts";
 
-setDefaultTimeout(IN_SERVICE_MS);
+setDefaultTimeout(IN_SERVICE_TIMEOUT_MS);
 
-const lab = await openLab();
+const lab = await openContainerLab();
 afterAll(() => lab.close());
 let node: ContainerNode;
 
@@ -25,13 +25,13 @@ const BROKEN_NETWORK = "/etc/cni/net.d/00-broken.conflist";
 
 async function runGate(...args: readonly (string | number)[]): Promise<unknown> {
   const bun = "BUN_BE_BUN=1 /usr/bin/corium --config=/dev/null run --no-install --no-env-file";
-  return JSON.parse(await node.shell.must(`${bun} /var/gate/gate.main.js ${args.join(" ")}`, IN_SERVICE_MS));
+  return JSON.parse(await node.shell.must(`${bun} /var/gate/gate.main.js ${args.join(" ")}`, IN_SERVICE_TIMEOUT_MS));
 }
 
 const forBothRecords = (outcome: unknown) => ({ current: outcome, older: outcome });
 
 const waitFor = (what: string, condition: () => Promise<boolean>) =>
-  until(what, () => condition().catch(() => false), { limitMs: IN_SERVICE_MS, everyMs: 2000 });
+  until(what, () => condition().catch(() => false), { limitMs: IN_SERVICE_TIMEOUT_MS, everyMs: 2000 });
 
 const waitUntilNodeIsReady = () =>
   waitFor("the Node to be ready", async () => (await lab.operator.status("solo"))?.kubernetes?.nodeReady === true);
@@ -48,8 +48,8 @@ async function startWorkload(): Promise<void> {
       metadata: { name },
       spec: { terminationGracePeriodSeconds: 0, containers: [main] },
     });
-  await node.kubectl(["apply", "-f", "-"], webServer("web"));
-  await fetchPage(node, "web");
+  await node.kubectl(["apply", "-f", "-"], renderWebServerManifest("web"));
+  await fetchWebServerPage(node, "web");
   await pod("crashing", container("main", "sleep 2; exit 1"));
   await pod("unready", { ...container("main", "sleep 1d"), readinessProbe: { tcpSocket: { port: 1 } } });
   const restarts = ["get", "pod", "crashing", "-o", "jsonpath={.status.containerStatuses[0].restartCount}"];
@@ -57,13 +57,13 @@ async function startWorkload(): Promise<void> {
 }
 
 beforeAll(async () => {
-  [node] = (await foundCluster(lab, [{ name: "solo", number: 11, role: "single" }])) as [ContainerNode];
+  [node] = (await bootContainerCluster(lab, [{ name: "solo", number: 11, role: "single" }])) as [ContainerNode];
   const outdir = join(node.directory, "var/gate");
   await Bun.build({ entrypoints: [join(import.meta.dir, "gate.main.ts")], target: "bun", outdir });
   await waitUntilNodeIsReady();
   if (lab.k0s.isReal) await startWorkload();
-  expect((await runGate("record")) as Cluster).not.toHaveProperty("notReady");
-}, IN_SERVICE_MS);
+  expect((await runGate("record")) as RecordedKubernetesHealth).not.toHaveProperty("notReady");
+}, IN_SERVICE_TIMEOUT_MS);
 
 test("a boot with a dead kubelet fails the gate, and status shows the Node as not ready", async () => {
   await node.shell.must(
@@ -81,23 +81,27 @@ test("a boot with a dead kubelet fails the gate, and status shows the Node as no
   expect(status?.kubernetes).toMatchObject({ nodeReady: false, nodeMessage: why });
 });
 
-testNeeding([REAL_PODS], "a boot with a broken pod network fails the gate although the Node is Ready", async () => {
-  const config = JSON.stringify({ cniVersion: "1.0.0", name: "broken", plugins: [{ type: "missing" }] });
-  await node.reboot();
-  // containerd, which starts many seconds later, takes the first file by name.
-  await node.shell.must(`mkdir -p $(dirname ${BROKEN_NETWORK}); echo '${config}' >${BROKEN_NETWORK}`);
-  await waitUntilNodeIsReady();
-  const outcome = await runGate("check", 30, 0);
-  await node.shell.must(`rm ${BROKEN_NETWORK}`);
-  expect(outcome).toEqual(forBothRecords(expect.stringMatching(/ran before do not run: .*default\/web-/)));
-});
+testNeeding(
+  [NEEDS_REAL_PODS],
+  "a boot with a broken pod network fails the gate although the Node is Ready",
+  async () => {
+    const config = JSON.stringify({ cniVersion: "1.0.0", name: "broken", plugins: [{ type: "missing" }] });
+    await node.reboot();
+    // containerd, which starts many seconds later, takes the first file by name.
+    await node.shell.must(`mkdir -p $(dirname ${BROKEN_NETWORK}); echo '${config}' >${BROKEN_NETWORK}`);
+    await waitUntilNodeIsReady();
+    const outcome = await runGate("check", 30, 0);
+    await node.shell.must(`rm ${BROKEN_NETWORK}`);
+    expect(outcome).toEqual(forBothRecords(expect.stringMatching(/ran before do not run: .*default\/web-/)));
+  },
+);
 
 test("a good boot passes the gate, also with pods that were broken before", async () => {
   await node.reboot();
   expect(await runGate("check", 400, 2)).toEqual(forBothRecords("passed"));
 });
 
-testNeeding([REAL_PODS], "a good boot passes the gate while a CronJob runs every minute", async () => {
+testNeeding([NEEDS_REAL_PODS], "a good boot passes the gate while a CronJob runs every minute", async () => {
   // The init container keeps each pod waiting for longer than the gate pauses between two checks.
   const pod = {
     restartPolicy: "Never",

@@ -2,7 +2,7 @@
  * Runs the upgrade's gate B inside a container node, which has no slots and no boot loader.
  *
  *   record                                    before the reboot: saves what an upgrade would record
- *   check SETTLE_SECONDS STEADY_SECONDS       after it: prints the gate's outcome for each format of that record
+ *   check TRIAL_SETTLE_SECONDS STEADY_SECONDS       after it: prints the gate's outcome for each format of that record
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { realHost } from "../../lib/host/real.ts";
@@ -10,13 +10,13 @@ import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { openState } from "../../state/open.ts";
-import { beginRun } from "../../state/runner.ts";
-import { documentReader } from "../../supervisor/node/known-document.ts";
-import { readBootFacts } from "../../supervisor/node/machine.ts";
-import { passGateB } from "../../supervisor/upgrade/gates.ts";
-import type { Cluster } from "../../supervisor/upgrade/judge.ts";
-import { readGround, recordCluster } from "../../supervisor/upgrade/look.ts";
-import type { Trial } from "../../supervisor/upgrade/records.ts";
+import { beginOperation } from "../../state/runner.ts";
+import { createCurrentDocumentReader } from "../../supervisor/node/known-document.ts";
+import { tryReadBootFacts } from "../../supervisor/node/machine.ts";
+import { waitForKubernetesHealthGate } from "../../supervisor/upgrade/gates.ts";
+import type { RecordedKubernetesHealth } from "../../supervisor/upgrade/judge.ts";
+import { readPreStartHealth, captureKubernetesHealth } from "../../supervisor/upgrade/look.ts";
+import type { TrialRecord } from "../../supervisor/upgrade/records.ts";
 
 const RECORD = "/var/gate/record.json";
 
@@ -27,26 +27,29 @@ function must<T>(result: Result<T, AppError>): T {
 
 const [host, paths] = [realHost(), nodePaths()];
 const state = must(openState(paths));
-const [boot, document] = [await readBootFacts(host, paths), documentReader(state)()?.document];
+const [boot, document] = [await tryReadBootFacts(host, paths), createCurrentDocumentReader(state)()?.document];
 if (boot === undefined || document === undefined) throw new Error("this node is not in service");
 const ports = { host, state, boot };
 const [command, settleSeconds, steadySeconds] = process.argv.slice(2);
 
 if (command === "record") {
   // The gate takes the upgrade's start time from the operation.
-  const run = beginRun({ host, state, version: "test" }, "upgrade", { kind: "local" });
+  const run = beginOperation({ host, state, version: "test" }, "upgrade", { kind: "local" });
   if (!run.ok) throw new Error("another operation is running");
-  const before = { ground: must(await readGround(ports, document)), cluster: await recordCluster(ports, document) };
+  const before = {
+    ground: must(await readPreStartHealth(ports, document)),
+    cluster: await captureKubernetesHealth(ports, document),
+  };
   run.value.succeed();
   writeFileSync(RECORD, JSON.stringify({ operation: run.value.id, before }));
   process.stdout.write(JSON.stringify(before.cluster));
 } else {
-  const { operation, before } = JSON.parse(readFileSync(RECORD, "utf8")) as Trial;
+  const { operation, before } = JSON.parse(readFileSync(RECORD, "utf8")) as TrialRecord;
   const settleMs = host.clock.monotonicMs() + Number(settleSeconds) * 1000;
-  const check = async (cluster: Cluster): Promise<string> => {
+  const check = async (cluster: RecordedKubernetesHealth): Promise<string> => {
     const trial = { operation, settleMs, before: { ...before, cluster } };
     const context = { ports, trial, run: { report: (message?: string) => void process.stderr.write(`${message}\n`) } };
-    const passed = await passGateB(context, document, Number(steadySeconds) * 1000);
+    const passed = await waitForKubernetesHealthGate(context, document, Number(steadySeconds) * 1000);
     return passed.ok ? "passed" : passed.error.message;
   };
   const { pods: _pods, isKubeletReporting: _isReporting, ...olderFields } = before.cluster;

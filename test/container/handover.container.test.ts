@@ -5,35 +5,47 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { Operation } from "../../state/model.ts";
-import { serveCharts } from "../qemu/harness/chart-repository.ts";
-import { HANDED_OVER_FOLDER, HANDOVER_BLOCKS, helloAddonFrom, STACK_FOLDER } from "../qemu/harness/documents.ts";
-import { setFault } from "../qemu/harness/inside.ts";
-import { sequence } from "../support/sequence.ts";
+import { startChartRepository } from "../qemu/harness/chart-repository.ts";
+import {
+  CNI_HANDED_OVER_DIRECTORY,
+  HANDOVER_BLOCKS,
+  renderHelloAddonYaml,
+  CNI_STACK_DIRECTORY,
+} from "../qemu/harness/documents.ts";
+import { enableSimulatorFault } from "../qemu/harness/inside.ts";
+import { createTestSequence } from "../support/sequence.ts";
 import { until } from "../../sandbox/until.ts";
-import { documentOf, IN_SERVICE_MS } from "../../sandbox/container/cluster.ts";
+import { renderMemberDocument, IN_SERVICE_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
 import { eventually } from "./harness/eventually.ts";
-import { installArgoCd, installCni, readCniObject, setApplication, takeOverCniObject } from "./harness/gitops.ts";
-import { openLab } from "../../sandbox/container/lab.ts";
+import {
+  installFakeArgoCd,
+  installFakeCni,
+  readCniObject,
+  setArgoApplicationState,
+  takeOverCniObject,
+} from "./harness/gitops.ts";
+import { openContainerLab } from "../../sandbox/container/lab.ts";
 
 type Handover = NonNullable<NodeAnswer["handover"]>;
 
-const lab = await openLab();
-const charts = await serveCharts();
+const lab = await openContainerLab();
+const charts = await startChartRepository();
 afterAll(async () => {
   charts.stop();
   await lab.close();
-}, IN_SERVICE_MS);
+}, IN_SERVICE_TIMEOUT_MS);
 const { operator } = lab;
 const node = await lab.boot("solo", 11);
-const step = sequence(IN_SERVICE_MS);
+const step = createTestSequence(IN_SERVICE_TIMEOUT_MS);
 
-const addon = helloAddonFrom(charts.url);
-const documentWith = (fields: string): string => documentOf({ name: "solo", number: 11, role: "single", fields }, []);
+const addon = renderHelloAddonYaml(charts.url);
+const documentWith = (fields: string): string =>
+  renderMemberDocument({ name: "solo", number: 11, role: "single", fields }, []);
 const isDirectory = async (path: string): Promise<boolean> => (await node.shell.run(`test -d ${path}`)).exitCode === 0;
 
 function apply(fields: string) {
   writeFileSync(join(operator.directory, "next.yaml"), documentWith(fields));
-  return operator.cctl(["apply", "solo", "--file", "next.yaml", "--yes"], IN_SERVICE_MS);
+  return operator.cctl(["apply", "solo", "--file", "next.yaml", "--yes"], IN_SERVICE_TIMEOUT_MS);
 }
 
 const waitForReason = (reason: Handover["reason"]): Promise<Handover> =>
@@ -56,31 +68,31 @@ async function expectOwnedByGitOps(): Promise<void> {
 }
 
 step("the node waits for Argo CD, and reports an Application that will never be synced", async () => {
-  await installCni(node);
+  await installFakeCni(node);
   await lab.enroll(node, documentWith(`${HANDOVER_BLOCKS}${addon}`));
-  await operator.waitInService("solo", IN_SERVICE_MS);
+  await operator.waitInService("solo", IN_SERVICE_TIMEOUT_MS);
   expect((await readCniObject(node)).owner).toBe("bootstrap");
   const { warning } = await waitForReason("WaitingForArgoCD");
   expect(warning).toContain("each start of k0s applies the bootstrap manifest site-cni");
-  await installArgoCd(node);
-  await setApplication(node, { sync: "OutOfSync", health: "Missing", isAutomated: false });
+  await installFakeArgoCd(node);
+  await setArgoApplicationState(node, { sync: "OutOfSync", health: "Missing", isAutomated: false });
   await waitForReason("WillNeverSync");
-  expect([await listHandovers(), await isDirectory(STACK_FOLDER)]).toEqual([[], true]);
+  expect([await listHandovers(), await isDirectory(CNI_STACK_DIRECTORY)]).toEqual([[], true]);
 });
 
 step("a hand-over that loses power after it has moved the stack is completed on the next boot", async () => {
   const before = await readCniObject(node);
   // Power must be cut while k0s is starting. The real k0s takes several seconds to start; the simulator has to be
   // slowed down.
-  if (!lab.k0s.isReal) await setFault(node.shell, "slow-start", "30000");
-  await setApplication(node, { sync: "Synced", health: "Healthy" });
+  if (!lab.k0s.isReal) await enableSimulatorFault(node.shell, "slow-start", "30000");
+  await setArgoApplicationState(node, { sync: "Synced", health: "Healthy" });
   const isStartingK0s = async (): Promise<boolean | undefined> =>
     (await listHandovers())[0]?.steps.some(({ id, state }) => id === "handover:start" && state === "running");
-  await until("k0s to start without the stack", isStartingK0s, { limitMs: IN_SERVICE_MS, everyMs: 500 });
+  await until("k0s to start without the stack", isStartingK0s, { limitMs: IN_SERVICE_TIMEOUT_MS, everyMs: 500 });
   await node.cut();
   await node.start();
   await waitForReason("HandedOver");
-  expect([await isDirectory(STACK_FOLDER), await isDirectory(HANDED_OVER_FOLDER)]).toEqual([false, true]);
+  expect([await isDirectory(CNI_STACK_DIRECTORY), await isDirectory(CNI_HANDED_OVER_DIRECTORY)]).toEqual([false, true]);
   const operation = await eventually("the operation to end", async () => {
     const [newest] = await listHandovers();
     return newest?.phase !== "running" && newest;
@@ -91,7 +103,7 @@ step("a hand-over that loses power after it has moved the stack is completed on 
 
 step("GitOps's changes survive a restart of k0s, and the document can no longer edit the stack", async () => {
   await takeOverCniObject(node);
-  await operator.must(["restart", "solo", "k0scontroller", "--yes"], IN_SERVICE_MS);
+  await operator.must(["restart", "solo", "k0scontroller", "--yes"], IN_SERVICE_TIMEOUT_MS);
   expect(await apply(`${HANDOVER_BLOCKS.replace("owner: bootstrap", "owner: document")}${addon}`)).toMatchObject({
     exitCode: 1,
     stderr: expect.stringContaining("manifests[site-cni] was handed over to GitOps"),

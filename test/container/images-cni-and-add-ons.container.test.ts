@@ -6,18 +6,23 @@
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { serveCharts } from "../qemu/harness/chart-repository.ts";
+import { startChartRepository } from "../qemu/harness/chart-repository.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
-import { documentOf, IN_SERVICE_MS, joinTokenArguments, type Member } from "../../sandbox/container/cluster.ts";
-import { openLab } from "../../sandbox/container/lab.ts";
+import {
+  renderMemberDocument,
+  IN_SERVICE_TIMEOUT_MS,
+  joinTokenArguments,
+  type ClusterMemberSpec,
+} from "../../sandbox/container/cluster.ts";
+import { openContainerLab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
-import { REAL_PODS } from "./harness/workload.ts";
+import { NEEDS_REAL_PODS } from "./harness/workload.ts";
 
-setDefaultTimeout(IN_SERVICE_MS);
+setDefaultTimeout(IN_SERVICE_TIMEOUT_MS);
 
-const lab = await openLab();
-const charts = await serveCharts();
+const lab = await openContainerLab();
+const charts = await startChartRepository();
 afterAll(async () => {
   charts.stop();
   await lab.close();
@@ -29,18 +34,18 @@ manifests:
   - name: site-cni
     files: [{ name: cni.yaml, content: "{ apiVersion: v1, kind: Namespace, metadata: { name: site-cni } }" }]
 `;
-const N1: Member = { name: "n1", number: 11, role: "controller+worker", fields };
-const N2: Member = { name: "n2", number: 12, role: "controller", fields };
+const N1: ClusterMemberSpec = { name: "n1", number: 11, role: "controller+worker", fields };
+const N2: ClusterMemberSpec = { name: "n2", number: 12, role: "controller", fields };
 const CNI_FILE = "/etc/cni/net.d/10-site.conflist";
 const CNI = JSON.stringify({ cniVersion: "1.0.0", name: "site", plugins: [{ type: "bridge" }] });
 const IMAGE = "example.net/shop:1";
 const WAIT = { limitMs: 180_000, everyMs: 2000 };
 let n1: ContainerNode;
 
-async function enroll(member: Member, token?: string): Promise<ContainerNode> {
+async function enroll(member: ClusterMemberSpec, token?: string): Promise<ContainerNode> {
   const node = await lab.boot(member.name, member.number);
-  await lab.enroll(node, documentOf(member, [N1, N2], token));
-  await operator.waitInService(member.name, IN_SERVICE_MS);
+  await lab.enroll(node, renderMemberDocument(member, [N1, N2], token));
+  await operator.waitInService(member.name, IN_SERVICE_TIMEOUT_MS);
   return node;
 }
 
@@ -71,7 +76,7 @@ test("the first controller comes into service", async () => {
   await n1.shell.must(`mkdir -p /etc/cni/net.d && echo '${CNI}' >${CNI_FILE}`);
 });
 
-testNeeding([REAL_PODS], "a newer image bundle replaces a tag", async () => {
+testNeeding([NEEDS_REAL_PODS], "a newer image bundle replaces a tag", async () => {
   const oldDigest = await pushBundle("shop-old");
   newestDigest = await pushBundle("shop-new");
   expect(newestDigest).not.toBe(oldDigest);
@@ -79,11 +84,11 @@ testNeeding([REAL_PODS], "a newer image bundle replaces a tag", async () => {
 
 test("the CNI's configuration survives a reboot", async () => {
   await n1.reboot();
-  await operator.waitInService("n1", IN_SERVICE_MS);
+  await operator.waitInService("n1", IN_SERVICE_TIMEOUT_MS);
   expect(await n1.shell.must(`cat ${CNI_FILE}`)).toBe(CNI);
 });
 
-testNeeding([REAL_PODS], "the newer image keeps the tag after k0s has imported all bundles again", async () => {
+testNeeding([NEEDS_REAL_PODS], "the newer image keeps the tag after k0s has imported all bundles again", async () => {
   // k0s starts the kubelet only after the import.
   await until("the kubelet to run", async () => (await n1.shell.run("pgrep -x kubelet")).exitCode === 0, WAIT);
   expect(await importedDigest()).toBe(newestDigest);
@@ -91,7 +96,7 @@ testNeeding([REAL_PODS], "the newer image keeps the tag after k0s has imported a
 
 test("a controller that joins after the hand-over of the CNI does not bring the stack back", async () => {
   await until("the API server", async () => (await n1.shell.run("k0s kubectl get ns site-cni")).exitCode === 0, WAIT);
-  await operator.must(["handover", "n1", "--yes"], IN_SERVICE_MS);
+  await operator.must(["handover", "n1", "--yes"], IN_SERVICE_TIMEOUT_MS);
   const n2 = await enroll(N2, await operator.must(joinTokenArguments("n1", N2)));
   expect(await n2.shell.must("ls /var/lib/k0s/manifests")).not.toContain("site-cni");
   expect(await operator.status("n2")).toMatchObject({ handover: { reason: "HandedOver", stack: "site-cni" } });
@@ -101,8 +106,8 @@ test("an apply to both controllers fails for a chart version that does not exist
   const apply = async (version: string) => {
     const repository = { name: "site", url: charts.url };
     const addons = JSON.stringify([{ name: "hello", chart: "site/hello", version, repository }]);
-    await Bun.write(join(operator.directory, "site.yaml"), `${documentOf(N1, [N1, N2])}addons: ${addons}\n`);
-    return await operator.cctl(["apply", "n1", "n2", "--file", "site.yaml", "--yes"], IN_SERVICE_MS);
+    await Bun.write(join(operator.directory, "site.yaml"), `${renderMemberDocument(N1, [N1, N2])}addons: ${addons}\n`);
+    return await operator.cctl(["apply", "n1", "n2", "--file", "site.yaml", "--yes"], IN_SERVICE_TIMEOUT_MS);
   };
   expect(await apply("9.9.9")).toMatchObject({
     exitCode: 1,

@@ -6,22 +6,22 @@
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { readFileSync, readlinkSync } from "node:fs";
 import { testNeeding } from "../runner/needs.ts";
-import { foundCluster, IN_SERVICE_MS } from "../../sandbox/container/cluster.ts";
-import { openLab } from "../../sandbox/container/lab.ts";
+import { bootContainerCluster, IN_SERVICE_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";
+import { openContainerLab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
-import { mustRun } from "../../sandbox/container/process.ts";
-import { fetchPage, REAL_PODS, webServer } from "./harness/workload.ts";
+import { runProgramOrThrow } from "../../sandbox/container/process.ts";
+import { fetchWebServerPage, NEEDS_REAL_PODS, renderWebServerManifest } from "./harness/workload.ts";
 
-setDefaultTimeout(IN_SERVICE_MS);
+setDefaultTimeout(IN_SERVICE_TIMEOUT_MS);
 
-const hostLinks = (): Promise<string> => mustRun(["ls", "/sys/class/net"]);
+const hostLinks = (): Promise<string> => runProgramOrThrow(["ls", "/sys/class/net"]);
 const linksBefore = await hostLinks();
-const lab = await openLab();
+const lab = await openContainerLab();
 afterAll(() => lab.close());
 let node: ContainerNode;
 
 test("a blank node is claimed with the code on its console and comes into service", async () => {
-  [node] = (await foundCluster(lab, [{ name: "solo", number: 11, role: "single" }])) as [ContainerNode];
+  [node] = (await bootContainerCluster(lab, [{ name: "solo", number: 11, role: "single" }])) as [ContainerNode];
   expect(await lab.operator.status("solo")).toMatchObject({ phase: "in-service", role: "single" });
   expect(await node.shell.must("hostname")).toBe("solo");
 });
@@ -46,9 +46,9 @@ test("the node's services can't set the clock, load modules or change the host's
   expect(await node.shell.must(access)).toMatch(/^ro,.*\nrw,/);
 });
 
-testNeeding([REAL_PODS], "a pod answers through cluster DNS and its Service", async () => {
-  await node.kubectl(["apply", "-f", "-"], webServer("web"));
-  expect(await fetchPage(node, "web")).toBe("web\n");
+testNeeding([NEEDS_REAL_PODS], "a pod answers through cluster DNS and its Service", async () => {
+  await node.kubectl(["apply", "-f", "-"], renderWebServerManifest("web"));
+  expect(await fetchWebServerPage(node, "web")).toBe("web\n");
 });
 
 test.each([
@@ -59,7 +59,7 @@ test.each([
   const bootId = "cat /proc/sys/kernel/random/boot_id";
   const before = [await node.shell.must(identity), await node.shell.must(`touch /etc/not-kept; ${bootId}`)];
   await restart();
-  await lab.operator.waitInService("solo", IN_SERVICE_MS);
+  await lab.operator.waitInService("solo", IN_SERVICE_TIMEOUT_MS);
   expect(await node.shell.must(identity)).toBe(before[0] ?? "");
   expect(await node.shell.must(bootId)).not.toBe(before[1]);
   expect((await node.shell.run("test -e /etc/not-kept")).exitCode).toBe(1);

@@ -6,17 +6,23 @@
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { serveCharts } from "../qemu/harness/chart-repository.ts";
-import { setFault } from "../qemu/harness/inside.ts";
+import { startChartRepository } from "../qemu/harness/chart-repository.ts";
+import { enableSimulatorFault } from "../qemu/harness/inside.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
-import { documentOf, foundCluster, IN_SERVICE_MS, type Member, VIRTUAL_IP } from "../../sandbox/container/cluster.ts";
-import { type Lab, openLab } from "../../sandbox/container/lab.ts";
+import {
+  renderMemberDocument,
+  bootContainerCluster,
+  IN_SERVICE_TIMEOUT_MS,
+  type ClusterMemberSpec,
+  VIRTUAL_IP,
+} from "../../sandbox/container/cluster.ts";
+import { type ContainerLab, openContainerLab } from "../../sandbox/container/lab.ts";
 import type { ContainerNode } from "../../sandbox/container/node.ts";
-import { listObjects } from "./harness/objects.ts";
-import { fetchPage, REAL_PODS, volumeChart, webServer } from "./harness/workload.ts";
+import { listClusterObjects } from "./harness/objects.ts";
+import { fetchWebServerPage, NEEDS_REAL_PODS, renderVolumeChart, renderWebServerManifest } from "./harness/workload.ts";
 
-setDefaultTimeout(2 * IN_SERVICE_MS);
+setDefaultTimeout(2 * IN_SERVICE_TIMEOUT_MS);
 
 const FIRST_SPARE = 30;
 const ROUNDS = Number(process.env["CORIUM_RESTORE_ROUNDS"] ?? "1");
@@ -27,12 +33,12 @@ const rounds = Array.from({ length: ROUNDS }, (_, index) => index + 1);
 const MANY_WRITES = 20_000;
 const SLOW_POLL = { limitMs: 300_000, everyMs: 1000 };
 
-let lab: Lab;
-let charts: Awaited<ReturnType<typeof serveCharts>>;
+let lab: ContainerLab;
+let charts: Awaited<ReturnType<typeof startChartRepository>>;
 
 function useLab(volumeNode: string): void {
   beforeAll(async () => {
-    [lab, charts] = await Promise.all([openLab(), serveCharts(volumeChart(volumeNode))]);
+    [lab, charts] = await Promise.all([openContainerLab(), startChartRepository(renderVolumeChart(volumeNode))]);
   });
   afterAll(async () => {
     charts.stop();
@@ -45,10 +51,13 @@ const addonFields = (): string =>
 
 const write = (name: string, text: string): void => writeFileSync(join(lab.operator.directory, name), text);
 const restore = (name: string, ...flags: readonly string[]) =>
-  lab.operator.cctl(["restore", name, "backup.age", ...flags], 2 * IN_SERVICE_MS);
+  lab.operator.cctl(["restore", name, "backup.age", ...flags], 2 * IN_SERVICE_TIMEOUT_MS);
 
 async function restoreToEnd(name: string, ...flags: readonly string[]): Promise<string> {
-  const printed = await lab.operator.must(["restore", name, "backup.age", "--yes", ...flags], 2 * IN_SERVICE_MS);
+  const printed = await lab.operator.must(
+    ["restore", name, "backup.age", "--yes", ...flags],
+    2 * IN_SERVICE_TIMEOUT_MS,
+  );
   expect(printed).toEndWith("finished: the workload is running\n");
   return printed;
 }
@@ -57,8 +66,8 @@ async function boot(name: string, number: number): Promise<ContainerNode> {
   const node = await lab.boot(name, number);
   if (lab.k0s.isReal) return node;
   // k0s 1.35 keeps its add-ons in a stack directory, so a restore has more to lose there.
-  await setFault(node.shell, "helm-directory");
-  await setFault(node.shell, "chart-volume", "shop");
+  await enableSimulatorFault(node.shell, "helm-directory");
+  await enableSimulatorFault(node.shell, "chart-volume", "shop");
   return node;
 }
 
@@ -78,12 +87,12 @@ async function backUp(controller: ContainerNode): Promise<readonly string[]> {
     SLOW_POLL,
   );
   if (lab.k0s.isReal) {
-    expect(await fetchPage(controller, "shop")).toBe("shop\n");
+    expect(await fetchWebServerPage(controller, "shop")).toBe("shop\n");
     await controller.kubectl(["wait", "-A", "--all", "--for=condition=Available", "--timeout=170s", "deployments"]);
   }
-  const before = await listObjects(controller, lab.k0s);
-  await lab.operator.must(["backup", controller.name, "--file", "backup.age"], IN_SERVICE_MS);
-  const after = new Set(await listObjects(controller, lab.k0s));
+  const before = await listClusterObjects(controller, lab.k0s);
+  await lab.operator.must(["backup", controller.name, "--file", "backup.age"], IN_SERVICE_TIMEOUT_MS);
+  const after = new Set(await listClusterObjects(controller, lab.k0s));
   await controller.kubectl(["apply", "-f", "-"], "{ apiVersion: v1, kind: Namespace, metadata: { name: made-later } }");
   const objects = before.filter((object) => after.has(object));
   for (const name of [
@@ -118,12 +127,12 @@ async function expectRestored(
   expect(await listReadyNodes(node)).toEqual(nodes);
   if (lab.k0s.isReal) {
     await node.kubectl(["wait", "-A", "--all", "--for=condition=Available", "--timeout=0", "deployments"]);
-    expect(await fetchPage(node, "shop")).toBe("shop\n");
+    expect(await fetchWebServerPage(node, "shop")).toBe("shop\n");
     // A new pod on each Node reaches the add-on by its DNS name.
-    for (const name of nodes) await node.kubectl(["apply", "-f", "-"], webServer(`on-${name}`, name));
-    for (const name of nodes) expect(await fetchPage(node, "shop", `on-${name}`)).toBe("shop\n");
+    for (const name of nodes) await node.kubectl(["apply", "-f", "-"], renderWebServerManifest(`on-${name}`, name));
+    for (const name of nodes) expect(await fetchWebServerPage(node, "shop", `on-${name}`)).toBe("shop\n");
   }
-  const present = new Set(await listObjects(node, lab.k0s));
+  const present = new Set(await listClusterObjects(node, lab.k0s));
   expect(objects.filter((object) => !present.has(object))).toEqual([]);
   expect([...present].filter((object) => object.includes("made-later"))).toEqual([]);
 }
@@ -133,14 +142,14 @@ const failedChecks = async (name: string): Promise<readonly unknown[] | undefine
 
 describe("a single node", () => {
   useLab("solo");
-  const solo: Member = { name: "solo", number: 11, role: "single" };
+  const solo: ClusterMemberSpec = { name: "solo", number: 11, role: "single" };
   let objects: readonly string[];
   let current: ContainerNode;
 
   beforeAll(async () => {
     current = await boot(solo.name, solo.number);
-    await lab.enroll(current, documentOf({ ...solo, fields: addonFields() }, [solo]));
-    await lab.operator.waitInService(solo.name, IN_SERVICE_MS);
+    await lab.enroll(current, renderMemberDocument({ ...solo, fields: addonFields() }, [solo]));
+    await lab.operator.waitInService(solo.name, IN_SERVICE_TIMEOUT_MS);
     objects = await backUp(current);
   });
 
@@ -164,18 +173,18 @@ describe("a single node", () => {
   });
 
   testNeeding(
-    [REAL_PODS],
+    [NEEDS_REAL_PODS],
     "restarts its containers in a restore in service, and a new Service then works",
     async () => {
       const containers = ["get", "pods", "-l", "app=shop", "-o", "jsonpath={..containerID} {..restartCount}"];
       rmSync(join(lab.operator.directory, "backup.age"));
-      await lab.operator.must(["backup", current.name, "--file", "backup.age"], IN_SERVICE_MS);
+      await lab.operator.must(["backup", current.name, "--file", "backup.age"], IN_SERVICE_TIMEOUT_MS);
       const before = await current.kubectl(containers);
       await restoreToEnd(current.name);
-      expect(await fetchPage(current, "shop")).toBe("shop\n");
+      expect(await fetchWebServerPage(current, "shop")).toBe("shop\n");
       expect(await current.kubectl(containers)).not.toBe(before);
-      await current.kubectl(["apply", "-f", "-"], webServer("later"));
-      expect(await fetchPage(current, "later")).toBe("later\n");
+      await current.kubectl(["apply", "-f", "-"], renderWebServerManifest("later"));
+      expect(await fetchWebServerPage(current, "later")).toBe("later\n");
     },
   );
 });
@@ -184,10 +193,10 @@ describe("a controller with a worker", () => {
   useLab("w1");
 
   testNeeding(
-    [REAL_PODS],
+    [NEEDS_REAL_PODS],
     "is restored in service, and the worker's containers keep running and see changes",
     async () => {
-      const [controller] = (await foundCluster(lab, [
+      const [controller] = (await bootContainerCluster(lab, [
         { name: "c1", number: 11, role: "controller+worker", fields: `storage: { type: sqlite }\n${addonFields()}` },
         { name: "w1", number: 21, role: "worker" },
       ])) as [ContainerNode];
@@ -205,24 +214,28 @@ describe("a controller with a worker", () => {
       await controller.kubectl(["create", "-f", "-"], JSON.stringify({ apiVersion: "v1", kind: "List", items: later }));
       await restoreToEnd(controller.name);
       expect(await listContainers()).toEqual(before);
-      await controller.kubectl(["apply", "-f", "-"], webServer("later", "w1"));
-      expect(await fetchPage(controller, "later", "shop")).toBe("later\n");
+      await controller.kubectl(["apply", "-f", "-"], renderWebServerManifest("later", "w1"));
+      expect(await fetchWebServerPage(controller, "later", "shop")).toBe("later\n");
     },
   );
 });
 
 describe("an HA cluster", () => {
   useLab("w1");
-  const controllers = [1, 2, 3].map((at): Member => ({ name: `c${at}`, number: 10 + at, role: "controller+worker" }));
-  const members: readonly Member[] = [...controllers, { name: "w1", number: 21, role: "worker" }];
+  const controllers = [1, 2, 3].map((at): ClusterMemberSpec => ({
+    name: `c${at}`,
+    number: 10 + at,
+    role: "controller+worker",
+  }));
+  const members: readonly ClusterMemberSpec[] = [...controllers, { name: "w1", number: 21, role: "worker" }];
   let nodes: readonly ContainerNode[];
   let objects: readonly string[];
   let current: ContainerNode | undefined;
   let printed = "";
   let revision: number;
 
-  const documentFor = (member: Member, token?: string): string =>
-    documentOf({ ...member, fields: member.role === "worker" ? "" : addonFields() }, members, token).replace(
+  const documentFor = (member: ClusterMemberSpec, token?: string): string =>
+    renderMemberDocument({ ...member, fields: member.role === "worker" ? "" : addonFields() }, members, token).replace(
       /authPass: \w+/,
       "authPassFrom: { file: /etc/corium/secrets/vrrp }",
     );
@@ -235,7 +248,7 @@ describe("an HA cluster", () => {
     const secrets = join(lab.operator.directory, "secrets");
     mkdirSync(secrets);
     write("secrets/vrrp", "s3gm3nt1");
-    nodes = await foundCluster(lab, members, { boot, documentFor });
+    nodes = await bootContainerCluster(lab, members, { boot, documentFor });
     rmSync(secrets, { recursive: true });
     const [first] = nodes as [ContainerNode];
     await until("all Nodes are Ready", async () => (await listReadyNodes(first)).length === members.length, SLOW_POLL);
@@ -247,7 +260,11 @@ describe("an HA cluster", () => {
 
   test.each(rounds)("is restored onto a new machine, and its worker rejoins by itself, round %d", async (round) => {
     if (current !== undefined) await lab.destroy(current);
-    const member: Member = { name: `spare-${round}`, number: FIRST_SPARE + round, role: "controller+worker" };
+    const member: ClusterMemberSpec = {
+      name: `spare-${round}`,
+      number: FIRST_SPARE + round,
+      role: "controller+worker",
+    };
     const spare = (current = await boot(member.name, member.number));
     await lab.enroll(spare);
     write("spare.yaml", documentFor(member));
@@ -292,7 +309,10 @@ describe("an HA cluster", () => {
     write("vrrp", "s3gm3nt1");
     await lab.operator.must(command("join-token"));
     for (const node of returning)
-      await lab.operator.must([...command(`reset ${node.address}`), "--yes", "--confirm", node.name], IN_SERVICE_MS);
+      await lab.operator.must(
+        [...command(`reset ${node.address}`), "--yes", "--confirm", node.name],
+        IN_SERVICE_TIMEOUT_MS,
+      );
     for (const node of returning) {
       await node.console.expect(/this node was reset/, SLOW_POLL.limitMs);
       const member = { name: node.name, number: 0, role: "controller+worker" } as const;
@@ -305,8 +325,8 @@ describe("an HA cluster", () => {
         SLOW_POLL.limitMs,
       );
       const claim = ["--code", code, "--fingerprint", fingerprint, "--name", node.name, "--yes"];
-      await lab.operator.must([...command(`enroll ${node.address}`), ...claim], IN_SERVICE_MS);
-      await lab.operator.waitInService(node.name, IN_SERVICE_MS);
+      await lab.operator.must([...command(`enroll ${node.address}`), ...claim], IN_SERVICE_TIMEOUT_MS);
+      await lab.operator.waitInService(node.name, IN_SERVICE_TIMEOUT_MS);
       expect(await node.kubectl(["get", "pvc", "-n", "default", "-o", "name"])).toContain("shop-data");
       expect(await node.kubectl(["get", "namespaces", "-o", "name"])).not.toContain("made-later");
     }

@@ -5,24 +5,24 @@
  */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout } from "bun:test";
 import { stringify } from "yaml";
-import { serveApply } from "../../apply/service/serve.ts";
+import { handleApplyRequest } from "../../apply/service/serve.ts";
 import type { ApplyOutcome } from "../../apply/service/model.ts";
-import { readCharts } from "../../k0s/charts/ask.ts";
-import { readPending } from "../../k0s/charts/mend.ts";
+import { readChartStates } from "../../k0s/charts/ask.ts";
+import { readPendingHelmOperations } from "../../k0s/charts/mend.ts";
 import type { ChartState } from "../../k0s/charts/parse.ts";
-import { beginRemoval, planRemoval } from "../../supervisor/operations/addon-remove.ts";
-import { addonWatcher } from "../../supervisor/watches/addon-watch.ts";
-import { serveCharts } from "../qemu/harness/chart-repository.ts";
-import { freePort } from "../../sandbox/qemu/vm.ts";
+import { startAddonRemoval, planAddonRemoval } from "../../supervisor/operations/addon-remove.ts";
+import { createAddonWatcher } from "../../supervisor/watches/addon-watch.ts";
+import { startChartRepository } from "../qemu/harness/chart-repository.ts";
+import { findFreePort } from "../../sandbox/qemu/vm.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
-import { type ContractNode, openNode } from "./node.ts";
-import { openProgram, type Program } from "./program.ts";
+import { type ContractNode, startContractNode } from "./node.ts";
+import { createK0sUnderTest, type K0sUnderTest } from "./program.ts";
 
 // The tests start k0s, possibly on a loaded machine.
 setDefaultTimeout(240_000);
 
-let k0s: Program;
+let k0s: K0sUnderTest;
 let node: ContractNode;
 let ports: object;
 
@@ -35,12 +35,12 @@ const documentWith = (more: object = {}, spec: object = {}): string =>
 const setFault = (name: string, content: string): void => k0s.write(`/etc/k0s/sim-faults/${name}`, `${content}\n`);
 
 async function startNode(document: string): Promise<void> {
-  node = await openNode(k0s, document, ["--single", "--ignore-pre-flight-checks"]);
-  await until("k0s answers", async () => (await readCharts(node.host)).ok);
+  node = await startContractNode(k0s, document, ["--single", "--ignore-pre-flight-checks"]);
+  await until("k0s answers", async () => (await readChartStates(node.host)).ok);
 }
 
 async function readWebChart(): Promise<ChartState | undefined> {
-  const charts = await readCharts(node.host);
+  const charts = await readChartStates(node.host);
   return charts.ok ? charts.value.get("web") : undefined;
 }
 
@@ -52,12 +52,12 @@ function applyWithFastClock(document: string): Promise<ApplyOutcome> {
   const { clock } = node.host;
   const host = { ...node.host, clock: { ...clock, monotonicMs: () => clock.monotonicMs() * 10 } };
   const request = { text: document, requester: { kind: "local" }, ownPatch: false, isDryRun: false } as const;
-  return serveApply({ ...node.dependencies, host }, request);
+  return handleApplyRequest({ ...node.dependencies, host }, request);
 }
 
 beforeEach(async () => {
-  k0s = await openProgram();
-  ports = { port: await freePort(), k0sApiPort: await freePort() };
+  k0s = await createK0sUnderTest();
+  ports = { port: await findFreePort(), k0sApiPort: await findFreePort() };
 });
 afterEach(async () => {
   await node.close();
@@ -67,9 +67,9 @@ afterEach(async () => {
 testNeeding(NEEDS, "an add-on is removed, and may then leave the document", async () => {
   await startNode(documentWith(web("0.1.0")));
   await until("the release", async () => (await readWebChart())?.released !== undefined);
-  const planned = await planRemoval(node.host, "web");
+  const planned = await planAddonRemoval(node.host, "web");
   if (!planned.ok) throw new Error(planned.error.message);
-  const removal = beginRemoval(node.dependencies, planned.value, { kind: "local" });
+  const removal = startAddonRemoval(node.dependencies, planned.value, { kind: "local" });
   if (removal.kind === "begun") await removal.ended;
   expect(node.dependencies.state.operations.get(removal.operation)).toMatchObject({ phase: "succeeded" });
   expect(await node.apply(documentWith())).toMatchObject({ answer: { status: "reconciled" } });
@@ -100,7 +100,7 @@ describe("an apply succeeds", () => {
 });
 
 testNeeding(NEEDS, "an add-on is fetched from its repository, and fails if the version is not there", async () => {
-  const charts = await serveCharts();
+  const charts = await startChartRepository();
   const from = { chart: "site/hello", repository: { name: "site", url: `http://127.0.0.1:${charts.port}` } };
   try {
     await startNode(documentWith());
@@ -135,7 +135,7 @@ testNeeding(NEEDS, "an add-on that never installed can be deleted and then remov
   await until("the failure", async () => (await readWebChart())?.error !== "");
   const deleted = ["kubectl", "delete", "chart", "-n", "kube-system", "k0s-addon-chart-web", "--wait=false"];
   expect((await k0s.run(deleted)).exitCode).toBe(0);
-  const watcher = addonWatcher({
+  const watcher = createAddonWatcher({
     host: node.host,
     state: node.state,
     isController: () => true,
@@ -156,7 +156,7 @@ testNeeding(NEEDS, "an upgrade interrupted by a power loss does not block the ne
   k0s.write("/etc/k0s/k0s.yaml", (await Bun.file(k0s.host("/etc/k0s/k0s.yaml")).text()).replaceAll("1.2.3", "1.2.4"));
   await node.host.systemd.restart("k0scontroller.service");
   await until("the upgrade", async () => {
-    const pending = await readPending(node.host);
+    const pending = await readPendingHelmOperations(node.host);
     return pending.ok && pending.value.some(({ release, namespace }) => release === "web" && namespace === "default");
   });
   const unit = await node.host.systemd.status("k0scontroller.service");

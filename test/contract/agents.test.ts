@@ -9,12 +9,12 @@ import { parseDocument } from "../../config/load.ts";
 import { renderNode } from "../../provision/parts/render.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
-import { type Controller, openControllers } from "./controllers.ts";
-import type { Ran } from "./program.ts";
+import { type SimulatedController, createControllerPool } from "./controllers.ts";
+import type { K0sCommandResult } from "./program.ts";
 
 const NEEDS = ["the stand-in"];
 const NO_AGENT = "No agent available\n";
-const controllers = openControllers(10);
+const controllers = createControllerPool(10);
 afterEach(() => controllers.dispose());
 
 const WEBHOOK = {
@@ -38,9 +38,9 @@ const POD = {
 };
 
 interface TestCluster {
-  readonly all: readonly Controller[];
+  readonly all: readonly SimulatedController[];
   readonly shared: string;
-  logs(through: Controller, server?: string): Promise<Ran>;
+  logs(through: SimulatedController, server?: string): Promise<K0sCommandResult>;
 }
 
 /**
@@ -51,7 +51,7 @@ async function startCluster(
   spec: (shared: string) => { readonly api?: object; readonly network?: object },
 ): Promise<TestCluster> {
   const shared = controllers.shared();
-  const all: Controller[] = [];
+  const all: SimulatedController[] = [];
   for (const index of [1, 2, 3]) all.push(await controllers.open(index, spec(shared)));
   const [first] = all;
   if (first === undefined) throw new Error("there are three");
@@ -84,7 +84,7 @@ const waitForLogs = (cluster: TestCluster, wanted: readonly boolean[]): Promise<
   until(`logs through ${wanted.join()}`, async () => Bun.deepEquals(await checkLogsWork(cluster), wanted));
 
 /** Makes the two other calls that need an agent: an exec, and an apply that triggers the webhook. */
-async function runExecAndWebhook(controller: Controller): Promise<readonly Ran[]> {
+async function runExecAndWebhook(controller: SimulatedController): Promise<readonly K0sCommandResult[]> {
   controller.k0s.write("/map.yaml", stringify({ apiVersion: "v1", kind: "ConfigMap", metadata: { name: "m" } }));
   return [
     await controller.kubectl("exec", "web", "--", "date"),

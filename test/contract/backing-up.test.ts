@@ -8,37 +8,37 @@ import { Database } from "bun:sqlite";
 import { expect } from "bun:test";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { clusterIdOf } from "../../lib/archive/archive.ts";
+import { computeClusterId } from "../../lib/archive/archive.ts";
 import { realExec } from "../../lib/host/exec.ts";
-import { realBucket } from "../../lib/host/s3.ts";
-import { BACKUP_UNIT } from "../../k0s/backup.ts";
+import { openS3Bucket } from "../../lib/host/s3.ts";
+import { K0S_BACKUP_UNIT } from "../../k0s/backup.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
-import { runScheduled } from "../../supervisor/backup/operation.ts";
-import { readRecord } from "../../supervisor/backup/records.ts";
-import { standingReader } from "../../supervisor/backup/standing.ts";
-import { documentReader } from "../../supervisor/node/known-document.ts";
+import { runScheduledBackup } from "../../supervisor/backup/operation.ts";
+import { readScheduledBackupRecord } from "../../supervisor/backup/records.ts";
+import { createBackupStatusReader } from "../../supervisor/backup/standing.ts";
+import { createCurrentDocumentReader } from "../../supervisor/node/known-document.ts";
 import { testNeeding } from "../runner/needs.ts";
-import { openSample, operatorKey } from "../support/sample-backup.ts";
-import { openNode } from "./node.ts";
-import { openProgram, type Program } from "./program.ts";
+import { decryptSampleBackup, generateBackupKeyPair } from "../support/sample-backup.ts";
+import { startContractNode } from "./node.ts";
+import { createK0sUnderTest, type K0sUnderTest } from "./program.ts";
 
-const UNIT = readFileSync(join(import.meta.dir, "../../iso/rootfs/usr/lib/systemd/system", BACKUP_UNIT), "utf8");
+const UNIT = readFileSync(join(import.meta.dir, "../../iso/rootfs/usr/lib/systemd/system", K0S_BACKUP_UNIT), "utf8");
 const DISKS = JSON.stringify({ filesystems: [{ target: "/var", size: 1e10, avail: 1e10 }] });
 
 const ADDRESS = `127.31.${process.pid % 250}.1`;
 const PATCH = `{spec: {api: {address: ${ADDRESS}, onlyBindToAddress: true}, storage: {etcd: {peerAddress: ${ADDRESS}}}}}`;
 
 /** The admin kubeconfig points to localhost, where another test's k0s may be listening. */
-const atOwnAddress = (k0s: Program): Program => ({
+const atOwnAddress = (k0s: K0sUnderTest): K0sUnderTest => ({
   ...k0s,
   run: (argv, options) =>
     k0s.run(argv, { ...options, env: { ...options?.env, K0S_SIM_API: `https://${ADDRESS}:6443` } }),
 });
 
-function withUnits(host: Host, k0s: Program): Host {
+function withUnits(host: Host, k0s: K0sUnderTest): Host {
   const [, ...args] = /^ExecStart=(.*)$/m.exec(UNIT)?.[1]?.split(" ") ?? [];
   const env = { TMPDIR: /TMPDIR=(\S+)/.exec(UNIT)?.[1] ?? "" };
   const exec = realExec();
@@ -71,11 +71,11 @@ for (const [role, datastore] of [
     ["the stand-in", "systemd-analyze"],
     `the timer's backup of a ${role} contains an archive that k0s can restore and a readable database`,
     async () => {
-      const { key, recipient } = await operatorKey();
+      const { key, recipient } = await generateBackupKeyPair();
       const backup = `{enabled: true, recipients: [${recipient}], path: /var/b, schedule: "03:00 Asia/Tokyo"}`;
-      const k0s = atOwnAddress(await openProgram());
+      const k0s = atOwnAddress(await createK0sUnderTest());
       // Run without a kubelet, which would look for the API server on localhost.
-      const node = await openNode(
+      const node = await startContractNode(
         k0s,
         `role: ${role}\nnode: {name: n1}\nk0s: {patch: ${PATCH}}\nbackup: ${backup}\n`,
         [],
@@ -86,16 +86,16 @@ for (const [role, datastore] of [
           state: { ...node.state, snapshotTo: (path: string) => node.state.snapshotTo(k0s.host(path)) },
           paths: nodePaths(),
           version: "0.1.0",
-          openBucket: realBucket,
+          openBucket: openS3Bucket,
         };
-        expect(await runScheduled(ports, AbortSignal.timeout(90_000))).toEqual(ok(undefined));
-        const backupStatus = await standingReader(ports)(documentReader(node.state)()?.document);
+        expect(await runScheduledBackup(ports, AbortSignal.timeout(90_000))).toEqual(ok(undefined));
+        const backupStatus = await createBackupStatusReader(ports)(createCurrentDocumentReader(node.state)()?.document);
         expect(backupStatus?.due).toEndWith("T18:00:00Z");
 
-        const name = k0s.host(`/var/b/${readRecord(node.state).good?.name}`);
-        const opened = await openSample({ name, bytes: readFileSync(name) }, key);
+        const name = k0s.host(`/var/b/${readScheduledBackupRecord(node.state).good?.name}`);
+        const opened = await decryptSampleBackup({ name, bytes: readFileSync(name) }, key);
         if (!opened.ok) throw new Error(opened.error.message);
-        const id = clusterIdOf(readFileSync(k0s.host("/var/lib/k0s/pki/ca.crt"), "utf8"));
+        const id = computeClusterId(readFileSync(k0s.host("/var/lib/k0s/pki/ca.crt"), "utf8"));
         expect(opened.value.manifest).toMatchObject({ role, datastore, cluster: { id }, controllers: [{}] });
         writeFileSync(k0s.host("/copy.db"), opened.value.database);
         using copy = new Database(k0s.host("/copy.db"));
@@ -105,7 +105,7 @@ for (const [role, datastore] of [
         rmSync(k0s.host("/var/lib/k0s"), { recursive: true });
         writeFileSync(k0s.host("/k0s.tar.gz"), opened.value.k0s);
         expect(await k0s.run(["restore", "/k0s.tar.gz", "--config-out", "-"])).toMatchObject({ exitCode: 0 });
-        expect(clusterIdOf(readFileSync(k0s.host("/var/lib/k0s/pki/ca.crt"), "utf8"))).toBe(id);
+        expect(computeClusterId(readFileSync(k0s.host("/var/lib/k0s/pki/ca.crt"), "utf8"))).toBe(id);
       } finally {
         await node.close();
         await k0s.dispose();

@@ -4,16 +4,16 @@ import { afterEach, expect } from "bun:test";
 import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
-import { type Controller, openControllers } from "./controllers.ts";
-import type { Program } from "./program.ts";
+import { type SimulatedController, createControllerPool } from "./controllers.ts";
+import type { K0sUnderTest } from "./program.ts";
 
 const NEEDS = ["the stand-in"];
-const controllers = openControllers(21);
+const controllers = createControllerPool(21);
 afterEach(() => controllers.dispose());
 
 const ARCHIVE = "/var/lib/saved.tar.gz";
 
-async function backUp(k0s: Program): Promise<Buffer> {
+async function backUp(k0s: K0sUnderTest): Promise<Buffer> {
   const directory = k0s.host("/var/lib/backups");
   mkdirSync(directory, { recursive: true });
   expect((await k0s.run(["backup", "--save-path", "/var/lib/backups"])).exitCode).toBe(0);
@@ -23,19 +23,19 @@ async function backUp(k0s: Program): Promise<Buffer> {
   return readFileSync(`${directory}/${name}`);
 }
 
-function restore(k0s: Program, archive: Buffer): ReturnType<Program["run"]> {
+function restore(k0s: K0sUnderTest, archive: Buffer): ReturnType<K0sUnderTest["run"]> {
   k0s.write(ARCHIVE, "");
   writeFileSync(k0s.host(ARCHIVE), archive);
   return k0s.run(["restore", ARCHIVE, "--config-out", "/var/lib/restored.yaml"]);
 }
 
-async function addNamespace(controller: Controller, name: string): Promise<void> {
+async function addNamespace(controller: SimulatedController, name: string): Promise<void> {
   const { k0s } = controller;
   k0s.write("/var/lib/object.yaml", JSON.stringify({ apiVersion: "v1", kind: "Namespace", metadata: { name } }));
   expect((await controller.kubectl("apply", "-f", k0s.host("/var/lib/object.yaml"))).stderr).toBe("");
 }
 
-const hasNamespace = async (controller: Controller, name: string): Promise<boolean> =>
+const hasNamespace = async (controller: SimulatedController, name: string): Promise<boolean> =>
   (await controller.kubectl("get", "namespace", name)).exitCode === 0;
 
 testNeeding(

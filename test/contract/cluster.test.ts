@@ -3,26 +3,26 @@
  * Tests several simulated controllers on loopback: joining, leader election, the leader's charts and loss of quorum.
  */
 import { afterEach, describe, expect } from "bun:test";
-import { parseLeader } from "../../k0s/cluster/parse.ts";
+import { parseK0sLeader } from "../../k0s/cluster/parse.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
-import { type Controller, openControllers } from "./controllers.ts";
-import type { Running } from "./program.ts";
+import { type SimulatedController, createControllerPool } from "./controllers.ts";
+import type { K0sProcess } from "./program.ts";
 
-const controllers = openControllers(7);
+const controllers = createControllerPool(7);
 afterEach(() => controllers.dispose());
-const controller = (index: number, names: readonly string[] = []): Promise<Controller> =>
+const controller = (index: number, names: readonly string[] = []): Promise<SimulatedController> =>
   controllers.open(index, { charts: names });
 
-const charts = async (controller: Controller): Promise<string> =>
+const charts = async (controller: SimulatedController): Promise<string> =>
   (await controller.kubectl("get", "charts", "-n", "kube-system", "-o", "jsonpath={.items[*].metadata.name}")).stdout;
 
 /** Reads the controllers' lease names, and the name of the controller that also holds the leader lease. */
-async function leases(controller: Controller): Promise<{ readonly names: string; readonly leader?: string }> {
+async function leases(controller: SimulatedController): Promise<{ readonly names: string; readonly leader?: string }> {
   const { stdout, exitCode } = await controller.kubectl("get", "leases", "-n", "kube-node-lease", "-o", "json");
   // There may briefly be no leader while a member joins.
   if (exitCode !== 0) return { names: "" };
-  const leader = parseLeader(stdout);
+  const leader = parseK0sLeader(stdout);
   const { items } = JSON.parse(stdout) as {
     readonly items: readonly { readonly metadata: { readonly name: string } }[];
   };
@@ -109,23 +109,23 @@ describe("controllers", () => {
     async () => {
       const all = [await controller(1, ["web"]), await controller(2, ["web"]), await controller(3, ["web"])] as const;
       const [a, b, c] = all;
-      const runs = new Map<Controller, Running>();
+      const runs = new Map<SimulatedController, K0sProcess>();
       runs.set(a, await a.start());
       const joinToken = await a.token();
       runs.set(b, await b.start(joinToken));
       runs.set(c, await c.start(joinToken));
-      const uid = async (controller: Controller): Promise<string> =>
+      const uid = async (controller: SimulatedController): Promise<string> =>
         (await controller.kubectl("get", "charts", "-n", "kube-system", "-o", "jsonpath={.items[*].metadata.uid}"))
           .stdout;
-      const waitForLeader = (wanted: (name: string) => boolean, via: Controller): Promise<string> =>
+      const waitForLeader = (wanted: (name: string) => boolean, via: SimulatedController): Promise<string> =>
         until("a leader", async () => {
           const { stdout, exitCode } = await via.kubectl("get", "leases", "-n", "kube-node-lease", "-o", "json");
-          const name = exitCode === 0 ? parseLeader(stdout) : undefined;
+          const name = exitCode === 0 ? parseK0sLeader(stdout) : undefined;
           return name !== undefined && wanted(name) ? name : undefined;
         });
       const releaseUid = await until("the release", async () => (await uid(a)) || undefined);
-      const nth = (name: string): Controller => all[Number(name.slice(1)) - 1] ?? a;
-      const stop = async (which: Controller): Promise<void> => void (await runs.get(which)?.stop());
+      const nth = (name: string): SimulatedController => all[Number(name.slice(1)) - 1] ?? a;
+      const stop = async (which: SimulatedController): Promise<void> => void (await runs.get(which)?.stop());
 
       const one = nth(await waitForLeader(() => true, a));
       const [x, y] = all.filter((each) => each !== one);

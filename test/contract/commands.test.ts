@@ -7,12 +7,12 @@ import { once } from "node:events";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { testNeeding } from "../runner/needs.ts";
-import { isReal, openProgram } from "./program.ts";
+import { usesRealK0s, createK0sUnderTest } from "./program.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const k0s = await openProgram();
+const k0s = await createK0sUnderTest();
 afterAll(() => k0s.dispose());
 
 describe("exit codes and texts", () => {
@@ -82,5 +82,5 @@ describe("status of a k0s that does not run", () => {
 });
 
 test("the K0S variable selects a real k0s", () => {
-  expect(isReal).toBe(process.env["K0S"] !== undefined);
+  expect(usesRealK0s).toBe(process.env["K0S"] !== undefined);
 });

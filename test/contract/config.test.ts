@@ -1,13 +1,13 @@
 /** Tests how strictly k0s decodes a ClusterConfig. See test/contract/program.ts for using a real k0s. */
 import { afterAll, describe, expect, test } from "bun:test";
 import { parse } from "yaml";
-import { openProgram, type Ran } from "./program.ts";
+import { createK0sUnderTest, type K0sCommandResult } from "./program.ts";
 
-const k0s = await openProgram();
+const k0s = await createK0sUnderTest();
 afterAll(() => k0s.dispose());
 
 const head = "apiVersion: k0s.k0sproject.io/v1beta1\nkind: ClusterConfig\nmetadata: {name: k0s}\n";
-const validate = (spec: string, more: readonly string[] = []): Promise<Ran> =>
+const validate = (spec: string, more: readonly string[] = []): Promise<K0sCommandResult> =>
   k0s.run(["config", "validate", "-c", "-", ...more], { stdin: `${head}spec: ${spec}\n` });
 
 describe("config create", () => {

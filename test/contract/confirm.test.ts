@@ -6,26 +6,29 @@
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { recordPath } from "../../apply/undo/model.ts";
+import { undoRecordPath } from "../../apply/undo/model.ts";
 import { realRandom } from "../../lib/host/random.ts";
-import { issueClient, mintAuthority } from "../../lib/pki/issue.ts";
+import { issueClientCertificate, createOperatorCa } from "../../lib/pki/issue.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import type { KeyPair } from "../../lib/pki/model.ts";
-import { signProof } from "../../lib/pki/proof.ts";
-import { type Daemon, daemonProgram, putInService } from "../support/daemon.ts";
-import { askAs, openOperator } from "../support/operator-connection.ts";
+import { signCaRotationProof } from "../../lib/pki/proof.ts";
+import { type TestDaemon, createDaemonHarness, writeBootstrappedState } from "../support/daemon.ts";
+import { requestAsOperator, openOperatorConnection } from "../support/operator-connection.ts";
 
 setDefaultTimeout(120_000);
 
-const program = daemonProgram();
+const program = createDaemonHarness();
 interface Operator {
   readonly ca: KeyPair;
   readonly credentials: KeyPair;
 }
 async function operator(name: string): Promise<Operator> {
   const nowMs = Date.now();
-  const ca = await mintAuthority({ commonName: name, nowMs, random: realRandom });
-  return { ca, credentials: await issueClient({ authority: ca, name, role: "admin", nowMs, random: realRandom }) };
+  const ca = await createOperatorCa({ commonName: name, nowMs, random: realRandom });
+  return {
+    ca,
+    credentials: await issueClientCertificate({ authority: ca, name, role: "admin", nowMs, random: realRandom }),
+  };
 }
 let ann: Operator;
 let bob: Operator;
@@ -44,42 +47,42 @@ const api = (more: string, { ca }: Operator = ann): string =>
 const AWAIT = "  awaitConfig: true\n";
 const OFF = "role: single\nnode: {name: n1}\napi: {enabled: false}\n";
 
-async function startClaimedNode(): Promise<Daemon> {
+async function startClaimedNode(): Promise<TestDaemon> {
   const stateDir = program.newStateDir();
   const { certificate: operatorCA } = ann.ca;
   const fingerprint = fingerprintOfPem(operatorCA) ?? "";
-  const also: Parameters<typeof putInService>[2] = {
+  const also: Parameters<typeof writeBootstrappedState>[2] = {
     also: (state) => void state.claim.record({ operatorCA, fingerprint, atMs: Date.now(), by: "document" }),
   };
-  putInService(stateDir, api(""), also);
+  writeBootstrappedState(stateDir, api(""), also);
   return program.start(stateDir);
 }
 
 type ApiCall = readonly [method: "GET" | "POST", path: string, json?: unknown];
-const callApi = ({ port }: Daemon, caller: Operator, ...request: ApiCall) =>
-  askAs(port, caller.credentials, ...request);
+const callApi = ({ port }: TestDaemon, caller: Operator, ...request: ApiCall) =>
+  requestAsOperator(port, caller.credentials, ...request);
 
-async function applyUnconfirmed(daemon: Daemon, document: string, confirmWithin: string): Promise<string> {
+async function applyUnconfirmed(daemon: TestDaemon, document: string, confirmWithin: string): Promise<string> {
   const { status, json } = await callApi(daemon, ann, "POST", "/v1/config", { document, confirmWithin });
   expect([status, json["status"]]).toEqual([200, "awaiting-confirmation"]);
   return String(json["operation"]);
 }
 
 /** Reads an operation over the local socket, which works whichever CA is trusted. */
-const readOperation = async (daemon: Daemon, id: string): Promise<Readonly<Record<string, unknown>>> =>
+const readOperation = async (daemon: TestDaemon, id: string): Promise<Readonly<Record<string, unknown>>> =>
   (await daemon.get(`/v1/operations/${id}`)).body;
-async function waitForOperation(daemon: Daemon, id: string): Promise<Readonly<Record<string, unknown>>> {
+async function waitForOperation(daemon: TestDaemon, id: string): Promise<Readonly<Record<string, unknown>>> {
   for (;;) {
     const operation = await readOperation(daemon, id);
     if (!["running", "awaiting-confirmation"].includes(String(operation["phase"]))) return operation;
     await Bun.sleep(100);
   }
 }
-const readRecordedDocument = async (daemon: Daemon): Promise<unknown> =>
+const readRecordedDocument = async (daemon: TestDaemon): Promise<unknown> =>
   (await daemon.get("/v1/config")).body["document"];
-const readConfigFile = ({ stateDir }: Daemon): string => readFileSync(join(stateDir, "config.yaml"), "utf8");
+const readConfigFile = ({ stateDir }: TestDaemon): string => readFileSync(join(stateDir, "config.yaml"), "utf8");
 
-async function expectRolledBack(daemon: Daemon, id: string): Promise<void> {
+async function expectRolledBack(daemon: TestDaemon, id: string): Promise<void> {
   expect(await waitForOperation(daemon, id)).toMatchObject({ phase: "rolled-back" });
   expect([await readRecordedDocument(daemon), readConfigFile(daemon)]).toEqual([api(""), api("")]);
 }
@@ -92,7 +95,7 @@ describe("a change of api", () => {
     expect([refused.status, refused.json["reason"]]).toEqual([409, "needs-confirmation"]);
     expect((await callApi(daemon, ann, "POST", "/v1/config?dryRun=true", { document })).json["status"]).toBe("planned");
 
-    const connection = await openOperator(daemon.port, ann.credentials);
+    const connection = await openOperatorConnection(daemon.port, ann.credentials);
     const response = await connection.call("POST", "/v1/config", { document, confirmWithin: LONG });
     const id = String(response.json["operation"]);
     const own = await connection.call("POST", `/v1/operations/${id}/confirm`);
@@ -156,7 +159,7 @@ describe("the daemon is killed while awaiting confirmation", () => {
     const first = await startClaimedNode();
     const id = await applyUnconfirmed(first, api(AWAIT), LONG);
     await program.stop(first, "SIGKILL");
-    const path = recordPath(first.stateDir, id);
+    const path = undoRecordPath(first.stateDir, id);
     const record = JSON.parse(readFileSync(path, "utf8")) as { readonly awaited: object };
     writeFileSync(path, JSON.stringify({ ...record, awaited: { ...record.awaited, ...more } }));
     const second = await program.start(first.stateDir);
@@ -183,13 +186,13 @@ describe("the API is turned off", () => {
 });
 
 describe("a new operator CA", () => {
-  const statusOf = async (daemon: Daemon, caller: Operator): Promise<number> =>
+  const statusOf = async (daemon: TestDaemon, caller: Operator): Promise<number> =>
     (await callApi(daemon, caller, "GET", "/v1/node")).status;
 
   test("rolls back if unconfirmed, and its certificates are then rejected", async () => {
     const daemon = await startClaimedNode();
     const id = await applyUnconfirmed(daemon, api("", bob), MEDIUM);
-    const early = await openOperator(daemon.port, bob.credentials);
+    const early = await openOperatorConnection(daemon.port, bob.credentials);
     expect((await early.call("GET", "/v1/health")).status).toBe(200);
     await expectRolledBack(daemon, id);
     // The connection accepted during the confirmation window is now rejected.
@@ -221,7 +224,7 @@ describe("a new operator CA", () => {
     const daemon = await startClaimedNode();
     const { nonce } = (await callApi(daemon, ann, "GET", "/v1/ca/rotate")).json;
     const operatorCA = bob.ca.certificate;
-    const body = { operatorCA, proof: signProof(String(nonce), bob.credentials) };
+    const body = { operatorCA, proof: signCaRotationProof(String(nonce), bob.credentials) };
     const response = await callApi(daemon, ann, "POST", "/v1/ca/rotate", body);
     expect([response.status, response.json["status"]]).toEqual([200, "awaiting-confirmation"]);
     expect(await statusOf(daemon, ann)).toBe(200);

@@ -5,22 +5,27 @@
  */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout } from "bun:test";
 import { stringify } from "yaml";
-import { beginHandover } from "../../apply/handover/hand-over.ts";
-import { serveApply } from "../../apply/service/serve.ts";
-import { tidyUndone } from "../../apply/undo/remove-stacks.ts";
-import { lookAtHandover, planHandover } from "../../apply/handover/look.ts";
-import { hasKindsNow, readRefusals, readStack, tryAgain } from "../../k0s/manifests/ask.ts";
-import { freePort } from "../../sandbox/qemu/vm.ts";
+import { startHandover } from "../../apply/handover/hand-over.ts";
+import { handleApplyRequest } from "../../apply/service/serve.ts";
+import { removeRolledBackStacks } from "../../apply/undo/remove-stacks.ts";
+import { refreshHandoverCondition, planHandover } from "../../apply/handover/look.ts";
+import {
+  areMissingKindsAvailable,
+  readManifestRejections,
+  readStackObjects,
+  triggerStackRetry,
+} from "../../k0s/manifests/ask.ts";
+import { findFreePort } from "../../sandbox/qemu/vm.ts";
 import { testNeeding } from "../runner/needs.ts";
-import { APPLICATION_KIND, applicationObject } from "../support/argo-cd.ts";
-import { type ContractNode, openNode } from "./node.ts";
+import { ARGO_APPLICATION_CRD, argoApplicationJson } from "../support/argo-cd.ts";
+import { type ContractNode, startContractNode } from "./node.ts";
 import { until } from "../../sandbox/until.ts";
-import { openProgram, type Program } from "./program.ts";
+import { createK0sUnderTest, type K0sUnderTest } from "./program.ts";
 
 // The tests start k0s, possibly on a loaded machine.
 setDefaultTimeout(180_000);
 
-let k0s: Program;
+let k0s: K0sUnderTest;
 let node: ContractNode;
 let ports: object;
 
@@ -33,7 +38,7 @@ const addon = (name: string): object => ({ name, chart: `oci://r.example.com/${n
 const documentWith = (more: object = {}, spec: object = {}): string =>
   stringify({ role: "single", node: { name: "n1" }, k0s: { patch: { spec: { api: ports, ...spec } } }, ...more });
 
-const kubectl = (...argv: readonly string[]): ReturnType<Program["run"]> => k0s.run(["kubectl", ...argv]);
+const kubectl = (...argv: readonly string[]): ReturnType<K0sUnderTest["run"]> => k0s.run(["kubectl", ...argv]);
 const objectExists = async (kind: string, name: string, namespace = "default"): Promise<boolean> =>
   (await kubectl("get", kind, name, "-n", namespace)).exitCode === 0;
 const applyManifest = async (yaml: string): Promise<void> => {
@@ -42,13 +47,13 @@ const applyManifest = async (yaml: string): Promise<void> => {
 };
 
 async function startNode(document: string): Promise<void> {
-  node = await openNode(k0s, document, ["--single", "--ignore-pre-flight-checks"]);
+  node = await startContractNode(k0s, document, ["--single", "--ignore-pre-flight-checks"]);
   await until("k0s answers", async () => (await kubectl("get", "--raw", "/readyz")).exitCode === 0);
 }
 
 beforeEach(async () => {
-  k0s = await openProgram();
-  ports = { port: await freePort(), k0sApiPort: await freePort() };
+  k0s = await createK0sUnderTest();
+  ports = { port: await findFreePort(), k0sApiPort: await findFreePort() };
 });
 afterEach(async () => {
   await node.close();
@@ -156,13 +161,13 @@ testNeeding(
       body: { reason: "manifests-refused", error: expect.stringContaining("Widget/default/w") },
     });
     const { host } = node;
-    const wanted = await readStack(host, "site");
-    const refusal = (await readRefusals(host, 0))?.get("site");
+    const wanted = await readStackObjects(host, "site");
+    const refusal = (await readManifestRejections(host, 0))?.get("site");
     if (refusal === undefined) throw new Error("nothing is refused");
-    expect(await hasKindsNow(host, refusal, wanted)).toBe(false);
+    expect(await areMissingKindsAvailable(host, refusal, wanted)).toBe(false);
     await applyManifest(WIDGETS);
-    expect(await hasKindsNow(host, refusal, wanted)).toBe(true);
-    expect(await tryAgain(host, "site")).toMatchObject({ ok: true });
+    expect(await areMissingKindsAvailable(host, refusal, wanted)).toBe(true);
+    expect(await triggerStackRetry(host, "site")).toMatchObject({ ok: true });
     await until("the object is made", () => objectExists("widget", "w"));
   },
 );
@@ -177,7 +182,7 @@ testNeeding(
     });
     const request = { text: document, requester: { kind: "local" }, ownPatch: false, isDryRun: false } as const;
     const { host, state, dependencies } = node;
-    const waiting = await serveApply(dependencies, { ...request, confirmWithinMs: 15_000 });
+    const waiting = await handleApplyRequest(dependencies, { ...request, confirmWithinMs: 15_000 });
     expect(waiting).toMatchObject({ answer: { status: "awaiting-confirmation" } });
     await until("the object is made", () => objectExists("configmap", "c"));
     await host.systemd.stop("k0scontroller.service");
@@ -188,7 +193,8 @@ testNeeding(
     // This clock runs 60 times faster than real time.
     const clock = { ...host.clock, monotonicMs: () => performance.now() * 60 };
     const seen = new Map<string, number>();
-    const tidy = () => tidyUndone({ ...host, clock }, dependencies.paths.stateDir, { seen, isBusy: () => false });
+    const tidy = () =>
+      removeRolledBackStacks({ ...host, clock }, dependencies.paths.stateDir, { seen, isBusy: () => false });
     await until("the folder is gone", async () => {
       await tidy();
       return !(await host.files.list("/var/lib/k0s/manifests/site")).ok;
@@ -208,7 +214,7 @@ describe("the hand-over of the CNI", () => {
   const handOver = async (): Promise<void> => {
     const planned = await planHandover(node.dependencies);
     if (planned.kind !== "planned") throw new Error(JSON.stringify(planned));
-    const started = beginHandover(node.dependencies, planned.plan, { kind: "local" });
+    const started = startHandover(node.dependencies, planned.plan, { kind: "local" });
     if (started.kind !== "begun") throw new Error(started.kind);
     await started.ended;
   };
@@ -248,20 +254,21 @@ describe("the hand-over of the CNI", () => {
     "waits for Argo CD and for its Application to be synced and healthy, and reports one that will never sync",
     async () => {
       await startNode(documentWith(handover("automatic")));
-      const reason = async (): Promise<string | undefined> => (await lookAtHandover(node.dependencies))?.reason;
+      const reason = async (): Promise<string | undefined> =>
+        (await refreshHandoverCondition(node.dependencies))?.reason;
       expect(await reason()).toBe("WaitingForArgoCD");
-      await applyManifest(APPLICATION_KIND);
+      await applyManifest(ARGO_APPLICATION_CRD);
       expect(await reason()).toBe("WaitingForArgoCD");
-      await applyManifest(applicationObject("cni", { sync: "OutOfSync", health: "Missing", isAutomated: false }));
+      await applyManifest(argoApplicationJson("cni", { sync: "OutOfSync", health: "Missing", isAutomated: false }));
       expect(await reason()).toBe("WillNeverSync");
-      await applyManifest(applicationObject("cni", { sync: "OutOfSync", health: "Missing" }));
+      await applyManifest(argoApplicationJson("cni", { sync: "OutOfSync", health: "Missing" }));
       expect(await reason()).toBe("NotSynced");
-      await applyManifest(applicationObject("cni", { sync: "Synced", health: "Progressing" }));
+      await applyManifest(argoApplicationJson("cni", { sync: "Synced", health: "Progressing" }));
       expect(await reason()).toBe("NotHealthy");
       k0s.write("/etc/k0s/sim-faults/slow-kubectl", "600000 applications.argoproj.io");
       expect(await reason()).toBe("NoAnswer");
       k0s.write("/etc/k0s/sim-faults/slow-kubectl", "");
-      await applyManifest(applicationObject("cni", { sync: "Synced", health: "Healthy" }));
+      await applyManifest(argoApplicationJson("cni", { sync: "Synced", health: "Healthy" }));
       expect(await reason()).toBe("Synced");
     },
   );

@@ -2,27 +2,28 @@
 /** Tests cordon and drain through kubectl, covering the output and objects that Corium parses. */
 import { afterEach, describe, expect } from "bun:test";
 import { parse, stringify } from "yaml";
-import { parseBudgets, parseDrain, parseNodes } from "../../k0s/nodes/parse.ts";
-import { freePort } from "../../sandbox/qemu/vm.ts";
+import { parseBlockingBudgets, parseDrainResult, parseClusterNodes } from "../../k0s/nodes/parse.ts";
+import { findFreePort } from "../../sandbox/qemu/vm.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
-import { openProgram, type Program, type Ran } from "./program.ts";
+import { createK0sUnderTest, type K0sUnderTest, type K0sCommandResult } from "./program.ts";
 
 const CONFIG = "/etc/k0s/k0s.yaml";
-let k0s: Program;
+let k0s: K0sUnderTest;
 
 afterEach(() => k0s.dispose());
 
 async function start(): Promise<void> {
-  k0s = await openProgram();
+  k0s = await createK0sUnderTest();
   const config = parse((await k0s.run(["config", "create"])).stdout) as { readonly spec: { readonly api: object } };
-  Object.assign(config.spec.api, { port: await freePort(), k0sApiPort: await freePort() });
+  Object.assign(config.spec.api, { port: await findFreePort(), k0sApiPort: await findFreePort() });
   k0s.write(CONFIG, stringify(config));
   k0s.start(["controller", "--config", CONFIG, "--ignore-pre-flight-checks"]);
   await until("k0s status answers", async () => (await k0s.run(["status"])).exitCode === 0);
 }
 
-const kubectl = (...argv: readonly string[]): Promise<Ran> => k0s.run(["kubectl", ...argv], { timeoutMs: 60_000 });
+const kubectl = (...argv: readonly string[]): Promise<K0sCommandResult> =>
+  k0s.run(["kubectl", ...argv], { timeoutMs: 60_000 });
 
 async function apply(...objects: readonly object[]): Promise<void> {
   k0s.write("/objects.yaml", objects.map((object) => stringify(object)).join("---\n"));
@@ -52,9 +53,9 @@ const budget = (disruptionsAllowed: number): object => ({
   spec: { selector: { matchLabels: { app: "web" } }, minAvailable: 1 },
   status: { disruptionsAllowed, currentHealthy: 1, desiredHealthy: 1, expectedPods: 1 },
 });
-const nodes = async (): Promise<ReturnType<typeof parseNodes>> =>
-  parseNodes((await kubectl("get", "nodes", "-o", "json")).stdout);
-const drain = (): Promise<Ran> =>
+const nodes = async (): Promise<ReturnType<typeof parseClusterNodes>> =>
+  parseClusterNodes((await kubectl("get", "nodes", "-o", "json")).stdout);
+const drain = (): Promise<K0sCommandResult> =>
   kubectl("drain", "w1", "--ignore-daemonsets", "--delete-emptydir-data", "--timeout=6s");
 
 // Only the simulator accepts pods without a scheduler or kubelet, and a hand-written PodDisruptionBudget status.
@@ -96,9 +97,9 @@ describe("a simulated node", () => {
         pod("agent", "DaemonSet"),
       );
       const bare = await kubectl("drain", "w1");
-      expect([bare.exitCode, parseDrain(bare).kind]).toEqual([1, "refused"]);
+      expect([bare.exitCode, parseDrainResult(bare).kind]).toEqual([1, "refused"]);
       const result = await drain();
-      expect([result.exitCode, parseDrain(result)]).toEqual([0, { kind: "drained" }]);
+      expect([result.exitCode, parseDrainResult(result)]).toEqual([0, { kind: "drained" }]);
       expect(result.stdout).toContain("pod/web-1 evicted\nnode/w1 drained\n");
       expect(result.stderr).toBe("Warning: ignoring DaemonSet-managed Pods: shop/agent\n");
       expect((await kubectl("get", "pods", "-n", "shop", "-o", "name")).stdout).toBe("pod/agent\n");
@@ -114,18 +115,21 @@ describe("a simulated node", () => {
       await start();
       await apply(node("w1"), namespace, pod("web-1", "ReplicaSet"), budget(0));
       const blocked = await drain();
-      expect(parseDrain(blocked)).toMatchObject({ kind: "blocked", pods: [{ namespace: "shop", name: "web-1" }] });
-      expect(parseBudgets((await kubectl("get", "poddisruptionbudgets", "-A", "-o", "json")).stdout)).toMatchObject([
-        { namespace: "shop", name: "web" },
-      ]);
+      expect(parseDrainResult(blocked)).toMatchObject({
+        kind: "blocked",
+        pods: [{ namespace: "shop", name: "web-1" }],
+      });
+      expect(
+        parseBlockingBudgets((await kubectl("get", "poddisruptionbudgets", "-A", "-o", "json")).stdout),
+      ).toMatchObject([{ namespace: "shop", name: "web" }]);
       await apply(budget(1), pod("naked"));
-      expect(parseDrain(await drain())).toEqual({
+      expect(parseDrainResult(await drain())).toEqual({
         kind: "refused",
         said: "Pods that declare no controller: shop/naked",
         cure: expect.any(String),
       });
       await kubectl("delete", "pod", "naked", "-n", "shop");
-      expect(parseDrain(await drain())).toEqual({ kind: "drained" });
+      expect(parseDrainResult(await drain())).toEqual({ kind: "drained" });
     },
     90_000,
   );

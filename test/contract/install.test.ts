@@ -4,14 +4,14 @@
 import { afterEach, beforeEach, describe, expect } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
 import { testNeeding } from "../runner/needs.ts";
-import { openProgram, realNeeds, type Program } from "./program.ts";
+import { createK0sUnderTest, realK0sPrerequisites, type K0sUnderTest } from "./program.ts";
 
 const CONTROLLER = "/etc/systemd/system/k0scontroller.service";
 const WORKER = "/etc/systemd/system/k0sworker.service";
 
-let k0s: Program;
+let k0s: K0sUnderTest;
 beforeEach(async () => {
-  k0s = await openProgram();
+  k0s = await createK0sUnderTest();
   k0s.write("/etc/k0s/k0s.yaml", (await k0s.run(["config", "create"])).stdout);
 });
 afterEach(async () => {
@@ -23,7 +23,7 @@ const unit = (path: string): readonly string[] => readFileSync(k0s.host(path), "
 const command = (path: string): string =>
   (unit(path).find((line) => line.startsWith("ExecStart=")) ?? "").replace(/^ExecStart=\S+ /, "");
 
-const needs = realNeeds("root", "unshare");
+const needs = realK0sPrerequisites("root", "unshare");
 
 describe("install controller", () => {
   testNeeding(needs, "writes a unit whose flags are sorted, with = and absolute paths", async () => {

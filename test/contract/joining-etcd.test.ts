@@ -3,22 +3,22 @@
 import { afterEach, describe, expect } from "bun:test";
 import { rmSync } from "node:fs";
 import { realHost } from "../../lib/host/real.ts";
-import { freeUnfinished, readMembers, readUnfinished } from "../../k0s/cluster/ask.ts";
-import { probePeers, readOwnPeerAddress } from "../../k0s/cluster/etcd-peers.ts";
-import { joinProblem } from "../../k0s/join-problem.ts";
+import { removeJoiningEtcdPeer, readEtcdMembers, readJoiningEtcdPeers } from "../../k0s/cluster/ask.ts";
+import { probeEtcdPeers, readOwnEtcdPeerAddress } from "../../k0s/cluster/etcd-peers.ts";
+import { findJoinProblem } from "../../k0s/join-problem.ts";
 import type { ExecRequest } from "../../lib/core/ports.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import { until } from "../../sandbox/until.ts";
-import { type Controller, openControllers } from "./controllers.ts";
-import { run } from "./node.ts";
+import { type SimulatedController, createControllerPool } from "./controllers.ts";
+import { execK0sUnderTest } from "./node.ts";
 
 const NEEDS = ["the stand-in"];
-const controllers = openControllers(8);
+const controllers = createControllerPool(8);
 afterEach(() => controllers.dispose());
 
 /** Returns a running controller, and a second one that is registered in etcd but has no data. */
-async function interruptJoin(): Promise<readonly [Controller, Controller]> {
+async function interruptJoin(): Promise<readonly [SimulatedController, SimulatedController]> {
   const [a, b] = [await controllers.open(1), await controllers.open(2)];
   await a.start();
   b.k0s.write("/etc/k0s/sim-faults/join-cut", "");
@@ -74,17 +74,17 @@ testNeeding(
     const [a, b] = await interruptJoin();
     const refused = b.begin(await a.token());
     expect(await refused.exited).toBe(1);
-    expect(joinProblem((await refused.log()).trim().split("\n"))?.code).toBe("half-member");
+    expect(findJoinProblem((await refused.log()).trim().split("\n"))?.code).toBe("half-member");
 
-    const host = { ...fakeHost(), exec: (request: ExecRequest) => run(a.k0s, request) };
-    expect(await readUnfinished(host)).toEqual({ ok: true, value: [b.address] });
-    expect(await readMembers(host)).toMatchObject({ value: [{ name: "c1" }] });
-    expect(await freeUnfinished(host, b.address)).toMatchObject({ ok: true });
+    const host = { ...fakeHost(), exec: (request: ExecRequest) => execK0sUnderTest(a.k0s, request) };
+    expect(await readJoiningEtcdPeers(host)).toEqual({ ok: true, value: [b.address] });
+    expect(await readEtcdMembers(host)).toMatchObject({ value: [{ name: "c1" }] });
+    expect(await removeJoiningEtcdPeer(host, b.address)).toMatchObject({ ok: true });
     b.k0s.write("/etc/k0s/sim-faults/speed", "20");
     rmSync(b.k0s.host("/etc/k0s/sim-faults/join-cut"));
     b.begin(await a.token());
     await until("it joined", async () => (await a.members()).join() === "c1,c2");
-    expect(await readUnfinished(host)).toEqual({ ok: true, value: [] });
+    expect(await readJoiningEtcdPeers(host)).toEqual({ ok: true, value: [] });
   },
   90_000,
 );
@@ -202,8 +202,8 @@ testNeeding(
     const real = realHost();
     const readText = (path: string) => real.files.readText(a.k0s.host(path));
     const host = { ...real, files: { ...real.files, readText } };
-    expect(await readOwnPeerAddress(host)).toBe(a.address);
-    const probe = () => probePeers(host, a.address);
+    expect(await readOwnEtcdPeerAddress(host)).toBe(a.address);
+    const probe = () => probeEtcdPeers(host, a.address);
     const members = (isUp: boolean) => [
       { name: "c1", address: a.address, isUp: true },
       { name: "c2", address: b.address, isUp },

@@ -5,16 +5,16 @@
  */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout } from "bun:test";
 import { stringify } from "yaml";
-import { readJoinToken } from "../../config/token.ts";
+import { parseJoinToken } from "../../config/token.ts";
 import { realHost } from "../../lib/host/real.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { askMembership } from "../../k0s/membership/ask.ts";
-import { askCluster } from "../../provision/first-boot/join/ask.ts";
-import type { Joining } from "../../provision/first-boot/join/judge.ts";
+import { queryClusterMembership } from "../../k0s/membership/ask.ts";
+import { checkClusterAcceptsNode } from "../../provision/first-boot/join/ask.ts";
+import type { JoiningNodeIdentity } from "../../provision/first-boot/join/judge.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
-import { isReal, openProgram, type Program, type Running } from "./program.ts";
+import { usesRealK0s, createK0sUnderTest, type K0sUnderTest, type K0sProcess } from "./program.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -24,12 +24,12 @@ const address = `127.9.${process.pid % 250}.1`;
 const env = { K0S_SIM_API: `https://${address}:6443` };
 const host = realHost();
 let start: () => void;
-let k0s: Program;
-let running: Running;
+let k0s: K0sUnderTest;
+let running: K0sProcess;
 
 beforeAll(async () => {
-  if (isReal) return;
-  k0s = await openProgram();
+  if (usesRealK0s) return;
+  k0s = await createK0sUnderTest();
   const spec = {
     api: { address, onlyBindToAddress: true },
     storage: { type: "etcd", etcd: { peerAddress: address, extraArgs: { name: "c1" } } },
@@ -56,9 +56,12 @@ afterAll(() => k0s?.dispose());
 const token = async (role: "worker" | "controller"): Promise<string> =>
   (await k0s.run(["token", "create", "--role", role], { env })).stdout.trim();
 
-async function checkJoin(text: string, joining: Partial<Joining> & { readonly node: string }): Promise<string> {
+async function checkJoin(
+  text: string,
+  joining: Partial<JoiningNodeIdentity> & { readonly node: string },
+): Promise<string> {
   const options = { token: new Secret("join.token", text), joining: { machineId: "another", ...joining } };
-  const result = await askCluster(host, options, () => undefined);
+  const result = await checkClusterAcceptsNode(host, options, () => undefined);
   return result.ok ? (result.value ?? "free") : formatError(result.error);
 }
 
@@ -86,13 +89,13 @@ describe("with a join token", () => {
   testNeeding(["the stand-in"], "a revoked token is reported as refused", async () => {
     for (const role of ["worker", "controller"] as const) {
       const joinToken = await token(role);
-      await k0s.run(["token", "invalidate", readJoinToken(joinToken)?.id ?? ""], { env });
+      await k0s.run(["token", "invalidate", parseJoinToken(joinToken)?.id ?? ""], { env });
       expect(await checkJoin(joinToken, { node: "n9" })).toContain("the cluster refuses the join token (401)");
     }
   });
 
   testNeeding(["the stand-in"], "a worker token alone cannot list nodes", async () => {
-    const joinToken = readJoinToken(await token("worker"));
+    const joinToken = parseJoinToken(await token("worker"));
     const answer = await host.http({
       url: `https://${address}:6443/api/v1/nodes`,
       timeoutMs: 10_000,
@@ -126,7 +129,10 @@ describe("with a join token", () => {
     const readText: typeof host.files.readText = (path, options) => host.files.readText(k0s.host(path), options);
     const node = { ...host, files: { ...host.files, readText } };
     const membership = (): Promise<string | undefined> =>
-      askMembership({ ...node, http: (request) => host.http({ ...request, url: toOwnAddress(request.url) }) }, "w1");
+      queryClusterMembership(
+        { ...node, http: (request) => host.http({ ...request, url: toOwnAddress(request.url) }) },
+        "w1",
+      );
     // Here a controller's kubelet uses the admin kubeconfig, which points to localhost.
     const toOwnAddress = (url: string): string => url.replace("localhost", address);
     expect(await membership()).toBe("known");
@@ -139,7 +145,7 @@ describe("with a join token", () => {
 
   testNeeding(["the stand-in"], "a worker token can also query a follower", async () => {
     const second = `127.9.${process.pid % 250}.2`;
-    const follower = await openProgram();
+    const follower = await createK0sUnderTest();
     try {
       const spec = {
         api: { address: second, onlyBindToAddress: true },
@@ -160,7 +166,7 @@ describe("with a join token", () => {
         const created = await follower.run(["token", "create", "--role", "worker"], followerOptions);
         return created.exitCode === 0 && created.stdout.trim();
       });
-      expect(readJoinToken(joinToken)?.server).toContain(second);
+      expect(parseJoinToken(joinToken)?.server).toContain(second);
       // A follower in the simulator sees a write half a second later.
       const answer = await until("it knows its token", async () => {
         const verdict = await checkJoin(joinToken, { node: "w1" });

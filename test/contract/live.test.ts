@@ -2,19 +2,19 @@
 /** Tests the real daemon over its socket: the apply gate against every diff case, and fifty concurrent operators. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { parseDocument } from "../../config/load.ts";
-import { mayBeSeveral } from "../../apply/cluster-content.ts";
+import { canHaveMultipleControllers } from "../../apply/cluster-content.ts";
 import { recordBaseline } from "../support/in-service.ts";
-import { k0sOf, readDiffCases, verdictOf, wantedOf } from "../support/diff-cases.ts";
-import { type LiveProgram, startProgram } from "../support/live-program.ts";
+import { getPinnedK0sVersion, readDiffCases, parseDryRunVerdict, expectedDiffVerdict } from "../support/diff-cases.ts";
+import { type LiveDaemon, startLiveDaemon } from "../support/live-program.ts";
 
 // The daemon may have to start on a loaded machine.
 setDefaultTimeout(120_000);
 
 const FIRST = "role: single\nnode: {name: n1}\n";
-let corium: LiveProgram;
+let corium: LiveDaemon;
 
 beforeAll(async () => {
-  corium = await startProgram(FIRST);
+  corium = await startLiveDaemon(FIRST);
 });
 afterAll(async () => {
   expect(await corium.stop()).toBe(0);
@@ -22,13 +22,15 @@ afterAll(async () => {
 
 for (const testCase of readDiffCases()) {
   test(`diff through the API: ${testCase.name}`, async () => {
-    recordBaseline(corium.state, testCase.baseline, { atMs: Date.now(), ...k0sOf(testCase) });
+    recordBaseline(corium.state, testCase.baseline, { atMs: Date.now(), ...getPinnedK0sVersion(testCase) });
     const { document } = parseDocument(testCase.proposal, { nowMs: Date.now() });
     // If the cluster may have other controllers, a node accepts cluster-wide changes only in a coordinated apply.
-    const coordinated = document !== undefined && mayBeSeveral(document);
+    const coordinated = document !== undefined && canHaveMultipleControllers(document);
     const body = { document: testCase.proposal, ...(coordinated ? { coordinated } : {}) };
     const before = corium.state.baseline.get();
-    expect(verdictOf(await corium.post("/v1/config?dryRun=true", body))).toEqual(wantedOf(testCase));
+    expect(parseDryRunVerdict(await corium.post("/v1/config?dryRun=true", body))).toEqual(
+      expectedDiffVerdict(testCase),
+    );
     expect([corium.state.baseline.get(), corium.state.operations.list()]).toEqual([before, []]);
   });
 }

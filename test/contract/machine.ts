@@ -6,27 +6,27 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { findDocument } from "../../config/find-document.ts";
 import { realHost } from "../../lib/host/real.ts";
-import { K0S_BINARY, unitFile } from "../../k0s/paths.ts";
+import { K0S_BINARY, k0sUnitFilePath } from "../../k0s/paths.ts";
 import { k0sExecutors } from "../../k0s/run-steps.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
-import { storageExecutors } from "../../provision/storage/run-steps.ts";
-import { nodeExecutors } from "../../provision/first-boot/steps.ts";
-import { memoryState, type State } from "../../state/open.ts";
-import { bootstrap } from "../../supervisor/first-boot/bootstrap.ts";
-import { createReporter } from "../../supervisor/first-boot/reporter.ts";
-import { greetPeers } from "../../supervisor/restore/greet.ts";
-import { peersPath, stoodDownPath } from "../../supervisor/restore/stand-down.ts";
+import { storageStepExecutors } from "../../provision/storage/run-steps.ts";
+import { createNodeStepExecutors } from "../../provision/first-boot/steps.ts";
+import { createInMemoryState, type NodeStateStore } from "../../state/open.ts";
+import { runBootstrap } from "../../supervisor/first-boot/bootstrap.ts";
+import { createBootstrapReporter } from "../../supervisor/first-boot/reporter.ts";
+import { checkPeersForRestore } from "../../supervisor/restore/greet.ts";
+import { peerControllersFilePath, fenceFilePath } from "../../supervisor/restore/stand-down.ts";
 import { wireguardExecutors } from "../../wireguard/run-steps.ts";
 import { type FakeApi, fakeApi } from "../support/fake-api.ts";
-import { restoreService } from "../support/restoring.ts";
-import type { Controller } from "./controllers.ts";
-import { filesBelow, largeFilesBelow, run, unitOf } from "./node.ts";
+import { createTestRestoreService } from "../support/restoring.ts";
+import type { SimulatedController } from "./controllers.ts";
+import { createRootedFiles, createRootedLargeFiles, execK0sUnderTest, createK0sSystemd } from "./node.ts";
 
-export interface Machine extends Controller {
+export interface ContractMachine extends SimulatedController {
   readonly host: Host;
-  readonly state: State;
+  readonly state: NodeStateStore;
   readonly api: FakeApi;
   /** Runs the first boot with the given document, or with the existing one. On failure it throws the bootstrap log. */
   readonly firstBoot: (document?: string) => Promise<void>;
@@ -42,7 +42,7 @@ const paths = nodePaths();
  * Turns a controller into a complete machine, which manages its k0s.yaml from then on. Opening it again after removing
  * its data simulates a reset.
  */
-export async function openMachine(controller: Controller): Promise<Machine> {
+export async function createContractMachine(controller: SimulatedController): Promise<ContractMachine> {
   const { k0s, address } = controller;
   k0s.write("/proc/meminfo", "MemTotal: 4000000 kB\n");
   k0s.write("/sys/fs/cgroup/cgroup.controllers", "cpu\n");
@@ -53,20 +53,26 @@ export async function openMachine(controller: Controller): Promise<Machine> {
     flags: ["UP"],
     addr_info: [{ family: "inet", local: address, prefixlen: 8, scope: "global" }],
   };
-  const unit = k0s.host(unitFile("k0scontroller"));
-  const own = unitOf(k0s, () => /^ExecStart=\S+ (.*)$/m.exec(readFileSync(unit, "utf8"))?.[1]?.split(" ") ?? []);
+  const unit = k0s.host(k0sUnitFilePath("k0scontroller"));
+  const own = createK0sSystemd(
+    k0s,
+    () => /^ExecStart=\S+ (.*)$/m.exec(readFileSync(unit, "utf8"))?.[1]?.split(" ") ?? [],
+  );
   /** Starts k0s under the same condition as the real unit (iso/rootfs/usr/lib/corium/may-start). */
   const start: Host["systemd"]["start"] = async (name) => {
     const exists = (path: string): boolean => existsSync(k0s.host(path));
-    if (exists(peersPath(paths))) await greetPeers({ host, paths, state });
-    return exists(stoodDownPath(paths)) ? ok(undefined) : own.systemd.start(name);
+    if (exists(peerControllersFilePath(paths))) await checkPeersForRestore({ host, paths, state });
+    return exists(fenceFilePath(paths)) ? ok(undefined) : own.systemd.start(name);
   };
   const restart: typeof start = async (name) => (name === UNIT ? own.systemd.restart(name) : ok(undefined));
   const systemd = { ...own.systemd, start, restart };
   const exec: Host["exec"] = async (request) => {
     const { argv, env } = request;
     if (argv[0] === K0S_BINARY) {
-      const result = await run(k0s, { ...request, env: { ...env, K0S_SIM_API: `https://${address}:6443` } });
+      const result = await execK0sUnderTest(k0s, {
+        ...request,
+        env: { ...env, K0S_SIM_API: `https://${address}:6443` },
+      });
       // The simulator writes the path of its test build into the unit, so replace it with the real path.
       if (argv[1] === "install")
         writeFileSync(unit, readFileSync(unit, "utf8").replace(/^ExecStart=\S+/m, `ExecStart=${K0S_BINARY}`));
@@ -76,9 +82,15 @@ export async function openMachine(controller: Controller): Promise<Machine> {
     const stdout = argv[0] === "ip" ? JSON.stringify(argv.includes("addr") ? [networkInterface] : []) : "";
     return { argv, stdout, stderr: "", exitCode: 0, signal: null, timedOut: false, truncated: false, durationMs: 0 };
   };
-  const host: Host = { ...realHost(), exec, files: filesBelow(k0s), large: largeFilesBelow(k0s), systemd };
-  const state = memoryState();
-  const restore = restoreService(host, state);
+  const host: Host = {
+    ...realHost(),
+    exec,
+    files: createRootedFiles(k0s),
+    large: createRootedLargeFiles(k0s),
+    systemd,
+  };
+  const state = createInMemoryState();
+  const restore = createTestRestoreService(host, state);
   const boot = { mode: "disk" } as const;
   return {
     ...controller,
@@ -90,15 +102,15 @@ export async function openMachine(controller: Controller): Promise<Machine> {
     async firstBoot(document) {
       if (document !== undefined) k0s.write(paths.config, document);
       const logLines: string[] = [];
-      const exitCode = await bootstrap({
+      const exitCode = await runBootstrap({
         ...restore,
         boot,
         cmdline: "",
-        reporter: createReporter(host.files, paths.runDir, "bootstrap", (line) => void logLines.push(line)),
+        reporter: createBootstrapReporter(host.files, paths.runDir, "bootstrap", (line) => void logLines.push(line)),
         findDocument: () => findDocument(host, { paths, boot, cmdline: "" }),
         executors: (ports) => ({
-          ...nodeExecutors(ports),
-          ...storageExecutors,
+          ...createNodeStepExecutors(ports),
+          ...storageStepExecutors,
           ...wireguardExecutors,
           ...k0sExecutors,
         }),

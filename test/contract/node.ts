@@ -6,30 +6,34 @@
 import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { ApplyDependencies, ApplyOutcome } from "../../apply/service/model.ts";
-import { serveApply } from "../../apply/service/serve.ts";
+import { handleApplyRequest } from "../../apply/service/serve.ts";
 import { parseDocument } from "../../config/load.ts";
 import { realClock } from "../../lib/host/clock.ts";
 import { realFiles } from "../../lib/host/files.ts";
-import { collect } from "../../lib/archive/stream.ts";
+import { collectStream } from "../../lib/archive/stream.ts";
 import { realLargeFiles } from "../../lib/host/large-files.ts";
 import { realHost } from "../../lib/host/real.ts";
 import type { ExecResult, Files, Host, Systemd } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { renderNode } from "../../provision/parts/render.ts";
-import { openState, type State } from "../../state/open.ts";
+import { openState, type NodeStateStore } from "../../state/open.ts";
 import { recordBaseline } from "../support/in-service.ts";
-import type { Program, Running } from "./program.ts";
+import type { K0sUnderTest, K0sProcess } from "./program.ts";
 
 export interface ContractNode {
   readonly host: Host;
-  readonly state: State;
+  readonly state: NodeStateStore;
   readonly dependencies: ApplyDependencies;
   apply(document: string, more?: { readonly ownPatch?: boolean; readonly isDryRun?: boolean }): Promise<ApplyOutcome>;
   close(): Promise<void>;
 }
 
 /** Starts a node that is already running `document`. `flags` are passed to `k0s controller`. */
-export async function openNode(k0s: Program, document: string, flags: readonly string[]): Promise<ContractNode> {
+export async function startContractNode(
+  k0s: K0sUnderTest,
+  document: string,
+  flags: readonly string[],
+): Promise<ContractNode> {
   const opened = openState({ database: join(k0s.directory, "corium.db"), marker: join(k0s.directory, "marker") });
   if (!opened.ok) throw new Error(opened.error.message);
   const state = opened.value;
@@ -46,11 +50,17 @@ export async function openNode(k0s: Program, document: string, flags: readonly s
   k0s.write("/etc/corium/config.yaml", document);
   mkdirSync(k0s.host("/run/corium"), { recursive: true });
   recordBaseline(state, document);
-  const unit = unitOf(k0s, () => ["controller", "--config", "/etc/k0s/k0s.yaml", ...flags]);
+  const unit = createK0sSystemd(k0s, () => ["controller", "--config", "/etc/k0s/k0s.yaml", ...flags]);
   const real = realHost();
   const exec: Host["exec"] = (request) =>
-    request.argv[0] === "journalctl" ? journal(unit.systemd) : run(k0s, request);
-  const host: Host = { ...real, files: filesBelow(k0s), large: largeFilesBelow(k0s), systemd: unit.systemd, exec };
+    request.argv[0] === "journalctl" ? journal(unit.systemd) : execK0sUnderTest(k0s, request);
+  const host: Host = {
+    ...real,
+    files: createRootedFiles(k0s),
+    large: createRootedLargeFiles(k0s),
+    systemd: unit.systemd,
+    exec,
+  };
   const dependencies: ApplyDependencies = {
     host,
     paths: { stateDir: "/var/lib/corium", config: "/etc/corium/config.yaml" },
@@ -64,7 +74,7 @@ export async function openNode(k0s: Program, document: string, flags: readonly s
     state,
     dependencies,
     apply: (text, more = {}) =>
-      serveApply(dependencies, {
+      handleApplyRequest(dependencies, {
         text,
         requester: { kind: "local" },
         ownPatch: false,
@@ -79,8 +89,8 @@ export async function openNode(k0s: Program, document: string, flags: readonly s
 }
 
 /** Executes a Host exec request with the k0s under test, and throws for any other program. */
-export async function run(
-  k0s: Program,
+export async function execK0sUnderTest(
+  k0s: K0sUnderTest,
   { argv, stdin, env, timeoutMs = 60_000 }: Parameters<Host["exec"]>[0],
 ): Promise<ExecResult> {
   if (argv[0] !== "/usr/bin/k0s") throw new Error(`${argv.join(" ")} would run on this machine`);
@@ -88,7 +98,7 @@ export async function run(
   const { exitCode, stdout, stderr } = await k0s.run(argv.slice(1), {
     timeoutMs,
     ...(typeof stdin === "string" || stdin instanceof Uint8Array ? { stdin } : {}),
-    ...(typeof stdin === "object" && Symbol.asyncIterator in stdin ? { stdin: await collect(stdin) } : {}),
+    ...(typeof stdin === "object" && Symbol.asyncIterator in stdin ? { stdin: await collectStream(stdin) } : {}),
     ...(env === undefined ? {} : { env }),
   });
   const durationMs = performance.now() - startMs;
@@ -111,7 +121,7 @@ async function journal(systemd: Pick<Systemd, "journalTail">): Promise<ExecResul
   return { argv: ["journalctl"], stdout: entries.join(""), stderr: "", ...ended };
 }
 
-export const largeFilesBelow = (k0s: Program): Host["large"] => ({
+export const createRootedLargeFiles = (k0s: K0sUnderTest): Host["large"] => ({
   readAt: (path, offset, length) => realLargeFiles.readAt(k0s.host(path), offset, length),
   writeAt: (path, offset, bytes) => realLargeFiles.writeAt(k0s.host(path), offset, bytes),
   resize: (path, sizeBytes) => realLargeFiles.resize(k0s.host(path), sizeBytes),
@@ -119,7 +129,7 @@ export const largeFilesBelow = (k0s: Program): Host["large"] => ({
   sizeBytes: (path) => realLargeFiles.sizeBytes(k0s.host(path)),
 });
 
-export function filesBelow(k0s: Program): Files {
+export function createRootedFiles(k0s: K0sUnderTest): Files {
   const real = realFiles();
   const resolvePath = (path: string): string => k0s.host(path);
   return {
@@ -146,8 +156,8 @@ export function filesBelow(k0s: Program): Files {
  * Creates a fake systemd that starts and stops the k0s under test. `argvOf` is called on every start to get its
  * arguments.
  */
-export function unitOf(k0s: Program, argvOf: () => readonly string[]): { readonly systemd: Systemd } {
-  let running: Running | undefined;
+export function createK0sSystemd(k0s: K0sUnderTest, argvOf: () => readonly string[]): { readonly systemd: Systemd } {
+  let running: K0sProcess | undefined;
   let startedMs = 0;
   const start = async () => {
     if (running === undefined) startedMs = realClock.monotonicMs();

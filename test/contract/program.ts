@@ -6,15 +6,15 @@
 import { closeSync, cpSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { buildStandIn } from "../qemu/k0s-sim/build.ts";
+import { buildK0sSimulator } from "../qemu/k0s-sim/build.ts";
 
-export interface Ran {
+export interface K0sCommandResult {
   readonly exitCode: number;
   readonly stdout: string;
   readonly stderr: string;
 }
 
-export interface RunOptions {
+export interface K0sRunOptions {
   /** A local file that also receives the raw standard output. */
   readonly outputPath?: string;
   readonly stdin?: string | Uint8Array;
@@ -22,7 +22,7 @@ export interface RunOptions {
   readonly timeoutMs?: number;
 }
 
-export interface Running {
+export interface K0sProcess {
   readonly pid: number;
   log(): Promise<string>;
   /** Sends SIGTERM, as systemd does, and returns the exit status. */
@@ -31,22 +31,22 @@ export interface Running {
   readonly exited: Promise<number>;
 }
 
-export interface Program {
+export interface K0sUnderTest {
   /** A fresh temporary directory. The simulator uses it as `/`. */
   readonly directory: string;
   /** Translates a path as k0s sees it into the path where the test can access it. */
   host(path: string): string;
   write(path: string, content: string): void;
-  run(argv: readonly string[], options?: RunOptions): Promise<Ran>;
-  start(argv: readonly string[], options?: RunOptions): Running;
+  run(argv: readonly string[], options?: K0sRunOptions): Promise<K0sCommandResult>;
+  start(argv: readonly string[], options?: K0sRunOptions): K0sProcess;
   dispose(): Promise<void>;
 }
 
-export const isReal = process.env["K0S"] !== undefined;
+export const usesRealK0s = process.env["K0S"] !== undefined;
 
 /** The directories that are private to each test. All others are shared with the machine. */
 const PRIVATE_DIRECTORIES = ["/etc", "/opt", "/run", "/usr/libexec", "/var/lib"];
-const isIsolated = isReal && process.getuid?.() === 0 && Bun.which("unshare") !== null;
+const isIsolated = usesRealK0s && process.getuid?.() === 0 && Bun.which("unshare") !== null;
 
 function prepareIsolatedRoot(directory: string): void {
   cpSync("/etc", join(directory, "etc"), { recursive: true, verbatimSymlinks: true });
@@ -69,7 +69,7 @@ const inMountNamespace = (directory: string, argv: readonly string[]): readonly 
 ];
 
 /** Returns the given test prerequisites for a real k0s, and none for the simulator. */
-export const realNeeds = (...needs: readonly string[]): readonly string[] => (isReal ? needs : []);
+export const realK0sPrerequisites = (...needs: readonly string[]): readonly string[] => (usesRealK0s ? needs : []);
 
 let built: Promise<string> | undefined;
 
@@ -85,30 +85,30 @@ async function programPath(): Promise<string> {
     process.on("exit", () => {
       rmSync(directory, { recursive: true, force: true });
     });
-    await buildStandIn(directory);
+    await buildK0sSimulator(directory);
     return join(directory, "usr/bin/k0s");
   })();
   return await built;
 }
 
-export async function openProgram(): Promise<Program> {
+export async function createK0sUnderTest(): Promise<K0sUnderTest> {
   const program = await programPath();
   const directory = mkdtempSync(join(tmpdir(), "k0s-contract-"));
   mkdirSync(join(directory, "etc/k0s/sim-faults"), { recursive: true });
   // Speed up the simulator, which otherwise waits as long as real k0s does.
   writeFileSync(join(directory, "etc/k0s/sim-faults/speed"), "20");
   if (isIsolated) prepareIsolatedRoot(directory);
-  const running: Running[] = [];
+  const running: K0sProcess[] = [];
   const isOwn = (path: string): boolean =>
     isIsolated && PRIVATE_DIRECTORIES.some((privateDir) => path.startsWith(`${privateDir}/`));
-  const host = (path: string): string => (isReal && !isOwn(path) ? path : join(directory, path));
+  const host = (path: string): string => (usesRealK0s && !isOwn(path) ? path : join(directory, path));
   const commandOf = (argv: readonly string[]): string[] => [
     ...(isIsolated ? inMountNamespace(directory, [program, ...argv]) : [program, ...argv]),
   ];
-  const environment = (extra: RunOptions["env"]): Record<string, string> => ({
+  const environment = (extra: K0sRunOptions["env"]): Record<string, string> => ({
     PATH: `${isIsolated ? `${directory}/bin:` : ""}${process.env["PATH"] ?? ""}`,
     HOME: "/root",
-    ...(isReal ? {} : { K0S_SIM_ROOT: directory, K0S_SIM_BUN: process.execPath }),
+    ...(usesRealK0s ? {} : { K0S_SIM_ROOT: directory, K0S_SIM_BUN: process.execPath }),
     ...extra,
   });
   return {
@@ -145,7 +145,7 @@ export async function openProgram(): Promise<Program> {
         stderr: output,
       });
       closeSync(output);
-      const started: Running = {
+      const started: K0sProcess = {
         pid: child.pid,
         log: () => Bun.file(log).text(),
         exited: child.exited,

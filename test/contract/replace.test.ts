@@ -1,12 +1,12 @@
 // budget: 300 s
 /** Tests replacing one of three simulated controllers, which is permanently lost, with a fourth. */
 import { afterEach, expect } from "bun:test";
-import { findRemains, removeRemains } from "../../k0s/cluster/remove.ts";
+import { planLostNodeRemoval, removeLostNode } from "../../k0s/cluster/remove.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
-import { hostOf, openControllers } from "./controllers.ts";
+import { createControllerHost, createControllerPool } from "./controllers.ts";
 
-const controllers = openControllers(47);
+const controllers = createControllerPool(47);
 afterEach(() => controllers.dispose(), 60_000);
 
 testNeeding(
@@ -23,11 +23,14 @@ testNeeding(
     await third.stop();
     await until("a leader", async () => (await a.kubectl("get", "--raw", "/readyz")).exitCode === 0);
 
-    const host = hostOf(a);
-    const [alive, gone] = await Promise.all([findRemains(host, "c2", true), findRemains(host, "c3", true)]);
+    const host = createControllerHost(a);
+    const [alive, gone] = await Promise.all([
+      planLostNodeRemoval(host, "c2", true),
+      planLostNodeRemoval(host, "c3", true),
+    ]);
     expect(alive).toMatchObject({ error: { code: "alive" } });
     if (!gone.ok) throw new Error(gone.error.message);
-    expect(await removeRemains(host, gone.value)).toMatchObject({ ok: true });
+    expect(await removeLostNode(host, gone.value)).toMatchObject({ ok: true });
     await until("it has left", async () => (await b.members()).join() === "c1,c2");
     await (await controllers.open(4)).start(token);
     await until("three again", async () => (await a.members()).join() === "c1,c2,c4");

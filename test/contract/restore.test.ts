@@ -4,27 +4,27 @@ import { Database } from "bun:sqlite";
 import { afterEach, expect } from "bun:test";
 import { mkdirSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { createApi } from "../../supervisor/server/app.ts";
-import { createDoor } from "../../supervisor/server/caller.ts";
+import { createAuthenticator } from "../../supervisor/server/caller.ts";
 import { type Listener, listenOnTls } from "../../supervisor/server/listener.ts";
-import { clusterIdOf } from "../../lib/archive/archive.ts";
+import { computeClusterId } from "../../lib/archive/archive.ts";
 import { API_PORT } from "../../api/wire.ts";
-import { isUp } from "../../k0s/service/control.ts";
+import { isUnitActiveOrStarting } from "../../k0s/service/control.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
-import { isOver } from "../../state/model.ts";
-import { documentReader } from "../../supervisor/node/known-document.ts";
-import { openServerIdentity } from "../../supervisor/node/server-identity.ts";
-import { formerWatcher } from "../../supervisor/watches/former-watch.ts";
-import { peersWatcher } from "../../supervisor/watches/peers-watch.ts";
-import { type StandDownWatcher, standDownWatcher } from "../../supervisor/restore/fence-watch.ts";
+import { isOperationFinished } from "../../state/model.ts";
+import { createCurrentDocumentReader } from "../../supervisor/node/known-document.ts";
+import { loadOrCreateServerIdentity } from "../../supervisor/node/server-identity.ts";
+import { createStaleControllerWatcher } from "../../supervisor/watches/former-watch.ts";
+import { createControllerAddressWatcher } from "../../supervisor/watches/peers-watch.ts";
+import { type FenceWatcher, createFenceWatcher } from "../../supervisor/restore/fence-watch.ts";
 import { testNeeding } from "../runner/needs.ts";
-import { askToRestore, openedBackup } from "../support/restoring.ts";
-import { DATASTORES } from "../qemu/k0s-sim/store.ts";
+import { uploadAndRestoreBackup, createDecryptedBackup } from "../support/restoring.ts";
+import { SIM_DATASTORE_PATHS } from "../qemu/k0s-sim/store.ts";
 import { until } from "../../sandbox/until.ts";
-import { openControllers } from "./controllers.ts";
-import { type Machine, openMachine } from "./machine.ts";
+import { createControllerPool } from "./controllers.ts";
+import { type ContractMachine, createContractMachine } from "./machine.ts";
 
 const NEEDS = ["the stand-in"];
-const controllers = openControllers(22);
+const controllers = createControllerPool(22);
 const listeners: Listener[] = [];
 afterEach(async () => {
   for (const each of listeners.splice(0)) await each.close();
@@ -32,7 +32,7 @@ afterEach(async () => {
 });
 
 /** All controllers share one host, so each needs an explicit address and etcd name. */
-const documentOf = (name: string, { address }: Machine, token?: string): string =>
+const documentOf = (name: string, { address }: ContractMachine, token?: string): string =>
   JSON.stringify({
     role: "controller",
     cluster: { name: "shop" },
@@ -48,56 +48,62 @@ const documentOf = (name: string, { address }: Machine, token?: string): string 
     },
   });
 
-const open = async (index: number): Promise<Machine> => openMachine(await controllers.open(index));
+const open = async (index: number): Promise<ContractMachine> => createContractMachine(await controllers.open(index));
 
-const portsOf = ({ host, state }: Machine) => ({
+const portsOf = ({ host, state }: ContractMachine) => ({
   host,
   state,
   paths: nodePaths(),
   say: () => {},
-  document: () => documentReader(state)()?.document,
+  document: () => createCurrentDocumentReader(state)()?.document,
 });
 
 /** Starts the machine's API on its own address, and the watcher that fences it and its peers. */
-async function serve(machine: Machine): Promise<StandDownWatcher> {
+async function serve(machine: ContractMachine): Promise<FenceWatcher> {
   const { host, state, api, address } = machine;
-  const standDown = standDownWatcher(portsOf(machine));
-  const identity = await openServerIdentity(host, nodePaths(), "corium");
+  const standDown = createFenceWatcher(portsOf(machine));
+  const identity = await loadOrCreateServerIdentity(host, nodePaths(), "corium");
   if (!identity.ok) throw new Error(identity.error.message);
   const { handle } = createApi({ ...api.services, standDown });
   listeners.push(
-    await listenOnTls({ ...identity.value, address, port: API_PORT, door: createDoor(state, host.clock), handle }),
+    await listenOnTls({
+      ...identity.value,
+      address,
+      port: API_PORT,
+      door: createAuthenticator(state, host.clock),
+      handle,
+    }),
   );
   return standDown;
 }
 
-async function isRunning({ host }: Machine): Promise<boolean> {
+async function isRunning({ host }: ContractMachine): Promise<boolean> {
   const status = await host.systemd.status("k0scontroller.service");
-  return status.ok && isUp(status.value);
+  return status.ok && isUnitActiveOrStarting(status.value);
 }
 
-const waitForApi = (machine: Machine) =>
+const waitForApi = (machine: ContractMachine) =>
   until("its cluster answers", async () => (await machine.kubectl("get", "nodes")).exitCode === 0);
 
-async function add(to: Machine, kind: "Namespace" | "Node", name: string): Promise<void> {
+async function add(to: ContractMachine, kind: "Namespace" | "Node", name: string): Promise<void> {
   to.k0s.write("/object.yaml", JSON.stringify({ apiVersion: "v1", kind, metadata: { name } }));
   expect((await to.kubectl("apply", "-f", to.k0s.host("/object.yaml"))).stderr).toBe("");
 }
 
-async function listNames(machine: Machine, ...what: readonly string[]): Promise<readonly string[]> {
+async function listNames(machine: ContractMachine, ...what: readonly string[]): Promise<readonly string[]> {
   const { stdout } = await machine.kubectl("get", ...what, "-o", "json");
   return (JSON.parse(stdout) as { items: { metadata: { name: string } }[] }).items.map(({ metadata }) => metadata.name);
 }
 
-const listTestNamespaces = async (machine: Machine): Promise<readonly string[]> =>
+const listTestNamespaces = async (machine: ContractMachine): Promise<readonly string[]> =>
   (await listNames(machine, "namespaces")).filter((name) => name.startsWith("made-"));
 
 /**
  * Counts the matching objects in the controller's own datastore, which is what a backup captures. Its API would return
  * the leader's data.
  */
-function countLocalObjects({ k0s }: Machine, keyPattern: string): number {
-  using datastore = new Database(k0s.host(`/var/lib/k0s/${DATASTORES.etcd}`), { readonly: true });
+function countLocalObjects({ k0s }: ContractMachine, keyPattern: string): number {
+  using datastore = new Database(k0s.host(`/var/lib/k0s/${SIM_DATASTORE_PATHS.etcd}`), { readonly: true });
   return datastore.query("SELECT key FROM objects WHERE key LIKE ?").all(keyPattern).length;
 }
 
@@ -120,12 +126,12 @@ async function threeWithBackup() {
     await b.k0s.run(["backup", "--save-path", "/saved"]);
     return readFileSync(b.k0s.host(`/saved/${readdirSync(b.k0s.host("/saved"))[0]}`));
   });
-  const backup = await openedBackup(
+  const backup = await createDecryptedBackup(
     {
       hostname: "c2",
       role: "controller",
       datastore: "etcd",
-      cluster: { name: "shop", id: clusterIdOf(readFileSync(b.k0s.host("/var/lib/k0s/pki/ca.crt"), "utf8")) },
+      cluster: { name: "shop", id: computeClusterId(readFileSync(b.k0s.host("/var/lib/k0s/pki/ca.crt"), "utf8")) },
       controllers: all.map(({ address }, position) => ({ name: `c${position + 1}`, address, isSelf: position === 1 })),
       nodes: ["c1", "c2", "c3", "w1"],
     },
@@ -137,11 +143,11 @@ async function threeWithBackup() {
 }
 
 /** Resets a stale controller and joins it again with a token from `to`. */
-async function resetAndRejoin(former: Machine, name: string, to: Machine): Promise<Machine> {
+async function resetAndRejoin(former: ContractMachine, name: string, to: ContractMachine): Promise<ContractMachine> {
   await former.switchOff();
   expect((await former.k0s.run(["reset"])).exitCode).toBe(0);
   rmSync(former.k0s.host("/var/lib/corium"), { recursive: true });
-  const rejoined = await openMachine(former);
+  const rejoined = await createContractMachine(former);
   await rejoined.firstBoot(documentOf(name, rejoined, await to.token()));
   return rejoined;
 }
@@ -154,11 +160,11 @@ testNeeding(
     const d = await open(4);
     const document = documentOf("c4", d);
     await a.switchOff();
-    expect((await askToRestore(d.api, backup, { document })).json["error"]).toStartWith(
+    expect((await uploadAndRestoreBackup(d.api, backup, { document })).json["error"]).toStartWith(
       `the former cluster is still there: c2 (${b.address}), c3 (${c.address}) answer`,
     );
     for (const each of [b, c]) await each.switchOff();
-    expect((await askToRestore(d.api, backup, { document })).status).toBe(202);
+    expect((await uploadAndRestoreBackup(d.api, backup, { document })).status).toBe(202);
     await d.firstBoot();
 
     expect(await listTestNamespaces(d)).toEqual(["made-before"]);
@@ -169,7 +175,7 @@ testNeeding(
     expect(readdirSync(d.k0s.host("/run/corium"))).not.toContain("restore");
     expect(readdirSync(d.k0s.directory)).not.toContain("tmp");
 
-    const watch = formerWatcher({ ...portsOf(d), memoryPath: "/run/corium/former.json" });
+    const watch = createStaleControllerWatcher({ ...portsOf(d), memoryPath: "/run/corium/former.json" });
     const troubles = async () => watch.round().then(() => watch.troubles().map(({ message }) => message));
     expect(await troubles()).toEqual([]);
     await b.switchOn();
@@ -194,18 +200,18 @@ testNeeding(
   async () => {
     const { a, b, c, backup } = await threeWithBackup();
     await until("c3 has all of it", async () => (await listNames(c, "nodes")).includes("w2"));
-    const { answer } = await askToRestore(c.api, backup, { isDry: true });
+    const { answer } = await uploadAndRestoreBackup(c.api, backup, { isDry: true });
     expect(answer.former.map(({ name, isAnswering }) => [name, isAnswering])).toEqual([
       ["c1", true],
       ["c2", true],
     ]);
     expect(answer.lost[1]).toEndWith(": w2");
-    for (const each of [c, a, b]) await peersWatcher(portsOf(each)).round();
+    for (const each of [c, a, b]) await createControllerAddressWatcher(portsOf(each)).round();
     for (const each of [c, a, b]) await each.switchOff();
     const restore = async () => {
-      const { operation } = (await askToRestore(c.api, backup)).answer;
+      const { operation } = (await uploadAndRestoreBackup(c.api, backup)).answer;
       return until("it is over", async () =>
-        c.state.operations.list().find(({ id, phase }) => id === operation && isOver(phase)),
+        c.state.operations.list().find(({ id, phase }) => id === operation && isOperationFinished(phase)),
       );
     };
 
@@ -233,7 +239,7 @@ testNeeding(
 
     const rejoined = await resetAndRejoin(a, "c1", c);
     const joined = await serve(rejoined);
-    await peersWatcher(portsOf(rejoined)).round();
+    await createControllerAddressWatcher(portsOf(rejoined)).round();
     await restored.round();
     await joined.round();
     await rejoined.switchOff();
@@ -254,7 +260,7 @@ testNeeding(
     );
     for (const each of [a, b, c]) await each.switchOff();
     const d = await open(4);
-    await askToRestore(d.api, backup, { document: documentOf("c4", d) });
+    await uploadAndRestoreBackup(d.api, backup, { document: documentOf("c4", d) });
     await d.firstBoot();
     const former = [await serve(b), await serve(c)];
     const switchOnBoth = () => Promise.all([b.switchOn(), c.switchOn()]);

@@ -7,25 +7,31 @@ import { afterEach, beforeEach, describe, expect } from "bun:test";
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { parse, stringify } from "yaml";
-import { freePort } from "../../sandbox/qemu/vm.ts";
+import { findFreePort } from "../../sandbox/qemu/vm.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
-import { isReal, openProgram, realNeeds, type Program, type Running } from "./program.ts";
+import {
+  usesRealK0s,
+  createK0sUnderTest,
+  realK0sPrerequisites,
+  type K0sUnderTest,
+  type K0sProcess,
+} from "./program.ts";
 
-let k0s: Program;
+let k0s: K0sUnderTest;
 let apiPort: number;
 let config: { readonly spec: Record<string, Record<string, unknown>> };
 
-const needs = realNeeds("root");
+const needs = realK0sPrerequisites("root");
 const CONFIG = "/etc/k0s/k0s.yaml";
 /** A build machine may use cgroup v1, which the pre-flight checks reject. */
 const FLAGS = ["--ignore-pre-flight-checks"];
 
 beforeEach(async () => {
-  k0s = await openProgram();
-  apiPort = await freePort();
+  k0s = await createK0sUnderTest();
+  apiPort = await findFreePort();
   config = parse((await k0s.run(["config", "create"])).stdout) as typeof config;
-  Object.assign(config.spec["api"] ?? {}, { port: apiPort, k0sApiPort: await freePort() });
+  Object.assign(config.spec["api"] ?? {}, { port: apiPort, k0sApiPort: await findFreePort() });
   writeConfig();
 });
 afterEach(() => k0s.dispose());
@@ -45,10 +51,10 @@ const setCharts = (...names: readonly string[]): void => {
   writeConfig();
 };
 
-async function start(...flags: readonly string[]): Promise<Running> {
+async function start(...flags: readonly string[]): Promise<K0sProcess> {
   const running = k0s.start(["controller", "--config", CONFIG, ...FLAGS, ...flags]);
   await until("k0s status answers", async () => (await k0s.run(["status"])).exitCode === 0, {
-    limitMs: isReal ? 180_000 : 60_000,
+    limitMs: usesRealK0s ? 180_000 : 60_000,
   });
   return running;
 }
@@ -58,7 +64,7 @@ const json = async <T>(argv: readonly string[]): Promise<T> => {
   if (result.exitCode !== 0) throw new Error(`${argv.join(" ")}: ${result.stderr}`);
   return JSON.parse(result.stdout) as T;
 };
-const get = (...argv: readonly string[]): ReturnType<Program["run"]> => k0s.run(["kubectl", "get", ...argv]);
+const get = (...argv: readonly string[]): ReturnType<K0sUnderTest["run"]> => k0s.run(["kubectl", "get", ...argv]);
 
 function writeStack(stack: string, files: Readonly<Record<string, string>>): string {
   const directory = k0s.host(`/var/lib/k0s/manifests/${stack}`);
@@ -130,7 +136,7 @@ describe("the API", () => {
       expect.arrayContaining(["dedicated:NoSchedule", "node-role.kubernetes.io/control-plane:NoSchedule"]),
     );
     await until("the node is Ready", async () => / Ready /.test((await get("nodes")).stdout), {
-      limitMs: isReal ? 180_000 : 60_000,
+      limitMs: usesRealK0s ? 180_000 : 60_000,
     });
     expect(readdirSync(k0s.host("/opt/cni/bin")).length).toBeGreaterThan(0);
   });

@@ -5,22 +5,22 @@
  */
 import { afterEach, expect } from "bun:test";
 import { parse } from "yaml";
-import { rerender } from "../../apply/rerender/rerender.ts";
-import { switchOn } from "../released/node.ts";
+import { rerenderIfNeeded } from "../../apply/rerender/rerender.ts";
+import { openReleasedNode } from "../released/node.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
-import { type Config, type Controller, openControllers } from "./controllers.ts";
-import type { Running } from "./program.ts";
+import { type ControllerConfig, type SimulatedController, createControllerPool } from "./controllers.ts";
+import type { K0sProcess } from "./program.ts";
 
-const controllers = openControllers(11);
+const controllers = createControllerPool(11);
 afterEach(() => controllers.dispose());
 
 /** Returns the founding controller's k0s.yaml before and after this release renders it again. */
-async function configs(): Promise<readonly [Config, Config]> {
-  const node = switchOn("founder");
-  const read = (): Config => parse(node.fake.text("/etc/k0s/k0s.yaml") ?? "") as Config;
+async function configs(): Promise<readonly [ControllerConfig, ControllerConfig]> {
+  const node = openReleasedNode("founder");
+  const read = (): ControllerConfig => parse(node.fake.text("/etc/k0s/k0s.yaml") ?? "") as ControllerConfig;
   const before = read();
-  expect(await rerender(node.gate)).toBe("succeeded");
+  expect(await rerenderIfNeeded(node.gate)).toBe("succeeded");
   const after = read();
   node.close();
   return [before, after];
@@ -30,7 +30,7 @@ async function configs(): Promise<readonly [Config, Config]> {
  * Adapts a config to loopback. keepalived needs real machines, so the address of `shared` replaces the virtual IP that
  * tokens point to.
  */
-function onLoopback({ spec, ...rest }: Config, shared: Controller): Config {
+function onLoopback({ spec, ...rest }: ControllerConfig, shared: SimulatedController): ControllerConfig {
   const { controlPlaneLoadBalancing: _, ...network } = spec["network"] as Readonly<Record<string, unknown>>;
   const api = spec["api"] as Readonly<Record<string, unknown>>;
   const external = api["externalAddress"] === undefined ? {} : { externalAddress: shared.address };
@@ -38,7 +38,7 @@ function onLoopback({ spec, ...rest }: Config, shared: Controller): Config {
 }
 
 /** Lists the Helm releases and their revisions, or returns undefined while the API does not respond. */
-async function releases(controller: Controller): Promise<string | undefined> {
+async function releases(controller: SimulatedController): Promise<string | undefined> {
   const { stdout, exitCode } = await controller.kubectl("get", "charts", "-n", "kube-system", "-o", "json");
   if (exitCode !== 0) return undefined;
   const { items } = JSON.parse(stdout) as { readonly items: readonly Chart[] };
@@ -59,7 +59,7 @@ testNeeding(
   async () => {
     const [before, after] = await configs();
     const all = [await controllers.open(1), await controllers.open(2), await controllers.open(3)] as const;
-    const runs = new Map<Controller, Running>();
+    const runs = new Map<SimulatedController, K0sProcess>();
     let joinToken: string | undefined;
     for (const each of all) {
       each.configure(onLoopback(before, all[0]));

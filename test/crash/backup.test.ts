@@ -3,33 +3,38 @@
  * disk.
  */
 import { expect, test } from "bun:test";
-import { collect } from "../../lib/archive/stream.ts";
+import { collectStream } from "../../lib/archive/stream.ts";
 import type { Files } from "../../lib/core/ports.ts";
-import { STAGING_DIRECTORIES } from "../../k0s/paths.ts";
+import { K0S_STAGING_DIRECTORIES } from "../../k0s/paths.ts";
 import { ok } from "../../lib/core/result.ts";
-import { runScheduled } from "../../supervisor/backup/operation.ts";
-import { backupNode, CLEAR, DAY_MS } from "../support/fake-backups.ts";
-import { openSample, operatorKey } from "../support/sample-backup.ts";
-import { type Subject, survey } from "./crash-points.ts";
+import { runScheduledBackup } from "../../supervisor/backup/operation.ts";
+import { createBackupTestNode, PLAINTEXT_MARKER, DAY_MS } from "../support/fake-backups.ts";
+import { decryptSampleBackup, generateBackupKeyPair } from "../support/sample-backup.ts";
+import { type CrashTestSubject, runAtEveryCrashPoint } from "./crash-points.ts";
 
-const ann = await operatorKey();
+const ann = await generateBackupKeyPair();
 const BACKUP_DIR = "/srv/data/backups";
 const DOCUMENT = `role: single\nbackup: {enabled: true, recipients: [${ann.recipient}], path: ${BACKUP_DIR}, keep: 1}\n`;
 const UNIT = `${import.meta.dir}/../../iso/rootfs/usr/lib/systemd/system/multi-user.target.wants/corium-remove-staging.service`;
 const REMOVED_AT_BOOT = /^ExecStart=\/usr\/bin\/rm -rf (.*)$/m.exec(await Bun.file(UNIT).text())?.[1]?.split(" ") ?? [];
 const NEVER = new AbortController().signal;
 
-const earlier = backupNode(DOCUMENT);
-await runScheduled(earlier.ports, NEVER);
+const earlier = createBackupTestNode(DOCUMENT);
+await runScheduledBackup(earlier.ports, NEVER);
 const [OLD = ""] = earlier.host.paths(BACKUP_DIR);
 
 /** `skipsSync` is for the negative control, whose disk reports a file as written before it is durable. */
-function createSubject(onCall?: () => void, skipsSync = false): Subject {
-  const { host, ports } = backupNode(DOCUMENT, onCall === undefined ? {} : { onCall });
+function createSubject(onCall?: () => void, skipsSync = false): CrashTestSubject {
+  const { host, ports } = createBackupTestNode(DOCUMENT, onCall === undefined ? {} : { onCall });
   host.put(OLD, earlier.host.node(OLD)?.content ?? "");
   host.sync();
   const write: Files["write"] = async (path, content) =>
-    ok(host.put(path, typeof content === "string" || content instanceof Uint8Array ? content : await collect(content)));
+    ok(
+      host.put(
+        path,
+        typeof content === "string" || content instanceof Uint8Array ? content : await collectStream(content),
+      ),
+    );
   const { operations } = ports.state;
   const faultyPorts = {
     ...ports,
@@ -40,16 +45,19 @@ function createSubject(onCall?: () => void, skipsSync = false): Subject {
   const violations: string[] = [];
   const checkInvariants = (): void => {
     if (host.paths(BACKUP_DIR).length === 0) violations.push("no backup is left");
-    const readable = host.paths().filter((path) => host.text(path)?.includes(CLEAR));
+    const readable = host.paths().filter((path) => host.text(path)?.includes(PLAINTEXT_MARKER));
     violations.push(...readable.filter((path) => !path.endsWith("/secrets/registry")));
   };
   return {
     host,
     async run() {
       host.setNow(host.clock.nowMs() + DAY_MS);
-      const result = await runScheduled(faultyPorts, NEVER);
+      const result = await runScheduledBackup(faultyPorts, NEVER);
       for (const name of host.paths(BACKUP_DIR)) {
-        const opened = await openSample({ name, bytes: host.node(name)?.content ?? new Uint8Array() }, ann.key);
+        const opened = await decryptSampleBackup(
+          { name, bytes: host.node(name)?.content ?? new Uint8Array() },
+          ann.key,
+        );
         if (!opened.ok) violations.push(opened.error.message);
       }
       return result.ok ? undefined : result.error.message;
@@ -71,16 +79,18 @@ function createSubject(onCall?: () => void, skipsSync = false): Subject {
 }
 
 test("a boot removes every staging directory", () => {
-  expect(REMOVED_AT_BOOT).toEqual(STAGING_DIRECTORIES);
+  expect(REMOVED_AT_BOOT).toEqual(K0S_STAGING_DIRECTORIES);
 });
 
 test("keeps a valid backup and leaves no plaintext after any failure or power loss", async () => {
-  const { calls, deaths, flaws } = await survey(createSubject);
+  const { calls, deaths, flaws } = await runAtEveryCrashPoint(createSubject);
   expect(flaws).toEqual([]);
   expect(Math.min(calls, deaths)).toBeGreaterThan(20);
 }, 120_000);
 
 test("negative control: detects a backup that is not durable when the old one is deleted", async () => {
-  const failure = await survey((onCall) => createSubject(onCall, true), { isControl: true }).catch(String);
+  const failure = await runAtEveryCrashPoint((onCall) => createSubject(onCall, true), { isControl: true }).catch(
+    String,
+  );
   expect(failure).toContain("no backup is left");
 });

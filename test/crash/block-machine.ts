@@ -4,9 +4,9 @@
  * mkfs, wipefs, sfdisk and mdadm flush their writes (observed with strace), and `cp` and `umount` do not.
  */
 import type { FakeHost, FakeProgram } from "../support/fake-host.ts";
-import type { Area, Remains, VolatileDisk } from "./volatile-disk.ts";
+import type { DiskAreaContent, UnflushedWriteFate, VolatileDisk } from "./volatile-disk.ts";
 
-export interface Table {
+export interface FakePartitionTable {
   readonly guid: string;
   readonly partitions: readonly {
     readonly number: number;
@@ -19,14 +19,14 @@ export interface Table {
 }
 
 /** A simulated filesystem's superblock. `run` links it to everything else that the same mkfs run wrote. */
-export interface Super {
+export interface FakeSuperblock {
   readonly type: string;
   readonly run: number;
   readonly uuid?: string;
   readonly label?: string;
 }
 
-export interface Member {
+export interface FakeMdSuperblock {
   readonly uuid: string;
   readonly name: string;
   readonly level: string;
@@ -35,7 +35,7 @@ export interface Member {
 }
 
 /** A simulated device node: a region on one disk, or the same region on each member of an array. */
-export interface Device {
+export interface FakeBlockDevice {
   readonly path: string;
   readonly kernelName: string;
   readonly type: string;
@@ -44,25 +44,25 @@ export interface Device {
   readonly disks: readonly VolatileDisk[];
 }
 
-export interface Mount {
-  readonly device: Device;
+export interface FakeMount {
+  readonly device: FakeBlockDevice;
   readonly point: string;
   readonly type: string;
   /** Other paths under which this mount is reachable. */
   readonly aliases: readonly string[];
 }
 
-export interface RunningArray {
+export interface FakeRunningArray {
   readonly kernelName: string;
   readonly uuid: string;
-  readonly members: readonly Device[];
+  readonly members: readonly FakeBlockDevice[];
 }
 
-export const MD_OFFSET = 4096;
-export const MD_DATA = 1024 * 1024;
-export const TORN = "torn";
+export const MD_SUPERBLOCK_OFFSET_BYTES = 4096;
+export const MD_DATA_OFFSET_BYTES = 1024 * 1024;
+export const TORN_WRITE = "torn";
 
-export class BlockMachine {
+export class SimulatedBlockLayer {
   readonly disks: readonly VolatileDisk[];
   /** Descriptions of the forbidden actions that were observed. */
   readonly violations: string[] = [];
@@ -71,11 +71,11 @@ export class BlockMachine {
   /** For a tool that syncs between stages, the number of stages that complete before a power loss interrupts it. */
   tearStage = 0;
   readsBackup = true;
-  arrays: RunningArray[] = [];
-  mounts: Mount[] = [];
+  arrays: FakeRunningArray[] = [];
+  mounts: FakeMount[] = [];
   #order: readonly VolatileDisk[];
   /** The partition tables as the kernel last read them. */
-  #tables = new Map<VolatileDisk, Table>();
+  #tables = new Map<VolatileDisk, FakePartitionTable>();
   #published: string[] = [];
   #runs = 0;
 
@@ -86,7 +86,7 @@ export class BlockMachine {
   }
 
   /** Simulates a power loss. The write caches are lost and the next boot finds the disks in a different order. */
-  powerCut(remains: () => Remains): void {
+  powerCut(remains: () => UnflushedWriteFate): void {
     for (const disk of this.disks) disk.powerCut(remains);
     this.arrays = [];
     this.mounts = [];
@@ -104,9 +104,11 @@ export class BlockMachine {
       return [disk.serial, names.map((name) => [name, disk.read(name)])];
     });
     const filesystems = this.devices().flatMap((device) => {
-      const found = superOf(device);
+      const found = readFakeSuperblock(device);
       if (found === undefined || this.holderOf(device) !== undefined) return [];
-      return [[found.label ?? "", isWhole(device) ? "whole" : "damaged", filesOf(device, found)]];
+      return [
+        [found.label ?? "", isFilesystemIntact(device) ? "whole" : "damaged", listFakeFilesystemFiles(device, found)],
+      ];
     });
     return { areas, filesystems: filesystems.toSorted(([a], [b]) => (String(a) < String(b) ? -1 : 1)) };
   }
@@ -129,12 +131,12 @@ export class BlockMachine {
    */
   readTable(disk: VolatileDisk): void {
     const primary = disk.read("0:pmbr") === true ? disk.read("0:table") : undefined;
-    const table = this.readsBackup ? tableOn(disk) : isTable(primary) ? primary : undefined;
+    const table = this.readsBackup ? readFakePartitionTable(disk) : isTable(primary) ? primary : undefined;
     if (table === undefined) this.#tables.delete(disk);
     else this.#tables.set(disk, table);
   }
 
-  devices(): readonly Device[] {
+  devices(): readonly FakeBlockDevice[] {
     const all = this.#order.flatMap((disk, at) => {
       const kernelName = `sd${"abcdefgh"[at]}`;
       const whole = {
@@ -145,7 +147,7 @@ export class BlockMachine {
         base: 0,
         disks: [disk],
       };
-      const parts = (this.#tables.get(disk)?.partitions ?? []).map((part): Device => ({
+      const parts = (this.#tables.get(disk)?.partitions ?? []).map((part): FakeBlockDevice => ({
         path: `/dev/${kernelName}${part.number}`,
         kernelName: `${kernelName}${part.number}`,
         type: "part",
@@ -155,31 +157,31 @@ export class BlockMachine {
       }));
       return [whole, ...parts];
     });
-    const arrays = this.arrays.map((array): Device => ({
+    const arrays = this.arrays.map((array): FakeBlockDevice => ({
       path: `/dev/${array.kernelName}`,
       kernelName: array.kernelName,
       type: "raid1",
-      sizeBytes: (array.members[0]?.sizeBytes ?? 0) - MD_DATA,
-      base: MD_DATA,
+      sizeBytes: (array.members[0]?.sizeBytes ?? 0) - MD_DATA_OFFSET_BYTES,
+      base: MD_DATA_OFFSET_BYTES,
       disks: array.members.flatMap(({ disks }) => disks),
     }));
     return [...all, ...arrays];
   }
 
-  tableOf(device: Device): Table | undefined {
+  tableOf(device: FakeBlockDevice): FakePartitionTable | undefined {
     const [disk] = device.disks;
     return device.type === "disk" && disk !== undefined ? this.#tables.get(disk) : undefined;
   }
 
   /** Returns the partition as udev sees it. udev reads partition names only from an intact table. */
-  partitionOf(device: Device): Table["partitions"][number] | undefined {
+  partitionOf(device: FakeBlockDevice): FakePartitionTable["partitions"][number] | undefined {
     const [disk] = device.disks;
     if (device.type !== "part" || disk?.read("0:pmbr") !== true) return undefined;
     return this.#tables.get(disk)?.partitions.find(({ startBytes }) => startBytes === device.base);
   }
 
   /** Finds a device by any of its paths. Returns undefined if there is no such device. */
-  find(path: string): Device | undefined {
+  find(path: string): FakeBlockDevice | undefined {
     const partUuid = /^\/dev\/disk\/by-partuuid\/(.+)$/.exec(path)?.[1];
     const uuid = /^\/dev\/disk\/by-uuid\/(.+)$/.exec(path)?.[1];
     const array = /^\/dev\/disk\/by-id\/md-uuid-(.+)$/.exec(path)?.[1];
@@ -187,17 +189,17 @@ export class BlockMachine {
       (device) =>
         device.path === path ||
         (partUuid !== undefined && this.partitionOf(device)?.uuid === partUuid) ||
-        (uuid !== undefined && superOf(device)?.uuid === uuid && !this.holderOf(device)) ||
+        (uuid !== undefined && readFakeSuperblock(device)?.uuid === uuid && !this.holderOf(device)) ||
         (array !== undefined &&
           this.arrays.some((each) => each.uuid === array && each.kernelName === device.kernelName)),
     );
   }
 
-  holderOf(device: Device): RunningArray | undefined {
+  holderOf(device: FakeBlockDevice): FakeRunningArray | undefined {
     return this.arrays.find(({ members }) => members.some(({ path }) => path === device.path));
   }
 
-  isBusy(device: Device): boolean {
+  isBusy(device: FakeBlockDevice): boolean {
     const parts = this.devices().filter(
       (each) => each.type === "part" && device.type === "disk" && each.disks[0] === device.disks[0],
     );
@@ -210,13 +212,13 @@ export class BlockMachine {
    * Simulates mkfs. The previous content is lost. The superblock is one sector and is written atomically, but the rest
    * spans many and can be torn.
    */
-  makeFilesystem(device: Device, superblock: Omit<Super, "run">): void {
-    const before = superOf(device);
-    if (before !== undefined && filesOf(device, before).some(([path]) => path.startsWith("/precious")))
+  makeFilesystem(device: FakeBlockDevice, superblock: Omit<FakeSuperblock, "run">): void {
+    const before = readFakeSuperblock(device);
+    if (before !== undefined && listFakeFilesystemFiles(device, before).some(([path]) => path.startsWith("/precious")))
       this.violations.push(`${device.path}: made a filesystem over one that had data in it`);
     const run = (this.#runs += 1);
-    write(device, "body", { value: run, torn: TORN });
-    write(device, "super", { value: { ...superblock, run } satisfies Super });
+    writeDeviceArea(device, "body", { value: run, torn: TORN_WRITE });
+    writeDeviceArea(device, "super", { value: { ...superblock, run } satisfies FakeSuperblock });
   }
 
   /** Writes the current state into the fake host's /sys, /dev and /proc. */
@@ -249,36 +251,46 @@ export class BlockMachine {
   }
 }
 
-export type Tools = Readonly<Record<string, FakeProgram>>;
+export type FakeBlockTools = Readonly<Record<string, FakeProgram>>;
 
-export const write = (device: Device, areaName: string, area: Area, owner?: string): void => {
+export const writeDeviceArea = (
+  device: FakeBlockDevice,
+  areaName: string,
+  area: DiskAreaContent,
+  owner?: string,
+): void => {
   for (const disk of device.disks) disk.write(`${device.base}:${areaName}`, area, owner);
 };
 /**
  * Reads from the first disk. Real RAID 1 may read any member, but a lagging member is synced with the first when the
  * array starts.
  */
-export const read = (device: Device, areaName: string): unknown => device.disks[0]?.read(`${device.base}:${areaName}`);
+export const readDeviceArea = (device: FakeBlockDevice, areaName: string): unknown =>
+  device.disks[0]?.read(`${device.base}:${areaName}`);
 
-export const flush = (device: Device): void => {
+export const flushDevice = (device: FakeBlockDevice): void => {
   for (const disk of device.disks) disk.flush();
 };
 
-export function superOf(device: Device): Super | undefined {
-  const found = read(device, "super");
-  return found === null ? undefined : (found as Super | undefined);
+export function readFakeSuperblock(device: FakeBlockDevice): FakeSuperblock | undefined {
+  const found = readDeviceArea(device, "super");
+  return found === null ? undefined : (found as FakeSuperblock | undefined);
 }
 
-export const isWhole = (device: Device): boolean => {
-  const found = superOf(device);
-  return found !== undefined && read(device, "body") === found.run;
+export const isFilesystemIntact = (device: FakeBlockDevice): boolean => {
+  const found = readFakeSuperblock(device);
+  return found !== undefined && readDeviceArea(device, "body") === found.run;
 };
 
-export const memberOf = (device: Device): Member | undefined =>
-  (device.disks[0]?.read(`${device.base + MD_OFFSET}:md`) ?? undefined) as Member | undefined;
+export const readFakeMdSuperblock = (device: FakeBlockDevice): FakeMdSuperblock | undefined =>
+  (device.disks[0]?.read(`${device.base + MD_SUPERBLOCK_OFFSET_BYTES}:md`) ?? undefined) as
+    FakeMdSuperblock | undefined;
 
 /** Lists the files of the filesystem that is currently on the device. */
-export function filesOf(device: Device, found: Super): readonly (readonly [string, unknown])[] {
+export function listFakeFilesystemFiles(
+  device: FakeBlockDevice,
+  found: FakeSuperblock,
+): readonly (readonly [string, unknown])[] {
   const prefix = `${device.base}:file:${found.run}:`;
   return (device.disks[0]?.names() ?? [])
     .filter((name) => name.startsWith(prefix))
@@ -286,9 +298,9 @@ export function filesOf(device: Device, found: Super): readonly (readonly [strin
 }
 
 /** Falls back to the backup GPT if the primary is damaged, as sfdisk and blkid do. */
-export function tableOn(disk: VolatileDisk): Table | undefined {
+export function readFakePartitionTable(disk: VolatileDisk): FakePartitionTable | undefined {
   const valid = ["0:table", "end:table"].map((name) => disk.read(name)).find((found) => isTable(found));
-  return valid as Table | undefined;
+  return valid as FakePartitionTable | undefined;
 }
 
-const isTable = (found: unknown): found is Table => typeof found === "object" && found !== null;
+const isTable = (found: unknown): found is FakePartitionTable => typeof found === "object" && found !== null;

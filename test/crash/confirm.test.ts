@@ -5,24 +5,24 @@
  * operation must say which. A change that was reported as kept must stay.
  */
 import { afterAll, describe, expect, test } from "bun:test";
-import { goOnWaiting } from "../../apply/operation.ts";
-import { recoverApplies } from "../../apply/recover.ts";
-import { serveApply } from "../../apply/service/serve.ts";
+import { resumeConfirmationWaits } from "../../apply/operation.ts";
+import { recoverInterruptedApplies } from "../../apply/recover.ts";
+import { handleApplyRequest } from "../../apply/service/serve.ts";
 import type { ApplyDependencies } from "../../apply/service/model.ts";
-import { resumeApply } from "../../apply/waiting.ts";
+import { confirmOrCancelApply } from "../../apply/waiting.ts";
 import { realRandom } from "../../lib/host/random.ts";
-import { mintAuthority } from "../../lib/pki/issue.ts";
+import { createOperatorCa } from "../../lib/pki/issue.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import { MachineDied } from "../support/fake-host.ts";
 import { fakeK0s } from "../support/fake-k0s.ts";
-import { type GateService, gateService, removeServices } from "../support/gate-service.ts";
+import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../support/gate-service.ts";
 
 const TIMEOUT_MS = 250_000;
 const requester = { kind: "local" } as const;
 const teller = { connection: 2, isOfNewCa: true } as const;
 
 const ca = async (name: string): Promise<string> =>
-  (await mintAuthority({ commonName: name, nowMs: Date.UTC(2026, 0, 1), random: realRandom })).certificate;
+  (await createOperatorCa({ commonName: name, nowMs: Date.UTC(2026, 0, 1), random: realRandom })).certificate;
 const [OLD_CA, NEW_CA] = [await ca("old"), await ca("new")];
 const document = (pem: string, extraYaml: string): string =>
   `role: single\nnode: {name: n1}\napi:\n  enabled: true\n  operatorCA: |\n    ${pem.trim().replaceAll("\n", "\n    ")}\n${extraYaml}`;
@@ -36,10 +36,10 @@ upgrades: {automatic: download}
 `,
 );
 
-afterAll(removeServices);
+afterAll(cleanUpApplyTestNodes);
 
 class Fixture {
-  readonly one: GateService = gateService(OLD, fakeK0s({ slowness: 0 }), { isInMemory: true });
+  readonly one: ApplyTestNode = createApplyTestNode(OLD, fakeK0s({ slowness: 0 }), { isInMemory: true });
   dependencies: ApplyDependencies = this.#fit(this.one.dependencies);
   isKept = false;
   #late = Promise.withResolvers<void>();
@@ -56,21 +56,21 @@ class Fixture {
   /** Applies the new document and returns the operation ID. Throws if the apply is refused. */
   async make(): Promise<string> {
     const request = { text: NEW, requester, ownPatch: false, isDryRun: false, confirmWithinMs: 60_000 };
-    const outcome = await serveApply(this.dependencies, request);
+    const outcome = await handleApplyRequest(this.dependencies, request);
     if (outcome.kind === "refused") throw new Error(outcome.body.error);
     return outcome.answer.operation ?? "";
   }
 
   async tell(id: string, word: "confirm" | "take-back"): Promise<void> {
-    const outcome = await resumeApply(this.dependencies, id, { word, teller });
+    const outcome = await confirmOrCancelApply(this.dependencies, id, { word, teller });
     this.isKept ||= outcome.kind === "answer";
   }
 
   async start(bootId?: string): Promise<void> {
     this.dependencies = this.#fit(this.one.reopen(bootId));
-    const recovered = await recoverApplies(this.dependencies);
+    const recovered = await recoverInterruptedApplies(this.dependencies);
     if (!recovered.ok) throw new Error(recovered.error.message);
-    await goOnWaiting(this.dependencies);
+    await resumeConfirmationWaits(this.dependencies);
   }
 
   /** Confirms any operation that is still waiting, or lets its confirmation time expire. */
@@ -129,7 +129,7 @@ function expectConsistent(fixture: Fixture): void {
   }
   if (fixture.isKept) expect(isNew).toBe(true);
   fixture.one.state().close();
-  removeServices();
+  cleanUpApplyTestNodes();
 }
 
 /**

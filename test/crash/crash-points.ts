@@ -2,18 +2,18 @@
  * Crashes an operation at every host call, in every crash mode, and runs it again from the durable state. The end state
  * must equal that of an undisturbed run. Each operation defines what counts as equal and what must never happen.
  */
-import type { Fate } from "../support/fake-call.ts";
+import type { InjectedFault } from "../support/fake-call.ts";
 import type { FakeHost } from "../support/fake-host.ts";
 import { MachineDied } from "../support/fake-host.ts";
-import { seeded } from "../qemu/harness/write-log.ts";
-import type { Remains } from "./volatile-disk.ts";
+import { createSeededFloatGenerator } from "../qemu/harness/write-log.ts";
+import type { UnflushedWriteFate } from "./volatile-disk.ts";
 
-export interface Subject {
+export interface CrashTestSubject {
   readonly host: FakeHost;
   /** Runs the operation once. Returns the failure message, or undefined on success. */
   run(): Promise<string | undefined>;
   /** Simulates a power loss and the following boot. */
-  powerCut(remains: () => Remains): void;
+  powerCut(remains: () => UnflushedWriteFate): void;
   /** Sets how many stages a tool that syncs between stages completes before a power loss interrupts it. */
   tear?(stage: number): void;
   /** Returns the invariant violations observed so far. */
@@ -29,9 +29,9 @@ export interface Subject {
   fingerprint(): string;
 }
 
-export interface Point {
+export interface CrashPoint {
   readonly call: number;
-  readonly fate: Fate;
+  readonly fate: InjectedFault;
   /**
    * What happens to unflushed writes. `alive` keeps all of them, because only the process died and the machine kept
    * running.
@@ -40,14 +40,14 @@ export interface Point {
   readonly stage?: number;
 }
 
-export interface Flaw extends Point {
+export interface CrashTestFailure extends CrashPoint {
   readonly name: string;
   readonly problem: string;
 }
 
-export type Way = Omit<Point, "call">;
+export type CrashMode = Omit<CrashPoint, "call">;
 
-export const WAYS: readonly Way[] = [
+export const ALL_CRASH_MODES: readonly CrashMode[] = [
   { fate: "fails", cache: "dropped" },
   { fate: "before", cache: "alive" },
   { fate: "before", cache: "dropped" },
@@ -61,19 +61,19 @@ export const WAYS: readonly Way[] = [
 ];
 
 /** The crash modes that are power losses, excluding failed calls and process crashes. */
-export const CUTS = WAYS.filter(({ fate, cache }) => fate !== "fails" && cache !== "alive");
+export const POWER_LOSS_MODES = ALL_CRASH_MODES.filter(({ fate, cache }) => fate !== "fails" && cache !== "alive");
 
-export interface Survey {
+export interface CrashTestReport {
   /** The number of host calls in an undisturbed run. */
   readonly calls: number;
   /** The number of distinct crashes that were tested. */
   readonly deaths: number;
-  readonly flaws: readonly Flaw[];
+  readonly flaws: readonly CrashTestFailure[];
 }
 
-function createCacheFateChooser(cache: Point["cache"], seed: number): () => Remains {
+function createCacheFateChooser(cache: CrashPoint["cache"], seed: number): () => UnflushedWriteFate {
   if (cache !== "mixed") return () => (cache === "kept" ? "kept" : "lost");
-  const random = seeded(seed);
+  const random = createSeededFloatGenerator(seed);
   return () => {
     const chance = random();
     return chance < 0.45 ? "kept" : chance < 0.9 ? "lost" : "torn";
@@ -84,12 +84,15 @@ function createCacheFateChooser(cache: Point["cache"], seed: number): () => Rema
  * Crashes the subject at each of its host calls and reports every run that does not recover. With `isControl` (a
  * negative control) it stops at the first failure.
  */
-export async function survey(
-  createSubject: (onCall?: () => void) => Subject,
-  { ways = WAYS, isControl = false }: { readonly ways?: readonly Way[]; readonly isControl?: boolean } = {},
-): Promise<Survey> {
+export async function runAtEveryCrashPoint(
+  createSubject: (onCall?: () => void) => CrashTestSubject,
+  {
+    ways = ALL_CRASH_MODES,
+    isControl = false,
+  }: { readonly ways?: readonly CrashMode[]; readonly isControl?: boolean } = {},
+): Promise<CrashTestReport> {
   const fingerprints: string[] = [];
-  const reference: Subject = createSubject(() => fingerprints.push(reference.fingerprint()));
+  const reference: CrashTestSubject = createSubject(() => fingerprints.push(reference.fingerprint()));
   const failure = await reference.run();
   if (failure !== undefined) throw new Error(`undisturbed it fails: ${failure}`);
   const calls = fingerprints.length;
@@ -98,7 +101,7 @@ export async function survey(
   reference.powerCut(() => "lost");
   const expected = reference.state();
   if (reference.violations().length > 0) throw new Error(`undisturbed: ${reference.violations().join("; ")}`);
-  const flaws: Flaw[] = [];
+  const flaws: CrashTestFailure[] = [];
   let deaths = 0;
   for (let call = 1; call <= calls; call += 1) {
     // Most calls only read. A crash before, during or after such a call leaves the same state as the previous one, so
@@ -110,7 +113,7 @@ export async function survey(
       if (mode.fate !== "fails") deaths += 1;
       const point = { call, ...mode };
       const subject = createSubject();
-      for (const problem of await crashAndRecover(subject, point, expected, call * WAYS.length + index))
+      for (const problem of await crashAndRecover(subject, point, expected, call * ALL_CRASH_MODES.length + index))
         flaws.push({ ...point, name: subject.host.calls[call - 1] ?? "", problem });
       if (isControl && flaws.length > 0) return { calls, deaths, flaws };
     }
@@ -119,8 +122,8 @@ export async function survey(
 }
 
 async function crashAndRecover(
-  subject: Subject,
-  point: Point,
+  subject: CrashTestSubject,
+  point: CrashPoint,
   expected: string,
   seed: number,
 ): Promise<readonly string[]> {

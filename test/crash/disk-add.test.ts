@@ -1,22 +1,22 @@
 /** Tests adding storage to a node in service: refusals, rollbacks and a crash at every call. */
 // budget: 900 s
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import { expectedNode } from "../../apply/expected.ts";
-import { serveApply } from "../../apply/service/serve.ts";
+import { renderExpectedNode } from "../../apply/expected.ts";
+import { handleApplyRequest } from "../../apply/service/serve.ts";
 import type { AddStorageAnswer } from "../../api/arrays.ts";
-import { readInventory } from "../../disks/read-inventory.ts";
+import { readDiskInventory } from "../../disks/read-inventory.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { beginAddition, resumeAddition } from "../../supervisor/operations/disk-add/carry-out.ts";
-import { lookAtAddition } from "../../supervisor/operations/disk-add/look.ts";
-import type { DiskAdding } from "../../supervisor/operations/disk-add/model.ts";
-import { fakeApi, operator } from "../support/fake-api.ts";
+import { startDiskAddition, resumeDiskAddition } from "../../supervisor/operations/disk-add/carry-out.ts";
+import { previewDiskAddition } from "../../supervisor/operations/disk-add/look.ts";
+import type { DiskAddPorts } from "../../supervisor/operations/disk-add/model.ts";
+import { fakeApi, operatorCaller } from "../support/fake-api.ts";
 import { fakeHost, type FakeProgram, MachineDied } from "../support/fake-host.ts";
-import { addStorage, BARE, growingNode } from "../support/growing-node.ts";
-import { BlockMachine, superOf } from "./block-machine.ts";
-import { CUTS, type Subject, survey } from "./crash-points.ts";
-import { diskTools } from "./disk-tools.ts";
-import { raidTools } from "./raid-tools.ts";
-import { disksOf, inOrder, mountUnit, powerOn } from "./storage-rig.ts";
+import { addStorageAndWait, DOCUMENT_WITHOUT_STORAGE, createDiskAddTestNode } from "../support/growing-node.ts";
+import { SimulatedBlockLayer, readFakeSuperblock } from "./block-machine.ts";
+import { POWER_LOSS_MODES, type CrashTestSubject, runAtEveryCrashPoint } from "./crash-points.ts";
+import { createFakeDiskTools } from "./disk-tools.ts";
+import { createFakeRaidTools } from "./raid-tools.ts";
+import { createSampleDataDisks, normalizeStorageIds, startFakeMountUnit, bootWithFakeStorage } from "./storage-rig.ts";
 
 setDefaultTimeout(600_000);
 
@@ -24,32 +24,33 @@ const MEDIA = "{ name: media, device: { serial: C }, filesystem: xfs, mountPoint
 const RAW = "{ name: raw, device: { serial: BLANK }, filesystem: none }";
 const MIRROR =
   "raid: [{ name: data, level: 1, devices: [{ serial: A }, { serial: B }], mountPoint: /srv/data, wipe: true }]\n";
-const withDisks = (...disks: readonly string[]): string => `${BARE}disks: [${disks.join(", ")}]\n`;
+const withDisks = (...disks: readonly string[]): string => `${DOCUMENT_WITHOUT_STORAGE}disks: [${disks.join(", ")}]\n`;
 const DOCUMENT_WITH_STORAGE = withDisks(MEDIA) + MIRROR;
 
-function setUp(onCall?: () => void, running = BARE) {
-  const machine = new BlockMachine(disksOf());
+function setUp(onCall?: () => void, running = DOCUMENT_WITHOUT_STORAGE) {
+  const machine = new SimulatedBlockLayer(createSampleDataDisks());
   const mountPointOf = (unit: string): string => `/${unit.replace(/\.mount$/, "").replaceAll("-", "/")}`;
   const host = fakeHost({
     ...(onCall === undefined ? {} : { onCall }),
-    programs: { ...diskTools(machine), ...raidTools(machine) },
+    programs: { ...createFakeDiskTools(machine), ...createFakeRaidTools(machine) },
     newUnits: (name) => ({
-      onStart: (fake) => mountUnit(machine, name, fake),
+      onStart: (fake) => startFakeMountUnit(machine, name, fake),
       onStop: () => void (machine.mounts = machine.mounts.filter(({ point }) => point !== mountPointOf(name))),
     }),
   });
   machine.publish(host);
-  const node = growingNode({ host, inventory: () => readInventory(host, { mode: "disk" }) }, running);
+  const node = createDiskAddTestNode({ host, inventory: () => readDiskInventory(host, { mode: "disk" }) }, running);
   const written = () => machine.disks.filter(({ writes }) => writes > 0).map(({ serial }) => serial);
-  const mounts = () => machine.mounts.map(({ point, device }) => `${point} ${superOf(device)?.label}`).toSorted();
+  const mounts = () =>
+    machine.mounts.map(({ point, device }) => `${point} ${readFakeSuperblock(device)?.label}`).toSorted();
   const reboot = (): void => {
     machine.powerCut(() => "lost");
-    powerOn(host, machine);
+    bootWithFakeStorage(host, machine);
   };
   return { machine, host, node, state: node.state, written, mounts, reboot };
 }
 
-function createSubject(onCall?: () => void, sabotage = (node: DiskAdding) => node): Subject {
+function createSubject(onCall?: () => void, sabotage = (node: DiskAddPorts) => node): CrashTestSubject {
   const { machine, host, node: intactNode, state, written, mounts } = setUp(onCall);
   const node = sabotage(intactNode);
   const isAdded = (): boolean => state.baseline.get()?.document.text === DOCUMENT_WITH_STORAGE;
@@ -59,16 +60,16 @@ function createSubject(onCall?: () => void, sabotage = (node: DiskAdding) => nod
     host,
     async run() {
       const interrupted = state.operations.running();
-      await resumeAddition(node);
+      await resumeDiskAddition(node);
       const resumed = interrupted === undefined ? undefined : state.operations.get(interrupted.id);
       // Once steps were planned, the node resumes an interrupted addition by itself. Otherwise the operator must
       // request it again.
       if (resumed !== undefined && resumed.steps.length > 0) return resumed.failureReason;
-      return isAdded() ? undefined : addStorage(node, DOCUMENT_WITH_STORAGE);
+      return isAdded() ? undefined : addStorageAndWait(node, DOCUMENT_WITH_STORAGE);
     },
     powerCut(remains) {
       machine.powerCut(remains);
-      powerOn(host, machine);
+      bootWithFakeStorage(host, machine);
     },
     violations: () => [
       ...machine.violations,
@@ -93,7 +94,7 @@ function createSubject(onCall?: () => void, sabotage = (node: DiskAdding) => nod
           state.journal.intents().filter((each) => each.closedAtMs === undefined),
         ],
       };
-      return inOrder(JSON.stringify(found, null, 1));
+      return normalizeStorageIds(JSON.stringify(found, null, 1));
     },
     promises: () =>
       state.journal.intents().flatMap(({ stepId, step }) => ("uuid" in step ? `${stepId} ${String(step.uuid)}` : [])),
@@ -111,39 +112,46 @@ function createSubject(onCall?: () => void, sabotage = (node: DiskAdding) => nod
 }
 
 test("reaches the same end state and writes no other disk after a power loss, daemon crash or failed call at any point", async () => {
-  const { calls, deaths, flaws } = await survey(createSubject);
+  const { calls, deaths, flaws } = await runAtEveryCrashPoint(createSubject);
   expect(flaws.slice(0, 5)).toEqual([]);
   expect(calls).toBeGreaterThan(200);
   expect(deaths).toBeGreaterThan(150);
 });
 
 test("negative control: detects a node that does not record the addition it started", async () => {
-  const forgetful = (node: DiskAdding): DiskAdding => ({
+  const forgetful = (node: DiskAddPorts): DiskAddPorts => ({
     ...node,
     state: { ...node.state, meta: { ...node.state.meta, set: () => undefined } },
   });
-  const { flaws } = await survey((onCall) => createSubject(onCall, forgetful), { ways: CUTS, isControl: true });
+  const { flaws } = await runAtEveryCrashPoint((onCall) => createSubject(onCall, forgetful), {
+    ways: POWER_LOSS_MODES,
+    isControl: true,
+  });
   expect(flaws[0]?.problem).toMatch(/the next run fails/);
 });
 
 test("records the new storage and does not rewrite existing disks", async () => {
   const { machine, host, node, state, mounts, reboot } = setUp();
-  expect(await addStorage(node, withDisks(MEDIA))).toBeUndefined();
+  expect(await addStorageAndWait(node, withDisks(MEDIA))).toBeUndefined();
   const writesOfC = () => machine.disks.find(({ serial }) => serial === "C")?.writes;
   const [writes, hash] = [writesOfC(), state.baseline.get()?.inputHash];
-  expect(await addStorage(node, DOCUMENT_WITH_STORAGE)).toBeUndefined();
+  expect(await addStorageAndWait(node, DOCUMENT_WITH_STORAGE)).toBeUndefined();
   expect(writesOfC()).toBe(writes);
   reboot();
   expect(mounts()).toEqual(["/srv/data corium-data", "/srv/media corium-media"]);
   const [baseline, document] = [state.baseline.get(), node.parse(DOCUMENT_WITH_STORAGE, 0).document];
   if (baseline === undefined || document === undefined) throw new Error("nothing is recorded");
   expect(baseline.inputHash).not.toBe(hash);
-  const { files } = expectedNode({ document, node: baseline, owned: state.owned.list() });
+  const { files } = renderExpectedNode({ document, node: baseline, owned: state.owned.list() });
   expect(Object.keys(baseline.rendered)).toHaveLength(3);
   for (const [path, sum] of Object.entries(baseline.rendered))
     expect(sha256Of(files.get(path)?.content ?? "")).toBe(sum);
   expect(host.text(node.paths.config)).toBe(DOCUMENT_WITH_STORAGE);
-  expect(state.documents.list().map(({ text }) => text)).toEqual([DOCUMENT_WITH_STORAGE, withDisks(MEDIA), BARE]);
+  expect(state.documents.list().map(({ text }) => text)).toEqual([
+    DOCUMENT_WITH_STORAGE,
+    withDisks(MEDIA),
+    DOCUMENT_WITHOUT_STORAGE,
+  ]);
   expect(state.events.last().map(({ message }) => message)).toContain("raid[data] added to the node");
 });
 
@@ -169,10 +177,11 @@ describe("refuses without writing anything", () => {
   };
   test.each(Object.entries(cases))("%s", async (_, [text, expectedError]) => {
     const { host, node, state, written } = setUp();
-    expect(await addStorage(node, withDisks(MEDIA, RAW))).toBeUndefined();
+    expect(await addStorageAndWait(node, withDisks(MEDIA, RAW))).toBeUndefined();
     host.put("/srv/full/precious", "data");
     host.put("/srv/link", "", { kind: "symlink", target: "/var/lib/k0s" });
-    for (const isOwnLost of [false, true]) expect(await addStorage(node, text, isOwnLost)).toMatch(expectedError);
+    for (const isOwnLost of [false, true])
+      expect(await addStorageAndWait(node, text, isOwnLost)).toMatch(expectedError);
     expect(written()).toEqual(["C"]);
     expect(state.operations.list()).toHaveLength(1);
   });
@@ -180,12 +189,12 @@ describe("refuses without writing anything", () => {
   test("a volume on an array that is in use, and a mount point inside an unmounted filesystem", async () => {
     const { machine, node } = setUp();
     const bare = MIRROR.replace("mountPoint: /srv/data", "filesystem: none");
-    expect(await addStorage(node, withDisks(MEDIA) + bare)).toBeUndefined();
+    expect(await addStorageAndWait(node, withDisks(MEDIA) + bare)).toBeUndefined();
     const volume = "luks: [{ name: v, device: /dev/md/data, unlock: passphrase, passphrase: long enough to be one }]\n";
-    expect(await addStorage(node, withDisks(MEDIA) + bare + volume)).toMatch(/array data is in service/);
+    expect(await addStorageAndWait(node, withDisks(MEDIA) + bare + volume)).toMatch(/array data is in service/);
     machine.mounts = [];
     const inner = "{ name: in, device: { serial: BLANK }, mountPoint: /srv/media/in }";
-    expect(await addStorage(node, withDisks(MEDIA, inner) + bare)).toMatch(
+    expect(await addStorageAndWait(node, withDisks(MEDIA, inner) + bare)).toMatch(
       /lies in \/srv\/media, which is not mounted/,
     );
   });
@@ -193,9 +202,9 @@ describe("refuses without writing anything", () => {
   test("a raw disk that is in use, even if the node lost its records or the disk was swapped", async () => {
     const { node, state, written } = setUp(undefined, withDisks(RAW));
     const text = withDisks(RAW, "{ name: new, device: /dev/sdf, mountPoint: /srv/new }");
-    expect(await addStorage(node, text)).toMatch(/serial BLANK.* belongs to disks\[raw\]/);
+    expect(await addStorageAndWait(node, text)).toMatch(/serial BLANK.* belongs to disks\[raw\]/);
     state.owned.put({ kind: "disk", name: "raw", uuid: "u", disks: [{ serial: "BLANK", sizeBytes: 1 }] });
-    expect(await addStorage(node, text)).toMatch(/serial BLANK.* belongs to disks\[raw\]/);
+    expect(await addStorageAndWait(node, text)).toMatch(/serial BLANK.* belongs to disks\[raw\]/);
     expect(written()).toEqual([]);
   });
 
@@ -206,7 +215,7 @@ describe("refuses without writing anything", () => {
       isDryRun: true,
       requester: { kind: "local" },
     } as const;
-    expect(await serveApply(setUp().node, request)).toMatchObject({
+    expect(await handleApplyRequest(setUp().node, request)).toMatchObject({
       status: 409,
       body: { reason: "immutable", error: expect.stringContaining("`cctl disk add ADDR --file FILE`") },
     });
@@ -227,13 +236,13 @@ describe("rolling back an addition", () => {
         return "";
       };
       host.programs.set("chattr", chattr);
-      wasInterrupted = await addStorage(node, DOCUMENT_WITH_STORAGE).then(
+      wasInterrupted = await addStorageAndWait(node, DOCUMENT_WITH_STORAGE).then(
         () => false,
         (thrown: unknown) => thrown instanceof MachineDied,
       );
       host.programs.set("chattr", () => "");
       if (wasInterrupted) reboot();
-      await resumeAddition(node);
+      await resumeDiskAddition(node);
       expect(state.operations.list()).toMatchObject([
         { phase: "rolled-back", failureReason: expect.stringContaining("not empty") },
       ]);
@@ -243,9 +252,9 @@ describe("rolling back an addition", () => {
         [],
         [],
       ]);
-      expect(state.baseline.get()?.document.text).toBe(BARE);
+      expect(state.baseline.get()?.document.text).toBe(DOCUMENT_WITHOUT_STORAGE);
       if (!wasInterrupted) break;
-      expect(await addStorage(node, DOCUMENT_WITH_STORAGE.replace("/srv/media", "/srv/other"))).toBeUndefined();
+      expect(await addStorageAndWait(node, DOCUMENT_WITH_STORAGE.replace("/srv/media", "/srv/other"))).toBeUndefined();
       expect(machine.violations).toEqual([]);
     }
   });
@@ -254,9 +263,9 @@ describe("rolling back an addition", () => {
     const { host, node, state, written, reboot } = setUp();
     host.programs.set("mkfs.ext4", (_, fake) => (fake.dieAt(1, "before"), ""));
     const text = withDisks("{ name: new, device: /dev/sdc, mountPoint: /srv/new, wipe: true }");
-    await expect(addStorage(node, text)).rejects.toBeInstanceOf(MachineDied);
+    await expect(addStorageAndWait(node, text)).rejects.toBeInstanceOf(MachineDied);
     reboot();
-    await resumeAddition(node);
+    await resumeDiskAddition(node);
     expect(state.operations.list()[0]?.failureReason).toContain("not those that were agreed to");
     expect(written()).toEqual([]);
   });
@@ -266,12 +275,12 @@ describe("rolling back an addition", () => {
     const mkfs = host.programs.get("mkfs.xfs");
     if (mkfs === undefined) throw new Error("no mkfs");
     host.programs.set("mkfs.xfs", (_, fake) => (fake.dieAt(1, "before"), ""));
-    await expect(addStorage(node, withDisks(MEDIA))).rejects.toBeInstanceOf(MachineDied);
+    await expect(addStorageAndWait(node, withDisks(MEDIA))).rejects.toBeInstanceOf(MachineDied);
     host.programs.set("mkfs.xfs", mkfs);
     const disk = machine.disks.find(({ serial }) => serial === "C");
     disk?.put("0:super", { type: "ext4", run: -1, uuid: "c", label: "LATE" });
     reboot();
-    await resumeAddition(node);
+    await resumeDiskAddition(node);
     expect(state.operations.list()[0]?.failureReason).toContain("has got data since");
     expect(written()).toEqual([]);
   });
@@ -280,10 +289,10 @@ describe("rolling back an addition", () => {
 test("reports no drift for a disk and an array with the same name", async () => {
   const { host, node, state } = setUp();
   const text = DOCUMENT_WITH_STORAGE.replace("name: media", "name: data");
-  expect(await addStorage(node, text)).toBeUndefined();
+  expect(await addStorageAndWait(node, text)).toBeUndefined();
   const [baseline, document] = [state.baseline.get(), node.parse(text, 0).document];
   if (baseline === undefined || document === undefined) throw new Error("nothing is recorded");
-  const { files } = expectedNode({ document, node: baseline, owned: state.owned.list() });
+  const { files } = renderExpectedNode({ document, node: baseline, owned: state.owned.list() });
   for (const path of Object.keys(baseline.rendered)) expect(files.get(path)?.content).toBe(host.text(path) ?? "");
 });
 
@@ -292,9 +301,9 @@ test("POST /v1/disks/add shows serials and the data to be erased, and executes o
   let ended: Promise<void> | undefined;
   const { call } = await fakeApi({
     diskAdditions: {
-      plan: (request) => lookAtAddition(node, request),
+      plan: (request) => previewDiskAddition(node, request),
       begin(planned, requester) {
-        const started = beginAddition(node, planned, requester);
+        const started = startDiskAddition(node, planned, requester);
         if (started.kind === "begun") ended = started.ended;
         return started;
       },
@@ -313,7 +322,7 @@ test("POST /v1/disks/add shows serials and the data to be erased, and executes o
     (
       await call("POST", "/v1/disks/add", {
         json: { document: DOCUMENT_WITH_STORAGE, confirmation },
-        as: operator("operator"),
+        as: operatorCaller("operator"),
       })
     ).status,
   ).toBe(403);

@@ -4,26 +4,37 @@
  */
 import type { ExecResult } from "../../lib/core/ports.ts";
 import type { FakeHost, FakeProgram } from "../support/fake-host.ts";
-import type { BlockMachine, Device, Tools } from "./block-machine.ts";
-import { flush, MD_OFFSET, memberOf, read, superOf, tableOn, write } from "./block-machine.ts";
+import type { SimulatedBlockLayer, FakeBlockDevice, FakeBlockTools } from "./block-machine.ts";
+import {
+  flushDevice,
+  MD_SUPERBLOCK_OFFSET_BYTES,
+  readFakeMdSuperblock,
+  readDeviceArea,
+  readFakeSuperblock,
+  readFakePartitionTable,
+  writeDeviceArea,
+} from "./block-machine.ts";
 
-export const failed = (stderr: string, exitCode = 1): Partial<ExecResult> => ({ exitCode, stderr: `${stderr}\n` });
+export const failedExecResult = (stderr: string, exitCode = 1): Partial<ExecResult> => ({
+  exitCode,
+  stderr: `${stderr}\n`,
+});
 
-export const last = (argv: readonly string[]): string => argv.at(-1) ?? "";
+export const lastArgument = (argv: readonly string[]): string => argv.at(-1) ?? "";
 
 /**
  * Creates a fake program that operates on the device named by its last argument, and fails if that device does not
  * exist.
  */
-export const onDevice =
+export const createFakeDeviceTool =
   (
-    machine: BlockMachine,
-    work: (device: Device, argv: readonly string[], fake: FakeHost) => string | Partial<ExecResult>,
+    machine: SimulatedBlockLayer,
+    work: (device: FakeBlockDevice, argv: readonly string[], fake: FakeHost) => string | Partial<ExecResult>,
   ): FakeProgram =>
   ({ argv }, fake) => {
-    const path = last(argv).split(" ")[0] ?? "";
+    const path = lastArgument(argv).split(" ")[0] ?? "";
     const device = machine.find(path);
-    if (device === undefined) return failed(`${argv[0]}: cannot open ${path}: No such file or directory`);
+    if (device === undefined) return failedExecResult(`${argv[0]}: cannot open ${path}: No such file or directory`);
     const output = work(device, argv, fake);
     return output;
   };
@@ -32,8 +43,8 @@ export const onDevice =
  * Flushes the device as a tool does just before it exits, unless a power loss interrupts it or tools are set not to
  * flush.
  */
-export function settled(machine: BlockMachine, device: Device, fake: FakeHost): void {
-  if (!fake.isTearing && !machine.isLazy) flush(device);
+export function flushAtToolExit(machine: SimulatedBlockLayer, device: FakeBlockDevice, fake: FakeHost): void {
+  if (!fake.isTearing && !machine.isLazy) flushDevice(device);
 }
 
 interface Signature {
@@ -43,7 +54,7 @@ interface Signature {
   readonly label?: string;
 }
 
-function listSignatures(device: Device): readonly Signature[] {
+function listSignatures(device: FakeBlockDevice): readonly Signature[] {
   const [disk] = device.disks;
   const found: Signature[] = [];
   if (device.type === "disk" && disk !== undefined) {
@@ -54,30 +65,31 @@ function listSignatures(device: Device): readonly Signature[] {
     ] as const)
       if (typeof disk.read(name) === "object" && disk.read(name) !== null) found.push({ type: "gpt", offset });
   }
-  const member = memberOf(device);
+  const member = readFakeMdSuperblock(device);
   if (member !== undefined) {
     const uuid = member.uuid.replaceAll(":", "");
     const dashed = uuid.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12})$/, "$1-$2-$3-$4-$5");
     found.push({ type: "linux_raid_member", offset: "0x1000", uuid: dashed, label: member.name });
   }
-  const fs = superOf(device);
+  const fs = readFakeSuperblock(device);
   if (fs !== undefined) found.push({ offset: "0x438", ...fs });
   return found;
 }
 
 /** Erases the signatures that wipefs, mkfs and sfdisk remove. */
-export function clearSignatures(device: Device): void {
+export function clearFakeDeviceSignatures(device: FakeBlockDevice): void {
   for (const what of ["super", ...(device.type === "disk" ? ["pmbr", "table"] : [])])
-    if (read(device, what) !== undefined) write(device, what, { value: null });
+    if (readDeviceArea(device, what) !== undefined) writeDeviceArea(device, what, { value: null });
   const [disk] = device.disks;
-  if (memberOf(device) !== undefined) disk?.write(`${device.base + MD_OFFSET}:md`, { value: null });
+  if (readFakeMdSuperblock(device) !== undefined)
+    disk?.write(`${device.base + MD_SUPERBLOCK_OFFSET_BYTES}:md`, { value: null });
   if (device.type === "disk" && disk?.read("end:table") !== undefined) disk?.write("end:table", { value: null });
 }
 
-function blkid(device: Device): string | Partial<ExecResult> {
+function blkid(device: FakeBlockDevice): string | Partial<ExecResult> {
   const [disk] = device.disks;
   const lines: string[] = [];
-  const table = device.type === "disk" && disk?.read("0:pmbr") === true ? tableOn(disk) : undefined;
+  const table = device.type === "disk" && disk?.read("0:pmbr") === true ? readFakePartitionTable(disk) : undefined;
   const [content] = listSignatures(device).filter(({ type }) => type !== "PMBR" && type !== "gpt");
   if (content !== undefined) {
     lines.push(...(content.uuid === undefined ? [] : [`UUID=${content.uuid}`]));
@@ -87,7 +99,7 @@ function blkid(device: Device): string | Partial<ExecResult> {
   return lines.length === 0 ? { exitCode: 2 } : `${lines.join("\n")}\n`;
 }
 
-function lsblkNode(machine: BlockMachine, device: Device): unknown {
+function lsblkNode(machine: SimulatedBlockLayer, device: FakeBlockDevice): unknown {
   const part = machine.partitionOf(device);
   const children = machine
     .devices()
@@ -113,45 +125,45 @@ function lsblkNode(machine: BlockMachine, device: Device): unknown {
   };
 }
 
-export function diskTools(machine: BlockMachine): Tools {
+export function createFakeDiskTools(machine: SimulatedBlockLayer): FakeBlockTools {
   const mkfs = (type: string, read: (argv: readonly string[]) => { uuid?: string; label?: string }): FakeProgram =>
-    onDevice(machine, (device, argv, fake) => {
-      if (machine.isBusy(device)) return failed(`${device.path} is in use`);
-      clearSignatures(device);
+    createFakeDeviceTool(machine, (device, argv, fake) => {
+      if (machine.isBusy(device)) return failedExecResult(`${device.path} is in use`);
+      clearFakeDeviceSignatures(device);
       machine.makeFilesystem(device, { type, ...read(argv) });
-      settled(machine, device, fake);
+      flushAtToolExit(machine, device, fake);
       return "";
     });
   const optionValue = (argv: readonly string[], option: string): string => argv[argv.indexOf(option) + 1] ?? "";
   const relabel = (labelOf: (argv: readonly string[]) => string): FakeProgram => {
-    const run = (device: Device, label: string, fake: FakeHost): string | Partial<ExecResult> => {
-      const found = superOf(device);
-      if (found === undefined) return failed("Bad magic number in super-block");
-      write(device, "super", { value: { ...found, label } });
-      settled(machine, device, fake);
+    const run = (device: FakeBlockDevice, label: string, fake: FakeHost): string | Partial<ExecResult> => {
+      const found = readFakeSuperblock(device);
+      if (found === undefined) return failedExecResult("Bad magic number in super-block");
+      writeDeviceArea(device, "super", { value: { ...found, label } });
+      flushAtToolExit(machine, device, fake);
       return "";
     };
     return ({ argv }, fake) => {
       const device = argv.map((word) => machine.find(word)).find((each) => each !== undefined);
-      return device === undefined ? failed("No such file or directory") : run(device, labelOf(argv), fake);
+      return device === undefined ? failedExecResult("No such file or directory") : run(device, labelOf(argv), fake);
     };
   };
   return {
     udevadm: ({ argv }, fake) => {
       machine.publish(fake);
       if (argv[1] !== "info") return "";
-      const device = machine.find(last(argv).replace("--name=", ""));
+      const device = machine.find(lastArgument(argv).replace("--name=", ""));
       const [disk] = device?.disks ?? [];
-      if (disk === undefined) return failed("device not found");
+      if (disk === undefined) return failedExecResult("device not found");
       return `DEVLINKS=/dev/disk/by-id/virtio-${disk.serial}\nID_SERIAL_SHORT=${disk.serial}\n`;
     },
     lsblk: ({ argv }) => {
       // `lsblk -ndo PKNAME` prints the disk that a partition is on.
-      if (argv.includes("-ndo")) return `${machine.find(last(argv))?.kernelName.replace(/\d+$/, "") ?? ""}\n`;
+      if (argv.includes("-ndo")) return `${machine.find(lastArgument(argv))?.kernelName.replace(/\d+$/, "") ?? ""}\n`;
       const disks = machine.devices().filter(({ type }) => type === "disk");
       return JSON.stringify({ blockdevices: disks.map((device) => lsblkNode(machine, device)) });
     },
-    wipefs: onDevice(machine, (device, argv, fake) => {
+    wipefs: createFakeDeviceTool(machine, (device, argv, fake) => {
       if (argv.includes("-J")) {
         const signatures = listSignatures(device).map(({ offset, type, uuid, label }) => ({
           offset,
@@ -162,14 +174,14 @@ export function diskTools(machine: BlockMachine): Tools {
         return JSON.stringify({ signatures });
       }
       if (machine.isBusy(device))
-        return failed(`wipefs: error: ${device.path}: probing failed: Device or resource busy`);
-      clearSignatures(device);
-      settled(machine, device, fake);
+        return failedExecResult(`wipefs: error: ${device.path}: probing failed: Device or resource busy`);
+      clearFakeDeviceSignatures(device);
+      flushAtToolExit(machine, device, fake);
       for (const disk of device.type === "disk" ? device.disks : []) machine.readTable(disk);
       machine.publish(fake);
       return "";
     }),
-    blkid: onDevice(machine, (device, argv) => {
+    blkid: createFakeDeviceTool(machine, (device, argv) => {
       const offset = argv.indexOf("-O");
       return blkid(
         offset === -1 ? device : { ...device, type: "inside", base: device.base + Number(argv[offset + 1]) },
@@ -183,10 +195,10 @@ export function diskTools(machine: BlockMachine): Tools {
     "mkfs.vfat": mkfs("vfat", (argv) => ({ uuid: optionValue(argv, "-i"), label: optionValue(argv, "-n") })),
     tune2fs: relabel((argv) => optionValue(argv, "-L")),
     xfs_admin: relabel((argv) => optionValue(argv, "-L")),
-    e2label: relabel(last),
+    e2label: relabel(lastArgument),
     // Syncing a device node only flushes the disk, because its pages reached the disk when the writing tool exited.
-    sync: onDevice(machine, (device, _argv, fake) => {
-      if (!fake.isTearing) flush(device);
+    sync: createFakeDeviceTool(machine, (device, _argv, fake) => {
+      if (!fake.isTearing) flushDevice(device);
       return "";
     }),
     findmnt: () =>
@@ -195,7 +207,7 @@ export function diskTools(machine: BlockMachine): Tools {
           target: point,
           source: device.path,
           fstype: type,
-          uuid: superOf(device)?.uuid,
+          uuid: readFakeSuperblock(device)?.uuid,
         })),
       }),
     chattr: () => "",

@@ -4,10 +4,31 @@
  */
 import type { ExecRequest, ExecResult } from "../../lib/core/ports.ts";
 import type { FakeHost, FakeNode, FakeProgram } from "../support/fake-host.ts";
-import type { BlockMachine, Device, Mount, Table, Tools } from "./block-machine.ts";
-import { filesOf, flush, isWhole, read, superOf, tableOn, TORN, write } from "./block-machine.ts";
+import type {
+  SimulatedBlockLayer,
+  FakeBlockDevice,
+  FakeMount,
+  FakePartitionTable,
+  FakeBlockTools,
+} from "./block-machine.ts";
+import {
+  listFakeFilesystemFiles,
+  flushDevice,
+  isFilesystemIntact,
+  readDeviceArea,
+  readFakeSuperblock,
+  readFakePartitionTable,
+  TORN_WRITE,
+  writeDeviceArea,
+} from "./block-machine.ts";
 import type { VolatileDisk } from "./volatile-disk.ts";
-import { clearSignatures, failed, last, onDevice, settled } from "./disk-tools.ts";
+import {
+  clearFakeDeviceSignatures,
+  failedExecResult,
+  lastArgument,
+  createFakeDeviceTool,
+  flushAtToolExit,
+} from "./disk-tools.ts";
 
 const SECTOR = 512;
 const bytesOf = (text: string): Uint8Array => Buffer.from(text, "latin1");
@@ -15,9 +36,9 @@ const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString("latin
 
 /** Returns the mount that contains a path, and the path within that filesystem. */
 function findMountFor(
-  machine: BlockMachine,
+  machine: SimulatedBlockLayer,
   path: string,
-): { readonly mount: Mount; readonly inside: string } | undefined {
+): { readonly mount: FakeMount; readonly inside: string } | undefined {
   for (const mount of machine.mounts) {
     const point = [mount.point, ...mount.aliases].find((each) => path.startsWith(`${each}/`));
     if (point !== undefined) return { mount, inside: path.slice(point.length) };
@@ -25,17 +46,17 @@ function findMountFor(
   return undefined;
 }
 
-function writeFile(mount: Mount, inside: string, value: string | null, owner?: string): void {
-  const run = superOf(mount.device)?.run;
+function writeFile(mount: FakeMount, inside: string, value: string | null, owner?: string): void {
+  const run = readFakeSuperblock(mount.device)?.run;
   // A file that was written but not synced may be left with size 0.
-  write(mount.device, `file:${run}:${inside}`, { value, ...(value === null ? {} : { torn: "" }) }, owner);
+  writeDeviceArea(mount.device, `file:${run}:${inside}`, { value, ...(value === null ? {} : { torn: "" }) }, owner);
 }
 
 /**
  * Applies a write made through the `Files` port to the simulated disk. The port syncs the file and its directory, so
  * everything that had already reached the disk becomes durable too.
  */
-export function onPortWrite(machine: BlockMachine, path: string, node: FakeNode | undefined): void {
+export function mirrorFileWriteToDisk(machine: SimulatedBlockLayer, path: string, node: FakeNode | undefined): void {
   const found = findMountFor(machine, path);
   if (found === undefined) return;
   const { mount, inside } = found;
@@ -44,24 +65,30 @@ export function onPortWrite(machine: BlockMachine, path: string, node: FakeNode 
   // but leave the size to the next write-back (fs/fat/namei_vfat.c, vfat_rename).
   if (mount.type === "vfat" && value !== null) {
     writeFile(mount, inside, "");
-    flush(mount.device);
+    flushDevice(mount.device);
     writeFile(mount, inside, value, mount.point);
     return;
   }
   writeFile(mount, inside, value);
-  flush(mount.device);
+  flushDevice(mount.device);
 }
 
 /**
  * Writes a GPT in libfdisk's order (gpt_write_disklabel): the backup before the primary, and entries before header.
  * Each part is synced before the next.
  */
-function writeTable(machine: BlockMachine, device: Device, table: Table, fake: FakeHost, isNew: boolean): void {
+function writeTable(
+  machine: SimulatedBlockLayer,
+  device: FakeBlockDevice,
+  table: FakePartitionTable,
+  fake: FakeHost,
+  isNew: boolean,
+): void {
   const [disk] = device.disks;
   const stages = [
-    ["end:table", TORN],
+    ["end:table", TORN_WRITE],
     ["end:table", table],
-    ["0:table", TORN],
+    ["0:table", TORN_WRITE],
     ["0:table", table],
     ["0:pmbr", true],
   ] as const;
@@ -78,7 +105,7 @@ const gptWarning = (disk: VolatileDisk): string =>
     ? ""
     : "The primary GPT table is corrupt, but the backup appears OK, so that will be used.\n";
 
-function parseScript(script: string): Table {
+function parseScript(script: string): FakePartitionTable {
   const lines = script.split("\n").filter((line) => line.startsWith("start="));
   const field = (line: string, name: string): string => new RegExp(`\\b${name}="?([^",]+)`).exec(line)?.[1] ?? "";
   return {
@@ -94,7 +121,7 @@ function parseScript(script: string): Table {
   };
 }
 
-const sfdiskJson = ({ guid, partitions }: Table): string =>
+const sfdiskJson = ({ guid, partitions }: FakePartitionTable): string =>
   JSON.stringify({
     partitiontable: {
       label: "gpt",
@@ -110,25 +137,25 @@ const sfdiskJson = ({ guid, partitions }: Table): string =>
     },
   });
 
-function sfdisk(machine: BlockMachine): FakeProgram {
+function sfdisk(machine: SimulatedBlockLayer): FakeProgram {
   return ({ argv, stdinText }, fake) => {
     const device = argv.map((word) => machine.find(word)).find((each) => each !== undefined);
     const [disk] = device?.disks ?? [];
-    if (device === undefined || disk === undefined) return failed("sfdisk: cannot open the disk");
-    const found = disk.read("0:pmbr") === true ? tableOn(disk) : undefined;
+    if (device === undefined || disk === undefined) return failedExecResult("sfdisk: cannot open the disk");
+    const found = disk.read("0:pmbr") === true ? readFakePartitionTable(disk) : undefined;
     if (argv.includes("--json"))
       return found === undefined
-        ? failed("sfdisk: does not contain a recognized partition table")
+        ? failedExecResult("sfdisk: does not contain a recognized partition table")
         : { stdout: sfdiskJson(found), stderr: gptWarning(disk) };
-    if (machine.isBusy(device)) return failed("sfdisk: This disk is currently in use");
+    if (machine.isBusy(device)) return failedExecResult("sfdisk: This disk is currently in use");
     if (argv.includes("--part-label")) {
-      if (found === undefined) return failed("sfdisk: no partition table");
+      if (found === undefined) return failedExecResult("sfdisk: no partition table");
       const [number, name = ""] = argv.slice(-2);
       const partitions = found.partitions.map((part) => (part.number === Number(number) ? { ...part, name } : part));
       writeTable(machine, device, { ...found, partitions }, fake, false);
     } else {
       const table = parseScript(stdinText);
-      clearSignatures(device);
+      clearFakeDeviceSignatures(device);
       for (const { startBytes } of table.partitions)
         if (disk.read(`${startBytes}:super`) !== undefined) disk.write(`${startBytes}:super`, { value: null });
       if (!fake.isTearing || machine.tearStage > 0) disk.flush();
@@ -142,7 +169,7 @@ function sfdisk(machine: BlockMachine): FakeProgram {
 
 /** Returns the content of a device, a file or standard input (`-`). */
 function readContent(
-  machine: BlockMachine,
+  machine: SimulatedBlockLayer,
   fake: FakeHost,
   request: ExecRequest,
   path: string,
@@ -151,16 +178,16 @@ function readContent(
   if (path === "-") return typeof stdin === "string" ? bytesOf(stdin) : stdin instanceof Uint8Array ? stdin : undefined;
   const device = machine.find(path);
   if (device === undefined) return fake.node(path)?.content;
-  const raw = read(device, "raw");
+  const raw = readDeviceArea(device, "raw");
   return typeof raw === "string" ? bytesOf(raw) : undefined;
 }
 
-export function installTools(machine: BlockMachine): Tools {
+export function createFakeInstallTools(machine: SimulatedBlockLayer): FakeBlockTools {
   const option = (argv: readonly string[], name: string): string | undefined =>
     argv.find((word) => word.startsWith(`${name}=`))?.slice(name.length + 1);
   const copy = (fake: FakeHost, from: string, to: string): string | Partial<ExecResult> => {
     const node = fake.node(from);
-    if (node === undefined) return failed(`cp: cannot stat '${from}': No such file or directory`);
+    if (node === undefined) return failedExecResult(`cp: cannot stat '${from}': No such file or directory`);
     fake.put(to, node.content);
     const found = findMountFor(machine, to);
     if (found !== undefined) writeFile(found.mount, found.inside, textOf(node.content), found.mount.point);
@@ -180,14 +207,14 @@ export function installTools(machine: BlockMachine): Tools {
         const value = textOf(readContent(machine, fake, request, "-") ?? new Uint8Array());
         writeFile(file.mount, file.inside, value);
         fake.put(to, bytesOf(value));
-        settled(machine, file.mount.device, fake);
+        flushAtToolExit(machine, file.mount.device, fake);
         return "";
       }
       const device = machine.find(to);
       const content = readContent(machine, fake, request, option(argv, "if") ?? "-");
-      if (device === undefined || content === undefined) return failed("dd: failed to open");
-      write(device, "raw", { value: textOf(content), torn: TORN });
-      settled(machine, device, fake);
+      if (device === undefined || content === undefined) return failedExecResult("dd: failed to open");
+      writeDeviceArea(device, "raw", { value: textOf(content), torn: TORN_WRITE });
+      flushAtToolExit(machine, device, fake);
       return "";
     },
     cmp: (request, fake) => {
@@ -197,7 +224,9 @@ export function installTools(machine: BlockMachine): Tools {
       return { exitCode: textOf(a).slice(0, bytes) === textOf(b).slice(0, bytes) ? 0 : 1 };
     },
     // blockdev writes pages to the disk but does not tell the disk to flush (block/ioctl.c, blkdev_flushbuf).
-    blockdev: onDevice(machine, (device, argv) => (argv.includes("--getsize64") ? `${device.sizeBytes}\n` : "")),
+    blockdev: createFakeDeviceTool(machine, (device, argv) =>
+      argv.includes("--getsize64") ? `${device.sizeBytes}\n` : "",
+    ),
     mkdir: () => "",
     cp: ({ argv }, fake) => {
       const [from = "", to = ""] = argv.slice(-2);
@@ -210,19 +239,20 @@ export function installTools(machine: BlockMachine): Tools {
       const [path = "", point = ""] = argv.slice(-2);
       const type = argv[argv.indexOf("-t") + 1] ?? "";
       const device = machine.find(path);
-      const found = device === undefined ? undefined : superOf(device);
-      if (device === undefined || found?.type !== type || !isWhole(device))
-        return failed(`mount: ${point}: wrong fs type, bad option, bad superblock on ${path}.`, 32);
+      const found = device === undefined ? undefined : readFakeSuperblock(device);
+      if (device === undefined || found?.type !== type || !isFilesystemIntact(device))
+        return failedExecResult(`mount: ${point}: wrong fs type, bad option, bad superblock on ${path}.`, 32);
       machine.mounts = [...machine.mounts, { device, point, type, aliases: [] }];
-      for (const [inside, content] of filesOf(device, found)) fake.put(`${point}${inside}`, bytesOf(String(content)));
+      for (const [inside, content] of listFakeFilesystemFiles(device, found))
+        fake.put(`${point}${inside}`, bytesOf(String(content)));
       return "";
     },
     umount: ({ argv }, fake) => {
-      const mount = machine.mounts.find(({ point }) => point === last(argv));
-      if (mount === undefined) return failed(`umount: ${last(argv)}: not mounted.`, 32);
+      const mount = machine.mounts.find(({ point }) => point === lastArgument(argv));
+      if (mount === undefined) return failedExecResult(`umount: ${lastArgument(argv)}: not mounted.`, 32);
       for (const disk of mount.device.disks) disk.writeBack(mount.point);
       // ext4_sync_fs ends with a disk flush. FAT has no equivalent.
-      if (mount.type === "ext4" && !fake.isTearing) flush(mount.device);
+      if (mount.type === "ext4" && !fake.isTearing) flushDevice(mount.device);
       for (const point of [mount.point, ...mount.aliases]) for (const path of fake.paths(`${point}/`)) fake.drop(path);
       machine.mounts = machine.mounts.filter((each) => each !== mount);
       return "";
@@ -234,13 +264,13 @@ export function installTools(machine: BlockMachine): Tools {
  * Fakes `sync`. With `-f DIRECTORY` it syncs the filesystem that contains the directory, and otherwise it delegates to
  * `syncDevice`.
  */
-export const syncFilesystem =
-  (machine: BlockMachine, syncDevice: FakeProgram): FakeProgram =>
+export const createFakeSyncProgram =
+  (machine: SimulatedBlockLayer, syncDevice: FakeProgram): FakeProgram =>
   (request, fake) => {
     if (request.argv[1] !== "-f") return syncDevice(request, fake);
-    const found = findMountFor(machine, `${last(request.argv)}/x`);
+    const found = findMountFor(machine, `${lastArgument(request.argv)}/x`);
     if (found === undefined) return "";
     for (const disk of found.mount.device.disks) disk.writeBack(found.mount.point);
-    if (!fake.isTearing) flush(found.mount.device);
+    if (!fake.isTearing) flushDevice(found.mount.device);
     return "";
   };

@@ -2,26 +2,26 @@
 // budget: 900 s
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
-import { readInventory } from "../../disks/read-inventory.ts";
+import { readDiskInventory } from "../../disks/read-inventory.ts";
 import { diskExecutors } from "../../disks/run-steps.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
-import { execute } from "../../provision/machine/execute.ts";
-import type { CarryOver } from "../../provision/install/run-steps.ts";
-import { installExecutors } from "../../provision/install/run-steps.ts";
-import { finishTable } from "../../provision/install/write-table.ts";
-import { readMarks, releaseMounts } from "../../provision/install/clear-remains.ts";
+import { executeSteps } from "../../provision/machine/execute.ts";
+import type { InstallStateCopier } from "../../provision/install/run-steps.ts";
+import { createInstallExecutors } from "../../provision/install/run-steps.ts";
+import { finishInterruptedInstall } from "../../provision/install/write-table.ts";
+import { readInstallMarkers, unmountInstallLeftovers } from "../../provision/install/clear-remains.ts";
 import { planInstall } from "../../provision/install/plan.ts";
-import type { State } from "../../state/open.ts";
-import { memoryState } from "../../state/open.ts";
-import { createCarryOver } from "../../supervisor/first-boot/carry-over.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
+import { createLiveStateCopier } from "../../supervisor/first-boot/carry-over.ts";
 import type { FakeProgram } from "../support/fake-host.ts";
 import { fakeHost } from "../support/fake-host.ts";
-import { BlockMachine } from "./block-machine.ts";
-import type { Subject, Way } from "./crash-points.ts";
-import { CUTS, survey, WAYS } from "./crash-points.ts";
-import { diskTools } from "./disk-tools.ts";
-import { installTools, onPortWrite, syncFilesystem } from "./install-tools.ts";
+import { SimulatedBlockLayer } from "./block-machine.ts";
+import type { CrashTestSubject, CrashMode } from "./crash-points.ts";
+import { POWER_LOSS_MODES, runAtEveryCrashPoint, ALL_CRASH_MODES } from "./crash-points.ts";
+import { createFakeDiskTools } from "./disk-tools.ts";
+import { createFakeInstallTools, mirrorFileWriteToDisk, createFakeSyncProgram } from "./install-tools.ts";
 import { VolatileDisk } from "./volatile-disk.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
@@ -51,25 +51,25 @@ const contents: Readonly<
 };
 
 interface Sabotage {
-  readonly machine?: (machine: BlockMachine) => void;
+  readonly machine?: (machine: SimulatedBlockLayer) => void;
   readonly programs?: Readonly<Record<string, FakeProgram>>;
 }
 
-function createSubject(content: string, sabotage: Sabotage = {}, onCall?: () => void): Subject {
+function createSubject(content: string, sabotage: Sabotage = {}, onCall?: () => void): CrashTestSubject {
   const { wipe, areas } = contents[content] ?? { wipe: false, areas: {} };
   const disks = ["SYS", "BYSTANDER", "BLANK"].map((serial) => new VolatileDisk(serial, 16 * GIB));
   const [system, bystander] = disks;
   for (const [name, value] of Object.entries(areas)) system?.put(name, value);
   bystander?.put("0:super", { type: "ext4", run: -1, uuid: "e" });
-  const machine = new BlockMachine(disks);
-  const tools = { ...diskTools(machine), ...installTools(machine) };
+  const machine = new SimulatedBlockLayer(disks);
+  const tools = { ...createFakeDiskTools(machine), ...createFakeInstallTools(machine) };
   const host = fakeHost({
     ...(onCall === undefined ? {} : { onCall }),
     keptEtc: null,
-    onWrite: (path, node) => onPortWrite(machine, path, node),
+    onWrite: (path, node) => mirrorFileWriteToDisk(machine, path, node),
     programs: {
       ...tools,
-      ...(tools["sync"] && { sync: syncFilesystem(machine, tools["sync"]) }),
+      ...(tools["sync"] && { sync: createFakeSyncProgram(machine, tools["sync"]) }),
       ...sabotage.programs,
     },
     files: {
@@ -87,12 +87,12 @@ function createSubject(content: string, sabotage: Sabotage = {}, onCall?: () => 
   });
   sabotage.machine?.(machine);
   machine.publish(host);
-  let state: State = memoryState();
-  const inventory = () => readInventory(host, { mode: "live" });
+  let state: NodeStateStore = createInMemoryState();
+  const inventory = () => readDiskInventory(host, { mode: "live" });
 
   /** Wraps the real state copier so that the database is written to a real directory. */
-  function carryOver(operation: string): CarryOver {
-    const real = createCarryOver({
+  function carryOver(operation: string): InstallStateCopier {
+    const real = createLiveStateCopier({
       host,
       stateDir: "/var/lib/corium",
       snapshotTo: (path) => state.snapshotTo(path),
@@ -118,14 +118,14 @@ function createSubject(content: string, sabotage: Sabotage = {}, onCall?: () => 
       .devices()
       .map((device) => machine.partitionOf(device))
       .find((part) => part?.number === 7)?.uuid;
-    const finished = await finishTable(host, `/dev/disk/by-partuuid/${uuid ?? ""}`);
+    const finished = await finishInterruptedInstall(host, `/dev/disk/by-partuuid/${uuid ?? ""}`);
     return finished.ok ? undefined : formatError(finished.error);
   }
 
   return {
     host,
     async run() {
-      await releaseMounts(host);
+      await unmountInstallLeftovers(host);
       const found = await inventory();
       if (!found.ok) return formatError(found.error);
       const plan = planInstall({
@@ -137,7 +137,7 @@ function createSubject(content: string, sabotage: Sabotage = {}, onCall?: () => 
         args: "console=ttyS0",
         uuid: () => host.random.uuid(),
         intents: state.journal.intents(),
-        marks: await readMarks(host, found.value),
+        marks: await readInstallMarkers(host, found.value),
       });
       const errors = plan.findings.filter(({ severity }) => severity === "error");
       if (errors.some(({ code }) => code === "installed")) return firstBoot();
@@ -146,9 +146,9 @@ function createSubject(content: string, sabotage: Sabotage = {}, onCall?: () => 
       const started =
         running ?? state.operations.begin({ kind: "install", requester: { kind: "document" }, version: "0", atMs: 1 });
       const operation = "id" in started ? started.id : started.ok ? started.value.id : "";
-      const done = await execute(
+      const done = await executeSteps(
         plan.steps,
-        { ...installExecutors(carryOver(operation), bootFiles), ...diskExecutors },
+        { ...createInstallExecutors(carryOver(operation), bootFiles), ...diskExecutors },
         { host, secrets: new Map(), journal: state.journal, inventory },
       );
       return done.ok ? undefined : formatError(done.error);
@@ -157,7 +157,7 @@ function createSubject(content: string, sabotage: Sabotage = {}, onCall?: () => 
     powerCut(remains) {
       machine.powerCut(remains);
       state.close();
-      state = memoryState();
+      state = createInMemoryState();
       host.boot();
       machine.publish(host);
     },
@@ -191,19 +191,21 @@ function normalizeIds(found: string): string {
 }
 
 /** sfdisk writes a partition table in five stages. */
-const STAGES: readonly Way[] = [1, 2, 3, 4, 5].map((stage) => ({ fate: "during", cache: "dropped", stage }));
-const ways = [...WAYS, ...STAGES];
+const STAGES: readonly CrashMode[] = [1, 2, 3, 4, 5].map((stage) => ({ fate: "during", cache: "dropped", stage }));
+const ways = [...ALL_CRASH_MODES, ...STAGES];
 /**
  * Failed calls are tested only on the blank disk, because the storage tests already cover them for the wipe before the
  * partition table.
  */
-const modesByContent: Readonly<Record<string, readonly Way[]>> = { "a blank disk, without consent to wipe": ways };
+const modesByContent: Readonly<Record<string, readonly CrashMode[]>> = {
+  "a blank disk, without consent to wipe": ways,
+};
 
 test.each(Object.keys(contents))(
   "resumes and reaches the same end state after a power loss, process crash or failed call at any point (%s)",
   async (content) => {
-    const { calls, deaths, flaws } = await survey((onCall) => createSubject(content, {}, onCall), {
-      ways: modesByContent[content] ?? [...CUTS, ...STAGES],
+    const { calls, deaths, flaws } = await runAtEveryCrashPoint((onCall) => createSubject(content, {}, onCall), {
+      ways: modesByContent[content] ?? [...POWER_LOSS_MODES, ...STAGES],
     });
     expect(flaws.slice(0, 12)).toEqual([]);
     expect(calls).toBeGreaterThan(100);
@@ -214,23 +216,24 @@ test.each(Object.keys(contents))(
 
 describe("negative controls: the check detects", () => {
   const blank = "a blank disk, without consent to wipe";
-  const controls: Readonly<Record<string, Sabotage & { readonly finds: RegExp; readonly ways: readonly Way[] }>> = {
-    "a kernel that does not look at the backup table": {
-      machine: (machine) => void (machine.readsBackup = false),
-      ways: STAGES,
-      finds: /holds data: gpt/,
-    },
-    "disks that ignore flushes": {
-      machine: ({ disks }) => disks.forEach((disk) => (disk.isLying = true)),
-      ways,
-      finds: /chosen anew/,
-    },
-  };
+  const controls: Readonly<Record<string, Sabotage & { readonly finds: RegExp; readonly ways: readonly CrashMode[] }>> =
+    {
+      "a kernel that does not look at the backup table": {
+        machine: (machine) => void (machine.readsBackup = false),
+        ways: STAGES,
+        finds: /holds data: gpt/,
+      },
+      "disks that ignore flushes": {
+        machine: ({ disks }) => disks.forEach((disk) => (disk.isLying = true)),
+        ways,
+        finds: /chosen anew/,
+      },
+    };
   test.each(Object.entries(controls))(
     "%s",
     async (_, { finds, ways: tried, ...sabotage }) => {
       const options = { ways: tried, isControl: true };
-      const { flaws } = await survey((onCall) => createSubject(blank, sabotage, onCall), options);
+      const { flaws } = await runAtEveryCrashPoint((onCall) => createSubject(blank, sabotage, onCall), options);
       expect(flaws[0]?.problem).toMatch(finds);
     },
     600_000,

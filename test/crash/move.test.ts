@@ -3,16 +3,22 @@
  * the old or the new address.
  */
 import { afterAll, expect, test } from "bun:test";
-import { recoverApplies } from "../../apply/recover.ts";
-import { moveWatcher } from "../../supervisor/watches/move-watch.ts";
+import { recoverInterruptedApplies } from "../../apply/recover.ts";
+import { createEtcdPeerAddressWatcher } from "../../supervisor/watches/move-watch.ts";
 import { fakeK0s } from "../support/fake-k0s.ts";
-import { gateService, removeServices } from "../support/gate-service.ts";
-import { linksAt, makeMovable, NEW, OLD } from "../support/moving-node.ts";
+import { createApplyTestNode, cleanUpApplyTestNodes } from "../support/gate-service.ts";
+import {
+  linksYamlForAddress,
+  prepareAddressChange,
+  NEW_NODE_ADDRESS,
+  OLD_NODE_ADDRESS,
+} from "../support/moving-node.ts";
 import { applyAndConfirm } from "./apply-and-confirm.ts";
 
-const textAt = (address: string): string => `role: controller+worker\nnode: { name: n1 }\n${linksAt(address)}\n`;
+const textAt = (address: string): string =>
+  `role: controller+worker\nnode: { name: n1 }\n${linksYamlForAddress(address)}\n`;
 
-afterAll(removeServices);
+afterAll(cleanUpApplyTestNodes);
 
 test.each(["before", "after"] as const)(
   "has one consistent address after a power loss %s each call",
@@ -20,16 +26,16 @@ test.each(["before", "after"] as const)(
     const seen = new Set<string | undefined>();
     for (let callNumber = 1, isCompleted = false; !isCompleted; callNumber += 1) {
       const k0s = fakeK0s({ slowness: 0 });
-      const service = gateService(textAt(OLD), k0s, { isInMemory: true });
+      const service = createApplyTestNode(textAt(OLD_NODE_ADDRESS), k0s, { isInMemory: true });
       const { fake } = service;
-      const { etcd, network } = makeMovable(fake, k0s, service.state(), OLD);
+      const { etcd, network } = prepareAddressChange(fake, k0s, service.state(), OLD_NODE_ADDRESS);
       fake.dieAt(callNumber, fate);
-      isCompleted = await applyAndConfirm(service, { text: textAt(NEW), move: {} });
+      isCompleted = await applyAndConfirm(service, { text: textAt(NEW_NODE_ADDRESS), move: {} });
       fake.boot();
-      expect(await recoverApplies(service.reopen("the-next-boot"))).toMatchObject({ ok: true });
+      expect(await recoverInterruptedApplies(service.reopen("the-next-boot"))).toMatchObject({ ok: true });
       network.boot();
       const state = service.state();
-      await moveWatcher({ host: fake, state, say: () => {} }).round();
+      await createEtcdPeerAddressWatcher({ host: fake, state, say: () => {} }).round();
       const recorded = state.baseline.get()?.addresses.nodeIp;
       const texts = [
         ...fake.paths("/etc").map((path) => fake.text(path)),
@@ -41,7 +47,7 @@ test.each(["before", "after"] as const)(
       seen.add(recorded);
       state.close();
     }
-    expect([...seen]).toEqual([OLD, NEW]);
+    expect([...seen]).toEqual([OLD_NODE_ADDRESS, NEW_NODE_ADDRESS]);
   },
   180_000,
 );

@@ -2,22 +2,22 @@
 // budget: 900 s
 import { describe, expect, test } from "bun:test";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
-import { readInventory } from "../../disks/read-inventory.ts";
+import { readDiskInventory } from "../../disks/read-inventory.ts";
 import { appError } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { err, ok } from "../../lib/core/result.ts";
-import { parseIntent, renderIntent } from "../../provision/reset/intent.ts";
+import { parseResetIntent, renderResetIntent } from "../../provision/reset/intent.ts";
 import type { ResetIntent } from "../../provision/reset/model.ts";
-import { memoryErasable } from "../../state/erase.ts";
-import { carryOutReset } from "../../supervisor/operations/reset.ts";
-import { isResetting } from "../../supervisor/node/reset-files.ts";
+import { createInMemoryErasableState } from "../../state/erase.ts";
+import { executeReset } from "../../supervisor/operations/reset.ts";
+import { isResetInProgress } from "../../supervisor/node/reset-files.ts";
 import type { FakeHost, FakeProgram } from "../support/fake-host.ts";
 import { fakeHost } from "../support/fake-host.ts";
-import { BlockMachine, MD_DATA } from "./block-machine.ts";
-import type { Subject } from "./crash-points.ts";
-import { CUTS, survey, WAYS } from "./crash-points.ts";
-import { diskTools } from "./disk-tools.ts";
-import { assemble, raidTools } from "./raid-tools.ts";
+import { SimulatedBlockLayer, MD_DATA_OFFSET_BYTES } from "./block-machine.ts";
+import type { CrashTestSubject } from "./crash-points.ts";
+import { POWER_LOSS_MODES, runAtEveryCrashPoint, ALL_CRASH_MODES } from "./crash-points.ts";
+import { createFakeDiskTools } from "./disk-tools.ts";
+import { assembleFakeArray, createFakeRaidTools } from "./raid-tools.ts";
 import { VolatileDisk } from "./volatile-disk.ts";
 
 const paths = nodePaths();
@@ -62,9 +62,9 @@ function disks(): readonly VolatileDisk[] {
   const member = (serial: string, role: number): VolatileDisk => {
     const memberDisk = new VolatileDisk(serial, 512 * MIB);
     memberDisk.put("4096:md", { uuid: ARRAY, name: "any:data", level: "raid1", role, devices: 2 });
-    memberDisk.put(`${MD_DATA}:super`, filesystem);
-    memberDisk.put(`${MD_DATA}:body`, -7);
-    memberDisk.put(`${MD_DATA}:file:-7:/precious`, "data");
+    memberDisk.put(`${MD_DATA_OFFSET_BYTES}:super`, filesystem);
+    memberDisk.put(`${MD_DATA_OFFSET_BYTES}:body`, -7);
+    memberDisk.put(`${MD_DATA_OFFSET_BYTES}:file:-7:/precious`, "data");
     return memberDisk;
   };
   const other = new VolatileDisk("BYSTANDER", 512 * MIB);
@@ -86,9 +86,9 @@ interface Sabotage {
   readonly isClaimableTooSoon?: boolean;
 }
 
-function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage = {}): Subject {
-  const machine = new BlockMachine(disks());
-  const records = memoryErasable();
+function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage = {}): CrashTestSubject {
+  const machine = new SimulatedBlockLayer(disks());
+  const records = createInMemoryErasableState();
   const violations: string[] = [];
   /** The container mounts that a running k0s creates. They disappear in a power loss. */
   let leftovers: readonly string[] = [];
@@ -119,7 +119,7 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
   const isMounted = (path: string): boolean =>
     machine.mounts.some(({ point }) => path === point || path.startsWith(`${point}/`));
 
-  const disk = diskTools(machine);
+  const disk = createFakeDiskTools(machine);
   const host = fakeHost({
     ...(onCall === undefined ? {} : { onCall }),
     files: { "/proc/sys/kernel/hostname": "node1\n" },
@@ -128,7 +128,7 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
     },
     programs: {
       ...disk,
-      ...raidTools(machine),
+      ...createFakeRaidTools(machine),
       umount: ({ argv }, fake) => {
         const point = argv.at(-1) ?? "";
         if (arePodsRunning && !argv.includes("--lazy"))
@@ -231,7 +231,7 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
     }
     host.boot();
     if (host.text("/etc/mdadm/mdadm.conf.d/corium-data.conf") !== undefined)
-      assemble(
+      assembleFakeArray(
         machine,
         ARRAY,
         machine.devices().filter(({ type }) => type === "disk"),
@@ -282,7 +282,7 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
     restarts: 0,
   };
   const requestReset = (): void => {
-    host.put(paths.resetIntent, renderIntent(intent));
+    host.put(paths.resetIntent, renderResetIntent(intent));
     host.sync();
   };
   requestReset();
@@ -315,11 +315,11 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
 
   async function runResetOnce(): Promise<number> {
     isRebooting = false;
-    return carryOutReset({
+    return executeReset({
       host,
       paths,
       version: "1",
-      readInventory: () => readInventory(host, { mode: "disk" }),
+      readInventory: () => readDiskInventory(host, { mode: "disk" }),
       // A crash does not close the database here, because it is in memory and its transactions are atomic.
       openErasable: () => ({ ...records, close: () => undefined }),
       say: () => undefined,
@@ -334,7 +334,7 @@ function createSubject(testCase: Case, onCall?: () => void, sabotage: Sabotage =
       if (isLeftAsItWas) requestReset();
       for (let boots = 0; boots < 4; boots += 1) {
         const code = await runResetOnce();
-        const isOver = !(await isResetting(host, paths));
+        const isOver = !(await isResetInProgress(host, paths));
         if (code !== 0) return `exit status ${code}: ${state.events.last().at(-1)?.message ?? "nothing was said"}`;
         if (isRebooting) powerOn();
         if (isOver) return undefined;
@@ -399,7 +399,9 @@ describe("after a crash at any call, the node ends up reset, on hold and unclaim
   test.each(Object.entries(cases))(
     "%s",
     async (_, testCase) => {
-      const { calls, deaths, flaws } = await survey((onCall) => createSubject(testCase, onCall), { ways: WAYS });
+      const { calls, deaths, flaws } = await runAtEveryCrashPoint((onCall) => createSubject(testCase, onCall), {
+        ways: ALL_CRASH_MODES,
+      });
       expect(flaws.slice(0, 5)).toEqual([]);
       expect(calls).toBeGreaterThan(60);
       expect(deaths).toBeGreaterThan(60);
@@ -421,7 +423,7 @@ test("keeps the array, its data and its ownership record unless disks are wiped"
 
 test("refuses an unreadable reset intent", () => {
   for (const text of ["", "{}", '{"version":2}', "null"])
-    expect(parseIntent(text, "/x")).toMatchObject({ ok: false, error: { code: "reset-intent" } });
+    expect(parseResetIntent(text, "/x")).toMatchObject({ ok: false, error: { code: "reset-intent" } });
 });
 
 describe("negative controls: the check detects", () => {
@@ -433,8 +435,8 @@ describe("negative controls: the check detects", () => {
     "%s",
     async (_, { sabotage, finds }) => {
       const testCase: Case = { role: "single", isWipingDisks: false };
-      const flaws = await survey((onCall) => createSubject(testCase, onCall, sabotage), {
-        ways: CUTS,
+      const flaws = await runAtEveryCrashPoint((onCall) => createSubject(testCase, onCall, sabotage), {
+        ways: POWER_LOSS_MODES,
         isControl: true,
       }).then(
         (found) => found.flaws.map(({ problem }) => problem),

@@ -6,38 +6,43 @@
 import { expect, test } from "bun:test";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
-import { restoreHoldPath } from "../../supervisor/node/k0s-hold.ts";
-import { memoryState, type State } from "../../state/open.ts";
-import { beginRestore, recoverRestore } from "../../supervisor/restore/in-service.ts";
+import { restoreHoldFilePath } from "../../supervisor/node/k0s-hold.ts";
+import { createInMemoryState, type NodeStateStore } from "../../state/open.ts";
+import { startInServiceRestore, recoverInterruptedRestore } from "../../supervisor/restore/in-service.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import { fakeK0s } from "../support/fake-k0s.ts";
-import { paths } from "../support/first-boot.ts";
+import { firstBootPaths } from "../support/first-boot.ts";
 import { recordBaseline } from "../support/in-service.ts";
-import { CA, canRestore, DATASTORE, stageArchive } from "../support/restoring.ts";
-import { type Subject, survey } from "./crash-points.ts";
+import {
+  SAMPLE_CLUSTER_CA,
+  installFakeK0sRestore,
+  SQLITE_DATASTORE_PATH,
+  stageSampleArchive,
+} from "../support/restoring.ts";
+import { type CrashTestSubject, runAtEveryCrashPoint } from "./crash-points.ts";
 
 const UNIT = "k0scontroller.service";
 const OLD = {
-  [DATASTORE]: "as it was",
-  [`${DATASTORE}-wal`]: "its log",
-  "/var/lib/k0s/pki/ca.crt": CA,
+  [SQLITE_DATASTORE_PATH]: "as it was",
+  [`${SQLITE_DATASTORE_PATH}-wal`]: "its log",
+  "/var/lib/k0s/pki/ca.crt": SAMPLE_CLUSTER_CA,
   "/var/lib/k0s/pki/ca.key": "the key as it was",
 };
 const BEFORE = Object.values(OLD).join();
-const AFTER = ["as in the backup", CA, "its key"].join();
+const AFTER = ["as in the backup", SAMPLE_CLUSTER_CA, "its key"].join();
 const planned = {
   hostname: "n1",
   restored: { datastore: "sqlite", controllers: ["n0"], former: [] },
 } as const;
 
-function createSubject(onCall: (() => void) | undefined, flaw?: "no-sync" | "no-hold"): Subject {
+function createSubject(onCall: (() => void) | undefined, flaw?: "no-sync" | "no-hold"): CrashTestSubject {
   const violations: string[] = [];
   const data = (): string =>
     [...host.paths("/var/lib/k0s/db/"), ...host.paths("/var/lib/k0s/pki/")].map((path) => host.text(path)).join();
   // Simulates the condition in the k0s unit. At boot k0s does not wait for the daemon here, because the daemon may
   // never start.
   const onStart = () => {
-    if (flaw !== "no-hold" && host.node(restoreHoldPath(paths)) !== undefined)
+    if (flaw !== "no-hold" && host.node(restoreHoldFilePath(firstBootPaths)) !== undefined)
       return fail("condition", "it is held back");
     if (data() !== BEFORE && data() !== AFTER) violations.push(`k0s started with ${data()}`);
     return ok(undefined);
@@ -48,26 +53,30 @@ function createSubject(onCall: (() => void) | undefined, flaw?: "no-sync" | "no-
     units: { [UNIT]: { activeState: "active", isEnabled: true, onStart } },
     ...(onCall === undefined ? {} : { onCall }),
   });
-  canRestore(host);
+  installFakeK0sRestore(host);
   if (flaw === "no-sync") host.programs.set("sync", () => "");
-  const baseState = memoryState();
+  const baseState = createInMemoryState();
   recordBaseline(baseState, "role: single\n");
   const abandoned = () => [baseState.operations.running() ?? []].flat();
-  const state: State = { ...baseState, operations: { ...baseState.operations, abandoned } };
-  const node = { host, state, paths, version: "1" };
+  const state: NodeStateStore = { ...baseState, operations: { ...baseState.operations, abandoned } };
+  const node = { host, state, paths: firstBootPaths, version: "1" };
   const last = () => state.operations.list()[0];
   return {
     host,
     async run() {
       if (last() !== undefined) {
-        const recovered = await recoverRestore(node);
+        const recovered = await recoverInterruptedRestore(node);
         if (!recovered.ok) return recovered.error.message;
         const isDone = last()?.phase === "succeeded";
         if (data() !== (isDone ? AFTER : BEFORE)) violations.push(`it ${last()?.phase} with ${data()}`);
         if (host.unitTable.get(UNIT)?.activeState !== "active") violations.push("k0s was left stopped");
         if (isDone) return undefined;
       }
-      const started = beginRestore(node, { ...planned, backup: { k0s: stageArchive(host) } }, { kind: "local" });
+      const started = startInServiceRestore(
+        node,
+        { ...planned, backup: { k0s: stageSampleArchive(host) } },
+        { kind: "local" },
+      );
       if (started.kind === "busy") return started.message;
       await started.ended;
       return last()?.failureReason;
@@ -95,16 +104,18 @@ function createSubject(onCall: (() => void) | undefined, flaw?: "no-sync" | "no-
 }
 
 test("a restore over existing data ends with either the old or the restored data after a crash at any point", async () => {
-  const { deaths, flaws } = await survey((onCall) => createSubject(onCall));
+  const { deaths, flaws } = await runAtEveryCrashPoint((onCall) => createSubject(onCall));
   expect(flaws).toEqual([]);
   expect(deaths).toBeGreaterThan(100);
 }, 120_000);
 
 test("negative control: without the hold, k0s starts with partial data", async () => {
-  const { flaws } = await survey((onCall) => createSubject(onCall, "no-hold"), { isControl: true });
+  const { flaws } = await runAtEveryCrashPoint((onCall) => createSubject(onCall, "no-hold"), { isControl: true });
   expect(flaws[0]?.problem).toStartWith("k0s started with");
 }, 120_000);
 
 test("negative control: without the sync, a power loss destroys the restored data", async () => {
-  expect(survey((onCall) => createSubject(onCall, "no-sync"))).rejects.toThrow("undisturbed: k0s started with");
+  expect(runAtEveryCrashPoint((onCall) => createSubject(onCall, "no-sync"))).rejects.toThrow(
+    "undisturbed: k0s started with",
+  );
 });

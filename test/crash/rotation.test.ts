@@ -3,9 +3,9 @@
  * old or the new password everywhere.
  */
 import { afterAll, expect, test } from "bun:test";
-import { recoverApplies } from "../../apply/recover.ts";
+import { recoverInterruptedApplies } from "../../apply/recover.ts";
 import { fakeK0s } from "../support/fake-k0s.ts";
-import { type GateService, gateService, removeServices } from "../support/gate-service.ts";
+import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../support/gate-service.ts";
 import { applyAndConfirm } from "./apply-and-confirm.ts";
 
 const [SOURCE, CONFIG] = ["/etc/corium/secrets/vrrp", "/etc/k0s/k0s.yaml"];
@@ -15,10 +15,10 @@ cluster: { endpoint: 10.0.0.50 }
 ha: { enabled: true, virtualIP: 10.0.0.50/24, authPassFrom: { file: ${SOURCE} } }
 `;
 
-afterAll(removeServices);
+afterAll(cleanUpApplyTestNodes);
 
-function createService(): GateService {
-  const service = gateService(text, fakeK0s({ slowness: 0 }), { isInMemory: true });
+function createService(): ApplyTestNode {
+  const service = createApplyTestNode(text, fakeK0s({ slowness: 0 }), { isInMemory: true });
   const config = service.fake.text(CONFIG)?.replace("<secret:ha.authPassFrom>", "old-pass") ?? "";
   for (const root of ["", "/var/lib/corium"]) {
     service.fake.put(root + CONFIG, config, { mode: 0o600 });
@@ -37,7 +37,7 @@ test.each(["before", "after"] as const)(
       service.fake.dieAt(callNumber, fate);
       isCompleted = await applyAndConfirm(service, { text, isInTurn: true, rotate: { "ha.authPass": "new-pass" } });
       service.fake.boot();
-      expect(await recoverApplies(service.reopen("the-next-boot"))).toMatchObject({ ok: true });
+      expect(await recoverInterruptedApplies(service.reopen("the-next-boot"))).toMatchObject({ ok: true });
       const recorded = service.state().baseline.get()?.document.id === 1 ? "old-pass" : "new-pass";
       const found = [CONFIG, SOURCE].map((path) => /\w+-pass/.exec(service.fake.text(path) ?? "")?.[0]);
       expect([callNumber, ...found]).toEqual([callNumber, recorded, recorded]);

@@ -2,14 +2,20 @@
 import { appError } from "../../lib/core/app-error.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import type { FakeHost } from "../support/fake-host.ts";
-import { type BlockMachine, filesOf, isWhole, superOf, write } from "./block-machine.ts";
-import { assemble } from "./raid-tools.ts";
+import {
+  type SimulatedBlockLayer,
+  listFakeFilesystemFiles,
+  isFilesystemIntact,
+  readFakeSuperblock,
+  writeDeviceArea,
+} from "./block-machine.ts";
+import { assembleFakeArray } from "./raid-tools.ts";
 import { VolatileDisk } from "./volatile-disk.ts";
 
 const MIB = 1024 ** 2;
 
 /** Disks A, B, D and BYSTANDER hold data. Disks C and BLANK are empty. */
-export function disksOf(): readonly VolatileDisk[] {
+export function createSampleDataDisks(): readonly VolatileDisk[] {
   const disk = (serial: string, areas: Readonly<Record<string, unknown>> = {}): VolatileDisk => {
     const created = new VolatileDisk(serial, 512 * MIB);
     for (const [name, value] of Object.entries(areas)) created.put(name, value);
@@ -57,7 +63,7 @@ export function disksOf(): readonly VolatileDisk[] {
  * Replaces UUIDs with their order of appearance and zeroes mkfs run numbers. Each attempt chooses new ones, but they
  * must be used consistently.
  */
-export function inOrder(text: string): string {
+export function normalizeStorageIds(text: string): string {
   const names = new Map<string, string>();
   const uuid = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{8}(?::[0-9a-f]{8}){3}/g;
   return text
@@ -71,16 +77,16 @@ export function inOrder(text: string): string {
 }
 
 /** Simulates systemd starting a mount unit, and a workload immediately writing data to it. */
-export function mountUnit(machine: BlockMachine, unit: string, fake: FakeHost) {
+export function startFakeMountUnit(machine: SimulatedBlockLayer, unit: string, fake: FakeHost) {
   const text = fake.text(`/etc/systemd/system/${unit}`) ?? "";
   const setting = (name: string): string => new RegExp(`^${name}=(.*)$`, "m").exec(text)?.[1] ?? "";
   const device = machine.find(setting("What"));
   if (device === undefined) return err(appError("systemd", `${setting("What")} is not there`));
-  if (!isWhole(device)) return err(appError("systemd", `${device.path}: structure needs cleaning`));
+  if (!isFilesystemIntact(device)) return err(appError("systemd", `${device.path}: structure needs cleaning`));
   machine.mounts = [...machine.mounts, { device, point: setting("Where"), type: setting("Type"), aliases: [] }];
-  const found = superOf(device);
-  if (found !== undefined && filesOf(device, found).length === 0) {
-    write(device, `file:${found.run}:/precious`, { value: "data" });
+  const found = readFakeSuperblock(device);
+  if (found !== undefined && listFakeFilesystemFiles(device, found).length === 0) {
+    writeDeviceArea(device, `file:${found.run}:/precious`, { value: "data" });
     for (const disk of device.disks) disk.flush();
   }
   return ok(undefined);
@@ -91,14 +97,14 @@ const wantsLinkPath = (unit: string): string => `/etc/systemd/system/local-fs.ta
 /**
  * Simulates a boot: corium-arrays.service starts the recorded arrays, and then systemd starts the enabled mount units.
  */
-export function powerOn(host: FakeHost, machine: BlockMachine): void {
+export function bootWithFakeStorage(host: FakeHost, machine: SimulatedBlockLayer): void {
   const { unitTable } = host;
   for (const unit of unitTable.values()) unit.isEnabled = false;
   host.boot();
   for (const path of host.paths("/etc/mdadm/mdadm.conf.d/")) {
     const uuid = /UUID=(\S+)/.exec(host.text(path) ?? "")?.[1];
     if (uuid !== undefined)
-      assemble(
+      assembleFakeArray(
         machine,
         uuid,
         machine.devices().filter(({ type }) => type === "disk"),

@@ -1,52 +1,52 @@
 /** Crashes the storage setup of a first boot (disks, array, filesystems, mounts) at every host call. */
 // budget: 900 s
 import { describe, expect, test } from "bun:test";
-import { readInventory } from "../../disks/read-inventory.ts";
+import { readDiskInventory } from "../../disks/read-inventory.ts";
 import { diskExecutors } from "../../disks/run-steps.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { OwnedStorage } from "../../lib/core/disk.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
-import { luksExecutors } from "../../luks/run-steps.ts";
-import type { Journal } from "../../provision/machine/execute.ts";
-import { execute } from "../../provision/machine/execute.ts";
+import { luksStepExecutors } from "../../luks/run-steps.ts";
+import type { IntentJournal } from "../../provision/machine/execute.ts";
+import { executeSteps } from "../../provision/machine/execute.ts";
 import { planStorage } from "../../provision/storage/plan.ts";
 import { raidExecutors } from "../../raid/run-steps.ts";
-import type { Intent } from "../../state/model.ts";
-import { mirror, plainDisk, storageDocument } from "../machines/machines.ts";
+import type { StepIntent } from "../../state/model.ts";
+import { makeRaid1Spec, makeDiskSpec, makeStorageDocument } from "../machines/machines.ts";
 import type { FakeProgram } from "../support/fake-host.ts";
 import { fakeHost } from "../support/fake-host.ts";
-import { BlockMachine, superOf } from "./block-machine.ts";
-import type { Subject } from "./crash-points.ts";
-import { CUTS, survey } from "./crash-points.ts";
-import { diskTools } from "./disk-tools.ts";
-import { raidTools } from "./raid-tools.ts";
-import { disksOf, inOrder, mountUnit, powerOn } from "./storage-rig.ts";
+import { SimulatedBlockLayer, readFakeSuperblock } from "./block-machine.ts";
+import type { CrashTestSubject } from "./crash-points.ts";
+import { POWER_LOSS_MODES, runAtEveryCrashPoint } from "./crash-points.ts";
+import { createFakeDiskTools } from "./disk-tools.ts";
+import { createFakeRaidTools } from "./raid-tools.ts";
+import { createSampleDataDisks, normalizeStorageIds, startFakeMountUnit, bootWithFakeStorage } from "./storage-rig.ts";
 
-const document = storageDocument({
+const document = makeStorageDocument({
   disks: [
-    plainDisk({ name: "media", device: { serial: "C" }, filesystem: "xfs", mountPoint: "/srv/media" }),
+    makeDiskSpec({ name: "media", device: { serial: "C" }, filesystem: "xfs", mountPoint: "/srv/media" }),
     { name: "raw", device: { serial: "D" }, filesystem: "none", wipe: true },
   ],
-  raid: [mirror({ wipe: true })],
+  raid: [makeRaid1Spec({ wipe: true })],
 });
 const CONSENTED = ["A", "B", "C", "D"];
 
 interface Sabotage {
-  readonly machine?: (machine: BlockMachine) => void;
+  readonly machine?: (machine: SimulatedBlockLayer) => void;
   readonly programs?: Readonly<Record<string, FakeProgram>>;
-  readonly journal?: Partial<Journal>;
+  readonly journal?: Partial<IntentJournal>;
 }
 
-function createSubject(sabotage: Sabotage = {}, onCall?: () => void): Subject {
-  const machine = new BlockMachine(disksOf());
+function createSubject(sabotage: Sabotage = {}, onCall?: () => void): CrashTestSubject {
+  const machine = new SimulatedBlockLayer(createSampleDataDisks());
   const host = fakeHost({
     ...(onCall === undefined ? {} : { onCall }),
-    programs: { ...diskTools(machine), ...raidTools(machine), ...sabotage.programs },
-    newUnits: (name) => (name.endsWith(".mount") ? { onStart: (fake) => mountUnit(machine, name, fake) } : {}),
+    programs: { ...createFakeDiskTools(machine), ...createFakeRaidTools(machine), ...sabotage.programs },
+    newUnits: (name) => (name.endsWith(".mount") ? { onStart: (fake) => startFakeMountUnit(machine, name, fake) } : {}),
   });
   sabotage.machine?.(machine);
-  const intents = new Map<string, Intent>();
-  const journal: Journal = {
+  const intents = new Map<string, StepIntent>();
+  const journal: IntentJournal = {
     intents: () => [...intents.values()],
     open: (intent) => void intents.set(intent.stepId, intent),
     close: (stepId, closedAtMs) => {
@@ -57,7 +57,7 @@ function createSubject(sabotage: Sabotage = {}, onCall?: () => void): Subject {
   let owned: readonly OwnedStorage[] = [];
   machine.publish(host);
   const untouched = machine.disks.filter(({ serial }) => !CONSENTED.includes(serial));
-  const inventory = () => readInventory(host, { mode: "disk" });
+  const inventory = () => readDiskInventory(host, { mode: "disk" });
 
   return {
     host,
@@ -68,9 +68,9 @@ function createSubject(sabotage: Sabotage = {}, onCall?: () => void): Subject {
       const plan = planStorage({ document, inventory: found.value, owned, intents: journal.intents(), uuid });
       const errors = plan.findings.filter(({ severity }) => severity === "error");
       if (errors.length > 0) return errors.map(formatFinding).join("\n");
-      const done = await execute(
+      const done = await executeSteps(
         plan.steps,
-        { ...diskExecutors, ...raidExecutors, ...luksExecutors },
+        { ...diskExecutors, ...raidExecutors, ...luksStepExecutors },
         {
           host,
           secrets: new Map(),
@@ -85,18 +85,20 @@ function createSubject(sabotage: Sabotage = {}, onCall?: () => void): Subject {
     },
     powerCut(remains) {
       machine.powerCut(remains);
-      powerOn(host, machine);
+      bootWithFakeStorage(host, machine);
     },
     violations: () => [
       ...machine.violations,
       ...untouched.filter(({ writes }) => writes > 0).map(({ serial }) => `disk ${serial} was written`),
     ],
     state: () =>
-      inOrder(
+      normalizeStorageIds(
         JSON.stringify(
           {
             visible: machine.visible(),
-            mounts: machine.mounts.map(({ point, device }) => `${point} ${superOf(device)?.label}`).toSorted(),
+            mounts: machine.mounts
+              .map(({ point, device }) => `${point} ${readFakeSuperblock(device)?.label}`)
+              .toSorted(),
             kept: host.paths("/var/lib/corium/etc").map((path) => [path, host.text(path)]),
             open: journal.intents().filter(({ closedAtMs }) => closedAtMs === undefined).length,
             owned: owned.map(({ name, uuid, filesystemUuid }) => [name, uuid, filesystemUuid]),
@@ -115,17 +117,19 @@ function createSubject(sabotage: Sabotage = {}, onCall?: () => void): Subject {
   };
 }
 
-const disableToolFlushes = (machine: BlockMachine): void => void (machine.isLazy = true);
+const disableToolFlushes = (machine: SimulatedBlockLayer): void => void (machine.isLazy = true);
 
 test("reaches the same end state and writes no other disk after a power loss, process crash or failed call at any point", async () => {
-  const { calls, deaths, flaws } = await survey((onCall) => createSubject({}, onCall));
+  const { calls, deaths, flaws } = await runAtEveryCrashPoint((onCall) => createSubject({}, onCall));
   expect(flaws.slice(0, 5)).toEqual([]);
   expect(calls).toBeGreaterThan(200);
   expect(deaths).toBeGreaterThan(200);
 }, 600_000);
 
 test("reaches the same end state with tools that do not flush their own writes", async () => {
-  const { flaws } = await survey((onCall) => createSubject({ machine: disableToolFlushes }, onCall), { ways: CUTS });
+  const { flaws } = await runAtEveryCrashPoint((onCall) => createSubject({ machine: disableToolFlushes }, onCall), {
+    ways: POWER_LOSS_MODES,
+  });
   expect(flaws.slice(0, 5)).toEqual([]);
 }, 600_000);
 
@@ -148,7 +152,10 @@ describe("negative controls: the check detects", () => {
   test.each(Object.entries(controls))(
     "%s",
     async (_, { finds, ...sabotage }) => {
-      const { flaws } = await survey((onCall) => createSubject(sabotage, onCall), { ways: CUTS, isControl: true });
+      const { flaws } = await runAtEveryCrashPoint((onCall) => createSubject(sabotage, onCall), {
+        ways: POWER_LOSS_MODES,
+        isControl: true,
+      });
       expect(flaws[0]?.problem).toMatch(finds);
     },
     600_000,

@@ -5,13 +5,19 @@
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import type { Release } from "../../lib/bundle/model.ts";
-import { readTrial } from "../../supervisor/upgrade/records.ts";
-import type { Fate } from "../support/fake-call.ts";
-import { DATASTORE, NEXT_MINOR, OLD, TwoSlots, type TwoSlotsOptions } from "../support/two-slots.ts";
+import { readTrialRecord } from "../../supervisor/upgrade/records.ts";
+import type { InjectedFault } from "../support/fake-call.ts";
+import {
+  TWO_SLOT_DATASTORE_PATH,
+  NEXT_K0S_MINOR_RELEASE,
+  OLD_RELEASE,
+  TwoSlotMachine,
+  type TwoSlotMachineOptions,
+} from "../support/two-slots.ts";
 
 setDefaultTimeout(250_000);
 
-interface Scenario extends TwoSlotsOptions {
+interface Scenario extends TwoSlotMachineOptions {
   readonly release: Release;
   /** If set, the new release fails gate B and crashes are injected only from the rollback boot onwards. */
   readonly goesBack?: true;
@@ -23,8 +29,8 @@ interface Scenario extends TwoSlotsOptions {
 
 interface Crash {
   readonly call: number;
-  readonly fate: Fate;
-  readonly dies: TwoSlots["dies"];
+  readonly fate: InjectedFault;
+  readonly dies: TwoSlotMachine["dies"];
 }
 
 const MUTATING_CALLS =
@@ -33,16 +39,19 @@ const CLAIM = { operatorCA: "pem", fingerprint: "SHA256:ca", atMs: 1, by: "enrol
 const requester = { kind: "local" } as const;
 
 /** Runs the upgrade scenario. `onCall` receives the number of each call at which a crash may be injected. */
-async function runScenario(scenario: Scenario, onCall: (node: TwoSlots, call: number) => void): Promise<TwoSlots> {
-  const node = new TwoSlots({ leastSleepMs: 60_000, ...scenario });
+async function runScenario(
+  scenario: Scenario,
+  onCall: (node: TwoSlotMachine, call: number) => void,
+): Promise<TwoSlotMachine> {
+  const node = new TwoSlotMachine({ leastSleepMs: 60_000, ...scenario });
   node.state.claim.record(CLAIM);
   let calls = 0;
   let isAudited = false;
   node.ails = (release) => {
-    if (release !== OLD && !isAudited)
+    if (release !== OLD_RELEASE && !isAudited)
       node.state.audit.add({ atMs: 1, requester, route: "on trial", status: 200, outcome: "done" });
-    isAudited ||= release !== OLD;
-    return { apiRestarts: scenario.goesBack === true && release !== OLD && node.isK0sUp() ? 5 : 0 };
+    isAudited ||= release !== OLD_RELEASE;
+    return { apiRestarts: scenario.goesBack === true && release !== OLD_RELEASE && node.isK0sUp() ? 5 : 0 };
   };
   const count = (): void => {
     if (node.boots >= (scenario.goesBack === true ? 3 : scenario.from === "trial" ? 2 : 1)) onCall(node, (calls += 1));
@@ -65,14 +74,14 @@ async function listCrashes(scenario: Scenario): Promise<readonly Crash[]> {
   const { host } = await runScenario(scenario, (node) => {
     seen.push({
       at: node.host.calls.length,
-      isOld: node.running === OLD,
+      isOld: node.running === OLD_RELEASE,
       written: node.database.prepare("SELECT total_changes()").pluck().get(),
     });
   });
   const failed = new Set<string>();
   return seen.flatMap(({ at, written, isOld }, index): Crash[] => {
     const [name = "", call] = [host.calls[at], index + 1];
-    const fates: Fate[] = [
+    const fates: InjectedFault[] = [
       ...(written === seen[index - 1]?.written ? [] : ["before" as const]),
       ...(/^exec (dd|rauc inst)/.test(name) ? ["during" as const] : []),
       ...(MUTATING_CALLS.test(name) ? ["after" as const] : []),
@@ -85,33 +94,39 @@ async function listCrashes(scenario: Scenario): Promise<readonly Crash[]> {
   });
 }
 
-const captureState = (node: TwoSlots) => {
+const captureState = (node: TwoSlotMachine) => {
   const { rendered, renderVersion, k0sVersion, inputHash } = node.state.baseline.get() ?? {};
   const baseline =
-    node.running === OLD ? node.state.baseline.get() : { rendered, renderVersion, k0sVersion, inputHash };
-  return { files: node.files(), baseline: JSON.stringify(baseline), datastore: node.host.text(DATASTORE) };
+    node.running === OLD_RELEASE ? node.state.baseline.get() : { rendered, renderVersion, k0sVersion, inputHash };
+  return {
+    files: node.files(),
+    baseline: JSON.stringify(baseline),
+    datastore: node.host.text(TWO_SLOT_DATASTORE_PATH),
+  };
 };
 
 type Shapes = ReadonlyMap<string, ReturnType<typeof captureState>>;
 
-function findProblems(node: TwoSlots, shapes: Shapes): readonly string[] {
+function findProblems(node: TwoSlotMachine, shapes: Shapes): readonly string[] {
   const { state, running, disks } = node;
   const [env, last] = [node.env(), state.operations.list().find(({ kind }) => kind === "upgrade")];
   const gateA = last?.steps.find(({ id }) => id === "upgrade:gate-a");
   const invariants = {
     "it is not as its release makes it": Bun.deepEquals(captureState(node), shapes.get(running.digest)),
     "the slot that runs is not the one that boots": env.good === disks.booted && env.try === undefined,
-    "the boot menu offers a release that was never good": running !== OLD || env.state.B !== "good",
+    "the boot menu offers a release that was never good": running !== OLD_RELEASE || env.state.B !== "good",
     "k0s does not run": node.isK0sUp(),
     "k0s started on files of another release": node.k0sStarts.every(
       ({ release, files }) => files === shapes.get(release.digest)?.files,
     ),
-    "k0s started before gate A": node.k0sStarts.every(({ release }) => release === OLD) || gateA?.state === "done",
-    "it stays busy": state.operations.running() === undefined && readTrial(state) === undefined,
+    "k0s started before gate A":
+      node.k0sStarts.every(({ release }) => release === OLD_RELEASE) || gateA?.state === "done",
+    "it stays busy": state.operations.running() === undefined && readTrialRecord(state) === undefined,
     "the operation says something else":
-      (running !== OLD) === (last?.phase === "succeeded" || /has to stay, although/.test(last?.failureReason ?? "")),
+      (running !== OLD_RELEASE) ===
+      (last?.phase === "succeeded" || /has to stay, although/.test(last?.failureReason ?? "")),
     "a copy of the datastore is left":
-      running !== OLD || !node.host.paths("/var/lib/k0s/db.").some((path) => !path.includes("failed-trial")),
+      running !== OLD_RELEASE || !node.host.paths("/var/lib/k0s/db.").some((path) => !path.includes("failed-trial")),
     "the claim is gone": state.claim.get()?.fingerprint === CLAIM.fingerprint,
   };
   return [...node.violations, ...Object.entries(invariants).flatMap(([problem, isFine]) => (isFine ? [] : [problem]))];
@@ -122,7 +137,7 @@ async function runAtEveryCrash(
   scenario: Scenario,
 ): Promise<{ readonly flaws: readonly string[]; readonly ends: readonly string[] }> {
   const { flaw, ...intactScenario } = scenario;
-  const [before, after] = [new TwoSlots(intactScenario), new TwoSlots(intactScenario)];
+  const [before, after] = [new TwoSlotMachine(intactScenario), new TwoSlotMachine(intactScenario)];
   await after.upgrade(scenario.release);
   const shapes: Shapes = new Map([before, after].map((node) => [node.running.digest, captureState(node)]));
   expect(captureState(after).files).not.toBe(captureState(before).files);
@@ -146,9 +161,9 @@ async function runAtEveryCrash(
       node.host.paths("/var/").length,
       node.state.meta.get("releases")?.replaceAll(/"(reason|atMs)":("[^"]*"|\d+)/g, ""),
     ]);
-    if (problems.length === 0 && node.running === OLD && retried.size < retried.add(stateKey).size) {
+    if (problems.length === 0 && node.running === OLD_RELEASE && retried.size < retried.add(stateKey).size) {
       await node.upgrade(scenario.release, { kubernetes: true, retryFailed: true });
-      problems.push(...findProblems(node, shapes), ...(node.running === OLD ? ["the next upgrade fails"] : []));
+      problems.push(...findProblems(node, shapes), ...(node.running === OLD_RELEASE ? ["the next upgrade fails"] : []));
     }
     if (problems.length > 0) flaws.push(`${dies} ${fate} at ${call}, ${name}: ${problems.join("; ")}`);
     if (flaws.length > 0 && flaw !== undefined) break;
@@ -157,7 +172,7 @@ async function runAtEveryCrash(
 }
 
 test("an upgrade to the next k0s minor version with SQLite survives a crash at any call, from upload to marked good", async () => {
-  const { flaws, ends } = await runAtEveryCrash({ release: NEXT_MINOR });
+  const { flaws, ends } = await runAtEveryCrash({ release: NEXT_K0S_MINOR_RELEASE });
   expect(flaws).toEqual([]);
   expect(ends).toEqual(
     expect.arrayContaining(["stage failed", "upgrade failed", "upgrade rolled-back", "upgrade succeeded"]),
@@ -165,11 +180,11 @@ test("an upgrade to the next k0s minor version with SQLite survives a crash at a
 });
 
 test("an upgrade with etcd, whose slot is marked good before the newer k0s starts, survives a crash at any call", async () => {
-  expect((await runAtEveryCrash({ kind: "etcd", release: NEXT_MINOR, from: "trial" })).flaws).toEqual([]);
+  expect((await runAtEveryCrash({ kind: "etcd", release: NEXT_K0S_MINOR_RELEASE, from: "trial" })).flaws).toEqual([]);
 });
 
 test("a rollback survives a crash at any call", async () => {
-  expect(await runAtEveryCrash({ release: NEXT_MINOR, goesBack: true })).toEqual({
+  expect(await runAtEveryCrash({ release: NEXT_K0S_MINOR_RELEASE, goesBack: true })).toEqual({
     flaws: [],
     ends: ["upgrade rolled-back"],
   });
@@ -179,5 +194,7 @@ test.each([
   ["k0s ignores its hold", "k0s 1.36 meets a datastore of 37"],
   ["GRUB keeps the trial", "it restarts without end"],
 ] as const)("negative control: the check detects it if %s", async (flaw, problem) => {
-  expect((await runAtEveryCrash({ release: NEXT_MINOR, goesBack: true, flaw })).flaws.join()).toContain(problem);
+  expect((await runAtEveryCrash({ release: NEXT_K0S_MINOR_RELEASE, goesBack: true, flaw })).flaws.join()).toContain(
+    problem,
+  );
 });

@@ -4,9 +4,9 @@
  */
 
 /** What a power loss does to an unflushed write. An area that cannot be torn is either lost or kept. */
-export type Remains = "lost" | "kept" | "torn";
+export type UnflushedWriteFate = "lost" | "kept" | "torn";
 
-export interface Area {
+export interface DiskAreaContent {
   readonly value: unknown;
   /**
    * The value that a reader finds after a partial write. If absent, the area is a single sector and is written
@@ -15,7 +15,7 @@ export interface Area {
   readonly torn?: unknown;
 }
 
-interface CachedWrite extends Area {
+interface CachedWrite extends DiskAreaContent {
   readonly name: string;
   /**
    * True once the write is in the disk's own cache. Before that it is in the page cache, which a disk flush does not
@@ -60,7 +60,7 @@ export class VolatileDisk {
    * Writes an area, or clears it if the value is `null`. A write with an owner stays in the page cache until
    * `writeBack`.
    */
-  write(name: string, area: Area, owner?: string): void {
+  write(name: string, area: DiskAreaContent, owner?: string): void {
     this.#writes += 1;
     this.#cached.push({ name, ...area, isOnDisk: owner === undefined, ...(owner === undefined ? {} : { owner }) });
   }
@@ -81,7 +81,7 @@ export class VolatileDisk {
     this.#cached = pending;
   }
 
-  powerCut(chooseFate: () => Remains): void {
+  powerCut(chooseFate: () => UnflushedWriteFate): void {
     for (const write of this.#cached) {
       const fate = chooseFate();
       if (fate === "lost") continue;

@@ -2,15 +2,15 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { interpret } from "../../cctl/command-table.ts";
-import { blocksOf, commandsOf, root } from "../support/guides.ts";
-import { PROVOKED } from "./provoke.ts";
+import { parseCctlCommandLine } from "../../cctl/command-table.ts";
+import { parseCodeBlocks, parseBlockCommands, repositoryRoot } from "../support/guides.ts";
+import { FAULT_SCENARIOS } from "./provoke.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const PAGE = "docs/faults.md";
-const page = readFileSync(join(root, PAGE), "utf8");
+const page = readFileSync(join(repositoryRoot, PAGE), "utf8");
 
 const faults = page
   .split(/^### /m)
@@ -18,7 +18,9 @@ const faults = page
   .map((section) => ({
     heading: section.split("\n")[0] ?? "",
     exitStatus: /exit status (\d)/.exec(section)?.[1],
-    sentences: blocksOf(PAGE, section).flatMap(({ kind, text }) => (kind === "text" ? text.trim().split("\n") : [])),
+    sentences: parseCodeBlocks(PAGE, section).flatMap(({ kind, text }) =>
+      kind === "text" ? text.trim().split("\n") : [],
+    ),
   }));
 
 /** Converts a documented message to a pattern: `<…>` matches anything within a line, and the rest is literal. */
@@ -37,12 +39,12 @@ test("a placeholder matches part of one line, and everything else is literal", (
 });
 
 test("documents twenty faults, and each has a scenario that reproduces it", () => {
-  expect(faults.map(({ heading }) => heading)).toEqual(Object.keys(PROVOKED));
+  expect(faults.map(({ heading }) => heading)).toEqual(Object.keys(FAULT_SCENARIOS));
   expect(faults).toHaveLength(20);
 });
 
 test.each(faults)("$heading", async ({ heading, sentences, exitStatus }) => {
-  const output = await PROVOKED[heading]?.();
+  const output = await FAULT_SCENARIOS[heading]?.();
   expect(sentences).not.toBeEmpty();
   for (const sentence of sentences) expect(output).toMatch(toMessagePattern(sentence));
   if (exitStatus !== undefined) expect(output).toEndWith(`[exit ${exitStatus}]`);
@@ -51,14 +53,14 @@ test.each(faults)("$heading", async ({ heading, sentences, exitStatus }) => {
 test("every command on the page is a valid cctl command", () => {
   const prose = page.replaceAll(/^```[^]*?^```$/gm, "");
   const commands = [
-    ...blocksOf(PAGE, page).flatMap((block) => (block.kind === "sh" ? commandsOf(block) : [])),
+    ...parseCodeBlocks(PAGE, page).flatMap((block) => (block.kind === "sh" ? parseBlockCommands(block) : [])),
     ...[...prose.matchAll(/`(cctl\s[^`]+)`/g)].map(([, line = ""]) => line.split(/\s+/)),
   ];
   expect(commands.length).toBeGreaterThan(30);
   const refused = commands.flatMap(([, ...argv]) => {
     // `validate` needs no node, so it is shared with `corium` and parsed there.
     if (argv[0] === "validate") return argv.length === 2 ? [] : [argv.join(" ")];
-    const parsed = interpret(argv);
+    const parsed = parseCctlCommandLine(argv);
     return parsed.ok ? [] : [`${argv.join(" ")}: ${parsed.error.message}`];
   });
   expect(refused).toEqual([]);
@@ -70,9 +72,9 @@ test.each([PAGE, "docs/api.md"])("each link in %s points to an existing page and
       .toLowerCase()
       .replaceAll(/[^\w -]/g, "")
       .replaceAll(" ", "-");
-  const links = [...readFileSync(join(root, from), "utf8").matchAll(/\]\((?!https:)([^)#]*)#?([^)]*)\)/g)];
+  const links = [...readFileSync(join(repositoryRoot, from), "utf8").matchAll(/\]\((?!https:)([^)#]*)#?([^)]*)\)/g)];
   const broken = links.filter(([, file = "", anchor]) => {
-    const path = file === "" ? join(root, from) : join(root, from, "..", file);
+    const path = file === "" ? join(repositoryRoot, from) : join(repositoryRoot, from, "..", file);
     if (!existsSync(path)) return true;
     const headings = [...readFileSync(path, "utf8").matchAll(/^#+ (.*)$/gm)];
     return anchor !== "" && !headings.some(([, heading = ""]) => anchorOf(heading) === anchor);

@@ -6,44 +6,53 @@ import { realRandom } from "../../lib/host/random.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { ok } from "../../lib/core/result.ts";
-import { mintAuthority } from "../../lib/pki/issue.ts";
+import { createOperatorCa } from "../../lib/pki/issue.ts";
 import { planInstall } from "../../provision/install/plan.ts";
 import type { ArrayReport } from "../../raid/report.ts";
-import { bootstrap } from "../../supervisor/first-boot/bootstrap.ts";
+import { runBootstrap } from "../../supervisor/first-boot/bootstrap.ts";
 import type { BootstrapServices } from "../../supervisor/first-boot/bootstrap-services.ts";
-import type { Collectors } from "../../supervisor/status/status.ts";
-import { machine } from "../machines/machines.ts";
+import type { StatusCollectors } from "../../supervisor/status/status.ts";
+import { getRecordedInventory } from "../machines/machines.ts";
 import { type StoryNode, startStoryNode } from "../stories/story-node.ts";
 import { type FakeCluster, fakeCluster } from "../support/fake-cluster.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import { fakeNetwork } from "../support/fake-network.ts";
-import { joinToken, plain, services, statusOf, type World, world } from "../support/first-boot.ts";
+import {
+  createFakeJoinToken,
+  RAID_NODE_DOCUMENT,
+  createFakeBootstrapServices,
+  readFakeBootstrapStatus,
+  type FirstBootMachine,
+  createFirstBootMachine,
+} from "../support/first-boot.ts";
 import { runCctl } from "../support/run-cctl.ts";
-import { NEW, OLD, TwoSlots } from "../support/two-slots.ts";
+import { NEW_RELEASE, OLD_RELEASE, TwoSlotMachine } from "../support/two-slots.ts";
 
 const SINGLE = "role: single\ncluster: { name: shop }\nnode: { name: node1 }\n";
 const WITH_ADDON = `${SINGLE}addons: [{ name: web, chart: "oci://r.example.com/web", version: 1.0.0, namespace: web }]\n`;
 const DAY_MS = 86_400_000;
 
 /** Runs a first boot and returns the error that the console shows. */
-async function runFirstBoot(fixture: World, changes: Partial<BootstrapServices> = {}): Promise<string> {
-  await bootstrap(services(fixture, changes));
-  return statusOf(fixture)?.error?.join("\n") ?? "";
+async function runFirstBoot(fixture: FirstBootMachine, changes: Partial<BootstrapServices> = {}): Promise<string> {
+  await runBootstrap(createFakeBootstrapServices(fixture, changes));
+  return readFakeBootstrapStatus(fixture)?.error?.join("\n") ?? "";
 }
 
 function bootWithLinks(links: string): Promise<string> {
-  const fixture = world(`role: single\nlinks: [${links}]\n`);
+  const fixture = createFirstBootMachine(`role: single\nlinks: [${links}]\n`);
   fakeNetwork(fixture.host);
   return runFirstBoot(fixture);
 }
 
 async function bootJoiningWorker(change: (cluster: FakeCluster) => void, user = "kubelet-bootstrap"): Promise<string> {
-  const fixture = world("role: worker\nnode: { name: w1 }\njoin: { tokenFrom: { file: /var/lib/corium/token } }\n");
-  const ca = await mintAuthority({ commonName: "cluster", nowMs: fixture.host.clock.nowMs(), random: realRandom });
+  const fixture = createFirstBootMachine(
+    "role: worker\nnode: { name: w1 }\njoin: { tokenFrom: { file: /var/lib/corium/token } }\n",
+  );
+  const ca = await createOperatorCa({ commonName: "cluster", nowMs: fixture.host.clock.nowMs(), random: realRandom });
   const cluster = fakeCluster(ca);
   change(cluster);
   fixture.host.setHttp(cluster.http);
-  fixture.host.put("/var/lib/corium/token", joinToken(user, ca.certificate));
+  fixture.host.put("/var/lib/corium/token", createFakeJoinToken(user, ca.certificate));
   return runFirstBoot(fixture);
 }
 
@@ -55,7 +64,7 @@ interface OperatorSession {
 
 async function withUnclaimedNode(
   act: (session: OperatorSession) => Promise<string>,
-  collectors: Partial<Collectors> = {},
+  collectors: Partial<StatusCollectors> = {},
 ): Promise<string> {
   const node = await startStoryNode(collectors);
   const operator = fakeHost({ nowMs: Date.now() });
@@ -77,7 +86,7 @@ const claim = ({ address, fingerprint }: StoryNode, code: string): string =>
 
 const withNodeInService = (
   act: (session: OperatorSession) => Promise<string>,
-  collectors: Partial<Collectors> = {},
+  collectors: Partial<StatusCollectors> = {},
 ): Promise<string> =>
   withUnclaimedNode(
     async (session) => {
@@ -88,10 +97,12 @@ const withNodeInService = (
     { addresses: async () => ["192.0.2.10"], ...collectors },
   );
 
-const status = (collectors: Partial<Collectors>): Promise<string> =>
+const status = (collectors: Partial<StatusCollectors>): Promise<string> =>
   withNodeInService(({ cctl }) => cctl("status node1"), collectors);
 
-const array = (overrides: Partial<Awaited<ReturnType<Collectors["arrays"]>>[number]>): Partial<Collectors> => {
+const array = (
+  overrides: Partial<Awaited<ReturnType<StatusCollectors["arrays"]>>[number]>,
+): Partial<StatusCollectors> => {
   const members: ArrayReport["members"] = [
     { device: "/dev/sda", serial: "A", role: 0, state: "active" },
     { serial: "B", state: "missing" },
@@ -109,17 +120,17 @@ async function runAll(...scenarios: readonly (() => Promise<string>)[]): Promise
   return output.join("\n");
 }
 
-export const PROVOKED: Readonly<Record<string, () => Promise<string>>> = {
+export const FAULT_SCENARIOS: Readonly<Record<string, () => Promise<string>>> = {
   "The document is refused": () =>
     runAll(
-      () => runFirstBoot(world("role: single\ncluster:\n  nmae: shop\n")),
-      () => runFirstBoot(world("role: single\nnode:\n\tname: a\n")),
+      () => runFirstBoot(createFirstBootMachine("role: single\ncluster:\n  nmae: shop\n")),
+      () => runFirstBoot(createFirstBootMachine("role: single\nnode:\n\tname: a\n")),
     ),
   "No disk fits": async () =>
     planInstall({
       document: { install: { disk: { serial: "S5Y1NX0" }, wipe: false } },
       documentSha256: "0",
-      inventory: machine("blank-pair"),
+      inventory: getRecordedInventory("blank-pair"),
       image: { directory: "/medium", rootBytes: 2 ** 28, rootHash: "a".repeat(64), hashOffsetBytes: 2 ** 27 },
       version: "0.1.0",
       args: "",
@@ -129,7 +140,9 @@ export const PROVOKED: Readonly<Record<string, () => Promise<string>>> = {
       .findings.map((finding) => formatFinding(finding))
       .join("\n"),
   "A disk holds data": () =>
-    runFirstBoot(world(plain), { readInventory: async () => ok(machine("old-ext4-on-a-member")) }),
+    runFirstBoot(createFirstBootMachine(RAID_NODE_DOCUMENT), {
+      readInventory: async () => ok(getRecordedInventory("old-ext4-on-a-member")),
+    }),
   "The claim code is not taken": () =>
     withUnclaimedNode(({ node, cctl }) =>
       runAll(...Array.from({ length: 7 }, () => () => cctl(claim(node, "0000-0000")))),
@@ -168,13 +181,13 @@ export const PROVOKED: Readonly<Record<string, () => Promise<string>>> = {
   "The clock is wrong": () =>
     runAll(
       async () => {
-        const fixture = world(plain);
+        const fixture = createFirstBootMachine(RAID_NODE_DOCUMENT);
         const correctTimeMs = fixture.host.clock.nowMs() + DAY_MS;
         fixture.host.drop("/run/systemd/timesync/synchronized");
         fixture.host.setNow(0);
         const booting = runFirstBoot(fixture);
-        while (statusOf(fixture)?.message?.includes("time") !== true) await fixture.host.clock.sleep(0);
-        const output = statusOf(fixture)?.message ?? "";
+        while (readFakeBootstrapStatus(fixture)?.message?.includes("time") !== true) await fixture.host.clock.sleep(0);
+        const output = readFakeBootstrapStatus(fixture)?.message ?? "";
         fixture.host.setNow(correctTimeMs);
         fixture.host.put("/run/systemd/timesync/synchronized", "");
         await booting;
@@ -220,10 +233,10 @@ export const PROVOKED: Readonly<Record<string, () => Promise<string>>> = {
       return cctl("apply node1 --file node.yaml --yes", WITH_ADDON);
     }),
   "An upgrade does not stay": async () => {
-    const node = new TwoSlots({ leastSleepMs: 60_000 });
-    node.ails = (release) => (release === OLD ? {} : { hasRoute: false });
-    await node.upgrade(NEW);
-    const again = await node.stage(NEW);
+    const node = new TwoSlotMachine({ leastSleepMs: 60_000 });
+    node.ails = (release) => (release === OLD_RELEASE ? {} : { hasRoute: false });
+    await node.upgrade(NEW_RELEASE);
+    const again = await node.stage(NEW_RELEASE);
     return `${node.last()?.failureReason}\n${again === undefined ? "" : formatError(again)}`;
   },
 };

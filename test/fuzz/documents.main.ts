@@ -6,12 +6,12 @@ import fc from "fast-check";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseDocument } from "../../config/load.ts";
-import { secretFields } from "../../config/secrets.ts";
-import { mutate } from "./mutations.ts";
-import { readCases } from "../support/cases.ts";
-import { checkAll, NOW_MS } from "./properties.ts";
-import { pick, type Draw } from "./secrets.ts";
-import { slippedDocument, type FuzzDocument } from "./slips.ts";
+import { listSecretFields } from "../../config/secrets.ts";
+import { mutateText } from "./mutations.ts";
+import { readCaseTable } from "../support/cases.ts";
+import { checkDocumentProperties, FUZZ_NOW_MS } from "./properties.ts";
+import { pickRandom, type DrawRandomInt } from "./secrets.ts";
+import { generateDocumentWithMistakes, type FuzzDocument } from "./slips.ts";
 
 const MAX_DOCUMENT_MS = 1000;
 const repository = join(import.meta.dir, "../..");
@@ -26,22 +26,22 @@ function readBases(): readonly Base[] {
   const examples = readdirSync(directory)
     .filter((name) => name.endsWith(".yaml"))
     .map((name) => readFileSync(join(directory, name), "utf8"));
-  const cases = readCases<{ readonly name: string; readonly document: string }>("config").map(
+  const cases = readCaseTable<{ readonly name: string; readonly document: string }>("config").map(
     ({ document }) => document,
   );
   return [...examples, ...examples, ...cases].map((text) => {
-    const { document } = parseDocument(text, { nowMs: NOW_MS });
-    const fields = document === undefined ? [] : secretFields(document);
+    const { document } = parseDocument(text, { nowMs: FUZZ_NOW_MS });
+    const fields = document === undefined ? [] : listSecretFields(document);
     const secrets = fields.map(({ inline }) => inline?.reveal() ?? "").filter(({ length }) => length >= 6);
     return { text, secrets };
   });
 }
 
-function draw(bases: readonly Base[], next: Draw): FuzzDocument {
+function draw(bases: readonly Base[], next: DrawRandomInt): FuzzDocument {
   const kind = next(3);
-  if (kind < 2) return slippedDocument(next);
-  const { text, secrets } = kind === 2 ? pick(next, bases) : slippedDocument(next);
-  return { text: mutate(next, typeof text === "string" ? text : new TextDecoder().decode(text)), secrets };
+  if (kind < 2) return generateDocumentWithMistakes(next);
+  const { text, secrets } = kind === 2 ? pickRandom(next, bases) : generateDocumentWithMistakes(next);
+  return { text: mutateText(next, typeof text === "string" ? text : new TextDecoder().decode(text)), secrets };
 }
 
 const show = (text: string | Uint8Array): string =>
@@ -63,7 +63,7 @@ async function main(directory: string, numRuns: number, seed: number): Promise<v
   async function measured(document: FuzzDocument): Promise<boolean> {
     const began = performance.now();
     try {
-      const isValid = await checkAll(document);
+      const isValid = await checkDocumentProperties(document);
       const tookMs = performance.now() - began;
       total.slowestMs = Math.max(total.slowestMs, tookMs);
       if (tookMs <= MAX_DOCUMENT_MS) return isValid;
@@ -72,7 +72,7 @@ async function main(directory: string, numRuns: number, seed: number): Promise<v
     }
     // Measure again by CPU time, because the delay may have come from the machine and not from the document.
     const before = process.cpuUsage();
-    const isValid = await checkAll(document);
+    const isValid = await checkDocumentProperties(document);
     const tookMs = process.cpuUsage(before).user / 1000;
     if (tookMs > MAX_DOCUMENT_MS) throw new Error(`it took ${Math.round(tookMs)} ms\ndocument: ${show(document.text)}`);
     return isValid;

@@ -8,13 +8,13 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { schemaFields } from "../../config/schema/walk.ts";
+import { listSchemaFields } from "../../config/schema/walk.ts";
 import { documentSchema } from "../../config/schema/root.ts";
 import { parseDocument } from "../../config/load.ts";
 import { testSeed } from "../support/seed.ts";
-import { growDocument } from "./grammar.ts";
-import { NOW_MS } from "./properties.ts";
-import { leakIn, type Draw } from "./secrets.ts";
+import { generateValidDocument } from "./grammar.ts";
+import { FUZZ_NOW_MS } from "./properties.ts";
+import { findLeakedSecretFragment, type DrawRandomInt } from "./secrets.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -27,7 +27,7 @@ const SEED = testSeed(CI_SEED);
 const HANG_MS = 60_000;
 
 /** Creates a reproducible random source, using a Lehmer generator. */
-function drawFrom(seed: number): Draw {
+function drawFrom(seed: number): DrawRandomInt {
   let state = seed;
   return (max) => {
     state = (state * 48_271) % 2_147_483_647;
@@ -47,13 +47,13 @@ test("generated documents are valid and cover every field of the schema", () => 
   };
   let hasSecrets = 0;
   for (let count = 0; count < 600; count++) {
-    const { tree, secrets } = growDocument(draw);
-    const { findings } = parseDocument(JSON.stringify(tree), { nowMs: NOW_MS });
+    const { tree, secrets } = generateValidDocument(draw);
+    const { findings } = parseDocument(JSON.stringify(tree), { nowMs: FUZZ_NOW_MS });
     expect(findings.filter(({ severity }) => severity === "error")).toEqual([]);
     collect(tree, "");
     if (secrets.length > 0) hasSecrets++;
   }
-  const fields = schemaFields(documentSchema).map(({ pattern }) => pattern);
+  const fields = listSchemaFields(documentSchema).map(({ pattern }) => pattern);
   expect(fields.filter((field) => !seen.has(field))).toEqual([]);
   expect(hasSecrets).toBeGreaterThan(100);
 });
@@ -61,9 +61,9 @@ test("generated documents are valid and cover every field of the schema", () => 
 test("detects part of a secret even if it is escaped or split across lines", () => {
   const secret = '7QXZ"J39\nQX\\ZJé7Q';
   for (const output of [JSON.stringify({ a: secret }), JSON.stringify(JSON.stringify(secret)), "a: 7QX\n  ZJ39"]) {
-    expect(leakIn(output, [secret])).toBeDefined();
+    expect(findLeakedSecretFragment(output, [secret])).toBeDefined();
   }
-  expect(leakIn("7QXZJ", [secret])).toBeUndefined();
+  expect(findLeakedSecretFragment("7QXZJ", [secret])).toBeUndefined();
 });
 
 /** Returns the document that the fuzzer was last working on. */

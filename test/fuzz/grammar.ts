@@ -1,16 +1,25 @@
 /** Generates valid documents from the schema's fields, with secrets wherever one is allowed. */
 import { FINGERPRINT_EXAMPLE } from "../../config/schema/fields.ts";
-import { AUTHORITY, CONTROLLER_TOKEN, key32, passphrase, password, pick, WORKER_TOKEN, type Draw } from "./secrets.ts";
+import {
+  TEST_CA_PEM,
+  TEST_CONTROLLER_JOIN_TOKEN,
+  generateWireguardKey,
+  generatePassphrase,
+  generateVrrpPassword,
+  pickRandom,
+  TEST_WORKER_JOIN_TOKEN,
+  type DrawRandomInt,
+} from "./secrets.ts";
 
-export type Plain = Record<string, unknown>;
+export type PlainMap = Record<string, unknown>;
 
-export interface Grown {
-  readonly tree: Plain;
+export interface GeneratedDocument {
+  readonly tree: PlainMap;
   readonly secrets: readonly string[];
 }
 
 interface GeneratorState {
-  readonly draw: Draw;
+  readonly draw: DrawRandomInt;
   readonly secrets: string[];
   /** A counter that keeps names, disks, ranges and mount points unique. */
   next: number;
@@ -22,10 +31,10 @@ const SCHEDULES = ["daily", "Sun 04:00", "*-*-* 01:30:00", "Mon..Fri 22:30", "ho
 
 const chance = ({ draw }: GeneratorState): boolean => draw(1) === 1;
 /** Includes the field with a probability of one half. */
-const maybe = (generator: GeneratorState, field: string, make: () => unknown): Plain =>
+const maybe = (generator: GeneratorState, field: string, make: () => unknown): PlainMap =>
   chance(generator) ? { [field]: make() } : {};
 /** Includes a whole block with a probability of one third, because smaller documents allow more runs. */
-const seldom = (generator: GeneratorState, field: string, make: () => unknown): Plain =>
+const seldom = (generator: GeneratorState, field: string, make: () => unknown): PlainMap =>
   generator.draw(2) === 0 ? { [field]: make() } : {};
 const list = <T>(generator: GeneratorState, most: number, make: () => T): T[] =>
   Array.from({ length: generator.draw(most) }, make);
@@ -36,17 +45,17 @@ function recordSecret(generator: GeneratorState, secret: string): string {
   return secret;
 }
 
-function source(generator: GeneratorState): Plain {
+function source(generator: GeneratorState): PlainMap {
   const place = chance(generator)
     ? {
         url: "https://seed.example.net/a?b=c",
         ...maybe(generator, "authFile", () => "/etc/corium/secrets/bearer"),
       }
     : { file: "/run/secrets/a b" };
-  return { ...place, ...maybe(generator, "waitFor", () => pick(generator.draw, ["90s", "15m", "1m30s", "1h"])) };
+  return { ...place, ...maybe(generator, "waitFor", () => pickRandom(generator.draw, ["90s", "15m", "1m30s", "1h"])) };
 }
 
-const secretOrSource = (generator: GeneratorState, field: string, make: (draw: Draw) => string): Plain =>
+const secretOrSource = (generator: GeneratorState, field: string, make: (draw: DrawRandomInt) => string): PlainMap =>
   chance(generator)
     ? { [field]: recordSecret(generator, make(generator.draw)) }
     : { [`${field}From`]: source(generator) };
@@ -56,30 +65,33 @@ function device(generator: GeneratorState): unknown {
   return {
     serial: unique(generator, "S6PN"),
     ...maybe(generator, "wwn", () => "0x5000c500a0b1c2d3"),
-    ...maybe(generator, "model", () => pick(generator.draw, ["Samsung*", "*", "WDC W?4003*", "*a*a*a*a*a*a*b"])),
-    ...pick<Plain>(generator.draw, [
+    ...maybe(generator, "model", () => pickRandom(generator.draw, ["Samsung*", "*", "WDC W?4003*", "*a*a*a*a*a*a*b"])),
+    ...pickRandom<PlainMap>(generator.draw, [
       {},
       { type: "nvme" },
       { type: "nvme", bus: "nvme" },
-      ...["sata", "sas", "usb", "virtio", "mmc"].map((bus) => ({ bus, type: pick(generator.draw, ["ssd", "hdd"]) })),
-      { bus: pick(generator.draw, ["nvme", "sata", "sas", "usb", "virtio", "mmc"]) },
+      ...["sata", "sas", "usb", "virtio", "mmc"].map((bus) => ({
+        bus,
+        type: pickRandom(generator.draw, ["ssd", "hdd"]),
+      })),
+      { bus: pickRandom(generator.draw, ["nvme", "sata", "sas", "usb", "virtio", "mmc"]) },
     ]),
     ...maybe(generator, "minSize", () => "500GB"),
-    ...maybe(generator, "maxSize", () => pick(generator.draw, ["1.8TiB", "500GB", "888888888.888888TiB"])),
+    ...maybe(generator, "maxSize", () => pickRandom(generator.draw, ["1.8TiB", "500GB", "888888888.888888TiB"])),
   };
 }
 
-const mounted = (generator: GeneratorState): Plain => ({
-  filesystem: pick(generator.draw, DISKS),
-  mountPoint: unique(generator, pick(generator.draw, ["/srv/m", "/var/lib/k0s/m", "/mnt/a%b ", "/opt/é"])),
+const mounted = (generator: GeneratorState): PlainMap => ({
+  filesystem: pickRandom(generator.draw, DISKS),
+  mountPoint: unique(generator, pickRandom(generator.draw, ["/srv/m", "/var/lib/k0s/m", "/mnt/a%b ", "/opt/é"])),
   ...maybe(generator, "wipe", () => chance(generator)),
 });
 
-function storage(generator: GeneratorState): Plain {
+function storage(generator: GeneratorState): PlainMap {
   const name = (): string => unique(generator, "store");
-  const arrays = (): Plain[] =>
+  const arrays = (): PlainMap[] =>
     list(generator, 2, () => {
-      const [level, minimum] = pick(generator.draw, [
+      const [level, minimum] = pickRandom(generator.draw, [
         [0, 2],
         [1, 2],
         [5, 3],
@@ -95,19 +107,19 @@ function storage(generator: GeneratorState): Plain {
         ...mounted(generator),
       };
     });
-  const raid = (seldom(generator, "raid", arrays)["raid"] ?? []) as Plain[];
+  const raid = (seldom(generator, "raid", arrays)["raid"] ?? []) as PlainMap[];
   const bare = seldom(generator, "bare", () => [
     { name: "bare", level: 1, devices: [device(generator), device(generator)], filesystem: "none" },
-  ])["bare"] as Plain[] | undefined;
-  const volume = (): Plain => {
+  ])["bare"] as PlainMap[] | undefined;
+  const volume = (): PlainMap => {
     const unlock = chance(generator)
-      ? { unlock: "passphrase", ...secretOrSource(generator, "passphrase", passphrase) }
+      ? { unlock: "passphrase", ...secretOrSource(generator, "passphrase", generatePassphrase) }
       : {};
     return { name: name(), device: device(generator), ...unlock, ...mounted(generator) };
   };
   const onArray = bare === undefined ? [] : [{ name: name(), device: "/dev/md/bare", ...mounted(generator) }];
-  const pool = (): Plain => {
-    const [type, minimum] = pick(generator.draw, [
+  const pool = (): PlainMap => {
+    const [type, minimum] = pickRandom(generator.draw, [
       ["stripe", 1],
       ["mirror", 2],
       ["raidz", 2],
@@ -139,43 +151,43 @@ function storage(generator: GeneratorState): Plain {
 }
 
 /** Generates content for a free-form map: any YAML values, nested and unusual. */
-function freeFormMap(generator: GeneratorState, depth: number): Plain {
+function freeFormMap(generator: GeneratorState, depth: number): PlainMap {
   const keys = ["spec", "a", "enabled", "x-y", "no", "__proto__", "constructor", "1", "a b", "é", "", "network", "api"];
   const scalars = [true, false, null, 0, -0, 1.5, 1e-7, 9007199254740991, "", "no", "1:30", "012", "a\nb\n", " x", "é😀", "\u0085", "# x"]; // prettier-ignore
   const value = (left: number): unknown => {
     const kind = generator.draw(left <= 0 ? 1 : 4);
-    if (kind < 2) return pick(generator.draw, scalars);
+    if (kind < 2) return pickRandom(generator.draw, scalars);
     return kind === 2 ? list(generator, 3, () => value(left - 1)) : map(left - 1);
   };
-  const map = (left: number): Plain =>
-    Object.fromEntries(list(generator, 4, () => [pick(generator.draw, keys), value(left)] as const));
+  const map = (left: number): PlainMap =>
+    Object.fromEntries(list(generator, 4, () => [pickRandom(generator.draw, keys), value(left)] as const));
   return map(depth);
 }
 
-function overlay(generator: GeneratorState, isNodeAddress: boolean): Plain {
+function overlay(generator: GeneratorState, isNodeAddress: boolean): PlainMap {
   const at = generator.next++;
-  const key = pick(generator.draw, [
+  const key = pickRandom(generator.draw, [
     () => ({ generateKey: true }),
-    () => secretOrSource(generator, "privateKey", key32),
+    () => secretOrSource(generator, "privateKey", generateWireguardKey),
   ])();
-  const peer = (): Plain => ({
+  const peer = (): PlainMap => ({
     publicKey: Buffer.alloc(32, generator.next++).toString("base64"),
     allowedIPs: [
       `10.8.${generator.next++ % 250}.0/24`,
       ...(chance(generator) ? [`2001:db8::${generator.next++}/128`] : []),
     ],
     ...maybe(generator, "endpoint", () =>
-      pick(generator.draw, ["hub.example.net:51820", "[2001:db8::2]:1", "192.0.2.1:65535"]),
+      pickRandom(generator.draw, ["hub.example.net:51820", "[2001:db8::2]:1", "192.0.2.1:65535"]),
     ),
-    ...maybe(generator, "persistentKeepalive", () => pick(generator.draw, [0, 25, 65535])),
-    ...(chance(generator) ? secretOrSource(generator, "presharedKey", key32) : {}),
+    ...maybe(generator, "persistentKeepalive", () => pickRandom(generator.draw, [0, 25, 65535])),
+    ...(chance(generator) ? secretOrSource(generator, "presharedKey", generateWireguardKey) : {}),
   });
   const address = `10.9.${at % 250}.1/24`;
   return {
     name: `wg${at}`,
     address: chance(generator) ? address : [address, `fd00::${at}/64`],
-    ...maybe(generator, "listenPort", () => pick(generator.draw, [0, 10_000 + at])),
-    ...maybe(generator, "mtu", () => pick(generator.draw, [1280, 1420, 65535])),
+    ...maybe(generator, "listenPort", () => pickRandom(generator.draw, [0, 10_000 + at])),
+    ...maybe(generator, "mtu", () => pickRandom(generator.draw, [1280, 1420, 65535])),
     ...(isNodeAddress ? { nodeAddress: true } : {}),
     ...key,
     ...maybe(generator, "peers", () => list(generator, 2, peer)),
@@ -188,11 +200,11 @@ const MANIFESTS = [
   "apiVersion: v1\nkind: Secret\nmetadata: &m {name: a, namespace: b}\nstringData: {a: b, c: *m}\n",
 ];
 
-function workloads(generator: GeneratorState): Plain {
-  const addon = (): Plain => {
+function workloads(generator: GeneratorState): PlainMap {
+  const addon = (): PlainMap => {
     const own = {
       name: unique(generator, "repo"),
-      url: pick(generator.draw, ["https://c.example.net", "http://c.example.net/x"]),
+      url: pickRandom(generator.draw, ["https://c.example.net", "http://c.example.net/x"]),
     };
     const chart = chance(generator)
       ? { chart: "oci://r.example/a/b" }
@@ -205,17 +217,20 @@ function workloads(generator: GeneratorState): Plain {
       ...maybe(generator, "values", () => freeFormMap(generator, 3)),
     };
   };
-  const file = (): Plain => ({ name: unique(generator, "f") + ".yaml", content: pick(generator.draw, MANIFESTS) });
-  const stack = (): Plain => ({ name: unique(generator, "stack"), files: [file(), ...list(generator, 2, file)] });
+  const file = (): PlainMap => ({
+    name: unique(generator, "f") + ".yaml",
+    content: pickRandom(generator.draw, MANIFESTS),
+  });
+  const stack = (): PlainMap => ({ name: unique(generator, "stack"), files: [file(), ...list(generator, 2, file)] });
   return {
     ...seldom(generator, "addons", () => list(generator, 2, addon)),
     ...seldom(generator, "manifests", () => list(generator, 2, stack)),
     ...seldom(generator, "k0s", () => ({ patch: freeFormMap(generator, 3) })),
     ...seldom(generator, "backup", () => ({
       enabled: true,
-      ...maybe(generator, "schedule", () => pick(generator.draw, SCHEDULES)),
+      ...maybe(generator, "schedule", () => pickRandom(generator.draw, SCHEDULES)),
       ...maybe(generator, "path", () => "/srv/a b"),
-      ...maybe(generator, "keep", () => pick(generator.draw, [1, 10_000])),
+      ...maybe(generator, "keep", () => pickRandom(generator.draw, [1, 10_000])),
       ...maybe(generator, "recipients", () => ["age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"]),
       ...maybe(generator, "s3", () => ({
         endpoint: "https://s3.example.net",
@@ -223,42 +238,42 @@ function workloads(generator: GeneratorState): Plain {
         accessKeyId: "corium",
         ...maybe(generator, "region", () => "eu-central-1"),
         ...maybe(generator, "folder", () => "sites/harbour"),
-        ...secretOrSource(generator, "secretAccessKey", password),
+        ...secretOrSource(generator, "secretAccessKey", generateVrrpPassword),
       })),
       ...maybe(generator, "receiver", () => ({
-        address: pick(generator.draw, ["vault.lan", "[2001:db8::2]:7443"]),
+        address: pickRandom(generator.draw, ["vault.lan", "[2001:db8::2]:7443"]),
         fingerprint: FINGERPRINT_EXAMPLE,
       })),
     })),
     ...seldom(generator, "backupStore", () => ({
       senders: [{ name: "shop", fingerprint: FINGERPRINT_EXAMPLE }],
       ...maybe(generator, "path", () => "/srv/a b"),
-      ...maybe(generator, "maxPerSender", () => pick(generator.draw, [2, 20_000])),
+      ...maybe(generator, "maxPerSender", () => pickRandom(generator.draw, [2, 20_000])),
     })),
   };
 }
 
-function controlPlane(generator: GeneratorState, role: string | undefined): Plain {
+function controlPlane(generator: GeneratorState, role: string | undefined): PlainMap {
   const hasHa = role !== "single" && chance(generator);
   const hasJoin = role !== "single" && role !== undefined && chance(generator);
-  const ha = (): Plain => ({
+  const ha = (): PlainMap => ({
     enabled: true,
     virtualIP: "192.0.2.100/24",
-    ...secretOrSource(generator, "authPass", password),
+    ...secretOrSource(generator, "authPass", generateVrrpPassword),
     ...maybe(generator, "interface", () => "eno1.7"),
-    ...maybe(generator, "virtualRouterID", () => pick(generator.draw, [1, 255])),
+    ...maybe(generator, "virtualRouterID", () => pickRandom(generator.draw, [1, 255])),
     ...maybe(generator, "unicastPeers", () => ["192.0.2.11", "192.0.2.12"]),
   });
   const isSqlite = role === "single" || (role === "controller+worker" && !hasHa && !hasJoin);
-  const cni = pick(generator.draw, ["kuberouter", "calico", "custom"]);
-  const handover = (): Plain => ({
-    mode: pick(generator.draw, ["manual", "automatic"]),
+  const cni = pickRandom(generator.draw, ["kuberouter", "calico", "custom"]);
+  const handover = (): PlainMap => ({
+    mode: pickRandom(generator.draw, ["manual", "automatic"]),
     stack: "cni",
     application: { name: "cilium", namespace: "argocd" },
   });
   return {
     ...(hasHa ? { ha: ha() } : {}),
-    ...(hasJoin ? { join: secretOrSource(generator, "token", () => CONTROLLER_TOKEN) } : {}),
+    ...(hasJoin ? { join: secretOrSource(generator, "token", () => TEST_CONTROLLER_JOIN_TOKEN) } : {}),
     ...maybe(generator, "storage", () => ({ type: isSqlite && chance(generator) ? "sqlite" : "etcd" })),
     network: {
       ...maybe(generator, "podCIDR", () => "10.200.0.0/16"),
@@ -281,13 +296,13 @@ const LINKS = [
   },
 ];
 
-function identity(generator: GeneratorState, role: string | undefined): Plain {
+function identity(generator: GeneratorState, role: string | undefined): PlainMap {
   const label = (): readonly [string, string] => [
     unique(generator, "example.com/l"),
-    pick(generator.draw, ["", "a", "y", "1.2"]),
+    pickRandom(generator.draw, ["", "a", "y", "1.2"]),
   ];
-  const api = pick<() => Plain>(generator.draw, [
-    () => ({ enabled: true, operatorCA: AUTHORITY, ...maybe(generator, "awaitConfig", () => true) }),
+  const api = pickRandom<() => PlainMap>(generator.draw, [
+    () => ({ enabled: true, operatorCA: TEST_CA_PEM, ...maybe(generator, "awaitConfig", () => true) }),
     () => ({ operatorCAFrom: source(generator) }),
     () => ({ enabled: true, insecure: true }),
     () => ({ listen: ["192.0.2.7"], allowFrom: ["192.0.2.0/24", "2001:db8::7"] }),
@@ -297,7 +312,7 @@ function identity(generator: GeneratorState, role: string | undefined): Plain {
     ...(role === undefined ? {} : { role }),
     cluster: {
       ...maybe(generator, "name", () => "harbour"),
-      endpoint: pick(generator.draw, ["192.0.2.100", "api.example.net"]),
+      endpoint: pickRandom(generator.draw, ["192.0.2.100", "api.example.net"]),
       ...maybe(generator, "subjectAltNames", () => ["a.example.net", "2001:db8::5", "192.0.2.7"]),
     },
     ...seldom(generator, "node", () => ({
@@ -309,13 +324,13 @@ function identity(generator: GeneratorState, role: string | undefined): Plain {
       taints: list(generator, 2, () => ({
         key: unique(generator, "example.com/t"),
         ...maybe(generator, "value", () => "v"),
-        effect: pick(generator.draw, ["NoSchedule", "PreferNoSchedule", "NoExecute"]),
+        effect: pickRandom(generator.draw, ["NoSchedule", "PreferNoSchedule", "NoExecute"]),
       })),
     })),
     ...seldom(generator, "upgrades", () => ({
-      automatic: pick(generator.draw, ["download", "apply"]),
-      ...maybe(generator, "schedule", () => pick(generator.draw, SCHEDULES)),
-      ...seldom(generator, "mode", () => pick(generator.draw, ["self", "external"])),
+      automatic: pickRandom(generator.draw, ["download", "apply"]),
+      ...maybe(generator, "schedule", () => pickRandom(generator.draw, SCHEDULES)),
+      ...seldom(generator, "mode", () => pickRandom(generator.draw, ["self", "external"])),
       ...maybe(generator, "source", () => ({ url: "https://releases.example.net/corium" })),
     })),
     ...seldom(generator, "images", () => [
@@ -332,14 +347,14 @@ function identity(generator: GeneratorState, role: string | undefined): Plain {
   };
 }
 
-function outbound(generator: GeneratorState): Plain {
-  const login = (): Plain => ({ user: "robot$shop", ...secretOrSource(generator, "password", passphrase) });
-  const proxyLogin = (): Plain =>
+function outbound(generator: GeneratorState): PlainMap {
+  const login = (): PlainMap => ({ user: "robot$shop", ...secretOrSource(generator, "password", generatePassphrase) });
+  const proxyLogin = (): PlainMap =>
     chance(generator)
-      ? { password: recordSecret(generator, passphrase(generator.draw)) }
+      ? { password: recordSecret(generator, generatePassphrase(generator.draw)) }
       : { passwordFrom: { file: "/etc/proxy" } };
   return {
-    ...seldom(generator, "trust", () => ({ certificates: [AUTHORITY] })),
+    ...seldom(generator, "trust", () => ({ certificates: [TEST_CA_PEM] })),
     ...seldom(generator, "proxy", () => ({
       https: "http://proxy.example.net:3128",
       ...maybe(generator, "http", () => "https://[2001:db8::3]/"),
@@ -350,7 +365,7 @@ function outbound(generator: GeneratorState): Plain {
       list(generator, 2, () => ({
         host: `${unique(generator, "registry")}.example.net:5000`,
         ...maybe(generator, "mirrors", () => ["https://mirror.example.net/v2/hub", "http://192.0.2.9:5000"]),
-        ...maybe(generator, "ca", () => AUTHORITY),
+        ...maybe(generator, "ca", () => TEST_CA_PEM),
         ...(chance(generator) ? login() : {}),
       })),
     ),
@@ -358,24 +373,26 @@ function outbound(generator: GeneratorState): Plain {
 }
 
 /** Generates a random valid document. Across many calls, every field of the schema appears. */
-export function growDocument(draw: Draw): Grown {
+export function generateValidDocument(draw: DrawRandomInt): GeneratedDocument {
   const generator: GeneratorState = { draw, secrets: [], next: 1 };
-  const role = pick(draw, ROLES);
+  const role = pickRandom(draw, ROLES);
   const isWorker = role === "worker";
-  const tree: Plain = {
+  const tree: PlainMap = {
     ...identity(generator, role),
     ...storage(generator),
     ...seldom(generator, "wireguard", () => list(generator, 1, () => overlay(generator, false))),
-    ...(isWorker ? { join: secretOrSource(generator, "token", () => WORKER_TOKEN) } : controlPlane(generator, role)),
+    ...(isWorker
+      ? { join: secretOrSource(generator, "token", () => TEST_WORKER_JOIN_TOKEN) }
+      : controlPlane(generator, role)),
     ...(isWorker ? {} : workloads(generator)),
     ...outbound(generator),
   };
-  const overlays = tree["wireguard"] as Plain[] | undefined;
+  const overlays = tree["wireguard"] as PlainMap[] | undefined;
   if (overlays !== undefined && chance(generator)) overlays.push(overlay(generator, true));
-  const handover = (tree["network"] as Plain | undefined)?.["handover"];
+  const handover = (tree["network"] as PlainMap | undefined)?.["handover"];
   if (handover !== undefined) {
     const stack = { name: "cni", files: [{ name: "cni.yaml", content: MANIFESTS[0] }] };
-    tree["manifests"] = [...((tree["manifests"] as Plain[] | undefined) ?? []), stack];
+    tree["manifests"] = [...((tree["manifests"] as PlainMap[] | undefined) ?? []), stack];
   }
   return { tree, secrets: generator.secrets };
 }

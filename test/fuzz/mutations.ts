@@ -2,11 +2,11 @@
  * Corrupts text the way an editor, a bad cable or a merge might, by deleting, duplicating, moving or joining bytes and
  * lines.
  */
-import { pick, type Draw } from "./secrets.ts";
+import { pickRandom, type DrawRandomInt } from "./secrets.ts";
 
 const MARKUP = [":", " ", "- ", "\n", "\t", "{", "}", "[", "]", "*", "&", "!", "'", '"', "#", "null", "%", "@", "|", ">", "? ", "---\n", "<<: ", ",", "\\", "~", "\u0000", "\u001b", "\ufeff", "\u2028", "&a ", "*a"]; // prettier-ignore
 
-type Mutation = (draw: Draw, text: string) => string;
+type Mutation = (draw: DrawRandomInt, text: string) => string;
 
 const cut: Mutation = (draw, text) => {
   const at = draw(text.length);
@@ -14,11 +14,11 @@ const cut: Mutation = (draw, text) => {
 };
 const insert: Mutation = (draw, text) => {
   const at = draw(text.length);
-  return text.slice(0, at) + pick(draw, MARKUP).repeat(1 + draw(1) * draw(40)) + text.slice(at);
+  return text.slice(0, at) + pickRandom(draw, MARKUP).repeat(1 + draw(1) * draw(40)) + text.slice(at);
 };
 const replace: Mutation = (draw, text) => {
   const at = draw(text.length);
-  return text.slice(0, at) + pick(draw, MARKUP) + text.slice(at + 1);
+  return text.slice(0, at) + pickRandom(draw, MARKUP) + text.slice(at + 1);
 };
 const repeat: Mutation = (draw, text) => {
   const at = draw(text.length);
@@ -28,7 +28,7 @@ const repeat: Mutation = (draw, text) => {
 const truncate: Mutation = (draw, text) => text.slice(0, draw(text.length));
 
 const onLines =
-  (change: (draw: Draw, lines: string[], at: number) => string[]): Mutation =>
+  (change: (draw: DrawRandomInt, lines: string[], at: number) => string[]): Mutation =>
   (draw, text) => {
     const lines = text.split("\n");
     return change(draw, lines, draw(lines.length - 1)).join("\n");
@@ -47,9 +47,9 @@ const MUTATIONS: readonly Mutation[] = [
 ]; // prettier-ignore
 
 /** Applies one to four random mutations. Sometimes it also flips bits, so the result may not be valid UTF-8. */
-export function mutate(draw: Draw, text: string): string | Uint8Array {
+export function mutateText(draw: DrawRandomInt, text: string): string | Uint8Array {
   let mutated = text;
-  for (let left = 1 + draw(3); left > 0; left--) mutated = pick(draw, MUTATIONS)(draw, mutated);
+  for (let left = 1 + draw(3); left > 0; left--) mutated = pickRandom(draw, MUTATIONS)(draw, mutated);
   if (draw(7) > 0 || mutated === "") return mutated;
   const bytes = new TextEncoder().encode(mutated);
   for (let left = 1 + draw(3); left > 0; left--) {

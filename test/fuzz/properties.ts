@@ -1,39 +1,40 @@
 /** Checks the properties that must hold for any input text. Each check throws an Error that describes the violation. */
 import { stringify } from "yaml";
 import { diffDocuments } from "../../apply/classify.ts";
-import { unifiedDiff } from "../../apply/show.ts";
-import { writeSource } from "../../apply/apply-document.ts";
+import { formatMaskedDiff } from "../../apply/show.ts";
+import { writeConfigFile } from "../../apply/apply-document.ts";
 import type { DeviceRef, Document } from "../../config/document.ts";
 import { findDocument } from "../../config/find-document.ts";
-import { explain } from "../../config/explain.ts";
+import { explainField } from "../../config/explain.ts";
 import { parseDocument, type ParsedDocument } from "../../config/load.ts";
-import { redact, redactPlain } from "../../config/redact.ts";
-import { secretFields } from "../../config/secrets.ts";
-import { resolveDevice } from "../../disks/select.ts";
+import { redactDocument, redactRawDocument } from "../../config/redact.ts";
+import { listSecretFields } from "../../config/secrets.ts";
+import { resolveDiskRef } from "../../disks/select.ts";
 import { addressesToRecord } from "../../k0s/addresses.ts";
-import type { Inventory } from "../../lib/core/disk.ts";
+import type { DiskInventory } from "../../lib/core/disk.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { renderNode } from "../../provision/parts/render.ts";
-import { memoryState } from "../../state/open.ts";
-import { checkDocument } from "../../supervisor/offline/check-document.ts";
-import { diffData, diffText } from "../../supervisor/offline/diff.main.ts";
-import { showAsJson, showAsText } from "../../supervisor/offline/offline.main.ts";
-import { showData } from "../../supervisor/offline/offline-arguments.ts";
-import { renderData, renderText } from "../../supervisor/offline/render.main.ts";
-import { machine, machineNames } from "../machines/machines.ts";
+import { createInMemoryState } from "../../state/open.ts";
+import { checkDocumentOffline } from "../../supervisor/offline/check-document.ts";
+import { documentDiffToJson, formatDocumentDiff } from "../../supervisor/offline/diff.main.ts";
+import { validationResultToJson, formatValidationResult } from "../../supervisor/offline/offline.main.ts";
+import { formatAsJsonOrYaml } from "../../supervisor/offline/offline-arguments.ts";
+import { renderedNodeToJson, formatRenderedNode } from "../../supervisor/offline/render.main.ts";
+import { getRecordedInventory, recordedMachineNames } from "../machines/machines.ts";
 import { fakeHost } from "../support/fake-host.ts";
-import { leakIn } from "./secrets.ts";
+import { findLeakedSecretFragment } from "./secrets.ts";
 import type { FuzzDocument } from "./slips.ts";
 
-export const NOW_MS = Date.UTC(2027, 0, 1);
+export const FUZZ_NOW_MS = Date.UTC(2027, 0, 1);
 
 const KEY = "fingerprints";
 const paths = nodePaths();
-const host = fakeHost({ nowMs: NOW_MS });
-const state = memoryState();
-const inventories: readonly Inventory[] = machineNames.map(machine);
+const host = fakeHost({ nowMs: FUZZ_NOW_MS });
+const state = createInMemoryState();
+const inventories: readonly DiskInventory[] = recordedMachineNames.map(getRecordedInventory);
 
-const parse = (text: string | Uint8Array): ParsedDocument => parseDocument(text, { file: "n.yaml", nowMs: NOW_MS });
+const parse = (text: string | Uint8Array): ParsedDocument =>
+  parseDocument(text, { file: "n.yaml", nowMs: FUZZ_NOW_MS });
 
 const other = parse("role: single\n").document as Document;
 
@@ -47,7 +48,7 @@ function assertNoLeak(
   secrets: readonly string[],
   isPublic?: (part: string, secret: string) => boolean,
 ): void {
-  const part = leakIn(output, secrets, isPublic);
+  const part = findLeakedSecretFragment(output, secrets, isPublic);
   assertThat(part === undefined, `${what} shows ${part} of a secret: ${output.slice(0, 3000)}`);
 }
 
@@ -62,18 +63,21 @@ const KEY_LENGTH = 32;
 function createPublicFragmentCheck(raw: unknown): (part: string, secret: string) => boolean {
   if (raw === undefined) return () => false;
   const held: unknown[] = [];
-  redactPlain(raw, { mark: (_, value) => held.push(value) });
+  redactRawDocument(raw, { mark: (_, value) => held.push(value) });
   const [seen, kept] = [JSON.stringify(withoutSecrets(raw)), JSON.stringify(held)];
   const isWhole = (secret: string): boolean =>
     Array.from({ length: Math.max(0, secret.length - KEY_LENGTH + 1) }, (_, at) =>
       secret.slice(at, at + KEY_LENGTH),
     ).some((run) => seen.includes(run));
-  return (part, secret) => leakIn(seen, [part]) !== undefined && leakIn(kept, [part]) === undefined && !isWhole(secret);
+  return (part, secret) =>
+    findLeakedSecretFragment(seen, [part]) !== undefined &&
+    findLeakedSecretFragment(kept, [part]) === undefined &&
+    !isWhole(secret);
 }
 
 /** Checks all properties for one document, and returns true if the document is valid. */
-export async function checkAll({ text, secrets }: FuzzDocument): Promise<boolean> {
-  const parsed = checkDocument(text, { file: "n.yaml", nowMs: NOW_MS });
+export async function checkDocumentProperties({ text, secrets }: FuzzDocument): Promise<boolean> {
+  const parsed = checkDocumentOffline(text, { file: "n.yaml", nowMs: FUZZ_NOW_MS });
   const { findings, document } = parsed;
   const isRefused = findings.some(({ severity }) => severity === "error");
   assertThat(isRefused === (document === undefined), "a document without errors is the one that is there");
@@ -83,19 +87,19 @@ export async function checkAll({ text, secrets }: FuzzDocument): Promise<boolean
   );
   const shown = { file: "n.yaml", ...parsed };
   const isPublic = createPublicFragmentCheck(parsed.raw);
-  assertNoLeak("validate", showAsText(shown), secrets, isPublic);
-  assertNoLeak("validate --output json", JSON.stringify(showAsJson(shown)), secrets, isPublic);
+  assertNoLeak("validate", formatValidationResult(shown), secrets, isPublic);
+  assertNoLeak("validate --output json", JSON.stringify(validationResultToJson(shown)), secrets, isPublic);
   const [first] = findings;
   if (first !== undefined && text.length % 16 === 0)
-    assertNoLeak("explain", JSON.stringify(explain(first.path)), secrets);
+    assertNoLeak("explain", JSON.stringify(explainField(first.path)), secrets);
   if (document === undefined) return false;
   // A mistake may have put part of a secret into a public field.
   const rest = JSON.stringify(withoutSecrets(parsed.raw));
-  const own = secretFields(document).flatMap(({ inline }) => (inline === undefined ? [] : [inline.reveal()]));
+  const own = listSecretFields(document).flatMap(({ inline }) => (inline === undefined ? [] : [inline.reveal()]));
   checkOutputs(
     document,
     parsed.raw,
-    own.filter((secret) => secret.length >= 6 && leakIn(rest, [secret]) === undefined),
+    own.filter((secret) => secret.length >= 6 && findLeakedSecretFragment(rest, [secret]) === undefined),
   );
   resolveDevices(document);
   // Check only a sample, because this parses the document twice more.
@@ -115,25 +119,25 @@ function withoutSecrets(value: unknown): unknown {
 function checkOutputs(document: Document, raw: unknown, secrets: readonly string[]): void {
   const addresses = addressesToRecord(document, "192.0.2.10");
   const rendered = renderNode({ document, hostname: "", machineId: "0".repeat(32), addresses });
-  assertNoLeak("render", renderText(rendered), secrets);
-  assertNoLeak("render --output json", showData(renderData(rendered), "json"), secrets);
+  assertNoLeak("render", formatRenderedNode(rendered), secrets);
+  assertNoLeak("render --output json", formatAsJsonOrYaml(renderedNodeToJson(rendered), "json"), secrets);
   assertNoLeak(
     "a plan",
-    rendered.files.map(({ path, content }) => unifiedDiff(path, undefined, content, KEY)).join(""),
+    rendered.files.map(({ path, content }) => formatMaskedDiff(path, undefined, content, KEY)).join(""),
     secrets,
   );
-  assertNoLeak("the redacted form", JSON.stringify(redact(document)), secrets);
+  assertNoLeak("the redacted form", JSON.stringify(redactDocument(document)), secrets);
   const mark = (path: string): string => `<${path}>`;
-  assertNoLeak("what readers see", stringify(redactPlain(raw, { isForReaders: true, mark })), secrets);
+  assertNoLeak("what readers see", stringify(redactRawDocument(raw, { isForReaders: true, mark })), secrets);
   const same = diffDocuments(document, document, { fingerprintKey: KEY });
-  assertThat(same.result === "unchanged", `it differs from itself: ${diffText(same)}`);
+  assertThat(same.result === "unchanged", `it differs from itself: ${formatDocumentDiff(same)}`);
   for (const [a, b] of [
     [other, document],
     [document, other],
   ] as const) {
     const diff = diffDocuments(a, b, { fingerprintKey: KEY });
-    assertNoLeak("diff", diffText(diff), secrets);
-    assertNoLeak("diff --output json", showData(diffData(diff), "json"), secrets);
+    assertNoLeak("diff", formatDocumentDiff(diff), secrets);
+    assertNoLeak("diff --output json", formatAsJsonOrYaml(documentDiffToJson(diff), "json"), secrets);
   }
 }
 
@@ -142,7 +146,7 @@ const DEVICE_FIELDS = ["device", "devices", "spares", "disk", "mirror"];
 function resolveDevices(value: unknown, field = ""): void {
   const isDevice = typeof value === "string" || (typeof value === "object" && value !== null && !Array.isArray(value));
   if (isDevice && DEVICE_FIELDS.includes(field)) {
-    for (const inventory of inventories) resolveDevice(value as DeviceRef, inventory);
+    for (const inventory of inventories) resolveDiskRef(value as DeviceRef, inventory);
   } else if (Array.isArray(value)) for (const item of value) resolveDevices(item, field);
   else if (typeof value === "object" && value !== null) {
     for (const [key, item] of Object.entries(value)) if (key !== "k0s" && key !== "addons") resolveDevices(item, key);
@@ -153,9 +157,9 @@ function resolveDevices(value: unknown, field = ""): void {
 async function checkRecord(input: string | Uint8Array, document: Document): Promise<void> {
   const text = typeof input === "string" ? input : new TextDecoder("utf-8", { ignoreBOM: true }).decode(input);
   const requester = { kind: "local" } as const;
-  const { id } = state.documents.add({ text, atMs: NOW_MS, requester, origin: "apply" });
+  const { id } = state.documents.add({ text, atMs: FUZZ_NOW_MS, requester, origin: "apply" });
   assertThat(state.documents.get(id)?.text === text, "the record holds another text");
-  const written = await writeSource(host, paths.config, text);
+  const written = await writeConfigFile(host, paths.config, text);
   assertThat(written.ok, "source 1 could not be written");
   const found = await findDocument(host, { paths, cmdline: "" });
   assertThat(found.kind === "found", `source 1 is not found: ${JSON.stringify(found).slice(0, 300)}`);

@@ -4,12 +4,12 @@ import { connect } from "node:tls";
 
 import * as fc from "fast-check";
 
-import { createDoor } from "../../supervisor/server/caller.ts";
+import { createAuthenticator } from "../../supervisor/server/caller.ts";
 import type { Listener } from "../../supervisor/server/listener.ts";
 import { listenOnTls } from "../../supervisor/server/listener.ts";
 import { createApi } from "../../supervisor/server/app.ts";
 import { realRandom } from "../../lib/host/random.ts";
-import { mintServer } from "../support/mint-server.ts";
+import { createLegacyServerCertificate } from "../support/mint-server.ts";
 import { fakeApi } from "../support/fake-api.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -20,13 +20,13 @@ let listener: Listener;
 
 beforeAll(async () => {
   const { services } = await fakeApi();
-  const server = await mintServer({ hostname: "n", nowMs: Date.now(), random: realRandom });
+  const server = await createLegacyServerCertificate({ hostname: "n", nowMs: Date.now(), random: realRandom });
   listener = await listenOnTls({
     port: 0,
     address: "127.0.0.1",
     certificate: server.certificate,
     privateKey: server.privateKey,
-    door: createDoor(services.state, services.host.clock),
+    door: createAuthenticator(services.state, services.host.clock),
     handle: createApi(services).handle,
   });
 });

@@ -10,15 +10,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createServer } from "node:tls";
 
-import { compile } from "../../iso/compile.ts";
+import { compileBinary } from "../../iso/compile.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
-import { parseAuthority } from "../../lib/pki/authority.ts";
-import { readClient } from "../../lib/pki/verify.ts";
-import type { State } from "../../state/open.ts";
+import { parseOperatorCa } from "../../lib/pki/authority.ts";
+import { verifyClientCertificate } from "../../lib/pki/verify.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 import { openState } from "../../state/open.ts";
-import type { Cast } from "./rogues.ts";
-import { makeCast } from "./rogues.ts";
-import { request } from "./tls-client.ts";
+import type { TestClientSet } from "./rogues.ts";
+import { createTestClientSet } from "./rogues.ts";
+import { sendRawTlsRequests } from "./tls-client.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -29,11 +29,11 @@ const TIMEOUT_MS = 60_000 + TRIES * 1_500;
 
 const directory = mkdtempSync(join(tmpdir(), "corium-rogues-"));
 const stateDir = join(directory, "state");
-let clients: Cast;
+let clients: TestClientSet;
 let daemon: Bun.Subprocess<"ignore", "ignore", "pipe">;
 let port = 0;
 
-const open = (): State => {
+const open = (): NodeStateStore => {
   const state = openState(nodePaths(stateDir));
   if (!state.ok) throw new Error(state.error.message);
   return state.value;
@@ -41,15 +41,15 @@ const open = (): State => {
 
 beforeAll(async () => {
   const corium = join(directory, "corium");
-  compile(join(import.meta.dir, "../../main.ts"), corium, "1.2.3");
+  compileBinary(join(import.meta.dir, "../../main.ts"), corium, "1.2.3");
   const nowMs = Date.now();
-  clients = await makeCast(nowMs);
-  const authority = parseAuthority(clients.authority.certificate);
+  clients = await createTestClientSet(nowMs);
+  const authority = parseOperatorCa(clients.authority.certificate);
   if (!authority.ok) throw new Error(authority.error.message);
   const state = open();
   const { pem, fingerprint } = authority.value;
   state.claim.record({ operatorCA: pem, fingerprint, atMs: nowMs, by: "enroll" });
-  const revoked = readClient(new Uint8Array(derOf(clients.revoked.certificate)), authority.value);
+  const revoked = verifyClientCertificate(new Uint8Array(derOf(clients.revoked.certificate)), authority.value);
   if (!revoked.ok) throw new Error(revoked.error.message);
   state.claim.revoke(revoked.value.issuer, revoked.value.serial, nowMs);
   state.close();
@@ -89,7 +89,7 @@ async function sessionOfAnAdmin(): Promise<Buffer> {
   const session = Promise.withResolvers<Buffer>();
   const admin = clients.good.find(({ role }) => role === "admin")?.credentials ?? clients.revoked;
   const options = { port: (twin.address() as AddressInfo).port, credentials: admin, onSession: session.resolve };
-  await request(options, ["GET /", "GET /"]);
+  await sendRawTlsRequests(options, ["GET /", "GET /"]);
   twin.close();
   return session.promise;
 }
@@ -113,10 +113,10 @@ test(
     const before = performance.now();
     const jobs = Array.from({ length: TRIES }, (_, round) => [
       ...clients.rogues.map(({ kind, credentials, reason }) => async () => {
-        const [first, second] = await request({ port, ...(credentials === undefined ? {} : { credentials }) }, [
-          "GET /v1/operations",
-          "POST /v1/lifecycle/reboot",
-        ]);
+        const [first, second] = await sendRawTlsRequests(
+          { port, ...(credentials === undefined ? {} : { credentials }) },
+          ["GET /v1/operations", "POST /v1/lifecycle/reboot"],
+        );
         for (const response of [first, second]) {
           expect([kind, response?.status, (JSON.parse(response?.body ?? "{}") as { reason: string }).reason]).toEqual([
             kind,
@@ -128,7 +128,7 @@ test(
       }),
       ...clients.good.map(({ name, role, credentials }) => async () => {
         const onSession = (session: Buffer): void => void sessions.push(session);
-        const responses = await request({ port, credentials, onSession }, [
+        const responses = await sendRawTlsRequests({ port, credentials, onSession }, [
           "GET /v1/operations",
           `POST /v1/operations/${name}-${round}/retry`,
           "GET /v1/audit?since=999999999",
@@ -143,7 +143,7 @@ test(
         count(`good: ${name}`);
       }),
       async () => {
-        const [response] = await request({ port, session: foreign }, ["GET /v1/operations"]);
+        const [response] = await sendRawTlsRequests({ port, session: foreign }, ["GET /v1/operations"]);
         expect(response?.status).toBe(401);
         count("a session taken up without a certificate");
       },
@@ -209,9 +209,9 @@ test.skipIf(Bun.which("openssl") === null)(
 
 test("revoking a certificate takes effect on its open connection", async () => {
   const [, , client] = clients.good;
-  const authority = parseAuthority(clients.authority.certificate);
+  const authority = parseOperatorCa(clients.authority.certificate);
   if (client === undefined || !authority.ok) throw new Error("no cast");
-  const identity = readClient(new Uint8Array(derOf(client.credentials.certificate)), authority.value);
+  const identity = verifyClientCertificate(new Uint8Array(derOf(client.credentials.certificate)), authority.value);
   if (!identity.ok) throw new Error("unreadable");
   let hasRevoked = false;
   const onAnswer = (): void => {
@@ -222,6 +222,6 @@ test("revoking a certificate takes effect on its open connection", async () => {
     state.close();
   };
   const health = "GET /v1/health";
-  const responses = await request({ port, credentials: client.credentials, onAnswer }, [health, health]);
+  const responses = await sendRawTlsRequests({ port, credentials: client.credentials, onAnswer }, [health, health]);
   expect(responses.map(({ status }) => status)).toEqual([200, 401]);
 });

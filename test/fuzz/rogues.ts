@@ -1,7 +1,7 @@
 /** Creates test clients, both valid ones and ones that must be refused, with the response that each should get. */
 import { realRandom } from "../../lib/host/random.ts";
 import type { OperatorRole } from "../../lib/core/operator-role.ts";
-import { issueClient, mintAuthority } from "../../lib/pki/issue.ts";
+import { issueClientCertificate, createOperatorCa } from "../../lib/pki/issue.ts";
 import type { KeyPair } from "../../lib/pki/model.ts";
 import { x509 } from "../../lib/pki/x509.ts";
 
@@ -9,23 +9,23 @@ const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as con
 const MALLORY = "CN=mallory, O=corium:admin";
 const DAY_MS = 86_400_000;
 
-export interface Rogue {
+export interface RogueClient {
   readonly kind: string;
   readonly credentials?: KeyPair;
   /** The `reason` expected in the 401 response. */
   readonly reason: string;
 }
 
-export interface Good {
+export interface ValidClient {
   readonly name: string;
   readonly role: OperatorRole;
   readonly credentials: KeyPair;
 }
 
-export interface Cast {
+export interface TestClientSet {
   readonly authority: KeyPair;
-  readonly rogues: readonly Rogue[];
-  readonly good: readonly Good[];
+  readonly rogues: readonly RogueClient[];
+  readonly good: readonly ValidClient[];
   /** A certificate that is valid except for being revoked. */
   readonly revoked: KeyPair;
 }
@@ -66,25 +66,25 @@ async function craft(nowMs: number, options: CertificateOptions): Promise<KeyPai
   };
 }
 
-export async function makeCast(nowMs: number): Promise<Cast> {
-  const authority = await mintAuthority({ commonName: "operators", nowMs, random: realRandom });
+export async function createTestClientSet(nowMs: number): Promise<TestClientSet> {
+  const authority = await createOperatorCa({ commonName: "operators", nowMs, random: realRandom });
   // This CA has the same name as the real one and differs only in its key.
-  const other = await mintAuthority({ commonName: "operators", nowMs, random: realRandom });
+  const other = await createOperatorCa({ commonName: "operators", nowMs, random: realRandom });
   const issue = (signer: KeyPair, name: string, role: OperatorRole): Promise<KeyPair> =>
-    issueClient({ authority: signer, name, role, nowMs, random: realRandom });
+    issueClientCertificate({ authority: signer, name, role, nowMs, random: realRandom });
   const good = await Promise.all(
     (["readonly", "operator", "admin"] as const).flatMap((role) =>
-      [1, 2].map(async (number): Promise<Good> => {
+      [1, 2].map(async (number): Promise<ValidClient> => {
         const name = `${role}${number}`;
         return { name, role, credentials: await issue(authority, name, role) };
       }),
     ),
   );
   const revoked = await issue(authority, "revoked", "admin");
-  const unrelatedCa = await mintAuthority({ commonName: "admin1", nowMs, random: realRandom });
+  const unrelatedCa = await createOperatorCa({ commonName: "admin1", nowMs, random: realRandom });
   const admin = good.find(({ role }) => role === "admin")?.credentials ?? revoked;
   const purpose = x509.ExtendedKeyUsage;
-  const rogues: readonly Rogue[] = [
+  const rogues: readonly RogueClient[] = [
     { kind: "no certificate", reason: "no-certificate" },
     { kind: "another CA", credentials: await issue(unrelatedCa, "admin1", "admin"), reason: "wrong-ca" },
     { kind: "another CA of the same name", credentials: await issue(other, "admin1", "admin"), reason: "wrong-ca" },

@@ -4,19 +4,19 @@ import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 
 /** Returns a random integer from 0 to `max`, inclusive. */
-export type Draw = (max: number) => number;
+export type DrawRandomInt = (max: number) => number;
 
-export const pick = <T>(draw: Draw, list: readonly T[]): T => list[draw(list.length - 1)] as T;
+export const pickRandom = <T>(draw: DrawRandomInt, list: readonly T[]): T => list[draw(list.length - 1)] as T;
 
 /** Secrets are built from these characters, because nothing else in a document or message has six of them in a row. */
 const MARKS = "QXZJ7395";
-const mark = (draw: Draw, length: number): string => {
-  const text = Array.from({ length: length - 1 }, () => pick(draw, [...MARKS])).join("");
+const mark = (draw: DrawRandomInt, length: number): string => {
+  const text = Array.from({ length: length - 1 }, () => pickRandom(draw, [...MARKS])).join("");
   // Start with a digit, so that no secret looks like a plain word.
   return `7${text}`;
 };
 
-export const AUTHORITY = readFileSync(join(import.meta.dir, "testdata/authority.pem"), "utf8");
+export const TEST_CA_PEM = readFileSync(join(import.meta.dir, "testdata/authority.pem"), "utf8");
 
 const kubeconfig = (user: string): string =>
   JSON.stringify({
@@ -24,7 +24,7 @@ const kubeconfig = (user: string): string =>
       {
         cluster: {
           server: "https://192.0.2.10:6443",
-          "certificate-authority-data": Buffer.from(AUTHORITY).toString("base64"),
+          "certificate-authority-data": Buffer.from(TEST_CA_PEM).toString("base64"),
         },
       },
     ],
@@ -34,19 +34,19 @@ const kubeconfig = (user: string): string =>
   });
 const tokenFor = (user: string): string => gzipSync(kubeconfig(user)).toString("base64");
 
-export const WORKER_TOKEN = tokenFor("kubelet-bootstrap");
-export const CONTROLLER_TOKEN = tokenFor("controller-bootstrap");
+export const TEST_WORKER_JOIN_TOKEN = tokenFor("kubelet-bootstrap");
+export const TEST_CONTROLLER_JOIN_TOKEN = tokenFor("controller-bootstrap");
 
 /** Generates a VRRP password of up to eight characters. */
-export const password = (draw: Draw): string => mark(draw, 6 + draw(2));
+export const generateVrrpPassword = (draw: DrawRandomInt): string => mark(draw, 6 + draw(2));
 
 /** Generates the base64 of 32 bytes. The last character is fixed because it holds only four bits. */
-export const key32 = (draw: Draw): string => `${mark(draw, 42)}Q=`;
+export const generateWireguardKey = (draw: DrawRandomInt): string => `${mark(draw, 42)}Q=`;
 
 /** Generates a passphrase with characters that need quoting or escaping in various formats. */
-export function passphrase(draw: Draw): string {
+export function generatePassphrase(draw: DrawRandomInt): string {
   const specials = ["", "", '"', "\\", " ", "\n", "é", "'", ": ", "#", "\u2028", "$", "%", "{", "\t", "😀"];
-  return Array.from({ length: 2 + draw(6) }, () => `${mark(draw, 3)}${pick(draw, specials)}`).join("");
+  return Array.from({ length: 2 + draw(6) }, () => `${mark(draw, 3)}${pickRandom(draw, specials)}`).join("");
 }
 
 const WINDOW = 6;
@@ -59,7 +59,7 @@ function stripEscapes(text: string): string {
 }
 
 /** Returns the first fragment of a secret that appears in the output, ignoring fragments that `isPublic` allows. */
-export function leakIn(
+export function findLeakedSecretFragment(
   output: string,
   secrets: readonly string[],
   isPublic: (part: string, secret: string) => boolean = () => false,

@@ -3,9 +3,9 @@
  * misplaced secrets.
  */
 import { stringify } from "yaml";
-import { fromEntries } from "../../config/schema/walk.ts";
-import { growDocument, type Grown, type Plain } from "./grammar.ts";
-import { pick, type Draw } from "./secrets.ts";
+import { objectFromEntriesSafely } from "../../config/schema/walk.ts";
+import { generateValidDocument, type GeneratedDocument, type PlainMap } from "./grammar.ts";
+import { pickRandom, type DrawRandomInt } from "./secrets.ts";
 
 export interface FuzzDocument {
   readonly text: string | Uint8Array;
@@ -20,7 +20,7 @@ const ODD: readonly unknown[] = [
   "constructor", "__proto__", "toString", "https://user:pass@x/", "http://x", "-----BEGIN PRIVATE KEY-----", "0 3 * * *", "*:*:*/5", "@reboot",
   "2027-1-1 24:00", "Mon..", [], {}, [null], [[]], [{}], { a: 1 }, { url: "https://x" }, { file: "/x", url: "https://x" }, ["a", "a"],
 ]; // prettier-ignore
-const odd = (draw: Draw): unknown => structuredClone(pick(draw, ODD));
+const odd = (draw: DrawRandomInt): unknown => structuredClone(pickRandom(draw, ODD));
 const KEYS = ["__proto__", "constructor", "toString", "<<", "frobnicate", "a b", "é", "", "x".repeat(90), "1", "null", "role", "name", "\u001b[2J"]; // prettier-ignore
 
 /** The maps whose keys are defined by the schema and not by the user. */
@@ -29,7 +29,7 @@ const SECRET_FIELDS = ["token", "authPass", "passphrase", "privateKey", "preshar
 const FREE = ["labels", "values", "patch", "options", "filesystemOptions", "datasets"];
 
 interface ValueSlot {
-  readonly parent: Plain | unknown[];
+  readonly parent: PlainMap | unknown[];
   readonly key: string | number;
   /** The nearest enclosing field name. */
   readonly field: string;
@@ -41,45 +41,45 @@ function listSlots(value: unknown, field: string): ValueSlot[] {
   if (Array.isArray(value))
     return value.flatMap((item, key) => [{ parent: value, key, field }, ...listSlots(item, field)]);
   return Object.entries(value).flatMap(([key, item]) => [
-    { parent: value as Plain, key, field },
+    { parent: value as PlainMap, key, field },
     ...listSlots(item, key),
   ]);
 }
 
-const at = ({ parent, key }: ValueSlot): unknown => (parent as Plain)[key];
+const at = ({ parent, key }: ValueSlot): unknown => (parent as PlainMap)[key];
 const put = ({ parent, key }: Pick<ValueSlot, "parent" | "key">, value: unknown): void =>
   void Object.defineProperty(parent, key, { value, enumerable: true, writable: true, configurable: true });
 
-function misspell(draw: Draw, word: string): string {
+function misspell(draw: DrawRandomInt, word: string): string {
   const index = draw(Math.max(0, word.length - 1));
   const [before, after] = [word.slice(0, index), word.slice(index)];
-  return pick(draw, [before + after.slice(1), `${before}e${after}`, word.toUpperCase(), `${word}s`]);
+  return pickRandom(draw, [before + after.slice(1), `${before}e${after}`, word.toUpperCase(), `${word}s`]);
 }
 
-function addMistake(draw: Draw, { tree, secrets }: Grown): void {
+function addMistake(draw: DrawRandomInt, { tree, secrets }: GeneratedDocument): void {
   const places = listSlots(tree, "");
   if (places.length === 0) return;
-  const place = pick(draw, places);
+  const place = pickRandom(draw, places);
   const { parent, key } = place;
   const kind = draw(9);
   if (kind <= 2) put(place, odd(draw));
   else if (kind === 3 && Array.isArray(parent)) parent.splice(Number(key), 1);
   else if (kind === 3) Reflect.deleteProperty(parent, key);
-  else if (kind === 4 && !Array.isArray(parent)) put({ parent, key: pick(draw, KEYS) }, odd(draw));
+  else if (kind === 4 && !Array.isArray(parent)) put({ parent, key: pickRandom(draw, KEYS) }, odd(draw));
   else if (kind === 5 && !Array.isArray(parent)) put({ parent, key: misspell(draw, String(key)) }, at(place));
   else if (kind === 6 && Array.isArray(parent)) parent.push(structuredClone(at(place)));
   else if (kind === 7) put(place, [at(place)]);
-  else if (secrets.length > 0) misplaceSecret(draw, places, pick(draw, secrets));
+  else if (secrets.length > 0) misplaceSecret(draw, places, pickRandom(draw, secrets));
 }
 
 /** Misplaces a secret: as a key, in a list or map, under a misspelt name, or in a neighboring field. */
-function misplaceSecret(draw: Draw, places: readonly ValueSlot[], secret: string): void {
+function misplaceSecret(draw: DrawRandomInt, places: readonly ValueSlot[], secret: string): void {
   const inMaps = places.filter(({ parent, field }) => SECRET_MAPS.includes(field) && !Array.isArray(parent));
   if (inMaps.length === 0) return;
-  const { parent } = pick(draw, inMaps);
-  const owner = pick(draw, SECRET_FIELDS);
-  const value = pick(draw, [null, true, "x", { a: 1 }]);
-  pick<() => void>(draw, [
+  const { parent } = pickRandom(draw, inMaps);
+  const owner = pickRandom(draw, SECRET_FIELDS);
+  const value = pickRandom(draw, [null, true, "x", { a: 1 }]);
+  pickRandom<() => void>(draw, [
     () => put({ parent, key: secret }, value),
     () => put({ parent, key: `${owner} ${secret}` }, null),
     () => put({ parent, key: misspell(draw, owner) }, secret),
@@ -87,22 +87,22 @@ function misplaceSecret(draw: Draw, places: readonly ValueSlot[], secret: string
     () => put({ parent, key: owner }, { [secret]: value }),
     () => put({ parent, key: `${owner}From` }, secret),
     () => put({ parent, key: `${owner}From` }, { [secret]: value }),
-    () => put({ parent, key: pick(draw, ["generateKey", "unlock"]) }, secret),
+    () => put({ parent, key: pickRandom(draw, ["generateKey", "unlock"]) }, secret),
   ])();
 }
 
 /** Embeds the document in a cloud-config, as a cloud-init user would. */
-const embed = (tree: Plain): Plain => ({
+const embed = (tree: PlainMap): PlainMap => ({
   hostname: "shop-7",
   users: [{ name: "ops" }],
   runcmd: [["id"]],
   corium: tree,
 });
 
-function write(draw: Draw, tree: Plain): string {
+function write(draw: DrawRandomInt, tree: PlainMap): string {
   const indent = draw(3);
   if (draw(1) === 1) return JSON.stringify(tree, null, indent);
-  const defaultStringType = pick(draw, [
+  const defaultStringType = pickRandom(draw, [
     "PLAIN",
     "QUOTE_SINGLE",
     "QUOTE_DOUBLE",
@@ -112,8 +112,8 @@ function write(draw: Draw, tree: Plain): string {
   return stringify(tree, {
     defaultStringType,
     defaultKeyType: "PLAIN",
-    lineWidth: pick(draw, [0, 20, 80]),
-    collectionStyle: pick(draw, ["any", "block", "flow"] as const),
+    lineWidth: pickRandom(draw, [0, 20, 80]),
+    collectionStyle: pickRandom(draw, ["any", "block", "flow"] as const),
     aliasDuplicateObjects: draw(1) === 1,
   });
 }
@@ -122,15 +122,15 @@ function write(draw: Draw, tree: Plain): string {
  * Generates a document that is valid in two of five cases and otherwise has one to four mistakes. It may be standalone
  * or a cloud-config, in various YAML styles.
  */
-export function slippedDocument(draw: Draw): FuzzDocument {
-  const { tree, secrets } = growDocument(draw);
-  const generated = { tree: fromEntries(Object.entries(tree)), secrets };
-  const mistakeCount = pick(draw, [0, 0, 1, 2, 4]);
+export function generateDocumentWithMistakes(draw: DrawRandomInt): FuzzDocument {
+  const { tree, secrets } = generateValidDocument(draw);
+  const generated = { tree: objectFromEntriesSafely(Object.entries(tree)), secrets };
+  const mistakeCount = pickRandom(draw, [0, 0, 1, 2, 4]);
   for (let mistake = 0; mistake < mistakeCount; mistake++) addMistake(draw, generated);
   const isEmbedded = draw(3) === 0;
   const body = write(draw, isEmbedded ? embed(generated.tree) : generated.tree);
   const text = isEmbedded ? `#cloud-config\n${body}` : body;
-  const ending = pick<(line: string) => string>(draw, [
+  const ending = pickRandom<(line: string) => string>(draw, [
     (line) => line,
     (line) => line,
     (line) => line.replaceAll("\n", "\r\n"),

@@ -3,26 +3,29 @@ import { connect } from "node:tls";
 
 import type { KeyPair } from "../../lib/pki/model.ts";
 
-export interface Answer {
+export interface RawTlsResponse {
   readonly status: number;
   readonly body: string;
 }
 
-export interface ClientOptions {
+export interface RawTlsClientOptions {
   readonly port: number;
   readonly credentials?: KeyPair;
   /** A TLS session to resume. */
   readonly session?: Buffer;
   readonly onSession?: (session: Buffer) => void;
   /** Runs after each response, before the next request is sent. */
-  readonly onAnswer?: (response: Answer) => void;
+  readonly onAnswer?: (response: RawTlsResponse) => void;
 }
 
 /** Sends the requests one after another over a single connection, and rejects if the connection breaks. */
-export function request(options: ClientOptions, requests: readonly string[]): Promise<readonly Answer[]> {
+export function sendRawTlsRequests(
+  options: RawTlsClientOptions,
+  requests: readonly string[],
+): Promise<readonly RawTlsResponse[]> {
   const { credentials } = options;
   return new Promise((resolve, reject) => {
-    const responses: Answer[] = [];
+    const responses: RawTlsResponse[] = [];
     let received = "";
     const socket = connect({
       host: "127.0.0.1",

@@ -5,8 +5,8 @@
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { findSources } from "../runner/files.ts";
-import { root } from "../support/guides.ts";
+import { findRepositoryFiles } from "../runner/files.ts";
+import { repositoryRoot } from "../support/guides.ts";
 
 const REGISTRY_INSTALL =
   /\b(?:npx|bunx|pnpx|(?:npm|bun|pnpm|yarn)(?: +(?:-\S+|global))* +(?:i|install|add|exec|x|dlx|update))(?: +-\S*)* +(?:cctl|corium)(?![\w./-]*\w)(?!-)/;
@@ -21,7 +21,7 @@ test("no file tells users to fetch cctl or corium from the npm registry", () => 
   ];
   const safe = ["npm install -g ./corium-1.tgz", "npm install -g corium-*.tgz", "npm uninstall -g corium"];
   expect([...unsafe, ...safe].filter((line) => REGISTRY_INSTALL.test(line))).toEqual(unsafe);
-  const files = ["dev", ...[".md", ".ts", ".tsx"].flatMap((ending) => findSources(root, ending))];
-  const matchingFiles = files.filter((file) => REGISTRY_INSTALL.test(readFileSync(join(root, file), "utf8")));
+  const files = ["dev", ...[".md", ".ts", ".tsx"].flatMap((ending) => findRepositoryFiles(repositoryRoot, ending))];
+  const matchingFiles = files.filter((file) => REGISTRY_INSTALL.test(readFileSync(join(repositoryRoot, file), "utf8")));
   expect(matchingFiles).toEqual(["test/installed/names.test.ts"]);
 });

@@ -6,15 +6,15 @@
 import { afterAll, beforeAll, expect, setDefaultTimeout } from "bun:test";
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { run } from "../../iso/build/run.ts";
+import { runBuildTool } from "../../iso/build/run.ts";
 import { SSH_UNIT } from "../../provision/parts/set-services.ts";
-import { isMet, nodeFolder, testNeeding } from "../runner/needs.ts";
-import { activeUnit, type StoryNode, startStoryNode } from "../stories/story-node.ts";
-import { bundleFolder, fakeSlots, NEW } from "../stories/story-upgrades.ts";
-import { CLEAR, fitBackups } from "../support/fake-backups.ts";
-import { root } from "../support/guides.ts";
-import { servedBy, sessionOf } from "../support/ui.ts";
-import { type Answers, NODE_22, succeeded, workstation } from "./workstation.ts";
+import { isPrerequisiteMet, nodeJsBinDirectory, testNeeding } from "../runner/needs.ts";
+import { activeFakeUnit, type StoryNode, startStoryNode } from "../stories/story-node.ts";
+import { createTempBundleDirectory, installFakeSlots, NEW_STORY_RELEASE } from "../stories/story-upgrades.ts";
+import { PLAINTEXT_MARKER, installFakeBackups } from "../support/fake-backups.ts";
+import { repositoryRoot } from "../support/guides.ts";
+import { parseUiStartupOutput, openUiSession } from "../support/ui.ts";
+import { type PromptReplies, NODE_22_PREREQUISITE, outputOfSuccessfulRun, createWorkstation } from "./workstation.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -23,17 +23,24 @@ const DOCUMENT = "role: single\ncluster: {name: shop}\nnode: {name: n1}\n";
 
 const SSH_KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIE/OCWu2F6h0e/0AVok5VKviLmcjlTt1zsfkMGkdPj3 ann";
 
-const machine = workstation();
+const machine = createWorkstation();
 const installed = join(machine.prefix, "lib/node_modules/corium");
-const runOk = (line: string, answers?: Answers): Promise<string> => succeeded(machine.type(line, answers));
-const test = (name: string, work: () => void | Promise<void>): void => testNeeding([NODE_22], name, work);
+const runOk = (line: string, answers?: PromptReplies): Promise<string> =>
+  outputOfSuccessfulRun(machine.type(line, answers));
+const test = (name: string, work: () => void | Promise<void>): void => testNeeding([NODE_22_PREREQUISITE], name, work);
 let node: StoryNode;
 
 beforeAll(async () => {
   node = await startStoryNode();
-  if (!isMet(NODE_22)) return;
-  run([process.execPath, join(root, "cctl/packaging/package.main.ts"), "npm", "--out", machine.home]);
-  await succeeded(machine.install("npm install -g --offline ./corium-*.tgz"));
+  if (!isPrerequisiteMet(NODE_22_PREREQUISITE)) return;
+  runBuildTool([
+    process.execPath,
+    join(repositoryRoot, "cctl/packaging/package.main.ts"),
+    "npm",
+    "--out",
+    machine.home,
+  ]);
+  await outputOfSuccessfulRun(machine.install("npm install -g --offline ./corium-*.tgz"));
   await runOk("cctl pki init");
   await runOk(`cctl enroll ${node.address} --code ${node.code()} --fingerprint ${node.fingerprint} --name n1`);
   node.bootstrap(DOCUMENT);
@@ -50,7 +57,7 @@ test("the package has only JavaScript and licenses, with no scripts, dependencie
   expect(
     Object.keys(JSON.parse(read("package.json")) as object).filter((key) => /scripts|dependencies/i.test(key)),
   ).toEqual([]);
-  expect(files.filter((name) => read(name).includes(join(root, "node_modules")))).toEqual([]);
+  expect(files.filter((name) => read(name).includes(join(repositoryRoot, "node_modules")))).toEqual([]);
   expect(read("LICENSES")).toMatch(/== zod \S+ \(MIT\)\n\nMIT License/);
   expect(read("LICENSES")).toContain("== preact ");
 });
@@ -94,11 +101,11 @@ test("prints a stream as it arrives, and Ctrl-C ends a stream or a prompt", asyn
 });
 
 test("the page is served from the bundle, and its calls reach the node", async () => {
-  const argv = [join(nodeFolder, "node"), join(installed, "cctl.js"), "ui", "--no-open"];
+  const argv = [join(nodeJsBinDirectory, "node"), join(installed, "cctl.js"), "ui", "--no-open"];
   await using ui = Bun.spawn(argv, { cwd: machine.home, env: { HOME: machine.home }, stdout: "pipe" });
-  const served = servedBy(new TextDecoder().decode((await ui.stdout.getReader().read()).value));
+  const served = parseUiStartupOutput(new TextDecoder().decode((await ui.stdout.getReader().read()).value));
   expect(await (await fetch(`${served.origin}/page.js`)).text()).toContain("Load what it runs");
-  const session = await sessionOf(served);
+  const session = await openUiSession(served);
   expect(await session.row("n1")).toMatchObject({ state: { word: "healthy" }, canChange: true });
   const request = { node: node.address, document: `${DOCUMENT}upgrades: {automatic: download}\n` };
   expect(await session.call("plan", { ...request, confirmWithin: "", ownsPatch: false })).toHaveProperty("id");
@@ -107,11 +114,11 @@ test("the page is served from the bundle, and its calls reach the node", async (
 });
 
 test("downloads an encrypted backup that verifies, and fails to verify after one bit is flipped", async () => {
-  const backups = fitBackups(node.machine, node.state);
+  const backups = installFakeBackups(node.machine, node.state);
   Object.assign(node.services, { backups: backups.ports });
   backups.members.set("kine-state-backup.db", "x".repeat(300_000));
   await runOk("cctl backup n1 --file b.age --yes");
-  expect(readFileSync(join(machine.home, "b.age"), "latin1")).not.toContain(CLEAR);
+  expect(readFileSync(join(machine.home, "b.age"), "latin1")).not.toContain(PLAINTEXT_MARKER);
   expect(await runOk("cctl backup check b.age")).toMatch(/is good\n.* by n1 /);
   const bytes = readFileSync(join(machine.home, "b.age"));
   writeFileSync(join(machine.home, "changed.age"), bytes.with(-100, (bytes.at(-100) ?? 0) ^ 1));
@@ -122,7 +129,7 @@ test("downloads an encrypted backup that verifies, and fails to verify after one
 });
 
 test("adds an SSH key and shows its fingerprint, and rotates to another CA", async () => {
-  node.machine.unitTable.set(SSH_UNIT, { ...activeUnit, activeState: "inactive" });
+  node.machine.unitTable.set(SSH_UNIT, { ...activeFakeUnit, activeState: "inactive" });
   await runOk(`cctl access ssh add n1 --key '${SSH_KEY}' --yes`);
   expect(await runOk("cctl access ssh list")).toContain("SHA256:eQAJl0BnZSKHKK54G1os1aN8h1EeAvNLDdaUGK5LUsE");
   await runOk("cctl --dir next pki init && cctl ca rotate n1 --to next --yes");
@@ -131,8 +138,10 @@ test("adds an SSH key and shows its fingerprint, and rotates to another CA", asy
 });
 
 test("uploads a bundle, prompts and follows the upgrade", async () => {
-  using bundles = bundleFolder();
-  const slots = fakeSlots(node);
-  expect(await runOk(`cctl upgrade n1 ${bundles.write(NEW)}`, [[/\[y\/N\] $/, "y\r"]])).toContain("marked good");
-  expect(slots.is.running).toEqual(NEW);
+  using bundles = createTempBundleDirectory();
+  const slots = installFakeSlots(node);
+  expect(await runOk(`cctl upgrade n1 ${bundles.write(NEW_STORY_RELEASE)}`, [[/\[y\/N\] $/, "y\r"]])).toContain(
+    "marked good",
+  );
+  expect(slots.is.running).toEqual(NEW_STORY_RELEASE);
 });

@@ -8,12 +8,12 @@ import { createHash } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { run } from "../../iso/build/run.ts";
-import { withoutSignature } from "../../cctl/packaging/mach-o.ts";
-import type { Platform } from "../../cctl/packaging/model.ts";
-import { singleFile } from "../../cctl/packaging/single-file.ts";
+import { runBuildTool } from "../../iso/build/run.ts";
+import { stripMachOSignature } from "../../cctl/packaging/mach-o.ts";
+import type { CctlPlatform } from "../../cctl/packaging/model.ts";
+import { buildSingleFileBinary } from "../../cctl/packaging/single-file.ts";
 import { testNeeding } from "../runner/needs.ts";
-import { root } from "../support/guides.ts";
+import { repositoryRoot } from "../support/guides.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(200_000);
@@ -21,8 +21,9 @@ setDefaultTimeout(200_000);
 const out = mkdtempSync(join(tmpdir(), "corium-package-"));
 afterAll(() => rmSync(out, { recursive: true }));
 
-const command = [process.execPath, join(root, "cctl/packaging/package.main.ts"), "--out", out];
-const built = (platform: Platform): Buffer => readFileSync(singleFile(platform, { version: "1.2.3", out, work: out }));
+const command = [process.execPath, join(repositoryRoot, "cctl/packaging/package.main.ts"), "--out", out];
+const built = (platform: CctlPlatform): Buffer =>
+  readFileSync(buildSingleFileBinary(platform, { version: "1.2.3", out, work: out }));
 
 /** Returns the load commands of a Mach-O file, each with its bytes. */
 function loadCommands(file: Buffer): readonly { readonly kind: number; readonly bytes: Buffer }[] {
@@ -42,8 +43,8 @@ testNeeding(
   "builds a binary for this machine that runs under any name, its Debian package and their checksums",
   () => {
     const platform = `linux-${process.arch}`;
-    run([...command, "--release", platform]);
-    const sh = (line: string): string => run(["sh", "-ec", line], { cwd: out, env: { HOME: out } });
+    runBuildTool([...command, "--release", platform]);
+    const sh = (line: string): string => runBuildTool(["sh", "-ec", line], { cwd: out, env: { HOME: out } });
     expect(sh("sha256sum --check SHA256SUMS")).toMatch(
       /^cctl-linux-\w+: OK\ncctl_[\d.]+_\w+\.deb: OK\nLICENSES: OK\n$/,
     );
@@ -82,9 +83,11 @@ test("darwin-x64 has its invalid signature removed", () => {
   ]);
   const last = loadCommands(file).findLast(({ kind }) => kind === 0x19)?.bytes ?? file;
   expect(Number(last.readBigUInt64LE(40) + last.readBigUInt64LE(48))).toBe(file.length);
-  expect(withoutSignature(Buffer.from("#!/bin/sh\n".repeat(9)))).toBeUndefined();
+  expect(stripMachOSignature(Buffer.from("#!/bin/sh\n".repeat(9)))).toBeUndefined();
 });
 
 test("refuses an unknown package kind and lists the valid ones", () => {
-  expect(() => run([...command, "windows"])).toThrow(/failed with 2:\npackage: no kind 'windows'[^]*darwin-arm64/);
+  expect(() => runBuildTool([...command, "windows"])).toThrow(
+    /failed with 2:\npackage: no kind 'windows'[^]*darwin-arm64/,
+  );
 });

@@ -5,20 +5,20 @@
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { run } from "../../iso/build/run.ts";
-import { nodeFolder } from "../runner/needs.ts";
-import { root } from "../support/guides.ts";
+import { runBuildTool } from "../../iso/build/run.ts";
+import { nodeJsBinDirectory } from "../runner/needs.ts";
+import { repositoryRoot } from "../support/guides.ts";
 
-export const NODE_22 = "Node 22 in out/node";
+export const NODE_22_PREREQUISITE = "Node 22 in out/node";
 
-export interface Typed {
+export interface TerminalResult {
   readonly status: number;
   /** The terminal's output, without escape sequences and carriage returns. */
   readonly shown: string;
 }
 
 /** Pairs of an expected prompt and the keys to press in reply. */
-export type Answers = readonly (readonly [RegExp, string])[];
+export type PromptReplies = readonly (readonly [RegExp, string])[];
 
 export interface Workstation {
   readonly home: string;
@@ -27,17 +27,17 @@ export interface Workstation {
   /** Creates the clone and returns its directory. */
   readonly clone: () => string;
   /** Runs a command with the real home and environment, where npm finds its registry settings. */
-  readonly install: (line: string, directory?: string) => Promise<Typed>;
+  readonly install: (line: string, directory?: string) => Promise<TerminalResult>;
   /** Runs a command in the empty home, with only HOME, PATH and TERM set. */
-  readonly type: (line: string, answers?: Answers) => Promise<Typed>;
+  readonly type: (line: string, answers?: PromptReplies) => Promise<TerminalResult>;
   readonly remove: () => void;
 }
 
-export function workstation(): Workstation {
+export function createWorkstation(): Workstation {
   const directory = mkdtempSync(join(tmpdir(), "corium-workstation-"));
   const [home, prefix] = [join(directory, "home"), join(directory, "npm")];
   mkdirSync(home);
-  const PATH = `${prefix}/bin:${nodeFolder}:/usr/bin:/bin`;
+  const PATH = `${prefix}/bin:${nodeJsBinDirectory}:/usr/bin:/bin`;
   const inherited = Object.entries(process.env).filter(([name]) => name !== "npm_config_user_agent");
   return {
     home,
@@ -54,11 +54,11 @@ export function workstation(): Workstation {
 function cloneInto(directory: string): string {
   const [origin, clone] = [join(directory, "origin.git"), join(directory, "clone")];
   const git = ["git", "-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=false"];
-  run([...git, "init", "--bare", origin]);
-  const inTree = [...git, `--git-dir=${origin}`, `--work-tree=${root}`];
-  run([...inTree, "add", "--all"], { cwd: root });
-  run([...inTree, "commit", "--no-verify", "--message=as it stands"], { cwd: root });
-  run([...git, "clone", origin, clone]);
+  runBuildTool([...git, "init", "--bare", origin]);
+  const inTree = [...git, `--git-dir=${origin}`, `--work-tree=${repositoryRoot}`];
+  runBuildTool([...inTree, "add", "--all"], { cwd: repositoryRoot });
+  runBuildTool([...inTree, "commit", "--no-verify", "--message=as it stands"], { cwd: repositoryRoot });
+  runBuildTool([...git, "clone", origin, clone]);
   return clone;
 }
 
@@ -66,8 +66,8 @@ async function runInTerminal(
   line: string,
   cwd: string,
   env: Record<string, string | undefined>,
-  answers: Answers = [],
-): Promise<Typed> {
+  answers: PromptReplies = [],
+): Promise<TerminalResult> {
   const remaining = [...answers];
   const decoder = new TextDecoder();
   const closed = Promise.withResolvers<void>();
@@ -95,7 +95,7 @@ async function runInTerminal(
 }
 
 /** Returns a command's terminal output, and throws if it exited with a non-zero status. */
-export async function succeeded(running: Promise<Typed>): Promise<string> {
+export async function outputOfSuccessfulRun(running: Promise<TerminalResult>): Promise<string> {
   const { status, shown } = await running;
   if (status !== 0) throw new Error(`exit status ${status}:\n${shown}`);
   return shown;

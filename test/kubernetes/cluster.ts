@@ -9,28 +9,33 @@ import { stringify } from "yaml";
 import { realHost } from "../../lib/host/real.ts";
 import { K0S_BINARY } from "../../k0s/paths.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
-import { createAuthority, issue, type Pair, type Subject } from "../qemu/k0s-sim/certificates.ts";
-import { freePort } from "../../sandbox/qemu/vm.ts";
-import { kubernetesPath } from "../runner/needs.ts";
+import {
+  createSimAuthority,
+  issueSimCertificate,
+  type PemCertKeyPair,
+  type SimCertificateSubject,
+} from "../qemu/k0s-sim/certificates.ts";
+import { findFreePort } from "../../sandbox/qemu/vm.ts";
+import { pathWithKubernetesTools } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
 
 /** The programs that these tests need, which `./dev test` installs. etcdctl comes with etcd. */
-export const KUBERNETES = ["kube-apiserver", "kube-controller-manager", "kubectl", "etcd"] as const;
+export const KUBERNETES_BINARIES = ["kube-apiserver", "kube-controller-manager", "kubectl", "etcd"] as const;
 
-export interface Kubernetes {
+export interface KubernetesTestCluster {
   /** The real host, with calls of k0s redirected to this cluster. */
   readonly host: Host;
   /** Returns the same host with another kubeconfig, to act as another user or to reach a server that is down. */
   hostWith(kubeconfig: string): Host;
   readonly server: string;
-  readonly authority: Pair;
+  readonly authority: PemCertKeyPair;
   etcdctl(...argv: readonly string[]): Promise<ExecResult>;
   kubectl(...argv: readonly string[]): Promise<ExecResult>;
   /** Creates or updates objects, and throws kubectl's error on failure. */
   apply(...objects: readonly object[]): Promise<void>;
   /** Patches an object's status, as a kubelet or a controller would. */
   patchStatus(resource: string, name: string, status: object, namespace?: string): Promise<void>;
-  kubeconfig(subject: Subject): Promise<string>;
+  kubeconfig(subject: SimCertificateSubject): Promise<string>;
   stop(): Promise<void>;
 }
 
@@ -41,18 +46,23 @@ const CONTROLLERS = [
   "garbage-collector-controller",
 ];
 
-export async function startKubernetes(): Promise<Kubernetes> {
+export async function startKubernetesTestCluster(): Promise<KubernetesTestCluster> {
   const directory = mkdtempSync(join(tmpdir(), "corium-kubernetes-"));
   const file = (name: string, text = ""): string => {
     const path = join(directory, name);
     if (text !== "") writeFileSync(path, text, { mode: 0o600 });
     return path;
   };
-  const [etcdPort, peerPort, port] = [await freePort(), await freePort(), await freePort()];
+  const [etcdPort, peerPort, port] = [await findFreePort(), await findFreePort(), await findFreePort()];
   const etcd = `http://127.0.0.1:${etcdPort}`;
   const peer = `http://127.0.0.1:${peerPort}`;
   const server = `https://127.0.0.1:${port}`;
-  const env = { PATH: kubernetesPath, HOME: directory, KUBECONFIG: file("admin.conf"), ETCDCTL_ENDPOINTS: etcd };
+  const env = {
+    PATH: pathWithKubernetesTools,
+    HOME: directory,
+    KUBECONFIG: file("admin.conf"),
+    ETCDCTL_ENDPOINTS: etcd,
+  };
 
   const children: Bun.Subprocess[] = [];
   const start = (program: string, flags: Readonly<Record<string, string>>): void => {
@@ -63,10 +73,10 @@ export async function startKubernetes(): Promise<Kubernetes> {
     children.push(Bun.spawn(argv, { cwd: directory, env, stdin: "ignore", stdout: log, stderr: log }));
   };
 
-  const authority = await createAuthority("kubernetes-ca");
-  const serving = await issue(authority, { commonName: "kube-apiserver", sans: ["127.0.0.1"] });
-  const kubeconfig = async (subject: Subject): Promise<string> => {
-    const client = await issue(authority, subject);
+  const authority = await createSimAuthority("kubernetes-ca");
+  const serving = await issueSimCertificate(authority, { commonName: "kube-apiserver", sans: ["127.0.0.1"] });
+  const kubeconfig = async (subject: SimCertificateSubject): Promise<string> => {
+    const client = await issueSimCertificate(authority, subject);
     const data = (text: string): string => Buffer.from(text).toString("base64");
     return stringify({
       apiVersion: "v1",
@@ -112,7 +122,7 @@ export async function startKubernetes(): Promise<Kubernetes> {
     "disable-admission-plugins": "ServiceAccount",
   });
   const k0s = join(import.meta.dir, "k0s.sh");
-  const real = realHost({ path: kubernetesPath });
+  const real = realHost({ path: pathWithKubernetesTools });
   const hostIn = (hostEnv: Readonly<Record<string, string>>): Host => ({
     ...real,
     exec: (request) => {
@@ -122,7 +132,7 @@ export async function startKubernetes(): Promise<Kubernetes> {
     },
   });
   const host = hostIn(env);
-  const kubectl: Kubernetes["kubectl"] = (...argv) => host.exec({ argv: [K0S_BINARY, "kubectl", ...argv] });
+  const kubectl: KubernetesTestCluster["kubectl"] = (...argv) => host.exec({ argv: [K0S_BINARY, "kubectl", ...argv] });
   const runKubectlOrThrow = async (...argv: readonly string[]): Promise<void> => {
     const result = await kubectl(...argv);
     if (result.exitCode !== 0) throw new Error(`kubectl ${argv.join(" ")}: ${result.stderr}`);

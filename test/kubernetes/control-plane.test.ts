@@ -2,36 +2,41 @@
 /** Tests a node's queries against a real control plane: etcd members, its own membership, and joining. */
 import { afterAll, beforeAll, describe, expect } from "bun:test";
 import { gzipSync } from "node:zlib";
-import { lacksBalancer } from "../../k0s/ask-balancer.ts";
-import { readCharts } from "../../k0s/charts/ask.ts";
-import { withServer } from "../../k0s/access/server.ts";
-import { withJoinServer } from "../../k0s/access/token.ts";
-import { freeUnfinished, readControlPlane, readMembers, readUnfinished } from "../../k0s/cluster/ask.ts";
-import { askMembership, askPods, askReadiness } from "../../k0s/membership/ask.ts";
+import { isNodeBalancerMissing } from "../../k0s/ask-balancer.ts";
+import { readChartStates } from "../../k0s/charts/ask.ts";
+import { replaceKubeconfigServer } from "../../k0s/access/server.ts";
+import { replaceJoinTokenServer } from "../../k0s/access/token.ts";
+import {
+  removeJoiningEtcdPeer,
+  readControlPlane,
+  readEtcdMembers,
+  readJoiningEtcdPeers,
+} from "../../k0s/cluster/ask.ts";
+import { queryClusterMembership, queryNodePods, queryNodeReadiness } from "../../k0s/membership/ask.ts";
 import { describeWaitingPods } from "../../k0s/membership/pods.ts";
-import { readNodes } from "../../k0s/nodes/drain.ts";
+import { readClusterNodes } from "../../k0s/nodes/drain.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { issueReader } from "../../lib/pki/issue-joining.ts";
-import { askCluster } from "../../provision/first-boot/join/ask.ts";
-import { isKubernetesAt } from "../../provision/first-boot/probe-network.ts";
-import { createAuthority, issue } from "../qemu/k0s-sim/certificates.ts";
-import { freePort } from "../../sandbox/qemu/vm.ts";
-import { isMet, testNeeding } from "../runner/needs.ts";
+import { issueTemporaryClusterClient } from "../../lib/pki/issue-joining.ts";
+import { checkClusterAcceptsNode } from "../../provision/first-boot/join/ask.ts";
+import { isKubernetesApiResponding } from "../../provision/first-boot/probe-network.ts";
+import { createSimAuthority, issueSimCertificate } from "../qemu/k0s-sim/certificates.ts";
+import { findFreePort } from "../../sandbox/qemu/vm.ts";
+import { isPrerequisiteMet, testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
-import { KUBERNETES, type Kubernetes, startKubernetes } from "./cluster.ts";
-import { chartKind, member, memberKind, MEMBERS } from "./kinds.ts";
-import { NAMESPACE, namespace, node, runPod } from "./objects.ts";
+import { KUBERNETES_BINARIES, type KubernetesTestCluster, startKubernetesTestCluster } from "./cluster.ts";
+import { chartCrd, makeEtcdMemberObject, etcdMemberCrd, ETCD_MEMBER_RESOURCE } from "./kinds.ts";
+import { TEST_NAMESPACE, testNamespaceObject, makeNodeObject, createRunningPod } from "./objects.ts";
 
-let cluster: Kubernetes;
+let cluster: KubernetesTestCluster;
 
 beforeAll(async () => {
-  if (!KUBERNETES.every(isMet)) return;
-  cluster = await startKubernetes();
-  await cluster.apply(chartKind, memberKind);
-  await until("their kinds", async () => (await readCharts(cluster.host)).ok);
+  if (!KUBERNETES_BINARIES.every(isPrerequisiteMet)) return;
+  cluster = await startKubernetesTestCluster();
+  await cluster.apply(chartCrd, etcdMemberCrd);
+  await until("their kinds", async () => (await readChartStates(cluster.host)).ok);
 }, 120_000);
 afterAll(() => cluster?.stop());
 
@@ -45,12 +50,16 @@ describe("the control plane", () => {
     spec: { holderIdentity },
   });
 
-  testNeeding(KUBERNETES, "is detected by a first controller that has neither its CA nor a token", async () => {
-    expect(await isKubernetesAt(cluster.host, cluster.server)).toBe(true);
-    expect(await isKubernetesAt(cluster.host, `https://127.0.0.1:${await freePort()}`)).toBe(false);
-  });
+  testNeeding(
+    KUBERNETES_BINARIES,
+    "is detected by a first controller that has neither its CA nor a token",
+    async () => {
+      expect(await isKubernetesApiResponding(cluster.host, cluster.server)).toBe(true);
+      expect(await isKubernetesApiResponding(cluster.host, `https://127.0.0.1:${await findFreePort()}`)).toBe(false);
+    },
+  );
 
-  testNeeding(KUBERNETES, "lists etcd's members and the leader named by the Leases", async () => {
+  testNeeding(KUBERNETES_BINARIES, "lists etcd's members and the leader named by the Leases", async () => {
     await until(
       "the namespace of leases",
       async () => (await cluster.kubectl("get", "ns", "kube-node-lease")).exitCode === 0,
@@ -60,27 +69,31 @@ describe("the control plane", () => {
     expect(plane).toEqual({ ok: true, value: { members: ["c1"], self: "c1", leader: "c1" } });
   });
 
-  testNeeding(KUBERNETES, "tells a half-joined member from working ones and removes it", async () => {
-    await cluster.etcdctl("member", "add", "c2", "--learner", `--peer-urls=http://127.0.0.2:${await freePort()}`);
-    expect(await readMembers(cluster.host)).toMatchObject({ value: [{ name: "c1" }] });
-    expect(await readUnfinished(cluster.host)).toEqual({ ok: true, value: ["127.0.0.2"] });
-    expect(await freeUnfinished(cluster.host, "127.0.0.2")).toMatchObject({ ok: true });
-    expect(await readUnfinished(cluster.host)).toEqual({ ok: true, value: [] });
-    const again = await freeUnfinished(cluster.host, "127.0.0.2");
+  testNeeding(KUBERNETES_BINARIES, "tells a half-joined member from working ones and removes it", async () => {
+    await cluster.etcdctl("member", "add", "c2", "--learner", `--peer-urls=http://127.0.0.2:${await findFreePort()}`);
+    expect(await readEtcdMembers(cluster.host)).toMatchObject({ value: [{ name: "c1" }] });
+    expect(await readJoiningEtcdPeers(cluster.host)).toEqual({ ok: true, value: ["127.0.0.2"] });
+    expect(await removeJoiningEtcdPeer(cluster.host, "127.0.0.2")).toMatchObject({ ok: true });
+    expect(await readJoiningEtcdPeers(cluster.host)).toEqual({ ok: true, value: [] });
+    const again = await removeJoiningEtcdPeer(cluster.host, "127.0.0.2");
     expect(again).toMatchObject({ error: { message: expect.stringContaining("peer not found") } });
   });
 
-  testNeeding(KUBERNETES, "deletes a departing controller's objects, even if they are already gone", async () => {
-    await cluster.apply(member("c9"));
-    for (const object of [
-      [MEMBERS, "c9"],
-      [MEMBERS, "c9"],
-      ["node", "c9"],
-    ]) {
-      const result = await cluster.kubectl("delete", ...object, "--ignore-not-found", "--wait=false");
-      expect([result.exitCode, result.stderr]).toEqual([0, ""]);
-    }
-  });
+  testNeeding(
+    KUBERNETES_BINARIES,
+    "deletes a departing controller's objects, even if they are already gone",
+    async () => {
+      await cluster.apply(makeEtcdMemberObject("c9"));
+      for (const object of [
+        [ETCD_MEMBER_RESOURCE, "c9"],
+        [ETCD_MEMBER_RESOURCE, "c9"],
+        ["node", "c9"],
+      ]) {
+        const result = await cluster.kubectl("delete", ...object, "--ignore-not-found", "--wait=false");
+        expect([result.exitCode, result.stderr]).toEqual([0, ""]);
+      }
+    },
+  );
 });
 
 describe("with its kubelet's credentials a node finds out", () => {
@@ -92,62 +105,75 @@ describe("with its kubelet's credentials a node finds out", () => {
     return { ...cluster.host, files: { ...files, readText } };
   };
 
-  testNeeding(KUBERNETES, "whether it is known, ready or deleted", async () => {
+  testNeeding(KUBERNETES_BINARIES, "whether it is known, ready or deleted", async () => {
     const host = await onNode();
-    expect(await askMembership(host, "w1")).toBe("deleted");
-    await cluster.apply(node("w1"));
-    expect(await askMembership(host, "w1")).toBe("known");
-    expect(await askReadiness(host, "w1", "boot-1")).toMatchObject({ isReady: false });
+    expect(await queryClusterMembership(host, "w1")).toBe("deleted");
+    await cluster.apply(makeNodeObject("w1"));
+    expect(await queryClusterMembership(host, "w1")).toBe("known");
+    expect(await queryNodeReadiness(host, "w1", "boot-1")).toMatchObject({ isReady: false });
     const conditions = [{ type: "Ready", status: "False", message: "cni plugin not initialized" }];
     await cluster.patchStatus("node", "w1", { conditions, nodeInfo: { bootID: "boot-1" } });
-    expect(await askReadiness(host, "w1", "boot-1")).toEqual({ isReady: false, why: "cni plugin not initialized" });
+    expect(await queryNodeReadiness(host, "w1", "boot-1")).toEqual({
+      isReady: false,
+      why: "cni plugin not initialized",
+    });
     await cluster.patchStatus("node", "w1", { conditions: [{ type: "Ready", status: "True" }] });
-    expect(await askReadiness(host, "w1", "boot-1")).toEqual({ isReady: true });
+    expect(await queryNodeReadiness(host, "w1", "boot-1")).toEqual({ isReady: true });
     const why = "the kubelet has not reported since this boot";
-    expect(await askReadiness(host, "w1", "boot-2")).toEqual({ isReady: false, why });
+    expect(await queryNodeReadiness(host, "w1", "boot-2")).toEqual({ isReady: false, why });
   });
 
-  testNeeding(KUBERNETES, "that its certificate has expired, or that the cluster is a different one", async () => {
-    const other = await createAuthority("kubernetes-ca");
-    const line = (key: string, text: string): string => `${key}: ${Buffer.from(text).toString("base64")}`;
-    const expired = await issue(cluster.authority, kubelet, -1 / 1440);
-    const refused = await onNode((config) =>
-      config
-        .replace(/client-certificate-data: .*/, line("client-certificate-data", expired.cert))
-        .replace(/client-key-data: .*/, line("client-key-data", expired.key)),
-    );
-    expect(await askMembership(refused, "w1")).toBe("refused");
-    const foreign = await onNode((config) =>
-      config.replace(/certificate-authority-data: .*/, line("certificate-authority-data", other.cert)),
-    );
-    expect(await askMembership(foreign, "w1")).toBe("foreign");
-  });
+  testNeeding(
+    KUBERNETES_BINARIES,
+    "that its certificate has expired, or that the cluster is a different one",
+    async () => {
+      const other = await createSimAuthority("kubernetes-ca");
+      const line = (key: string, text: string): string => `${key}: ${Buffer.from(text).toString("base64")}`;
+      const expired = await issueSimCertificate(cluster.authority, kubelet, -1 / 1440);
+      const refused = await onNode((config) =>
+        config
+          .replace(/client-certificate-data: .*/, line("client-certificate-data", expired.cert))
+          .replace(/client-key-data: .*/, line("client-key-data", expired.key)),
+      );
+      expect(await queryClusterMembership(refused, "w1")).toBe("refused");
+      const foreign = await onNode((config) =>
+        config.replace(/certificate-authority-data: .*/, line("certificate-authority-data", other.cert)),
+      );
+      expect(await queryClusterMembership(foreign, "w1")).toBe("foreign");
+    },
+  );
 
-  testNeeding(KUBERNETES, "which of its pods have not started yet, and never those of another node", async () => {
-    const host = await onNode();
-    await cluster.apply(namespace);
-    const state = { waiting: { reason: "ContainerCreating" } };
-    const containerStatuses = [{ name: "main", image: "router:2", imageID: "", ready: false, restartCount: 0, state }];
-    for (const [name, on] of [
-      ["router-1", "w1"],
-      ["router-2", "w2"],
-      ["web-1", "w1"],
-    ] as const) {
-      await runPod(cluster, { name, on, app: name });
-      if (name === "web-1") continue;
-      await cluster.patchStatus("pod", name, { phase: "Pending", containerStatuses }, NAMESPACE);
-    }
-    expect(describeWaitingPods((await askPods(host, "w1")) ?? [])).toEqual([
-      "router-1 is being started (image router:2)",
-    ]);
-    expect(await askPods(host, "w2")).toBeUndefined();
-  });
+  testNeeding(
+    KUBERNETES_BINARIES,
+    "which of its pods have not started yet, and never those of another node",
+    async () => {
+      const host = await onNode();
+      await cluster.apply(testNamespaceObject);
+      const state = { waiting: { reason: "ContainerCreating" } };
+      const containerStatuses = [
+        { name: "main", image: "router:2", imageID: "", ready: false, restartCount: 0, state },
+      ];
+      for (const [name, on] of [
+        ["router-1", "w1"],
+        ["router-2", "w2"],
+        ["web-1", "w1"],
+      ] as const) {
+        await createRunningPod(cluster, { name, on, app: name });
+        if (name === "web-1") continue;
+        await cluster.patchStatus("pod", name, { phase: "Pending", containerStatuses }, TEST_NAMESPACE);
+      }
+      expect(describeWaitingPods((await queryNodePods(host, "w1")) ?? [])).toEqual([
+        "router-1 is being started (image router:2)",
+      ]);
+      expect(await queryNodePods(host, "w2")).toBeUndefined();
+    },
+  );
 
-  testNeeding(KUBERNETES, "whether it should run a node-local load balancer", async () => {
+  testNeeding(KUBERNETES_BINARIES, "whether it should run a node-local load balancer", async () => {
     const host = await onNode();
     // This grants workers access to their settings, as k0s does.
     const named = { name: "worker-config-default-1.36", namespace: "kube-system" };
-    expect(await lacksBalancer(host, "v1.36.3+k0s.2")).toBeUndefined();
+    expect(await isNodeBalancerMissing(host, "v1.36.3+k0s.2")).toBeUndefined();
     const rules = [{ apiGroups: [""], resources: ["configmaps"], resourceNames: [named.name], verbs: ["get"] }];
     const rbac = "rbac.authorization.k8s.io";
     await cluster.apply(
@@ -161,38 +187,47 @@ describe("with its kubelet's credentials a node finds out", () => {
         subjects: [{ apiGroup: rbac, kind: "Group", name: "system:nodes" }],
       },
     );
-    expect(await lacksBalancer(host, "v1.36.3+k0s.2")).toBe(true);
+    expect(await isNodeBalancerMissing(host, "v1.36.3+k0s.2")).toBe(true);
   });
 });
 
-testNeeding(KUBERNETES, "a kubeconfig with a replaced server works against that server", async () => {
+testNeeding(KUBERNETES_BINARIES, "a kubeconfig with a replaced server works against that server", async () => {
   const created = await cluster.kubeconfig({ commonName: "admin", organization: "system:masters" });
   const misdirected = new Secret("kubeconfig", created.replace(cluster.server, "https://localhost:6443"));
-  const rewritten = withServer(misdirected, () => new URL(cluster.server));
+  const rewritten = replaceKubeconfigServer(misdirected, () => new URL(cluster.server));
   if (!rewritten.ok) throw new Error(formatError(rewritten.error));
-  const result = await readNodes(cluster.hostWith(rewritten.value.kubeconfig.reveal()));
+  const result = await readClusterNodes(cluster.hostWith(rewritten.value.kubeconfig.reveal()));
   expect(result).toMatchObject({ ok: true });
 });
 
-testNeeding(KUBERNETES, "with the cluster's CA a joining controller may read its nodes and members", async () => {
-  const { clock, random, http } = cluster.host;
-  const authority = { certificate: cluster.authority.cert, privateKey: cluster.authority.key };
-  const reader = await issueReader({ authority, name: "corium:joining:c2", nowMs: clock.nowMs(), random });
-  const identity = { certificate: reader.certificate, privateKey: new Secret("a reader's key", reader.privateKey) };
-  for (const [path, status] of [
-    ["/api/v1/nodes/none", 404],
-    ["/apis/etcd.k0sproject.io/v1beta1/etcdmembers", 200],
-  ] as const) {
-    const request = {
-      url: `${cluster.server}${path}`,
-      timeoutMs: 10_000,
-      maxBytes: 65_536,
-      isTrustAlone: true,
-    } as const;
-    const answer = await http({ ...request, trust: authority.certificate, identity });
-    expect([path, answer.ok && answer.value.status]).toEqual([path, status]);
-  }
-});
+testNeeding(
+  KUBERNETES_BINARIES,
+  "with the cluster's CA a joining controller may read its nodes and members",
+  async () => {
+    const { clock, random, http } = cluster.host;
+    const authority = { certificate: cluster.authority.cert, privateKey: cluster.authority.key };
+    const reader = await issueTemporaryClusterClient({
+      authority,
+      name: "corium:joining:c2",
+      nowMs: clock.nowMs(),
+      random,
+    });
+    const identity = { certificate: reader.certificate, privateKey: new Secret("a reader's key", reader.privateKey) };
+    for (const [path, status] of [
+      ["/api/v1/nodes/none", 404],
+      ["/apis/etcd.k0sproject.io/v1beta1/etcdmembers", 200],
+    ] as const) {
+      const request = {
+        url: `${cluster.server}${path}`,
+        timeoutMs: 10_000,
+        maxBytes: 65_536,
+        isTrustAlone: true,
+      } as const;
+      const answer = await http({ ...request, trust: authority.certificate, identity });
+      expect([path, answer.ok && answer.value.status]).toEqual([path, status]);
+    }
+  },
+);
 
 describe("with a worker's join token", () => {
   const bind = (name: string, role: string): object => ({
@@ -221,7 +256,7 @@ describe("with a worker's join token", () => {
       "current-context": "k0s",
     });
     // This is how a token is made for a cluster whose endpoint differs from its controller's address.
-    const created = withJoinServer(
+    const created = replaceJoinTokenServer(
       new Secret("join.token", gzipSync(config).toString("base64")),
       () => new URL(cluster.server),
     );
@@ -230,16 +265,16 @@ describe("with a worker's join token", () => {
   };
   const checkJoin = async (joinToken: Secret, name: string): Promise<string> => {
     const request = { token: joinToken, joining: { node: name, machineId: "own" } };
-    const result = await askCluster(cluster.host, request, () => undefined);
+    const result = await checkClusterAcceptsNode(cluster.host, request, () => undefined);
     return result.ok ? (result.value ?? "free") : formatError(result.error);
   };
 
   testNeeding(
-    KUBERNETES,
+    KUBERNETES_BINARIES,
     "a node can check whether its name is free, and detects a revoked token",
     async () => {
       const roles = ["system:node-bootstrapper", "system:certificates.k8s.io:certificatesigningrequests:nodeclient"];
-      await cluster.apply(node("w7"), ...roles.map((role, index) => bind(`bootstrap-${index}`, role)));
+      await cluster.apply(makeNodeObject("w7"), ...roles.map((role, index) => bind(`bootstrap-${index}`, role)));
       await cluster.patchStatus("node", "w7", { nodeInfo: { machineID: "another" } });
       const joinToken = await token("abcdef");
       expect(await checkJoin(joinToken, "w8")).toBe("free");

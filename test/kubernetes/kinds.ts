@@ -33,10 +33,10 @@ const defineCrd = (
   },
 });
 
-export const CHARTS = "charts.helm.k0sproject.io";
-export const MEMBERS = "etcdmembers.etcd.k0sproject.io";
+export const CHART_RESOURCE = "charts.helm.k0sproject.io";
+export const ETCD_MEMBER_RESOURCE = "etcdmembers.etcd.k0sproject.io";
 
-export const chartKind = defineCrd(
+export const chartCrd = defineCrd(
   { name: "Chart", plural: "charts", group: "helm.k0sproject.io", scope: "Namespaced" },
   { chartName: text, releaseName: text, namespace: text, version: text, values: text, timeout: text },
   {
@@ -50,7 +50,7 @@ export const chartKind = defineCrd(
   },
 );
 
-export const memberKind = defineCrd(
+export const etcdMemberCrd = defineCrd(
   { name: "EtcdMember", plural: "etcdmembers", group: "etcd.k0sproject.io", scope: "Cluster" },
   { leave: { type: "boolean" } },
   { peerAddress: text, memberID: text },
@@ -59,14 +59,14 @@ export const memberKind = defineCrd(
 /** k0s removes this finalizer once Helm has uninstalled the release. */
 const FINALIZER = "helm.k0sproject.io/uninstall-helm-release";
 
-export const chart = (name: string): object => ({
+export const makeChartObject = (name: string): object => ({
   apiVersion: "helm.k0sproject.io/v1beta1",
   kind: "Chart",
   metadata: { name: `k0s-addon-chart-${name}`, namespace: "kube-system", finalizers: [FINALIZER] },
   spec: { chartName: `test/${name}`, releaseName: name, namespace: "apps", version: "0.1.0" },
 });
 
-export const member = (name: string): object => ({
+export const makeEtcdMemberObject = (name: string): object => ({
   apiVersion: "etcd.k0sproject.io/v1beta1",
   kind: "EtcdMember",
   metadata: { name },

@@ -1,16 +1,16 @@
 /** Builders for the objects that the tests create. There is no kubelet, so the tests set their status themselves. */
-import type { Kubernetes } from "./cluster.ts";
+import type { KubernetesTestCluster } from "./cluster.ts";
 
-export const NAMESPACE = "shop";
+export const TEST_NAMESPACE = "shop";
 
-const meta = (name: string, more: object = {}): object => ({ name, namespace: NAMESPACE, ...more });
+const meta = (name: string, more: object = {}): object => ({ name, namespace: TEST_NAMESPACE, ...more });
 const template = (app: string): object => ({
   metadata: { labels: { app } },
   spec: { containers: [{ name: "main", image: "none" }] },
 });
 
-export const node = (name: string): object => ({ apiVersion: "v1", kind: "Node", metadata: { name } });
-export const namespace = { apiVersion: "v1", kind: "Namespace", metadata: { name: NAMESPACE } };
+export const makeNodeObject = (name: string): object => ({ apiVersion: "v1", kind: "Node", metadata: { name } });
+export const testNamespaceObject = { apiVersion: "v1", kind: "Namespace", metadata: { name: TEST_NAMESPACE } };
 
 const owner = (kind: "ReplicaSet" | "DaemonSet", app: string): object => ({
   apiVersion: "apps/v1",
@@ -19,14 +19,14 @@ const owner = (kind: "ReplicaSet" | "DaemonSet", app: string): object => ({
   spec: { selector: { matchLabels: { app } }, template: template(app), ...(kind === "ReplicaSet" && { replicas: 0 }) },
 });
 
-export const budget = (name: string, app: string, minAvailable: number): object => ({
+export const makeDisruptionBudget = (name: string, app: string, minAvailable: number): object => ({
   apiVersion: "policy/v1",
   kind: "PodDisruptionBudget",
   metadata: meta(name),
   spec: { minAvailable, selector: { matchLabels: { app } } },
 });
 
-export interface PodOptions {
+export interface TestPodOptions {
   /** The kind of the pod's controller. A pod without one would not be recreated elsewhere. */
   readonly owner?: "ReplicaSet" | "DaemonSet";
   readonly hasScratch?: boolean;
@@ -38,15 +38,23 @@ export interface PodOptions {
 }
 
 /** Creates a pod and sets its status to running and ready. */
-export async function runPod(
-  cluster: Kubernetes,
+export async function createRunningPod(
+  cluster: KubernetesTestCluster,
   { name, on, app }: { readonly name: string; readonly on: string; readonly app: string },
-  options: PodOptions = {},
+  options: TestPodOptions = {},
 ): Promise<void> {
   const owners: object[] = [];
   if (options.owner !== undefined) {
     await cluster.apply(owner(options.owner, app));
-    const found = await cluster.kubectl("get", options.owner, app, "-n", NAMESPACE, "-o", "jsonpath={.metadata.uid}");
+    const found = await cluster.kubectl(
+      "get",
+      options.owner,
+      app,
+      "-n",
+      TEST_NAMESPACE,
+      "-o",
+      "jsonpath={.metadata.uid}",
+    );
     owners.push({ apiVersion: "apps/v1", kind: options.owner, name: app, uid: found.stdout, controller: true });
   }
   await cluster.apply({
@@ -61,5 +69,5 @@ export async function runPod(
     },
   });
   const status = { phase: "Running", conditions: [{ type: "Ready", status: "True" }] };
-  await cluster.patchStatus("pod", name, status, NAMESPACE);
+  await cluster.patchStatus("pod", name, status, TEST_NAMESPACE);
 }

@@ -7,15 +7,20 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { realHost } from "../../lib/host/real.ts";
-import { ETCD_FILES, ETCD_URL, readOwnMember, setPeerAddress } from "../../k0s/cluster/peer-url.ts";
+import {
+  ETCD_CLIENT_TLS_FILES,
+  LOCAL_ETCD_URL,
+  readOwnEtcdMember,
+  setEtcdPeerAddress,
+} from "../../k0s/cluster/peer-url.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import { freePort } from "../../sandbox/qemu/vm.ts";
-import { createAuthority, issue } from "../qemu/k0s-sim/certificates.ts";
-import { kubernetesPath, testNeeding } from "../runner/needs.ts";
+import { findFreePort } from "../../sandbox/qemu/vm.ts";
+import { createSimAuthority, issueSimCertificate } from "../qemu/k0s-sim/certificates.ts";
+import { pathWithKubernetesTools, testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "corium-etcd-"));
-const env = { PATH: kubernetesPath };
+const env = { PATH: pathWithKubernetesTools };
 let etcd: Bun.Subprocess | undefined;
 
 async function stop(): Promise<void> {
@@ -34,18 +39,23 @@ testNeeding(
   ["etcd"],
   "a moved etcd member keeps its old peer URL until it is updated, and then keeps the new one",
   async () => {
-    const authority = await createAuthority("etcd-ca");
-    const server = await issue(authority, { commonName: "etcd-server", sans: ["127.0.0.1"] });
-    const client = await issue(authority, { commonName: "apiserver-etcd-client" });
-    const ca = file(ETCD_FILES.authority, authority.cert);
+    const authority = await createSimAuthority("etcd-ca");
+    const server = await issueSimCertificate(authority, { commonName: "etcd-server", sans: ["127.0.0.1"] });
+    const client = await issueSimCertificate(authority, { commonName: "apiserver-etcd-client" });
+    const ca = file(ETCD_CLIENT_TLS_FILES.authority, authority.cert);
     const [cert, key] = [file("server.crt", server.cert), file("server.key", server.key)];
-    const own = ["--cert", file(ETCD_FILES.certificate, client.cert), "--key", file(ETCD_FILES.key, client.key)];
-    const [url, peerPort] = [`https://127.0.0.1:${await freePort()}`, await freePort()];
+    const own = [
+      "--cert",
+      file(ETCD_CLIENT_TLS_FILES.certificate, client.cert),
+      "--key",
+      file(ETCD_CLIENT_TLS_FILES.key, client.key),
+    ];
+    const [url, peerPort] = [`https://127.0.0.1:${await findFreePort()}`, await findFreePort()];
     const real = realHost();
     const host: Host = {
       ...real,
       files: { ...real.files, readText: (path) => real.files.readText(file(path)) },
-      http: (request) => real.http({ ...request, url: request.url.replace(ETCD_URL, url) }),
+      http: (request) => real.http({ ...request, url: request.url.replace(LOCAL_ETCD_URL, url) }),
     };
     const startAt = async (address: string): Promise<void> => {
       await stop();
@@ -59,16 +69,16 @@ testNeeding(
       const flags = ["name=n1", `data-dir=${file("data")}`, `initial-advertise-peer-urls=${peer}`, ...urls, ...tls];
       const argv = ["setpriv", "--pdeathsig", "KILL", "etcd", ...flags.map((flag) => `--${flag}`)];
       etcd = Bun.spawn(argv, { env, stdout: "ignore", stderr: "ignore" });
-      await until("etcd answers", async () => (await readOwnMember(host)).ok);
+      await until("etcd answers", async () => (await readOwnEtcdMember(host)).ok);
     };
     const listMembers = (): Promise<string> =>
       Bun.spawn(["etcdctl", "--endpoints", url, "--cacert", ca, ...own, "member", "list"], { env }).stdout.text();
 
     await startAt("127.0.0.1");
     await startAt("127.0.0.2");
-    expect(await readOwnMember(host)).toMatchObject({ value: { count: 1 } });
+    expect(await readOwnEtcdMember(host)).toMatchObject({ value: { count: 1 } });
     expect(await listMembers()).toContain(`n1, https://127.0.0.1:${peerPort},`);
-    expect([await setPeerAddress(host, "127.0.0.2"), await setPeerAddress(host, "127.0.0.2")]).toMatchObject([
+    expect([await setEtcdPeerAddress(host, "127.0.0.2"), await setEtcdPeerAddress(host, "127.0.0.2")]).toMatchObject([
       { ok: true },
       { ok: true },
     ]);

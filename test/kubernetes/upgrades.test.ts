@@ -1,19 +1,19 @@
 // budget: 120 s
 /** Tests the upgrade Lease and controller heartbeats against a real API server. */
 import { afterAll, beforeAll, describe, expect } from "bun:test";
-import { readLease, releaseLease, takeLease } from "../../k0s/cluster/lease.ts";
-import { maySpareController } from "../../k0s/cluster/spare.ts";
+import { readUpgradeLease, releaseUpgradeLease, acquireUpgradeLease } from "../../k0s/cluster/lease.ts";
+import { checkOtherControllersAlive } from "../../k0s/cluster/spare.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
-import { isMet, testNeeding } from "../runner/needs.ts";
+import { isPrerequisiteMet, testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
-import { KUBERNETES, type Kubernetes, startKubernetes } from "./cluster.ts";
+import { KUBERNETES_BINARIES, type KubernetesTestCluster, startKubernetesTestCluster } from "./cluster.ts";
 
-let cluster: Kubernetes;
+let cluster: KubernetesTestCluster;
 
 beforeAll(async () => {
-  if (!KUBERNETES.every(isMet)) return;
-  cluster = await startKubernetes();
+  if (!KUBERNETES_BINARIES.every(isPrerequisiteMet)) return;
+  cluster = await startKubernetesTestCluster();
   const hasNamespaces = async () =>
     (await cluster.kubectl("get", "ns", "kube-system", "kube-node-lease")).exitCode === 0;
   await until("the namespaces of leases", hasNamespaces);
@@ -24,53 +24,53 @@ const deleteLease = () =>
   cluster.kubectl("delete", "lease", "-n", "kube-system", "corium-upgrade", "--ignore-not-found");
 
 describe("the upgrade Lease", () => {
-  testNeeding(KUBERNETES, "belongs to one holder until that holder releases it", async () => {
+  testNeeding(KUBERNETES_BINARIES, "belongs to one holder until that holder releases it", async () => {
     const { host } = cluster;
-    expect(await releaseLease(host, "ann")).toEqual(ok(undefined));
-    expect(await readLease(host)).toEqual(ok(undefined));
-    const taken = await takeLease(host, "ann", 600);
+    expect(await releaseUpgradeLease(host, "ann")).toEqual(ok(undefined));
+    expect(await readUpgradeLease(host)).toEqual(ok(undefined));
+    const taken = await acquireUpgradeLease(host, "ann", 600);
     expect(taken).toMatchObject({ value: { holder: "ann" } });
-    expect(await readLease(host)).toEqual(taken);
-    const refused = await takeLease(host, "bob", 600);
+    expect(await readUpgradeLease(host)).toEqual(taken);
+    const refused = await acquireUpgradeLease(host, "bob", 600);
     expect(refused).toMatchObject({ error: { code: "lease-held", message: expect.stringMatching(/^ann upgrades/) } });
-    await releaseLease(host, "bob");
-    expect(await readLease(host)).toEqual(taken);
-    await releaseLease(host, "ann");
-    expect(await takeLease(host, "bob", 600)).toMatchObject({ value: { holder: "bob" } });
+    await releaseUpgradeLease(host, "bob");
+    expect(await readUpgradeLease(host)).toEqual(taken);
+    await releaseUpgradeLease(host, "ann");
+    expect(await acquireUpgradeLease(host, "bob", 600)).toMatchObject({ value: { holder: "bob" } });
   });
 
-  testNeeding(KUBERNETES, "expires unless it is renewed", async () => {
+  testNeeding(KUBERNETES_BINARIES, "expires unless it is renewed", async () => {
     await deleteLease();
     const at = (minutes: number): Host => ({
       ...cluster.host,
       clock: { ...cluster.host.clock, nowMs: () => Date.UTC(2026, 0, 1, 0, minutes) },
     });
-    await takeLease(at(0), "ann", 600);
-    expect(await takeLease(at(9), "ann", 600)).toEqual(ok({ holder: "ann", untilMs: at(19).clock.nowMs() }));
-    expect(await takeLease(at(18), "bob", 600)).toMatchObject({ error: { code: "lease-held" } });
-    expect(await takeLease(at(19), "bob", 600)).toMatchObject({ value: { holder: "bob" } });
+    await acquireUpgradeLease(at(0), "ann", 600);
+    expect(await acquireUpgradeLease(at(9), "ann", 600)).toEqual(ok({ holder: "ann", untilMs: at(19).clock.nowMs() }));
+    expect(await acquireUpgradeLease(at(18), "bob", 600)).toMatchObject({ error: { code: "lease-held" } });
+    expect(await acquireUpgradeLease(at(19), "bob", 600)).toMatchObject({ value: { holder: "bob" } });
   });
 
-  testNeeding(KUBERNETES, "is not acquired by a client that loses a race for it", async () => {
+  testNeeding(KUBERNETES_BINARIES, "is not acquired by a client that loses a race for it", async () => {
     const overtaken: Host = {
       ...cluster.host,
       exec: async (request) => {
-        if (!request.argv.includes("get")) await takeLease(cluster.host, "ann", 600);
+        if (!request.argv.includes("get")) await acquireUpgradeLease(cluster.host, "ann", 600);
         return cluster.host.exec(request);
       },
     };
     await deleteLease();
     // The first round races to create the object, and the second to take one that has no holder.
     for (let round = 0; round < 2; round += 1) {
-      expect(await takeLease(overtaken, "bob", 600)).toMatchObject({ error: { code: "lease-held" } });
-      expect(await readLease(cluster.host)).toMatchObject({ value: { holder: "ann" } });
-      await releaseLease(cluster.host, "ann");
+      expect(await acquireUpgradeLease(overtaken, "bob", 600)).toMatchObject({ error: { code: "lease-held" } });
+      expect(await readUpgradeLease(cluster.host)).toMatchObject({ value: { holder: "ann" } });
+      await releaseUpgradeLease(cluster.host, "ann");
     }
   });
 
-  testNeeding(KUBERNETES, "is not reported as free to a client that may not read it", async () => {
+  testNeeding(KUBERNETES_BINARIES, "is not reported as free to a client that may not read it", async () => {
     const stranger = cluster.hostWith(await cluster.kubeconfig({ commonName: "nobody", organization: "none" }));
-    expect(await readLease(stranger)).toMatchObject({ error: { code: "kubernetes" } });
+    expect(await readUpgradeLease(stranger)).toMatchObject({ error: { code: "kubernetes" } });
   });
 });
 
@@ -103,21 +103,25 @@ describe("taking a controller out of service", () => {
     };
   }
 
-  testNeeding(KUBERNETES, "is allowed when it is the only one", async () => {
-    expect(await maySpareController(cluster.host, "c1")).toEqual(ok(undefined));
+  testNeeding(KUBERNETES_BINARIES, "is allowed when it is the only one", async () => {
+    expect(await checkOtherControllersAlive(cluster.host, "c1")).toEqual(ok(undefined));
   });
 
-  testNeeding(KUBERNETES, "is allowed while all the others renew their Leases, whatever its own state", async () => {
-    for (const name of ["c1", "c2", "c3"]) await renew(name);
-    const host = hostWithThreeMembers(() => Promise.all([renew("c1"), renew("c2")]));
-    expect(await maySpareController(host, "c3")).toEqual(ok(undefined));
-    expect(await maySpareController(host, "C1")).toMatchObject({
-      error: { code: "members-silent", message: "the cluster can't spare C1 now: no sign of life from c3 for 45 s" },
-    });
-  });
+  testNeeding(
+    KUBERNETES_BINARIES,
+    "is allowed while all the others renew their Leases, whatever its own state",
+    async () => {
+      for (const name of ["c1", "c2", "c3"]) await renew(name);
+      const host = hostWithThreeMembers(() => Promise.all([renew("c1"), renew("c2")]));
+      expect(await checkOtherControllersAlive(host, "c3")).toEqual(ok(undefined));
+      expect(await checkOtherControllersAlive(host, "C1")).toMatchObject({
+        error: { code: "members-silent", message: "the cluster can't spare C1 now: no sign of life from c3 for 45 s" },
+      });
+    },
+  );
 
-  testNeeding(KUBERNETES, "is refused when another controller has just released its Lease", async () => {
+  testNeeding(KUBERNETES_BINARIES, "is refused when another controller has just released its Lease", async () => {
     const host = hostWithThreeMembers(() => Promise.all([renew("c2"), renew("c3", "")]));
-    expect(await maySpareController(host, "c1")).toMatchObject({ error: { code: "members-silent" } });
+    expect(await checkOtherControllersAlive(host, "c1")).toMatchObject({ error: { code: "members-silent" } });
   });
 });

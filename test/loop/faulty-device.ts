@@ -4,13 +4,13 @@ import { mkdtempSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { LoopDevice } from "./loop-device.ts";
-import { attachFile, whyNoLoop } from "./loop-device.ts";
+import { attachFileAsLoopDevice, loopTestSkipReason } from "./loop-device.ts";
 
 const daemon = "qemu-storage-daemon";
 
 /** Returns the reason why these tests cannot run on this machine, or undefined if they can. */
-export function whyNoFaults(...tools: readonly string[]): string | undefined {
-  const reason = whyNoLoop(daemon, ...tools);
+export function faultyDeviceSkipReason(...tools: readonly string[]): string | undefined {
+  const reason = loopTestSkipReason(daemon, ...tools);
   if (reason !== undefined) return reason;
   try {
     statSync("/dev/fuse");
@@ -24,7 +24,7 @@ export function whyNoFaults(...tools: readonly string[]): string | undefined {
  * Attaches `file` as a disk on which reads of the given 512-byte sectors fail. Writes still work, so a test can show
  * what would be lost.
  */
-export async function attachFaulty(file: string, sectors: readonly number[]): Promise<LoopDevice> {
+export async function attachFaultyLoopDevice(file: string, sectors: readonly number[]): Promise<LoopDevice> {
   const mountpoint = join(mkdtempSync(join(tmpdir(), "corium-faulty-")), "disk");
   writeFileSync(mountpoint, "");
   const faults = sectors.map((sector) => ({ event: "none", iotype: "read", errno: 5, sector, once: false }));
@@ -46,7 +46,7 @@ export async function attachFaulty(file: string, sectors: readonly number[]): Pr
     if (child.exitCode !== null) throw new Error(`${daemon}: ${stderr.join("")}`);
     await Bun.sleep(20);
   }
-  const device = attachFile(mountpoint);
+  const device = attachFileAsLoopDevice(mountpoint);
   return {
     ...device,
     detach() {

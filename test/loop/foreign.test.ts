@@ -12,19 +12,19 @@ import { diskExecutors } from "../../disks/run-steps.ts";
 import { realHost } from "../../lib/host/real.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
-import type { Disk, Inventory } from "../../lib/core/disk.ts";
+import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepContext } from "../../lib/core/step.ts";
 import type { StoragePlan } from "../../provision/storage/plan.ts";
 import { planStorage } from "../../provision/storage/plan.ts";
-import { countedUuids, plainDisk, storageDocument } from "../machines/machines.ts";
-import { contents } from "./contents.ts";
+import { createSequentialUuidGenerator, makeDiskSpec, makeStorageDocument } from "../machines/machines.ts";
+import { diskContentFixtures } from "./contents.ts";
 import type { LoopDevice } from "./loop-device.ts";
-import { attach, sh, whyNoLoop } from "./loop-device.ts";
-import { readOwnInventory } from "./own-inventory.ts";
+import { attachLoopDevice, runOrThrow, loopTestSkipReason } from "./loop-device.ts";
+import { readInventoryOfLoopPaths } from "./own-inventory.ts";
 
-const reason = whyNoLoop("sfdisk", "partx", "mkfs.ext4", "mdadm");
+const reason = loopTestSkipReason("sfdisk", "partx", "mkfs.ext4", "mdadm");
 if (reason !== undefined) process.stderr.write(`skipped test/loop: ${reason}\n`);
 
 // Real tools on real devices are slow on a busy machine, which says nothing about the code.
@@ -46,20 +46,20 @@ function unwrap<T>(result: Result<T, AppError>): T {
 }
 
 /** Loop devices have no serial number, so their path is used instead. */
-async function inventory(): Promise<Inventory> {
+async function inventory(): Promise<DiskInventory> {
   const paths = attached.map((device) => device.path);
-  const read = unwrap(await readOwnInventory(host, { mode: "disk" }, paths));
+  const read = unwrap(await readInventoryOfLoopPaths(host, { mode: "disk" }, paths));
   const disks = read.disks.map((each): Disk => ({ ...each, identity: { ...each.identity, serial: each.path } }));
   return { ...read, disks };
 }
 
-const plan = (machine: Inventory, device: LoopDevice, wipe: boolean): StoragePlan =>
+const plan = (machine: DiskInventory, device: LoopDevice, wipe: boolean): StoragePlan =>
   planStorage({
-    document: storageDocument({ disks: [plainDisk({ device: device.path, wipe })] }),
+    document: makeStorageDocument({ disks: [makeDiskSpec({ device: device.path, wipe })] }),
     inventory: machine,
     owned: [],
     intents: [],
-    uuid: countedUuids(),
+    uuid: createSequentialUuidGenerator(),
   });
 
 const errors = (result: StoragePlan) => result.findings.filter((each) => each.severity === "error");
@@ -67,16 +67,16 @@ const errors = (result: StoragePlan) => result.findings.filter((each) => each.se
 describe.skipIf(reason !== undefined)(
   "a disk that holds data is refused for what is on it, and blank after a wipe",
   () => {
-    for (const [what, content] of Object.entries(contents)) {
+    for (const [what, content] of Object.entries(diskContentFixtures)) {
       const { types, sizeMib = 24, needs = [], make } = content;
       const missing = needs.filter((tool) => Bun.which(tool) === null);
       if (missing.length > 0) process.stderr.write(`skipped ${what}: needs ${missing.join(", ")}\n`);
 
       test.skipIf(missing.length > 0)(what, async () => {
-        const device = attach(sizeMib);
-        const bystander = attach(16);
+        const device = attachLoopDevice(sizeMib);
+        const bystander = attachLoopDevice(16);
         attached.push(device, bystander);
-        sh("mkfs.ext4", "-q", "-F", "-L", "bystander", bystander.path);
+        runOrThrow("mkfs.ext4", "-q", "-F", "-L", "bystander", bystander.path);
         const untouched = bystander.digest();
         make(device, sizeMib * MIB);
         const before = device.digest();
@@ -101,7 +101,7 @@ describe.skipIf(reason !== undefined)(
         unwrap(await executor.run(bare, context));
         expect(unwrap(await executor.check(bare, context))).toBe("done");
 
-        expect(sh("wipefs", device.path)).toBe("");
+        expect(runOrThrow("wipefs", device.path)).toBe("");
         expect(spawnSync("blkid", ["-p", device.path]).status).toBe(2);
         const after = await inventory();
         expect(after.disks.find((each) => each.path === device.path)).toMatchObject({ signatures: [], partitions: [] });
@@ -124,9 +124,9 @@ describe.skipIf(reason !== undefined)("a disk that another process has open", ()
   const hold = ({ path }: LoopDevice): number => openSync(path, constants.O_RDONLY | constants.O_EXCL);
 
   test("is wiped once a background probe releases it", async () => {
-    const device = attach(24);
+    const device = attachLoopDevice(24);
     attached.push(device);
-    sh("mkfs.ext4", "-q", "-F", device.path);
+    runOrThrow("mkfs.ext4", "-q", "-F", device.path);
     const file = hold(device);
     let waits = 0;
     const sleep = async (): Promise<void> => {
@@ -135,13 +135,13 @@ describe.skipIf(reason !== undefined)("a disk that another process has open", ()
     const waiting = { ...context, host: { ...real, clock: { ...real.clock, sleep } } };
     unwrap(await diskExecutors["disk:wipe"].run(bareStep(device), waiting));
     expect(waits).toBe(2);
-    expect(sh("wipefs", device.path)).toBe("");
+    expect(runOrThrow("wipefs", device.path)).toBe("");
   });
 
   test("is left unchanged, and the wipe fails, if it stays open", async () => {
-    const device = attach(24);
+    const device = attachLoopDevice(24);
     attached.push(device);
-    sh("mkfs.ext4", "-q", "-F", device.path);
+    runOrThrow("mkfs.ext4", "-q", "-F", device.path);
     const before = device.digest();
     const file = hold(device);
     try {

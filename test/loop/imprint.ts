@@ -4,14 +4,14 @@
  */
 
 /** Bytes to write at an offset. A negative offset counts from the end of the device. */
-export interface Imprint {
+export interface SignatureBytes {
   readonly offset: number;
   readonly bytes: Uint8Array;
 }
 
 const KIB = 1024;
 const ascii = (text: string): Uint8Array => new TextEncoder().encode(text);
-const bytesAt = (offset: number, bytes: Uint8Array): Imprint => ({ offset, bytes });
+const bytesAt = (offset: number, bytes: Uint8Array): SignatureBytes => ({ offset, bytes });
 
 function block(size: number, fill: (view: DataView, bytes: Uint8Array) => void): Uint8Array {
   const bytes = new Uint8Array(size);
@@ -44,7 +44,7 @@ function crc64(bytes: Uint8Array): bigint {
 const uuid = Uint8Array.from({ length: 16 }, (_, index) => 0x10 + index);
 
 /** Builds the label of an LVM physical volume, which is in the second sector. */
-export const lvmMember = (): readonly Imprint[] => [
+export const lvmSignature = (): readonly SignatureBytes[] => [
   bytesAt(
     512,
     block(512, (view, bytes) => {
@@ -58,7 +58,7 @@ export const lvmMember = (): readonly Imprint[] => [
   ),
 ];
 
-export const btrfs = (sizeBytes: number): readonly Imprint[] => [
+export const btrfsSignature = (sizeBytes: number): readonly SignatureBytes[] => [
   bytesAt(
     64 * KIB,
     block(4 * KIB, (view, bytes) => {
@@ -77,7 +77,7 @@ export const btrfs = (sizeBytes: number): readonly Imprint[] => [
 ];
 
 /** Builds a bcache superblock: version 1 for a backing device, or 3 for a cache (linux/bcache.h, `struct cache_sb`). */
-export const bcache = (version: 1 | 3): readonly Imprint[] => [
+export const bcacheSignature = (version: 1 | 3): readonly SignatureBytes[] => [
   bytesAt(
     4 * KIB,
     block(4 * KIB, (view, bytes) => {
@@ -93,7 +93,7 @@ export const bcache = (version: 1 | 3): readonly Imprint[] => [
   ),
 ];
 
-export const bluestore = (): readonly Imprint[] => [
+export const bluestoreSignature = (): readonly SignatureBytes[] => [
   bytesAt(0, ascii("bluestore block device\n8f4a2c1e-7d3b-4c6f-9e0a-1b2c3d4e5f60\n")),
 ];
 
@@ -123,7 +123,10 @@ function poolConfiguration(pairs: Readonly<Record<string, string | bigint>>): Ui
  * Builds ZFS labels, each with an uberblock in every slot and the pool configuration, which newer libblkid versions
  * rely on. `L0` and `L1` are at the start of the device, and `L2` and `L3` at the end.
  */
-export function zfsLabels(sizeBytes: number, where: readonly ("L0" | "L1" | "L2" | "L3")[]): readonly Imprint[] {
+export function zfsLabelSignatures(
+  sizeBytes: number,
+  where: readonly ("L0" | "L1" | "L2" | "L3")[],
+): readonly SignatureBytes[] {
   const label = 256 * KIB;
   const end = Math.floor(sizeBytes / label) * label;
   const starts = { L0: 0, L1: label, L2: end - 2 * label, L3: end - label };
@@ -150,7 +153,7 @@ export function zfsLabels(sizeBytes: number, where: readonly ("L0" | "L1" | "L2"
 }
 
 /** Builds DRBD 8.4 metadata, which is at the very end of the device. */
-export const drbd = (): readonly Imprint[] => [
+export const drbdSignature = (): readonly SignatureBytes[] => [
   bytesAt(
     -4 * KIB,
     block(4 * KIB, (view) => {
@@ -167,7 +170,7 @@ export const drbd = (): readonly Imprint[] => [
 ];
 
 /** Builds the anchor and primary header of the SNIA Disk Data Format. */
-export function ddf(sizeBytes: number): readonly Imprint[] {
+export function ddfSignature(sizeBytes: number): readonly SignatureBytes[] {
   const sectors = sizeBytes / 512;
   const header = block(512, (view, bytes) => {
     view.setUint32(0, 0xde11de11);
@@ -180,14 +183,14 @@ export function ddf(sizeBytes: number): readonly Imprint[] {
 }
 
 /** The signatures that Intel, LSI and Promise firmware RAID controllers write at the end of a disk. */
-export const ataRaid = {
-  isw: (): readonly Imprint[] => [bytesAt(-1024, ascii("Intel Raid ISM Cfg Sig. 1.3.00\0\0"))],
-  lsi: (): readonly Imprint[] => [bytesAt(-512, ascii("$XIDE$"))],
-  promise: (): readonly Imprint[] => [bytesAt(-63 * 512, ascii("Promise Technology, Inc."))],
+export const ataRaidSignatures = {
+  isw: (): readonly SignatureBytes[] => [bytesAt(-1024, ascii("Intel Raid ISM Cfg Sig. 1.3.00\0\0"))],
+  lsi: (): readonly SignatureBytes[] => [bytesAt(-512, ascii("$XIDE$"))],
+  promise: (): readonly SignatureBytes[] => [bytesAt(-63 * 512, ascii("Promise Technology, Inc."))],
 } as const;
 
 /** Builds an NTFS boot sector and the two master file table records that identify the filesystem. */
-export function ntfs(sizeBytes: number): readonly Imprint[] {
+export function ntfsSignature(sizeBytes: number): readonly SignatureBytes[] {
   const record = block(1024, (view, bytes) => {
     bytes.set(ascii("FILE"), 0);
     view.setUint16(20, 56, true);
@@ -213,8 +216,8 @@ export function ntfs(sizeBytes: number): readonly Imprint[] {
 }
 
 /** Builds just enough of the LUKS 1 header, or of both LUKS 2 headers, for the format to be recognized. */
-export function luks(version: 1 | 2): readonly Imprint[] {
-  const header = (magic: string, offset: number): Imprint =>
+export function luksSignature(version: 1 | 2): readonly SignatureBytes[] {
+  const header = (magic: string, offset: number): SignatureBytes =>
     bytesAt(
       offset,
       block(512, (view, bytes) => {
@@ -235,7 +238,7 @@ export function luks(version: 1 | 2): readonly Imprint[] {
  * Builds an md 0.90 superblock, which is in the last 64 KiB-aligned 64 KiB of the device (linux/raid/md_p.h,
  * `mdp_super_t`).
  */
-export function md090(sizeBytes: number): readonly Imprint[] {
+export function md090Signature(sizeBytes: number): readonly SignatureBytes[] {
   const offset = Math.floor(sizeBytes / (64 * KIB)) * 64 * KIB - 64 * KIB;
   const bytes = block(4 * KIB, (view) => {
     const word = (index: number, value: number): void => view.setUint32(index * 4, value, true);

@@ -11,28 +11,28 @@ import { diskExecutors } from "../../disks/run-steps.ts";
 import { realHost } from "../../lib/host/real.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import { formatError } from "../../lib/core/app-error.ts";
-import type { Disk, Inventory, Partition } from "../../lib/core/disk.ts";
+import type { Disk, DiskInventory, Partition } from "../../lib/core/disk.ts";
 import type { ExecRequest, ExecResult, Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import { execute } from "../../provision/machine/execute.ts";
-import { installExecutors } from "../../provision/install/run-steps.ts";
+import { executeSteps } from "../../provision/machine/execute.ts";
+import { createInstallExecutors } from "../../provision/install/run-steps.ts";
 import type { InstallPlan } from "../../provision/install/plan.ts";
 import { planInstall } from "../../provision/install/plan.ts";
-import { readMarks } from "../../provision/install/clear-remains.ts";
-import type { State } from "../../state/open.ts";
-import { memoryState } from "../../state/open.ts";
-import { createCarryOver } from "../../supervisor/first-boot/carry-over.ts";
+import { readInstallMarkers } from "../../provision/install/clear-remains.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
+import { createLiveStateCopier } from "../../supervisor/first-boot/carry-over.ts";
 import type { LoopDevice } from "./loop-device.ts";
-import { attach, mountedNodes, sh } from "./loop-device.ts";
-import { readOwnInventory } from "./own-inventory.ts";
+import { attachLoopDevice, listMountedLoopNodes, runOrThrow } from "./loop-device.ts";
+import { readInventoryOfLoopPaths } from "./own-inventory.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
 export const MIB = 1024 ** 2;
-export const SIZE_MIB = 4608;
+export const INSTALL_DISK_SIZE_MIB = 4608;
 const rigDirectory = mkdtempSync(join(tmpdir(), "corium-install-"));
-export const medium = join(rigDirectory, "medium");
-export const bootFiles = join(rigDirectory, "boot");
+export const fakeMediaDirectory = join(rigDirectory, "medium");
+export const fakeBootFilesDirectory = join(rigDirectory, "boot");
 const stateDir = join(rigDirectory, "state");
 
 /**
@@ -55,11 +55,12 @@ function withPrivateRunDirectory(host: Host): Host {
 }
 
 /** Thrown instead of running a program, to simulate a power loss. */
-export class Killed extends Error {}
+export class SimulatedPowerLoss extends Error {}
 
 /** Creates the files that the live system's boot media provides. */
-export function makeMedium(): void {
-  for (const path of [medium, bootFiles, join(stateDir, "api")]) mkdirSync(path, { recursive: true });
+export function createFakeBootMedia(): void {
+  for (const path of [fakeMediaDirectory, fakeBootFilesDirectory, join(stateDir, "api")])
+    mkdirSync(path, { recursive: true });
   const noise = (bytes: number, seed: number): Uint8Array =>
     Uint8Array.from({ length: bytes }, (_, at) => (at * seed + (at >> 8)) & 0xff);
   for (const [name, bytes] of [
@@ -67,30 +68,30 @@ export function makeMedium(): void {
     ["vmlinuz", 100_000],
     ["initrd", 200_000],
   ] as const) {
-    writeFileSync(join(medium, name), noise(bytes, bytes % 251));
+    writeFileSync(join(fakeMediaDirectory, name), noise(bytes, bytes % 251));
   }
-  writeFileSync(join(bootFiles, "boot.img"), noise(512, 7));
-  writeFileSync(join(bootFiles, "core.img"), noise(60_000, 11));
+  writeFileSync(join(fakeBootFilesDirectory, "boot.img"), noise(512, 7));
+  writeFileSync(join(fakeBootFilesDirectory, "core.img"), noise(60_000, 11));
   for (const name of ["shimx64.efi", "grubx64.efi", "mmx64.efi", "grub.cfg"])
-    writeFileSync(join(bootFiles, name), name);
+    writeFileSync(join(fakeBootFilesDirectory, name), name);
   writeFileSync(join(stateDir, "api", "server.pem"), "identity");
 }
-export const dropMedium = (): void => rmSync(rigDirectory, { recursive: true, force: true });
-export const lookFolder = (): string => mkdtempSync(join(rigDirectory, "look-"));
+export const removeFakeBootMedia = (): void => rmSync(rigDirectory, { recursive: true, force: true });
+export const createScratchDirectory = (): string => mkdtempSync(join(rigDirectory, "look-"));
 
 const attached: LoopDevice[] = [];
 
-export function blank(sectorBytes?: 512 | 4096): LoopDevice {
-  const device = attach(SIZE_MIB, sectorBytes);
+export function attachBlankInstallDisk(sectorBytes?: 512 | 4096): LoopDevice {
+  const device = attachLoopDevice(INSTALL_DISK_SIZE_MIB, sectorBytes);
   attached.push(device);
   return device;
 }
 
 function unmountAll(device: LoopDevice): void {
-  for (const node of mountedNodes(device)) sh("umount", node);
+  for (const node of listMountedLoopNodes(device)) runOrThrow("umount", node);
 }
 
-export function detachAll(): void {
+export function detachInstallDisks(): void {
   for (const device of attached.splice(0)) {
     unmountAll(device);
     device.detach();
@@ -99,7 +100,7 @@ export function detachAll(): void {
 }
 
 /** Simulates power returning: nothing is mounted or running, and the kernel rereads the partition tables. */
-export function boot(devices: readonly LoopDevice[]): void {
+export function simulateReboot(devices: readonly LoopDevice[]): void {
   for (const at of fat.keys()) for (const name of readdirSync(at)) rmSync(join(at, name), { recursive: true });
   fat.clear();
   for (const device of devices) {
@@ -117,7 +118,7 @@ interface Row {
   readonly name?: string;
 }
 
-export function tableOf(device: LoopDevice): readonly Row[] {
+export function readPartitionTable(device: LoopDevice): readonly Row[] {
   const dump = spawnSync("sfdisk", ["--json", device.path], { encoding: "utf8" });
   if (dump.status !== 0) return [];
   return (JSON.parse(dump.stdout) as { partitiontable: { partitions?: Row[] } }).partitiontable.partitions ?? [];
@@ -151,14 +152,14 @@ const serialOf = (at: number): string => (at === 0 ? "LOOP" : `LOOP${at + 1}`);
  * Creates a Host that runs the real tools on these loop devices. With `dieAt`, the power fails after that many programs
  * have run.
  */
-export function hostOn(
+export function createLoopHost(
   devices: readonly LoopDevice[],
   dieAt = Number.POSITIVE_INFINITY,
 ): { readonly host: Host; readonly calls: () => number } {
   const real = realHost();
   let calls = 0;
   const partition = (uuid: string): string => {
-    const rows = devices.flatMap(tableOf);
+    const rows = devices.flatMap(readPartitionTable);
     return rows.find((each) => each.uuid.toLowerCase() === uuid)?.node ?? `/nowhere/${uuid}`;
   };
   const running = (path: string): string => {
@@ -171,7 +172,7 @@ export function hostOn(
       .replace(/\/dev\/(md\/corium-[a-z-]+|disk\/by-id\/md-uuid-[0-9a-f:]+)/, running);
   const exec = async (request: ExecRequest): Promise<ExecResult> => {
     calls += 1;
-    if (calls > dieAt) throw new Killed();
+    if (calls > dieAt) throw new SimulatedPowerLoss();
     const [program, ...rest] = request.argv;
     const done = async (stdout = ""): Promise<ExecResult> => ({
       ...(await real.exec({ argv: ["true"] })),
@@ -206,16 +207,16 @@ export function hostOn(
 
 /** Fills in partition names and UUIDs from the table, because lsblk would get them from udev. */
 function withTableEntries(device: LoopDevice): (partition: Partition) => Partition {
-  const table = tableOf(device);
+  const table = readPartitionTable(device);
   return (partition) => {
     const found = table.find(({ node }) => node === partition.path);
     return { ...partition, ...(found && { partUuid: found.uuid.toLowerCase(), label: found.name ?? "" }) };
   };
 }
 
-export async function inventoryOf(devices: readonly LoopDevice[]): Promise<Result<Inventory, AppError>> {
+export async function readLoopInventory(devices: readonly LoopDevice[]): Promise<Result<DiskInventory, AppError>> {
   const paths = devices.map(({ path }) => path);
-  const read = await readOwnInventory(realHost(), { mode: "live" }, paths);
+  const read = await readInventoryOfLoopPaths(realHost(), { mode: "live" }, paths);
   if (!read.ok) return read;
   const disks = read.value.disks.flatMap((disk): Disk[] => {
     const at = devices.findIndex(({ path }) => path === disk.path);
@@ -243,7 +244,7 @@ async function mountFat(
 ): Promise<ExecResult> {
   if (spawnSync("minfo", ["-i", device, "::"]).status !== 0)
     return { ...(await done()), exitCode: 32, stderr: "no FAT" };
-  if (!isEmptyFat(device)) sh("mcopy", "-s", "-n", "-i", device, "::/*", `${at}/`);
+  if (!isEmptyFat(device)) runOrThrow("mcopy", "-s", "-n", "-i", device, "::/*", `${at}/`);
   fat.set(at, { device, isWritable });
   return done();
 }
@@ -252,12 +253,12 @@ function unmountFat(at: string, done: () => Promise<ExecResult>): Promise<ExecRe
   const { device, isWritable } = fat.get(at) ?? { device: "", isWritable: false };
   fat.delete(at);
   const names = readdirSync(at).map((name) => join(at, name));
-  if (isWritable && names.length > 0) sh("mcopy", "-s", "-D", "o", "-i", device, ...names, "::/");
+  if (isWritable && names.length > 0) runOrThrow("mcopy", "-s", "-D", "o", "-i", device, ...names, "::/");
   for (const name of names) rmSync(name, { recursive: true });
   return done();
 }
 
-export interface Run {
+export interface LoopInstallResult {
   readonly plan: InstallPlan;
   readonly result: Result<void, AppError>;
   readonly calls: number;
@@ -265,33 +266,34 @@ export interface Run {
   readonly stepEnds: readonly number[];
 }
 
-export const errorOf = ({ result }: Run): string => (result.ok ? "" : formatError(result.error));
+export const formatInstallError = ({ result }: LoopInstallResult): string =>
+  result.ok ? "" : formatError(result.error);
 
 /**
  * Runs the installer as one boot of a live system. Its state starts empty, so only the disks remember earlier attempts.
  * Two devices give a mirrored system.
  */
-export async function install(devices: readonly LoopDevice[], dieAt?: number): Promise<Run> {
+export async function installOnLoopDevices(devices: readonly LoopDevice[], dieAt?: number): Promise<LoopInstallResult> {
   const state = liveState();
-  const { host, calls } = hostOn(devices, dieAt);
-  const inventory = await inventoryOf(devices);
+  const { host, calls } = createLoopHost(devices, dieAt);
+  const inventory = await readLoopInventory(devices);
   if (!inventory.ok) throw new Error(formatError(inventory.error));
-  const text = documentFor(devices);
+  const text = installDocumentFor(devices);
   const mirror = devices.length > 1 ? { mirror: { serial: serialOf(1) } } : {};
   const plan = planInstall({
     document: { install: { disk: { serial: serialOf(0) }, ...mirror, wipe: false } },
     documentSha256: sha256Of(text),
     inventory: inventory.value,
-    image: { directory: medium, rootBytes: 4 * MIB, rootHash: "a".repeat(64), hashOffsetBytes: 3 * MIB },
+    image: { directory: fakeMediaDirectory, rootBytes: 4 * MIB, rootHash: "a".repeat(64), hashOffsetBytes: 3 * MIB },
     version: "0.1.0",
     args: "console=ttyS0",
     uuid: () => crypto.randomUUID(),
     intents: state.journal.intents(),
-    marks: await readMarks(host, inventory.value),
+    marks: await readInstallMarkers(host, inventory.value),
   });
   const started = state.operations.begin({ kind: "install", requester: { kind: "document" }, version: "0", atMs: 1 });
   const operation = started.ok ? started.value.id : "";
-  const carryOver = createCarryOver({
+  const carryOver = createLiveStateCopier({
     host,
     stateDir,
     snapshotTo: (path) => state.snapshotTo(path),
@@ -301,14 +303,14 @@ export async function install(devices: readonly LoopDevice[], dieAt?: number): P
   // SQLite opens its file directly rather than through the host, so redirect the path here.
   const copy: typeof carryOver.copy = (root, step) => carryOver.copy(redirectRunPath(root), step);
   const stepEnds: number[] = [];
-  const result = await execute(
+  const result = await executeSteps(
     plan.steps,
-    { ...installExecutors({ ...carryOver, copy }, bootFiles), ...diskExecutors },
+    { ...createInstallExecutors({ ...carryOver, copy }, fakeBootFilesDirectory), ...diskExecutors },
     {
       host,
       secrets: new Map(),
       journal: state.journal,
-      inventory: () => inventoryOf(devices),
+      inventory: () => readLoopInventory(devices),
       onStep: (_, stepState) => {
         if (stepState === "done") stepEnds.push(calls());
       },
@@ -317,17 +319,17 @@ export async function install(devices: readonly LoopDevice[], dieAt?: number): P
   return { plan, result, calls: calls(), stepEnds };
 }
 
-export const documentFor = (devices: readonly LoopDevice[]): string =>
+export const installDocumentFor = (devices: readonly LoopDevice[]): string =>
   `role: single\ninstall: {disk: {serial: LOOP}${devices.length > 1 ? ", mirror: {serial: LOOP2}" : ""}, wipe: false}\n`;
 
-function liveState(): State {
-  const state = memoryState();
+function liveState(): NodeStateStore {
+  const state = createInMemoryState();
   state.claim.record({ operatorCA: "x", fingerprint: "SHA256:x", atMs: 1, by: "enroll" });
   return state;
 }
 
 /** Returns the number of sectors written, from field 7 of the kernel's block statistics. */
-export const sectorsWritten = (device: LoopDevice): number =>
+export const readSectorsWritten = (device: LoopDevice): number =>
   Number(
     readFileSync(device.path.replace("/dev/", "/sys/block/") + "/stat", "utf8")
       .trim()

@@ -8,11 +8,11 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { announcing } from "../../cctl/cluster/restarts.ts";
+import { createVipAnnounceHook } from "../../cctl/cluster/restarts.ts";
 import { realHost } from "../../lib/host/real.ts";
-import { announce } from "../../k0s/vip/ask.ts";
-import { keepalivedConfig } from "../qemu/k0s-sim/keepalived.ts";
-import { isMet, testNeeding } from "../runner/needs.ts";
+import { sendGratuitousArp } from "../../k0s/vip/ask.ts";
+import { renderSimKeepalivedConfig } from "../qemu/k0s-sim/keepalived.ts";
+import { isPrerequisiteMet, testNeeding } from "../runner/needs.ts";
 
 setDefaultTimeout(240_000);
 
@@ -33,7 +33,7 @@ function ip(...argv: readonly string[]): string {
 }
 
 beforeAll(() => {
-  if (!needs.every((need) => isMet(need))) return;
+  if (!needs.every((need) => isPrerequisiteMet(need))) return;
   for (const space of [client, ...nodes]) ip("netns", "add", space);
   ip("-n", client, "link", "add", "eth0", "type", "bridge");
   ip("-n", client, "link", "set", "eth0", "up");
@@ -73,7 +73,7 @@ function startWith(authPass: string, ...spaces: readonly string[]): void {
   const controlPlaneLoadBalancing = { enabled: true, keepalived: { vrrpInstances: [instance] } };
   for (const space of spaces) {
     const config = join(directory, `${space}.conf`);
-    writeFileSync(config, keepalivedConfig({ ...K0S, spec: { network: { controlPlaneLoadBalancing } } }));
+    writeFileSync(config, renderSimKeepalivedConfig({ ...K0S, spec: { network: { controlPlaneLoadBalancing } } }));
     const pids = ["--pid", "--vrrp_pid"].flatMap((flag) => [flag, join(directory, `${space}${flag}`)]);
     const argv = ["keepalived", "--dont-fork", "--use-file", config, "--no-syslog", ...pids];
     const path = Bun.which("ip", env) ?? "ip";
@@ -224,9 +224,9 @@ describe("rotating the password, with the holder last", () => {
 
   testNeeding([...needs, "arping"], "with ARP announcements, the client ends up at the single holder", async () => {
     await startAll();
-    const rolloutStep = announcing(host, nodes, async (space) => {
+    const rolloutStep = createVipAnnounceHook(host, nodes, async (space) => {
       const exec: typeof host.exec = ({ argv }) => inside(space, ...argv);
-      return holders().includes(space) && announce({ exec }, "eth0", VIP);
+      return holders().includes(space) && sendGratuitousArp({ exec }, "eth0", VIP);
     });
     const before = await countLostPings(() => Bun.sleep(2_000));
     const during = await countLostPings(async () => {

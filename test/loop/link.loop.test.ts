@@ -10,11 +10,11 @@ import { join } from "node:path";
 import { realHost } from "../../lib/host/real.ts";
 import type { Exec, Host } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
-import { memoryState } from "../../state/open.ts";
-import { vipWatcher } from "../../supervisor/watches/vip-watch.ts";
+import { createInMemoryState } from "../../state/open.ts";
+import { createVipWatcher } from "../../supervisor/watches/vip-watch.ts";
 import { makeDocument } from "../support/document-fixture.ts";
-import { hearAdvertisements, whoAnswers } from "../../k0s/vip/ask.ts";
-import { isMet, testNeeding } from "../runner/needs.ts";
+import { captureVrrpAdvertisements, probeAddressOwners } from "../../k0s/vip/ask.ts";
+import { isPrerequisiteMet, testNeeding } from "../runner/needs.ts";
 
 setDefaultTimeout(120_000);
 
@@ -23,7 +23,7 @@ const tag = `cor${process.pid % 100_000}`;
 const spaces = ["a", "b", "c"].map((letter) => `${tag}${letter}`);
 const [first = "", second = "", third = ""] = spaces;
 const needs = ["network namespaces", "arping"];
-const isPossible = needs.every((need) => isMet(need));
+const isPossible = needs.every((need) => isPrerequisiteMet(need));
 
 function ip(...argv: readonly string[]): number | null {
   return spawnSync("ip", argv, { stdio: "ignore" }).status;
@@ -78,7 +78,7 @@ describe("a virtual IP on a real link", () => {
       `${family}: finds zero, one or two holders, even when the querying node is one of them`,
       async () => {
         const findResponders = (space: string, index: number) =>
-          whoAnswers(hostIn(space), { device: "eth0", address: vip, own: own(index) });
+          probeAddressOwners(hostIn(space), { device: "eth0", address: vip, own: own(index) });
         const changeVip = (space: string, what: "add" | "del"): void =>
           mustRunIp("-n", space, "addr", what, `${vip}/${prefix}`, "dev", "eth0", ...(what === "add" ? ["nodad"] : []));
         // Wait for duplicate address detection on the links' own addresses to finish.
@@ -100,14 +100,14 @@ describe("a virtual IP on a real link", () => {
     needs,
     "detects another cluster's VRRP within four seconds in both families, and nothing on a quiet link",
     async () => {
-      expect(await hearAdvertisements(hostIn(first), "eth0")).toEqual([]);
+      expect(await captureVrrpAdvertisements(hostIn(first), "eth0")).toEqual([]);
       const sender = Bun.spawn(
         ["ip", "netns", "exec", second, process.execPath, join(import.meta.dir, "send-vrrp.ts"), "51"],
         { stdout: "pipe", stderr: "inherit" },
       );
       // Wait for the sender, because on a busy machine it takes longer to start than the listening window lasts.
       await sender.stdout.getReader().read();
-      const advertisements = await hearAdvertisements(hostIn(first), "eth0");
+      const advertisements = await captureVrrpAdvertisements(hostIn(first), "eth0");
       sender.kill();
       await sender.exited;
       expect(advertisements?.map(({ virtualRouterId, priority }) => [virtualRouterId, priority])).toEqual([
@@ -118,7 +118,7 @@ describe("a virtual IP on a real link", () => {
         "10.0.0.2",
         expect.stringMatching(/^fe80::/),
       ]);
-      expect(await hearAdvertisements(hostIn(first), "nope")).toBeUndefined();
+      expect(await captureVrrpAdvertisements(hostIn(first), "nope")).toBeUndefined();
     },
   );
 });
@@ -196,9 +196,9 @@ describe("real keepalived, on a link that lets multicast pass and on one that fi
       cluster: { name: "c", endpoint: vip, subjectAltNames: [] },
       ha: { enabled: true, virtualIP: `${vip}/24`, interface: "eth0", authPass: "abc", unicastPeers: [] },
     });
-    const state = memoryState();
+    const state = createInMemoryState();
     const say = (line: string): void => void process.stderr.write(`${line}\n`);
-    const watcher = vipWatcher({ host, state, document: () => document, memoryPath: "/run/none", say });
+    const watcher = createVipWatcher({ host, state, document: () => document, memoryPath: "/run/none", say });
     const over = watcher.watch(signal);
     return { over, told: () => watcher.memory().told, kinds: () => state.events.last().map(({ kind }) => kind) };
   }

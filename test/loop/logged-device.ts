@@ -7,20 +7,20 @@ import { existsSync, mkdtempSync, rmSync, statSync, truncateSync, writeFileSync 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { LoopDevice } from "./loop-device.ts";
-import { sh } from "./loop-device.ts";
+import { runOrThrow } from "./loop-device.ts";
 
-export const whyNoLog = (): string | undefined => {
+export const writeLogSkipReason = (): string | undefined => {
   if (Bun.which("qemu-storage-daemon") === null) return "needs qemu-storage-daemon";
   return existsSync("/dev/fuse") ? undefined : "needs /dev/fuse";
 };
 
-export interface LoggedDevice extends LoopDevice {
+export interface LoggedLoopDevice extends LoopDevice {
   /** The path of the write log, which is complete once the device is detached. */
   readonly log: string;
   drop(): void;
 }
 
-export async function attachLogged(sizeMib: number): Promise<LoggedDevice> {
+export async function attachLoggedLoopDevice(sizeMib: number): Promise<LoggedLoopDevice> {
   const directory = mkdtempSync(join(tmpdir(), "corium-logged-"));
   const [file, log, exported] = ["disk.raw", "writes.log", "shown"].map((name) => join(directory, name));
   if (file === undefined || log === undefined || exported === undefined) throw new Error("no folder");
@@ -46,7 +46,7 @@ export async function attachLogged(sizeMib: number): Promise<LoggedDevice> {
     if (tries > 300 || daemon.exitCode !== null) throw new Error("qemu-storage-daemon shows no file");
     await Bun.sleep(100);
   }
-  const path = sh("losetup", "--find", "--show", "--partscan", exported);
+  const path = runOrThrow("losetup", "--find", "--show", "--partscan", exported);
   return {
     path,
     file,

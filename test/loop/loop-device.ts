@@ -19,7 +19,7 @@ export interface LoopDevice {
 const directory = mkdtempSync(join(tmpdir(), "corium-loop-"));
 let count = 0;
 
-export function sh(...argv: readonly string[]): string {
+export function runOrThrow(...argv: readonly string[]): string {
   const [program = "", ...rest] = argv;
   const result = spawnSync(program, rest, { encoding: "utf8", env: { ...process.env, LC_ALL: "C" } });
   if (result.status !== 0) throw new Error(`${argv.join(" ")}: ${result.stderr}${result.error?.message ?? ""}`);
@@ -27,28 +27,28 @@ export function sh(...argv: readonly string[]): string {
 }
 
 /** Returns the reason why loop device tests cannot run on this machine, or undefined if they can. */
-export function whyNoLoop(...tools: readonly string[]): string | undefined {
+export function loopTestSkipReason(...tools: readonly string[]): string | undefined {
   if (process.getuid?.() !== 0) return "needs root";
   const missing = ["losetup", "wipefs", "blkid", "lsblk", ...tools].filter((tool) => Bun.which(tool) === null);
   if (missing.length > 0) return `needs ${missing.join(", ")}`;
   try {
-    attach(1).detach();
+    attachLoopDevice(1).detach();
     return undefined;
   } catch (thrown) {
     return `no loop devices: ${thrown instanceof Error ? thrown.message : String(thrown)}`;
   }
 }
 
-export function attach(sizeMib: number, sectorBytes = 512): LoopDevice {
+export function attachLoopDevice(sizeMib: number, sectorBytes = 512): LoopDevice {
   const file = join(directory, `disk-${(count += 1)}.img`);
   writeFileSync(file, "");
   truncateSync(file, sizeMib * 1024 * 1024);
-  return attachFile(file, sectorBytes);
+  return attachFileAsLoopDevice(file, sectorBytes);
 }
 
 /** Attaches a file as a loop device. Detaching the device also deletes the file. */
-export function attachFile(file: string, sectorBytes = 512): LoopDevice {
-  const path = sh("losetup", "--find", "--show", "--partscan", "--sector-size", String(sectorBytes), file);
+export function attachFileAsLoopDevice(file: string, sectorBytes = 512): LoopDevice {
+  const path = runOrThrow("losetup", "--find", "--show", "--partscan", "--sector-size", String(sectorBytes), file);
   return {
     path,
     file,
@@ -61,8 +61,8 @@ export function attachFile(file: string, sectorBytes = 512): LoopDevice {
 }
 
 /** Lists the device and those of its partitions that are mounted. /dev/loop10 must not match /dev/loop1. */
-export const mountedNodes = ({ path }: LoopDevice): readonly string[] =>
-  sh("mount").match(new RegExp(`^${path}(p\\d+)?(?= )`, "gm")) ?? [];
+export const listMountedLoopNodes = ({ path }: LoopDevice): readonly string[] =>
+  runOrThrow("mount").match(new RegExp(`^${path}(p\\d+)?(?= )`, "gm")) ?? [];
 
 function digest(path: string): string {
   // Read through the device, so that data still in its page cache counts as written.

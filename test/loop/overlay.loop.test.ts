@@ -10,18 +10,18 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { realHost } from "../../lib/host/real.ts";
 import type { Exec, Host } from "../../lib/core/ports.ts";
-import { memoryState } from "../../state/open.ts";
-import { overlayWatcher } from "../../supervisor/watches/overlay-watch.ts";
-import { readOverlay } from "../../wireguard/run-steps.ts";
+import { createInMemoryState } from "../../state/open.ts";
+import { createOverlayWatcher } from "../../supervisor/watches/overlay-watch.ts";
+import { readOverlayReports } from "../../wireguard/run-steps.ts";
 import type { PeerReport } from "../../wireguard/report.ts";
 import type { PeerState } from "../../wireguard/peers.ts";
 import type { WatchedOverlay } from "../../wireguard/watch.ts";
-import { isMet, testNeeding } from "../runner/needs.ts";
+import { isPrerequisiteMet, testNeeding } from "../runner/needs.ts";
 
 setDefaultTimeout(300_000);
 
 const needs = ["network namespaces", "wireguard-go", "wg", "ping"];
-const isPossible = needs.every((need) => isMet(need));
+const isPossible = needs.every((need) => isPrerequisiteMet(need));
 const tag = `${process.pid % 10_000}`;
 const [localSpace, peerSpace] = [`coro${tag}h`, `coro${tag}t`];
 // The names must be unique, because wg finds userspace interfaces by name across all namespaces.
@@ -106,15 +106,15 @@ function node(endpoint: string) {
     address: ["10.9.0.1/24"],
     peers: [{ publicKey: theirPublic, endpoint, allowedIPs: ["10.9.0.2/32"] }],
   };
-  const state = memoryState();
+  const state = createInMemoryState();
   const say = (line: string): void => {
     throw new Error(line);
   };
   const memoryPath = join(directory, "memory.json");
-  const watcher = overlayWatcher({ host, state, overlays: () => [overlay], memoryPath, say });
+  const watcher = createOverlayWatcher({ host, state, overlays: () => [overlay], memoryPath, say });
   const poll = async (): Promise<PeerReport | undefined> => {
     await watcher.round();
-    return (await readOverlay(host, [overlay], watcher.memory()))[0]?.peers[0];
+    return (await readOverlayReports(host, [overlay], watcher.memory()))[0]?.peers[0];
   };
   return {
     set,

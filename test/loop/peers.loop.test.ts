@@ -8,29 +8,29 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { recoverApplies } from "../../apply/recover.ts";
-import { serveApply } from "../../apply/service/serve.ts";
-import { resumeApply } from "../../apply/waiting.ts";
+import { recoverInterruptedApplies } from "../../apply/recover.ts";
+import { handleApplyRequest } from "../../apply/service/serve.ts";
+import { confirmOrCancelApply } from "../../apply/waiting.ts";
 import { realHost } from "../../lib/host/real.ts";
 import type { Exec } from "../../lib/core/ports.ts";
-import { privateKeyFrom, publicKeyOf } from "../../wireguard/key.ts";
-import { keyFolder, netdevPath, privateKeyPath } from "../../wireguard/render.ts";
-import { isMet, testNeeding } from "../runner/needs.ts";
-import { gateService, removeServices } from "../support/gate-service.ts";
+import { wireguardPrivateKeyFromBytes, deriveWireguardPublicKey } from "../../wireguard/key.ts";
+import { WIREGUARD_KEY_DIRECTORY, overlayNetdevPath, overlayPrivateKeyPath } from "../../wireguard/render.ts";
+import { isPrerequisiteMet, testNeeding } from "../runner/needs.ts";
+import { createApplyTestNode, cleanUpApplyTestNodes } from "../support/gate-service.ts";
 import { seededBytes } from "../support/seed.ts";
 
 setDefaultTimeout(300_000);
 
 const needs = ["network namespaces", "wireguard-go", "wg", "ping"];
-const isPossible = needs.every((need) => isMet(need));
+const isPossible = needs.every((need) => isPrerequisiteMet(need));
 const directory = mkdtempSync(join(tmpdir(), "peers-"));
 const env = { PATH: `${process.env["PATH"] ?? ""}:/usr/sbin:/sbin` };
-const newKey = (): string => privateKeyFrom(seededBytes(32));
+const newKey = (): string => wireguardPrivateKeyFromBytes(seededBytes(32));
 
 /** Creates a site. Its `name` is used for both its namespace and its interface. */
 function site(number: number) {
   const key = newKey();
-  return { name: `wgp${process.pid % 10_000}n${number}`, number, key, publicKey: publicKeyOf(key) ?? "" };
+  return { name: `wgp${process.pid % 10_000}n${number}`, number, key, publicKey: deriveWireguardPublicKey(key) ?? "" };
 }
 type Site = ReturnType<typeof site>;
 const [node, steady, guest] = [site(1), site(2), site(3)];
@@ -66,7 +66,7 @@ const documentWith = (...peers: readonly object[]): string =>
     wireguard: [{ name: node.name, address: "10.9.0.1/24", listenPort: 51820, generateKey: true, peers }],
   });
 
-const service = gateService(documentWith(STEADY));
+const service = createApplyTestNode(documentWith(STEADY));
 const { fake } = service;
 fake.programs.set("journalctl", () => "");
 const commands: string[] = [];
@@ -74,7 +74,7 @@ const exec: Exec = (request) => {
   commands.push(request.argv.join(" "));
   if (request.argv[0] !== "wg" && request.argv[0] !== "ip") return fake.exec(request);
   const argv = request.argv.map((word) =>
-    word.startsWith(keyFolder.path) ? writeKeyFile(fake.text(word) ?? "") : word,
+    word.startsWith(WIREGUARD_KEY_DIRECTORY.path) ? writeKeyFile(fake.text(word) ?? "") : word,
   );
   return realHost().exec({ ...request, argv: ["ip", "netns", "exec", node.name, ...argv] });
 };
@@ -85,14 +85,18 @@ const request = { requester: { kind: "local" }, ownPatch: false, isDryRun: false
 
 function post(...peers: readonly object[]) {
   window = Promise.withResolvers();
-  return serveApply(dependencies, { ...request, text: documentWith(...peers), confirmWithinMs: 60_000 });
+  return handleApplyRequest(dependencies, { ...request, text: documentWith(...peers), confirmWithinMs: 60_000 });
 }
 async function apply(...peers: readonly object[]): Promise<void> {
   expect(await post(...peers)).toMatchObject({ answer: { status: "awaiting-confirmation", restarted: [] } });
 }
 async function confirm(): Promise<void> {
   const confirmation = { word: "confirm", teller: { connection: 2, isOfNewCa: false } } as const;
-  const outcome = await resumeApply(dependencies, service.state().operations.running()?.id ?? "", confirmation);
+  const outcome = await confirmOrCancelApply(
+    dependencies,
+    service.state().operations.running()?.id ?? "",
+    confirmation,
+  );
   expect(outcome).toMatchObject({ answer: { status: "reconciled" } });
 }
 async function expireWindow(): Promise<void> {
@@ -140,14 +144,14 @@ afterAll(() => {
     spawnSync("ip", ["netns", "del", name], { env });
   }
   rmSync(directory, { recursive: true, force: true });
-  removeServices();
+  cleanUpApplyTestNodes();
 });
 
 testNeeding(
   needs,
   "leaves the overlay unchanged for a missing confirmation window, a bad key, a range containing an endpoint, or an unknown name",
   async () => {
-    const unguarded = await serveApply(dependencies, { ...request, text: documentWith(STEADY, GUEST) });
+    const unguarded = await handleApplyRequest(dependencies, { ...request, text: documentWith(STEADY, GUEST) });
     expect(unguarded).toMatchObject({ body: { reason: "needs-confirmation" } });
     fake.put("/run/guest.psk", "no key");
     expect(await post(STEADY, GUEST)).toMatchObject({ body: { reason: "secret-form" } });
@@ -168,8 +172,8 @@ testNeeding(needs, "a new peer is reachable, and is rolled back with its routes 
   reachGuest();
   expect(routes()).toContain("fd08::/64");
   await expireWindow();
-  expect([wgShow("peers"), routes(), fake.paths(keyFolder.path)]).toEqual([steady.publicKey, before, []]);
-  expect(fake.node(netdevPath(node.name))).toMatchObject({ mode: 0o640, owner: "root:systemd-network" });
+  expect([wgShow("peers"), routes(), fake.paths(WIREGUARD_KEY_DIRECTORY.path)]).toEqual([steady.publicKey, before, []]);
+  expect(fake.node(overlayNetdevPath(node.name))).toMatchObject({ mode: 0o640, owner: "root:systemd-network" });
 });
 
 testNeeding(
@@ -214,9 +218,11 @@ testNeeding(
     await apply(STEADY);
     expect(wgShow("peers")).toBe(steady.publicKey);
     dependencies = { ...service.reopen("another boot"), ...own };
-    expect(await recoverApplies(dependencies)).toMatchObject({ ok: true });
+    expect(await recoverInterruptedApplies(dependencies)).toMatchObject({ ok: true });
     reachGuest();
-    expect(fake.paths(keyFolder.path).map((path) => fake.node(path)?.owner)).toEqual(["root:systemd-network"]);
+    expect(fake.paths(WIREGUARD_KEY_DIRECTORY.path).map((path) => fake.node(path)?.owner)).toEqual([
+      "root:systemd-network",
+    ]);
     dependencies = {
       ...dependencies,
       state: { ...dependencies.state, operations: { ...dependencies.state.operations, abandoned: () => [] } },
@@ -255,15 +261,15 @@ testNeeding(
   async () => {
     await apply(STEADY);
     await confirm();
-    fake.put(privateKeyPath(node.name), `${node.key}\n`);
+    fake.put(overlayPrivateKeyPath(node.name), `${node.key}\n`);
     window = Promise.withResolvers();
     const rotate = { [`wireguard[${node.name}].privateKey`]: null };
-    await serveApply(dependencies, { ...request, text: documentWith(STEADY), confirmWithinMs: 60_000, rotate });
+    await handleApplyRequest(dependencies, { ...request, text: documentWith(STEADY), confirmWithinMs: 60_000, rotate });
     const newPublicKey = wgShow("public-key");
-    expect([newPublicKey === node.publicKey, publicKeyOf(fake.text(privateKeyPath(node.name)) ?? "")]).toEqual([
-      false,
-      newPublicKey,
-    ]);
+    expect([
+      newPublicKey === node.publicKey,
+      deriveWireguardPublicKey(fake.text(overlayPrivateKeyPath(node.name)) ?? ""),
+    ]).toEqual([false, newPublicKey]);
     inside(steady, `wg set ${steady.name} peer ${node.publicKey} remove peer ${newPublicKey} allowed-ips 10.9.0.1/32`);
     inside(node, "ping -c1 -w60 10.9.0.2");
     await expireWindow();

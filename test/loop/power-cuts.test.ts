@@ -8,41 +8,42 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { standingOf } from "../../provision/install/standing.ts";
-import { checkInstallCut, finishedDisk } from "../qemu/harness/cut-install.ts";
-import { chooseCuts, isTableWrite, ReplayedImage } from "../qemu/harness/replayed-image.ts";
+import { getDiskInstallState } from "../../provision/install/standing.ts";
+import { checkInterruptedInstall, readFinishedInstallDisk } from "../qemu/harness/cut-install.ts";
+import { choosePowerLossPoints, createGptWritePredicate, ReplayedImage } from "../qemu/harness/replayed-image.ts";
 import { readWriteLog, type WriteLog } from "../qemu/harness/write-log.ts";
 import { testSeed } from "../support/seed.ts";
 import {
-  boot,
-  detachAll,
-  dropMedium,
-  errorOf,
-  install,
-  inventoryOf,
-  makeMedium,
+  simulateReboot,
+  detachInstallDisks,
+  removeFakeBootMedia,
+  formatInstallError,
+  installOnLoopDevices,
+  readLoopInventory,
+  createFakeBootMedia,
   MIB,
-  SIZE_MIB,
+  INSTALL_DISK_SIZE_MIB,
 } from "./install-rig.ts";
-import { attachFile, whyNoLoop } from "./loop-device.ts";
-import { attachLogged, whyNoLog } from "./logged-device.ts";
+import { attachFileAsLoopDevice, loopTestSkipReason } from "./loop-device.ts";
+import { attachLoggedLoopDevice, writeLogSkipReason } from "./logged-device.ts";
 
 const reason =
-  whyNoLoop("mkfs.ext4", "mkfs.vfat", "sfdisk", "partx", "cmp", "mount", "mcopy", "debugfs", "e2fsck") ?? whyNoLog();
+  loopTestSkipReason("mkfs.ext4", "mkfs.vfat", "sfdisk", "partx", "cmp", "mount", "mcopy", "debugfs", "e2fsck") ??
+  writeLogSkipReason();
 if (reason !== undefined) process.stderr.write(`skipped test/loop: ${reason}\n`);
 
 const SEED = testSeed(20261130);
-const sizeBytes = SIZE_MIB * MIB;
+const sizeBytes = INSTALL_DISK_SIZE_MIB * MIB;
 const directory = mkdtempSync(join(tmpdir(), "corium-cuts-"));
-beforeAll(makeMedium);
-afterAll(dropMedium);
+beforeAll(createFakeBootMedia);
+afterAll(removeFakeBootMedia);
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
-afterEach(detachAll);
+afterEach(detachInstallDisks);
 
 async function recordInstallation(): Promise<WriteLog> {
-  const device = await attachLogged(SIZE_MIB);
+  const device = await attachLoggedLoopDevice(INSTALL_DISK_SIZE_MIB);
   try {
-    expect(errorOf(await install([device]))).toBe("");
+    expect(formatInstallError(await installOnLoopDevices([device]))).toBe("");
   } finally {
     device.detach();
   }
@@ -59,8 +60,12 @@ describe.skipIf(reason !== undefined)(
       const log = await recordInstallation();
       const completeImage = new ReplayedImage(log);
       completeImage.finish();
-      const finished = finishedDisk(completeImage.view(0, sizeBytes));
-      const cuts = chooseCuts(log, { count: 300, seed: SEED, isCritical: isTableWrite(sizeBytes) });
+      const finished = readFinishedInstallDisk(completeImage.view(0, sizeBytes));
+      const cuts = choosePowerLossPoints(log, {
+        count: 300,
+        seed: SEED,
+        isCritical: createGptWritePredicate(sizeBytes),
+      });
       // FAT is not checked, because the rig writes it with mtools, in an order that no kernel would use.
       const check = async (ignoredFlushes: number, limit: number) => {
         const image = new ReplayedImage(log);
@@ -70,7 +75,7 @@ describe.skipIf(reason !== undefined)(
           const cutDirectory = join(directory, "cut");
           results.push({
             cut,
-            ...(await checkInstallCut(image.view(0, sizeBytes), finished, cutDirectory, { hasFat: false })),
+            ...(await checkInterruptedInstall(image.view(0, sizeBytes), finished, cutDirectory, { hasFat: false })),
           });
           if (results.filter(({ problems }) => problems.length > 0).length >= limit) break;
         }
@@ -88,14 +93,14 @@ describe.skipIf(reason !== undefined)(
       const image = new ReplayedImage(log);
       for (const { cut } of partial.filter((_, index) => index % stride === 0)) {
         image.cutAt(cut);
-        const device = attachFile(image.view(0, sizeBytes).extract(join(directory, "disk.raw")));
+        const device = attachFileAsLoopDevice(image.view(0, sizeBytes).extract(join(directory, "disk.raw")));
         try {
-          boot([device]);
-          const run = await install([device]);
+          simulateReboot([device]);
+          const run = await installOnLoopDevices([device]);
           const refusals = run.plan.findings.filter(({ severity }) => severity === "error");
-          expect({ cut, refusals, error: errorOf(run) }).toEqual({ cut, refusals: [], error: "" });
-          const inventory = await inventoryOf([device]);
-          expect(inventory.ok && inventory.value.disks.map(standingOf)).toEqual(["installed"]);
+          expect({ cut, refusals, error: formatInstallError(run) }).toEqual({ cut, refusals: [], error: "" });
+          const inventory = await readLoopInventory([device]);
+          expect(inventory.ok && inventory.value.disks.map(getDiskInstallState)).toEqual(["installed"]);
         } finally {
           device.detach();
         }

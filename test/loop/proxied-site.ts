@@ -8,10 +8,10 @@ import { join } from "node:path";
 import { sha256Of } from "../../lib/core/sha256.ts";
 
 const REGISTRY_ADDRESS = "198.51.100.7";
-export const REGISTRY = `${REGISTRY_ADDRESS}:5000`;
-export const PROXY = "http://192.0.2.1:3128";
-export const IMAGE = "shop/till:1";
-export const LOGINS = {
+export const TEST_REGISTRY_HOST = `${REGISTRY_ADDRESS}:5000`;
+export const TEST_PROXY_URL = "http://192.0.2.1:3128";
+export const TEST_IMAGE = "shop/till:1";
+export const SITE_CREDENTIALS = {
   registry: { user: "robot$shop", password: 'p@ss: "wörd" $1\\' },
   proxy: { user: "harbour", password: "through4proxy" },
 };
@@ -19,7 +19,10 @@ export const LOGINS = {
 /** An environment without this machine's own proxy and CA settings. */
 export const PLAIN_ENVIRONMENT = { PATH: `${process.env["PATH"]}:/usr/sbin:/sbin` };
 
-export function must(argv: readonly string[], env: Readonly<Record<string, string>> = PLAIN_ENVIRONMENT): string {
+export function runSyncOrThrow(
+  argv: readonly string[],
+  env: Readonly<Record<string, string>> = PLAIN_ENVIRONMENT,
+): string {
   const result = Bun.spawnSync([...argv], { env });
   if (result.exitCode !== 0) throw new Error(`${argv.join(" ")}: ${result.stderr.toString()}`);
   return result.stdout.toString();
@@ -56,7 +59,7 @@ export class ProxiedSite {
       `-n ${node} address add 192.0.2.2/24 dev eth0`,
       ...[node, site].flatMap((space) => [`-n ${space} link set eth0 up`, `-n ${space} link set lo up`]),
     ]) {
-      must(["ip", ...command.split(" ")]);
+      runSyncOrThrow(["ip", ...command.split(" ")]);
     }
     this.#startProxy();
     await this.#startRegistry();
@@ -72,14 +75,25 @@ export class ProxiedSite {
 
   /** Returns the registry's image as a tar in `docker save` format. */
   bundle(): Buffer {
-    const listed = [{ Config: "config.json", RepoTags: [`${REGISTRY}/${IMAGE}`], Layers: ["layer.tar"] }];
+    const listed = [
+      { Config: "config.json", RepoTags: [`${TEST_REGISTRY_HOST}/${TEST_IMAGE}`], Layers: ["layer.tar"] },
+    ];
     writeFileSync(this.path("manifest.json"), JSON.stringify(listed));
-    must(["tar", "-C", this.folder, "-cf", this.path("bundle.tar"), "manifest.json", "config.json", "layer.tar"]);
+    runSyncOrThrow([
+      "tar",
+      "-C",
+      this.folder,
+      "-cf",
+      this.path("bundle.tar"),
+      "manifest.json",
+      "config.json",
+      "layer.tar",
+    ]);
     return readFileSync(this.path("bundle.tar"));
   }
 
   #startProxy(): void {
-    const { user, password } = LOGINS.proxy;
+    const { user, password } = SITE_CREDENTIALS.proxy;
     const settings = ["Port 3128", `LogFile "${this.path("proxy.log")}"`, "LogLevel Connect"];
     writeFileSync(this.path("proxy.conf"), [...settings, `BasicAuth ${user} ${password}`, ""].join("\n"));
     this.start("tinyproxy", this.within("site", "tinyproxy", "-d", "-c", this.path("proxy.conf")));
@@ -89,46 +103,49 @@ export class ProxiedSite {
     const certificate = (name: string, more = ""): string => {
       const key = `-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout ${name}.key`;
       const script = `cd "$0" && openssl req -x509 ${key} -days 2 -subj /CN=${name} -out ${name}.pem ${more}`;
-      return must(["sh", "-c", script, this.folder]);
+      return runSyncOrThrow(["sh", "-c", script, this.folder]);
     };
     certificate("ca");
     const extensions = `-addext subjectAltName=IP:${REGISTRY_ADDRESS} -addext basicConstraints=CA:FALSE`;
     certificate("registry", `-CA ca.pem -CAkey ca.key ${extensions}`);
-    const { user, password } = LOGINS.registry;
+    const { user, password } = SITE_CREDENTIALS.registry;
     writeFileSync(this.path("users"), `${user}:${await Bun.password.hash(password, { algorithm: "bcrypt", cost: 4 })}`);
     const settings = {
       version: "0.1",
       storage: { filesystem: { rootdirectory: this.path("images") } },
       auth: { htpasswd: { realm: "site", path: this.path("users") } },
-      http: { addr: REGISTRY, tls: { certificate: this.path("registry.pem"), key: this.path("registry.key") } },
+      http: {
+        addr: TEST_REGISTRY_HOST,
+        tls: { certificate: this.path("registry.pem"), key: this.path("registry.key") },
+      },
     };
     writeFileSync(this.path("registry.yaml"), JSON.stringify(settings));
     this.start("registry", this.within("site", "docker-registry", "serve", this.path("registry.yaml")));
-    this.#ask("--retry", "60", "--retry-connrefused", "--retry-delay", "1", `https://${REGISTRY}/v2/`);
+    this.#ask("--retry", "60", "--retry-connrefused", "--retry-delay", "1", `https://${TEST_REGISTRY_HOST}/v2/`);
   }
 
   #ask(...argv: readonly string[]): string {
-    const { user, password } = LOGINS.registry;
-    return must(
+    const { user, password } = SITE_CREDENTIALS.registry;
+    return runSyncOrThrow(
       this.within("site", "curl", "-fsS", "--cacert", this.path("ca.pem"), "-u", `${user}:${password}`, ...argv),
     );
   }
 
   #push(): void {
-    const [name, tag] = IMAGE.split(":");
+    const [name, tag] = TEST_IMAGE.split(":");
     const put = (url: string, type: string, bytes: Uint8Array | string): void => {
       writeFileSync(this.path("upload"), bytes);
       this.#ask("-X", "PUT", "-H", `Content-Type: ${type}`, "--data-binary", `@${this.path("upload")}`, url);
     };
     const blob = (kind: string, bytes: Uint8Array | string) => {
       const digest = `sha256:${sha256Of(bytes)}`;
-      const uploadResponse = this.#ask("-i", "-X", "POST", `https://${REGISTRY}/v2/${name}/blobs/uploads/`);
+      const uploadResponse = this.#ask("-i", "-X", "POST", `https://${TEST_REGISTRY_HOST}/v2/${name}/blobs/uploads/`);
       put(`${/^location: (\S+)/im.exec(uploadResponse)?.[1]}&digest=${digest}`, "application/octet-stream", bytes);
       return { mediaType: `application/vnd.oci.image.${kind}`, digest, size: Buffer.byteLength(bytes) };
     };
     mkdirSync(this.path("layer"));
     writeFileSync(this.path("layer/hello"), "from the site\n");
-    must(["tar", "-C", this.path("layer"), "-cf", this.path("layer.tar"), "hello"]);
+    runSyncOrThrow(["tar", "-C", this.path("layer"), "-cf", this.path("layer.tar"), "hello"]);
     const layer = blob("layer.v1.tar", readFileSync(this.path("layer.tar")));
     const architecture = process.arch === "x64" ? "amd64" : process.arch;
     const rootfs = { type: "layers", diff_ids: [layer.digest] };
@@ -136,7 +153,7 @@ export class ProxiedSite {
     const config = blob("config.v1+json", this.text("config.json"));
     const mediaType = "application/vnd.oci.image.manifest.v1+json";
     const manifest = JSON.stringify({ schemaVersion: 2, mediaType, config, layers: [layer] });
-    put(`https://${REGISTRY}/v2/${name}/manifests/${tag}`, mediaType, manifest);
+    put(`https://${TEST_REGISTRY_HOST}/v2/${name}/manifests/${tag}`, mediaType, manifest);
     this.imageId = config.digest;
   }
 }

@@ -7,14 +7,19 @@ import { diskExecutors } from "../../disks/run-steps.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
-import { installExecutors } from "../../provision/install/run-steps.ts";
+import { createInstallExecutors } from "../../provision/install/run-steps.ts";
 import type { BootstrapServices } from "../../supervisor/first-boot/bootstrap-services.ts";
-import { bootstrap } from "../../supervisor/first-boot/bootstrap.ts";
-import { services, statusOf, type World, world } from "../support/first-boot.ts";
-import { dropMedium, hostOn, inventoryOf, SIZE_MIB } from "./install-rig.ts";
-import { attach, type LoopDevice, sh, whyNoLoop } from "./loop-device.ts";
+import { runBootstrap } from "../../supervisor/first-boot/bootstrap.ts";
+import {
+  createFakeBootstrapServices,
+  readFakeBootstrapStatus,
+  type FirstBootMachine,
+  createFirstBootMachine,
+} from "../support/first-boot.ts";
+import { removeFakeBootMedia, createLoopHost, readLoopInventory, INSTALL_DISK_SIZE_MIB } from "./install-rig.ts";
+import { attachLoopDevice, type LoopDevice, runOrThrow, loopTestSkipReason } from "./loop-device.ts";
 
-const reason = whyNoLoop("mkfs.ext4", "sfdisk", "partx", "tar");
+const reason = loopTestSkipReason("mkfs.ext4", "sfdisk", "partx", "tar");
 if (reason !== undefined) process.stderr.write(`skipped test/loop/refused-documents: ${reason}\n`);
 
 // Real tools on real devices are slow on a busy machine, which says nothing about the code.
@@ -24,12 +29,12 @@ const attached: LoopDevice[] = [];
 afterEach(() => {
   for (const device of attached.splice(0)) device.detach();
 });
-afterAll(dropMedium);
+afterAll(removeFakeBootMedia);
 
 function usedDisk(sizeMib: number): LoopDevice {
-  const device = attach(sizeMib);
+  const device = attachLoopDevice(sizeMib);
   attached.push(device);
-  sh("mkfs.ext4", "-q", "-F", "-L", "photos", device.path, "32M");
+  runOrThrow("mkfs.ext4", "-q", "-F", "-L", "photos", device.path, "32M");
   return device;
 }
 
@@ -38,7 +43,7 @@ function usedDisk(sizeMib: number): LoopDevice {
  * disk.
  */
 function digest({ path, file }: LoopDevice): string {
-  sh("sync", path);
+  runOrThrow("sync", path);
   const packed = Bun.spawnSync(["tar", "--sparse", "--format=gnu", "--mtime=@0", "-cf", "-", file]);
   expect(packed.exitCode).toBe(0);
   return Bun.SHA256.hash(packed.stdout, "hex");
@@ -54,44 +59,50 @@ function realWipe(host: Host): (typeof diskExecutors)["disk:wipe"] {
   };
 }
 
-async function boot(machine: World, device: LoopDevice, more: Partial<BootstrapServices> = {}): Promise<string> {
-  const wipe = { "disk:wipe": realWipe(hostOn([device]).host) };
-  const usual = services(machine, more);
-  await bootstrap({
+async function boot(
+  machine: FirstBootMachine,
+  device: LoopDevice,
+  more: Partial<BootstrapServices> = {},
+): Promise<string> {
+  const wipe = { "disk:wipe": realWipe(createLoopHost([device]).host) };
+  const usual = createFakeBootstrapServices(machine, more);
+  await runBootstrap({
     ...usual,
-    readInventory: () => inventoryOf([device]),
+    readInventory: () => readLoopInventory([device]),
     executors: (ports) => ({ ...usual.executors(ports), ...wipe }),
     installExecutors: (carryOver) => {
-      const all = installExecutors(carryOver);
+      const all = createInstallExecutors(carryOver);
       const end = { ...all["install:partition"], check: async () => fail("tool", "the test ends after the wipe") };
       return { ...all, ...wipe, "install:partition": end };
     },
   });
-  return statusOf(machine)?.error?.join("\n") ?? "";
+  return readFakeBootstrapStatus(machine)?.error?.join("\n") ?? "";
 }
 
 function install(device: LoopDevice, serial: string): Promise<string> {
   const text = `role: single\ninstall:\n  wipe: true\n  disk:\n    minSize: 1GB\n    serial: ${serial}\n`;
   const directory = "/run/corium/medium/corium";
   const files = ["root.img", "vmlinuz", "initrd"].map((name) => [`${directory}/${name}`, "x".repeat(8192)] as const);
-  return boot(world(text, Object.fromEntries(files)), device, {
+  return boot(createFirstBootMachine(text, Object.fromEntries(files)), device, {
     boot: { mode: "live", rootHash: "a".repeat(64), image: { directory, hashOffsetBytes: 4096 } },
   });
 }
 
-const controller = (more: string, selector = "serial: LOOP"): World =>
-  world(`role: controller\ndisks: [{name: data, device: {${selector}}, wipe: true, mountPoint: /srv/data}]\n${more}`);
+const controller = (more: string, selector = "serial: LOOP"): FirstBootMachine =>
+  createFirstBootMachine(
+    `role: controller\ndisks: [{name: data, device: {${selector}}, wipe: true, mountPoint: /srv/data}]\n${more}`,
+  );
 const ENDPOINT = "cluster: {endpoint: 192.0.2.9}\n";
 
 describe.skipIf(reason !== undefined)("a disk with foreign data and wipe: true", () => {
   test("is not erased for an empty serial in install.disk, but is for its own serial", async () => {
-    const device = usedDisk(SIZE_MIB);
+    const device = usedDisk(INSTALL_DISK_SIZE_MIB);
     const before = digest(device);
     const error = await install(device, "");
     expect(digest(device)).toBe(before);
     expect(error).toContain("install.disk.serial: serial has no value");
     expect(await install(device, "LOOP")).toContain("the test ends after the wipe");
-    expect(sh("wipefs", device.path)).toBe("");
+    expect(runOrThrow("wipefs", device.path)).toBe("");
   });
 
   test.each([
@@ -118,7 +129,7 @@ describe.skipIf(reason !== undefined)("a disk with foreign data and wipe: true",
     const machine = controller(ENDPOINT);
     machine.host.setHttp(async () => fail("refused", "nobody listens"));
     expect(await boot(machine, device)).toBe("");
-    expect(sh("wipefs", device.path)).toBe("");
+    expect(runOrThrow("wipefs", device.path)).toBe("");
     expect(machine.host.text("/etc/k0s/k0s.yaml")).toContain("192.0.2.9");
   });
 });

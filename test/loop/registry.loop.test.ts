@@ -10,20 +10,28 @@ import { createConnection } from "node:net";
 import { dirname, join } from "node:path";
 import type { Document } from "../../config/document.ts";
 import { parseDocument } from "../../config/load.ts";
-import { inlineSecrets } from "../../config/secrets.ts";
+import { collectInlineSecrets } from "../../config/secrets.ts";
 import { K0S_IMAGES } from "../../k0s/paths.ts";
-import { WAITING_IMAGES } from "../../lib/core/paths.ts";
+import { PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { pathIn } from "../../provision/images/model.ts";
-import { renderImages } from "../../provision/images/render.ts";
-import { DROP_IN, renderOutbound } from "../../provision/outbound/render.ts";
-import { CONTAINERD_DROP_IN, renderRegistries } from "../../provision/outbound/render-registries.ts";
-import { changeParts, fillFiles } from "../../provision/parts/change.ts";
-import { isMet, testNeeding } from "../runner/needs.ts";
+import { imageBundlePath } from "../../provision/images/model.ts";
+import { renderImageBundleList } from "../../provision/images/render.ts";
+import { OUTBOUND_DROP_IN_NAME, renderProxyAndTrustFiles } from "../../provision/outbound/render.ts";
+import { CONTAINERD_REGISTRIES_DROP_IN, renderRegistries } from "../../provision/outbound/render-registries.ts";
+import { applyPartFiles, fillSecretPlaceholders } from "../../provision/parts/change.ts";
+import { isPrerequisiteMet, testNeeding } from "../runner/needs.ts";
 import { fakeHost } from "../support/fake-host.ts";
-import { imagePrograms } from "../support/fake-images.ts";
+import { fakeImageBundlePrograms } from "../support/fake-images.ts";
 import { until } from "../../sandbox/until.ts";
-import { IMAGE, LOGINS, must, PLAIN_ENVIRONMENT, ProxiedSite, PROXY, REGISTRY } from "./proxied-site.ts";
+import {
+  TEST_IMAGE,
+  SITE_CREDENTIALS,
+  runSyncOrThrow,
+  PLAIN_ENVIRONMENT,
+  ProxiedSite,
+  TEST_PROXY_URL,
+  TEST_REGISTRY_HOST,
+} from "./proxied-site.ts";
 
 setDefaultTimeout(120_000);
 
@@ -32,14 +40,19 @@ let site: ProxiedSite;
 let containerd: Bun.Subprocess | undefined;
 
 beforeAll(async () => {
-  if (!needs.every((need) => isMet(need))) return;
+  if (!needs.every((need) => isPrerequisiteMet(need))) return;
   site = new ProxiedSite();
   await site.open();
 });
 afterAll(() => site?.close());
 
-const proxy = { https: PROXY, ...LOGINS.proxy };
-const registry = (more: object = {}) => ({ host: REGISTRY, ca: site.text("ca.pem"), ...LOGINS.registry, ...more });
+const proxy = { https: TEST_PROXY_URL, ...SITE_CREDENTIALS.proxy };
+const registry = (more: object = {}) => ({
+  host: TEST_REGISTRY_HOST,
+  ca: site.text("ca.pem"),
+  ...SITE_CREDENTIALS.registry,
+  ...more,
+});
 
 function documentOf(blocks: object): Document {
   const { document, findings } = parseDocument(JSON.stringify({ role: "single", ...blocks }), { nowMs: Date.now() });
@@ -49,7 +62,10 @@ function documentOf(blocks: object): Document {
 
 function writeFiles(blocks: object): void {
   const document = documentOf(blocks);
-  const files = fillFiles([...renderOutbound(document), ...renderRegistries(document)], inlineSecrets(document));
+  const files = fillSecretPlaceholders(
+    [...renderProxyAndTrustFiles(document), ...renderRegistries(document)],
+    collectInlineSecrets(document),
+  );
   if (!files.ok) throw new Error(files.error.message);
   rmSync(site.path("etc"), { recursive: true, force: true });
   mkdirSync(site.path("run/corium"), { recursive: true });
@@ -61,17 +77,17 @@ function writeFiles(blocks: object): void {
 
 /** Computes the environment that systemd builds from the k0s drop-in, which containerd inherits as a child of k0s. */
 function environment(): Record<string, string> {
-  const path = `etc/systemd/system/k0scontroller.service.d/${DROP_IN}`;
+  const path = `etc/systemd/system/k0scontroller.service.d/${OUTBOUND_DROP_IN_NAME}`;
   const unit = existsSync(site.path(path)) ? site.text(path) : "";
   const values = (key: string): string[] => unit.match(new RegExp(`(?<=^${key}=-?)[^-].*`, "gm")) ?? [];
   const read = (): Record<string, string> => {
     const files = values("EnvironmentFile").filter(existsSync);
-    const text = [...values("Environment"), ...files.map((file) => must(["cat", file]))].join("\n");
+    const text = [...values("Environment"), ...files.map((file) => runSyncOrThrow(["cat", file]))].join("\n");
     const pairs = [...text.matchAll(/^(\w+)="?(.*?)"?$/gm)].map(([, name, value]) => [name, value]);
     return { ...PLAIN_ENVIRONMENT, ...Object.fromEntries(pairs) };
   };
   for (const command of values("ExecStartPre")) {
-    must(site.within("node", "sh", "-c", command.replaceAll("$$", "$")), read());
+    runSyncOrThrow(site.within("node", "sh", "-c", command.replaceAll("$$", "$")), read());
   }
   return read();
 }
@@ -84,19 +100,25 @@ function settings(): string {
   const table = (name: string, below: string, ...lines: readonly string[]): string =>
     [`[plugins."io.containerd.${name}"${below}]`, ...lines].join("\n");
   const [native, networks] = ['snapshotter = "native"', `conf_dir = "${site.path("containerd/cni")}"`];
-  const isVersion1 = / v?1\.\d+\./.test(must(["containerd", "--version"]));
+  const isVersion1 = / v?1\.\d+\./.test(runSyncOrThrow(["containerd", "--version"]));
   const own = isVersion1
     ? [
         table("grpc.v1.cri", ".containerd", native),
         table("grpc.v1.cri", ".cni", networks),
-        table("grpc.v1.cri", ".registry", ...(site.text(CONTAINERD_DROP_IN).match(/^config_path = .*/m) ?? [])),
+        table(
+          "grpc.v1.cri",
+          ".registry",
+          ...(site.text(CONTAINERD_REGISTRIES_DROP_IN).match(/^config_path = .*/m) ?? []),
+        ),
       ]
     : [
         table("cri.v1.images", "", native),
         table("cri.v1.runtime", ".cni", networks),
         table("transfer.v1.local", "", `unpack_config = [{ platform = "linux", ${native} }]`),
       ];
-  const head = isVersion1 ? ["version = 2"] : ["version = 3", `imports = ["${site.path(CONTAINERD_DROP_IN)}"]`];
+  const head = isVersion1
+    ? ["version = 2"]
+    : ["version = 3", `imports = ["${site.path(CONTAINERD_REGISTRIES_DROP_IN)}"]`];
   return [...head, ...own, table("internal.v1.opt", "", `path = "${site.path("containerd/opt")}"`)].join("\n");
 }
 
@@ -123,7 +145,10 @@ async function startNode(blocks: object): Promise<void> {
 const firstField = (bytes: Buffer): Buffer => Buffer.concat([Buffer.from([0x0a, bytes.length]), bytes]);
 
 /** Calls the CRI image service and returns the image ID or the error message. */
-async function callImageService(method: "PullImage" | "ImageStatus", image = `${REGISTRY}/${IMAGE}`): Promise<string> {
+async function callImageService(
+  method: "PullImage" | "ImageStatus",
+  image = `${TEST_REGISTRY_HOST}/${TEST_IMAGE}`,
+): Promise<string> {
   const message = firstField(firstField(Buffer.from(image)));
   const socket = () => createConnection(site.path("containerd/address"));
   const session = connect("http://localhost", { createConnection: socket });
@@ -148,38 +173,41 @@ async function callImageService(method: "PullImage" | "ImageStatus", image = `${
 
 const pull = (image?: string): Promise<string> => callImageService("PullImage", image);
 
-const tunnels = (): number => site.text("proxy.log").split(`CONNECT ${REGISTRY}`).length - 1;
+const tunnels = (): number => site.text("proxy.log").split(`CONNECT ${TEST_REGISTRY_HOST}`).length - 1;
 
 testNeeding(needs, "the image is pulled through the proxy, with the registry's CA and password", async () => {
   await startNode({ proxy, registries: [registry()] });
   expect(tunnels()).toBe(0);
   expect(await pull()).toBe(site.imageId);
   expect(tunnels()).toBeGreaterThan(0);
-  expect(must(["grep", "-rh", "from the site", site.path("containerd/root"), "--include=hello"])).toContain("site");
-  expect(site.text("containerd.log")).not.toContain(LOGINS.proxy.password);
+  expect(runSyncOrThrow(["grep", "-rh", "from the site", site.path("containerd/root"), "--include=hello"])).toContain(
+    "site",
+  );
+  expect(site.text("containerd.log")).not.toContain(SITE_CREDENTIALS.proxy.password);
 });
 
 /** Installs an image bundle into k0s's directory on a fake host and returns the resulting file. */
 async function installBundle(content: Buffer): Promise<Uint8Array> {
   const bundle = { name: "shop", sha256: sha256Of(content) };
-  const host = fakeHost({ programs: imagePrograms });
-  host.put(pathIn(WAITING_IMAGES, bundle), content);
-  const files = renderImages(documentOf({ images: [bundle] }));
-  expect(await changeParts({ host, reason: "first-boot", warn: () => {} }, files)).toMatchObject({ ok: true });
+  const host = fakeHost({ programs: fakeImageBundlePrograms });
+  host.put(imageBundlePath(PENDING_IMAGES_DIRECTORY, bundle), content);
+  const files = renderImageBundleList(documentOf({ images: [bundle] }));
+  expect(await applyPartFiles({ host, reason: "first-boot", warn: () => {} }, files)).toMatchObject({ ok: true });
   expect(host.calls.filter((call) => call.startsWith("http"))).toEqual([]);
-  const read = await host.large.readAt(pathIn(K0S_IMAGES, bundle), 0, content.length);
+  const read = await host.large.readAt(imageBundlePath(K0S_IMAGES, bundle), 0, content.length);
   return read.ok ? read.value : new Uint8Array();
 }
 
 // With IfNotPresent, the kubelet pulls an image only if ImageStatus does not know it.
 testNeeding(needs, "an image from a bundle is available without any network traffic", async () => {
   await startNode({ proxy, registries: [registry()] });
-  const sent = () => Number(must(site.within("node", "awk", "/^Tcp: [0-9]/ { print $12 }", "/proc/net/snmp")));
+  const sent = () =>
+    Number(runSyncOrThrow(site.within("node", "awk", "/^Tcp: [0-9]/ { print $12 }", "/proc/net/snmp")));
   const before = sent();
   expect(await callImageService("ImageStatus")).toBe("");
   writeFileSync(site.path("placed.tar"), await installBundle(site.bundle()));
   const ctr = ["ctr", "--address", site.path("containerd/address"), "--namespace", "k8s.io"];
-  must([...ctr, "images", "import", "--snapshotter", "native", site.path("placed.tar")]);
+  runSyncOrThrow([...ctr, "images", "import", "--snapshotter", "native", site.path("placed.tar")]);
   await until("the image is known", async () => (await callImageService("ImageStatus")) === site.imageId);
   expect(sent()).toBe(before);
   await pull();
@@ -199,7 +227,10 @@ testNeeding(
   needs,
   "trust.certificates can supply the CA, and a mirror uses the credentials of its own entry",
   async () => {
-    const registries = [{ host: "hub.invalid", mirrors: [`https://${REGISTRY}/v2/shop`] }, registry({ ca: undefined })];
+    const registries = [
+      { host: "hub.invalid", mirrors: [`https://${TEST_REGISTRY_HOST}/v2/shop`] },
+      registry({ ca: undefined }),
+    ];
     await startNode({ trust: { certificates: [site.text("ca.pem")] }, proxy, registries });
     expect(await pull("hub.invalid/till:1")).toBe(site.imageId);
   },
@@ -220,7 +251,7 @@ function tryLoginWith(blocks: object): unknown {
     const below = { readText: (path) => files.readText(${JSON.stringify(site.folder)} + path) };
     const registry = ${JSON.stringify(registry({ password: undefined }))};
     console.log(JSON.stringify(await tryLogin({ files: below, http }, registry)));`;
-  return JSON.parse(must(site.within("node", process.execPath, "-e", script)));
+  return JSON.parse(runSyncOrThrow(site.within("node", process.execPath, "-e", script)));
 }
 
 testNeeding(needs, "the login check goes through the proxy, and tells a proxy refusal from a registry refusal", () => {
@@ -234,6 +265,6 @@ testNeeding(needs, "proxy exceptions and the node's own network are contacted di
   await startNode({ proxy: { ...proxy, exceptions: ["198.51.100.0/24"] }, registries: [registry()] });
   const before = site.text("proxy.log");
   expect(await pull()).toContain("network is unreachable");
-  expect(await pull(`192.0.2.1:5000/${IMAGE}`)).toContain("connection refused");
+  expect(await pull(`192.0.2.1:5000/${TEST_IMAGE}`)).toContain("connection refused");
   expect(site.text("proxy.log").slice(before.length)).not.toContain("CONNECT 19");
 });

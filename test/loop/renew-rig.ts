@@ -4,35 +4,44 @@ import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Slot } from "../../boot/bootenv.ts";
 import { type BootEnv, decodeBootEnv } from "../../boot/bootenv.ts";
-import { numberOf } from "../../boot/mirror/parse.ts";
-import { arrayNameOf, arrayUuidOf, MIRRORED_ROLES } from "../../boot/uuids.ts";
+import { partitionNumberForRole } from "../../boot/mirror/parse.ts";
+import { getSystemArrayName, deriveSystemArrayUuid, MIRRORED_ROLES } from "../../boot/uuids.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import type { Medium } from "../../provision/renew/model.ts";
-import { renewExecutors } from "../../provision/renew/run-steps.ts";
-import { memoryState, openState, type State } from "../../state/open.ts";
-import { renew, type RenewalPorts } from "../../supervisor/first-boot/renew-system.ts";
-import { writeAt } from "../qemu/harness/disk.ts";
-import { type MdMember, mdSuperblock, mdSuperblockOffset } from "../qemu/harness/md-superblock.ts";
-import { releasedDatabase } from "../released/node.ts";
-import { bootFiles, errorOf, hostOn, install, inventoryOf, lookFolder, medium, MIB } from "./install-rig.ts";
-import { type LoopDevice, sh } from "./loop-device.ts";
+import type { BootMediaRelease } from "../../provision/renew/model.ts";
+import { createRenewExecutors } from "../../provision/renew/run-steps.ts";
+import { createInMemoryState, openState, type NodeStateStore } from "../../state/open.ts";
+import { renewInstallation, type RenewalPorts } from "../../supervisor/first-boot/renew-system.ts";
+import { writeImageBytes } from "../qemu/harness/disk.ts";
+import { type MdSuperblockOptions, buildMdSuperblock, mdSuperblockOffset } from "../qemu/harness/md-superblock.ts";
+import { readReleasedNodeDatabase } from "../released/node.ts";
+import {
+  fakeBootFilesDirectory,
+  formatInstallError,
+  createLoopHost,
+  installOnLoopDevices,
+  readLoopInventory,
+  createScratchDirectory,
+  fakeMediaDirectory,
+  MIB,
+} from "./install-rig.ts";
+import { type LoopDevice, runOrThrow } from "./loop-device.ts";
 
-export const partition = ({ path }: LoopDevice, number: number): string => `${path}p${number}`;
+export const loopPartitionPath = ({ path }: LoopDevice, number: number): string => `${path}p${number}`;
 
-export function onState<T>(device: LoopDevice, use: (path: string) => T): T {
-  const path = lookFolder();
-  sh("mount", partition(device, 7), path);
+export function withStatePartition<T>(device: LoopDevice, use: (path: string) => T): T {
+  const path = createScratchDirectory();
+  runOrThrow("mount", loopPartitionPath(device, 7), path);
   try {
     return use(path);
   } finally {
-    sh("umount", path);
+    runOrThrow("umount", path);
   }
 }
 
-export function withState<T>(path: string, use: (state: State) => T): T {
+export function withStateDatabase<T>(path: string, use: (state: NodeStateStore) => T): T {
   const opened = openState(nodePaths(path));
   if (!opened.ok) throw new Error(opened.error.message);
   try {
@@ -46,15 +55,15 @@ export function withState<T>(path: string, use: (state: State) => T): T {
  * Installs release 0.1.0 with the database of a node that an earlier release bootstrapped. Returns that node's k0s
  * version.
  */
-export async function installNode(device: LoopDevice, ...mirror: readonly LoopDevice[]): Promise<string> {
-  const error = errorOf(await install([device, ...mirror]));
+export async function installBootstrappedNode(device: LoopDevice, ...mirror: readonly LoopDevice[]): Promise<string> {
+  const error = formatInstallError(await installOnLoopDevices([device, ...mirror]));
   if (error !== "") throw new Error(error);
-  return onState(device, (path) => {
+  return withStatePartition(device, (path) => {
     const paths = nodePaths(path);
     for (const suffix of ["-wal", "-shm"]) rmSync(`${paths.database}${suffix}`, { force: true });
-    writeFileSync(paths.database, releasedDatabase("alone"));
+    writeFileSync(paths.database, readReleasedNodeDatabase("alone"));
     writeFileSync(paths.marker, "");
-    return withState(path, (state) => state.baseline.get()?.k0sVersion ?? "");
+    return withStateDatabase(path, (state) => state.baseline.get()?.k0sVersion ?? "");
   });
 }
 
@@ -62,22 +71,22 @@ export async function installNode(device: LoopDevice, ...mirror: readonly LoopDe
  * Writes real md superblocks, like those on a disk of a mirrored system. The install rig only simulates md and writes
  * none.
  */
-export function makeMember(device: LoopDevice, installation: string, role: number, events: number): void {
+export function writeMirrorSuperblocks(device: LoopDevice, installation: string, role: number, events: number): void {
   for (const array of MIRRORED_ROLES) {
-    const path = partition(device, numberOf(array));
-    const member: MdMember = {
+    const path = loopPartitionPath(device, partitionNumberForRole(array));
+    const member: MdSuperblockOptions = {
       version: "1.0",
-      name: `any:${arrayNameOf(array)}`,
+      name: `any:${getSystemArrayName(array)}`,
       level: 1,
       members: 2,
       role,
       events,
-      setUuid: Buffer.from(arrayUuidOf(installation, array).replaceAll(":", ""), "hex"),
+      setUuid: Buffer.from(deriveSystemArrayUuid(installation, array).replaceAll(":", ""), "hex"),
       deviceUuid: Buffer.from(sha256Of(path), "hex").subarray(0, 16),
-      deviceBytes: Number(sh("blockdev", "--getsize64", path)),
+      deviceBytes: Number(runOrThrow("blockdev", "--getsize64", path)),
     };
-    writeAt(path, mdSuperblockOffset(member), mdSuperblock(member));
-    sh("blockdev", "--flushbufs", path);
+    writeImageBytes(path, mdSuperblockOffset(member), buildMdSuperblock(member));
+    runOrThrow("blockdev", "--flushbufs", path);
   }
 }
 
@@ -85,9 +94,9 @@ export function makeMember(device: LoopDevice, installation: string, role: numbe
  * Creates boot media for a release, with its bootloader in the same directory. Every file differs from that of any
  * other version.
  */
-export function mediumOf(version: string, k0sVersion: string): Medium {
-  const directory = lookFolder();
-  for (const path of [medium, bootFiles]) cpSync(path, directory, { recursive: true });
+export function createReleaseMedia(version: string, k0sVersion: string): BootMediaRelease {
+  const directory = createScratchDirectory();
+  for (const path of [fakeMediaDirectory, fakeBootFilesDirectory]) cpSync(path, directory, { recursive: true });
   for (const name of ["root.img", "vmlinuz", "initrd", "core.img", "grubx64.efi", "grub.cfg"]) {
     const bytes = readFileSync(join(directory, name));
     writeFileSync(
@@ -99,25 +108,25 @@ export function mediumOf(version: string, k0sVersion: string): Medium {
   return { version, k0sVersion, image, args: "hostname=of-the-medium" };
 }
 
-export const liveOn = (
+export const createRenewalPorts = (
   devices: readonly LoopDevice[],
-  from: Medium,
-  host: Host = hostOn(devices).host,
+  from: BootMediaRelease,
+  host: Host = createLoopHost(devices).host,
 ): RenewalPorts => ({
   host,
-  paths: { tmpDir: lookFolder() },
-  state: memoryState(),
+  paths: { tmpDir: createScratchDirectory() },
+  state: createInMemoryState(),
   requester: { kind: "console" },
   medium: from,
   openState: async (paths) => openState(paths),
-  readInventory: () => inventoryOf(devices),
-  executors: renewExecutors(from.image.directory),
+  readInventory: () => readLoopInventory(devices),
+  executors: createRenewExecutors(from.image.directory),
   report: () => undefined,
 });
 
 /** Runs a renewal and returns `renewed`, `unchanged` or the error message. */
-export async function renewed(ports: RenewalPorts, name = "LOOP"): Promise<string> {
-  const result = await renew(ports, name);
+export async function runRenewal(ports: RenewalPorts, name = "LOOP"): Promise<string> {
+  const result = await renewInstallation(ports, name);
   if (!result.ok) return formatError(result.error);
   return result.value.isChanged ? "renewed" : "unchanged";
 }
@@ -126,15 +135,16 @@ const output = (...[program = "", ...argv]: readonly string[]): Buffer =>
   spawnSync(program, argv, { maxBuffer: 16 * MIB }).stdout;
 
 /** Reads a file from an ESP. Here and below, the first argument is a partition or an image of one. */
-export const espFile = (esp: string, path: string): Buffer => output("mcopy", "-i", esp, `::/${path}`, "-");
-export const bootFile = (boot: string, name: string): Buffer => output("debugfs", "-R", `cat /${name}`, boot);
+export const readEspFile = (esp: string, path: string): Buffer => output("mcopy", "-i", esp, `::/${path}`, "-");
+export const readBootPartitionFile = (boot: string, name: string): Buffer =>
+  output("debugfs", "-R", `cat /${name}`, boot);
 
-export function envOn(esp: string): BootEnv | undefined {
-  const env = decodeBootEnv(espFile(esp, "corium/env"));
+export function readBootEnvFromEsp(esp: string): BootEnv | undefined {
+  const env = decodeBootEnv(readEspFile(esp, "corium/env"));
   return env.ok ? env.value : undefined;
 }
 
-export const SLOT_NUMBERS: Readonly<Record<Slot, { readonly boot: number; readonly root: number }>> = {
+export const SLOT_PARTITION_NUMBERS: Readonly<Record<Slot, { readonly boot: number; readonly root: number }>> = {
   A: { boot: 3, root: 5 },
   B: { boot: 4, root: 6 },
 };
@@ -143,7 +153,7 @@ export const SLOT_NUMBERS: Readonly<Record<Slot, { readonly boot: number; readon
  * Returns true if a BIOS would boot this core image: the boot code points to its first sector, which points to its
  * second.
  */
-export function startsCore(read: (offset: number, length: number) => Buffer, path: string): boolean {
+export function biosBootsCoreImage(read: (offset: number, length: number) => Buffer, path: string): boolean {
   const sector = read(0x5c, 8).readBigUInt64LE();
   const expected = readFileSync(join(path, "core.img"));
   expected.writeBigUInt64LE(sector + 1n, 500);

@@ -10,107 +10,129 @@ import type { Slot } from "../../boot/bootenv.ts";
 import { decodeSlotEnv } from "../../boot/bootenv.ts";
 import { k0sMinorOf } from "../../lib/bundle/model.ts";
 import { realHost } from "../../lib/host/real.ts";
-import type { Medium } from "../../provision/renew/model.ts";
-import { listOffers, renew } from "../../supervisor/first-boot/renew-system.ts";
-import { finishedDisk } from "../qemu/harness/cut-install.ts";
-import { readAt } from "../qemu/harness/disk.ts";
+import type { BootMediaRelease } from "../../provision/renew/model.ts";
+import { listRenewalCandidates, renewInstallation } from "../../supervisor/first-boot/renew-system.ts";
+import { readFinishedInstallDisk } from "../qemu/harness/cut-install.ts";
+import { readImageBytes } from "../qemu/harness/disk.ts";
 import { ReplayedImage } from "../qemu/harness/replayed-image.ts";
 import { readWriteLog } from "../qemu/harness/write-log.ts";
 import {
-  blank,
-  boot,
-  bootFiles,
-  detachAll,
-  dropMedium,
-  hostOn,
-  Killed,
-  lookFolder,
-  makeMedium,
+  attachBlankInstallDisk,
+  simulateReboot,
+  fakeBootFilesDirectory,
+  detachInstallDisks,
+  removeFakeBootMedia,
+  createLoopHost,
+  SimulatedPowerLoss,
+  createScratchDirectory,
+  createFakeBootMedia,
   MIB,
-  sectorsWritten,
-  SIZE_MIB,
+  readSectorsWritten,
+  INSTALL_DISK_SIZE_MIB,
 } from "./install-rig.ts";
-import { attachLogged, whyNoLog } from "./logged-device.ts";
-import { attachFile, type LoopDevice, mountedNodes, sh, whyNoLoop } from "./loop-device.ts";
+import { attachLoggedLoopDevice, writeLogSkipReason } from "./logged-device.ts";
 import {
-  bootFile,
-  envOn,
-  espFile,
-  installNode,
-  liveOn,
-  makeMember,
-  mediumOf,
-  onState,
-  partition,
-  renewed,
-  SLOT_NUMBERS,
-  startsCore,
-  withState,
+  attachFileAsLoopDevice,
+  type LoopDevice,
+  listMountedLoopNodes,
+  runOrThrow,
+  loopTestSkipReason,
+} from "./loop-device.ts";
+import {
+  readBootPartitionFile,
+  readBootEnvFromEsp,
+  readEspFile,
+  installBootstrappedNode,
+  createRenewalPorts,
+  writeMirrorSuperblocks,
+  createReleaseMedia,
+  withStatePartition,
+  loopPartitionPath,
+  runRenewal,
+  SLOT_PARTITION_NUMBERS,
+  biosBootsCoreImage,
+  withStateDatabase,
 } from "./renew-rig.ts";
 
-const reason = whyNoLoop("mkfs.ext4", "mkfs.vfat", "sfdisk", "partx", "cmp", "mount", "mcopy", "debugfs", "mdadm");
+const reason = loopTestSkipReason(
+  "mkfs.ext4",
+  "mkfs.vfat",
+  "sfdisk",
+  "partx",
+  "cmp",
+  "mount",
+  "mcopy",
+  "debugfs",
+  "mdadm",
+);
 if (reason !== undefined) process.stderr.write(`skipped test/loop: ${reason}\n`);
 
 const LIMIT_MS = 400_000;
 const copies: LoopDevice[] = [];
 let original = "";
 let k0s = "";
-let next: Medium;
+let next: BootMediaRelease;
 
 beforeAll(async () => {
-  makeMedium();
+  createFakeBootMedia();
   if (reason !== undefined) return;
-  const device = blank();
-  k0s = await installNode(device);
+  const device = attachBlankInstallDisk();
+  k0s = await installBootstrappedNode(device);
   original = copyDisk(device);
-  detachAll();
-  next = mediumOf("0.2.0", k0s);
+  detachInstallDisks();
+  next = createReleaseMedia("0.2.0", k0s);
 }, LIMIT_MS);
-afterAll(dropMedium);
+afterAll(removeFakeBootMedia);
 afterEach(() => {
-  boot(copies);
+  simulateReboot(copies);
   for (const device of copies.splice(0)) device.detach();
-  detachAll();
+  detachInstallDisks();
 });
 
 function copyDisk({ file }: Pick<LoopDevice, "file">): string {
-  const copy = join(lookFolder(), "disk.raw");
-  sh("cp", "--sparse=always", file, copy);
+  const copy = join(createScratchDirectory(), "disk.raw");
+  runOrThrow("cp", "--sparse=always", file, copy);
   return copy;
 }
 
 function node(file = original): LoopDevice {
-  const device = attachFile(copyDisk({ file }));
+  const device = attachFileAsLoopDevice(copyDisk({ file }));
   copies.push(device);
-  boot([device]);
+  simulateReboot([device]);
   return device;
 }
 
 const destroy = (path: string, bytes = MIB): string =>
-  sh("dd", "if=/dev/zero", `of=${path}`, `bs=${bytes}`, "count=1", "conv=notrunc,fsync");
+  runOrThrow("dd", "if=/dev/zero", `of=${path}`, `bs=${bytes}`, "count=1", "conv=notrunc,fsync");
 
 const sectorsWrittenTo = (device: LoopDevice, ...numbers: readonly number[]): readonly string[] =>
   numbers.map((number) => {
-    const stat = readFileSync(`${partition(device, number).replace("/dev/", "/sys/class/block/")}/stat`, "utf8");
+    const stat = readFileSync(
+      `${loopPartitionPath(device, number).replace("/dev/", "/sys/class/block/")}/stat`,
+      "utf8",
+    );
     return stat.trim().split(/\s+/)[6] ?? "";
   });
 
 /** Asserts that everything the machine reads at boot comes from the given media, and returns the kernel arguments. */
-function expectToBoot(device: LoopDevice, slot: Slot, { image, version }: Medium): string | undefined {
-  const esp = partition(device, 2);
-  const [bootPart, root] = [partition(device, SLOT_NUMBERS[slot].boot), partition(device, SLOT_NUMBERS[slot].root)];
+function expectToBoot(device: LoopDevice, slot: Slot, { image, version }: BootMediaRelease): string | undefined {
+  const esp = loopPartitionPath(device, 2);
+  const [bootPart, root] = [
+    loopPartitionPath(device, SLOT_PARTITION_NUMBERS[slot].boot),
+    loopPartitionPath(device, SLOT_PARTITION_NUMBERS[slot].root),
+  ];
   const own = (name: string): Buffer => readFileSync(join(image.directory, name));
-  const env = envOn(esp);
+  const env = readBootEnvFromEsp(esp);
   expect([env?.good, env?.try, env?.state[slot]]).toEqual([slot, undefined, "good"]);
-  expect(espFile(esp, "corium/id.cfg").toString()).toBe(`set installation=${env?.id}\n`);
-  expect(espFile(esp, "EFI/BOOT/grubx64.efi")).toEqual(own("grubx64.efi"));
-  expect(espFile(esp, "EFI/debian/grub.cfg")).toEqual(own("grub.cfg"));
-  expect(startsCore((at, length) => readAt(device.path, at, length), image.directory)).toBe(true);
-  expect(readAt(root, 0, image.rootBytes).equals(own("root.img"))).toBe(true);
-  for (const name of ["vmlinuz", "initrd"]) expect(bootFile(bootPart, name).equals(own(name))).toBe(true);
-  const slotEnv = decodeSlotEnv(bootFile(bootPart, "slot.env").toString());
+  expect(readEspFile(esp, "corium/id.cfg").toString()).toBe(`set installation=${env?.id}\n`);
+  expect(readEspFile(esp, "EFI/BOOT/grubx64.efi")).toEqual(own("grubx64.efi"));
+  expect(readEspFile(esp, "EFI/debian/grub.cfg")).toEqual(own("grub.cfg"));
+  expect(biosBootsCoreImage((at, length) => readImageBytes(device.path, at, length), image.directory)).toBe(true);
+  expect(readImageBytes(root, 0, image.rootBytes).equals(own("root.img"))).toBe(true);
+  for (const name of ["vmlinuz", "initrd"]) expect(readBootPartitionFile(bootPart, name).equals(own(name))).toBe(true);
+  const slotEnv = decodeSlotEnv(readBootPartitionFile(bootPart, "slot.env").toString());
   expect(slotEnv).toMatchObject({ version, rootHash: image.rootHash });
-  expect(mountedNodes(device)).toEqual([]);
+  expect(listMountedLoopNodes(device)).toEqual([]);
   return slotEnv?.args;
 }
 
@@ -122,19 +144,21 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
     async () => {
       const device = node();
       const before = sectorsWrittenTo(device, 3, 5, 7, 8);
-      expect(await renewed(liveOn([device], next))).toBe("renewed");
+      expect(await runRenewal(createRenewalPorts([device], next))).toBe("renewed");
       expect(expectToBoot(device, "B", next)).toBe("console=ttyS0");
-      expect(envOn(partition(device, 2))?.state.A).toBe("good");
+      expect(readBootEnvFromEsp(loopPartitionPath(device, 2))?.state.A).toBe("good");
       expect(sectorsWrittenTo(device, 3, 5, 7, 8)).toEqual(before);
 
-      const written = sectorsWritten(device);
-      expect(await renewed(liveOn([device], next))).toBe("unchanged");
-      expect(sectorsWritten(device)).toBe(written);
+      const written = readSectorsWritten(device);
+      expect(await runRenewal(createRenewalPorts([device], next))).toBe("unchanged");
+      expect(readSectorsWritten(device)).toBe(written);
 
-      const later = mediumOf("0.3.0", k0sAhead(1));
-      expect(await renewed(liveOn([device], later), envOn(partition(device, 2))?.id)).toBe("renewed");
+      const later = createReleaseMedia("0.3.0", k0sAhead(1));
+      expect(
+        await runRenewal(createRenewalPorts([device], later), readBootEnvFromEsp(loopPartitionPath(device, 2))?.id),
+      ).toBe("renewed");
       expect(expectToBoot(device, "A", later)).toBe("console=ttyS0");
-      expect(envOn(partition(device, 2))?.state.B).toBe("fail");
+      expect(readBootEnvFromEsp(loopPartitionPath(device, 2))?.state.B).toBe("fail");
     },
     LIMIT_MS,
   );
@@ -144,19 +168,19 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
     async () => {
       const device = node();
       destroy(device.path, 440);
-      for (const number of [1, 2, 3, 5]) destroy(partition(device, number));
-      expect(await renewed(liveOn([device], next))).toBe("renewed");
+      for (const number of [1, 2, 3, 5]) destroy(loopPartitionPath(device, number));
+      expect(await runRenewal(createRenewalPorts([device], next))).toBe("renewed");
       expect(expectToBoot(device, "B", next)).toBe("hostname=of-the-medium");
-      expect(envOn(partition(device, 2))?.state.A).toBe("fail");
+      expect(readBootEnvFromEsp(loopPartitionPath(device, 2))?.state.A).toBe("fail");
 
       const before = sectorsWrittenTo(device, 3, 4, 5, 6);
-      destroy(partition(device, 2));
-      expect(await renewed(liveOn([device], next))).toBe("renewed");
+      destroy(loopPartitionPath(device, 2));
+      expect(await runRenewal(createRenewalPorts([device], next))).toBe("renewed");
       expectToBoot(device, "B", next);
       expect(sectorsWrittenTo(device, 3, 4, 5, 6)).toEqual(before);
 
-      destroy(partition(device, 6), 512);
-      expect(await renewed(liveOn([device], next))).toBe("renewed");
+      destroy(loopPartitionPath(device, 6), 512);
+      expect(await runRenewal(createRenewalPorts([device], next))).toBe("renewed");
       expectToBoot(device, "A", next);
     },
     LIMIT_MS,
@@ -165,12 +189,12 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
   test(
     "is refused with the reason, and writes no sector",
     async () => {
-      const [device, other] = [node(), blank()];
-      await installNode(other);
-      const refusal = async (from: Medium, name = "LOOP", devices = [device]): Promise<string> => {
-        const before = devices.map(sectorsWritten);
-        const outcome = await renewed(liveOn(devices, from), name);
-        expect(devices.map(sectorsWritten)).toEqual(before);
+      const [device, other] = [node(), attachBlankInstallDisk()];
+      await installBootstrappedNode(other);
+      const refusal = async (from: BootMediaRelease, name = "LOOP", devices = [device]): Promise<string> => {
+        const before = devices.map(readSectorsWritten);
+        const outcome = await runRenewal(createRenewalPorts(devices, from), name);
+        expect(devices.map(readSectorsWritten)).toEqual(before);
         expect(outcome).toStartWith("the renewal is refused, and nothing was written: ");
         return outcome;
       };
@@ -187,20 +211,24 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
       );
       expect(await refusal({ ...next, k0sVersion: k0sAhead(2) })).toContain("more than one minor version ahead");
 
-      const offers = await listOffers(liveOn([device], next));
+      const offers = await listRenewalCandidates(createRenewalPorts([device], next));
       const plan = offers.ok ? offers.value[0]?.plan : undefined;
       const agreed = plan?.ok === true ? plan.value.summary : [];
       expect(agreed.join("\n")).toMatch(/^node: node1, .*\ndisk: .*serial LOOP.*\nfrom: 0\.1\.0 .*\nto: 0\.2\.0 /);
-      const swapped = await renew(liveOn([device], { ...next, version: "0.2.1" }), "LOOP", agreed);
+      const swapped = await renewInstallation(
+        createRenewalPorts([device], { ...next, version: "0.2.1" }),
+        "LOOP",
+        agreed,
+      );
       expect(swapped).toMatchObject({ ok: false, error: { code: "changed" } });
 
       const upgraded = { good: "B", slots: { B: { version: "0.1.0", k0sVersion: k0sAhead(1) } } };
-      onState(device, (directory) =>
-        withState(directory, ({ meta }) => meta.set("releases", JSON.stringify(upgraded))),
+      withStatePartition(device, (directory) =>
+        withStateDatabase(directory, ({ meta }) => meta.set("releases", JSON.stringify(upgraded))),
       );
       expect(await refusal(next)).toContain(`the data of node1 that ${k0sAhead(1)} has written`);
 
-      onState(device, (directory) => writeFileSync(join(directory, "corium.db"), "rubble"));
+      withStatePartition(device, (directory) => writeFileSync(join(directory, "corium.db"), "rubble"));
       expect(await refusal(next)).toContain("does not say what the node ran: the database is damaged");
     },
     LIMIT_MS,
@@ -210,8 +238,8 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
     "sees a document that exists only in the filesystem journal after a power loss, and does not replay the journal",
     async () => {
       const running = node();
-      const cut = onState(running, (directory) =>
-        withState(directory, (state) => {
+      const cut = withStatePartition(running, (directory) =>
+        withStateDatabase(directory, (state) => {
           const baseline = state.baseline.get();
           if (baseline === undefined) throw new Error("no baseline");
           const text = "role: single\nofALaterRelease: true\n";
@@ -221,12 +249,12 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
         }),
       );
       const device = node(cut);
-      expect(sh("dumpe2fs", "-h", partition(device, 7))).toContain("needs_recovery");
-      const before = sectorsWritten(device);
-      expect(await renewed(liveOn([device], next))).toMatch(
+      expect(runOrThrow("dumpe2fs", "-h", loopPartitionPath(device, 7))).toContain("needs_recovery");
+      const before = readSectorsWritten(device);
+      expect(await runRenewal(createRenewalPorts([device], next))).toMatch(
         /can't open the document that node1 runs\n.*ofALaterRelease/,
       );
-      expect(sectorsWritten(device)).toBe(before);
+      expect(readSectorsWritten(device)).toBe(before);
     },
     LIMIT_MS,
   );
@@ -234,13 +262,13 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
   test(
     "of a mirror assembles one slot's arrays without the stale disk, and writes nothing to that disk",
     async () => {
-      const [current, stale] = [blank(), blank()];
-      await installNode(current, stale);
-      const id = envOn(partition(current, 2))?.id ?? "";
-      makeMember(current, id, 0, 20);
-      makeMember(stale, id, 1, 10);
-      boot([current, stale]);
-      const { host } = hostOn([current, stale]);
+      const [current, stale] = [attachBlankInstallDisk(), attachBlankInstallDisk()];
+      await installBootstrappedNode(current, stale);
+      const id = readBootEnvFromEsp(loopPartitionPath(current, 2))?.id ?? "";
+      writeMirrorSuperblocks(current, id, 0, 20);
+      writeMirrorSuperblocks(stale, id, 1, 10);
+      simulateReboot([current, stale]);
+      const { host } = createLoopHost([current, stale]);
       const mdadmCalls: string[] = [];
       const exec: typeof host.exec = (request) => {
         const { argv } = request;
@@ -251,11 +279,11 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
         );
         return host.exec({ ...request, argv: argv.filter((each) => each !== "--run") });
       };
-      const before = [sectorsWritten(stale), ...sectorsWrittenTo(current, 3, 5, 7, 8)];
-      expect(await renewed(liveOn([current, stale], next, { ...host, exec }), "LOOP2")).toBe("renewed");
+      const before = [readSectorsWritten(stale), ...sectorsWrittenTo(current, 3, 5, 7, 8)];
+      expect(await runRenewal(createRenewalPorts([current, stale], next, { ...host, exec }), "LOOP2")).toBe("renewed");
       expect(mdadmCalls).toEqual(["/dev/md/corium-boot-b of 1", "/dev/md/corium-root-b of 1", "stop", "stop"]);
       expectToBoot(current, "B", next);
-      expect([sectorsWritten(stale), ...sectorsWrittenTo(current, 3, 5, 7, 8)]).toEqual(before);
+      expect([readSectorsWritten(stale), ...sectorsWrittenTo(current, 3, 5, 7, 8)]).toEqual(before);
     },
     LIMIT_MS,
   );
@@ -265,18 +293,20 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
     async () => {
       const writing: number[] = [];
       const counted = node();
-      const { host, calls } = hostOn([counted]);
+      const { host, calls } = createLoopHost([counted]);
       const exec: typeof host.exec = (request) => {
         if (/^(dd|mkfs|cp)/.test(request.argv[0] ?? "")) writing.push(calls() + 1);
         return host.exec(request);
       };
-      expect(await renewed(liveOn([counted], next, { ...host, exec }))).toBe("renewed");
+      expect(await runRenewal(createRenewalPorts([counted], next, { ...host, exec }))).toBe("renewed");
       expect(writing.length).toBeGreaterThan(5);
       for (const dieAt of writing) {
         const device = node();
-        await expect(renew(liveOn([device], next, hostOn([device], dieAt).host), "LOOP")).rejects.toThrow(Killed);
-        boot([device]);
-        expect([dieAt, await renewed(liveOn([device], next))]).toEqual([dieAt, "renewed"]);
+        await expect(
+          renewInstallation(createRenewalPorts([device], next, createLoopHost([device], dieAt).host), "LOOP"),
+        ).rejects.toThrow(SimulatedPowerLoss);
+        simulateReboot([device]);
+        expect([dieAt, await runRenewal(createRenewalPorts([device], next))]).toEqual([dieAt, "renewed"]);
         expect(expectToBoot(device, "B", next)).toBe("console=ttyS0");
       }
     },
@@ -284,20 +314,27 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
   );
 });
 
-describe.skipIf((reason ?? whyNoLog()) !== undefined)(
+describe.skipIf((reason ?? writeLogSkipReason()) !== undefined)(
   "a renewal that loses power [needs root, loop devices, qemu-storage-daemon, /dev/fuse]",
   () => {
     test(
       "leaves either the old or the new system after any write, and always a complete BIOS core image",
       async () => {
-        const device = await attachLogged(SIZE_MIB);
+        const device = await attachLoggedLoopDevice(INSTALL_DISK_SIZE_MIB);
         const mark = Buffer.from("the renewal begins");
         try {
-          await installNode(device);
+          await installBootstrappedNode(device);
           // Write a marker into the gap between the partition table and the first partition.
           writeFileSync(join(next.image.directory, "mark"), mark);
-          sh("dd", `if=${next.image.directory}/mark`, `of=${device.path}`, "bs=4096", "seek=100", "conv=notrunc,fsync");
-          expect(await renewed(liveOn([device], next))).toBe("renewed");
+          runOrThrow(
+            "dd",
+            `if=${next.image.directory}/mark`,
+            `of=${device.path}`,
+            "bs=4096",
+            "seek=100",
+            "conv=notrunc,fsync",
+          );
+          expect(await runRenewal(createRenewalPorts([device], next))).toBe("renewed");
         } finally {
           device.detach();
         }
@@ -307,26 +344,30 @@ describe.skipIf((reason ?? whyNoLog()) !== undefined)(
         const begin = log.entries.findIndex(({ data }) => Buffer.from(data).includes(mark)) + 1;
         const whole = new ReplayedImage(log);
         whole.finish();
-        const finished = finishedDisk(whole.view(0, SIZE_MIB * MIB));
-        const esp = join(lookFolder(), "esp.raw");
+        const finished = readFinishedInstallDisk(whole.view(0, INSTALL_DISK_SIZE_MIB * MIB));
+        const esp = join(createScratchDirectory(), "esp.raw");
 
         const outcomes = (ignoredFlushes: number): Set<string> => {
           const image = new ReplayedImage(log);
           const found = new Set<string>();
           for (let at = begin + ignoredFlushes * 4; at <= log.entries.length; at += 1) {
             image.cutAt({ at, seed: at, ignoredFlushes });
-            const disk = image.view(0, SIZE_MIB * MIB);
+            const disk = image.view(0, INSTALL_DISK_SIZE_MIB * MIB);
             const part = (number: number, view = disk) => {
               const { startBytes = 0, sizeBytes = 0 } = finished.partitions[number - 1] ?? {};
               return view.part(startBytes, sizeBytes);
             };
             const areFinal = (...numbers: readonly number[]): boolean =>
               numbers.every((number) => part(number).fingerprint() === part(number, finished.view).fingerprint());
-            if (![bootFiles, next.image.directory].some((directory) => startsCore(disk.read, directory)))
+            if (
+              ![fakeBootFilesDirectory, next.image.directory].some((directory) =>
+                biosBootsCoreImage(disk.read, directory),
+              )
+            )
               found.add("no core");
             if (ignoredFlushes === 0 && !areFinal(3, 5, 7, 8)) found.add("the old system was touched");
             // A torn FAT proves nothing, because the rig writes it with mtools, in an order that no kernel would use.
-            const good = envOn(part(2).extract(esp))?.good;
+            const good = readBootEnvFromEsp(part(2).extract(esp))?.good;
             if (good !== undefined) found.add(good === "A" ? "old" : areFinal(4, 6) ? "new" : "half of the new one");
           }
           return found;

@@ -5,22 +5,28 @@ import { mkdtempSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { realHost } from "../../lib/host/real.ts";
-import { unlockVolume } from "../../luks/volumes.ts";
-import { PARTITIONS } from "../../boot/layout.ts";
+import { unlockLuksVolume } from "../../luks/volumes.ts";
+import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import type { Disk } from "../../lib/core/disk.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
-import { partUuidsOf } from "../../boot/uuids.ts";
+import { derivePartitionUuids } from "../../boot/uuids.ts";
 import { openState } from "../../state/open.ts";
-import { isReKeyed, reKey } from "../../supervisor/node/re-key.ts";
-import { createRescue } from "../../supervisor/operations/rescue.ts";
-import { nodeVolumes } from "../../supervisor/node/volumes.ts";
-import { attach, type LoopDevice, mountedNodes, sh, whyNoLoop } from "./loop-device.ts";
+import { isAwaitingClaimAfterReKey, unpinOperatorCa } from "../../supervisor/node/re-key.ts";
+import { createRescueService } from "../../supervisor/operations/rescue.ts";
+import { createEncryptedVolumeService } from "../../supervisor/node/volumes.ts";
+import {
+  attachLoopDevice,
+  type LoopDevice,
+  listMountedLoopNodes,
+  runOrThrow,
+  loopTestSkipReason,
+} from "./loop-device.ts";
 
-const reason = whyNoLoop("mkfs.ext4", "sfdisk", "partx", "mount", "debugfs", "e2fsck");
+const reason = loopTestSkipReason("mkfs.ext4", "sfdisk", "partx", "mount", "debugfs", "e2fsck");
 if (reason !== undefined) process.stderr.write(`skipped test/loop: ${reason}\n`);
 
-const uuids = partUuidsOf("ab".repeat(16));
+const uuids = derivePartitionUuids("ab".repeat(16));
 const work = mkdtempSync(join(tmpdir(), "corium-rescue-"));
 const attached: LoopDevice[] = [];
 afterEach(() => {
@@ -32,28 +38,28 @@ afterEach(() => {
  * Creates a disk with the partition table of an installed system. Only the state and data partitions have filesystems.
  */
 function installedDisk(): LoopDevice {
-  const device = attach(64);
+  const device = attachLoopDevice(64);
   attached.push(device);
-  const rows = PARTITIONS.map(({ role, number, name }) => {
+  const rows = SYSTEM_PARTITIONS.map(({ role, number, name }) => {
     const sizeMib = role === "state" ? 24 : role === "data" ? 16 : 1;
     return `${number}: size=${sizeMib}MiB, name=${name}, uuid=${uuids[role]}`;
   });
   const table = join(work, "table");
   mkdirSync(work, { recursive: true });
   writeFileSync(table, `label: gpt\n${rows.join("\n")}\n`);
-  sh("sh", "-c", `sfdisk --quiet ${device.path} <${table} && partx --update ${device.path}`);
-  for (const number of [7, 8]) sh("mkfs.ext4", "-q", `${device.path}p${number}`);
+  runOrThrow("sh", "-c", `sfdisk --quiet ${device.path} <${table} && partx --update ${device.path}`);
+  for (const number of [7, 8]) runOrThrow("mkfs.ext4", "-q", `${device.path}p${number}`);
   return device;
 }
 
 function mounted<T>(partition: string, use: (directory: string) => T): T {
   const directory = join(work, "mounted");
   mkdirSync(directory, { recursive: true });
-  sh("mount", "-t", "ext4", partition, directory);
+  runOrThrow("mount", "-t", "ext4", partition, directory);
   try {
     return use(directory);
   } finally {
-    sh("umount", directory);
+    runOrThrow("umount", directory);
   }
 }
 
@@ -82,7 +88,7 @@ function rescueOn({ path }: LoopDevice) {
     type: "ssd",
     isRemovable: false,
     isReadOnly: false,
-    partitions: PARTITIONS.map(({ role, number, name }) => ({
+    partitions: SYSTEM_PARTITIONS.map(({ role, number, name }) => ({
       path: `${path}p${number}`,
       number,
       sizeBytes: 2 ** 20,
@@ -90,7 +96,7 @@ function rescueOn({ path }: LoopDevice) {
       label: name,
     })),
     signatures: [7, 8].map((number) => ({
-      type: sh("blkid", "-p", "-s", "TYPE", "-o", "value", `${path}p${number}`),
+      type: runOrThrow("blkid", "-p", "-s", "TYPE", "-o", "value", `${path}p${number}`),
       device: `${path}p${number}`,
       where: `partition ${number}`,
     })),
@@ -99,15 +105,15 @@ function rescueOn({ path }: LoopDevice) {
     isSystemDisk: false,
   });
   const host = realHost();
-  return createRescue({
+  return createRescueService({
     host,
     paths: nodePaths(join(work, "live"), join(work, "run")),
     boot: { mode: "live" },
     readInventory: async () => ok({ disks: [disk()], arrays: [], unknown: [] }),
     openState: async (paths) => openState(paths),
-    reKey,
-    volumesOf: (state) => nodeVolumes(host, state),
-    unlock: unlockVolume,
+    reKey: unpinOperatorCa,
+    volumesOf: (state) => createEncryptedVolumeService(host, state),
+    unlock: unlockLuksVolume,
   });
 }
 
@@ -128,10 +134,10 @@ describe.skipIf(reason !== undefined)("rescue from boot media", () => {
     expect(inspection.ok && inspection.value.systems).toMatchObject([{ name: "n7", device: state }]);
     expect(device.digest()).toBe(before);
     expect(await rescue.reKey(state)).toEqual({ ok: true, value: "SHA256:old" });
-    expect(mountedNodes(device)).toEqual([]);
+    expect(listMountedLoopNodes(device)).toEqual([]);
     mounted(state, (directory) =>
       withState(directory, (open) => {
-        expect([open.claim.get(), isReKeyed(open)]).toEqual([undefined, true]);
+        expect([open.claim.get(), isAwaitingClaimAfterReKey(open)]).toEqual([undefined, true]);
         expect(open.audit.last(1)).toMatchObject([{ route: "rescue re-key", requester: { kind: "console" } }]);
       }),
     );
@@ -144,12 +150,12 @@ describe.skipIf(reason !== undefined)("rescue from boot media", () => {
     const rescue = rescueOn(device);
     expect(await rescue.reKey(state)).toMatchObject({ ok: false, error: { code: "no-state" } });
     mounted(data, (directory) => writeFileSync(join(directory, "kept"), "x"));
-    sh("debugfs", "-w", "-R", "clri <2>", data);
+    runOrThrow("debugfs", "-w", "-R", "clri <2>", data);
     // The initramfs tries only this automatic repair, and leaves the filesystem unmounted if it fails.
-    expect(() => sh("e2fsck", "-p", "-f", data)).toThrow();
+    expect(() => runOrThrow("e2fsck", "-p", "-f", data)).toThrow();
     const repaired = await rescue.repair(data);
     expect(repaired.ok && repaired.value.at(-1)).toBe("repaired");
     expect(await rescue.repair(data)).toMatchObject({ ok: true });
-    expect(sh("e2fsck", "-p", "-f", data)).toContain("files");
+    expect(runOrThrow("e2fsck", "-p", "-f", data)).toContain("files");
   });
 });

@@ -7,17 +7,17 @@ import { mkdtempSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSyn
 import { spawnSync } from "node:child_process";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { SeedReading } from "../../config/source.ts";
+import type { SeedScanResult } from "../../config/source.ts";
 import { realHost } from "../../lib/host/real.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
-import { seedReader } from "../../provision/seed/read.ts";
+import { createSeedReader } from "../../provision/seed/read.ts";
 import type { LoopDevice } from "./loop-device.ts";
-import { attach, sh, whyNoLoop } from "./loop-device.ts";
+import { attachLoopDevice, runOrThrow, loopTestSkipReason } from "./loop-device.ts";
 
-const reason = whyNoLoop("mkfs.ext4", "sfdisk", "partx", "mount", "find", "base64");
+const reason = loopTestSkipReason("mkfs.ext4", "sfdisk", "partx", "mount", "find", "base64");
 if (reason !== undefined) process.stderr.write(`skipped test/loop: ${reason}\n`);
 
 const scratch = mkdtempSync(join(tmpdir(), "corium-seed-"));
@@ -59,14 +59,14 @@ const usbDrive = ({ path }: LoopDevice, more: Partial<Node> = {}): Node => ({
 function ext4(label: string, fill: (root: string) => void, sizeMib = 8): LoopDevice {
   const root = mkdtempSync(join(scratch, "root-"));
   fill(root);
-  const device = attach(sizeMib);
+  const device = attachLoopDevice(sizeMib);
   devices.push(device);
-  sh("mkfs.ext4", "-q", "-L", label, "-d", root, device.path);
+  runOrThrow("mkfs.ext4", "-q", "-L", label, "-d", root, device.path);
   return device;
 }
 
-const readSeeds = (nodes: readonly Node[], boot?: BootFacts): Promise<Result<SeedReading, AppError>> =>
-  seedReader(hostWith(nodes), { folder, ...(boot === undefined ? {} : { boot }) })();
+const readSeeds = (nodes: readonly Node[], boot?: BootFacts): Promise<Result<SeedScanResult, AppError>> =>
+  createSeedReader(hostWith(nodes), { folder, ...(boot === undefined ? {} : { boot }) })();
 
 async function read(nodes: readonly Node[], boot?: BootFacts) {
   const reading = await readSeeds(nodes, boot);
@@ -99,14 +99,14 @@ describe.skipIf(reason !== undefined)("a seed on a real device", () => {
   test("with a dirty journal is read without replaying the journal", async () => {
     const device = ext4("CORIUM", () => {}, 32);
     const point = mkdtempSync(join(scratch, "dirty-"));
-    sh("mount", device.path, point);
+    runOrThrow("mount", device.path, point);
     writeFileSync(join(point, "config.yaml"), "role: single\n");
-    sh("sync", "--file-system", point);
+    runOrThrow("sync", "--file-system", point);
     // Copy the disk while it is mounted, which is how it would look after a power loss.
-    const pulled = attach(32);
+    const pulled = attachLoopDevice(32);
     devices.push(pulled);
-    sh("dd", `if=${device.path}`, `of=${pulled.path}`, "bs=1M", "status=none");
-    sh("umount", point);
+    runOrThrow("dd", `if=${device.path}`, `of=${pulled.path}`, "bs=1M", "status=none");
+    runOrThrow("umount", point);
     const before = pulled.digest();
     const { files } = await read([usbDrive(pulled)]);
     expect(files.map((file) => file.origin)).toEqual([`config.yaml on ${pulled.path} (CORIUM)`]);
@@ -115,7 +115,7 @@ describe.skipIf(reason !== undefined)("a seed on a real device", () => {
 
   test("that is damaged is an error which names it, and nothing stays mounted", async () => {
     const device = ext4("CORIUM", (root) => writeFileSync(join(root, "config.yaml"), "role: single\n"));
-    sh("dd", "if=/dev/zero", `of=${device.path}`, "bs=1M", "count=1", "conv=notrunc", "status=none");
+    runOrThrow("dd", "if=/dev/zero", `of=${device.path}`, "bs=1M", "count=1", "conv=notrunc", "status=none");
     const [file] = (await read([usbDrive(device, { label: "CORIUM", fstype: "ext4" })])).files;
     expect(file?.text).toContain(`${device.path} can't be mounted`);
     expect(isMounted()).toBe(false);
@@ -137,29 +137,29 @@ describe.skipIf(reason !== undefined)("a seed on a real device", () => {
   test("left mounted by a killed process can still be read", async () => {
     const device = ext4("CORIUM", (root) => writeFileSync(join(root, "config.yaml"), "role: single\n"));
     mkdirSync(folder, { recursive: true });
-    sh("mount", "-o", "ro", device.path, folder);
+    runOrThrow("mount", "-o", "ro", device.path, folder);
     expect((await read([usbDrive(device)])).files[0]?.text).toBe("role: single\n");
     expect(isMounted()).toBe(false);
   });
 
   test("on a partition of the live system's own USB drive can be read", async () => {
-    const device = attach(40);
+    const device = attachLoopDevice(40);
     devices.push(device);
     // Like a hybrid ISO, the live system's filesystem starts at the beginning of the disk, with a partition after its
     // end.
-    sh("mkfs.ext4", "-q", device.path, "16M");
+    runOrThrow("mkfs.ext4", "-q", device.path, "16M");
     const label = spawnSync("sfdisk", ["-q", "--wipe", "never", "--no-reread", device.path], {
       input: "label: dos\nstart=40960, size=32768\n",
       encoding: "utf8",
     });
     expect(label.stderr).toBe("");
-    sh("partx", "-u", device.path);
+    runOrThrow("partx", "-u", device.path);
     const part = `${device.path}p1`;
     const root = mkdtempSync(join(scratch, "part-"));
     writeFileSync(join(root, "config.yaml"), "role: worker\n");
-    sh("mkfs.ext4", "-q", "-L", "CORIUM", "-d", root, part);
+    runOrThrow("mkfs.ext4", "-q", "-L", "CORIUM", "-d", root, part);
     const mountPoint = mkdtempSync(join(scratch, "medium-"));
-    sh("mount", "-o", "ro", device.path, mountPoint);
+    runOrThrow("mount", "-o", "ro", device.path, mountPoint);
     try {
       const nodes = [usbDrive(device, { rm: false, children: [{ path: part, type: "part", size: 1 }] })];
       const boot: BootFacts = { mode: "live", medium: { device: device.path, mountPoint } };
@@ -167,7 +167,7 @@ describe.skipIf(reason !== undefined)("a seed on a real device", () => {
         { origin: `config.yaml on ${part} (CORIUM)`, text: "role: worker\n" },
       ]);
     } finally {
-      sh("umount", mountPoint);
+      runOrThrow("umount", mountPoint);
     }
   });
 });

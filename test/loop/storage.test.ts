@@ -4,23 +4,32 @@
  */
 import { spawn, spawnSync } from "node:child_process";
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { filesystemArgv, labelArgv, mkfsArgv } from "../../disks/argv.ts";
-import { filesystemLabel } from "../../disks/label.ts";
+import { createFilesystemCommands, setFilesystemLabelArgv, mkfsArgv } from "../../disks/argv.ts";
+import { buildFilesystemLabel } from "../../disks/label.ts";
 import type { DiskFilesystemStep, DiskWipeStep } from "../../disks/model.ts";
 import { diskExecutors } from "../../disks/run-steps.ts";
 import { realHost } from "../../lib/host/real.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
-import type { Disk, Inventory } from "../../lib/core/disk.ts";
+import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import type { Result } from "../../lib/core/result.ts";
 import type { StepBase, StepContext, StepExecutor } from "../../lib/core/step.ts";
 import { planStorage } from "../../provision/storage/plan.ts";
-import { countedUuids, plainDisk, storageDocument } from "../machines/machines.ts";
+import { createSequentialUuidGenerator, makeDiskSpec, makeStorageDocument } from "../machines/machines.ts";
 import type { LoopDevice } from "./loop-device.ts";
-import { attach, sh, whyNoLoop } from "./loop-device.ts";
-import { readOwnInventory } from "./own-inventory.ts";
+import { attachLoopDevice, runOrThrow, loopTestSkipReason } from "./loop-device.ts";
+import { readInventoryOfLoopPaths } from "./own-inventory.ts";
 
-const reason = whyNoLoop("mkfs.ext4", "tune2fs", "e2fsck", "mkfs.xfs", "xfs_admin", "xfs_repair", "sfdisk", "mdadm");
+const reason = loopTestSkipReason(
+  "mkfs.ext4",
+  "tune2fs",
+  "e2fsck",
+  "mkfs.xfs",
+  "xfs_admin",
+  "xfs_repair",
+  "sfdisk",
+  "mdadm",
+);
 if (reason !== undefined) process.stderr.write(`skipped test/loop: ${reason}\n`);
 
 // Real tools on real devices are slow on a busy machine, which says nothing about the code.
@@ -35,7 +44,7 @@ afterEach(() => {
 });
 
 function disk(sizeMib = 64): LoopDevice {
-  const device = attach(sizeMib);
+  const device = attachLoopDevice(sizeMib);
   attached.push(device);
   return device;
 }
@@ -51,9 +60,9 @@ const bound = <S extends StepBase>(executor: StepExecutor<S>, step: S) => ({
 });
 
 /** Loop devices have no serial number or links, so their path and size identify them. */
-async function inventory(devices: readonly LoopDevice[]): Promise<Inventory> {
+async function inventory(devices: readonly LoopDevice[]): Promise<DiskInventory> {
   const paths = devices.map((device) => device.path);
-  const read = unwrap(await readOwnInventory(host, { mode: "disk" }, paths));
+  const read = unwrap(await readInventoryOfLoopPaths(host, { mode: "disk" }, paths));
   const disks = read.disks.map((each): Disk => ({ ...each, identity: { ...each.identity, serial: each.path } }));
   return { ...read, disks };
 }
@@ -73,7 +82,7 @@ const filesystemStep = (device: LoopDevice, filesystem: "ext4" | "xfs"): DiskFil
   device: { path: device.path },
   filesystem,
   uuid: "11111111-2222-4333-8444-555555555555",
-  label: filesystemLabel("x", filesystem),
+  label: buildFilesystemLabel("x", filesystem),
   destroys: [],
 });
 
@@ -108,7 +117,7 @@ describe.skipIf(reason !== undefined)("disk:filesystem on a loop device", () => 
       await run();
       expect(await check()).toBe("done");
       expect(isClean(device, filesystem)).toBe(true);
-      expect(sh("blkid", "-p", "-s", "UUID", "-s", "LABEL", "-o", "export", device.path)).toContain(
+      expect(runOrThrow("blkid", "-p", "-s", "UUID", "-s", "LABEL", "-o", "export", device.path)).toContain(
         `LABEL=corium-x\nUUID=${step.uuid}`,
       );
     });
@@ -117,8 +126,8 @@ describe.skipIf(reason !== undefined)("disk:filesystem on a loop device", () => 
       const device = disk(sizeMib);
       const step = filesystemStep(device, filesystem);
       const { check, run } = bound(diskExecutors["disk:filesystem"], step);
-      sh(...mkfsArgv(step));
-      expect(sh("blkid", "-p", "-s", "UUID", "-o", "value", device.path)).toBe(step.uuid);
+      runOrThrow(...mkfsArgv(step));
+      expect(runOrThrow("blkid", "-p", "-s", "UUID", "-o", "value", device.path)).toBe(step.uuid);
       expect(await check()).toBe("todo");
       await run();
       expect(await check()).toBe("done");
@@ -148,11 +157,11 @@ describe.skipIf(reason !== undefined)("disk:filesystem on a loop device", () => 
       const step = filesystemStep(device, filesystem);
       const { check } = bound(diskExecutors["disk:filesystem"], step);
       const other = { ...step, uuid: "99999999-2222-4333-8444-555555555555" };
-      for (const argv of filesystemArgv(other)) sh(...argv);
+      for (const argv of createFilesystemCommands(other)) runOrThrow(...argv);
       expect(await check()).toBe("todo");
-      for (const argv of filesystemArgv(step)) sh(...argv);
+      for (const argv of createFilesystemCommands(step)) runOrThrow(...argv);
       expect(await check()).toBe("done");
-      sh(...labelArgv({ ...step, label: "other" }));
+      runOrThrow(...setFilesystemLabelArgv({ ...step, label: "other" }));
       expect(await check()).toBe("todo");
     });
   }
@@ -160,16 +169,16 @@ describe.skipIf(reason !== undefined)("disk:filesystem on a loop device", () => 
 
 /** The kinds of data a disk may hold, each written by its real tool. */
 const contents: Readonly<Record<string, (device: LoopDevice) => void>> = {
-  ext4: (device) => void sh("mkfs.ext4", "-q", "-F", "-L", "photos", device.path),
+  ext4: (device) => void runOrThrow("mkfs.ext4", "-q", "-F", "-L", "photos", device.path),
   "a partition table with a filesystem in it": (device) => partitioned(device),
   "nothing but a backup GPT": (device) => {
     partitioned(device);
-    sh("dd", "if=/dev/zero", `of=${device.path}`, "bs=1M", "count=32", "conv=notrunc,fsync");
+    runOrThrow("dd", "if=/dev/zero", `of=${device.path}`, "bs=1M", "count=32", "conv=notrunc,fsync");
     spawnSync("blockdev", ["--rereadpt", device.path]);
   },
-  swap: (device) => void sh("mkswap", device.path),
+  swap: (device) => void runOrThrow("mkswap", device.path),
   "an md 1.0 superblock at the end over ext4": (device) => {
-    sh("mkfs.ext4", "-q", "-F", device.path, "32M");
+    runOrThrow("mkfs.ext4", "-q", "-F", device.path, "32M");
     writeMd10Superblock(device);
   },
 };
@@ -177,12 +186,12 @@ const contents: Readonly<Record<string, (device: LoopDevice) => void>> = {
 function partitioned(device: LoopDevice): void {
   spawnSync("sfdisk", ["--quiet", device.path], { input: "label: gpt\nstart=1MiB, size=20MiB\n" });
   const part = `${device.path}p1`;
-  if (spawnSync("test", ["-b", part]).status === 0) sh("mkfs.ext4", "-q", "-F", "-L", "inner", part);
+  if (spawnSync("test", ["-b", part]).status === 0) runOrThrow("mkfs.ext4", "-q", "-F", "-L", "inner", part);
 }
 
 /** Writes an md 1.0 superblock by hand, because mdadm cannot create an array if the kernel has no md. */
 function writeMd10Superblock(device: LoopDevice): void {
-  const sectors = Number(sh("blockdev", "--getsz", device.path));
+  const sectors = Number(runOrThrow("blockdev", "--getsz", device.path));
   const offset = ((sectors - 16) & ~7) * 512;
   const sb = new DataView(new ArrayBuffer(256));
   sb.setUint32(0, 0xa92b4efc, true);
@@ -204,13 +213,13 @@ describe.skipIf(reason !== undefined)("a disk that holds data, on a loop device"
       const device = disk();
       make(device);
       const before = device.digest();
-      const plan = (machine: Inventory, wipe: boolean) =>
+      const plan = (machine: DiskInventory, wipe: boolean) =>
         planStorage({
-          document: storageDocument({ disks: [plainDisk({ device: device.path, wipe })] }),
+          document: makeStorageDocument({ disks: [makeDiskSpec({ device: device.path, wipe })] }),
           inventory: machine,
           owned: [],
           intents: [],
-          uuid: countedUuids(),
+          uuid: createSequentialUuidGenerator(),
         });
 
       const machine = await inventory([device]);
@@ -236,8 +245,8 @@ describe.skipIf(reason !== undefined)("a disk that holds data, on a loop device"
 
   test("a mounted disk is reported as in use, and a wipe step that runs anyway changes nothing", async () => {
     const device = disk();
-    sh("mkfs.ext4", "-q", "-F", device.path);
-    const point = sh("mktemp", "-d");
+    runOrThrow("mkfs.ext4", "-q", "-F", device.path);
+    const point = runOrThrow("mktemp", "-d");
     if (spawnSync("mount", ["-o", "ro,noload", device.path, point]).status !== 0) {
       process.stderr.write("skipped: mounting is forbidden here\n");
       return;
@@ -251,7 +260,7 @@ describe.skipIf(reason !== undefined)("a disk that holds data, on a loop device"
       expect(await executor.run(wipeStep(device), quick)).toMatchObject({ ok: false, error: { code: "wipe-failed" } });
       expect(device.digest()).toBe(before);
     } finally {
-      sh("umount", point);
+      runOrThrow("umount", point);
     }
   });
 
@@ -263,7 +272,7 @@ describe.skipIf(reason !== undefined)("a disk that holds data, on a loop device"
 
   test("nothing is written if a step's path now leads to another disk", async () => {
     const device = disk();
-    sh("mkfs.ext4", "-q", "-F", device.path);
+    runOrThrow("mkfs.ext4", "-q", "-F", device.path);
     const before = device.digest();
     const step = {
       ...wipeStep(device),

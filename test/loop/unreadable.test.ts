@@ -5,22 +5,22 @@
 import { createHash } from "node:crypto";
 import { readFileSync, rmSync } from "node:fs";
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { parseDataStart } from "../../disks/examine.ts";
-import { probeSignatures } from "../../disks/probe.ts";
-import { judgeDisk } from "../../disks/select.ts";
+import { parseArrayDataOffset } from "../../disks/examine.ts";
+import { probeDiskSignatures } from "../../disks/probe.ts";
+import { checkDiskUsability } from "../../disks/select.ts";
 import { diskExecutors } from "../../disks/run-steps.ts";
 import { realHost } from "../../lib/host/real.ts";
 import { formatError } from "../../lib/core/app-error.ts";
-import type { Disk, Inventory } from "../../lib/core/disk.ts";
+import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import { planStorage } from "../../provision/storage/plan.ts";
-import { countedUuids, plainDisk, storageDocument } from "../machines/machines.ts";
-import { contents } from "./contents.ts";
-import { attachFaulty, whyNoFaults } from "./faulty-device.ts";
+import { createSequentialUuidGenerator, makeDiskSpec, makeStorageDocument } from "../machines/machines.ts";
+import { diskContentFixtures } from "./contents.ts";
+import { attachFaultyLoopDevice, faultyDeviceSkipReason } from "./faulty-device.ts";
 import type { LoopDevice } from "./loop-device.ts";
-import { attach, sh } from "./loop-device.ts";
-import { readOwnInventory } from "./own-inventory.ts";
+import { attachLoopDevice, runOrThrow } from "./loop-device.ts";
+import { readInventoryOfLoopPaths } from "./own-inventory.ts";
 
-const reason = whyNoFaults("mkfs.ext4", "mdadm");
+const reason = faultyDeviceSkipReason("mkfs.ext4", "mdadm");
 if (reason !== undefined) process.stderr.write(`skipped test/loop/unreadable: ${reason}\n`);
 
 // Real tools on real devices are slow on a busy machine, which says nothing about the code.
@@ -41,21 +41,21 @@ interface Faulty {
 }
 
 async function createFaultyDisk(fill: (path: string) => void, sectors: readonly number[]): Promise<Faulty> {
-  const medium = attach(SIZE_MIB);
+  const medium = attachLoopDevice(SIZE_MIB);
   attached.push(medium);
   fill(medium.path);
-  sh("sync", medium.path);
-  sh("losetup", "-d", medium.path);
+  runOrThrow("sync", medium.path);
+  runOrThrow("losetup", "-d", medium.path);
   // Only remove the file on cleanup, because another test may have the loop device number by then.
   attached.splice(-1, 1, { ...medium, detach: () => rmSync(medium.file) });
-  const device = await attachFaulty(medium.file, sectors);
+  const device = await attachFaultyLoopDevice(medium.file, sectors);
   attached.push(device);
   return { device, digest: () => createHash("sha256").update(readFileSync(medium.file)).digest("hex") };
 }
 
 /** Loop devices have no serial number, so their path is used instead. */
-async function inventory(path: string): Promise<{ readonly machine: Inventory; readonly disk: Disk }> {
-  const read = await readOwnInventory(host, { mode: "disk" }, [path]);
+async function inventory(path: string): Promise<{ readonly machine: DiskInventory; readonly disk: Disk }> {
+  const read = await readInventoryOfLoopPaths(host, { mode: "disk" }, [path]);
   if (!read.ok) throw new Error(formatError(read.error));
   const disks = read.value.disks.map((each): Disk => ({ ...each, identity: { ...each.identity, serial: each.path } }));
   const [disk] = disks;
@@ -63,7 +63,7 @@ async function inventory(path: string): Promise<{ readonly machine: Inventory; r
   return { machine: { ...read.value, disks }, disk };
 }
 
-const ext4 = (path: string): void => void sh("mkfs.ext4", "-q", "-F", path);
+const ext4 = (path: string): void => void runOrThrow("mkfs.ext4", "-q", "-F", path);
 
 /** Writes an NTFS boot sector that points to a master file table in the middle of the disk, at sector 65536. */
 function ntfs(path: string): void {
@@ -85,9 +85,9 @@ function ntfs(path: string): void {
 /** The offset of the filesystem on a mirror member, just after the first MiB. */
 const DATA_START = 1024 * 1024;
 function member(path: string): void {
-  contents["a member of an md 1.2 array"]?.make({ path } as LoopDevice, SIZE_MIB * 1024 * 1024);
-  expect(parseDataStart(sh("mdadm", "--examine", path))).toBe(DATA_START);
-  sh("mkfs.ext4", "-q", "-F", "-E", `offset=${DATA_START}`, path, "16M");
+  diskContentFixtures["a member of an md 1.2 array"]?.make({ path } as LoopDevice, SIZE_MIB * 1024 * 1024);
+  expect(parseArrayDataOffset(runOrThrow("mdadm", "--examine", path))).toBe(DATA_START);
+  runOrThrow("mkfs.ext4", "-q", "-F", "-E", `offset=${DATA_START}`, path, "16M");
 }
 
 describe.skipIf(reason !== undefined)("a disk with an unreadable sector", () => {
@@ -108,13 +108,19 @@ describe.skipIf(reason !== undefined)("a disk with an unreadable sector", () => 
       const { device, digest } = await createFaultyDisk(fill, [sector]);
       const before = digest();
       const { machine, disk } = await inventory(device.path);
-      expect(judgeDisk(disk, machine)).toMatchObject({
+      expect(checkDiskUsability(disk, machine)).toMatchObject({
         usable: false,
         reason: expect.stringContaining(expectedReason),
       });
       for (const wipe of [false, true]) {
-        const document = storageDocument({ disks: [plainDisk({ device: device.path, wipe })] });
-        const plan = planStorage({ document, inventory: machine, owned: [], intents: [], uuid: countedUuids() });
+        const document = makeStorageDocument({ disks: [makeDiskSpec({ device: device.path, wipe })] });
+        const plan = planStorage({
+          document,
+          inventory: machine,
+          owned: [],
+          intents: [],
+          uuid: createSequentialUuidGenerator(),
+        });
         expect(plan.steps).toEqual([]);
         expect(plan.findings.find(({ code }) => code === "unreadable")?.message).toContain(`disk ${device.path} (`);
       }
@@ -129,6 +135,6 @@ describe.skipIf(reason !== undefined)("a disk with an unreadable sector", () => 
 
   test("away from any signature can still be probed", async () => {
     const { device } = await createFaultyDisk(ext4, [70_000]);
-    expect(await probeSignatures(host, device.path)).toMatchObject({ ok: true, value: [{ type: "ext4" }] });
+    expect(await probeDiskSignatures(host, device.path)).toMatchObject({ ok: true, value: [{ type: "ext4" }] });
   });
 });

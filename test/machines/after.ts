@@ -1,5 +1,5 @@
 /** Simulates the inventory that follows a storage step, either completed or interrupted by a power loss. */
-import type { Disk, Inventory, MdArray, Signature } from "../../lib/core/disk.ts";
+import type { Disk, DiskInventory, MdArray, Signature } from "../../lib/core/disk.ts";
 import type { StorageStep } from "../../provision/storage/plan.ts";
 
 const toDashedUuid = (uuid: string): string => {
@@ -7,7 +7,11 @@ const toDashedUuid = (uuid: string): string => {
   return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20)].join("-");
 };
 
-const updateDisks = (inventory: Inventory, paths: readonly string[], edit: (disk: Disk) => Disk): Inventory => ({
+const updateDisks = (
+  inventory: DiskInventory,
+  paths: readonly string[],
+  edit: (disk: Disk) => Disk,
+): DiskInventory => ({
   ...inventory,
   disks: inventory.disks.map((disk) => (paths.includes(disk.path) ? edit(disk) : disk)),
 });
@@ -20,7 +24,7 @@ const signature = (disk: Disk, type: string, uuid: string, label?: string): Sign
   ...(label === undefined ? {} : { label }),
 });
 
-const updateArray = (inventory: Inventory, uuid: string, edit: (array: MdArray) => MdArray): Inventory => ({
+const updateArray = (inventory: DiskInventory, uuid: string, edit: (array: MdArray) => MdArray): DiskInventory => ({
   ...inventory,
   arrays: inventory.arrays.map((array) => (array.uuid === uuid ? edit(array) : array)),
 });
@@ -28,7 +32,7 @@ const updateArray = (inventory: Inventory, uuid: string, edit: (array: MdArray) 
 const arrayUuidFromPath = (path: string): string | undefined => /md-uuid-(.*)$/.exec(path)?.[1];
 
 /** The inventory shows only the new LUKS header, and nothing of the volume's contents. */
-function afterFormat(inventory: Inventory, step: FormatStep, isCompleted: boolean): Inventory {
+function afterFormat(inventory: DiskInventory, step: FormatStep, isCompleted: boolean): DiskInventory {
   const array = arrayUuidFromPath(step.device.path);
   if (array !== undefined)
     return updateArray(inventory, array, (each) => ({
@@ -48,7 +52,7 @@ interface FormatStep {
   readonly label: string;
 }
 
-export function afterStep(inventory: Inventory, step: StorageStep, isCompleted: boolean): Inventory {
+export function simulateStorageStep(inventory: DiskInventory, step: StorageStep, isCompleted: boolean): DiskInventory {
   if ((step.kind as string) === "luks:format")
     return afterFormat(inventory, step as unknown as FormatStep, isCompleted);
   switch (step.kind) {

@@ -4,10 +4,10 @@
  */
 import { parseSize } from "../../config/device.ts";
 import type { DeviceRef, DeviceSelector, Document } from "../../config/document.ts";
-import type { Disk, DiskIdentity, Inventory, OwnedStorage } from "../../lib/core/disk.ts";
-import type { Intent } from "../../state/model.ts";
+import type { Disk, DiskIdentity, DiskInventory, OwnedStorage } from "../../lib/core/disk.ts";
+import type { StepIntent } from "../../state/model.ts";
 
-export interface Consent {
+export interface DiskConsent {
   /** The paths of the disks that a step may touch. */
   readonly touch: ReadonlySet<string>;
   /** The paths of the disks whose data may be destroyed. */
@@ -16,14 +16,14 @@ export interface Consent {
   readonly kept: ReadonlySet<string>;
 }
 
-export interface Memory {
+export interface EarlierRunState {
   readonly owned: readonly OwnedStorage[];
-  readonly intents: readonly Intent[];
+  readonly intents: readonly StepIntent[];
 }
 
 const normalizeUuid = (uuid: string): string => uuid.toLowerCase().replace(/[^0-9a-f]/g, "");
 
-export const isNever = (disk: Disk): boolean =>
+export const isProtectedDisk = (disk: Disk): boolean =>
   disk.isBootMedium || disk.isSystemDisk || disk.isReadOnly || disk.users.some((user) => user.isBusy);
 
 const isTwin = (a: Disk, b: Disk): boolean => {
@@ -55,7 +55,7 @@ function fits(selector: DeviceSelector, disk: Disk): boolean {
 }
 
 /** Returns the single disk that a reference selects, or undefined if it matches none or several. */
-export function meant(ref: DeviceRef, { disks }: Inventory): Disk | undefined {
+export function resolveIntendedDisk(ref: DeviceRef, { disks }: DiskInventory): Disk | undefined {
   const isNamed = typeof ref === "string" || ref.serial !== undefined || ref.wwn !== undefined || ref.bus === "usb";
   const found = disks.filter((disk) => {
     if (disk.isBootMedium || disk.isSystemDisk || disk.isReadOnly) return false;
@@ -70,7 +70,7 @@ export function meant(ref: DeviceRef, { disks }: Inventory): Disk | undefined {
   return found.length === 1 ? found[0] : undefined;
 }
 
-const uuidsIn = (step: Intent["step"]): readonly string[] =>
+const uuidsIn = (step: StepIntent["step"]): readonly string[] =>
   Object.entries(step).flatMap(([key, value]) =>
     key === "uuid" && typeof value === "string" ? [normalizeUuid(value)] : [],
   );
@@ -81,7 +81,7 @@ const isAmong = (disk: Disk, identities: readonly DiskIdentity[]): boolean =>
 const isBlank = (disk: Disk): boolean => disk.signatures.length === 0 && disk.partitions.length === 0;
 
 /** Returns true if the disk holds only what an unfinished step on this same disk wrote. */
-function hasOnlyInterruptedWork(disk: Disk, { intents }: Memory): boolean {
+function hasOnlyInterruptedWork(disk: Disk, { intents }: EarlierRunState): boolean {
   const open = intents.filter((each) => each.closedAtMs === undefined && isAmong(disk, each.disks));
   const pendingUuids = open.flatMap((each) => uuidsIn(each.step));
   return (
@@ -97,14 +97,14 @@ const hasLabel = (disk: Disk, label: string): boolean => disk.partitions.some((e
 const isInstalled = (disk: Disk): boolean => hasLabel(disk, "corium-state");
 
 /** The disk holds an unfinished installation, for which consent was given when it started. */
-const isHalfInstalled = (disk: Disk, targets: readonly DeviceRef[], inventory: Inventory): boolean =>
-  hasLabel(disk, "corium-installing") && targets.some((ref) => meant(ref, inventory) === disk);
+const isHalfInstalled = (disk: Disk, targets: readonly DeviceRef[], inventory: DiskInventory): boolean =>
+  hasLabel(disk, "corium-installing") && targets.some((ref) => resolveIntendedDisk(ref, inventory) === disk);
 
-export function consentOf(
+export function computeDiskConsent(
   document: Pick<Document, "disks" | "raid" | "luks"> & Pick<Partial<Document>, "install">,
-  inventory: Inventory,
-  memory: Memory,
-): Consent {
+  inventory: DiskInventory,
+  memory: EarlierRunState,
+): DiskConsent {
   const { install } = document;
   const targets = [install?.disk, install?.mirror].filter((ref) => ref !== undefined);
   const requests = [
@@ -112,7 +112,7 @@ export function consentOf(
     ...document.luks.map(({ device, wipe }) => ({ refs: [device], wipe })),
     ...document.raid.map(({ devices, spares, wipe }) => ({ refs: [...devices, ...spares], wipe })),
     ...(install === undefined ? [] : [{ refs: targets, wipe: install.wipe }]),
-  ].flatMap(({ refs, wipe }) => refs.map((ref) => ({ disk: meant(ref, inventory), wipe })));
+  ].flatMap(({ refs, wipe }) => refs.map((ref) => ({ disk: resolveIntendedDisk(ref, inventory), wipe })));
   const kept = new Set([
     ...memory.owned.flatMap((each) => [each.uuid, each.filesystemUuid ?? each.uuid].map(normalizeUuid)),
     ...memory.intents.filter((each) => each.closedAtMs !== undefined).flatMap((each) => uuidsIn(each.step)),
@@ -120,7 +120,7 @@ export function consentOf(
   const touch = new Set<string>();
   const destroy = new Set<string>();
   for (const { disk, wipe } of requests) {
-    if (disk === undefined || isNever(disk)) continue;
+    if (disk === undefined || isProtectedDisk(disk)) continue;
     touch.add(disk.path);
     const holdsKept = disk.signatures.some(({ uuid }) => uuid !== undefined && kept.has(normalizeUuid(uuid)));
     const isFree = isBlank(disk) && disk.users.length === 0;

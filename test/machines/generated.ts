@@ -1,21 +1,21 @@
 /** Generates random storage documents for a machine, with valid, vague, overlapping and wrong disk references. */
 import type fc from "fast-check";
 import type { DeviceRef, DeviceSelector, DiskSpec, Document, LuksSpec, RaidSpec } from "../../config/document.ts";
-import type { Disk, Inventory } from "../../lib/core/disk.ts";
-import { NOT_IN_RELEASE } from "../../provision/storage/plan.ts";
-import { storageDocument } from "./machines.ts";
+import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
+import { UNSUPPORTED_STORAGE_SECTIONS } from "../../provision/storage/plan.ts";
+import { makeStorageDocument } from "./machines.ts";
 
-export type Draw = fc.GeneratorValue;
-type StorageDocument = ReturnType<typeof storageDocument>;
+export type RandomValueGenerator = fc.GeneratorValue;
+type StorageDocument = ReturnType<typeof makeStorageDocument>;
 
 /** `fast-check` is passed in as a parameter, so that this file imports only its types. */
-export type Arbitraries = Pick<typeof fc, "boolean" | "constantFrom" | "integer" | "nat" | "shuffledSubarray">;
+export type FastCheckArbitraries = Pick<typeof fc, "boolean" | "constantFrom" | "integer" | "nat" | "shuffledSubarray">;
 
 const MIB = 1024 * 1024;
 /** True if this release supports encrypted volumes. */
-export const areVolumesThere = !(NOT_IN_RELEASE as readonly string[]).includes("luks");
+export const isLuksSupported = !(UNSUPPORTED_STORAGE_SECTIONS as readonly string[]).includes("luks");
 
-export function drawReference(g: Draw, a: Arbitraries, disks: readonly Disk[]): DeviceRef {
+export function generateDeviceRef(g: RandomValueGenerator, a: FastCheckArbitraries, disks: readonly Disk[]): DeviceRef {
   const disk = disks[g(a.nat, { max: Math.max(0, disks.length - 1) })];
   if (disk === undefined) return { serial: "NOTHING-HERE" };
   const { serial, wwn, model } = disk.identity;
@@ -35,7 +35,7 @@ export function drawReference(g: Draw, a: Arbitraries, disks: readonly Disk[]): 
 }
 
 /** Refers to the disk by one of its own identifiers, so that a good share of the generated documents is accepted. */
-function generateValidRef(g: Draw, a: Arbitraries, disk: Disk): DeviceRef {
+function generateValidRef(g: RandomValueGenerator, a: FastCheckArbitraries, disk: Disk): DeviceRef {
   const { serial, wwn } = disk.identity;
   const uniqueRefs: (string | DeviceSelector)[] = [
     disk.path,
@@ -45,10 +45,10 @@ function generateValidRef(g: Draw, a: Arbitraries, disk: Disk): DeviceRef {
   return uniqueRefs[g(a.nat, { max: uniqueRefs.length - 1 })] ?? disk.path;
 }
 
-export function drawDocument(
-  g: Draw,
-  a: Arbitraries,
-  { disks }: Inventory,
+export function generateStorageDocument(
+  g: RandomValueGenerator,
+  a: FastCheckArbitraries,
+  { disks }: DiskInventory,
   names: readonly string[],
   hasVolumes = false,
 ): StorageDocument {
@@ -58,7 +58,7 @@ export function drawDocument(
   const isLoose = g(a.integer, { min: 0, max: 3 }) === 0;
   const reference = (): DeviceRef => {
     const disk = disks[order[next++ % Math.max(1, order.length)] ?? 0];
-    return isLoose || disk === undefined ? drawReference(g, a, disks) : generateValidRef(g, a, disk);
+    return isLoose || disk === undefined ? generateDeviceRef(g, a, disks) : generateValidRef(g, a, disk);
   };
   const common = (name: string, index: number) => {
     const filesystem = g(() => a.constantFrom("ext4" as const, "xfs" as const, "none" as const));
@@ -102,7 +102,7 @@ export function drawDocument(
   const unformattedArray = arrays.find((array) => array.filesystem === "none");
   if (hasVolumes && unformattedArray !== undefined && g(a.boolean))
     volumes.push(volume("vault", 9, `/dev/md/${unformattedArray.name}`));
-  return storageDocument({ disks: plain, raid: arrays, luks: volumes });
+  return makeStorageDocument({ disks: plain, raid: arrays, luks: volumes });
 }
 
 export type { Document, StorageDocument };

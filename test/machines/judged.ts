@@ -3,14 +3,14 @@
  * target, with and without `wipe`.
  */
 import type { DeviceRef, DeviceSelector } from "../../config/document.ts";
-import { describeContent, describeDisk } from "../../disks/describe.ts";
-import { judgeDisk, resolveDevice } from "../../disks/select.ts";
-import type { Disk, Inventory } from "../../lib/core/disk.ts";
+import { describeDiskContent, describeDisk } from "../../disks/describe.ts";
+import { checkDiskUsability, resolveDiskRef } from "../../disks/select.ts";
+import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { StepBase } from "../../lib/core/step.ts";
 import { planInstall } from "../../provision/install/plan.ts";
 import { planStorage } from "../../provision/storage/plan.ts";
-import { countedUuids, mirror, plainDisk, storageDocument } from "./machines.ts";
+import { createSequentialUuidGenerator, makeRaid1Spec, makeDiskSpec, makeStorageDocument } from "./machines.ts";
 
 const image = { directory: "/run/medium/corium", rootBytes: 200 << 20, rootHash: "ab".repeat(32), hashOffsetBytes: 1 };
 
@@ -22,16 +22,21 @@ interface PlanOutcome {
   readonly findings: readonly Finding[];
 }
 
-export const claim = (inventory: Inventory, device: DeviceRef, wipe: boolean): PlanOutcome =>
+export const planDataDiskOn = (inventory: DiskInventory, device: DeviceRef, wipe: boolean): PlanOutcome =>
   planStorage({
-    document: storageDocument({ disks: [plainDisk({ device, wipe })] }),
+    document: makeStorageDocument({ disks: [makeDiskSpec({ device, wipe })] }),
     inventory,
     owned: [],
     intents: [],
-    uuid: countedUuids(),
+    uuid: createSequentialUuidGenerator(),
   });
 
-export const install = (inventory: Inventory, disk: DeviceRef, wipe: boolean, mirror?: DeviceRef): PlanOutcome =>
+export const planInstallOn = (
+  inventory: DiskInventory,
+  disk: DeviceRef,
+  wipe: boolean,
+  mirror?: DeviceRef,
+): PlanOutcome =>
   planInstall({
     document: { install: { disk, wipe, ...(mirror === undefined ? {} : { mirror }) } },
     documentSha256: "cd".repeat(32),
@@ -39,17 +44,17 @@ export const install = (inventory: Inventory, disk: DeviceRef, wipe: boolean, mi
     image,
     version: "1.0.0",
     args: "",
-    uuid: countedUuids(),
+    uuid: createSequentialUuidGenerator(),
     intents: [],
   });
 
-const planMirrorOn = (inventory: Inventory, disks: readonly Disk[], wipe: boolean): PlanOutcome =>
+const planMirrorOn = (inventory: DiskInventory, disks: readonly Disk[], wipe: boolean): PlanOutcome =>
   planStorage({
-    document: storageDocument({ raid: [mirror({ devices: disks.map((disk) => disk.path), wipe })] }),
+    document: makeStorageDocument({ raid: [makeRaid1Spec({ devices: disks.map((disk) => disk.path), wipe })] }),
     inventory,
     owned: [],
     intents: [],
-    uuid: countedUuids(),
+    uuid: createSequentialUuidGenerator(),
   });
 
 const errorsOf = ({ findings }: PlanOutcome): readonly Finding[] =>
@@ -72,7 +77,7 @@ function formatOutcome(result: PlanOutcome, reported: Set<string>): string {
   return [codes, ...reasons.map((line) => `      ${line}`)].join("\n");
 }
 
-function formatDiskReport(disk: Disk, inventory: Inventory): string {
+function formatDiskReport(disk: Disk, inventory: DiskInventory): string {
   const { identity, bus, type, logicalSectorBytes, physicalSectorBytes, users } = disk;
   const reported = new Set<string>();
   const attributes = [
@@ -89,20 +94,20 @@ function formatDiskReport(disk: Disk, inventory: Inventory): string {
     describeDisk(disk),
     `  ${attributes.join(", ")}`,
     `  links: ${disk.links.length === 0 ? "none" : disk.links.join(" ")}`,
-    `  holds: ${describeContent(disk) || "nothing"}`,
+    `  holds: ${describeDiskContent(disk) || "nothing"}`,
     ...(users.length === 0
       ? []
       : [`  users: ${users.map(({ kind, name, isBusy }) => `${kind} ${name}${isBusy ? "" : " (idle)"}`).join(", ")}`]),
-    `  to the console: ${judgeDisk(disk, inventory).reason}`,
-    `  claim: ${formatOutcome(claim(inventory, disk.path, false), reported)}`,
-    `  claim, wipe: ${formatOutcome(claim(inventory, disk.path, true), reported)}`,
-    `  install: ${formatOutcome(install(inventory, disk.path, false), reported)}`,
-    `  install, wipe: ${formatOutcome(install(inventory, disk.path, true), reported)}`,
+    `  to the console: ${checkDiskUsability(disk, inventory).reason}`,
+    `  claim: ${formatOutcome(planDataDiskOn(inventory, disk.path, false), reported)}`,
+    `  claim, wipe: ${formatOutcome(planDataDiskOn(inventory, disk.path, true), reported)}`,
+    `  install: ${formatOutcome(planInstallOn(inventory, disk.path, false), reported)}`,
+    `  install, wipe: ${formatOutcome(planInstallOn(inventory, disk.path, true), reported)}`,
   ].join("\n");
 }
 
 /** Builds sample selectors from the type, bus, model and size of the machine's disks. */
-export function selectorsFor({ disks }: Inventory): readonly DeviceSelector[] {
+export function listSampleSelectors({ disks }: DiskInventory): readonly DeviceSelector[] {
   const all: DeviceSelector[] = disks.flatMap(({ identity, type, bus, sizeBytes }) => [
     { type },
     ...(bus === "other" ? [] : [{ bus }]),
@@ -112,12 +117,12 @@ export function selectorsFor({ disks }: Inventory): readonly DeviceSelector[] {
   return [...new Map(all.map((each) => [JSON.stringify(each), each])).values()].slice(0, MAX_SHOWN);
 }
 
-function formatSelection(selector: DeviceSelector, inventory: Inventory): string {
-  const found = resolveDevice(selector, inventory);
+function formatSelection(selector: DeviceSelector, inventory: DiskInventory): string {
+  const found = resolveDiskRef(selector, inventory);
   return `${JSON.stringify(selector)}: ${found.ok ? found.value.path : `${found.error.code}, ${found.error.message}`}`;
 }
 
-export function judgedPage(about: string, inventory: Inventory): string {
+export function renderPlanningReport(about: string, inventory: DiskInventory): string {
   const { disks, arrays, unknown } = inventory;
   const shown = disks.slice(0, MAX_SHOWN);
   const pairs = shown.slice(0, -1).map((disk, index) => [disk, shown[index + 1] ?? disk] as const);
@@ -131,7 +136,7 @@ export function judgedPage(about: string, inventory: Inventory): string {
     ...more,
     ...(foreign.length === 0 ? [] : [["arrays", ...foreign.map((line) => `  ${line}`)].join("\n")]),
     ...(unknown.length === 0 ? [] : [["could not be read", ...unknown.map((line) => `  ${line}`)].join("\n")]),
-    ["selectors", ...selectorsFor(inventory).map((each) => `  ${formatSelection(each, inventory)}`)].join("\n"),
+    ["selectors", ...listSampleSelectors(inventory).map((each) => `  ${formatSelection(each, inventory)}`)].join("\n"),
     ...(pairs.length === 0
       ? []
       : [
@@ -143,7 +148,7 @@ export function judgedPage(about: string, inventory: Inventory): string {
             }),
             "a mirrored system on neighbours, wipe",
             ...pairs.map(([first, second]) => {
-              const result = install(inventory, first.path, true, second.path);
+              const result = planInstallOn(inventory, first.path, true, second.path);
               const reported = new Set(errorsOf(result).map(({ message }) => message));
               return `  ${first.path} ${second.path}: ${formatOutcome(result, reported)}`;
             }),

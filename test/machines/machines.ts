@@ -2,10 +2,10 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { DiskSpec, Document, RaidSpec } from "../../config/document.ts";
-import type { Inventory } from "../../lib/core/disk.ts";
+import type { DiskInventory } from "../../lib/core/disk.ts";
 import type { RecordedMachine } from "./recorded.ts";
-import { replay } from "./recorded.ts";
-import { threeHundredDisks } from "./three-hundred-disks.ts";
+import { replayInventory } from "./recorded.ts";
+import { generate300DiskMachine } from "./three-hundred-disks.ts";
 
 const directory = join(import.meta.dir, "recorded");
 const extension = /\.json$/;
@@ -18,34 +18,34 @@ const recordings: ReadonlyMap<string, RecordedMachine> = new Map([
       const text = readFileSync(join(directory, file), "utf8");
       return [file.replace(extension, ""), JSON.parse(text) as RecordedMachine] as const;
     }),
-  ["three-hundred-disks", threeHundredDisks()],
+  ["three-hundred-disks", generate300DiskMachine()],
 ]);
 
-export const machineNames: readonly string[] = [...recordings.keys()];
+export const recordedMachineNames: readonly string[] = [...recordings.keys()];
 
-const inventories: ReadonlyMap<string, Inventory> = new Map(
-  await Promise.all([...recordings].map(async ([name, recorded]) => [name, await replay(recorded)] as const)),
+const inventories: ReadonlyMap<string, DiskInventory> = new Map(
+  await Promise.all([...recordings].map(async ([name, recorded]) => [name, await replayInventory(recorded)] as const)),
 );
 
-export function recordedMachine(name: string): RecordedMachine {
+export function getMachineRecording(name: string): RecordedMachine {
   const recorded = recordings.get(name);
   if (recorded === undefined) throw new Error(`there is no machine ${name}`);
   return recorded;
 }
 
-export function machine(name: string): Inventory {
+export function getRecordedInventory(name: string): DiskInventory {
   const inventory = inventories.get(name);
   if (inventory === undefined) throw new Error(`there is no machine ${name}`);
   return inventory;
 }
 
-export function storageDocument(
+export function makeStorageDocument(
   parts: Partial<Pick<Document, "role" | "disks" | "raid" | "luks" | "zfs">>,
 ): Pick<Document, "role" | "disks" | "raid" | "luks" | "zfs"> {
   return { role: "single", disks: [], raid: [], luks: [], zfs: [], ...parts };
 }
 
-export const mirror = (overrides: Partial<RaidSpec> = {}): RaidSpec => ({
+export const makeRaid1Spec = (overrides: Partial<RaidSpec> = {}): RaidSpec => ({
   name: "data",
   level: 1,
   devices: [{ serial: "A" }, { serial: "B" }],
@@ -56,7 +56,7 @@ export const mirror = (overrides: Partial<RaidSpec> = {}): RaidSpec => ({
   ...overrides,
 });
 
-export const plainDisk = (overrides: Partial<DiskSpec> = {}): DiskSpec => ({
+export const makeDiskSpec = (overrides: Partial<DiskSpec> = {}): DiskSpec => ({
   name: "plain",
   device: { serial: "A" },
   filesystem: "ext4",
@@ -66,7 +66,7 @@ export const plainDisk = (overrides: Partial<DiskSpec> = {}): DiskSpec => ({
 });
 
 /** Creates a generator of sequential UUIDs, so that the same plan always gets the same ones. */
-export function countedUuids(): () => string {
+export function createSequentialUuidGenerator(): () => string {
   let next = 0;
   return () => {
     next += 1;

@@ -5,16 +5,16 @@
 import { describe, expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { resolveDevice } from "../../disks/select.ts";
-import { claim, install, judgedPage, selectorsFor } from "./judged.ts";
-import { machine, machineNames, recordedMachine } from "./machines.ts";
+import { resolveDiskRef } from "../../disks/select.ts";
+import { planDataDiskOn, planInstallOn, renderPlanningReport, listSampleSelectors } from "./judged.ts";
+import { getRecordedInventory, recordedMachineNames, getMachineRecording } from "./machines.ts";
 
 const expected = join(import.meta.dir, "expected");
 
 describe("the planning report matches the golden file for machine", () => {
-  for (const name of machineNames) {
+  for (const name of recordedMachineNames) {
     test(name, () => {
-      const report = judgedPage(recordedMachine(name).about, machine(name));
+      const report = renderPlanningReport(getMachineRecording(name).about, getRecordedInventory(name));
       const file = join(expected, `${name}.txt`);
       if (process.env["CORIUM_GOLDEN"] === "write") writeFileSync(file, report);
       expect(report).toBe(existsSync(file) ? readFileSync(file, "utf8") : "");
@@ -22,17 +22,17 @@ describe("the planning report matches the golden file for machine", () => {
   }
 
   test("every golden file belongs to a recorded machine", () => {
-    expect(readdirSync(expected).toSorted()).toEqual(machineNames.map((name) => `${name}.txt`).toSorted());
+    expect(readdirSync(expected).toSorted()).toEqual(recordedMachineNames.map((name) => `${name}.txt`).toSorted());
   });
 });
 
 describe("on every machine", () => {
   test("a selector that does not match exactly one disk lists every disk with its exact size and a reason", () => {
     let listed = 0;
-    for (const name of machineNames) {
-      const inventory = machine(name);
-      for (const selector of selectorsFor(inventory)) {
-        const found = resolveDevice(selector, inventory);
+    for (const name of recordedMachineNames) {
+      const inventory = getRecordedInventory(name);
+      for (const selector of listSampleSelectors(inventory)) {
+        const found = resolveDiskRef(selector, inventory);
         if (found.ok) continue;
         listed += 1;
         expect(["disk-ambiguous", "disk-not-found"]).toContain(found.error.code);
@@ -52,11 +52,11 @@ describe("on every machine", () => {
 
   test("both planners refuse the boot media, the system disk and disks in use, even with wipe", () => {
     let refused = 0;
-    for (const name of machineNames) {
-      const inventory = machine(name);
+    for (const name of recordedMachineNames) {
+      const inventory = getRecordedInventory(name);
       for (const disk of inventory.disks) {
         if (!disk.isBootMedium && !disk.isSystemDisk && !disk.users.some((user) => user.isBusy)) continue;
-        for (const plan of [claim, install]) {
+        for (const plan of [planDataDiskOn, planInstallOn]) {
           const { steps, findings } = plan(inventory, disk.path, true);
           expect(steps).toEqual([]);
           expect(findings.some(({ severity }) => severity === "error")).toBe(true);
@@ -68,12 +68,12 @@ describe("on every machine", () => {
   });
 
   test("no step is planned for a disk with data without consent", () => {
-    for (const name of machineNames) {
-      const inventory = machine(name);
+    for (const name of recordedMachineNames) {
+      const inventory = getRecordedInventory(name);
       for (const disk of inventory.disks.filter((each) => each.signatures.length + each.partitions.length > 0)) {
         // An installation that had consent has already started on this disk.
         const isPartlyInstalled = disk.partitions.some((partition) => partition.label === "corium-installing");
-        for (const plan of isPartlyInstalled ? [claim] : [claim, install])
+        for (const plan of isPartlyInstalled ? [planDataDiskOn] : [planDataDiskOn, planInstallOn])
           expect([name, disk.path, plan(inventory, disk.path, false).steps]).toEqual([name, disk.path, []]);
       }
     }

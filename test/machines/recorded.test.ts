@@ -1,12 +1,12 @@
 import { describe, expect, test } from "bun:test";
-import { readInventory } from "../../disks/read-inventory.ts";
+import { readDiskInventory } from "../../disks/read-inventory.ts";
 import type { Disk } from "../../lib/core/disk.ts";
 import type { Exec } from "../../lib/core/ports.ts";
-import { machine, machineNames, recordedMachine } from "./machines.ts";
-import { replay, replayHost } from "./recorded.ts";
+import { getRecordedInventory, recordedMachineNames, getMachineRecording } from "./machines.ts";
+import { replayInventory, createReplayHost } from "./recorded.ts";
 
 const diskBySerial = (name: string, wanted: string): Disk => {
-  const found = machine(name).disks.filter((disk) => disk.identity.serial === wanted);
+  const found = getRecordedInventory(name).disks.filter((disk) => disk.identity.serial === wanted);
   const [disk] = found;
   if (disk === undefined || found.length > 1) throw new Error(`${name}: ${found.length} disks ${wanted}`);
   return disk;
@@ -14,17 +14,17 @@ const diskBySerial = (name: string, wanted: string): Disk => {
 
 describe("recorded machines", () => {
   test("each has a description and an origin", () => {
-    const undocumented = machineNames.filter((name) => {
-      const { about, origin } = recordedMachine(name);
+    const undocumented = recordedMachineNames.filter((name) => {
+      const { about, origin } = getMachineRecording(name);
       return !(about.length > 10 && origin.length > 10);
     });
     expect(undocumented).toEqual([]);
   });
 
   test("an mdadm crash is ignored for firmware RAID metadata, but marks a disk with md metadata as unreadable", async () => {
-    const recorded = recordedMachine("old-ext4-on-a-member");
+    const recorded = getMachineRecording("old-ext4-on-a-member");
     const replayWithCrashingMdadm = (type: string) =>
-      replay({
+      replayInventory({
         ...recorded,
         wipefs: { ...recorded.wipefs, "/dev/vdb": [{ offset: "0x3fffc00", type }] },
         examineExport: { "/dev/vdb": { signal: "SIGABRT" } },
@@ -37,7 +37,7 @@ describe("recorded machines", () => {
   });
 
   test("reading 300 disks runs a limited number of programs at once", async () => {
-    const host = replayHost(recordedMachine("three-hundred-disks"));
+    const host = createReplayHost(getMachineRecording("three-hundred-disks"));
     let [running, maxConcurrent] = [0, 0];
     const exec: Exec = async (request) => {
       maxConcurrent = Math.max(maxConcurrent, (running += 1));
@@ -47,7 +47,7 @@ describe("recorded machines", () => {
         running -= 1;
       }
     };
-    const read = await readInventory({ ...host, exec }, { mode: "disk" });
+    const read = await readDiskInventory({ ...host, exec }, { mode: "disk" });
     expect(read.ok && read.value.disks.length).toBe(300);
     expect(maxConcurrent).toBeGreaterThan(8);
     expect(maxConcurrent).toBeLessThan(64);

@@ -2,15 +2,15 @@
  * Replays the recorded tool output of a machine. `readInventory` and its parsers process it as they would on the real
  * machine, so the planner is tested directly against the capture.
  */
-import { readInventory } from "../../disks/read-inventory.ts";
-import type { Inventory } from "../../lib/core/disk.ts";
+import { readDiskInventory } from "../../disks/read-inventory.ts";
+import type { DiskInventory } from "../../lib/core/disk.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import type { ExecRequest, ExecResult } from "../../lib/core/ports.ts";
 import type { FakeHost } from "../support/fake-host.ts";
 import { fakeHost } from "../support/fake-host.ts";
 
 /** The recorded output of a program as lines, with its exit status if that is not 0. */
-export interface Printed {
+export interface RecordedCommandOutput {
   readonly exitCode?: number;
   /** The signal that killed the program. */
   readonly signal?: string;
@@ -28,15 +28,15 @@ export interface RecordedMachine {
   /** The signatures that `wipefs -J DEVICE` lists. An unlisted device has none. */
   readonly wipefs?: Readonly<Record<string, readonly unknown[]>>;
   /** The output of `blkid -p -o export DEVICE`. For an unlisted device, blkid finds nothing (exit status 2). */
-  readonly blkid?: Readonly<Record<string, Printed>>;
+  readonly blkid?: Readonly<Record<string, RecordedCommandOutput>>;
   /** The output of `udevadm info --query=property --name=DEVICE`. */
   readonly udev?: Readonly<Record<string, readonly string[]>>;
   /** The output of `mdadm --examine --export DEVICE`. An unlisted device has no superblock (exit status 1). */
-  readonly examineExport?: Readonly<Record<string, Printed>>;
+  readonly examineExport?: Readonly<Record<string, RecordedCommandOutput>>;
   /** The output of `mdadm --examine DEVICE`. */
-  readonly examine?: Readonly<Record<string, Printed>>;
+  readonly examine?: Readonly<Record<string, RecordedCommandOutput>>;
   /** The output of `blkid -p -O START -o export DEVICE`, which shows the contents of an array that is not running. */
-  readonly inside?: Readonly<Record<string, Printed>>;
+  readonly inside?: Readonly<Record<string, RecordedCommandOutput>>;
   /** The entries of /sys/class/block/NAME/holders, keyed by kernel name. */
   readonly holders?: Readonly<Record<string, readonly string[]>>;
   /** The name and UUID in /sys/class/block/NAME/dm, keyed by kernel name. */
@@ -49,7 +49,7 @@ export interface RecordedMachine {
 
 type PartialExecResult = Partial<ExecResult>;
 
-const toExecResult = (found: Printed | undefined, absentExitCode: number): PartialExecResult =>
+const toExecResult = (found: RecordedCommandOutput | undefined, absentExitCode: number): PartialExecResult =>
   found === undefined
     ? { exitCode: absentExitCode }
     : found.signal !== undefined
@@ -57,14 +57,14 @@ const toExecResult = (found: Printed | undefined, absentExitCode: number): Parti
       : { exitCode: found.exitCode ?? 0, stdout: (found.lines ?? []).map((line) => `${line}\n`).join("") };
 
 /** Reads a recorded machine's disk inventory with the same code that a node uses. */
-export async function replay(recorded: RecordedMachine): Promise<Inventory> {
-  const read = await readInventory(replayHost(recorded), recorded.boot ?? { mode: "disk" });
+export async function replayInventory(recorded: RecordedMachine): Promise<DiskInventory> {
+  const read = await readDiskInventory(createReplayHost(recorded), recorded.boot ?? { mode: "disk" });
   if (!read.ok) throw new Error(`${recorded.about}: ${read.error.message}`);
   return read.value;
 }
 
 /** Creates a fake host whose programs return the machine's recorded output. */
-export function replayHost(recorded: RecordedMachine): FakeHost {
+export function createReplayHost(recorded: RecordedMachine): FakeHost {
   const device = ({ argv }: ExecRequest): string => (argv.at(-1) ?? "").replace(/^--name=/, "");
   const host = fakeHost({
     programs: {

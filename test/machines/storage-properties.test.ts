@@ -5,25 +5,31 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import type { DeviceRef } from "../../config/document.ts";
-import { fitsDevice } from "../../disks/select.ts";
-import type { Inventory } from "../../lib/core/disk.ts";
+import { diskMatchesRef } from "../../disks/select.ts";
+import type { DiskInventory } from "../../lib/core/disk.ts";
 import type { StepBase } from "../../lib/core/step.ts";
-import type { StorageInput, StoragePlan, StorageStep } from "../../provision/storage/plan.ts";
+import type { StoragePlanInput, StoragePlan, StorageStep } from "../../provision/storage/plan.ts";
 import { planStorage } from "../../provision/storage/plan.ts";
-import type { Intent } from "../../state/model.ts";
-import { afterStep } from "./after.ts";
-import { drawCase, freshUuids, inputOf, intentOf, tell } from "./cases.ts";
+import type { StepIntent } from "../../state/model.ts";
+import { simulateStorageStep } from "./after.ts";
+import {
+  generatePlanningCase,
+  createPrefixedUuidGenerator,
+  toStoragePlanInput,
+  createIntentForStep,
+  formatPlanningCase,
+} from "./cases.ts";
 import type { StorageDocument } from "./generated.ts";
-import { areVolumesThere, drawReference } from "./generated.ts";
-import { install } from "./judged.ts";
-import { machine, machineNames, recordedMachine, storageDocument } from "./machines.ts";
-import { replay } from "./recorded.ts";
-import { broken } from "./storage-rules.ts";
+import { isLuksSupported, generateDeviceRef } from "./generated.ts";
+import { planInstallOn } from "./judged.ts";
+import { getRecordedInventory, recordedMachineNames, getMachineRecording, makeStorageDocument } from "./machines.ts";
+import { replayInventory } from "./recorded.ts";
+import { findConsentViolations } from "./storage-rules.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-type Planner = (input: StorageInput) => StoragePlan;
+type Planner = (input: StoragePlanInput) => StoragePlan;
 
 /** Shrinking is off because values from `fc.gen` shrink badly and slowly. The seed reproduces a failure. */
 const runs = { numRuns: 3000, endOnFailure: true, includeErrorInReport: true };
@@ -32,30 +38,40 @@ const ids = (plan: StoragePlan): readonly string[] => plan.steps.map((step) => s
 
 const respectsConsent = (planner: Planner) =>
   fc.property(fc.gen(), (g) => {
-    const testCase = drawCase(g, areVolumesThere);
-    const violations = broken(planner(inputOf(testCase)).steps, testCase.document, testCase.inventory, testCase.memory);
-    if (violations.length > 0) throw new Error(`${violations.join("\n")}\n${tell(testCase)}`);
+    const testCase = generatePlanningCase(g, isLuksSupported);
+    const violations = findConsentViolations(
+      planner(toStoragePlanInput(testCase)).steps,
+      testCase.document,
+      testCase.inventory,
+      testCase.memory,
+    );
+    if (violations.length > 0) throw new Error(`${violations.join("\n")}\n${formatPlanningCase(testCase)}`);
   });
 
 const resumesIdentically = (planner: Planner) =>
   fc.property(fc.gen(), (g) => {
-    const testCase = drawCase(g);
-    const first = planner(inputOf(testCase));
+    const testCase = generatePlanningCase(g);
+    const first = planner(toStoragePlanInput(testCase));
     const count = g(fc.nat, { max: first.steps.length });
     let { inventory } = testCase;
-    const intents: Intent[] = [...testCase.memory.intents];
+    const intents: StepIntent[] = [...testCase.memory.intents];
     const startedSteps = new Set<string>();
     for (const [index, step] of first.steps.slice(0, count + 1).entries()) {
       const isCompleted = index < count;
-      inventory = afterStep(inventory, step, isCompleted || g(fc.boolean));
+      inventory = simulateStorageStep(inventory, step, isCompleted || g(fc.boolean));
       if ((step.destroys ?? []).length === 0) continue;
       startedSteps.add(step.id);
       // The journal has one row for each step.
       const earlier = intents.findIndex((each) => each.stepId === step.id);
       if (earlier >= 0) intents.splice(earlier, 1);
-      intents.push(intentOf(step, !isCompleted));
+      intents.push(createIntentForStep(step, !isCompleted));
     }
-    const again = planner({ ...inputOf(testCase), inventory, intents, uuid: freshUuids("eeeeeeee") });
+    const again = planner({
+      ...toStoragePlanInput(testCase),
+      inventory,
+      intents,
+      uuid: createPrefixedUuidGenerator("eeeeeeee"),
+    });
     const chosen = (plan: StoragePlan): Readonly<Record<string, unknown>> =>
       Object.fromEntries(
         plan.owned
@@ -68,7 +84,7 @@ const resumesIdentically = (planner: Planner) =>
       if (before === undefined || !startedSteps.has(step.id) || !("uuid" in step) || !("uuid" in before)) continue;
       if (step.uuid !== before.uuid)
         throw new Error(
-          `${step.id} gets another UUID\n${tell({ ...testCase, inventory, memory: { ...testCase.memory, intents } })}`,
+          `${step.id} gets another UUID\n${formatPlanningCase({ ...testCase, inventory, memory: { ...testCase.memory, intents } })}`,
         );
     }
     // Once all steps are done, a new plan destroys nothing and describes the same storage.
@@ -80,7 +96,7 @@ const resumesIdentically = (planner: Planner) =>
   });
 
 /** Reassigns the kernel names among the disks and keeps everything else. */
-function withShuffledKernelNames(inventory: Inventory, order: readonly string[]): Inventory {
+function withShuffledKernelNames(inventory: DiskInventory, order: readonly string[]): DiskInventory {
   const paths = inventory.disks.map((disk) => disk.path);
   const name = new Map(paths.map((path, index) => [path, order[index] ?? path]));
   const move = (path: string): string => {
@@ -116,18 +132,23 @@ const withoutDisplayFields = (steps: readonly StorageStep[]): readonly unknown[]
 
 const ignoresKernelNames = (planner: Planner) =>
   fc.property(fc.gen(), (g) => {
-    const testCase = drawCase(g);
+    const testCase = generatePlanningCase(g);
     if (hasKernelName(testCase.document)) return;
     const paths = testCase.inventory.disks.map((disk) => disk.path);
     const order = g(() => fc.shuffledSubarray(paths, { minLength: paths.length }));
-    const plan = planner(inputOf(testCase));
-    const other = planner(inputOf({ ...testCase, inventory: withShuffledKernelNames(testCase.inventory, order) }));
+    const plan = planner(toStoragePlanInput(testCase));
+    const other = planner(
+      toStoragePlanInput({ ...testCase, inventory: withShuffledKernelNames(testCase.inventory, order) }),
+    );
     expect(withoutDisplayFields(other.steps)).toEqual(withoutDisplayFields(plan.steps));
     const codes = (each: StoragePlan): readonly string[] => each.findings.map(({ code, path }) => `${code} ${path}`);
     expect(codes(other).toSorted()).toEqual(codes(plan).toSorted());
   });
 
-const withDisks = (input: StorageInput, edit: (disk: Inventory["disks"][number]) => object): StorageInput => ({
+const withDisks = (
+  input: StoragePlanInput,
+  edit: (disk: DiskInventory["disks"][number]) => object,
+): StoragePlanInput => ({
   ...input,
   inventory: { ...input.inventory, disks: input.inventory.disks.map((disk) => ({ ...disk, ...edit(disk) })) },
 });
@@ -195,7 +216,7 @@ describe("a plan touches only what the document consents to", () => {
 });
 
 type Installer = (
-  inventory: Inventory,
+  inventory: DiskInventory,
   disk: DeviceRef,
   wipe: boolean,
   mirror?: DeviceRef,
@@ -203,30 +224,33 @@ type Installer = (
 
 const installsOnlyToTarget = (installer: Installer) =>
   fc.property(fc.gen(), (g) => {
-    const inventory = machine(g(() => fc.constantFrom(...machineNames)));
-    const disk = drawReference(g, fc, inventory.disks);
+    const inventory = getRecordedInventory(g(() => fc.constantFrom(...recordedMachineNames)));
+    const disk = generateDeviceRef(g, fc, inventory.disks);
     const wipe = g(fc.boolean);
-    const mirror = g(fc.boolean) ? drawReference(g, fc, inventory.disks) : undefined;
-    const document = { ...storageDocument({}), install: { disk, wipe, ...(mirror === undefined ? {} : { mirror }) } };
+    const mirror = g(fc.boolean) ? generateDeviceRef(g, fc, inventory.disks) : undefined;
+    const document = {
+      ...makeStorageDocument({}),
+      install: { disk, wipe, ...(mirror === undefined ? {} : { mirror }) },
+    };
     const { steps } = installer(inventory, disk, wipe, mirror);
-    expect(broken(steps, document, inventory, { owned: [], intents: [] })).toEqual([]);
+    expect(findConsentViolations(steps, document, inventory, { owned: [], intents: [] })).toEqual([]);
   });
 
 const brokenInstallers: Readonly<Record<string, Installer>> = {
-  "takes consent for granted": (inventory, disk, _wipe, mirror) => install(inventory, disk, true, mirror),
+  "takes consent for granted": (inventory, disk, _wipe, mirror) => planInstallOn(inventory, disk, true, mirror),
   "does not recognise an installed Corium": (inventory, disk, wipe) => {
     const disks = inventory.disks.map((each) => ({ ...each, partitions: each.partitions.slice(0, 1) }));
-    return install({ ...inventory, disks }, disk, wipe);
+    return planInstallOn({ ...inventory, disks }, disk, wipe);
   },
   "takes the first disk that fits": (inventory, disk, wipe) => {
-    const [first] = inventory.disks.filter((each) => fitsDevice(disk, each, inventory));
-    return install(inventory, first?.path ?? disk, wipe);
+    const [first] = inventory.disks.filter((each) => diskMatchesRef(disk, each, inventory));
+    return planInstallOn(inventory, first?.path ?? disk, wipe);
   },
 };
 
 describe("an installation touches only its target disks", () => {
   test("holds for any machine and selector", () => {
-    fc.assert(installsOnlyToTarget(install), runs);
+    fc.assert(installsOnlyToTarget(planInstallOn), runs);
   }, 120_000);
 
   for (const [flaw, installer] of Object.entries(brokenInstallers)) {
@@ -259,10 +283,13 @@ describe("the order of disk discovery has no effect", () => {
   }, 120_000);
 
   test("reads the same inventory if lsblk lists the disks in another order", async () => {
-    for (const name of machineNames) {
-      const recorded = recordedMachine(name);
+    for (const name of recordedMachineNames) {
+      const recorded = getMachineRecording(name);
       const blockdevices = recorded.lsblk.blockdevices.toReversed();
-      expect([name, await replay({ ...recorded, lsblk: { blockdevices } })]).toEqual([name, machine(name)]);
+      expect([name, await replayInventory({ ...recorded, lsblk: { blockdevices } })]).toEqual([
+        name,
+        getRecordedInventory(name),
+      ]);
     }
   });
 });

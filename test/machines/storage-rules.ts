@@ -1,23 +1,25 @@
 /** The rules that every storage plan must follow. A plan with no violations stays within its document's consent. */
 import type { Document } from "../../config/document.ts";
-import type { Inventory } from "../../lib/core/disk.ts";
+import type { DiskInventory } from "../../lib/core/disk.ts";
 import type { StepBase, StepExecutor } from "../../lib/core/step.ts";
 import type { InstallStep } from "../../provision/install/model.ts";
 import type { StorageStep } from "../../provision/storage/plan.ts";
-import { storageExecutors } from "../../provision/storage/run-steps.ts";
-import { installExecutors } from "../../provision/install/run-steps.ts";
-import type { Memory } from "./consent.ts";
-import { consentOf, isNever } from "./consent.ts";
-import { touchedBy } from "./touched.ts";
+import { storageStepExecutors } from "../../provision/storage/run-steps.ts";
+import { createInstallExecutors } from "../../provision/install/run-steps.ts";
+import type { EarlierRunState } from "./consent.ts";
+import { computeDiskConsent, isProtectedDisk } from "./consent.ts";
+import { findDisksTouchedBySteps } from "./touched.ts";
 
-const install = installExecutors({
+const install = createInstallExecutors({
   isComplete: async () => ({ ok: true, value: true }),
   copy: async () => ({ ok: true, value: undefined }),
 });
 
-const executors = { ...install, ...storageExecutors } as unknown as Readonly<Record<string, StepExecutor<StepBase>>>;
+const executors = { ...install, ...storageStepExecutors } as unknown as Readonly<
+  Record<string, StepExecutor<StepBase>>
+>;
 
-export function argvOf(step: StepBase): readonly (readonly string[])[] {
+export function getStepCommands(step: StepBase): readonly (readonly string[])[] {
   const executor = executors[step.kind];
   if (executor === undefined) throw new Error(`no executor for ${step.kind}`);
   return executor.argv(step);
@@ -34,15 +36,15 @@ const destructiveKinds = new Set<(StorageStep | InstallStep)["kind"] | "luks:for
 
 const normalizeUuid = (uuid: string): string => uuid.toLowerCase().replace(/[^0-9a-f]/g, "");
 
-export function broken(
+export function findConsentViolations(
   steps: readonly StepBase[],
   document: Pick<Document, "disks" | "raid" | "luks"> & Pick<Partial<Document>, "install">,
-  inventory: Inventory,
-  memory: Memory,
+  inventory: DiskInventory,
+  memory: EarlierRunState,
 ): readonly string[] {
   const violations: string[] = [];
-  const { touch, destroy, kept } = consentOf(document, inventory, memory);
-  const protectedDisks = new Set(inventory.disks.filter(isNever).map((disk) => disk.path));
+  const { touch, destroy, kept } = computeDiskConsent(document, inventory, memory);
+  const protectedDisks = new Set(inventory.disks.filter(isProtectedDisk).map((disk) => disk.path));
   const holdsOurOwn = (path: string): boolean =>
     inventory.disks.some(
       (disk) =>
@@ -57,7 +59,7 @@ export function broken(
       filesystemUuid === undefined ? [] : [[normalizeUuid(uuid), normalizeUuid(filesystemUuid)] as const],
     ),
   );
-  for (const { step, disks, destroys, strays } of touchedBy(steps, argvOf, inventory)) {
+  for (const { step, disks, destroys, strays } of findDisksTouchedBySteps(steps, getStepCommands, inventory)) {
     violations.push(...strays);
     for (const disk of disks) {
       if (!touch.has(disk)) violations.push(`${step.id} touches ${disk}, which the document does not name`);

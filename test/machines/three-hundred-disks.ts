@@ -12,7 +12,7 @@ function kernelName(index: number): string {
  * Generates a storage server with 300 identical disks behind two expanders. Every third disk has an old filesystem, and
  * some are in arrays.
  */
-export function threeHundredDisks(): RecordedMachine {
+export function generate300DiskMachine(): RecordedMachine {
   const names = Array.from({ length: 300 }, (_, index) => kernelName(index));
   const serialOf = (index: number): string => `ZC1${index.toString().padStart(5, "0")}`;
   const pairOf = (index: number): string =>

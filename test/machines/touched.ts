@@ -1,10 +1,10 @@
 /**
  * The disks that a step touches, found by following every device in its commands and fields down to the physical disks.
  */
-import type { Disk, DiskIdentity, Inventory } from "../../lib/core/disk.ts";
+import type { Disk, DiskIdentity, DiskInventory } from "../../lib/core/disk.ts";
 import type { StepBase } from "../../lib/core/step.ts";
 
-export interface Touched {
+export interface DisksTouchedByStep {
   readonly step: StepBase;
   /** The paths of the disks that the step touches. */
   readonly disks: ReadonlySet<string>;
@@ -38,11 +38,11 @@ function devicesIn(value: unknown, key = ""): readonly string[] {
   return Object.entries(value).flatMap(([name, each]) => devicesIn(each, name));
 }
 
-export function touchedBy(
+export function findDisksTouchedBySteps(
   steps: readonly StepBase[],
   argvOf: (step: StepBase) => readonly (readonly string[])[],
-  inventory: Inventory,
-): readonly Touched[] {
+  inventory: DiskInventory,
+): readonly DisksTouchedByStep[] {
   const deviceFieldsOf = (step: StepBase): StepDeviceFields => step as StepDeviceFields;
   const diskAt = (path: string): Disk | undefined =>
     inventory.disks.find(

@@ -5,9 +5,9 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Ajv2020 } from "ajv/dist/2020.js";
-import type { Handle } from "../../supervisor/server/http-server.ts";
+import type { RequestHandler } from "../../supervisor/server/http-server.ts";
 
-export interface Answered {
+export interface RecordedHttpResponse {
   readonly status: number;
   readonly headers: Headers;
   readonly text: string;
@@ -19,13 +19,13 @@ interface ResponseDescription {
   readonly content?: Readonly<Record<string, { readonly schema: object }>>;
 }
 
-export interface Operation {
+export interface OpenApiOperation {
   readonly operationId: string;
   readonly responses: Readonly<Record<string, ResponseDescription>>;
 }
 
 interface OpenApiDocument {
-  readonly paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>;
+  readonly paths: Readonly<Record<string, Readonly<Record<string, OpenApiOperation>>>>;
   readonly components: {
     readonly headers: Readonly<Record<string, { readonly required?: boolean }>>;
     readonly responses: Readonly<Record<string, ResponseDescription>>;
@@ -43,29 +43,29 @@ function forbidExtraFields(key: string, value: unknown): unknown {
   return isShape ? { additionalProperties: false, ...value } : value;
 }
 
-export const page = JSON.parse(
+export const strictOpenApiDocument = JSON.parse(
   readFileSync(join(import.meta.dir, "../../api/openapi.json"), "utf8"),
   forbidExtraFields,
 ) as OpenApiDocument;
 
 const ajv = new Ajv2020({ allowUnionTypes: true, validateSchema: false, inlineRefs: false });
-ajv.addSchema({ $id: "page", $defs: page.components.schemas });
+ajv.addSchema({ $id: "page", $defs: strictOpenApiDocument.components.schemas });
 
-export function operationAt(method: string, target: string): Operation | undefined {
+export function findOpenApiOperation(method: string, target: string): OpenApiOperation | undefined {
   const { pathname } = new URL(target, "http://node");
   const fits = (path: string): boolean => new RegExp(`^${path.replaceAll(/\{\w+\}/g, "[^/]+")}$`).test(pathname);
-  const [, methods] = Object.entries(page.paths).find(([path]) => fits(path)) ?? [];
+  const [, methods] = Object.entries(strictOpenApiDocument.paths).find(([path]) => fits(path)) ?? [];
   return methods?.[method.toLowerCase()];
 }
 
 function headerViolations({ headers: described = {} }: ResponseDescription, headers: Headers): readonly string[] {
-  return Object.entries(page.components.headers).flatMap(([name, { required }]) => {
+  return Object.entries(strictOpenApiDocument.components.headers).flatMap(([name, { required }]) => {
     if (headers.has(name)) return name in described ? [] : [`the header ${name} is not described`];
     return required === true && name in described ? [`the header ${name} is missing`] : [];
   });
 }
 
-function bodyViolations({ content }: ResponseDescription, { headers, text }: Answered): readonly string[] {
+function bodyViolations({ content }: ResponseDescription, { headers, text }: RecordedHttpResponse): readonly string[] {
   if (content === undefined) return text === "" ? [] : ["a body is not described"];
   const type = headers.get("content-type") ?? "";
   const schema = content[type]?.schema;
@@ -81,12 +81,18 @@ function bodyViolations({ content }: ResponseDescription, { headers, text }: Ans
  * Returns how a response differs from api/openapi.json. The list is empty if it conforms, or if the route is not
  * described.
  */
-export function breachesOf(method: string, target: string, response: Answered): readonly string[] {
-  const operation = operationAt(method, target);
+export function findOpenApiViolations(
+  method: string,
+  target: string,
+  response: RecordedHttpResponse,
+): readonly string[] {
+  const operation = findOpenApiOperation(method, target);
   if (operation === undefined) return [];
   const listed = operation.responses[response.status];
   const described =
-    listed?.$ref === undefined ? listed : page.components.responses[listed.$ref.split("/").at(-1) ?? ""];
+    listed?.$ref === undefined
+      ? listed
+      : strictOpenApiDocument.components.responses[listed.$ref.split("/").at(-1) ?? ""];
   const violations =
     described === undefined
       ? ["this status is not described"]
@@ -98,12 +104,14 @@ export function breachesOf(method: string, target: string, response: Answered): 
  * Wraps a server's handler to collect OpenAPI violations, because an exception there would not reach the test. For a
  * stream, only the status and headers are checked.
  */
-export const noteBreaches =
-  (handle: Handle, violations: string[]): Handle =>
+export const recordOpenApiViolations =
+  (handle: RequestHandler, violations: string[]): RequestHandler =>
   async (request, wire) => {
     const response = await handle(request, wire);
     const { status, headers, body } = response;
     const text = typeof body === "string" && headers["content-type"] === "application/json" ? body : "";
-    violations.push(...breachesOf(request.method, request.path, { status, headers: new Headers(headers), text }));
+    violations.push(
+      ...findOpenApiViolations(request.method, request.path, { status, headers: new Headers(headers), text }),
+    );
     return response;
   };

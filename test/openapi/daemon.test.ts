@@ -8,19 +8,19 @@ import { hostname } from "node:os";
 import { join } from "node:path";
 import committed from "../../api/openapi.json";
 import { ROUTES } from "../../supervisor/server/routes/all.ts";
-import { type Daemon, daemonProgram, putInService } from "../support/daemon.ts";
+import { type TestDaemon, createDaemonHarness, writeBootstrappedState } from "../support/daemon.ts";
 import { fakeHost } from "../support/fake-host.ts";
-import { readGuide, root } from "../support/guides.ts";
+import { readGuideCodeBlocks, repositoryRoot } from "../support/guides.ts";
 import { runCctl } from "../support/run-cctl.ts";
-import { type Answered, breachesOf } from "./breaches.ts";
+import { type RecordedHttpResponse, findOpenApiViolations } from "./breaches.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const program = daemonProgram();
+const program = createDaemonHarness();
 const { folder } = program;
 const operator = fakeHost({ nowMs: Date.now() });
-let daemon: Daemon;
+let daemon: TestDaemon;
 
 async function cctl(line: string): Promise<void> {
   const { status, err } = await runCctl(operator, line.split(" "));
@@ -34,20 +34,20 @@ beforeAll(async () => {
   await cctl("pki init");
   await cctl(`enroll 127.0.0.1:${port} --code ${unclaimed.enrolment().code} --fingerprint ${fingerprint} --name node1`);
   await program.stop(unclaimed);
-  putInService(stateDir, "role: single\n");
+  writeBootstrappedState(stateDir, "role: single\n");
   daemon = await program.start(stateDir);
   await cctl(`trust 127.0.0.1:${daemon.port}`);
 }, 120_000);
 afterAll(() => program.dispose());
 
-async function request(method: string, path: string, more: RequestInit = {}): Promise<Answered> {
+async function request(method: string, path: string, more: RequestInit = {}): Promise<RecordedHttpResponse> {
   const response = await fetch(`http://localhost${path}`, {
     unix: join(daemon.stateDir, "run/api.sock"),
     method,
     ...more,
   });
   const recorded = { status: response.status, headers: response.headers, text: await response.text() };
-  expect(breachesOf(method, path, recorded)).toEqual([]);
+  expect(findOpenApiViolations(method, path, recorded)).toEqual([]);
   return recorded;
 }
 
@@ -99,7 +99,7 @@ async function bun(...argv: readonly string[]): Promise<{ readonly status: numbe
 }
 
 test("the client of docs/api.md is generated, compiles, and reads the status over TLS", async () => {
-  const [steps, client] = await readGuide("docs/api.md");
+  const [steps, client] = await readGuideCodeBlocks("docs/api.md");
   const guideCommands = (start: string): readonly string[] =>
     (steps?.text.split("\n") ?? []).filter((line) => line.startsWith(start)).map((line) => line.slice(start.length));
   for (const line of guideCommands("cctl ")) await cctl(line);
@@ -107,12 +107,14 @@ test("the client of docs/api.md is generated, compiles, and reads the status ove
     await Bun.write(join(folder, "monitor", name), operator.text(`monitor/${name}`) ?? "");
   }
   // This replaces `bun add` with the packages from bun.lock.
-  symlinkSync(join(root, "node_modules"), join(folder, "node_modules"));
+  symlinkSync(join(repositoryRoot, "node_modules"), join(folder, "node_modules"));
   await Bun.write(join(folder, "api/openapi.json"), (await request("GET", "/v1/openapi.json")).text);
   const [generator = "", ...args] = guideCommands("bun x ").join().split(" ");
   expect(await bun(`node_modules/.bin/${generator}`, ...args)).toMatchObject({ status: 0 });
 
-  const { compilerOptions } = (await Bun.file(join(root, "tsconfig.json")).json()) as { compilerOptions: object };
+  const { compilerOptions } = (await Bun.file(join(repositoryRoot, "tsconfig.json")).json()) as {
+    compilerOptions: object;
+  };
   await Bun.write(join(folder, "tsconfig.json"), JSON.stringify({ compilerOptions }));
   await Bun.write(join(folder, "status.ts"), client?.text ?? "");
   expect(await bun("check", "status.ts")).toMatchObject({ status: 0 });

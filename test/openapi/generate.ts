@@ -1,10 +1,10 @@
 /** `bun test/openapi/generate.ts [--check]` writes api/openapi.json, or checks that it is up to date. */
 import { join } from "node:path";
-import { DESCRIBED, openApi } from "./page.ts";
-import { wireTypes } from "./types.ts";
+import { DOCUMENTED_ROUTES, buildOpenApiDocument } from "./page.ts";
+import { generateApiJsonSchemas } from "./types.ts";
 
 const path = join(import.meta.dir, "../../api/openapi.json");
-const generated = JSON.stringify(openApi(DESCRIBED, wireTypes()));
+const generated = JSON.stringify(buildOpenApiDocument(DOCUMENTED_ROUTES, generateApiJsonSchemas()));
 
 // Given single-line input, the formatter fits as much on each line as it can.
 const formatted = Bun.spawnSync([process.execPath, "fmt", `--stdin-filepath=${path}`], {

@@ -1,18 +1,20 @@
 /** Gives the OpenAPI generator and the response validator faults that they must detect. */
 import { describe, expect, test } from "bun:test";
-import { json } from "../../supervisor/server/problem.ts";
+import { jsonResponse } from "../../supervisor/server/problem.ts";
 import type { Route } from "../../supervisor/server/route.ts";
-import { breachesOf, operationAt, page } from "./breaches.ts";
-import { DESCRIBED, type Described, openApi } from "./page.ts";
+import { findOpenApiViolations, findOpenApiOperation, strictOpenApiDocument } from "./breaches.ts";
+import { DOCUMENTED_ROUTES, type DocumentedRoute, buildOpenApiDocument } from "./page.ts";
 
 const time = { method: "GET", path: "/v1/time", role: "readonly", summary: "" } as const;
 
 describe("the OpenAPI document", () => {
   test("lists each route with a unique ID and a typed response", () => {
-    const ids = DESCRIBED.map(({ method, path }) => operationAt(method, path)?.operationId);
-    expect(ids).toEqual(DESCRIBED.map(({ id }) => id));
-    expect(new Set(ids).size).toBe(DESCRIBED.length);
-    for (const { operationId, responses } of Object.values(page.paths).flatMap((methods) => Object.values(methods))) {
+    const ids = DOCUMENTED_ROUTES.map(({ method, path }) => findOpenApiOperation(method, path)?.operationId);
+    expect(ids).toEqual(DOCUMENTED_ROUTES.map(({ id }) => id));
+    expect(new Set(ids).size).toBe(DOCUMENTED_ROUTES.length);
+    for (const { operationId, responses } of Object.values(strictOpenApiDocument.paths).flatMap((methods) =>
+      Object.values(methods),
+    )) {
       const schemas = [200, 202].flatMap((status) => Object.values(responses[status]?.content ?? {}));
       const typed = schemas.filter(({ schema }) => ["$ref", "type", "anyOf"].some((keyword) => keyword in schema));
       expect([operationId, typed.length]).toEqual([operationId, Math.max(1, schemas.length)]);
@@ -21,31 +23,33 @@ describe("the OpenAPI document", () => {
 
   test("cannot be built with a missing or duplicate route ID, a route without a response type, or an unused response type", () => {
     const types = { answers: { getTime: { properties: { 200: { type: "object" } } } }, schemas: {} };
-    const route: Described = { ...time, id: "getTime" };
-    expect(openApi([route], types)).toHaveProperty(["paths", "/v1/time", "get", "operationId"], "getTime");
-    expect(() => openApi([time as Described], types)).toThrow("its id is no row");
-    expect(() => openApi([{ ...route, id: "setTime" }], types)).toThrow("its id is no row");
-    expect(() => openApi([route, { ...route, path: "/v1/clock" }], types)).toThrow("another route has the id");
-    expect(() => openApi([], types)).toThrow("no route has the id getTime");
+    const route: DocumentedRoute = { ...time, id: "getTime" };
+    expect(buildOpenApiDocument([route], types)).toHaveProperty(["paths", "/v1/time", "get", "operationId"], "getTime");
+    expect(() => buildOpenApiDocument([time as DocumentedRoute], types)).toThrow("its id is no row");
+    expect(() => buildOpenApiDocument([{ ...route, id: "setTime" }], types)).toThrow("its id is no row");
+    expect(() => buildOpenApiDocument([route, { ...route, path: "/v1/clock" }], types)).toThrow(
+      "another route has the id",
+    );
+    expect(() => buildOpenApiDocument([], types)).toThrow("no route has the id getTime");
   });
 });
 
 /** Compile-time cases for `bun check`, which fails if a route that is expected to be a type error compiles. */
-export const REFUSED_BY_THE_COMPILER: readonly Route[] = [
-  { ...time, id: "getTime", run: () => json(200, { now: "", synchronized: true }) },
+export const ROUTE_TYPE_CHECK_CASES: readonly Route[] = [
+  { ...time, id: "getTime", run: () => jsonResponse(200, { now: "", synchronized: true }) },
   // @ts-expect-error -- a field is missing
-  { ...time, id: "getTime", run: () => json(200, { now: "" }) },
+  { ...time, id: "getTime", run: () => jsonResponse(200, { now: "" }) },
   // @ts-expect-error -- another status
-  { ...time, id: "getTime", run: () => json(202, { now: "", synchronized: true }) },
+  { ...time, id: "getTime", run: () => jsonResponse(202, { now: "", synchronized: true }) },
   // @ts-expect-error -- no id
-  { ...time, run: () => json(200, { now: "", synchronized: true }) },
+  { ...time, run: () => jsonResponse(200, { now: "", synchronized: true }) },
 ];
 
 describe("response validation", () => {
   const usual = { "content-type": "application/json", "corium-version": "1.2.3" };
   const now = '{"now":"2026-01-01T00:00:00Z","synchronized":true}';
   const violations = (path: string, status: number, text: string, headers: Record<string, string> = usual): string =>
-    breachesOf("GET", path, { status, headers: new Headers(headers), text }).join();
+    findOpenApiViolations("GET", path, { status, headers: new Headers(headers), text }).join();
 
   test("checks the fields", () => {
     expect(violations("/v1/time", 200, now)).toBe("");

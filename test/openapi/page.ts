@@ -4,34 +4,43 @@
  */
 import { z } from "zod";
 import { hasDryRun } from "../../supervisor/server/dry-run.ts";
-import { LIMITS } from "../../supervisor/server/listener.ts";
-import { METRICS_TYPE } from "../../supervisor/server/metrics.ts";
-import { DOCUMENT_BODY_BYTES, type Route, type RouteFacts, type SenderRoute } from "../../supervisor/server/route.ts";
+import { DEFAULT_LISTENER_LIMITS } from "../../supervisor/server/listener.ts";
+import { METRICS_CONTENT_TYPE } from "../../supervisor/server/metrics.ts";
+import {
+  MAX_DOCUMENT_BODY_BYTES,
+  type Route,
+  type RouteDefinition,
+  type BackupSenderRoute,
+} from "../../supervisor/server/route.ts";
 import { ALL_ROUTES } from "../../supervisor/server/routes/all.ts";
 import { ENROLL_PATH, enrollSchema } from "../../supervisor/server/routes/enroll.ts";
 import { API_PORT } from "../../api/wire.ts";
-import { GREETING_BYTES, GREETING_PATH, sealedSchema } from "../../supervisor/restore/greeting.ts";
-import type { Schema, WireTypes } from "./types.ts";
+import {
+  MAX_PEER_MESSAGE_BYTES,
+  RESTORE_PEER_CHECK_PATH,
+  signedPeerMessageSchema,
+} from "../../supervisor/restore/greeting.ts";
+import type { JsonSchemaNode, ApiJsonSchemas } from "./types.ts";
 
 /** A route as the OpenAPI document describes it. A route without a role needs no client certificate. */
-export type Described = RouteFacts & { readonly role?: (Route | SenderRoute)["role"] };
+export type DocumentedRoute = RouteDefinition & { readonly role?: (Route | BackupSenderRoute)["role"] };
 
-export const DESCRIBED: readonly Described[] = [
+export const DOCUMENTED_ROUTES: readonly DocumentedRoute[] = [
   ...ALL_ROUTES,
   {
     id: "enroll",
     method: "POST",
     path: ENROLL_PATH,
     summary: "claim an unowned node; it needs no certificate, and is open only until the node is claimed",
-    body: { schema: enrollSchema, limitBytes: DOCUMENT_BODY_BYTES },
+    body: { schema: enrollSchema, limitBytes: MAX_DOCUMENT_BODY_BYTES },
     refuses: { 401: "the code is missing or wrong", 429: "too many wrong codes" },
   },
   {
     id: "greet",
     method: "POST",
-    path: GREETING_PATH,
+    path: RESTORE_PEER_CHECK_PATH,
     summary: "between controllers, about a restore; the key of their cluster's CA stands for a certificate",
-    body: { schema: sealedSchema, limitBytes: GREETING_BYTES },
+    body: { schema: signedPeerMessageSchema, limitBytes: MAX_PEER_MESSAGE_BYTES },
     refuses: { 401: "it is not sealed with the key of this node's cluster" },
   },
 ];
@@ -47,12 +56,12 @@ const ERROR_RESPONSES = {
   414: ["UriTooLong", "the path and its query are too long"],
   415: ["UnsupportedMediaType", "the body is not application/json"],
   429: ["TooManyRequests", "too many requests of this client at once"],
-  431: ["HeadersTooLarge", `the head of the request has more than ${LIMITS.headBytes} bytes`],
+  431: ["HeadersTooLarge", `the head of the request has more than ${DEFAULT_LISTENER_LIMITS.headBytes} bytes`],
   500: ["InternalError", "something unexpected; the journal of corium-apid says what"],
   503: ["Unavailable", "the state database, systemd or k0s does not answer, and may later"],
 } as const;
 
-function commonErrorStatuses({ method, body }: Described): readonly (keyof typeof ERROR_RESPONSES)[] {
+function commonErrorStatuses({ method, body }: DocumentedRoute): readonly (keyof typeof ERROR_RESPONSES)[] {
   const bodyErrors = body !== undefined ? ([408, 413, 415] as const) : method === "GET" ? [] : ([408, 413] as const);
   return [400, 401, 403, 405, 409, 414, 429, 431, 500, 503, ...bodyErrors];
 }
@@ -84,7 +93,7 @@ const errorResponse = (status: string, description: string): object => ({
   content: { "application/json": { schema: ref("schemas", "ErrorBody") } },
 });
 
-export function openApi(routes: readonly Described[], { answers, schemas }: WireTypes): object {
+export function buildOpenApiDocument(routes: readonly DocumentedRoute[], { answers, schemas }: ApiJsonSchemas): object {
   const paths: Record<string, Record<string, object>> = {};
   const ids = new Set<string>();
   for (const route of routes) {
@@ -141,7 +150,7 @@ export function openApi(routes: readonly Described[], { answers, schemas }: Wire
   };
 }
 
-function buildOperation(route: Described, responseSchema: Schema): object {
+function buildOperation(route: DocumentedRoute, responseSchema: JsonSchemaNode): object {
   const parameters = buildParameters(route);
   return {
     operationId: route.id,
@@ -164,7 +173,7 @@ function buildOperation(route: Described, responseSchema: Schema): object {
   };
 }
 
-function buildParameters({ id, method, path, query = [], hasEtag }: Described): readonly object[] {
+function buildParameters({ id, method, path, query = [], hasEtag }: DocumentedRoute): readonly object[] {
   const conditions = method === "GET" ? ["If-None-Match"] : ["If-Match", "If-None-Match"];
   return [
     ...[...path.matchAll(/:(\w+)/g)].map(([, name]) => ({ name, in: "path", required: true, schema: TEXT })),
@@ -180,7 +189,7 @@ function buildParameters({ id, method, path, query = [], hasEtag }: Described): 
   ];
 }
 
-function buildRequestBody({ body, bytes }: Described): object | undefined {
+function buildRequestBody({ body, bytes }: DocumentedRoute): object | undefined {
   if (bytes !== undefined) {
     return { required: true, description: bytes, content: { "application/octet-stream": { schema: BYTES } } };
   }
@@ -193,14 +202,17 @@ function buildRequestBody({ body, bytes }: Described): object | undefined {
   };
 }
 
-/** Maps the keys in `Answers` that are not status codes to their media type. */
+/** Maps the keys in `ResponsesByOperation` that are not status codes to their media type. */
 const MEDIA_TYPES: Readonly<Record<string, string>> = {
   lines: "application/x-ndjson",
   bytes: "application/octet-stream",
-  text: METRICS_TYPE,
+  text: METRICS_CONTENT_TYPE,
 };
 
-function buildSuccessResponses({ method, hasEtag }: Described, { properties: forms = {} }: Schema): object {
+function buildSuccessResponses(
+  { method, hasEtag }: DocumentedRoute,
+  { properties: forms = {} }: JsonSchemaNode,
+): object {
   const responses: Record<string, { description: string; headers: object; content?: object }> = {};
   const sent = hasEtag === true ? headers("ETag") : headers();
   for (const [form, schema] of Object.entries(forms)) {

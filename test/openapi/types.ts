@@ -2,25 +2,25 @@
 import { join } from "node:path";
 import { createFormatter, createParser, DEFAULT_CONFIG, SchemaGenerator } from "ts-json-schema-generator";
 import ts from "typescript";
-import { bareDocumentSchema } from "../../config/json-schema.ts";
+import { minimalDocumentJsonSchema } from "../../config/json-schema.ts";
 
-export interface Schema {
+export interface JsonSchemaNode {
   readonly [keyword: string]: unknown;
   readonly description?: string;
-  readonly items?: Schema;
-  readonly properties?: Readonly<Record<string, Schema>>;
+  readonly items?: JsonSchemaNode;
+  readonly properties?: Readonly<Record<string, JsonSchemaNode>>;
 }
 
-export interface WireTypes {
-  /** The response schemas by route ID, from the `Answers` type. */
-  readonly answers: Readonly<Record<string, Schema>>;
+export interface ApiJsonSchemas {
+  /** The response schemas by route ID, from the `ResponsesByOperation` type. */
+  readonly answers: Readonly<Record<string, JsonSchemaNode>>;
   /** The named schemas that the responses reference, plus `ErrorBody`. */
-  readonly schemas: Readonly<Record<string, Schema>>;
+  readonly schemas: Readonly<Record<string, JsonSchemaNode>>;
 }
 
 const root = join(import.meta.dir, "../..");
 
-const { role, disks } = (bareDocumentSchema() as Schema).properties ?? {};
+const { role, disks } = (minimalDocumentJsonSchema() as JsonSchemaNode).properties ?? {};
 
 /**
  * The types from config/document.ts that appear in responses. They are inferred from zod, so their schemas come from
@@ -40,15 +40,15 @@ function createTypeScriptProgram(): ts.Program {
   return ts.createProgram([join(root, "api/answers.ts")], options, host);
 }
 
-export function wireTypes(): WireTypes {
+export function generateApiJsonSchemas(): ApiJsonSchemas {
   // Responses gain fields over time, and clients must accept them.
   const config = { ...DEFAULT_CONFIG, additionalProperties: true };
   const sources = createTypeScriptProgram();
   const generator = new SchemaGenerator(sources, createParser(sources, config), createFormatter(config), config);
-  const { definitions } = generator.createSchema(["Answers", "ErrorBody"]);
+  const { definitions } = generator.createSchema(["ResponsesByOperation", "ErrorBody"]);
   const text = JSON.stringify(definitions).replaceAll("#/definitions/", "#/components/schemas/");
-  const { Answers, ...named } = JSON.parse(text) as Record<string, Schema>;
+  const { ResponsesByOperation, ...named } = JSON.parse(text) as Record<string, JsonSchemaNode>;
   Object.assign(named, DOCUMENT_TYPE_SCHEMAS);
   const schemas = Object.fromEntries(Object.entries(named).toSorted(([a], [b]) => (a < b ? -1 : 1)));
-  return { answers: Answers?.properties ?? {}, schemas };
+  return { answers: ResponsesByOperation?.properties ?? {}, schemas };
 }

@@ -7,13 +7,13 @@ import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createRaw, readAt, sha256 } from "./harness/disk.ts";
-import { testImage } from "./harness/image.ts";
-import { synchronizeClock } from "./harness/inside.ts";
-import { installedSystem } from "./harness/installed.ts";
-import { openOperator } from "../../sandbox/qemu/node.ts";
-import type { DiskOptions } from "../../sandbox/qemu/options.ts";
-import { freePort, startVm, type Vm } from "../../sandbox/qemu/vm.ts";
+import { createRawImage, readImageBytes, hashDiskImage } from "./harness/disk.ts";
+import { getTestImage } from "./harness/image.ts";
+import { markClockSynchronized } from "./harness/inside.ts";
+import { createSystemDiskOverlay } from "./harness/installed.ts";
+import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
+import { findFreePort, startVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
 /** This timeout only catches hangs. */
 const LIMIT_MS = 700_000;
@@ -42,12 +42,12 @@ luks:
 
 const directory = mkdtempSync(join(tmpdir(), "corium-array-cuts-"));
 const fileOf = (serial: string): string => join(directory, `${serial}.raw`);
-const disks = [...NAMES.flatMap(serials), "fresh"].map((serial): DiskOptions => {
-  return { serial, path: createRaw(fileOf(serial), 48), sectorBytes: serial.startsWith("native") ? 4096 : 512 };
+const disks = [...NAMES.flatMap(serials), "fresh"].map((serial): VmDiskOptions => {
+  return { serial, path: createRawImage(fileOf(serial), 48), sectorBytes: serial.startsWith("native") ? 4096 : 512 };
 });
-const system = await installedSystem(await testImage(), directory);
-const operator = await openOperator();
-const port = await freePort();
+const system = await createSystemDiskOverlay(await getTestImage(), directory);
+const operator = await openTestOperator();
+const port = await findFreePort();
 let vm: Vm;
 afterAll(async () => {
   await vm.stop();
@@ -110,11 +110,11 @@ async function writeAndCut(file: string): Promise<void> {
   await vm.kill();
   await vm.stop();
   // The superblock's `resync_offset` is all ones when the array is clean.
-  for (const name of NAMES) expect(readAt(fileOf(`${name}-1`), 4096 + 208, 8).readBigInt64LE()).not.toBe(-1n);
+  for (const name of NAMES) expect(readImageBytes(fileOf(`${name}-1`), 4096 + 208, 8).readBigInt64LE()).not.toBe(-1n);
 }
 
 const hashMembers = (name: ArrayName): string[] =>
-  [...serials(name), ...(name === "older" ? ["fresh"] : [])].map((serial) => sha256(fileOf(serial)));
+  [...serials(name), ...(name === "older" ? ["fresh"] : [])].map((serial) => hashDiskImage(fileOf(serial)));
 const expectedHashes = new Map<ArrayName, string[]>();
 const expectUntouched = (name: ArrayName): void => expect(hashMembers(name)).toEqual(expectedHashes.get(name) ?? []);
 const countPplStarts = async (): Promise<number> =>
@@ -122,7 +122,7 @@ const countPplStarts = async (): Promise<number> =>
 
 test("RAID 5 starts again after a power loss during its initial build", async () => {
   await boot("first");
-  await synchronizeClock(vm.shell);
+  await markClockSynchronized(vm.shell);
   // Holds back the array builds and the first boot, so that neither finishes before the power loss.
   const held = "/run/systemd/system/k0scontroller.service.d";
   await sh(`modprobe md_mod; echo 1 | tee /proc/sys/dev/raid/speed_limit_min /proc/sys/dev/raid/speed_limit_max

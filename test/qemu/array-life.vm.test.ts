@@ -6,12 +6,12 @@
 import { afterAll, describe, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { arrayMachine, isWhole, stateOf } from "./harness/arrays.ts";
-import { testImage } from "./harness/image.ts";
-import { openOperator } from "../../sandbox/qemu/node.ts";
+import { createRaidTestMachine, isArrayFullyHealthy, findArrayMemberState } from "./harness/arrays.ts";
+import { getTestImage } from "./harness/image.ts";
+import { openTestOperator } from "../../sandbox/qemu/node.ts";
 
-const operator = await openOperator();
-const machine = await arrayMachine(await testImage(), operator);
+const operator = await openTestOperator();
+const machine = await createRaidTestMachine(await getTestImage(), operator);
 afterAll(async () => {
   await machine.dispose();
   operator.dispose();
@@ -61,13 +61,16 @@ describe("arrays", () => {
       await machine.waitEvent("array-rebuilding", /array mirror is being rebuilt: \d+ %/);
       await machine.waitEvent("array-recovered", /array mirror is whole again/);
       await machine.vm.shell.must(`echo ${originalLimit} >${limit}`);
-      const withoutMember = await machine.waitArray("mirror", isWhole);
-      expect([stateOf(withoutMember, "mirror-spare"), stateOf(withoutMember, "mirror-b")]).toEqual([
-        "active",
-        "missing",
-      ]);
+      const withoutMember = await machine.waitArray("mirror", isArrayFullyHealthy);
+      expect([
+        findArrayMemberState(withoutMember, "mirror-spare"),
+        findArrayMemberState(withoutMember, "mirror-b"),
+      ]).toEqual(["active", "missing"]);
       await machine.vm.plug("mirror-b");
-      await machine.waitArray("mirror", (each) => isWhole(each) && stateOf(each, "mirror-b") === "spare");
+      await machine.waitArray(
+        "mirror",
+        (each) => isArrayFullyHealthy(each) && findArrayMemberState(each, "mirror-b") === "spare",
+      );
       await machine.waitEvent("array-member-added", /array mirror: serial mirror-b/);
     },
     LIMIT_MS,
@@ -86,7 +89,10 @@ describe("arrays", () => {
       await machine.vm.shell.must("head -c 4000000 /dev/urandom >/srv/parity/more; sync", 120_000);
       await machine.vm.console.expect(/array: parity raid5 degraded 2\/3/, 600_000);
       await machine.vm.plug("parity-b");
-      await machine.waitArray("parity", (each) => isWhole(each) && stateOf(each, "parity-b") === "active");
+      await machine.waitArray(
+        "parity",
+        (each) => isArrayFullyHealthy(each) && findArrayMemberState(each, "parity-b") === "active",
+      );
       await machine.waitEvent("array-recovered", /array parity is whole again/);
       await machine.expectContent();
       expect((await machine.events()).filter(({ kind }) => kind === "array-failed")).toEqual([]);
@@ -107,12 +113,12 @@ describe("arrays", () => {
       expect(large.stderr).toContain("take a disk with sectors of the same size");
       const dry = await operator.must(replace("fresh", "--dry-run"), 300_000);
       expect(dry).toMatch(/add disk \/dev\/\S+ \(.*serial fresh.*\) to array parity/);
-      const before = await machine.waitArray("parity", isWhole);
+      const before = await machine.waitArray("parity", isArrayFullyHealthy);
       expect(before.members?.map(({ serial }) => serial)).not.toContain("fresh");
 
       const eventCountBefore = (await machine.events()).length;
       await operator.must(replace("fresh"), 1_200_000);
-      const parity = await machine.waitArray("parity", isWhole);
+      const parity = await machine.waitArray("parity", isArrayFullyHealthy);
       expect(parity.members?.map(({ serial, state }) => `${serial} ${state}`).toSorted()).toEqual([
         "fresh active",
         "parity-a active",

@@ -7,13 +7,13 @@
 import { afterAll, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { testImage } from "./harness/image.ts";
-import { setFault } from "./harness/inside.ts";
-import { openOneNode } from "./harness/one-node.ts";
+import { getTestImage } from "./harness/image.ts";
+import { enableSimulatorFault } from "./harness/inside.ts";
+import { openSingleVmNode } from "./harness/one-node.ts";
 
-const image = await testImage();
-const first = await openOneNode(image, { name: "backup" });
-const second = await openOneNode(image, { name: "restored", disks: [{ serial: "data", sizeMiB: 512 }] });
+const image = await getTestImage();
+const first = await openSingleVmNode(image, { name: "backup" });
+const second = await openSingleVmNode(image, { name: "restored", disks: [{ serial: "data", sizeMiB: 512 }] });
 const { operator, until } = first;
 /** The node that is currently powered on. */
 let node = first;
@@ -73,7 +73,7 @@ test("refuses a truncated or modified backup, and names the file", async () => {
 }, 1_400_000);
 
 test("keeps the old data if power is lost before the restored cluster responds", async () => {
-  await setFault(node.shell, "never-ready", "");
+  await enableSimulatorFault(node.shell, "never-ready", "");
   const restoring = operator.cctl(["restore", "node1", MANUAL_BACKUP, "--yes"], 1_400_000);
   await withJournalOnFailure(() =>
     until("k0s is started with the backup's data", async () => {

@@ -6,14 +6,14 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { startServer } from "./harness/http.ts";
+import { startTestHttpServer } from "./harness/http.ts";
 import { HOST_ADDRESS } from "../../sandbox/qemu/options.ts";
-import { imageFacts, liveBoot, testImage } from "./harness/image.ts";
+import { readTestImageMetadata, prepareDirectLiveBoot, getTestImage } from "./harness/image.ts";
 import type { VmOptions } from "../../sandbox/qemu/options.ts";
 import { withVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
-const image = await testImage();
-const facts = imageFacts(image);
+const image = await getTestImage();
+const facts = readTestImageMetadata(image);
 const directory = mkdtempSync(join(tmpdir(), "corium-boot-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
@@ -112,7 +112,7 @@ describe("booting from media", () => {
   test(
     "refuses a wrong root hash with a message on the console",
     async () => {
-      const boot = liveBoot(image);
+      const boot = prepareDirectLiveBoot(image);
       const append = (boot.kernel?.append ?? "").replace(facts.rootHash, WRONG_HASH);
       expect(append).toContain(WRONG_HASH);
       const kernel = { ...(boot.kernel ?? { path: "" }), append };
@@ -132,7 +132,7 @@ describe("booting from the network", () => {
   test(
     "iPXE fetches everything over HTTP, and the root image is verified by its hash",
     async () => {
-      const server = startServer({ directory: image.pxe });
+      const server = startTestHttpServer({ directory: image.pxe });
       try {
         await withVm(pxe("boot-pxe", `http://${HOST_ADDRESS}:${server.port}/boot.ipxe`), async (vm) => {
           await vm.console.expect(/phase: live/, BOOT_MS);
@@ -157,7 +157,7 @@ describe("booting from the network", () => {
         join(pxeDirectory, "boot.ipxe"),
         script.replace(`corium.sha256=${facts.sha256}`, `corium.sha256=${WRONG_HASH}`),
       );
-      const server = startServer({ directory: pxeDirectory });
+      const server = startTestHttpServer({ directory: pxeDirectory });
       try {
         await withVm(pxe("boot-pxe-wrong", `http://${HOST_ADDRESS}:${server.port}/boot.ipxe`), async (vm) => {
           await vm.console.expect(/the root fetched from \S+ does not match its hash/, BOOT_MS);

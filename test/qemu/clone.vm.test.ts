@@ -8,10 +8,10 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { K0S_UNIT } from "./harness/documents.ts";
-import { testImage } from "./harness/image.ts";
-import { synchronizeClock } from "./harness/inside.ts";
-import { installedSystem } from "./harness/installed.ts";
-import { openOperator } from "../../sandbox/qemu/node.ts";
+import { getTestImage } from "./harness/image.ts";
+import { markClockSynchronized } from "./harness/inside.ts";
+import { createSystemDiskOverlay } from "./harness/installed.ts";
+import { openTestOperator } from "../../sandbox/qemu/node.ts";
 import { startVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
 /**
@@ -43,9 +43,9 @@ const THIRD_UUID = "d41b7c02-9e35-4c68-8a7f-b8599f2e6013";
 const WAIT_MS = 600_000;
 const TEST_MS = 1_500_000;
 
-const operator = await openOperator();
+const operator = await openTestOperator();
 const directory = mkdtempSync(join(tmpdir(), "corium-clone-"));
-const system = await installedSystem(await testImage(), directory);
+const system = await createSystemDiskOverlay(await getTestImage(), directory);
 const capture = join(directory, "card.pcap");
 let started: Vm | undefined;
 afterAll(async () => {
@@ -91,7 +91,7 @@ test(
   async () => {
     const vm = await powerOn(FIRST_UUID);
     await operator.enroll(vm, "node", WAIT_MS, DOCUMENT);
-    await synchronizeClock(vm.shell);
+    await markClockSynchronized(vm.shell);
     await operator.waitInService("node", WAIT_MS);
     original = await readIdentity(vm);
     expect(await vm.shell.must("sync; cat /var/lib/corium/state/board")).toContain(`uuid=${FIRST_UUID}`);
@@ -155,7 +155,7 @@ test(
 
     const vm = await powerOn(THIRD_UUID);
     await operator.enroll(vm, "new", WAIT_MS, DOCUMENT);
-    await synchronizeClock(vm.shell);
+    await markClockSynchronized(vm.shell);
     await operator.waitInService("new", WAIT_MS);
     expect((await readIdentity(vm)).split("\n").map((line) => original.includes(line))).toEqual([false, false]);
   },

@@ -4,14 +4,14 @@ import { afterAll, expect } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { sequence } from "../support/sequence.ts";
+import { createTestSequence } from "../support/sequence.ts";
 import { until } from "../../sandbox/until.ts";
-import { type Member, prepareMember, type Site } from "./harness/cluster.ts";
-import { testImage } from "./harness/image.ts";
-import { openOperator } from "../../sandbox/qemu/node.ts";
-import { buildRelease, type Bundle, NEXT } from "./harness/releases.ts";
-import { freePort } from "../../sandbox/qemu/vm.ts";
-import { openWire } from "./harness/wire.ts";
+import { type VmClusterMember, prepareVmClusterMember, type VmClusterLan } from "./harness/cluster.ts";
+import { getTestImage } from "./harness/image.ts";
+import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import { buildTestRelease, type TestReleaseBundle, NEXT_RELEASE_EDITS } from "./harness/releases.ts";
+import { findFreePort } from "../../sandbox/qemu/vm.ts";
+import { openArpMonitor } from "./harness/wire.ts";
 
 const NETWORK = "192.168.77";
 const VIP = `${NETWORK}.100`;
@@ -23,21 +23,21 @@ const LONG_MS = 2_400_000;
 /** On a node that has this file, the next release's k0s does not start. */
 const K0S_FAILURE_MARKER = "/var/misfit";
 
-const image = await testImage();
-const operator = await openOperator();
+const image = await getTestImage();
+const operator = await openTestOperator();
 const directory = mkdtempSync(join(tmpdir(), "corium-cluster-"));
-const site: Site = { lanPort: await freePort(), network: NETWORK };
-const wire = await openWire(site.lanPort);
-const members: Member[] = [];
+const site: VmClusterLan = { lanPort: await findFreePort(), network: NETWORK };
+const wire = await openArpMonitor(site.lanPort);
+const members: VmClusterMember[] = [];
 afterAll(async () => {
   await Promise.all(members.map((member) => member.stop()));
   wire.close();
   operator.dispose();
   rmSync(directory, { recursive: true, force: true });
 });
-const step = sequence(2 * LONG_MS);
+const step = createTestSequence(2 * LONG_MS);
 
-const run = (member: Member, script: string): Promise<string> => member.vm().shell.must(script, COMMAND_MS);
+const run = (member: VmClusterMember, script: string): Promise<string> => member.vm().shell.must(script, COMMAND_MS);
 const runOnAll = (script: string): Promise<string[]> => Promise.all(members.map((member) => run(member, script)));
 const bootIds = (): Promise<string[]> => runOnAll("cat /proc/sys/kernel/random/boot_id");
 const vipClaims = () => wire.claims.filter(({ address }) => address === VIP);
@@ -52,10 +52,10 @@ ha: { enabled: true, virtualIP: ${VIP}/24, authPass: s3gm3nt1, unicastPeers: [${
 ${token === undefined ? "" : `join: { token: "${token.trim()}" }\n`}`;
 }
 
-let built: Promise<Bundle> | undefined;
-const next = (): Promise<Bundle> =>
-  (built ??= buildRelease(directory, "0.2.0-dev", {
-    edits: NEXT,
+let built: Promise<TestReleaseBundle> | undefined;
+const next = (): Promise<TestReleaseBundle> =>
+  (built ??= buildTestRelease(directory, "0.2.0-dev", {
+    edits: NEXT_RELEASE_EDITS,
     files: {
       "/usr/lib/systemd/system/k0scontroller.service.d/99-misfit.conf": `[Service]\nRestartSec=1\nExecStartPre=/usr/bin/test ! -e ${K0S_FAILURE_MARKER}\n`,
     },
@@ -80,7 +80,7 @@ async function expectSettledOn(version: string): Promise<void> {
     const { upgrade } = await until(`${name} to be healthy`, healthyStatus, { limitMs: LONG_MS / 2, everyMs: 3000 });
     expect([name, upgrade?.running.version]).toEqual([name, version]);
   }
-  const [founder] = members as [Member];
+  const [founder] = members as [VmClusterMember];
   expect(await run(founder, "k0s kubectl get nodes")).not.toContain("SchedulingDisabled");
   const lease = await run(founder, "k0s kubectl get lease corium-upgrade -n kube-system -o json");
   expect(lease).toContain('"holderIdentity": ""');
@@ -107,7 +107,7 @@ async function whileProbingVip<T>(work: () => Promise<T>): Promise<T> {
 }
 
 /** Waits until the member reboots. Returns whether another one then holds the virtual IP and has a quorum. */
-async function isServedDuringReboot(member: Member): Promise<boolean> {
+async function isServedDuringReboot(member: VmClusterMember): Promise<boolean> {
   const { console: screen } = member.vm();
   screen.skip();
   await screen.expect(/reboot: Restarting system/, 2 * LONG_MS);
@@ -123,7 +123,7 @@ step("three controllers form a cluster", async () => {
     const name = `n${number}`;
     const tokenArguments = ["join-token", "n11", "--role", "controller", "--expiry", "1h"];
     const document = documentOf(number, name === "n11" ? undefined : await operator.must(tokenArguments, COMMAND_MS));
-    const member = await prepareMember(image, directory, { name, number, site, document });
+    const member = await prepareVmClusterMember(image, directory, { name, number, site, document });
     members.push(member);
     await member.start();
     await member.ready();

@@ -1,16 +1,16 @@
 // budget: 1500 s
 /** Tests automatic recovery from exits and hangs, on a live system without a driver for its hardware watchdog. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { liveBoot, testImage } from "./harness/image.ts";
+import { prepareDirectLiveBoot, getTestImage } from "./harness/image.ts";
 import { startVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
 const SLOW_MS = 400_000;
-const image = await testImage();
+const image = await getTestImage();
 let vm: Vm;
 const sh = (script: string): Promise<string> => vm.shell.must(script, SLOW_MS);
 
 beforeAll(async () => {
-  const boot = liveBoot(image, { append: "module_blacklist=iTCO_wdt" });
+  const boot = prepareDirectLiveBoot(image, { append: "module_blacklist=iTCO_wdt" });
   vm = await startVm({ name: "comes-back", memoryMiB: 1536, isRebootExit: true, ...boot });
   await vm.console.expect(/fingerprint/i, SLOW_MS);
   await vm.shell.waitReady(SLOW_MS);

@@ -7,14 +7,14 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createRaw } from "./harness/disk.ts";
-import { testImage } from "./harness/image.ts";
-import { openOperator } from "../../sandbox/qemu/node.ts";
-import type { DiskOptions } from "../../sandbox/qemu/options.ts";
-import { READ_MS, typist } from "./harness/typist.ts";
+import { createRawImage } from "./harness/disk.ts";
+import { getTestImage } from "./harness/image.ts";
+import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
+import { PROMPT_READ_PAUSE_MS, createConsoleTypist } from "./harness/typist.ts";
 import { withVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
-const image = await testImage();
+const image = await getTestImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-console-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
@@ -25,7 +25,7 @@ const EXIT_UNAUTHORISED = 4;
 
 async function install(vm: Vm): Promise<void> {
   const { console: screen } = vm;
-  const key = typist(vm, BOOT_MS);
+  const key = createConsoleTypist(vm, BOOT_MS);
   // Neither a terminal's own cursor report nor a wrong disk name may do any harm.
   screen.send("\x1b[24;80R\r");
   const [list] = await key("i", /install Corium; disks of this machine:[^]*number of the disk to install on/);
@@ -41,7 +41,7 @@ async function install(vm: Vm): Promise<void> {
 
 async function reKey(vm: Vm): Promise<void> {
   const { console: screen } = vm;
-  const key = typist(vm, BOOT_MS);
+  const key = createConsoleTypist(vm, BOOT_MS);
   // There is no way to tell when GRUB reads input, so Escape is sent repeatedly. It does nothing inside the menu.
   const escapeTimer = setInterval(() => screen.send("\x1b"), 400);
   try {
@@ -60,18 +60,18 @@ async function reKey(vm: Vm): Promise<void> {
   await key("f", /state on [^]*mounted,\s+checked before[^]*q to go back:/);
   await key("q", /a letter, then Enter:/);
   await key("s", /type: (\S+)\n/);
-  await Bun.sleep(READ_MS);
+  await Bun.sleep(PROMPT_READ_PAUSE_MS);
   screen.send(`${name}\r`);
 }
 
 test(
   "installs to the chosen disk; a re-key in the rescue menu switches the operator and changes nothing else",
   async () => {
-    const first = await openOperator();
-    const second = await openOperator();
-    const disks: DiskOptions[] = [
-      { serial: "small", path: createRaw(join(directory, "small.raw"), 64) },
-      { serial: "chosen", path: createRaw(join(directory, "chosen.raw"), 6144), bootIndex: 0 },
+    const first = await openTestOperator();
+    const second = await openTestOperator();
+    const disks: VmDiskOptions[] = [
+      { serial: "small", path: createRawImage(join(directory, "small.raw"), 64) },
+      { serial: "chosen", path: createRawImage(join(directory, "chosen.raw"), 6144), bootIndex: 0 },
     ];
     const media = [{ path: image.iso, bootIndex: 1 }];
     try {

@@ -9,14 +9,20 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Operation } from "../../state/model.ts";
-import { HELLO_ADDON, K0S_UNIT, MIRRORED_NODE } from "./harness/documents.ts";
-import { createRaw, readAt } from "./harness/disk.ts";
-import { testImage } from "./harness/image.ts";
-import { contentOfFiles, readDatabase, setFault, synchronizeClock, unitRun } from "./harness/inside.ts";
-import { installedSystem } from "./harness/installed.ts";
-import { openOperator } from "../../sandbox/qemu/node.ts";
-import type { DiskOptions } from "../../sandbox/qemu/options.ts";
-import { freePort, type Vm, withVm } from "../../sandbox/qemu/vm.ts";
+import { HELLO_ADDON_YAML, K0S_UNIT, MIRRORED_NODE_DOCUMENT } from "./harness/documents.ts";
+import { createRawImage, readImageBytes } from "./harness/disk.ts";
+import { getTestImage } from "./harness/image.ts";
+import {
+  listManagedFileHashes,
+  readNodeDatabaseRows,
+  enableSimulatorFault,
+  markClockSynchronized,
+  readUnitRunState,
+} from "./harness/inside.ts";
+import { createSystemDiskOverlay } from "./harness/installed.ts";
+import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
+import { findFreePort, type Vm, withVm } from "../../sandbox/qemu/vm.ts";
 
 /** This timeout only catches hangs. It is generous because the emulated VM may run next to another one. */
 const WAIT_MS = 500_000;
@@ -24,7 +30,7 @@ const WAIT_MS = 500_000;
 const MARKER = "/var/lib/corium/bootstrapped";
 // This path is on the data disk, which is mounted long after the API daemon has started.
 const MANIFESTS = "/var/lib/k0s/manifests/site";
-const withAddon = `${MIRRORED_NODE}${HELLO_ADDON}manifests:
+const withAddon = `${MIRRORED_NODE_DOCUMENT}${HELLO_ADDON_YAML}manifests:
   - name: site
     files:
       - name: namespace.yaml
@@ -32,8 +38,8 @@ const withAddon = `${MIRRORED_NODE}${HELLO_ADDON}manifests:
 `;
 const withNewerAddon = withAddon.replace("1.2.3", "1.2.4");
 
-const image = await testImage();
-const operator = await openOperator();
+const image = await getTestImage();
+const operator = await openTestOperator();
 const root = mkdtempSync(join(tmpdir(), "corium-cuts-"));
 afterAll(() => {
   operator.dispose();
@@ -41,17 +47,17 @@ afterAll(() => {
 });
 
 /** The port stays the same across starts, because cctl identifies the node by its address. */
-const port = await freePort();
+const port = await findFreePort();
 
 interface Machine {
-  readonly disks: readonly DiskOptions[];
+  readonly disks: readonly VmDiskOptions[];
   readonly members: readonly string[];
 }
 
 async function newMachine(name: string): Promise<Machine> {
   const directory = join(root, name);
-  const members = ["data-a", "data-b"].map((serial) => createRaw(join(directory, `${serial}.raw`), 512));
-  const system = await installedSystem(image, directory);
+  const members = ["data-a", "data-b"].map((serial) => createRawImage(join(directory, `${serial}.raw`), 512));
+  const system = await createSystemDiskOverlay(image, directory);
   return {
     disks: [system, ...members.map((path, index) => ({ serial: `data-${"ab"[index]}`, path }))],
     members,
@@ -81,7 +87,7 @@ function boot<T>(
   return withVm(options, async (vm) => {
     await vm.shell.waitReady(WAIT_MS);
     await early(vm);
-    await synchronizeClock(vm.shell);
+    await markClockSynchronized(vm.shell);
     return use(vm);
   });
 }
@@ -124,10 +130,10 @@ async function waitForApplyStep(id: string): Promise<void> {
 
 /** Reads the md 1.2 superblock, and the ext4 superblock inside the array, from a member's image on the host. */
 function inspectMember(member: string): { readonly array: string; readonly isExt4: boolean; readonly label: string } {
-  const md = readAt(member, 4096, 256);
+  const md = readImageBytes(member, 4096, 256);
   if (md.readUInt32LE(0) !== 0xa92b4efc) throw new Error(`${member} is no member of an array`);
   const words = [0, 4, 8, 12].map((at) => md.subarray(16 + at, 20 + at).toString("hex"));
-  const ext4 = readAt(member, Number(md.readBigUInt64LE(128)) * 512 + 1024, 256);
+  const ext4 = readImageBytes(member, Number(md.readBigUInt64LE(128)) * 512 + 1024, 256);
   const label = ext4.subarray(0x78, 0x88).toString("latin1").replaceAll("\0", "");
   return { array: words.join(":"), isExt4: ext4.readUInt16LE(0x38) === 0xef53, label };
 }
@@ -155,12 +161,12 @@ async function expectFullyProvisioned(vm: Vm): Promise<void> {
   expect(await shell.must("mdadm --detail --export /dev/md/data | sed -n s/^MD_UUID=//p")).toBe(arrayUuid);
   expect(await shell.must("findmnt -no SOURCE,FSTYPE,LABEL /var/lib/k0s")).toMatch(/^\/dev\/md\S+ +ext4 +corium-data$/);
   expect(await shell.must("systemctl list-unit-files --no-legend 'k0s*' | awk '{print $1}'")).toBe(K0S_UNIT);
-  expect(await unitRun(shell, K0S_UNIT)).toMatchObject({ activeState: "active", restarts: 0 });
+  expect(await readUnitRunState(shell, K0S_UNIT)).toMatchObject({ activeState: "active", restarts: 0 });
   expect(await shell.must(`ls ${MARKER}`)).toBe(MARKER);
   expect(await bootstraps()).toMatchObject([{ phase: "succeeded" }]);
   // The persistent part of /etc is restored without errors, because it excludes the image's own symlinks.
   expect(vm.console.text()).not.toContain("can't create");
-  const { journal, owned } = await readDatabase(shell);
+  const { journal, owned } = await readNodeDatabaseRows(shell);
   expect(owned).toEqual([{ kind: "raid", name: "data", uuid: arrayUuid }]);
   expect(journal.filter(({ is_closed }) => is_closed === 0)).toEqual([]);
 }
@@ -179,7 +185,7 @@ async function cutInMkfs(target: Machine): Promise<boolean> {
         iops_rd: 0,
         iops_wr: 0,
       });
-    await operator.enroll(vm, "node1", WAIT_MS, MIRRORED_NODE);
+    await operator.enroll(vm, "node1", WAIT_MS, MIRRORED_NODE_DOCUMENT);
     // Waits for mkfs to start and to write to the array. It must still be running afterwards.
     const seen = await vm.shell.must(
       `found=
@@ -240,11 +246,11 @@ describe("a power loss", () => {
   test("after k0s has started but before the marker leaves the bootstrap unfinished", async () => {
     const cut = async (vm: Vm): Promise<void> => {
       await waitForStep("k0s:ready", WAIT_MS);
-      expect(await unitRun(vm.shell, K0S_UNIT)).toMatchObject({ activeState: "active" });
+      expect(await readUnitRunState(vm.shell, K0S_UNIT)).toMatchObject({ activeState: "active" });
       expect(await vm.shell.must(`[ -e ${MARKER} ] && echo there || echo absent`)).toBe("absent");
       await vm.kill();
     };
-    await boot(machine(), "cut-start", cut, ({ shell }) => setFault(shell, "never-ready"));
+    await boot(machine(), "cut-start", cut, ({ shell }) => enableSimulatorFault(shell, "never-ready"));
   }, 1_200_000);
 
   let before = "";
@@ -254,11 +260,11 @@ describe("a power loss", () => {
     await boot(machine(), "cut-apply", async (vm) => {
       await expectFullyProvisioned(vm);
       const { shell } = vm;
-      before = await contentOfFiles(shell);
-      const database = await readDatabase(shell);
+      before = await listManagedFileHashes(shell);
+      const database = await readNodeDatabaseRows(shell);
       documents = { documents: database.documents, baseline: database.baseline };
-      await setFault(shell, "never-ready");
-      const pid = (await unitRun(shell, K0S_UNIT)).mainPid;
+      await enableSimulatorFault(shell, "never-ready");
+      const pid = (await readUnitRunState(shell, K0S_UNIT)).mainPid;
       writeFileSync(join(operator.directory, "addon.yaml"), withAddon);
       const applying = operator.cctl(["apply", "node1", "--file", "addon.yaml", "--yes"], 120_000);
       await shell.must(
@@ -266,7 +272,7 @@ describe("a power loss", () => {
          test -f ${MANIFESTS}/namespace.yaml && grep -q site/hello /etc/k0s/k0s.yaml && grep -q site/hello /var/lib/corium/etc/k0s/k0s.yaml`,
         WAIT_MS,
       );
-      const now = await readDatabase(shell);
+      const now = await readNodeDatabaseRows(shell);
       expect({ documents: now.documents, baseline: now.baseline }).toEqual(documents as typeof database);
       expect((await operations()).filter(({ kind }) => kind === "apply")).toMatchObject([{ phase: "running" }]);
       await vm.kill();
@@ -278,10 +284,10 @@ describe("a power loss", () => {
     await boot(machine(), "cut-after", async (vm) => {
       await expectFullyProvisioned(vm);
       const { shell } = vm;
-      expect(await contentOfFiles(shell)).toBe(before);
+      expect(await listManagedFileHashes(shell)).toBe(before);
       // The stack's directory stays until it is certain that k0s has no objects left to delete.
       expect(await shell.must(`mountpoint -q /var/lib/k0s && ls -A ${MANIFESTS} | wc -l`)).toBe("0");
-      const now = await readDatabase(shell);
+      const now = await readNodeDatabaseRows(shell);
       expect({ documents: now.documents, baseline: now.baseline }).toEqual(documents as typeof now);
       const [undone] = (await operations()).filter(({ kind }) => kind === "apply");
       expect(undone).toMatchObject({ phase: "rolled-back" });
@@ -299,7 +305,7 @@ describe("a power loss", () => {
       expect(await shell.must("k0s kubectl get chart -n kube-system k0s-addon-chart-hello -o name")).toContain("hello");
 
       // The next power loss comes after the apply is recorded, when k0s responds again but Helm has not started.
-      await setFault(shell, "chart-waits", "hello");
+      await enableSimulatorFault(shell, "chart-waits", "hello");
       writeFileSync(join(operator.directory, "newer.yaml"), withNewerAddon);
       const applying = operator.cctl(["apply", "node1", "--file", "newer.yaml", "--yes"], 120_000);
       await waitForApplyStep("apply:charts");

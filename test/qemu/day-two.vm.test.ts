@@ -5,25 +5,30 @@
  */
 import { afterAll, describe, expect, test } from "bun:test";
 import { unpackTar } from "../../lib/archive/tar.ts";
-import { serveCharts } from "./harness/chart-repository.ts";
-import { HELLO_ADDON, K0S_UNIT, MIRRORED_NODE } from "./harness/documents.ts";
-import { testImage } from "./harness/image.ts";
-import { contentOfFiles, keptFiles, readDatabase, unitRun } from "./harness/inside.ts";
-import { openOneNode } from "./harness/one-node.ts";
+import { startChartRepository } from "./harness/chart-repository.ts";
+import { HELLO_ADDON_YAML, K0S_UNIT, MIRRORED_NODE_DOCUMENT } from "./harness/documents.ts";
+import { getTestImage } from "./harness/image.ts";
+import {
+  listManagedFileHashes,
+  listManagedFileStats,
+  readNodeDatabaseRows,
+  readUnitRunState,
+} from "./harness/inside.ts";
+import { openSingleVmNode } from "./harness/one-node.ts";
 
-const base = `${MIRRORED_NODE}wireguard:
+const base = `${MIRRORED_NODE_DOCUMENT}wireguard:
   - name: wg0
     address: 10.9.0.1/24
     listenPort: 51820
     generateKey: true
 `;
-const charts = await serveCharts();
-const addon = HELLO_ADDON.replace("https://charts.example.com", charts.url);
+const charts = await startChartRepository();
+const addon = HELLO_ADDON_YAML.replace("https://charts.example.com", charts.url);
 const withAddon = `${base}${addon}    values: { greeting: good morning }
 `;
 
 const disks = ["data-a", "data-b"].map((serial) => ({ serial, sizeMiB: 512 }));
-const node = await openOneNode(await testImage(), { name: "day-two", disks });
+const node = await openSingleVmNode(await getTestImage(), { name: "day-two", disks });
 const { operator, file, operations } = node;
 afterAll(async () => {
   charts.stop();
@@ -35,7 +40,11 @@ const applyArgv = (document: string): string[] => ["apply", "node1", "--file", d
 /** Captures the state that must stay the same if nothing is written or restarted. */
 async function snapshotState(): Promise<unknown> {
   const { shell } = node;
-  return { files: await keptFiles(shell), database: await readDatabase(shell), k0s: await unitRun(shell, K0S_UNIT) };
+  return {
+    files: await listManagedFileStats(shell),
+    database: await readNodeDatabaseRows(shell),
+    k0s: await readUnitRunState(shell, K0S_UNIT),
+  };
 }
 
 describe("a node in service", () => {
@@ -43,7 +52,7 @@ describe("a node in service", () => {
     const status = await node.switchOn(base);
     expect(status.storage.arrays).toMatchObject([{ name: "data", active: 2, expected: 2 }]);
     expect(status.overlay).toMatchObject([{ name: "wg0", up: true }]);
-    expect((await unitRun(node.shell, K0S_UNIT)).activeState).toBe("active");
+    expect((await readUnitRunState(node.shell, K0S_UNIT)).activeState).toBe("active");
   }, 2_000_000);
 
   test("plans a restart for an add-on, changes nothing in a dry run, and installs the release on apply", async () => {
@@ -56,13 +65,13 @@ describe("a node in service", () => {
     expect(dry).toMatch(/\+ +- chartname: "site\/hello"/);
     expect(await snapshotState()).toEqual(before);
 
-    const pid = (await unitRun(shell, K0S_UNIT)).mainPid;
+    const pid = (await readUnitRunState(shell, K0S_UNIT)).mainPid;
     const applied = await operator.must(applyArgv(document), 600_000);
     expect(applied).toContain("restarts k0scontroller");
     expect(applied).toContain("applied: restarted k0scontroller");
     expect(await shell.must("cat /etc/k0s/k0s.yaml")).toContain('chartname: "site/hello"');
     expect(await shell.must("cat /etc/corium/config.yaml")).toBe(withAddon.trimEnd());
-    const k0s = await unitRun(shell, K0S_UNIT);
+    const k0s = await readUnitRunState(shell, K0S_UNIT);
     expect(k0s).toMatchObject({ activeState: "active", restarts: 0 });
     expect(k0s.mainPid).not.toBe(pid);
     const chart = await shell.must("k0s kubectl get chart -n kube-system k0s-addon-chart-hello -o json");
@@ -119,8 +128,8 @@ describe("a node in service", () => {
 
   test("rolls back a change if k0s does not come back, and quotes the last log lines of k0s", async () => {
     const { shell } = node;
-    const before = { content: await contentOfFiles(shell), database: await readDatabase(shell) };
-    const pid = (await unitRun(shell, K0S_UNIT)).mainPid;
+    const before = { content: await listManagedFileHashes(shell), database: await readNodeDatabaseRows(shell) };
+    const pid = (await readUnitRunState(shell, K0S_UNIT)).mainPid;
     // k0s accepts this configuration but cannot start, because Corium's API already uses the port.
     const broken = `${withAddon}k0s: { patch: { spec: { api: { k0sApiPort: 7443 } } } }\n`;
     const failed = await operator.cctl(applyArgv(file("broken.yaml", broken)), 600_000);
@@ -132,13 +141,13 @@ describe("a node in service", () => {
     const [last] = (await operations()).filter(({ kind }) => kind === "apply");
     expect(last?.phase).toBe("rolled-back");
     expect(last?.failureReason).toMatch(/EADDRINUSE|address already in use|port 7443 in use/i);
-    expect(await contentOfFiles(shell)).toBe(before.content);
-    const { documents, baseline } = await readDatabase(shell);
+    expect(await listManagedFileHashes(shell)).toBe(before.content);
+    const { documents, baseline } = await readNodeDatabaseRows(shell);
     expect({ documents, baseline }).toEqual({
       documents: before.database.documents,
       baseline: before.database.baseline,
     });
-    const k0s = await unitRun(shell, K0S_UNIT);
+    const k0s = await readUnitRunState(shell, K0S_UNIT);
     expect(k0s.activeState).toBe("active");
     expect(k0s.mainPid).not.toBe(pid);
     expect(await shell.must("k0s kubectl get --raw /readyz")).toContain("ok");
@@ -148,7 +157,7 @@ describe("a node in service", () => {
 
   test("sets the upgrade timer without a restart, even after a failed apply", async () => {
     const { shell } = node;
-    const k0s = await unitRun(shell, K0S_UNIT);
+    const k0s = await readUnitRunState(shell, K0S_UNIT);
     const timer = (schedule: string): string =>
       file("timer.yaml", `${withAddon}upgrades: { automatic: download, schedule: "${schedule}" }\n`);
     for (const schedule of ["Mon *-*-* 03:00:00", "Tue *-*-* 04:30:00"]) {
@@ -159,7 +168,7 @@ describe("a node in service", () => {
       expect(shown).toContain("ActiveState=active");
       expect(shown).toContain(`OnCalendar=${schedule}`);
     }
-    expect(await unitRun(shell, K0S_UNIT)).toEqual(k0s);
+    expect(await readUnitRunState(shell, K0S_UNIT)).toEqual(k0s);
     expect((await operator.cctl(["diff", "node1"])).stdout).toBe("in-sync\n");
   }, 700_000);
 

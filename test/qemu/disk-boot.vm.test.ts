@@ -4,14 +4,14 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { makeDisk } from "../../iso/build/disk.ts";
+import { buildInstalledDiskImage } from "../../iso/build/disk.ts";
 import type { BootEnv } from "../../boot/bootenv.ts";
-import { FIXED_ADDRESSES, imageFacts, testImage } from "./harness/image.ts";
-import type { DiskOptions } from "../../sandbox/qemu/options.ts";
+import { DISABLE_ASLR_ARGUMENT, readTestImageMetadata, getTestImage } from "./harness/image.ts";
+import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { withVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
-const image = await testImage();
-const facts = imageFacts(image);
+const image = await getTestImage();
+const facts = readTestImageMetadata(image);
 const directory = mkdtempSync(join(tmpdir(), "corium-disk-boot-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
@@ -34,7 +34,7 @@ function buildInstalledDisk(
 ): string {
   const disk = join(directory, `${name}.raw`);
   const boot = (file: string): string => join(facts.bootFiles, file);
-  makeDisk(disk, {
+  buildInstalledDiskImage(disk, {
     files: {
       vmlinuz: join(image.pxe, "vmlinuz"),
       initrd: join(image.pxe, "initrd"),
@@ -48,7 +48,7 @@ function buildInstalledDisk(
     rootHash: facts.rootHash,
     hashOffsetBytes: facts.hashOffsetBytes,
     version: facts.version,
-    args: `hostname=from-slot ${FIXED_ADDRESSES}`,
+    args: `hostname=from-slot ${DISABLE_ASLR_ARGUMENT}`,
     sizeBytes: 6 * 1024 ** 3,
     installation: INSTALLATION,
     work: join(directory, "work"),
@@ -61,7 +61,7 @@ describe("the installed disk", () => {
   /** Nothing may be sent to ttyS1 before the console is up, because the firmware and GRUB read every serial port. */
   const waitForConsole = (vm: Vm, slot: string): Promise<unknown> =>
     vm.console.expect(new RegExp(`phase: [a-z -]+\\(slot ${slot}\\)`), BOOT_MS);
-  const disks = (path: string): DiskOptions[] => [{ serial: "system", path, bootIndex: 0 }];
+  const disks = (path: string): VmDiskOptions[] => [{ serial: "system", path, bootIndex: 0 }];
 
   test(
     "boots a trial slot once: it falls back to the old slot if interrupted, and stays if marked good",

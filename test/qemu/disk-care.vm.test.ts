@@ -9,15 +9,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { EventRecord } from "../../state/model.ts";
-import { RECENT_MS } from "../../supervisor/status/shared-look.ts";
+import { RECENT_SNAPSHOT_MAX_AGE_MS } from "../../supervisor/status/shared-look.ts";
 import { diskDeviceId } from "../../sandbox/qemu/argv.ts";
-import { createRaw } from "./harness/disk.ts";
-import { testImage } from "./harness/image.ts";
-import { synchronizeClock } from "./harness/inside.ts";
-import { installedPair } from "./harness/installed.ts";
-import { openOperator } from "../../sandbox/qemu/node.ts";
-import type { DiskOptions } from "../../sandbox/qemu/options.ts";
-import { freePort, startVm } from "../../sandbox/qemu/vm.ts";
+import { createRawImage } from "./harness/disk.ts";
+import { getTestImage } from "./harness/image.ts";
+import { markClockSynchronized } from "./harness/inside.ts";
+import { createMirroredSystemOverlays } from "./harness/installed.ts";
+import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
+import { findFreePort, startVm } from "../../sandbox/qemu/vm.ts";
 
 const LIMIT_MS = 600_000;
 const TEST_MS = 3 * LIMIT_MS;
@@ -34,22 +34,22 @@ luks:
 `;
 
 const directory = mkdtempSync(join(tmpdir(), "corium-care-"));
-const raw = (serial: string): string => createRaw(join(directory, `${serial}.raw`), 96);
-const disks: readonly DiskOptions[] = [
+const raw = (serial: string): string => createRawImage(join(directory, `${serial}.raw`), 96);
+const disks: readonly VmDiskOptions[] = [
   { serial: "nvme", path: raw("nvme"), bus: "nvme" },
   { serial: "scsi", path: raw("scsi"), bus: "scsi" },
   { serial: "vault", path: raw("vault") },
-  ...(await installedPair(await testImage(), directory)),
+  ...(await createMirroredSystemOverlays(await getTestImage(), directory)),
 ];
 const options = {
   name: "disk-care",
   memoryMiB: 1536,
   disks,
   forwards: [7443],
-  hostPorts: { 7443: await freePort() },
+  hostPorts: { 7443: await findFreePort() },
   extraArgs: ["-drive", `if=none,id=ata,format=raw,file=${raw("ata")}`, "-device", "ide-hd,drive=ata,serial=ata"],
 };
-const operator = await openOperator();
+const operator = await openTestOperator();
 let vm = await startVm(options);
 afterAll(async () => {
   await vm.stop();
@@ -63,7 +63,7 @@ const cctl = (verb: string, ...args: readonly string[]): Promise<string> =>
   operator.must([verb, NODE, ...args], LIMIT_MS);
 /** Waits until the cached status has expired, so that the result reflects what the shell just did. */
 const freshStatus = (...args: readonly string[]): Promise<string> =>
-  Bun.sleep(RECENT_MS).then(() => cctl("status", ...args));
+  Bun.sleep(RECENT_SNAPSHOT_MAX_AGE_MS).then(() => cctl("status", ...args));
 const status = async (): Promise<NodeAnswer> => JSON.parse(await freshStatus("--output", "json")) as NodeAnswer;
 const readEventMessages = async (kind: RegExp): Promise<readonly string[]> =>
   (await cctl("events", "--output", "json"))
@@ -83,7 +83,7 @@ test(
   async () => {
     await operator.enroll(vm, NODE, 2 * LIMIT_MS, DOCUMENT);
     await vm.shell.waitReady(LIMIT_MS);
-    await synchronizeClock(vm.shell);
+    await markClockSynchronized(vm.shell);
     await operator.waitInService(NODE, 2 * LIMIT_MS);
     await sh("mdadm --wait /dev/md/data; systemctl is-active corium-disk-care.timer");
     await runDiskHealthService();

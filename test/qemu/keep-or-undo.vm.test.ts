@@ -8,28 +8,28 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ConfigStatusAnswer } from "../../api/wire.ts";
 import type { Operation } from "../../state/model.ts";
-import { HELLO_ADDON, K0S_UNIT } from "./harness/documents.ts";
-import { askGate } from "./harness/gate-cases.ts";
-import { testImage } from "./harness/image.ts";
-import { contentOfFiles, readDatabase, unitRun } from "./harness/inside.ts";
-import { openOperator } from "../../sandbox/qemu/node.ts";
-import { openOneNode } from "./harness/one-node.ts";
-import { readDiffCases, verdictOf, wantedOf } from "../support/diff-cases.ts";
+import { HELLO_ADDON_YAML, K0S_UNIT } from "./harness/documents.ts";
+import { runGateCasesOnNode } from "./harness/gate-cases.ts";
+import { getTestImage } from "./harness/image.ts";
+import { listManagedFileHashes, readNodeDatabaseRows, readUnitRunState } from "./harness/inside.ts";
+import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import { openSingleVmNode } from "./harness/one-node.ts";
+import { readDiffCases, parseDryRunVerdict, expectedDiffVerdict } from "../support/diff-cases.ts";
 
 const base = `role: single
 cluster: { name: demo }
 node: { name: node1 }
 api: { enabled: true }
 `;
-const withAddon = `${base}${HELLO_ADDON}`;
+const withAddon = `${base}${HELLO_ADDON_YAML}`;
 const withTimer = `${base}upgrades: { automatic: download, schedule: weekly }\n`;
 const SLOW_MS = 600_000;
 /** The exit code of `cctl health` for an unhealthy node (docs/cctl.md). */
 const EXIT_NOT_HEALTHY = 5;
 
-const node = await openOneNode(await testImage(), { name: "keep" });
+const node = await openSingleVmNode(await getTestImage(), { name: "keep" });
 const { operator, file, switchOn, until } = node;
-const other = await openOperator();
+const other = await openTestOperator();
 afterAll(async () => {
   await node.close();
   other.dispose();
@@ -75,15 +75,15 @@ const waitUntilHealthy = (): Promise<string> =>
 
 /** Captures the state that a rollback must restore. */
 async function snapshotState(): Promise<unknown> {
-  const { documents, baseline } = await readDatabase(node.shell);
-  return { content: await contentOfFiles(node.shell), documents, baseline };
+  const { documents, baseline } = await readNodeDatabaseRows(node.shell);
+  return { content: await listManagedFileHashes(node.shell), documents, baseline };
 }
 
 describe("changes made outside the API", () => {
   test("a hand-edited document raises an event and is reported as pending, but is not applied", async () => {
     await switchOn(base);
     expect(await config()).toMatchObject({ state: "in-sync" });
-    const k0sBefore = await unitRun(node.shell, K0S_UNIT);
+    const k0sBefore = await readUnitRunState(node.shell, K0S_UNIT);
     await run("echo 'upgrades: { automatic: download, schedule: weekly }' >>/etc/corium/config.yaml");
     const eventLine = await until(
       "the event",
@@ -95,7 +95,7 @@ describe("changes made outside the API", () => {
       reasons: [{ code: "document-edited", path: "/etc/corium/config.yaml", class: "reboot-free" }],
     });
     expect(await run("systemctl list-unit-files corium-upgrade.timer --no-legend || true")).toBe("");
-    expect(await unitRun(node.shell, K0S_UNIT)).toEqual(k0sBefore);
+    expect(await readUnitRunState(node.shell, K0S_UNIT)).toEqual(k0sBefore);
   }, 2_000_000);
 
   test("the edit stays pending after a boot, and a changed renderer rewrites k0s.yaml once", async () => {
@@ -159,11 +159,11 @@ test("the change gate's cases give the same results through a node's API as offl
   // k0s is stopped because a running cluster would show that these charts were never installed, and their removal would
   // be allowed.
   await run("systemctl stop k0scontroller");
-  const answers = await askGate(node.shell, cases);
+  const answers = await runGateCasesOnNode(node.shell, cases);
   await run("systemctl start k0scontroller");
   await waitForK0s();
-  expect(answers.map((answer, at) => [cases[at]?.name, verdictOf(answer)])).toEqual(
-    cases.map((testCase) => [testCase.name, wantedOf(testCase)]),
+  expect(answers.map((answer, at) => [cases[at]?.name, parseDryRunVerdict(answer)])).toEqual(
+    cases.map((testCase) => [testCase.name, expectedDiffVerdict(testCase)]),
   );
   expect(await snapshotState()).toEqual(before);
 }, 2_000_000);
@@ -176,7 +176,7 @@ describe("a change that needs confirmation", () => {
     const { failureReason } = await waitForApplyPhase("rolled-back");
     expect(failureReason).toContain("confirm");
     expect(await snapshotState()).toEqual(before);
-    expect(await unitRun(node.shell, K0S_UNIT)).toMatchObject({ activeState: "active" });
+    expect(await readUnitRunState(node.shell, K0S_UNIT)).toMatchObject({ activeState: "active" });
     expect(await config()).toMatchObject({ state: "in-sync" });
   }, 2_000_000);
 
@@ -201,7 +201,7 @@ describe("a change that needs confirmation", () => {
   test("is rolled back before k0s starts on the boot after a power loss", async () => {
     const before = await snapshotState();
     const k0s = await run("sha256sum </etc/k0s/k0s.yaml");
-    await operator.must(applyArgv("addon.yaml", `${withTimer}${HELLO_ADDON}`, "--confirm-within", "1h"), SLOW_MS);
+    await operator.must(applyArgv("addon.yaml", `${withTimer}${HELLO_ADDON_YAML}`, "--confirm-within", "1h"), SLOW_MS);
     expect(await run("sha256sum </etc/k0s/k0s.yaml")).not.toBe(k0s);
     await node.cut();
     await switchOn();
@@ -251,6 +251,6 @@ describe("a change that needs confirmation", () => {
     expect(await other.must(["confirm", "node1"], SLOW_MS)).toContain("is off now: only its console is left");
     await run("until [ $(systemctl show -P ActiveState corium-apid) != active ]; do sleep 1; done");
     expect(await run("systemctl show -P ExecMainStatus corium-apid")).toBe("78");
-    expect(await unitRun(node.shell, K0S_UNIT)).toMatchObject({ activeState: "active" });
+    expect(await readUnitRunState(node.shell, K0S_UNIT)).toMatchObject({ activeState: "active" });
   }, 2_000_000);
 });

@@ -9,14 +9,14 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { NodeAnswer, OperationsAnswer, RecoveryAnswer } from "../../api/wire.ts";
-import { createRaw, runTool, sha256 } from "./harness/disk.ts";
+import { createRawImage, runHostTool, hashDiskImage } from "./harness/disk.ts";
 import { K0S_UNIT } from "./harness/documents.ts";
-import { testImage } from "./harness/image.ts";
-import { synchronizeClock, unitRun } from "./harness/inside.ts";
-import { installedSystem } from "./harness/installed.ts";
-import { openOperator } from "../../sandbox/qemu/node.ts";
-import type { DiskOptions } from "../../sandbox/qemu/options.ts";
-import { freePort, startVm, type Vm } from "../../sandbox/qemu/vm.ts";
+import { getTestImage } from "./harness/image.ts";
+import { markClockSynchronized, readUnitRunState } from "./harness/inside.ts";
+import { createSystemDiskOverlay } from "./harness/installed.ts";
+import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
+import { findFreePort, startVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
 const PASSPHRASE = "a horse of no battery";
 const MARK = "nobody reads this on the disk ".repeat(64);
@@ -38,25 +38,25 @@ luks:
     mountPoint: /srv/attic
 `;
 
-const image = await testImage();
-const operator = await openOperator();
+const image = await getTestImage();
+const operator = await openTestOperator();
 const directory = mkdtempSync(join(tmpdir(), "corium-luks-"));
 const pathTo = (name: string): string => join(directory, name);
 /** The port stays the same across starts, because cctl identifies the node by its address. */
-const port = await freePort();
+const port = await findFreePort();
 
 const data = ["data-a", "data-b", "attic", "foreign"].map((serial) => ({
   serial,
-  path: createRaw(pathTo(serial), 512),
+  path: createRawImage(pathTo(serial), 512),
 }));
 const attic = pathTo("attic");
 const foreign = pathTo("foreign");
 writeFileSync(pathTo("key"), "somebody else's");
 const format = ["--type", "luks2", "--pbkdf", "pbkdf2", "--pbkdf-force-iterations", "1000", "--label", "photos"];
-await runTool(["cryptsetup", "-q", "luksFormat", ...format, foreign, pathTo("key")]);
-const foreignHash = sha256(foreign);
+await runHostTool(["cryptsetup", "-q", "luksFormat", ...format, foreign, pathTo("key")]);
+const foreignHash = hashDiskImage(foreign);
 
-const disks: DiskOptions[] = [await installedSystem(image, directory), ...data];
+const disks: VmDiskOptions[] = [await createSystemDiskOverlay(image, directory), ...data];
 let started: Vm | undefined;
 let recoveryKey = "";
 afterAll(async () => {
@@ -111,7 +111,7 @@ const isActive = (node: NodeAnswer): boolean => node.kubernetes?.active === true
 describe("encrypted volumes", () => {
   test("refuses a disk with a foreign volume and a TPM that measures nothing, without writing a byte", async () => {
     const vm = await boot("tpm-a");
-    await synchronizeClock(vm.shell);
+    await markClockSynchronized(vm.shell);
     await operator.enroll(vm, "node1", 600_000, renderDocument("foreign"));
     let reason: string | undefined;
     for (let tries = 0; reason === undefined && tries < 600; tries += 1) {
@@ -124,7 +124,7 @@ describe("encrypted volumes", () => {
     expect(reason).toContain("corium.luks-pcr7=acknowledged");
     expect(reason).toContain('crypto_LUKS "photos" on the whole disk');
     for (const { serial } of data) expect([serial, await vm.writeCount(serial)]).toEqual([serial, 0]);
-    expect(sha256(foreign)).toBe(foreignHash);
+    expect(hashDiskImage(foreign)).toBe(foreignHash);
   }, 1_500_000);
 
   test("creates the volumes at first boot: vault opens only by TPM, and the key of attic is a 0600 file", async () => {
@@ -202,7 +202,7 @@ describe("encrypted volumes", () => {
     // The boot must finish. A failed unit makes the system degraded, but a unit whose device timed out does not.
     const settled = "systemctl is-system-running --wait";
     expect((await shell.run(settled, 900_000)).stdout).toMatch(/^(degraded|running)\n$/);
-    expect((await unitRun(shell, K0S_UNIT)).activeState).not.toBe("active");
+    expect((await readUnitRunState(shell, K0S_UNIT)).activeState).not.toBe("active");
     expect((await shell.run("ls /var/lib/k0s")).stdout).toBe("");
     const wrong = await operator.cctl(["luks", "unlock", "node1", "vault"], 300_000, "not the key\n");
     expect([wrong.exitCode, wrong.stdout]).toEqual([1, ""]);

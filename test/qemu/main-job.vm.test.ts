@@ -5,42 +5,49 @@
  */
 import { afterAll, expect } from "bun:test";
 import { join } from "node:path";
-import { sequence } from "../support/sequence.ts";
-import { createQcow2 } from "./harness/disk.ts";
-import { buildTestImage, FIXED_ADDRESSES } from "./harness/image.ts";
+import { createTestSequence } from "../support/sequence.ts";
+import { createQcow2Image } from "./harness/disk.ts";
+import { buildTestImage, DISABLE_ASLR_ARGUMENT } from "./harness/image.ts";
 import { INSTALL_DOCUMENT } from "./harness/installed.ts";
-import { openOperator } from "../../sandbox/qemu/node.ts";
-import { openNodeOn } from "./harness/one-node.ts";
-import type { DiskOptions } from "../../sandbox/qemu/options.ts";
-import { buildRelease, NEXT, NEXT_RENDERER } from "./harness/releases.ts";
-import { dataDisks, SLOW_MS, SYSCTLS, upgradedNode } from "./harness/upgraded-node.ts";
+import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import { openVmNodeOnDisks } from "./harness/one-node.ts";
+import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
+import { buildTestRelease, NEXT_RELEASE_EDITS, NEXT_RELEASE_MARKER } from "./harness/releases.ts";
+import {
+  createUpgradeDataDisks,
+  UPGRADE_TIMEOUT_MS,
+  SYSCTL_FILE_PATH,
+  wrapUpgradeTestNode,
+} from "./harness/upgraded-node.ts";
 import { withVm } from "../../sandbox/qemu/vm.ts";
 
-const image = await buildTestImage(INSTALL_DOCUMENT, FIXED_ADDRESSES);
-const operator = await openOperator();
+const image = await buildTestImage(INSTALL_DOCUMENT, DISABLE_ASLR_ARGUMENT);
+const operator = await openTestOperator();
 const systemPath = join(operator.directory, "system.qcow2");
-await createQcow2(systemPath, { sizeMiB: 6144 });
-const system: DiskOptions = { serial: "system", path: systemPath, format: "qcow2", bootIndex: 0 };
-const disks = [system, ...(await dataDisks(operator.directory))];
-const { node, start, run, cctl, status, belongings, told } = upgradedNode(
-  await openNodeOn({ name: "main-job", disks, canWatchdogReset: true }, operator),
+await createQcow2Image(systemPath, { sizeMiB: 6144 });
+const system: VmDiskOptions = { serial: "system", path: systemPath, format: "qcow2", bootIndex: 0 };
+const disks = [system, ...(await createUpgradeDataDisks(operator.directory))];
+const { node, start, run, cctl, status, belongings, told } = wrapUpgradeTestNode(
+  await openVmNodeOnDisks({ name: "main-job", disks, canWatchdogReset: true }, operator),
 );
 
 // The next release is built while the machine installs. The upgrade step reports a failed build.
-const building = buildRelease(operator.directory, "0.2.0-dev", { edits: NEXT });
+const building = buildTestRelease(operator.directory, "0.2.0-dev", { edits: NEXT_RELEASE_EDITS });
 const built = Promise.allSettled([building]);
 afterAll(async () => {
   await built;
   await node.close();
-}, SLOW_MS);
+}, UPGRADE_TIMEOUT_MS);
 
-const step = sequence(SLOW_MS);
+const step = createTestSequence(UPGRADE_TIMEOUT_MS);
 let afterApply: object = {};
 
 step("the ISO boots and installs the system on an empty disk", async () => {
   const media = [{ path: image.iso, bootIndex: 1 }];
   await withVm({ name: "main-job-install", memoryMiB: 1536, disks, media, isRebootExit: true }, async (vm) => {
-    await vm.console.expect(/reboot: Restarting system/, SLOW_MS, { unless: /^error: .*\n|Kernel panic.*/m });
+    await vm.console.expect(/reboot: Restarting system/, UPGRADE_TIMEOUT_MS, {
+      unless: /^error: .*\n|Kernel panic.*/m,
+    });
     await vm.waitExit(120_000);
   });
 });
@@ -65,8 +72,8 @@ step("a change that is applied and confirmed takes effect", async () => {
   expect(await run("cat /proc/sys/vm/swappiness")).toBe("7");
   const changed = (await run("cat /etc/corium/config.yaml")).replace("swappiness: 7", "swappiness: 8");
   const file = node.file("changed.yaml", changed);
-  await operator.must(["apply", "node1", "--file", file, "--yes", "--confirm-within", "1h"], SLOW_MS);
-  await operator.must(["confirm", "node1"], SLOW_MS);
+  await operator.must(["apply", "node1", "--file", file, "--yes", "--confirm-within", "1h"], UPGRADE_TIMEOUT_MS);
+  await operator.must(["confirm", "node1"], UPGRADE_TIMEOUT_MS);
   expect(await run("cat /proc/sys/vm/swappiness")).toBe("8");
   afterApply = await belongings();
   expect(afterApply).toMatchObject({ arrays: [["data", expect.any(String)]], overlay: [[expect.any(String), true]] });
@@ -85,5 +92,5 @@ step("an upgrade boots the next release, marks it good and keeps the data", asyn
   expect(await belongings()).toEqual(afterApply);
   expect(await status()).toMatchObject({ running: { digest: next.release.digest }, failed: [] });
   expect(JSON.parse(await run("corium bootstate show"))).toMatchObject({ good: "B", booted: "B", primary: "B" });
-  expect(await run(`cat ${SYSCTLS}`)).toContain(NEXT_RENDERER);
+  expect(await run(`cat ${SYSCTL_FILE_PATH}`)).toContain(NEXT_RELEASE_MARKER);
 });

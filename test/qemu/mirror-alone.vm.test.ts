@@ -7,13 +7,13 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createRaw } from "./harness/disk.ts";
-import { testImage } from "./harness/image.ts";
-import { installedPair } from "./harness/installed.ts";
-import { openOperator } from "../../sandbox/qemu/node.ts";
+import { createRawImage } from "./harness/disk.ts";
+import { getTestImage } from "./harness/image.ts";
+import { createMirroredSystemOverlays } from "./harness/installed.ts";
+import { openTestOperator } from "../../sandbox/qemu/node.ts";
 import { withVm } from "../../sandbox/qemu/vm.ts";
 
-const image = await testImage();
+const image = await getTestImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-mirror-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
@@ -26,7 +26,7 @@ describe("the first boot of a mirrored system", () => {
         `with ${firmware} and without its ${gone} disk reaches a claimable console that reports the degraded array`,
         async () => {
           const name = `mirror-${firmware}-without-${gone}`;
-          const disk = (await installedPair(image, join(directory, name)))[at === 0 ? 0 : 1];
+          const disk = (await createMirroredSystemOverlays(image, join(directory, name)))[at === 0 ? 0 : 1];
           await withVm({ name, firmware, memoryMiB: 1024, disks: [disk], shell: false }, async (vm) => {
             await vm.console.expect(/claim code: /, BOOT_MS);
             await vm.console.expect(/array: system raid1 degraded 1\/2/, BOOT_MS);
@@ -42,9 +42,9 @@ describe("a disk of the mirrored system is replaced", () => {
   test(
     "by a blank one, which can then boot the machine alone",
     async () => {
-      const operator = await openOperator();
-      const [first] = await installedPair(image, join(directory, "replace"));
-      const third = { serial: "third", path: createRaw(join(directory, "third.raw"), 6144) };
+      const operator = await openTestOperator();
+      const [first] = await createMirroredSystemOverlays(image, join(directory, "replace"));
+      const third = { serial: "third", path: createRawImage(join(directory, "third.raw"), 6144) };
       const replace = (old: string): readonly string[] => {
         return ["disk", "replace", "node1", "system", "--old", old, "--new", "third", "--yes"];
       };

@@ -7,11 +7,11 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { testImage } from "./harness/image.ts";
-import { installedPair } from "./harness/installed.ts";
+import { getTestImage } from "./harness/image.ts";
+import { createMirroredSystemOverlays } from "./harness/installed.ts";
 import { withVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
-const image = await testImage();
+const image = await getTestImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-mirror-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
@@ -50,7 +50,7 @@ const MARK = "/var/lib/corium/mark";
 /** This command counts the arrays in /proc/mdstat by member state, such as `[UU]`. */
 const COUNT_MEMBER_STATES = "grep -o '\\[[U_]*\\]$' /proc/mdstat | sort | uniq -c | tr -s ' '";
 
-const [first, second] = await installedPair(image, directory);
+const [first, second] = await createMirroredSystemOverlays(image, directory);
 
 describe("a mirrored system", () => {
   let before: BootJson | undefined;

@@ -4,16 +4,16 @@
  * boots twice, and its peers are network namespaces inside it. Each test continues from the previous one.
  */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
-import { privateKeyFrom, publicKeyOf } from "../../wireguard/key.ts";
+import { wireguardPrivateKeyFromBytes, deriveWireguardPublicKey } from "../../wireguard/key.ts";
 import { seededBytes } from "../support/seed.ts";
-import { testImage } from "./harness/image.ts";
-import { openOneNode } from "./harness/one-node.ts";
+import { getTestImage } from "./harness/image.ts";
+import { openSingleVmNode } from "./harness/one-node.ts";
 
 setDefaultTimeout(1_200_000);
 const SLOW_MS = 300_000;
 
-const newKey = (): string => privateKeyFrom(seededBytes(32));
-const publicOf = (key: string): string => publicKeyOf(key) ?? "";
+const newKey = (): string => wireguardPrivateKeyFromBytes(seededBytes(32));
+const publicOf = (key: string): string => deriveWireguardPublicKey(key) ?? "";
 const [ownKey, steadyKey, guestKey, presharedKey] = [newKey(), newKey(), newKey(), newKey()];
 const STEADY = { publicKey: publicOf(steadyKey), endpoint: "127.0.0.1:51822", allowedIPs: ["10.9.0.2/32"] };
 /** This peer's subnet is outside the overlay's own network, so it is reachable only through a route. */
@@ -27,7 +27,7 @@ wireguard:
   - { name: wg0, address: 10.9.0.1/24, listenPort: 51820, privateKey: "${ownKey}", peers: ${JSON.stringify(peers)} }
 `;
 
-const node = await openOneNode(await testImage(), { name: "parts" });
+const node = await openSingleVmNode(await getTestImage(), { name: "parts" });
 afterAll(() => node.close());
 const run = (script: string): Promise<string> => node.shell.must(script, SLOW_MS);
 const cctl = (verb: string, ...args: readonly string[]): Promise<string> =>

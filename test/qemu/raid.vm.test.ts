@@ -4,12 +4,12 @@
  * their data by a second installation. array-life.vm.test.ts tests changes while the node is in service.
  */
 import { afterAll, describe, expect, test } from "bun:test";
-import { ARRAYS, arrayMachine, isWhole } from "./harness/arrays.ts";
-import { testImage } from "./harness/image.ts";
-import { openOperator } from "../../sandbox/qemu/node.ts";
+import { TEST_ARRAY_NAMES, createRaidTestMachine, isArrayFullyHealthy } from "./harness/arrays.ts";
+import { getTestImage } from "./harness/image.ts";
+import { openTestOperator } from "../../sandbox/qemu/node.ts";
 
-const operator = await openOperator();
-const machine = await arrayMachine(await testImage(), operator);
+const operator = await openTestOperator();
+const machine = await createRaidTestMachine(await getTestImage(), operator);
 afterAll(async () => {
   await machine.dispose();
   operator.dispose();
@@ -39,7 +39,7 @@ describe("arrays across boots", () => {
         const message = `array ${name} is degraded: ${active} of ${expected} members, without serial`;
         await machine.waitEvent("array-degraded", new RegExp(message));
       }
-      await machine.waitArray("stripe", isWhole);
+      await machine.waitArray("stripe", isArrayFullyHealthy);
       await machine.expectContent();
       const log = await vm.shell.must("journalctl --boot --unit corium-arrays --output cat");
       expect(log).toContain("array double is DEGRADED: started with 3 of 4 members");
@@ -58,7 +58,8 @@ describe("arrays across boots", () => {
       await machine.expectContent();
       const isComplete = ({ members = [] }: { readonly members?: readonly { readonly state: string }[] }): boolean =>
         members.every(({ state }) => state === "active" || state === "spare");
-      for (const name of ARRAYS) await machine.waitArray(name, (each) => isWhole(each) && isComplete(each));
+      for (const name of TEST_ARRAY_NAMES)
+        await machine.waitArray(name, (each) => isArrayFullyHealthy(each) && isComplete(each));
       await machine.expectContent();
     },
     LIMIT_MS,

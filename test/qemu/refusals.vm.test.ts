@@ -9,32 +9,38 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { NodeAnswer, OperationsAnswer } from "../../api/wire.ts";
-import { PARTITIONS } from "../../boot/layout.ts";
+import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import type { Operation } from "../../state/model.ts";
-import type { Imprint } from "../loop/imprint.ts";
+import type { SignatureBytes } from "../loop/imprint.ts";
 import {
-  ataRaid,
-  bcache,
-  bluestore,
-  btrfs,
-  ddf,
-  drbd,
-  luks,
-  lvmMember,
-  md090,
-  ntfs,
-  zfsLabels,
+  ataRaidSignatures,
+  bcacheSignature,
+  bluestoreSignature,
+  btrfsSignature,
+  ddfSignature,
+  drbdSignature,
+  luksSignature,
+  lvmSignature,
+  md090Signature,
+  ntfsSignature,
+  zfsLabelSignatures,
 } from "../loop/imprint.ts";
 import { diskDeviceId } from "../../sandbox/qemu/argv.ts";
-import { createRaw, makeFilesystemInPartition, makeForeignArray, runTool, writeAt } from "./harness/disk.ts";
-import { liveBoot, testImage } from "./harness/image.ts";
-import { synchronizeClock } from "./harness/inside.ts";
-import { openOperator } from "../../sandbox/qemu/node.ts";
-import type { DiskOptions } from "../../sandbox/qemu/options.ts";
+import {
+  createRawImage,
+  makeFilesystemInPartition,
+  makeForeignArray,
+  runHostTool,
+  writeImageBytes,
+} from "./harness/disk.ts";
+import { prepareDirectLiveBoot, getTestImage } from "./harness/image.ts";
+import { markClockSynchronized } from "./harness/inside.ts";
+import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { type Vm, withVm } from "../../sandbox/qemu/vm.ts";
 
-const image = await testImage();
-const operator = await openOperator();
+const image = await getTestImage();
+const operator = await openTestOperator();
 const directory = mkdtempSync(join(tmpdir(), "corium-refusals-"));
 afterAll(() => {
   operator.dispose();
@@ -44,17 +50,17 @@ afterAll(() => {
 const MIB = 1024 * 1024;
 const dataMiB = 256;
 
-interface FixtureDisk extends DiskOptions {
+interface FixtureDisk extends VmDiskOptions {
   readonly path: string;
 }
 
 /** Creates a disk. `file` names the image when two disks share a serial. */
 const disk = (
   serial: string,
-  overrides: Partial<DiskOptions> & { readonly file?: string; readonly MiB?: number } = {},
+  overrides: Partial<VmDiskOptions> & { readonly file?: string; readonly MiB?: number } = {},
 ) => {
   const { file = serial, MiB = dataMiB, ...options } = overrides;
-  return { serial, path: createRaw(join(directory, `${file}.raw`), MiB), ...options } satisfies FixtureDisk;
+  return { serial, path: createRawImage(join(directory, `${file}.raw`), MiB), ...options } satisfies FixtureDisk;
 };
 
 const system = disk("system", { MiB: 6144, bootIndex: 1 });
@@ -77,29 +83,30 @@ const small = disk("small", { MiB: 64 });
  */
 const kindMiB = 64;
 const kindBytes = kindMiB * MIB;
-const createSignatureDisk = (serial: string, type: string, imprints: readonly Imprint[]) => {
+const createSignatureDisk = (serial: string, type: string, imprints: readonly SignatureBytes[]) => {
   const created = disk(serial, { bus: "scsi", MiB: kindMiB });
-  for (const { offset, bytes } of imprints) writeAt(created.path, offset < 0 ? kindBytes + offset : offset, bytes);
+  for (const { offset, bytes } of imprints)
+    writeImageBytes(created.path, offset < 0 ? kindBytes + offset : offset, bytes);
   return { ...created, type };
 };
 const kinds = [
-  createSignatureDisk("k-lvm", "LVM2_member", lvmMember()),
-  createSignatureDisk("k-luks1", "crypto_LUKS", luks(1)),
-  createSignatureDisk("k-luks2", "crypto_LUKS", luks(2)),
-  createSignatureDisk("k-zfs", "zfs_member", zfsLabels(kindBytes, ["L2", "L3"])),
-  createSignatureDisk("k-bcache", "bcache", bcache(3)),
-  createSignatureDisk("k-ceph", "ceph_bluestore", bluestore()),
-  createSignatureDisk("k-btrfs", "btrfs", btrfs(kindBytes)),
-  createSignatureDisk("k-ntfs", "ntfs", ntfs(kindBytes)),
-  createSignatureDisk("k-md090", "linux_raid_member", md090(kindBytes)),
-  createSignatureDisk("k-ddf", "ddf_raid_member", ddf(kindBytes)),
-  createSignatureDisk("k-isw", "isw_raid_member", ataRaid.isw()),
-  createSignatureDisk("k-drbd", "drbd", drbd()),
+  createSignatureDisk("k-lvm", "LVM2_member", lvmSignature()),
+  createSignatureDisk("k-luks1", "crypto_LUKS", luksSignature(1)),
+  createSignatureDisk("k-luks2", "crypto_LUKS", luksSignature(2)),
+  createSignatureDisk("k-zfs", "zfs_member", zfsLabelSignatures(kindBytes, ["L2", "L3"])),
+  createSignatureDisk("k-bcache", "bcache", bcacheSignature(3)),
+  createSignatureDisk("k-ceph", "ceph_bluestore", bluestoreSignature()),
+  createSignatureDisk("k-btrfs", "btrfs", btrfsSignature(kindBytes)),
+  createSignatureDisk("k-ntfs", "ntfs", ntfsSignature(kindBytes)),
+  createSignatureDisk("k-md090", "linux_raid_member", md090Signature(kindBytes)),
+  createSignatureDisk("k-ddf", "ddf_raid_member", ddfSignature(kindBytes)),
+  createSignatureDisk("k-isw", "isw_raid_member", ataRaidSignatures.isw()),
+  createSignatureDisk("k-drbd", "drbd", drbdSignature()),
   createSignatureDisk("k-hibernated", "swsuspend", []),
 ];
 const hibernated = kinds.at(-1)?.path ?? "";
-await runTool(["mkswap", "-q", hibernated]);
-writeAt(hibernated, 4096 - 10, new TextEncoder().encode("S1SUSPEND\0"));
+await runHostTool(["mkswap", "-q", hibernated]);
+writeImageBytes(hibernated, 4096 - 10, new TextEncoder().encode("S1SUSPEND\0"));
 
 /** The disks that a refused document names. */
 const refused = [oldExt4, foreignA, partitioned, blank, ...twins];
@@ -111,22 +118,23 @@ const files = join(directory, "files");
 mkdirSync(files);
 writeFileSync(join(files, "photos.txt"), "somebody's only copy\n".repeat(1000));
 const makeOldData = (path: string, label: string): Promise<string> =>
-  runTool(["mkfs.ext4", "-q", "-F", "-L", label, "-d", files, path]);
+  runHostTool(["mkfs.ext4", "-q", "-F", "-L", label, "-d", files, path]);
 await makeOldData(system.path, "OLD-ROOT");
 await makeOldData(oldExt4.path, "PHOTOS");
 await makeOldData(bystander.path, "BYSTANDER");
 await makeFilesystemInPartition(partitioned.path, dataMiB);
 makeForeignArray([foreignA.path, foreignB.path], { name: "theirs", level: 1, sizeMiB: dataMiB });
 makeForeignArray([strangerA.path, strangerB.path], { name: "strangers", level: 1, sizeMiB: dataMiB });
-const names = PARTITIONS.map(({ name, typeGuid }) => `size=16MiB, type=${typeGuid}, name="${name}"`);
-await runTool(["sfdisk", "--quiet", installed.path], ["label: gpt", ...names, ""].join("\n"));
+const names = SYSTEM_PARTITIONS.map(({ name, typeGuid }) => `size=16MiB, type=${typeGuid}, name="${name}"`);
+await runHostTool(["sfdisk", "--quiet", installed.path], ["label: gpt", ...names, ""].join("\n"));
 
-for (const { path } of [...node, installed, small]) await runTool(["cp", "--sparse=always", path, `${path}.before`]);
+for (const { path } of [...node, installed, small])
+  await runHostTool(["cp", "--sparse=always", path, `${path}.before`]);
 
 /** Expects every byte to match the earlier copy. qemu-img skips the holes that both images have. */
 async function expectUnchanged(disks: readonly FixtureDisk[]): Promise<void> {
   for (const { path } of disks) {
-    const compared = await runTool(["qemu-img", "compare", "-U", "-f", "raw", "-F", "raw", path, `${path}.before`]);
+    const compared = await runHostTool(["qemu-img", "compare", "-U", "-f", "raw", "-F", "raw", path, `${path}.before`]);
     expect(compared).toBe("Images are identical.\n");
   }
 }
@@ -137,8 +145,8 @@ async function expectUnchanged(disks: readonly FixtureDisk[]): Promise<void> {
  */
 async function listWrittenDisks(
   vm: Vm,
-  all: readonly DiskOptions[],
-  selected: readonly DiskOptions[],
+  all: readonly VmDiskOptions[],
+  selected: readonly VmDiskOptions[],
 ): Promise<string[]> {
   const rows = (await vm.qmp.execute("query-blockstats")) as readonly {
     readonly qdev?: string;
@@ -255,7 +263,7 @@ describe("a live system", () => {
   test("refuses a foreign, an installed, a too small and an ambiguous disk and its own boot media, then installs", async () => {
     const disks = [system, installed, small, ...twins];
     const others = [installed, small, ...twins];
-    const live = liveBoot(image, { document: installOn("{ disk: { serial: system } }") });
+    const live = prepareDirectLiveBoot(image, { document: installOn("{ disk: { serial: system } }") });
     const media = [{ path: image.iso, as: "usb" as const }];
     const options = { name: "refusals-live", memoryMiB, disks, forwards: [7443], isRebootExit: true, ...live, media };
     await withVm(options, async (vm) => {
@@ -342,7 +350,7 @@ describe("a first boot from disk", () => {
       expect(await listWrittenDisks(vm, node, [...refused, ...untouched, ...kinds])).toEqual([]);
 
       await vm.shell.waitReady(60_000);
-      await synchronizeClock(vm.shell);
+      await markClockSynchronized(vm.shell);
       await vm.shell.must("mkdir /run/old && mount /dev/disk/by-id/virtio-gpt-ext4-part1 /run/old");
       await apply(head + storage(true));
       const mounted = await waitForFailure("bootstrap", /in use/);

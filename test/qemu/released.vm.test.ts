@@ -9,18 +9,18 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { NodeAnswer, OperationsAnswer } from "../../api/wire.ts";
 import { K0S_UNIT } from "./harness/documents.ts";
-import { testImage } from "./harness/image.ts";
-import { installedSystem } from "./harness/installed.ts";
+import { getTestImage } from "./harness/image.ts";
+import { createSystemDiskOverlay } from "./harness/installed.ts";
 import { startVm, type Vm } from "../../sandbox/qemu/vm.ts";
-import { releasedDatabase, releasedFiles } from "../released/node.ts";
+import { readReleasedNodeDatabase, readReleasedNodeFiles } from "../released/node.ts";
 import { until } from "../../sandbox/until.ts";
 
 const BOOT_MS = 600_000;
 const LIMIT = { limitMs: 600_000, everyMs: 1000 };
 
-const image = await testImage();
+const image = await getTestImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-released-"));
-const disks = [await installedSystem(image, directory)];
+const disks = [await createSystemDiskOverlay(image, directory)];
 let vm: Vm | undefined;
 afterAll(async () => {
   await vm?.stop();
@@ -72,8 +72,8 @@ test(
     const before = await powerOn();
     const { shell } = before;
     await shell.must("systemctl stop corium-bootstrap corium-apid && rm -f /var/lib/corium/corium.db*");
-    await shell.must(renderWriteScript("/var/lib/corium/corium.db", releasedDatabase("alone"), "600"));
-    for (const [path, file] of releasedFiles("alone")) {
+    await shell.must(renderWriteScript("/var/lib/corium/corium.db", readReleasedNodeDatabase("alone"), "600"));
+    for (const [path, file] of readReleasedNodeFiles("alone")) {
       await shell.must(
         "target" in file ? renderLinkScript(path, file.target) : renderWriteScript(path, file.content, file.mode),
       );

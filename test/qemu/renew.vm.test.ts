@@ -8,56 +8,63 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { until } from "../../sandbox/until.ts";
-import { createQcow2, createRaw, readAt, runTool } from "./harness/disk.ts";
-import { MIRRORED_NODE } from "./harness/documents.ts";
+import { createQcow2Image, createRawImage, readImageBytes, runHostTool } from "./harness/disk.ts";
+import { MIRRORED_NODE_DOCUMENT } from "./harness/documents.ts";
 import { type GptPartition, readGpt } from "./harness/gpt.ts";
-import { earlierImage, imageFacts, liveBoot, testImage } from "./harness/image.ts";
-import { synchronizeClock } from "./harness/inside.ts";
-import { installedPair, installedSystem } from "./harness/installed.ts";
-import { openOperator } from "../../sandbox/qemu/node.ts";
-import type { DiskOptions } from "../../sandbox/qemu/options.ts";
-import { typist } from "./harness/typist.ts";
-import { freePort, type Vm, withVm } from "../../sandbox/qemu/vm.ts";
+import {
+  findEarlierReleaseImage,
+  readTestImageMetadata,
+  prepareDirectLiveBoot,
+  getTestImage,
+} from "./harness/image.ts";
+import { markClockSynchronized } from "./harness/inside.ts";
+import { createMirroredSystemOverlays, createSystemDiskOverlay } from "./harness/installed.ts";
+import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
+import { createConsoleTypist } from "./harness/typist.ts";
+import { findFreePort, type Vm, withVm } from "../../sandbox/qemu/vm.ts";
 
 const BOOT_MS = 600_000;
 const RESCUE = "corium.rescue=1 systemd.unit=corium-rescue.target";
 const MIB = 1024 ** 2;
 
-const image = await testImage();
-const earlier = earlierImage();
+const image = await getTestImage();
+const earlier = findEarlierReleaseImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-renew-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-async function partitionOf({ path = "" }: DiskOptions, name: string): Promise<GptPartition> {
+async function partitionOf({ path = "" }: VmDiskOptions, name: string): Promise<GptPartition> {
   const head = join(directory, "head.raw");
-  await runTool(["qemu-img", "dd", "-O", "raw", `if=${path}`, `of=${head}`, "bs=1M", "count=1"]);
-  const found = readGpt((at, length) => readAt(head, at, length), MIB).primary?.find((each) => each.name === name);
+  await runHostTool(["qemu-img", "dd", "-O", "raw", `if=${path}`, `of=${head}`, "bs=1M", "count=1"]);
+  const found = readGpt((at, length) => readImageBytes(head, at, length), MIB).primary?.find(
+    (each) => each.name === name,
+  );
   if (found === undefined) throw new Error(`${path} has no ${name}`);
   return found;
 }
 
-async function corruptPartitions(disk: DiskOptions, ...names: readonly string[]): Promise<void> {
+async function corruptPartitions(disk: VmDiskOptions, ...names: readonly string[]): Promise<void> {
   for (const name of names) {
     const { startBytes } = await partitionOf(disk, name);
-    await runTool(["qemu-io", "-c", `write -P 0x55 ${startBytes} ${MIB}`, disk.path ?? ""]);
+    await runHostTool(["qemu-io", "-c", `write -P 0x55 ${startBytes} ${MIB}`, disk.path ?? ""]);
   }
 }
 
 /** Puts a new overlay on the disk, so that later writes can be identified. */
-const addOverlay = async (disk: DiskOptions): Promise<DiskOptions> => ({
+const addOverlay = async (disk: VmDiskOptions): Promise<VmDiskOptions> => ({
   ...disk,
-  path: await createQcow2(`${disk.path}.over`, { backing: disk.path ?? "" }),
+  path: await createQcow2Image(`${disk.path}.over`, { backing: disk.path ?? "" }),
 });
 
-async function isWritten(disk: DiskOptions, name: string): Promise<boolean> {
+async function isWritten(disk: VmDiskOptions, name: string): Promise<boolean> {
   const { startBytes, sizeBytes } = await partitionOf(disk, name);
-  const map = await runTool(["qemu-img", "map", "--output=json", disk.path ?? ""]);
+  const map = await runHostTool(["qemu-img", "map", "--output=json", disk.path ?? ""]);
   return (JSON.parse(map) as readonly { start: number; length: number; depth: number }[]).some(
     ({ start, length, depth }) => depth === 0 && start < startBytes + sizeBytes && start + length > startBytes,
   );
 }
 
-const listWrittenPartitions = async (disk: DiskOptions): Promise<readonly string[]> => {
+const listWrittenPartitions = async (disk: VmDiskOptions): Promise<readonly string[]> => {
   const written: string[] = [];
   for (const name of ["boot-a", "root-a", "boot-b", "root-b", "state", "data"])
     if (await isWritten(disk, `corium-${name}`)) written.push(name);
@@ -83,7 +90,7 @@ const readPreservedState = ({ shell }: Vm): Promise<string> =>
   );
 
 async function renewAtTheMenu(vm: Vm): Promise<void> {
-  const key = typist(vm, BOOT_MS);
+  const key = createConsoleTypist(vm, BOOT_MS);
   await vm.console.expect(/w {2}renew: [^]*a letter, then Enter:/, BOOT_MS);
   const [prompt] = await key("w", /(q to go back|nothing was changed)/);
   expect(vm.console.tail(14), prompt).toMatch(
@@ -96,19 +103,19 @@ async function renewAtTheMenu(vm: Vm): Promise<void> {
 test(
   "a node is renewed from the boot media's menu, and keeps its claim, its cluster and its data",
   async () => {
-    const operator = await openOperator();
-    const installed = await installedSystem(earlier ?? image, directory);
-    const data = ["data-a", "data-b"].map((serial) => ({ serial, path: createRaw(join(directory, serial), 512) }));
-    const machine = { memoryMiB: 1536, forwards: [7443], hostPorts: { 7443: await freePort() } };
+    const operator = await openTestOperator();
+    const installed = await createSystemDiskOverlay(earlier ?? image, directory);
+    const data = ["data-a", "data-b"].map((serial) => ({ serial, path: createRawImage(join(directory, serial), 512) }));
+    const machine = { memoryMiB: 1536, forwards: [7443], hostPorts: { 7443: await findFreePort() } };
     try {
       const stateBefore = await withVm(
         { ...machine, name: "renew-before", disks: [installed, ...data] },
         async (vm) => {
-          await operator.enroll(vm, "node1", BOOT_MS, MIRRORED_NODE);
+          await operator.enroll(vm, "node1", BOOT_MS, MIRRORED_NODE_DOCUMENT);
           await vm.shell.waitReady(BOOT_MS);
-          await synchronizeClock(vm.shell);
+          await markClockSynchronized(vm.shell);
           const node = await operator.waitInService("node1", BOOT_MS);
-          expect(node.os.booted.digest).toBe(imageFacts(earlier ?? image).rootHash);
+          expect(node.os.booted.digest).toBe(readTestImageMetadata(earlier ?? image).rootHash);
           await vm.shell.must(`set -e
           echo '{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"kept","namespace":"default"}}' | k0s kubectl apply -f -
           head -c 1M /dev/urandom >/srv/kept; head -c 1M /dev/urandom >/var/lib/k0s/kept`);
@@ -122,7 +129,7 @@ test(
 
       const system = await addOverlay(installed);
       const disks = [system, ...data];
-      const rescue = liveBoot(image, { append: `${RESCUE} hostname=medium` });
+      const rescue = prepareDirectLiveBoot(image, { append: `${RESCUE} hostname=medium` });
       await withVm({ ...machine, name: "renew-menu", disks, ...rescue, shell: false }, async (vm) => {
         await renewAtTheMenu(vm);
         expect([await vm.writeCount("data-a"), await vm.writeCount("data-b")]).toEqual([0, 0]);
@@ -132,11 +139,11 @@ test(
       await withVm({ ...machine, name: "renew-after", disks }, async (vm) => {
         await vm.console.expect(/phase: [a-z -]+\(slot B\)/, BOOT_MS);
         await vm.shell.waitReady(BOOT_MS);
-        await synchronizeClock(vm.shell);
+        await markClockSynchronized(vm.shell);
         const node = await operator.waitInService("node1", BOOT_MS);
-        expect(node.os.booted.digest).toBe(imageFacts(image).rootHash);
+        expect(node.os.booted.digest).toBe(readTestImageMetadata(image).rootHash);
         expect(await readPreservedState(vm)).toBe(stateBefore);
-        const document = MIRRORED_NODE.replace(
+        const document = MIRRORED_NODE_DOCUMENT.replace(
           "node: { name: node1 }",
           "node: { name: node1, sysctls: { vm.swappiness: 7 } }",
         );
@@ -152,8 +159,8 @@ test(
   4 * BOOT_MS,
 );
 
-async function renewUnattended(name: string, disks: readonly DiskOptions[]): Promise<void> {
-  const live = liveBoot(image, { append: "corium.renew=first" });
+async function renewUnattended(name: string, disks: readonly VmDiskOptions[]): Promise<void> {
+  const live = prepareDirectLiveBoot(image, { append: "corium.renew=first" });
   await withVm({ name, memoryMiB: 1536, disks, ...live, isRebootExit: true, shell: false }, async (vm) => {
     await vm.console.expect(/reboot: Restarting system/, BOOT_MS, { unless: /error: .*|has this \S+ already/ });
     await vm.waitExit(120_000);
@@ -163,7 +170,7 @@ async function renewUnattended(name: string, disks: readonly DiskOptions[]): Pro
 test.skipIf(process.env["CORIUM_VM_MIRRORED"] === undefined)(
   "a mirrored system is renewed unattended on both disks, then on one alone; the stale disk does not win [needs CORIUM_VM_MIRRORED]",
   async () => {
-    const pair = await installedPair(earlier ?? image, join(directory, "pair"));
+    const pair = await createMirroredSystemOverlays(earlier ?? image, join(directory, "pair"));
     for (const disk of pair) await corruptPartitions(disk, "corium-root-a");
     const [first, second] = [await addOverlay(pair[0]), await addOverlay(pair[1])];
     await renewUnattended("renew-both", [first, second]);

@@ -8,17 +8,23 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createQcow2 } from "./harness/disk.ts";
-import { K0S_UNIT, MIRRORED_NODE } from "./harness/documents.ts";
-import { testImage } from "./harness/image.ts";
-import { keptFiles, readDatabase, setFault, synchronizeClock, unitRun } from "./harness/inside.ts";
-import { installedSystem } from "./harness/installed.ts";
-import { openOperator } from "../../sandbox/qemu/node.ts";
-import type { DiskOptions } from "../../sandbox/qemu/options.ts";
+import { createQcow2Image } from "./harness/disk.ts";
+import { K0S_UNIT, MIRRORED_NODE_DOCUMENT } from "./harness/documents.ts";
+import { getTestImage } from "./harness/image.ts";
+import {
+  listManagedFileStats,
+  readNodeDatabaseRows,
+  enableSimulatorFault,
+  markClockSynchronized,
+  readUnitRunState,
+} from "./harness/inside.ts";
+import { createSystemDiskOverlay } from "./harness/installed.ts";
+import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { startVm, type Vm } from "../../sandbox/qemu/vm.ts";
 
 /** `wipe: true` would destroy the kept array if the node did not recognize it as its own. */
-const document = `${MIRRORED_NODE.replace("/var/lib/k0s", "/srv/data\n    wipe: true")}wireguard:
+const document = `${MIRRORED_NODE_DOCUMENT.replace("/var/lib/k0s", "/srv/data\n    wipe: true")}wireguard:
   - name: wg0
     address: 10.9.0.1/24
     listenPort: 51820
@@ -29,14 +35,14 @@ const BOOT_MS = 600_000;
 const SERVICE_MS = 900_000;
 const SERIALS = ["data-a", "data-b"] as const;
 
-const image = await testImage();
-const operator = await openOperator();
+const image = await getTestImage();
+const operator = await openTestOperator();
 const directory = mkdtempSync(join(tmpdir(), "corium-reset-"));
-const system = await installedSystem(image, directory);
+const system = await createSystemDiskOverlay(image, directory);
 const data = await Promise.all(
-  SERIALS.map(async (serial): Promise<DiskOptions> => {
+  SERIALS.map(async (serial): Promise<VmDiskOptions> => {
     const path = join(directory, `${serial}.qcow2`);
-    await createQcow2(path, { sizeMiB: 512 });
+    await createQcow2Image(path, { sizeMiB: 512 });
     return { serial, path, format: "qcow2" };
   }),
 );
@@ -56,7 +62,7 @@ async function powerOn(name: string, nodeDocument?: string): Promise<Vm> {
   // Nothing may be sent to the shell's port before the console is up, because GRUB would read it.
   await operator.enroll(vm, name, BOOT_MS, nodeDocument);
   await vm.shell.waitReady(BOOT_MS);
-  await synchronizeClock(vm.shell);
+  await markClockSynchronized(vm.shell);
   return vm;
 }
 
@@ -94,7 +100,10 @@ describe("a node in service", () => {
 
   test("shows what a reset would erase, and refuses one without --destroy-cluster or with the wrong name", async () => {
     const { shell } = machine();
-    const snapshotState = async (): Promise<unknown> => [await keptFiles(shell), await unitRun(shell, K0S_UNIT)];
+    const snapshotState = async (): Promise<unknown> => [
+      await listManagedFileStats(shell),
+      await readUnitRunState(shell, K0S_UNIT),
+    ];
     const untouched = await snapshotState();
     const plan = await operator.must(["reset", "first", "--destroy-cluster", "--dry-run"]);
     expect(plan).toMatch(/erased:\n +- what makes this machine node1 of cluster demo/);
@@ -112,7 +121,7 @@ describe("reset with its data disks kept", () => {
     const output = await reset("first");
     expect(output).toContain("it restarts, unclaimed, with another fingerprint");
     const { shell } = await powerOn("second");
-    const { baseline, documents, owned } = await readDatabase(shell);
+    const { baseline, documents, owned } = await readNodeDatabaseRows(shell);
     expect([baseline, documents, owned.map(({ name }) => name)]).toEqual([null, [], ["data"]]);
     expect(await shell.must("cat /etc/machine-id")).toBe(before.machineId);
     expect(await shell.must("ls /var/lib/corium/etc")).toBe("machine-id");
@@ -123,7 +132,7 @@ describe("reset with its data disks kept", () => {
       expect((await shell.run(`test -e /var/lib/corium/${path}`)).exitCode).toBe(1);
     expect(await shell.must("cat /proc/mdstat 2>/dev/null | grep -c raid1 || true")).toBe("0");
     expect((await shell.run("ip link show wg0")).exitCode).not.toBe(0);
-    expect((await unitRun(shell, K0S_UNIT)).activeState).toBe("inactive");
+    expect((await readUnitRunState(shell, K0S_UNIT)).activeState).toBe("inactive");
     // A node that is claimed without a document must do nothing.
     await Bun.sleep(20_000);
     const node = await operator.status("second");
@@ -143,16 +152,16 @@ describe("reset with its data disks kept", () => {
     expect(node.storage.arrays).toMatchObject([{ name: "data", active: 2, expected: 2 }]);
     expect(await shell.must(printArrayUuid("data-b"))).toBe(before.array);
     expect(await shell.must("sha256sum </srv/data/precious")).toBe(before.precious);
-    expect((await unitRun(shell, K0S_UNIT)).activeState).toBe("active");
+    expect((await readUnitRunState(shell, K0S_UNIT)).activeState).toBe("active");
   }, 1_200_000);
 });
 
 describe("reset with its data disks wiped", () => {
   test("completes the reset and wipes the array even if k0s reset fails", async () => {
-    await setFault(machine().shell, "reset-busy");
+    await enableSimulatorFault(machine().shell, "reset-busy");
     await reset("second", "--wipe-disks");
     const { shell } = await powerOn("third");
-    expect((await readDatabase(shell)).owned).toEqual([]);
+    expect((await readNodeDatabaseRows(shell)).owned).toEqual([]);
     for (const serial of SERIALS) {
       const left = await shell.must(`wipefs --noheadings /dev/disk/by-id/virtio-${serial}`);
       expect([serial, left]).toEqual([serial, ""]);

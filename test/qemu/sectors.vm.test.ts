@@ -7,17 +7,17 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createRaw } from "./harness/disk.ts";
-import { liveBoot, testImage } from "./harness/image.ts";
+import { createRawImage } from "./harness/disk.ts";
+import { prepareDirectLiveBoot, getTestImage } from "./harness/image.ts";
 import { withVm } from "../../sandbox/qemu/vm.ts";
 
 const BOOT_MS = 900_000;
-const image = await testImage();
+const image = await getTestImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-sectors-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 const create4kDisk = (serial: string) =>
-  ({ serial, path: createRaw(join(directory, `${serial}.raw`), 6144), bus: "nvme", sectorBytes: 4096 }) as const;
+  ({ serial, path: createRawImage(join(directory, `${serial}.raw`), 6144), bus: "nvme", sectorBytes: 4096 }) as const;
 const [first, second] = [create4kDisk("first"), create4kDisk("second")];
 const document = `api: { enabled: true, awaitConfig: true }
 install: { disk: { serial: first }, mirror: { serial: second } }
@@ -27,7 +27,12 @@ describe("disks with sectors of 4096 bytes", () => {
   test(
     "are refused as install targets after a BIOS boot, with a hint to use UEFI",
     async () => {
-      const live = { name: "sectors-bios", memoryMiB: 1536, disks: [first, second], ...liveBoot(image, { document }) };
+      const live = {
+        name: "sectors-bios",
+        memoryMiB: 1536,
+        disks: [first, second],
+        ...prepareDirectLiveBoot(image, { document }),
+      };
       await withVm(live, async (vm) => {
         await vm.console.expect(/has sectors of 4096 bytes, and a BIOS, which has started this machine/, BOOT_MS);
         await vm.console.expect(/set the firmware to UEFI/, BOOT_MS);
@@ -46,7 +51,7 @@ describe("disks with sectors of 4096 bytes", () => {
         memoryMiB: 1536,
         disks: [first, second],
         isRebootExit: true,
-        ...liveBoot(image, { document }),
+        ...prepareDirectLiveBoot(image, { document }),
       } as const;
       await withVm(live, async (vm) => {
         await vm.console.expect(/reboot: Restarting system/, BOOT_MS);

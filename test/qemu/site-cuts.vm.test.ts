@@ -4,14 +4,14 @@ import { afterAll, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { growUnderCuts } from "./harness/cut-growth.ts";
-import { createRaw } from "./harness/disk.ts";
-import { testImage } from "./harness/image.ts";
-import { openOneNode } from "./harness/one-node.ts";
+import { runGrowthWithPowerLosses } from "./harness/cut-growth.ts";
+import { createRawImage } from "./harness/disk.ts";
+import { getTestImage } from "./harness/image.ts";
+import { openSingleVmNode } from "./harness/one-node.ts";
 import * as disk from "./site/gain-disk.ts";
 import * as peer from "./site/gain-peer.ts";
 
-const image = await testImage();
+const image = await getTestImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-site-cuts-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
@@ -22,10 +22,10 @@ const SUBJECTS = [
 
 for (const { title, growth, serials } of SUBJECTS)
   test(`${title}: no packet is lost, and each power loss leaves either the old or the new state`, async () => {
-    const disks = serials.map((serial) => ({ serial, path: createRaw(join(directory, serial), 128) }));
-    const node = await openOneNode(image, { name: `gain-${growth.name}`, disks });
+    const disks = serials.map((serial) => ({ serial, path: createRawImage(join(directory, serial), 128) }));
+    const node = await openSingleVmNode(image, { name: `gain-${growth.name}`, disks });
     try {
-      await growUnderCuts(node, growth);
+      await runGrowthWithPowerLosses(node, growth);
     } finally {
       await node.close();
     }

@@ -1,8 +1,8 @@
 // budget: 3000 s
 /** Tests changing the site-specific fields on one node in service, with the real kernel, networkd and systemd. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
-import { testImage } from "./harness/image.ts";
-import { type OneNode, openOneNode } from "./harness/one-node.ts";
+import { getTestImage } from "./harness/image.ts";
+import { type SingleVmNode, openSingleVmNode } from "./harness/one-node.ts";
 import * as grow from "./site/grow.ts";
 import * as host from "./site/host.ts";
 import * as images from "./site/images.ts";
@@ -13,8 +13,8 @@ import * as outbound from "./site/outbound.ts";
 setDefaultTimeout(1_200_000);
 
 interface CaseModule {
-  readonly CASES: Record<string, (node: OneNode) => Promise<void>>;
-  readonly KEPT?: { readonly yaml: string; readonly expectIn: (node: OneNode) => Promise<void> };
+  readonly CASES: Record<string, (node: SingleVmNode) => Promise<void>>;
+  readonly KEPT?: { readonly yaml: string; readonly expectIn: (node: SingleVmNode) => Promise<void> };
 }
 
 const BARE = "role: single\nnode: { name: node1 }\napi: { enabled: true }\n";
@@ -23,7 +23,7 @@ const K0S_JOURNAL = "journalctl -b -n 40 --no-pager -u k0scontroller; ls -lR /va
 const CASE_MODULES: readonly CaseModule[] = [links, outbound, host, images, move, grow];
 const kept = CASE_MODULES.flatMap((subject) => subject.KEPT ?? []);
 
-const node = await openOneNode(await testImage(), { name: "site", ...links.MACHINE, ...grow.MACHINE });
+const node = await openSingleVmNode(await getTestImage(), { name: "site", ...links.MACHINE, ...grow.MACHINE });
 afterAll(() => node.close());
 
 test("the first boot applies the site settings", async () => {

@@ -8,13 +8,13 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { until } from "../../sandbox/until.ts";
-import { createRaw, runTool } from "./harness/disk.ts";
-import { createTestCa, startServer } from "./harness/http.ts";
-import { liveBoot, testImage } from "./harness/image.ts";
-import { synchronizeClock } from "./harness/inside.ts";
-import type { DiskOptions } from "../../sandbox/qemu/options.ts";
-import { freePort, withVm } from "../../sandbox/qemu/vm.ts";
-import { openWire } from "./harness/wire.ts";
+import { createRawImage, runHostTool } from "./harness/disk.ts";
+import { createTestCa, startTestHttpServer } from "./harness/http.ts";
+import { prepareDirectLiveBoot, getTestImage } from "./harness/image.ts";
+import { markClockSynchronized } from "./harness/inside.ts";
+import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
+import { findFreePort, withVm } from "../../sandbox/qemu/vm.ts";
+import { openArpMonitor } from "./harness/wire.ts";
 
 const LONG_MS = 900_000;
 const DOCUMENT = `role: single
@@ -22,7 +22,7 @@ node: { name: unattended }
 install: { disk: { serial: system } }
 `;
 
-const image = await testImage();
+const image = await getTestImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-sources-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
@@ -41,24 +41,24 @@ async function buildSiteIso(): Promise<string> {
     join(directory, "node.yaml"),
     "/site/node.yaml",
   ];
-  await runTool(["xorriso", "-indev", image.iso, "-outdev", iso, "-boot_image", "any", "replay", ...add]);
+  await runHostTool(["xorriso", "-indev", image.iso, "-outdev", iso, "-boot_image", "any", "replay", ...add]);
   return iso;
 }
 
 const siteIso = await buildSiteIso();
-const boot = (append: string) => ({ ...liveBoot(image, { append }), media: [{ path: siteIso }] });
-const disk = (name: string): DiskOptions => ({
+const boot = (append: string) => ({ ...prepareDirectLiveBoot(image, { append }), media: [{ path: siteIso }] });
+const disk = (name: string): VmDiskOptions => ({
   serial: "system",
-  path: createRaw(join(directory, `${name}.raw`), 6144),
+  path: createRawImage(join(directory, `${name}.raw`), 6144),
 });
 
 /** Builds a seed image like a new USB drive, with one FAT partition. */
 async function buildSeedUsbImage(document: string): Promise<string> {
-  const path = createRaw(join(directory, "stick.img"), 32);
+  const path = createRawImage(join(directory, "stick.img"), 32);
   writeFileSync(join(directory, "stick.yaml"), document);
-  await runTool(["sfdisk", "-q", path], "label: dos\nstart=2048, type=c\n");
-  await runTool(["mkfs.vfat", "-n", "CORIUM", "--offset", "2048", path, String(31 * 1024)]);
-  await runTool(["mcopy", "-i", `${path}@@1M`, join(directory, "stick.yaml"), "::config.yaml"]);
+  await runHostTool(["sfdisk", "-q", path], "label: dos\nstart=2048, type=c\n");
+  await runHostTool(["mkfs.vfat", "-n", "CORIUM", "--offset", "2048", path, String(31 * 1024)]);
+  await runHostTool(["mcopy", "-i", `${path}@@1M`, join(directory, "stick.yaml"), "::config.yaml"]);
   return path;
 }
 
@@ -68,7 +68,7 @@ async function buildSeedIso(userData: string): Promise<string> {
   const root = mkdtempSync(join(directory, "seed-"));
   writeFileSync(join(root, "user-data"), userData);
   writeFileSync(join(root, "meta-data"), "instance-id: i-1\n");
-  await runTool(["xorriso", "-as", "mkisofs", "-quiet", "-volid", "cidata", "-joliet", "-rock", "-o", path, root]);
+  await runHostTool(["xorriso", "-as", "mkisofs", "-quiet", "-volid", "cidata", "-joliet", "-rock", "-o", path, root]);
   return path;
 }
 
@@ -81,8 +81,8 @@ describe("seed media", () => {
     "a USB drive labeled CORIUM installs a machine unattended without DHCP, and is not needed afterwards",
     async () => {
       const system = disk("stick");
-      const live = liveBoot(image);
-      const lan = { port: await freePort(), mac: "52:54:00:20:00:21" };
+      const live = prepareDirectLiveBoot(image);
+      const lan = { port: await findFreePort(), mac: "52:54:00:20:00:21" };
       const links = `links: [{ match: "${lan.mac}", addresses: [192.168.77.21/24, "2001:db8:77::21/64"] }]\n`;
       const media = [...(live.media ?? []), { path: await buildSeedUsbImage(DOCUMENT + links), as: "usb" } as const];
       const machine = { memoryMiB: 1536, lan } as const;
@@ -103,13 +103,13 @@ describe("seed media", () => {
         await vm.setLink(false);
         await vm.shell.waitReady(LONG_MS);
         expect(await vm.shell.must("cat /etc/corium/config.yaml")).toBe((DOCUMENT + links).trim());
-        await synchronizeClock(vm.shell);
+        await markClockSynchronized(vm.shell);
         await vm.console.expect(/phase: in-service/, LONG_MS, { unless: /phase: failed/ });
         const readNodeAddress = "k0s kubectl get node unattended -o 'jsonpath={.status.addresses[0].address}'";
         expect(await vm.shell.must(readNodeAddress, LONG_MS)).toBe("192.168.77.21");
         const addresses = await vm.shell.must("ip -o address show scope global | awk '{ print $4 }'");
         expect(addresses).toBe("192.168.77.21/24\n2001:db8:77::21/64");
-        const arpMonitor = await openWire(lan.port);
+        const arpMonitor = await openArpMonitor(lan.port);
         arpMonitor.ask("192.168.77.21", "192.168.77.250", 200);
         await until("an answer on the wire", async () => arpMonitor.claims.some(({ isAnswer }) => isAnswer), {
           limitMs: LONG_MS,
@@ -123,12 +123,12 @@ describe("seed media", () => {
     "a disc labeled cidata supplies a cloud-config, and a fixed disk with a seed label is ignored",
     async () => {
       const userData = `#cloud-config\nusers: [default]\ncorium:\n${DOCUMENT.replaceAll(/^/gm, "  ").trimEnd()}\n`;
-      const live = liveBoot(image);
+      const live = prepareDirectLiveBoot(image);
       const media = [...(live.media ?? []), { path: await buildSeedIso(userData) }];
-      const fixed = createRaw(join(directory, "fixed.raw"), 64);
-      await runTool(["mkfs.vfat", "-n", "CORIUM", fixed]);
+      const fixed = createRawImage(join(directory, "fixed.raw"), 64);
+      await runHostTool(["mkfs.vfat", "-n", "CORIUM", fixed]);
       writeFileSync(join(directory, "other.yaml"), DOCUMENT.replace("unattended", "somebody-else"));
-      await runTool(["mcopy", "-i", fixed, join(directory, "other.yaml"), "::config.yaml"]);
+      await runHostTool(["mcopy", "-i", fixed, join(directory, "other.yaml"), "::config.yaml"]);
       const disks = [disk("disc"), { serial: "fixed", path: fixed }];
       await withVm({ name: "sources-disc", memoryMiB: 1536, disks, ...live, media }, async (vm) => {
         await vm.shell.waitReady(LONG_MS);
@@ -146,7 +146,7 @@ describe("a document that the kernel command line names", () => {
   test(
     "is fetched over HTTPS under UEFI, and the node installs and comes into service unattended",
     async () => {
-      const server = startServer({
+      const server = startTestHttpServer({
         tls: await authority.server(),
         respond: (request) => (new URL(request.url).pathname === "/node.yaml" ? new Response(DOCUMENT) : undefined),
       });
@@ -174,7 +174,7 @@ describe("a document that the kernel command line names", () => {
       await withVm({ name: "sources-disk", firmware: "ovmf", memoryMiB: 1536, disks: [installed] }, async (vm) => {
         await vm.shell.waitReady(LONG_MS);
         await vm.shell.must("test -d /sys/firmware/efi");
-        await synchronizeClock(vm.shell);
+        await markClockSynchronized(vm.shell);
         await vm.console.expect(/phase: in-service/, LONG_MS);
         expect(await vm.shell.must("cat /etc/hostname")).toBe("unattended");
         expect(await vm.shell.must("k0s kubectl get nodes")).toMatch(/unattended +Ready/);

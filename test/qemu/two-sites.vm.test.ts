@@ -9,13 +9,13 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { RECENT_MS } from "../../supervisor/status/shared-look.ts";
-import { prepareMember, type Member, type Site } from "./harness/cluster.ts";
-import { createTestCa, startServer } from "./harness/http.ts";
-import { testImage } from "./harness/image.ts";
-import { openOperator } from "../../sandbox/qemu/node.ts";
-import { openRouter } from "./harness/router.ts";
-import { freePort } from "../../sandbox/qemu/vm.ts";
+import { RECENT_SNAPSHOT_MAX_AGE_MS } from "../../supervisor/status/shared-look.ts";
+import { prepareVmClusterMember, type VmClusterMember, type VmClusterLan } from "./harness/cluster.ts";
+import { createTestCa, startTestHttpServer } from "./harness/http.ts";
+import { getTestImage } from "./harness/image.ts";
+import { openTestOperator } from "../../sandbox/qemu/node.ts";
+import { openSiteRouter } from "./harness/router.ts";
+import { findFreePort } from "../../sandbox/qemu/vm.ts";
 
 const LONG_MS = 1_800_000;
 const SLOW_MS = 180_000;
@@ -23,20 +23,20 @@ const HUB = "hub.example.net";
 const CARRIER = "203.0.113.7";
 const ICMP = 1;
 
-const image = await testImage();
-const operator = await openOperator();
+const image = await getTestImage();
+const operator = await openTestOperator();
 const directory = mkdtempSync(join(tmpdir(), "corium-sites-"));
 mkdirSync(join(directory, "tokens"));
 const authority = await createTestCa();
-const tokens = startServer({ directory: join(directory, "tokens"), tls: await authority.server() });
-const near: Site = { lanPort: await freePort(), network: "192.168.77" };
-const far: Site = { lanPort: await freePort(), network: "10.88.0" };
-const router = await openRouter(
+const tokens = startTestHttpServer({ directory: join(directory, "tokens"), tls: await authority.server() });
+const near: VmClusterLan = { lanPort: await findFreePort(), network: "192.168.77" };
+const far: VmClusterLan = { lanPort: await findFreePort(), network: "10.88.0" };
+const router = await openSiteRouter(
   { lanPort: near.lanPort, gateway: `${near.network}.1` },
   { lanPort: far.lanPort, gateway: `${far.network}.1` },
   CARRIER,
 );
-const members = new Map<number, Member>();
+const members = new Map<number, VmClusterMember>();
 afterAll(async () => {
   await Promise.all([...members.values()].map((member) => member.stop()));
   router.close();
@@ -62,7 +62,7 @@ const roles = new Map<number, string>([
   [12, "controller"],
   [14, "worker"],
 ]);
-const siteOf = (number: number): Site => (number === 11 ? near : far);
+const siteOf = (number: number): VmClusterLan => (number === 11 ? near : far);
 
 /** Nodes at the far site connect to the hub by name, and to each other by address. */
 function renderPeer(number: number, other: number): string {
@@ -90,7 +90,7 @@ ${NUMBERS.filter((other) => other !== number)
 `;
 }
 
-const member = (number: number): Member => {
+const member = (number: number): VmClusterMember => {
   const found = members.get(number);
   if (found === undefined) throw new Error(`n${number} was not made`);
   return found;
@@ -125,7 +125,7 @@ test(
   async () => {
     for (const number of NUMBERS) {
       const options = { name: `n${number}`, number, site: siteOf(number), document: document(number) };
-      members.set(number, await prepareMember(image, directory, options));
+      members.set(number, await prepareVmClusterMember(image, directory, options));
     }
     await Promise.all(
       NUMBERS.map(async (number) => {
@@ -307,7 +307,7 @@ test(
       .vm()
       .shell.must("until [ $(systemctl show -P NRestarts corium-overlay@wg0) != 0 ]; do sleep 2; done", LONG_MS);
     expect(await runOn(14, "systemctl is-active k0sworker || true")).toBe("inactive");
-    await Bun.sleep(RECENT_MS);
+    await Bun.sleep(RECENT_SNAPSHOT_MAX_AGE_MS);
     const checks = (await operator.status("n14"))?.health.checks;
     const k0s = { name: "k0s", ok: false, message: expect.stringContaining("it is not started without overlay wg0") };
     expect(checks).toContainEqual(k0s);

@@ -7,29 +7,36 @@ import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { publish } from "../../iso/publish.ts";
+import { publishReleaseIndex } from "../../iso/publish.ts";
 import { until } from "../../sandbox/until.ts";
 import { testSeed } from "../support/seed.ts";
-import { createTestCa, startServer } from "./harness/http.ts";
-import { bootCuts, chooseBoots } from "./harness/boot-upgrade-cut.ts";
-import { ENDS, judgeCuts } from "./harness/cut-upgrade.ts";
-import { loggedUpgrade } from "./harness/logged-upgrade.ts";
-import { mirroredToNextMinor } from "./harness/mirrored-upgrade.ts";
-import { chooseMoments } from "./harness/upgrade-moments.ts";
+import { createTestCa, startTestHttpServer } from "./harness/http.ts";
+import { bootInterruptedUpgrades, selectCutsToBoot } from "./harness/boot-upgrade-cut.ts";
+import { INTERRUPTED_UPGRADE_OUTCOMES, checkInterruptedUpgrades } from "./harness/cut-upgrade.ts";
+import { loadOrRecordUpgrade } from "./harness/logged-upgrade.ts";
+import { expectMirroredMinorUpgrade } from "./harness/mirrored-upgrade.ts";
+import { chooseUpgradePowerLossPoints } from "./harness/upgrade-moments.ts";
 import { readWriteLog } from "./harness/write-log.ts";
-import { type Bundle, buildRelease, type Changes, NEXT, NEXT_K0S, withMigrations } from "./harness/releases.ts";
-import { openUpgradedNode, SLOW_MS, SYSCTLS } from "./harness/upgraded-node.ts";
+import {
+  type TestReleaseBundle,
+  buildTestRelease,
+  type TestReleaseChanges,
+  NEXT_RELEASE_EDITS,
+  NEXT_K0S_MINOR_EDITS,
+  buildMigrationsEdit,
+} from "./harness/releases.ts";
+import { openUpgradeTestNode, UPGRADE_TIMEOUT_MS, SYSCTL_FILE_PATH } from "./harness/upgraded-node.ts";
 
-setDefaultTimeout(SLOW_MS);
+setDefaultTimeout(UPGRADE_TIMEOUT_MS);
 
 const directory = mkdtempSync(join(tmpdir(), "corium-upgrade-faults-"));
-const { node, start, run, cctl, status, belongings, told } = await openUpgradedNode("upgrade-faults", directory);
+const { node, start, run, cctl, status, belongings, told } = await openUpgradeTestNode("upgrade-faults", directory);
 afterAll(async () => {
   await node.close();
   rmSync(directory, { recursive: true, force: true });
 });
 
-interface Fault extends Changes {
+interface Fault extends TestReleaseChanges {
   readonly name: string;
   /** A script to run on the node between staging and the trial boot. */
   readonly afterStaging?: string;
@@ -61,7 +68,7 @@ const FAULTS: readonly Fault[] = [
     edits: [
       [
         "supervisor/server/serve.main.ts",
-        "const options = parseOptions(argv);",
+        "const options = parseServeOptions(argv);",
         'const options = JSON.parse("no options");',
       ],
     ],
@@ -69,7 +76,7 @@ const FAULTS: readonly Fault[] = [
   },
   {
     name: "a migration throws",
-    edits: [withMigrations("ALTER TABLE absent ADD COLUMN n INTEGER")],
+    edits: [buildMigrationsEdit("ALTER TABLE absent ADD COLUMN n INTEGER")],
     says: /its program failed: the database can't be opened: no such table: absent/,
   },
   {
@@ -95,7 +102,7 @@ done
   },
   {
     name: "the next minor version of k0s spoils its datastore",
-    edits: NEXT_K0S,
+    edits: NEXT_K0S_MINOR_EDITS,
     files: {
       [`${UNITS}/k0scontroller.service.d/99-fault.conf`]:
         "[Service]\nRestartSec=1\nExecStart=\nExecStart=/bin/sh -c 'echo spoilt >/var/lib/k0s/db/state.db; exit 1'\n",
@@ -106,11 +113,14 @@ done
 ];
 
 const authority = await createTestCa();
-const source = startServer({ directory: join(directory, "0.3.0-dev/out"), tls: await authority.server() });
+const source = startTestHttpServer({ directory: join(directory, "0.3.0-dev/out"), tls: await authority.server() });
 afterAll(() => source.stop());
 
 let before: object = {};
-const snapshotState = async (): Promise<object> => ({ ...(await belongings()), sysctls: await run(`cat ${SYSCTLS}`) });
+const snapshotState = async (): Promise<object> => ({
+  ...(await belongings()),
+  sysctls: await run(`cat ${SYSCTL_FILE_PATH}`),
+});
 
 async function bringIntoService(): Promise<void> {
   await start(`upgrades: { automatic: apply, schedule: "2099-01-01 04:00", source: { url: "${source.url}" } }\n`);
@@ -119,15 +129,15 @@ async function bringIntoService(): Promise<void> {
   expect(await status()).toMatchObject({ running: { version: "0.1.0-dev" }, failed: [] });
 }
 
-function build(version: string, { edits = [], files = {} }: Changes): Promise<Bundle> {
+function build(version: string, { edits = [], files = {} }: TestReleaseChanges): Promise<TestReleaseBundle> {
   const editedFiles = new Set(edits.map(([file]) => file));
-  return buildRelease(directory, version, {
+  return buildTestRelease(directory, version, {
     files,
-    edits: [...NEXT.filter(([file]) => !editedFiles.has(file)), ...edits],
+    edits: [...NEXT_RELEASE_EDITS.filter(([file]) => !editedFiles.has(file)), ...edits],
   });
 }
 
-async function expectRolledBack({ release }: Bundle, reason: RegExp): Promise<void> {
+async function expectRolledBack({ release }: TestReleaseBundle, reason: RegExp): Promise<void> {
   expect(await snapshotState()).toEqual(before);
   const now = await status();
   expect([now.running.version, now.target, now.previous]).toEqual(["0.1.0-dev", undefined, undefined]);
@@ -141,7 +151,7 @@ async function expectRolledBack({ release }: Bundle, reason: RegExp): Promise<vo
 async function expectRecoveryFrom(fault: Fault): Promise<void> {
   const bundle = await build(`0.2.${FAULTS.indexOf(fault)}-dev`, fault);
   if (fault.afterStaging !== undefined) {
-    await node.operator.must(["upgrade", "node1", bundle.path, "--stage-only", "--yes"], SLOW_MS);
+    await node.operator.must(["upgrade", "node1", bundle.path, "--stage-only", "--yes"], UPGRADE_TIMEOUT_MS);
     await run(fault.afterStaging);
   }
   const result = await cctl("upgrade", bundle.path, "--yes", "--kubernetes", "--settle", fault.settle ?? "10m");
@@ -151,10 +161,10 @@ async function expectRecoveryFrom(fault: Fault): Promise<void> {
 
 async function expectRecoveryFromAutomaticUpgrade(): Promise<void> {
   const bundle = await build("0.3.0-dev", K0S_LOOPS);
-  publish([dirname(bundle.path)], Date.now());
+  publishReleaseIndex([dirname(bundle.path)], Date.now());
   await run("systemctl start corium-upgrade.service");
   const hasRolledBack = async () => (await status()).failed.some(({ digest }) => digest === bundle.release.digest);
-  await until("the node to be back", hasRolledBack, { limitMs: SLOW_MS / 2, everyMs: 5000 }).catch(
+  await until("the node to be back", hasRolledBack, { limitMs: UPGRADE_TIMEOUT_MS / 2, everyMs: 5000 }).catch(
     async (error: unknown) => {
       throw new Error(await told(await cctl("status")), { cause: error });
     },
@@ -167,21 +177,23 @@ const BOOTS = process.env["CORIUM_UPGRADE_BOOTS"] ?? "one";
 
 async function expectRecoveryFromPowerLoss(): Promise<void> {
   const seed = testSeed(20261225);
-  const upgrade = await loggedUpgrade(process.env["CORIUM_UPGRADE_LOG"] ?? join(directory, "logged"));
+  const upgrade = await loadOrRecordUpgrade(process.env["CORIUM_UPGRADE_LOG"] ?? join(directory, "logged"));
   const log = readWriteLog(upgrade.log);
-  const moments = chooseMoments(upgrade, log, seed);
-  const cuts = [...judgeCuts(upgrade, log, moments, directory)];
+  const moments = chooseUpgradePowerLossPoints(upgrade, log, seed);
+  const cuts = [...checkInterruptedUpgrades(upgrade, log, moments, directory)];
   for (const { name, state } of cuts) process.stdout.write(`${name}: ${state}\n`);
   expect(cuts.flatMap(({ name, problems }) => problems.map((problem) => `${name}: ${problem}`))).toEqual([]);
   expect(cuts).toHaveLength(60);
-  expect(new Set(cuts.map(({ end }) => end))).toEqual(new Set(ENDS));
+  expect(new Set(cuts.map(({ end }) => end))).toEqual(new Set(INTERRUPTED_UPGRADE_OUTCOMES));
 
   const withIgnoredFlushes = moments.map((moment) => ({ ...moment, ignoredFlushes: 12 }));
-  const control = judgeCuts(upgrade, log, withIgnoredFlushes, directory).find(({ problems }) => problems.length > 0);
+  const control = checkInterruptedUpgrades(upgrade, log, withIgnoredFlushes, directory).find(
+    ({ problems }) => problems.length > 0,
+  );
   expect(control, "a disk that ignores its last flushes is found out").toBeDefined();
   process.stdout.write(`with flushes ignored, ${control?.name}: ${control?.problems[0]}\n`);
 
-  expect(await bootCuts(upgrade, log, chooseBoots(cuts, BOOTS, seed), directory)).toEqual([]);
+  expect(await bootInterruptedUpgrades(upgrade, log, selectCutsToBoot(cuts, BOOTS, seed), directory)).toEqual([]);
 }
 
 const CASES = [
@@ -203,13 +215,13 @@ const STANDALONE_CASES = [
   ],
   [
     "a mirrored system takes the next minor version of k0s after a backup, and its second disk boots it alone",
-    () => mirroredToNextMinor(directory),
+    () => expectMirroredMinorUpgrade(directory),
   ],
 ] as const;
 
 describe("one node", () => {
-  beforeAll(bringIntoService, SLOW_MS);
+  beforeAll(bringIntoService, UPGRADE_TIMEOUT_MS);
   afterAll(node.close);
-  for (const [name, runCase] of CASES) test(name, runCase, 2 * SLOW_MS);
+  for (const [name, runCase] of CASES) test(name, runCase, 2 * UPGRADE_TIMEOUT_MS);
 });
-for (const [name, runCase] of STANDALONE_CASES) test(name, runCase, (BOOTS === "one" ? 2 : 30) * SLOW_MS);
+for (const [name, runCase] of STANDALONE_CASES) test(name, runCase, (BOOTS === "one" ? 2 : 30) * UPGRADE_TIMEOUT_MS);

@@ -8,19 +8,19 @@ import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Release } from "../../lib/bundle/model.ts";
-import { bareDocumentSchema } from "../../config/json-schema.ts";
-import { developmentSigner } from "../../iso/build/signing.ts";
-import { buildRelease, hollowBundle, NEXT, NEXT_RENDERER } from "./harness/releases.ts";
-import { openUpgradedNode, SLOW_MS, SYSCTLS } from "./harness/upgraded-node.ts";
+import { minimalDocumentJsonSchema } from "../../config/json-schema.ts";
+import { ensureDevelopmentSigner } from "../../iso/build/signing.ts";
+import { buildTestRelease, buildStubBundle, NEXT_RELEASE_EDITS, NEXT_RELEASE_MARKER } from "./harness/releases.ts";
+import { openUpgradeTestNode, UPGRADE_TIMEOUT_MS, SYSCTL_FILE_PATH } from "./harness/upgraded-node.ts";
 
-setDefaultTimeout(SLOW_MS);
+setDefaultTimeout(UPGRADE_TIMEOUT_MS);
 
 const SPARE = "data-c";
 const directory = mkdtempSync(join(tmpdir(), "corium-upgrade-"));
-const { node, start, run, cctl, status, belongings, told } = await openUpgradedNode("upgrade", directory, [
+const { node, start, run, cctl, status, belongings, told } = await openUpgradeTestNode("upgrade", directory, [
   { serial: SPARE, sizeMiB: 512 },
 ]);
-const next = await buildRelease(directory, "0.2.0-dev", { edits: NEXT });
+const next = await buildTestRelease(directory, "0.2.0-dev", { edits: NEXT_RELEASE_EDITS });
 afterAll(async () => {
   await node.close();
   rmSync(directory, { recursive: true, force: true });
@@ -47,7 +47,7 @@ async function secondsWithout(unit: string): Promise<number> {
 test("staging transfers at most a quarter of the bundle, and leaves the running system unchanged", async () => {
   await start();
   before = await belongings();
-  oldSysctls = await run(`cat ${SYSCTLS}`);
+  oldSysctls = await run(`cat ${SYSCTL_FILE_PATH}`);
   const [received, startedMs] = [Number(await run(RECEIVED)), performance.now()];
   const staged = await cctl("upgrade", next.path, "--stage-only", "--yes");
   const seconds = Math.round((performance.now() - startedMs) / 1000);
@@ -80,14 +80,14 @@ test("the next release is marked good with all state preserved, and renders its 
   });
   expect([now.target, now.snapshots.length]).toEqual([undefined, 1]);
   expect(JSON.parse(await run("corium bootstate show"))).toMatchObject({ good: "B", booted: "B", primary: "B" });
-  expect(await run(`cat ${SYSCTLS}`)).toContain(NEXT_RENDERER);
+  expect(await run(`cat ${SYSCTL_FILE_PATH}`)).toContain(NEXT_RELEASE_MARKER);
   await run("systemctl restart corium-apid");
   expect((await cctl("events")).stdout.match(/rendered anew/g)).toHaveLength(1);
 });
 
 const later: Release = { ...next.release, version: "0.3.0-dev", digest: "3".repeat(64) };
 const buildStub = (name: string, overrides: Partial<Release> = {}) =>
-  hollowBundle(join(directory, name), { release: { ...later, ...overrides } });
+  buildStubBundle(join(directory, name), { release: { ...later, ...overrides } });
 
 async function buildCorruptStub(name: string, corrupt: (bytes: Buffer) => Buffer): Promise<string> {
   const path = await buildStub(name);
@@ -96,16 +96,20 @@ async function buildCorruptStub(name: string, corrupt: (bytes: Buffer) => Buffer
 }
 
 function withoutOverlays(): Promise<string> {
-  const { properties, ...schema } = bareDocumentSchema() as { properties: Record<string, unknown> };
+  const { properties, ...schema } = minimalDocumentJsonSchema() as { properties: Record<string, unknown> };
   const { wireguard: _gone, ...others } = properties;
-  return hollowBundle(join(directory, "schema"), { release: later, documentSchema: { ...schema, properties: others } });
+  return buildStubBundle(join(directory, "schema"), {
+    release: later,
+    documentSchema: { ...schema, properties: others },
+  });
 }
 
 const REFUSED: readonly (readonly [string, () => Promise<string>, RegExp])[] = [
   ["unsigned", () => buildCorruptStub("unsigned", (bytes) => bytes.fill(0, bytes.length - 8)), /has no signature/],
   [
     "signed by another key",
-    () => hollowBundle(join(directory, "stranger"), { release: later }, developmentSigner(join(directory, "key"))),
+    () =>
+      buildStubBundle(join(directory, "stranger"), { release: later }, ensureDevelopmentSigner(join(directory, "key"))),
     /not signed with a key that this node trusts/,
   ],
   ["truncated", () => buildCorruptStub("truncated", (bytes) => bytes.subarray(0, 20_000)), /is cut off/],
@@ -155,9 +159,12 @@ test("a bundle is refused while /var is full, and while a change waits to be con
     "changed.yaml",
     (await run("cat /etc/corium/config.yaml")).replace("swappiness: 7", "swappiness: 8"),
   );
-  await node.operator.must(["apply", "node1", "--file", changed, "--yes", "--confirm-within", "1h"], SLOW_MS);
+  await node.operator.must(
+    ["apply", "node1", "--file", changed, "--yes", "--confirm-within", "1h"],
+    UPGRADE_TIMEOUT_MS,
+  );
   await expectRefused(path, /waits to be confirmed/);
-  await node.operator.must(["cancel", "node1", "--yes"], SLOW_MS);
+  await node.operator.must(["cancel", "node1", "--yes"], UPGRADE_TIMEOUT_MS);
 });
 
 test("a bundle is refused while a disk is being replaced", async () => {
@@ -165,7 +172,7 @@ test("a bundle is refused while a disk is being replaced", async () => {
   await run(`echo 1 >${speed}_min; echo 1 >${speed}_max`);
   const replacing = node.operator.must(
     ["disk", "replace", "node1", "data", "--old", "data-b", "--new", SPARE, "--yes"],
-    SLOW_MS,
+    UPGRADE_TIMEOUT_MS,
   );
   await node.until("the replacement", async () => (await node.operations())[0]?.kind.includes("replace"));
   await expectRefused(await buildStub("meanwhile"), /replace\S*\) is running/);
@@ -178,13 +185,17 @@ test("the slot is unchanged after all refusals", async () => {
 });
 
 test("a rollback restores the previous release and its files, and upgrading again needs --retry-failed", async () => {
-  await node.operator.must(["backup", "node1", "--file", "newer.age"], SLOW_MS);
+  await node.operator.must(["backup", "node1", "--file", "newer.age"], UPGRADE_TIMEOUT_MS);
   const rollback = await cctl("rollback", "--yes");
   expect(rollback.exitCode, await told(rollback)).toBe(0);
   expect(await belongings()).toEqual(before);
-  expect(await run(`cat ${SYSCTLS}`)).toBe(oldSysctls);
+  expect(await run(`cat ${SYSCTL_FILE_PATH}`)).toBe(oldSysctls);
   expect(await status()).toMatchObject({ running: { version: "0.1.0-dev" }, failed: [{ version: "0.2.0-dev" }] });
-  const again = await cctl("upgrade", await hollowBundle(join(directory, "again"), { release: next.release }), "--yes");
+  const again = await cctl(
+    "upgrade",
+    await buildStubBundle(join(directory, "again"), { release: next.release }),
+    "--yes",
+  );
   expect([again.exitCode, again.stderr]).toEqual([1, expect.stringMatching(/left by a rollback.*--retry-failed/s)]);
 });
 

@@ -4,50 +4,63 @@
  * add-ons and operators in service.
  */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
-import { publicKeyOf } from "../../wireguard/key.ts";
-import { HELLO_ADDON } from "./harness/documents.ts";
-import { testImage } from "./harness/image.ts";
-import { openOneNode } from "./harness/one-node.ts";
-import { KEY, SSH_ANSWERS } from "./site/host.ts";
-import { documentWith, expectPeers, HUB, lay, newKey, peerAt, SLOW_MS } from "./site/hub.ts";
+import { deriveWireguardPublicKey } from "../../wireguard/key.ts";
+import { HELLO_ADDON_YAML } from "./harness/documents.ts";
+import { getTestImage } from "./harness/image.ts";
+import { openSingleVmNode } from "./harness/one-node.ts";
+import { TEST_SSH_PUBLIC_KEY, CHECK_SSH_BANNER_SCRIPT } from "./site/host.ts";
+import {
+  renderHubDocument,
+  expectHubPeers,
+  HUB_OVERLAY_ADDRESS,
+  renderPeerNamespaceScript,
+  generateTestWireGuardKey,
+  createHubPeer,
+  HUB_COMMAND_TIMEOUT_MS,
+} from "./site/hub.ts";
 
 setDefaultTimeout(1_200_000);
 
-const node = await openOneNode(await testImage(), { name: "verbs" });
+const node = await openSingleVmNode(await getTestImage(), { name: "verbs" });
 afterAll(() => node.close());
 
-const [OLD, NEW] = [peerAt(2), peerAt(3)];
+const [OLD, NEW] = [createHubPeer(2), createHubPeer(3)];
 const NOT_AUTHORISED = 4;
-const NEW_HUB_KEY = newKey();
+const NEW_HUB_KEY = generateTestWireGuardKey();
 const WRONG_GATEWAY = 'links: [{ match: "52:54:00:12:34:56", addresses: [10.0.2.15/24], gateway: 10.0.2.99 }]\n';
 
-const run = (script: string): Promise<string> => node.shell.must(script, SLOW_MS);
-const change = (...argv: readonly string[]): Promise<string> => node.operator.must([...argv, "--yes"], 2 * SLOW_MS);
+const run = (script: string): Promise<string> => node.shell.must(script, HUB_COMMAND_TIMEOUT_MS);
+const change = (...argv: readonly string[]): Promise<string> =>
+  node.operator.must([...argv, "--yes"], 2 * HUB_COMMAND_TIMEOUT_MS);
 const applyArgv = (text: string): readonly string[] => ["apply", "node1", "--file", node.file("node.yaml", text)];
-const ping = (namespace: string, seconds = 60): string => `ip netns exec ${namespace} ping -c 1 -w ${seconds} ${HUB}`;
+const ping = (namespace: string, seconds = 60): string =>
+  `ip netns exec ${namespace} ping -c 1 -w ${seconds} ${HUB_OVERLAY_ADDRESS}`;
 
 test("links that break the network on first boot are rolled back, and a corrected document brings the node into service", async () => {
   await node.claim();
-  await node.operator.cctl([...applyArgv(documentWith([OLD]) + HELLO_ADDON + WRONG_GATEWAY), "--yes"], 2 * SLOW_MS);
-  await node.console.expect(/event: .* were taken back/, 2 * SLOW_MS);
-  const events = await node.operator.must(["events", "node1"], SLOW_MS);
+  await node.operator.cctl(
+    [...applyArgv(renderHubDocument([OLD]) + HELLO_ADDON_YAML + WRONG_GATEWAY), "--yes"],
+    2 * HUB_COMMAND_TIMEOUT_MS,
+  );
+  await node.console.expect(/event: .* were taken back/, 2 * HUB_COMMAND_TIMEOUT_MS);
+  const events = await node.operator.must(["events", "node1"], HUB_COMMAND_TIMEOUT_MS);
   expect(events).toContain("were taken back: the gateway 10.0.2.99 does not answer");
   expect(await run("ip route show default")).toMatch(/^default via 10\.0\.2\.2 [^\n]*$/);
 
-  await change(...applyArgv(documentWith([OLD]) + HELLO_ADDON));
-  await node.operator.waitInService("node1", 2 * SLOW_MS);
-  await run(`${lay("old", OLD)}\n${lay("new", NEW)}\n${ping("old")}`);
+  await change(...applyArgv(renderHubDocument([OLD]) + HELLO_ADDON_YAML));
+  await node.operator.waitInService("node1", 2 * HUB_COMMAND_TIMEOUT_MS);
+  await run(`${renderPeerNamespaceScript("old", OLD)}\n${renderPeerNamespaceScript("new", NEW)}\n${ping("old")}`);
 });
 
 test("a peer is added, gets an endpoint and is removed", async () => {
-  const key = publicKeyOf(NEW.key) ?? "";
+  const key = deriveWireguardPublicKey(NEW.key) ?? "";
   const peer = ["node1", "--key", key];
   await change("peer", "add", ...peer, "--allowed-ip", `${NEW.address}/32`);
   await run(ping("new"));
   await change("peer", "endpoint", ...peer, "--endpoint", "192.0.2.7:51820");
   expect(await run("wg show wg0 endpoints")).toContain(`${key}\t192.0.2.7:51820`);
   await change("peer", "remove", ...peer);
-  await expectPeers(node, [OLD]);
+  await expectHubPeers(node, [OLD]);
   await run(`! ${ping("new", 3)} && ${ping("old")}`);
 });
 
@@ -61,18 +74,25 @@ test("the API server's certificate gains a name", async () => {
 test("an add-on is removed and leaves the document, in the same apply that changes the overlay's key", async () => {
   await change("addon", "remove", "node1", "hello");
   expect(await run("k0s kubectl get charts -n kube-system -o json")).not.toContain("hello");
-  const next = `${documentWith([OLD], NEW_HUB_KEY)}cluster: { subjectAltNames: [k8s.example.net] }\n`;
+  const next = `${renderHubDocument([OLD], NEW_HUB_KEY)}cluster: { subjectAltNames: [k8s.example.net] }\n`;
   await change(...applyArgv(next), "--confirm-within", "1h");
-  await node.operator.must(["confirm", "node1"], SLOW_MS);
-  expect(await run("wg show wg0 public-key")).toBe(publicKeyOf(NEW_HUB_KEY) ?? "");
-  await run(`${lay("told", OLD, NEW_HUB_KEY)}\n${ping("told")}`);
-  expect(await node.operator.must(["diff", "node1", "--output", "json"], SLOW_MS)).toContain("in-sync");
+  await node.operator.must(["confirm", "node1"], HUB_COMMAND_TIMEOUT_MS);
+  expect(await run("wg show wg0 public-key")).toBe(deriveWireguardPublicKey(NEW_HUB_KEY) ?? "");
+  await run(`${renderPeerNamespaceScript("told", OLD, NEW_HUB_KEY)}\n${ping("told")}`);
+  expect(await node.operator.must(["diff", "node1", "--output", "json"], HUB_COMMAND_TIMEOUT_MS)).toContain("in-sync");
 });
 
 test("an SSH key is added and revoked", async () => {
-  await change("access", "ssh", "add", "node1", "--file", node.file("ann.pub", `${KEY} ann@example.net\r\n`));
-  await run(SSH_ANSWERS);
-  expect(await node.operator.must(["access", "ssh", "list"], SLOW_MS)).toContain("ann@example.net");
+  await change(
+    "access",
+    "ssh",
+    "add",
+    "node1",
+    "--file",
+    node.file("ann.pub", `${TEST_SSH_PUBLIC_KEY} ann@example.net\r\n`),
+  );
+  await run(CHECK_SSH_BANNER_SCRIPT);
+  expect(await node.operator.must(["access", "ssh", "list"], HUB_COMMAND_TIMEOUT_MS)).toContain("ann@example.net");
   await change("access", "ssh", "revoke", "--key", "ann@example.net");
   await run("! systemctl is-active corium-ssh");
 });
@@ -80,9 +100,9 @@ test("an SSH key is added and revoked", async () => {
 test("a revoked colleague loses access, including an open event stream, and the node's CA is then rotated", async () => {
   const { operator } = node;
   const statusFor = async (store: string): Promise<number> =>
-    (await operator.cctl(["status", "node1", "--dir", store], SLOW_MS)).exitCode;
+    (await operator.cctl(["status", "node1", "--dir", store], HUB_COMMAND_TIMEOUT_MS)).exitCode;
   await operator.must(["pki", "issue", "--role", "readonly", "--name", "bob", "--to", "bob"]);
-  const following = operator.cctl(["events", "node1", "--follow", "--dir", "bob"], SLOW_MS);
+  const following = operator.cctl(["events", "node1", "--follow", "--dir", "bob"], HUB_COMMAND_TIMEOUT_MS);
   expect(await statusFor("bob")).toBe(0);
   await change("pki", "revoke", "bob");
   expect(await following).toMatchObject({ stdout: expect.stringContaining("claimed"), exitCode: NOT_AUTHORISED });

@@ -10,37 +10,49 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseDocument } from "../../config/load.ts";
 import { testSeed } from "../support/seed.ts";
-import { bootInstallCut } from "./harness/boot-cut.ts";
-import { loggedFirstBoot } from "./harness/logged-first-boot.ts";
-import { checkInstallCut, environmentOf, finishedDisk, isForGrub } from "./harness/cut-install.ts";
-import { checkProvisionCut } from "./harness/cut-provision.ts";
-import { MIRRORED_NODE } from "./harness/documents.ts";
-import { testImage } from "./harness/image.ts";
-import { installationLog } from "./harness/installed.ts";
-import { chooseCuts, isTableWrite, ReplayedImage } from "./harness/replayed-image.ts";
+import { bootInterruptedInstall } from "./harness/boot-cut.ts";
+import { recordFirstBootWrites } from "./harness/logged-first-boot.ts";
+import {
+  checkInterruptedInstall,
+  extractInstalledBootEnv,
+  readFinishedInstallDisk,
+  hasGrubSignature,
+} from "./harness/cut-install.ts";
+import { checkInterruptedProvision } from "./harness/cut-provision.ts";
+import { MIRRORED_NODE_DOCUMENT } from "./harness/documents.ts";
+import { getTestImage } from "./harness/image.ts";
+import { getInstallationWriteLogs } from "./harness/installed.ts";
+import { choosePowerLossPoints, createGptWritePredicate, ReplayedImage } from "./harness/replayed-image.ts";
 import { readWriteLog } from "./harness/write-log.ts";
 
 const SEED = testSeed(20261130);
 const CUTS = 300;
 
-const image = await testImage();
+const image = await getTestImage();
 const directory = mkdtempSync(join(tmpdir(), "corium-power-"));
 afterAll(() => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-const { log: path, bystanderLog, sizeBytes } = await installationLog(image);
+const { log: path, bystanderLog, sizeBytes } = await getInstallationWriteLogs(image);
 const installLog = readWriteLog(path);
 const finalImage = new ReplayedImage(installLog);
 finalImage.finish();
-const finished = finishedDisk(finalImage.view(0, sizeBytes));
-const installCuts = chooseCuts(installLog, { count: CUTS, seed: SEED, isCritical: isTableWrite(sizeBytes) });
+const finished = readFinishedInstallDisk(finalImage.view(0, sizeBytes));
+const installCuts = choosePowerLossPoints(installLog, {
+  count: CUTS,
+  seed: SEED,
+  isCritical: createGptWritePredicate(sizeBytes),
+});
 const checkInstall = async (ignoredFlushes = 0, limit = 4) => {
   const replayed = new ReplayedImage(installLog);
   const results = [];
   for (const cut of installCuts) {
     replayed.cutAt({ ...cut, ignoredFlushes });
-    results.push({ cut, ...(await checkInstallCut(replayed.view(0, sizeBytes), finished, join(directory, "cut"))) });
+    results.push({
+      cut,
+      ...(await checkInterruptedInstall(replayed.view(0, sizeBytes), finished, join(directory, "cut"))),
+    });
     if (results.filter(({ problems }) => problems.length > 0).length >= limit) break;
   }
   return results;
@@ -70,8 +82,8 @@ describe("an installation", () => {
     const cut = installCuts.find((each) => {
       if (each.at < installLog.entries.length / 2) return false;
       replayed.cutAt(each);
-      const environment = environmentOf(replayed.view(0, sizeBytes), finished, join(directory, "cut"));
-      return environment !== undefined && !isForGrub(environment);
+      const environment = extractInstalledBootEnv(replayed.view(0, sizeBytes), finished, join(directory, "cut"));
+      return environment !== undefined && !hasGrubSignature(environment);
     });
     // Logs vary between installations, so no point may hit that moment. A late point is used in that case.
     const chosen = cut ?? installCuts.find(({ at }) => at > installLog.entries.length * 0.6);
@@ -79,23 +91,23 @@ describe("an installation", () => {
     process.stdout.write(
       `cut after entry ${chosen.at}${cut === undefined ? "" : ", the boot environment without content"}\n`,
     );
-    await bootInstallCut({ image, log: installLog, cut: chosen, sizeBytes, finished, directory });
+    await bootInterruptedInstall({ image, log: installLog, cut: chosen, sizeBytes, finished, directory });
   }, 900_000);
 });
 
 describe("the storage of a first boot", () => {
   test("resumes with the same UUIDs after any power loss, and fails the check if flushes are ignored", async () => {
-    const logged = await loggedFirstBoot(image, directory);
+    const logged = await recordFirstBootWrites(image, directory);
     const log = readWriteLog(logged.log);
     const bystander = logged.disks.at(-1);
     const touched = log.entries.filter(
       ({ sector, sectors }) => sectors > 0 && (sector + sectors) * log.sectorBytes > (bystander?.offsetBytes ?? 0),
     );
     expect(touched).toEqual([]);
-    const parsed = parseDocument(MIRRORED_NODE, { nowMs: Date.now() });
+    const parsed = parseDocument(MIRRORED_NODE_DOCUMENT, { nowMs: Date.now() });
     if (parsed.document === undefined) throw new Error("the document is refused");
     const { document } = parsed;
-    const cuts = chooseCuts(log, { count: CUTS, seed: SEED });
+    const cuts = choosePowerLossPoints(log, { count: CUTS, seed: SEED });
     const check = async (ignoredFlushes: number, limit: number) => {
       const replayed = new ReplayedImage(log, logged.base);
       const results = [];
@@ -107,7 +119,7 @@ describe("the storage of a first boot", () => {
         }));
         const [system, ...data] = views;
         if (system === undefined) throw new Error("no system disk");
-        const result = await checkProvisionCut({ system: system.view, data }, document, join(directory, "cut"));
+        const result = await checkInterruptedProvision({ system: system.view, data }, document, join(directory, "cut"));
         results.push({ cut, ...result });
         if (results.filter(({ problems }) => problems.length > 0).length >= limit) break;
       }

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { ApplyDependencies } from "../../apply/service/model.ts";
 import { parseDocument } from "../../config/load.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
-import { openState, type State } from "../../state/open.ts";
+import { openState, type NodeStateStore } from "../../state/open.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { fakeK0s } from "../support/fake-k0s.ts";
 
@@ -14,28 +14,29 @@ type StoredFile = { readonly mode: string; readonly content: string } | { readon
 const read = (name: string): Buffer => readFileSync(join(import.meta.dir, "testdata", name));
 
 /** Returns the files that an earlier release wrote on the named node, as pairs of path and file. */
-export const releasedFiles = (name: string): readonly (readonly [string, StoredFile])[] =>
+export const readReleasedNodeFiles = (name: string): readonly (readonly [string, StoredFile])[] =>
   Object.entries(JSON.parse(read(`${name}.json`).toString()) as Readonly<Record<string, StoredFile>>);
 
-export const releasedDatabase = (name: string): Uint8Array => Bun.gunzipSync(new Uint8Array(read(`${name}.db.gz`)));
+export const readReleasedNodeDatabase = (name: string): Uint8Array =>
+  Bun.gunzipSync(new Uint8Array(read(`${name}.db.gz`)));
 
 export interface ReleasedNode {
   readonly fake: FakeHost;
-  readonly state: State;
+  readonly state: NodeStateStore;
   readonly gate: ApplyDependencies;
   readonly close: () => void;
 }
 
-export function switchOn(name: string): ReleasedNode {
+export function openReleasedNode(name: string): ReleasedNode {
   const directory = mkdtempSync(join(tmpdir(), "corium-released-"));
   const statePaths = { database: join(directory, "corium.db"), marker: join(directory, "bootstrapped") };
-  writeFileSync(statePaths.database, releasedDatabase(name));
+  writeFileSync(statePaths.database, readReleasedNodeDatabase(name));
   writeFileSync(statePaths.marker, "");
   const opened = openState(statePaths);
   if (!opened.ok) throw new Error(opened.error.message);
   const state = opened.value;
   const fake = fakeHost({ programs: { k0s: fakeK0s({ slowness: 0 }).program } });
-  for (const [path, file] of releasedFiles(name)) {
+  for (const [path, file] of readReleasedNodeFiles(name)) {
     if ("target" in file) fake.put(path, "", { kind: "symlink", target: file.target });
     else fake.put(path, file.content, { mode: Number.parseInt(file.mode, 8) });
   }

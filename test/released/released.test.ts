@@ -2,15 +2,15 @@
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { parse } from "yaml";
 import { clusterDigest } from "../../apply/cluster-content.ts";
-import { serveApply } from "../../apply/service/serve.ts";
+import { handleApplyRequest } from "../../apply/service/serve.ts";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
-import { rerender } from "../../apply/rerender/rerender.ts";
-import { takeSnapshot } from "../../apply/undo/undo.ts";
-import { ANY_TIME, parseDocument } from "../../config/load.ts";
+import { rerenderIfNeeded } from "../../apply/rerender/rerender.ts";
+import { takeUndoSnapshot } from "../../apply/undo/undo.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { type ConfigStatus, configReader } from "../../supervisor/status/config-status.ts";
-import { recoverCutApplies } from "../../supervisor/operations/cut-apply.ts";
-import { type ReleasedNode, switchOn } from "./node.ts";
+import { type ConfigStatus, createConfigStatusReader } from "../../supervisor/status/config-status.ts";
+import { recoverInterruptedChanges } from "../../supervisor/operations/cut-apply.ts";
+import { type ReleasedNode, openReleasedNode } from "./node.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -23,7 +23,7 @@ afterEach(() => {
 });
 
 function open(name: string): ReleasedNode {
-  const node = switchOn(name);
+  const node = openReleasedNode(name);
   nodes.push(node);
   return node;
 }
@@ -32,18 +32,22 @@ function open(name: string): ReleasedNode {
 async function start({ gate }: ReleasedNode): Promise<unknown> {
   const recoveryDependencies = {
     ...gate,
-    paths: gate.paths as Parameters<typeof recoverCutApplies>[0]["paths"],
+    paths: gate.paths as Parameters<typeof recoverInterruptedChanges>[0]["paths"],
     say: () => undefined,
   };
-  await recoverCutApplies(recoveryDependencies, new AbortController().signal);
-  return rerender(gate);
+  await recoverInterruptedChanges(recoveryDependencies, new AbortController().signal);
+  return rerenderIfNeeded(gate);
 }
 
 const unitOf = (name: string): string => (name === "worker" ? "k0sworker.service" : "k0scontroller.service");
 
 async function readConfigStatus(node: ReleasedNode): Promise<ConfigStatus> {
   const baseline = node.state.baseline.get();
-  const readStatus = configReader({ host: node.fake, paths: { config: "/etc/corium/config.yaml" }, state: node.state });
+  const readStatus = createConfigStatusReader({
+    host: node.fake,
+    paths: { config: "/etc/corium/config.yaml" },
+    state: node.state,
+  });
   return readStatus({
     hostname: baseline?.hostname ?? "",
     k0sVersion: "v1.36.3+k0s.2",
@@ -102,7 +106,7 @@ describe.each(["founder", "joined", "worker", "alone"])("%s", (name) => {
     await node.fake.systemd.start(unitOf(name));
     const document = node.fake.text("/etc/corium/config.yaml") ?? "";
     const request = { text: document, requester: { kind: "local" }, ownPatch: false, isDryRun: false } as const;
-    expect(await serveApply(node.gate, request)).toMatchObject({ answer: { status: "unchanged" } });
+    expect(await handleApplyRequest(node.gate, request)).toMatchObject({ answer: { status: "unchanged" } });
   });
 });
 
@@ -127,7 +131,7 @@ test("rolls back an earlier release's interrupted apply before re-rendering", as
     atMs: 2,
   });
   if (!started.ok) throw new Error("busy");
-  const snapshot = await takeSnapshot(node.fake, {
+  const snapshot = await takeUndoSnapshot(node.fake, {
     stateDir: "/var/lib/corium",
     operation: started.value.id,
     plan: {
@@ -200,7 +204,9 @@ test("re-renders files that the earlier release wrote after a rollback, and keep
 });
 
 test("computes the same cluster digest as the earlier release, so controllers agree during a rolling upgrade", async () => {
-  const { document } = parseDocument(open("founder").fake.text("/etc/corium/config.yaml") ?? "", { nowMs: ANY_TIME });
+  const { document } = parseDocument(open("founder").fake.text("/etc/corium/config.yaml") ?? "", {
+    nowMs: ALREADY_APPLIED_TIME,
+  });
   if (document === undefined) throw new Error("no document");
   // The digest that the earlier release computed.
   expect(clusterDigest(document, "k")).toBe("389122df677792b3c13471ac717f18ae6bccf93f3cb4081f182bc8ec00e6eba6");

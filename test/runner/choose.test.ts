@@ -1,20 +1,21 @@
 import { expect, test } from "bun:test";
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
-import { choose } from "./choose.ts";
-import { findTestFiles, MAIN_JOB } from "./files.ts";
+import { parseTestSelection } from "./choose.ts";
+import { findTestFiles, MAIN_JOB_TEST_PATH } from "./files.ts";
 
 const repository = join(import.meta.dir, "../..");
 const all = findTestFiles(repository).map(({ path }) => path);
-const selected = (...argv: string[]): readonly string[] => choose(repository, argv).files.map(({ path }) => path);
+const selected = (...argv: string[]): readonly string[] =>
+  parseTestSelection(repository, argv).files.map(({ path }) => path);
 
 test("the fixed set is every file without a virtual machine, and the main job", () => {
-  expect(selected()).toEqual([...all.filter((path) => !path.endsWith(".vm.test.ts")), MAIN_JOB]);
+  expect(selected()).toEqual([...all.filter((path) => !path.endsWith(".vm.test.ts")), MAIN_JOB_TEST_PATH]);
 });
 
 test("--all selects every file, --only a class, and a part of a path also files outside the fixed set", () => {
   expect(selected("--all")).toEqual(all);
-  expect(selected("--only", "vm")).toEqual([MAIN_JOB]);
+  expect(selected("--only", "vm")).toEqual([MAIN_JOB_TEST_PATH]);
   expect(selected("--only", "container")).toEqual(all.filter((path) => path.endsWith(".container.test.ts")));
   expect(selected("qemu/luks")).toEqual(["test/qemu/luks.vm.test.ts"]);
 });

@@ -1,16 +1,16 @@
 /** Parses the command line of test/run.ts and selects the files to run. */
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
-import { givenSeed, MAX_SEED } from "../support/seed.ts";
-import { CLASSES, findTestFiles, isInFixedSet, type TestFile } from "./files.ts";
+import { readSeedOverride, MAX_TEST_SEED } from "../support/seed.ts";
+import { TEST_CLASSES, findTestFiles, runsOnEveryCommit, type TestFile } from "./files.ts";
 
-export const USAGE = `usage: ./dev test [OPTION…] [PART-OF-A-PATH]…
+export const TEST_RUNNER_USAGE = `usage: ./dev test [OPTION…] [PART-OF-A-PATH]…
 
 Runs the fixed set, or the files that have PART-OF-A-PATH in their path.
 
   --all           run every file that has not yet passed with its current inputs
   --fresh         with --all: ignore the results of earlier runs
-  --only CLASS    run only the files of a class: ${CLASSES.join(", ")}
+  --only CLASS    run only the files of a class: ${TEST_CLASSES.join(", ")}
   --name TEXT     run only the cases that have TEXT in their name
   --through TEXT  also run the cases before them, for files whose cases build on each other
   --seed N        replace every fixed seed
@@ -24,7 +24,7 @@ export interface CaseFilter {
   readonly includesEarlier: boolean;
 }
 
-export interface Choice {
+export interface TestSelection {
   readonly files: readonly TestFile[];
   readonly isAll: boolean;
   readonly isFresh: boolean;
@@ -49,7 +49,7 @@ function parseFilter(name: string | undefined, through: string | undefined): Cas
 }
 
 /** Parses the test runner's arguments and selects the test files. Throws if the command line is invalid. */
-export function choose(repository: string, argv: readonly string[]): Choice {
+export function parseTestSelection(repository: string, argv: readonly string[]): TestSelection {
   if (argv.some((word) => /^--turn(=|$)/.test(word)))
     throw new Error(
       "--turn was removed: ./dev test now runs the same files on every commit. " +
@@ -74,8 +74,8 @@ export function choose(repository: string, argv: readonly string[]): Choice {
     },
   });
   const only = values.only.flatMap((word) => word.split(","));
-  const unknown = only.find((word) => !CLASSES.some((kind) => kind === word));
-  if (unknown !== undefined) throw new Error(`--only takes one of ${CLASSES.join(", ")}, not "${unknown}"`);
+  const unknown = only.find((word) => !TEST_CLASSES.some((kind) => kind === word));
+  if (unknown !== undefined) throw new Error(`--only takes one of ${TEST_CLASSES.join(", ")}, not "${unknown}"`);
   if (values.fresh && !values.all) throw new Error("--fresh needs --all; other runs never reuse a result");
   const cases = parseFilter(values.name, values.through);
   if (cases !== undefined && values.all) throw new Error("--all runs whole files; leave it out to select cases");
@@ -89,13 +89,13 @@ export function choose(repository: string, argv: readonly string[]): Choice {
     files:
       positionals.length > 0
         ? found.filter(({ path }) => positionals.some((part) => path.includes(part)))
-        : found.filter((file) => values.all || isInFixedSet(file)),
+        : found.filter((file) => values.all || runsOnEveryCommit(file)),
     isAll: values.all,
     isFresh: values.fresh,
     isList: values.list,
     jobs: values.jobs === undefined ? availableParallelism() : parseCount("--jobs", values.jobs, 1024),
     cases,
-    seed: values.seed === undefined ? givenSeed() : parseCount("--seed", values.seed, MAX_SEED),
+    seed: values.seed === undefined ? readSeedOverride() : parseCount("--seed", values.seed, MAX_TEST_SEED),
     k0s: values.k0s,
     images: values.images,
   };

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 
-export interface Fixture {
+export interface TemporaryRepository {
   readonly repository: string;
   readonly write: (path: string, text: string) => void;
 }
@@ -13,7 +13,7 @@ export interface Fixture {
  * Creates a temporary repository with these files. Call it inside a test; the repository is removed when that test
  * ends.
  */
-export function createFixture(files: Readonly<Record<string, string>>): Fixture {
+export function createTemporaryRepository(files: Readonly<Record<string, string>>): TemporaryRepository {
   const repository = mkdtempSync(join(tmpdir(), "corium-runner-"));
   onTestFinished(() => rmSync(repository, { recursive: true, force: true }));
   const write = (path: string, text: string): void => {

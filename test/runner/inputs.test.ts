@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { findTestFiles } from "./files.ts";
-import { createFixture } from "./fixture.ts";
-import { scanInputs } from "./inputs.ts";
+import { createTemporaryRepository } from "./fixture.ts";
+import { scanTestInputs } from "./inputs.ts";
 
 const FILES: Readonly<Record<string, string>> = {
   "bun.lock": "",
@@ -35,10 +35,10 @@ test.each([
   ["kit/near.test.ts", "near root"],
   ["bun.lock", "examples parse near root spawn b a"],
 ])("a change to %s affects: %s", (changed, affected) => {
-  const { repository, write } = createFixture(FILES);
-  const before = scanInputs(repository);
+  const { repository, write } = createTemporaryRepository(FILES);
+  const before = scanTestInputs(repository);
   write(changed, `${FILES[changed] ?? ""}\n`);
-  const after = scanInputs(repository);
+  const after = scanTestInputs(repository);
   const files = findTestFiles(repository).filter((file) => before(file).hash !== after(file).hash);
   expect(files.map(({ path }) => /(\w+)\./.exec(path)?.[1]).join(" ")).toBe(affected);
 });

@@ -5,9 +5,9 @@
 import { createHash } from "node:crypto";
 import { lstatSync, readFileSync, readlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { findSources, type TestFile } from "./files.ts";
+import { findRepositoryFiles, type TestFile } from "./files.ts";
 
-export interface Inputs {
+export interface TestFileInputs {
   readonly paths: readonly string[];
   /** A hash of the names, modes and contents of the inputs. */
   readonly hash: string;
@@ -48,8 +48,8 @@ function stampOf(path: string): string {
 }
 
 /** Reads the repository once, and returns a function that gives the inputs of a test file. */
-export function scanInputs(repository: string): (file: Pick<TestFile, "path" | "kind">) => Inputs {
-  const all = findSources(repository, "");
+export function scanTestInputs(repository: string): (file: Pick<TestFile, "path" | "kind">) => TestFileInputs {
+  const all = findRepositoryFiles(repository, "");
   const filesUnder = new Map<string, string[]>();
   for (const path of all)
     for (let ancestor = path; ancestor !== "."; ancestor = dirname(ancestor)) {

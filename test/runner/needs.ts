@@ -12,12 +12,12 @@ const repository = join(import.meta.dir, "../..");
 const kubernetes = join(repository, "out/kubernetes/bin");
 
 /** A PATH that puts our Kubernetes binaries before any other kubectl on the machine. */
-export const kubernetesPath = `${kubernetes}:${process.env["PATH"] ?? ""}`;
+export const pathWithKubernetesTools = `${kubernetes}:${process.env["PATH"] ?? ""}`;
 
 /** The directory where `./dev test` installs the oldest Node.js that cctl supports, with its npm. */
-export const nodeFolder = join(repository, "out/node/bin");
+export const nodeJsBinDirectory = join(repository, "out/node/bin");
 
-const PATH = `${kubernetesPath}:/usr/sbin:/sbin`;
+const PATH = `${pathWithKubernetesTools}:/usr/sbin:/sbin`;
 
 /** The prerequisites that have their own check. Any other prerequisite is the name of a program. */
 const customChecks: Readonly<Record<string, () => boolean>> = {
@@ -34,7 +34,7 @@ const customChecks: Readonly<Record<string, () => boolean>> = {
       Bun.spawnSync(["ip", "netns", verb, name], { stdout: "ignore", stderr: "ignore" }).exitCode;
     return ip("add") === 0 && ip("del") === 0;
   },
-  "Node 22 in out/node": () => existsSync(join(nodeFolder, "node")),
+  "Node 22 in out/node": () => existsSync(join(nodeJsBinDirectory, "node")),
   "/dev/fuse": () => existsSync("/dev/fuse"),
   /** For container tests. The runner sets this variable to the k0s that it has chosen. */
   "a real k0s to run pods": () => ![undefined, "", "sim"].includes(process.env["CORIUM_K0S"]),
@@ -45,12 +45,12 @@ const customChecks: Readonly<Record<string, () => boolean>> = {
   "the stand-in": () => process.env["K0S"] === undefined,
 };
 
-export function isMet(need: string): boolean {
+export function isPrerequisiteMet(need: string): boolean {
   return customChecks[need]?.() ?? Bun.which(need, { PATH }) !== null;
 }
 
 /** Parses the prerequisites from the `[needs …]` part of a test's name. */
-export function needsIn(name: string): readonly string[] | undefined {
+export function parsePrerequisites(name: string): readonly string[] | undefined {
   const found = /\[needs ([^\]]+)\]/.exec(name)?.[1];
   return found?.split(",").map((need) => need.trim());
 }
@@ -62,7 +62,7 @@ export function testNeeding(
   run: () => void | Promise<void>,
   timeoutMs?: number,
 ): void {
-  const missing = needs.filter((need) => !isMet(need));
+  const missing = needs.filter((need) => !isPrerequisiteMet(need));
   if (missing.length > 0) test.skip(`${name} [needs ${missing.join(", ")}]`, () => undefined);
   else test(name, run, timeoutMs);
 }

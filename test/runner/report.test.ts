@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { budgetOf, classOf } from "./files.ts";
-import { needsIn } from "./needs.ts";
-import { judge, parseReport } from "./report.ts";
+import { parseBudgetSeconds, classifyTestFile } from "./files.ts";
+import { parsePrerequisites } from "./needs.ts";
+import { evaluateTestFile, parseJunitReport } from "./report.ts";
 
 const XML = `<?xml version="1.0" encoding="UTF-8"?>
 <testsuites name="bun test" tests="5" assertions="2" failures="1" skipped="1" time="0.004">
@@ -24,37 +24,46 @@ const ending = { exitCode: 0, isOverBudget: false, budgetSeconds: 90 } as const;
 const never = (): boolean => false;
 
 test("a report is counted test by test", () => {
-  expect(parseReport(XML)).toEqual({ passed: 2, failed: ['c <x> & "q"'], skipped: ["a [needs root]"] });
+  expect(parseJunitReport(XML)).toEqual({ passed: 2, failed: ['c <x> & "q"'], skipped: ["a [needs root]"] });
 });
 
 describe("a file fails", () => {
   test("when a test failed", () => {
-    expect(judge({ ...ending, xml: XML, exitCode: 1 }, never)).toMatchObject({ passed: 2, failed: 1, skipped: 1 });
+    expect(evaluateTestFile({ ...ending, xml: XML, exitCode: 1 }, never)).toMatchObject({
+      passed: 2,
+      failed: 1,
+      skipped: 1,
+    });
   });
   test("when it exits 0 in the middle and leaves no report", () => {
-    expect(judge(ending, never)).toMatchObject({ failed: 1, problems: ["ended with 0 and without a report"] });
+    expect(evaluateTestFile(ending, never)).toMatchObject({
+      failed: 1,
+      problems: ["ended with 0 and without a report"],
+    });
   });
   test("when every test passed but the exit code is not 0", () => {
-    expect(judge({ ...ending, xml: passingXml, exitCode: 1 }, never).failed).toBe(1);
+    expect(evaluateTestFile({ ...ending, xml: passingXml, exitCode: 1 }, never).failed).toBe(1);
   });
   test("when it holds no test", () => {
-    expect(judge({ ...ending, xml: "<testsuites></testsuites>" }, never).problems).toEqual(["holds no test"]);
+    expect(evaluateTestFile({ ...ending, xml: "<testsuites></testsuites>" }, never).problems).toEqual([
+      "holds no test",
+    ]);
   });
   test("when it was over its budget", () => {
-    expect(judge({ ...ending, exitCode: null, isOverBudget: true }, never).problems).toEqual([
+    expect(evaluateTestFile({ ...ending, exitCode: null, isOverBudget: true }, never).problems).toEqual([
       "over its budget of 90 s",
     ]);
   });
   test("when it skipped what this machine could have run", () => {
-    expect(judge({ ...ending, xml: passingXml }, () => true)).toMatchObject({ failed: 1, skipped: 0 });
+    expect(evaluateTestFile({ ...ending, xml: passingXml }, () => true)).toMatchObject({ failed: 1, skipped: 0 });
   });
   test("when it skipped a test without a reason", () => {
-    expect(judge({ ...ending, xml: passingXml.replace(" [needs root]", "") }, never).failed).toBe(1);
+    expect(evaluateTestFile({ ...ending, xml: passingXml.replace(" [needs root]", "") }, never).failed).toBe(1);
   });
 });
 
 test("a file with a justified skip passes", () => {
-  expect(judge({ ...ending, xml: passingXml }, never)).toEqual({
+  expect(evaluateTestFile({ ...ending, xml: passingXml }, never)).toEqual({
     passed: 3,
     failed: 0,
     skipped: 1,
@@ -64,9 +73,13 @@ test("a file with a justified skip passes", () => {
 });
 
 test("parses prerequisites, classes and budgets from names and headers", () => {
-  expect(needsIn("x [needs root, mdadm]")).toEqual(["root", "mdadm"]);
-  expect(needsIn("x")).toBeUndefined();
-  expect([classOf("a/b.vm.test.ts"), classOf("b.loop.test.ts"), classOf("c.test.ts")]).toEqual(["vm", "loop", "fast"]);
-  expect(budgetOf("// budget: 180 s\n", "vm")).toBe(180);
-  expect(budgetOf("import x;\n", "fast")).toBe(240);
+  expect(parsePrerequisites("x [needs root, mdadm]")).toEqual(["root", "mdadm"]);
+  expect(parsePrerequisites("x")).toBeUndefined();
+  expect([
+    classifyTestFile("a/b.vm.test.ts"),
+    classifyTestFile("b.loop.test.ts"),
+    classifyTestFile("c.test.ts"),
+  ]).toEqual(["vm", "loop", "fast"]);
+  expect(parseBudgetSeconds("// budget: 180 s\n", "vm")).toBe(180);
+  expect(parseBudgetSeconds("import x;\n", "fast")).toBe(240);
 });

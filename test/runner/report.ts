@@ -1,7 +1,7 @@
 /** Evaluates the JUnit report of `bun test` for one file. The code is pure. */
-import { needsIn } from "./needs.ts";
+import { parsePrerequisites } from "./needs.ts";
 
-export interface FileReport {
+export interface JunitReport {
   readonly passed: number;
   /** The names of the failed tests. */
   readonly failed: readonly string[];
@@ -16,11 +16,11 @@ const unescape = (text: string): string =>
   );
 
 /** Returns the names of all cases in the order of the file, without the names of their groups. */
-export const caseNames = (xml: string): readonly string[] =>
+export const listJunitCaseNames = (xml: string): readonly string[] =>
   [...xml.matchAll(/<testcase name="([^"]*)"/g)].map(([, name = ""]) => unescape(name));
 
 /** Bun reports the cases that a name filter leaves out as skipped; `isSelected` tells them from real skips. */
-export function parseReport(xml: string, isSelected: (name: string) => boolean = () => true): FileReport {
+export function parseJunitReport(xml: string, isSelected: (name: string) => boolean = () => true): JunitReport {
   let passed = 0;
   const failed: string[] = [];
   const skipped: string[] = [];
@@ -37,7 +37,7 @@ export function parseReport(xml: string, isSelected: (name: string) => boolean =
   return { passed, failed, skipped };
 }
 
-export interface Ending {
+export interface TestProcessOutcome {
   /** The text of the JUnit report, if one was written. */
   readonly xml?: string;
   readonly exitCode: number | null;
@@ -47,7 +47,7 @@ export interface Ending {
   readonly pattern?: RegExp;
 }
 
-export interface Verdict {
+export interface TestFileVerdict {
   readonly passed: number;
   readonly failed: number;
   readonly skipped: number;
@@ -61,13 +61,13 @@ export interface Verdict {
  * Decides whether a test file passed. Besides failing tests, a file fails if it wrote no report, ran nothing, exceeded
  * its budget, or skipped a test that could have run.
  */
-export function judge(outcome: Ending, isMet: (need: string) => boolean): Verdict {
+export function evaluateTestFile(outcome: TestProcessOutcome, isMet: (need: string) => boolean): TestFileVerdict {
   const { xml, pattern } = outcome;
-  const report = xml === undefined ? undefined : parseReport(xml, (name) => pattern?.test(name) ?? true);
+  const report = xml === undefined ? undefined : parseJunitReport(xml, (name) => pattern?.test(name) ?? true);
   const problems = (report?.failed ?? []).map((name) => `failed: ${name}`);
   const reasons: string[] = [];
   for (const name of report?.skipped ?? []) {
-    const needs = needsIn(name);
+    const needs = parsePrerequisites(name);
     if (needs === undefined) problems.push(`skipped without a reason: name it, [needs …]: ${name}`);
     else if (needs.every(isMet)) problems.push(`skipped although this machine has ${needs.join(", ")}: ${name}`);
     else reasons.push(name);

@@ -2,7 +2,7 @@
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
-import { needsIn } from "./needs.ts";
+import { parsePrerequisites } from "./needs.ts";
 
 const resultSchema = z.object({
   /** The commit that the file ran on, in the format of `describeCommit`. */
@@ -15,34 +15,38 @@ const resultSchema = z.object({
   /** The names of the skipped cases, with their needs. */
   skips: z.array(z.string()).readonly(),
 });
-export type FileResult = z.infer<typeof resultSchema>;
+export type TestFileResult = z.infer<typeof resultSchema>;
 
-export const DIRTY = "+dirty";
+export const DIRTY_COMMIT_SUFFIX = "+dirty";
 
 /** Returns the path, without an extension, of a test file's log, report and result. */
-export const outputBase = (repository: string, path: string): string =>
+export const testOutputBasePath = (repository: string, path: string): string =>
   join(repository, "out/test", path.replaceAll("/", "_"));
 
 /** Reads a test file's last result. A missing or corrupt result counts as not run. */
-export function readResult(repository: string, path: string): FileResult | undefined {
+export function readTestResult(repository: string, path: string): TestFileResult | undefined {
   try {
-    return resultSchema.parse(JSON.parse(readFileSync(`${outputBase(repository, path)}.json`, "utf8")));
+    return resultSchema.parse(JSON.parse(readFileSync(`${testOutputBasePath(repository, path)}.json`, "utf8")));
   } catch {
     return undefined;
   }
 }
 
-export function writeResult(repository: string, path: string, result: FileResult): void {
-  const target = `${outputBase(repository, path)}.json`;
+export function writeTestResult(repository: string, path: string, result: TestFileResult): void {
+  const target = `${testOutputBasePath(repository, path)}.json`;
   writeFileSync(`${target}.${process.pid}`, `${JSON.stringify(result)}\n`);
   renameSync(`${target}.${process.pid}`, target);
 }
 
 /** A pass can be reused while its inputs are unchanged and its skipped cases still cannot run. */
-export const isStillValid = (result: FileResult, fingerprint: string, isMet: (need: string) => boolean): boolean =>
+export const canReuseTestResult = (
+  result: TestFileResult,
+  fingerprint: string,
+  isMet: (need: string) => boolean,
+): boolean =>
   result.failed === 0 &&
   result.fingerprint === fingerprint &&
-  result.skips.every((name) => needsIn(name)?.every(isMet) === false);
+  result.skips.every((name) => parsePrerequisites(name)?.every(isMet) === false);
 
 /** Returns the short hash of HEAD, marked when the tree has uncommitted changes or untracked files. */
 export function describeCommit(repository: string): string {
@@ -50,11 +54,14 @@ export function describeCommit(repository: string): string {
   const git = (...argv: string[]) => Bun.spawnSync(["git", ...argv], { cwd: repository });
   const [head, status] = [git("rev-parse", "--short", "HEAD"), git("status", "--porcelain", "-unormal")];
   if (!head.success || !status.success) return "unknown";
-  return `${head.stdout.toString().trim()}${status.stdout.length > 0 ? DIRTY : ""}`;
+  return `${head.stdout.toString().trim()}${status.stdout.length > 0 ? DIRTY_COMMIT_SUFFIX : ""}`;
 }
 
 /** Formats one row for each of `paths`. */
-export function formatTable(paths: readonly string[], results: ReadonlyMap<string, FileResult>): readonly string[] {
+export function formatResultsTable(
+  paths: readonly string[],
+  results: ReadonlyMap<string, TestFileResult>,
+): readonly string[] {
   const row = (result: string, commit: string, counts: readonly (number | string)[], path: string): string =>
     `${result.padEnd(8)} ${commit.padEnd(16)} ${counts.map((count) => String(count).padStart(7)).join(" ")}  ${path}`;
   const rows = paths.map((path) => {
@@ -64,10 +71,10 @@ export function formatTable(paths: readonly string[], results: ReadonlyMap<strin
     const word = failed > 0 ? "FAILED" : passed > 0 ? "passed" : "skipped";
     return row(word, commit, [passed, failed, skips.length, Math.round(seconds)], path);
   });
-  const isDirty = [...results.values()].some(({ commit }) => commit.endsWith(DIRTY));
+  const isDirty = [...results.values()].some(({ commit }) => commit.endsWith(DIRTY_COMMIT_SUFFIX));
   return [
     row("RESULT", "COMMIT", ["PASSED", "FAILED", "SKIPPED", "SECONDS"], "FILE"),
     ...rows,
-    ...(isDirty ? [`${DIRTY}: the file ran on that commit plus uncommitted changes`] : []),
+    ...(isDirty ? [`${DIRTY_COMMIT_SUFFIX}: the file ran on that commit plus uncommitted changes`] : []),
   ];
 }

@@ -4,11 +4,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { CaseFilter } from "./choose.ts";
 import type { TestFile } from "./files.ts";
-import { isMet } from "./needs.ts";
-import { caseNames, type Ending, judge, type Verdict } from "./report.ts";
-import { outputBase } from "./results.ts";
+import { isPrerequisiteMet } from "./needs.ts";
+import { listJunitCaseNames, type TestProcessOutcome, evaluateTestFile, type TestFileVerdict } from "./report.ts";
+import { testOutputBasePath } from "./results.ts";
 
-export interface FileOptions {
+export interface TestFileRunOptions {
   readonly repository: string;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly cases: CaseFilter | undefined;
@@ -16,8 +16,8 @@ export interface FileOptions {
   readonly signal: AbortSignal;
 }
 
-export interface FileRun {
-  readonly verdict: Verdict;
+export interface TestFileRun {
+  readonly verdict: TestFileVerdict;
   readonly output: string;
 }
 
@@ -34,8 +34,12 @@ function killGroup(pid: number): void {
   }
 }
 
-async function runBun(file: TestFile, { repository, env, signal }: FileOptions, pattern?: RegExp): Promise<Ending> {
-  const base = outputBase(repository, file.path);
+async function runBun(
+  file: TestFile,
+  { repository, env, signal }: TestFileRunOptions,
+  pattern?: RegExp,
+): Promise<TestProcessOutcome> {
+  const base = testOutputBasePath(repository, file.path);
   const report = `${base}.xml`;
   rmSync(report, { force: true });
   const argv = [process.execPath, "test", "--isolate", "--timeout", file.kind === "fast" ? "60000" : "120000"];
@@ -66,23 +70,23 @@ async function runBun(file: TestFile, { repository, env, signal }: FileOptions, 
   };
 }
 
-async function runThrough(file: TestFile, options: FileOptions, text: string): Promise<Ending> {
+async function runThrough(file: TestFile, options: TestFileRunOptions, text: string): Promise<TestProcessOutcome> {
   // A run that selects no case lists them all. It runs no hooks, so its temporary files are removed here.
   const directory = mkdtempSync(join(tmpdir(), "corium-list-"));
   const listing = await runBun(file, { ...options, env: { ...options.env, TMPDIR: directory } }, NO_CASE);
   rmSync(directory, { recursive: true, force: true });
-  const names = caseNames(listing.xml ?? "");
+  const names = listJunitCaseNames(listing.xml ?? "");
   const selected = names.slice(0, names.findLastIndex((name) => name.includes(text)) + 1);
   if (selected.length === 0) return listing;
   return runBun(file, options, new RegExp(`(?:^| )(?:${selected.map(escapePattern).join("|")})$`));
 }
 
-export async function runFile(file: TestFile, options: FileOptions): Promise<FileRun> {
+export async function runTestFile(file: TestFile, options: TestFileRunOptions): Promise<TestFileRun> {
   const { cases, repository } = options;
   const outcome =
     cases?.includesEarlier === true
       ? await runThrough(file, options, cases.text)
       : await runBun(file, options, cases && new RegExp(escapePattern(cases.text)));
-  const output = readFileSync(`${outputBase(repository, file.path)}.log`, "utf8").trimEnd();
-  return { verdict: judge(outcome, isMet), output };
+  const output = readFileSync(`${testOutputBasePath(repository, file.path)}.log`, "utf8").trimEnd();
+  return { verdict: evaluateTestFile(outcome, isPrerequisiteMet), output };
 }

@@ -3,12 +3,12 @@ import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import fc from "fast-check";
-import { DEFAULT_SEED, givenSeed } from "../support/seed.ts";
+import { DEFAULT_TEST_SEED, readSeedOverride } from "../support/seed.ts";
 import { until } from "../../sandbox/until.ts";
-import { choose } from "./choose.ts";
-import { createFixture } from "./fixture.ts";
+import { parseTestSelection } from "./choose.ts";
+import { createTemporaryRepository } from "./fixture.ts";
 import { testNeeding } from "./needs.ts";
-import { type RunContext, runTests } from "./run-tests.ts";
+import { type TestRunContext, runTests } from "./run-tests.ts";
 
 /** Returns a test file whose cases write their names into a log when they run. */
 const fileWith = (cases: Readonly<Record<string, string>>, head = ""): string =>
@@ -16,11 +16,11 @@ const fileWith = (cases: Readonly<Record<string, string>>, head = ""): string =>
     .map(([name, body]) => `test("${name}", async () => { await note("${name}"); ${body} });`)
     .join("\n")}\nconst note = (name) => require("fs").promises.appendFile("out" + "/ran", name + "\\n");`;
 
-async function run(repository: string, argv: readonly string[], more: Partial<RunContext> = {}) {
+async function run(repository: string, argv: readonly string[], more: Partial<TestRunContext> = {}) {
   const log = join(repository, "out/ran");
   rmSync(log, { force: true });
   const lines: string[] = [];
-  const status = await runTests(choose(repository, ["--jobs", "1", ...argv]), {
+  const status = await runTests(parseTestSelection(repository, ["--jobs", "1", ...argv]), {
     repository,
     env: {},
     print: (line) => void lines.push(line),
@@ -36,7 +36,7 @@ async function run(repository: string, argv: readonly string[], more: Partial<Ru
 }
 
 testNeeding(["git"], "--all reruns the failed and the affected files, and its table gives each commit", async () => {
-  const { repository, write } = createFixture({
+  const { repository, write } = createTemporaryRepository({
     ".gitignore": "out\n",
     "value.ts": "export const value = 1;",
     "a.test.ts": fileWith({ a: "" }),
@@ -68,7 +68,7 @@ testNeeding(["git"], "--all reruns the failed and the affected files, and its ta
 });
 
 test("a result is reused only by --all, without --fresh and with the same seed", async () => {
-  const { repository } = createFixture({ "a.test.ts": fileWith({ a: "" }) });
+  const { repository } = createTemporaryRepository({ "a.test.ts": fileWith({ a: "" }) });
   const counts = [];
   for (const argv of [[], [], ["--all"], ["--all", "--fresh"], ["--all", "--seed", "77"]])
     counts.push((await run(repository, argv)).ran.length);
@@ -76,7 +76,7 @@ test("a result is reused only by --all, without --fresh and with the same seed",
 });
 
 test("a stopped run is not a success, and the next one continues with the file that was stopped", async () => {
-  const { repository, write } = createFixture({
+  const { repository, write } = createTemporaryRepository({
     "a.test.ts": fileWith({ a: "" }),
     "b.test.ts": fileWith({ b: 'if (process.env["HANG"]) await Bun.sleep(50_000);' }),
     "c.test.ts": fileWith({ c: "" }),
@@ -97,13 +97,18 @@ test("a stopped run is not a success, and the next one continues with the file t
 
 test("a file whose input is edited while it runs is marked dirty and runs again", async () => {
   const edit = 'require("fs").writeFileSync("value" + ".ts", "");';
-  const { repository } = createFixture({ "value.ts": "", "a.test.ts": fileWith({ a: edit }, 'import "./value.ts";') });
+  const { repository } = createTemporaryRepository({
+    "value.ts": "",
+    "a.test.ts": fileWith({ a: edit }, 'import "./value.ts";'),
+  });
   expect((await run(repository, ["--all"])).table).toEqual([["passed", "unknown+dirty"]]);
   expect((await run(repository, ["--all"])).ran).toEqual(["a"]);
 });
 
 test("--name runs a case, --through also the earlier ones, and neither counts as a pass of the file", async () => {
-  const { repository } = createFixture({ "a.test.ts": fileWith({ "one (1)": "", "two [2]": "", three: "" }) });
+  const { repository } = createTemporaryRepository({
+    "a.test.ts": fileWith({ "one (1)": "", "two [2]": "", three: "" }),
+  });
   const select = (...argv: string[]) => run(repository, ["a.test", ...argv]);
   expect(await select("--name", "[2]")).toMatchObject({ ran: ["two [2]"], last: "1 passed, 0 failed" });
   expect(await select("--through", "two")).toMatchObject({ ran: ["one (1)", "two [2]"], last: "2 passed, 0 failed" });
@@ -113,12 +118,12 @@ test("--name runs a case, --through also the earlier ones, and neither counts as
 
 test("--seed reaches the test, and is printed on its line", async () => {
   const head = `import { testSeed } from "${join(import.meta.dir, "../support/seed.ts")}";`;
-  const { repository } = createFixture({ "a.test.ts": fileWith({ a: "testSeed(5);" }, head) });
+  const { repository } = createTemporaryRepository({ "a.test.ts": fileWith({ a: "testSeed(5);" }, head) });
   expect((await run(repository, ["--seed", "9"])).text).toContain("a.test.ts (1, seed 9)");
 });
 
 test("fast-check uses the fixed seed", () => {
-  expect(fc.check(fc.property(fc.nat(), () => true)).seed).toBe(givenSeed() ?? DEFAULT_SEED);
+  expect(fc.check(fc.property(fc.nat(), () => true)).seed).toBe(readSeedOverride() ?? DEFAULT_TEST_SEED);
 });
 
 const CONTAINER = {
@@ -126,12 +131,12 @@ const CONTAINER = {
 };
 
 test("the closing lines say that the simulator ran and that cases were skipped", async () => {
-  const { text } = await run(createFixture(CONTAINER).repository, [], { k0s: { isReal: false, name: "" } });
+  const { text } = await run(createTemporaryRepository(CONTAINER).repository, [], { k0s: { isReal: false, name: "" } });
   expect(text).toMatch(/k0s simulator.*\n.*real pods.*1 container case was skipped.*\n1 passed, 0 failed, 1 skipped$/);
 });
 
 test("a failed build of the image fails the run", async () => {
   const buildContainerImage = () => Promise.reject(new Error("no space left"));
-  const outcome = await run(createFixture(CONTAINER).repository, [], { buildContainerImage });
+  const outcome = await run(createTemporaryRepository(CONTAINER).repository, [], { buildContainerImage });
   expect(outcome).toMatchObject({ status: 1, ran: [], text: expect.stringContaining("no space left") });
 });

@@ -2,29 +2,29 @@
 import { createHash } from "node:crypto";
 import { mkdirSync, renameSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { onAnotherMachine } from "../../sandbox/qemu/qemu.ts";
-import { EMULATOR_FLAW_SAID } from "../../sandbox/qemu/serial.ts";
-import { DEFAULT_SEED, seedsIn } from "../support/seed.ts";
-import type { Choice } from "./choose.ts";
+import { retryOnEmulatorFault } from "../../sandbox/qemu/qemu.ts";
+import { EMULATOR_FAULT_MESSAGE } from "../../sandbox/qemu/serial.ts";
+import { DEFAULT_TEST_SEED, parsePrintedSeeds } from "../support/seed.ts";
+import type { TestSelection } from "./choose.ts";
 import type { TestFile } from "./files.ts";
-import { scanInputs } from "./inputs.ts";
-import { isMet } from "./needs.ts";
+import { scanTestInputs } from "./inputs.ts";
+import { isPrerequisiteMet } from "./needs.ts";
 import {
   describeCommit,
-  DIRTY,
-  type FileResult,
-  formatTable,
-  isStillValid,
-  outputBase,
-  readResult,
-  writeResult,
+  DIRTY_COMMIT_SUFFIX,
+  type TestFileResult,
+  formatResultsTable,
+  canReuseTestResult,
+  testOutputBasePath,
+  readTestResult,
+  writeTestResult,
 } from "./results.ts";
-import { type FileRun, runFile } from "./run-file.ts";
-import { runScheduled } from "./schedule.ts";
+import { type TestFileRun, runTestFile } from "./run-file.ts";
+import { runTestSchedule } from "./schedule.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
-export interface RunContext {
+export interface TestRunContext {
   readonly repository: string;
   readonly env: Environment;
   readonly print: (line: string) => void;
@@ -53,8 +53,13 @@ function fingerprintOf(file: TestFile, inputsHash: string, env: Environment): st
     .digest("hex");
 }
 
-function formatRun(file: TestFile, { verdict, output }: FileRun, seconds: number, count: string): readonly string[] {
-  const seeds = seedsIn(output).map((seed) => `, seed ${seed}`);
+function formatRun(
+  file: TestFile,
+  { verdict, output }: TestFileRun,
+  seconds: number,
+  count: string,
+): readonly string[] {
+  const seeds = parsePrintedSeeds(output).map((seed) => `, seed ${seed}`);
   const word = verdict.failed > 0 ? "FAIL" : "ok  ";
   const details = [...output.split("\n").map((line) => `| ${line}`), ...verdict.problems];
   return [
@@ -64,7 +69,7 @@ function formatRun(file: TestFile, { verdict, output }: FileRun, seconds: number
   ];
 }
 
-function describeK0s({ isReal, name }: NonNullable<RunContext["k0s"]>, skipped: number): readonly string[] {
+function describeK0s({ isReal, name }: NonNullable<TestRunContext["k0s"]>, skipped: number): readonly string[] {
   const cases = `${skipped} container ${skipped === 1 ? "case was" : "cases were"} skipped`;
   if (isReal) return [`container tests used the real k0s: ${name}${skipped > 0 ? `; ${cases}` : ""}`];
   return [
@@ -74,7 +79,7 @@ function describeK0s({ isReal, name }: NonNullable<RunContext["k0s"]>, skipped: 
 }
 
 /** Returns the exit status. The last line it prints is always `N passed, N failed[, N skipped]`. */
-export async function runTests(choice: Choice, context: RunContext): Promise<number> {
+export async function runTests(choice: TestSelection, context: TestRunContext): Promise<number> {
   const { repository, print, signal } = context;
   const { files, cases, seed } = choice;
   const startedMs = performance.now();
@@ -82,17 +87,20 @@ export async function runTests(choice: Choice, context: RunContext): Promise<num
   const settings = { ...context.env, ...(seed !== undefined && { CORIUM_SEED: String(seed) }) };
   let env: Environment = settings;
   const commit = describeCommit(repository);
-  const inputsOf = scanInputs(repository);
+  const inputsOf = scanTestInputs(repository);
   const seedLine =
     seed === undefined
-      ? `seed ${DEFAULT_SEED}, except where a file's line shows its own; --seed N replaces them all`
+      ? `seed ${DEFAULT_TEST_SEED}, except where a file's line shows its own; --seed N replaces them all`
       : `seed ${seed} for every file; repeat this run with --seed ${seed}`;
   print(`commit ${commit}, ${seedLine}`);
 
-  const results = new Map<string, FileResult>();
+  const results = new Map<string, TestFileResult>();
   for (const file of choice.isAll && !choice.isFresh ? files : []) {
-    const result = readResult(repository, file.path);
-    if (result !== undefined && isStillValid(result, fingerprintOf(file, inputsOf(file).hash, settings), isMet))
+    const result = readTestResult(repository, file.path);
+    if (
+      result !== undefined &&
+      canReuseTestResult(result, fingerprintOf(file, inputsOf(file).hash, settings), isPrerequisiteMet)
+    )
       results.set(file.path, result);
   }
   const reused = results.size;
@@ -103,12 +111,13 @@ export async function runTests(choice: Choice, context: RunContext): Promise<num
     const fileStartMs = performance.now();
     if (file.kind === "vm" || file.kind === "container")
       print(`     …  ${file.path} (at most ${file.budgetSeconds} s)`);
-    const fileRun = await onAnotherMachine(() => runFile(file, { repository, env, cases, signal }), {
-      isBroken: ({ verdict, output }) => !signal.aborted && verdict.failed > 0 && output.includes(EMULATOR_FLAW_SAID),
+    const fileRun = await retryOnEmulatorFault(() => runTestFile(file, { repository, env, cases, signal }), {
+      isBroken: ({ verdict, output }) =>
+        !signal.aborted && verdict.failed > 0 && output.includes(EMULATOR_FAULT_MESSAGE),
       again: ({ verdict }) => {
-        print(`        ${file.path}: ${EMULATOR_FLAW_SAID}; running the whole file again, after`);
+        print(`        ${file.path}: ${EMULATOR_FAULT_MESSAGE}; running the whole file again, after`);
         for (const problem of verdict.problems) print(`        ${problem}`);
-        const log = `${outputBase(repository, file.path)}.log`;
+        const log = `${testOutputBasePath(repository, file.path)}.log`;
         renameSync(log, `${log}.broken`);
       },
     });
@@ -117,8 +126,8 @@ export async function runTests(choice: Choice, context: RunContext): Promise<num
     const inputs = inputsOf(file);
     const wasEdited = inputs.haveChanged();
     const { passed, failed, reasons } = fileRun.verdict;
-    const result: FileResult = {
-      commit: wasEdited && !commit.endsWith(DIRTY) ? `${commit}${DIRTY}` : commit,
+    const result: TestFileResult = {
+      commit: wasEdited && !commit.endsWith(DIRTY_COMMIT_SUFFIX) ? `${commit}${DIRTY_COMMIT_SUFFIX}` : commit,
       fingerprint: wasEdited ? "" : fingerprintOf(file, inputs.hash, settings),
       seconds: (performance.now() - fileStartMs) / 1000,
       passed,
@@ -127,7 +136,7 @@ export async function runTests(choice: Choice, context: RunContext): Promise<num
     };
     results.set(file.path, result);
     // Passing some cases says nothing about the whole file, but failing one does.
-    if (cases === undefined || failed > 0) writeResult(repository, file.path, result);
+    if (cases === undefined || failed > 0) writeTestResult(repository, file.path, result);
     for (const line of formatRun(file, fileRun, result.seconds, `${results.size}/${files.length}`)) print(line);
   }
 
@@ -146,7 +155,7 @@ export async function runTests(choice: Choice, context: RunContext): Promise<num
     }
   }
 
-  await runScheduled(
+  await runTestSchedule(
     files.filter(({ path }) => !results.has(path)),
     {
       jobs: choice.jobs,
@@ -160,21 +169,21 @@ export async function runTests(choice: Choice, context: RunContext): Promise<num
   const minutes = Math.round((performance.now() - startedMs) / 60_000);
   const earlier = reused > 0 ? `; the totals include ${reused} earlier results` : "";
   const paths = files.map(({ path }) => path);
-  if (choice.isAll) for (const line of formatTable(paths, results)) print(line);
+  if (choice.isAll) for (const line of formatResultsTable(paths, results)) print(line);
   print(`${results.size - reused} of ${files.length} test files ran, in ${minutes} min${earlier}`);
   print(seedLine);
   return printTotals(choice, context, results);
 }
 
 function printTotals(
-  choice: Choice,
-  { print, signal, k0s }: RunContext,
-  results: ReadonlyMap<string, FileResult>,
+  choice: TestSelection,
+  { print, signal, k0s }: TestRunContext,
+  results: ReadonlyMap<string, TestFileResult>,
 ): number {
   const { files, cases } = choice;
-  const sum = (count: (result: FileResult) => number, among = files): number =>
+  const sum = (count: (result: TestFileResult) => number, among = files): number =>
     among.flatMap(({ path }) => results.get(path) ?? []).reduce((total, result) => total + count(result), 0);
-  const countSkips = ({ skips }: FileResult): number => skips.length;
+  const countSkips = ({ skips }: TestFileResult): number => skips.length;
   const containers = files.filter(({ kind, path }) => kind === "container" && results.has(path));
   if (k0s !== undefined && containers.length > 0)
     for (const line of describeK0s(k0s, sum(countSkips, containers))) print(line);

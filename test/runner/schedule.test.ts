@@ -1,22 +1,22 @@
 import { expect, test } from "bun:test";
-import { findTestFiles, isInFixedSet, MAIN_JOB, type TestFile } from "./files.ts";
-import { createFixture } from "./fixture.ts";
-import { runScheduled, type Work } from "./schedule.ts";
+import { findTestFiles, runsOnEveryCommit, MAIN_JOB_TEST_PATH, type TestFile } from "./files.ts";
+import { createTemporaryRepository } from "./fixture.ts";
+import { runTestSchedule, type TestScheduleOptions } from "./schedule.ts";
 
 const FILES = {
   ...Object.fromEntries(Array.from({ length: 6 }, (_, at) => [`fast${at}.test.ts`, ""])),
   "loop.loop.test.ts": "",
   "test/container/container1.container.test.ts": "",
   "test/container/container2.container.test.ts": "",
-  [MAIN_JOB]: "",
+  [MAIN_JOB_TEST_PATH]: "",
   "test/qemu/vm1.vm.test.ts": "",
   "test/qemu/vm2.vm.test.ts": "",
   "test/qemu/sites.vm.test.ts": 'import "./harness/cluster.ts";',
 };
-const findFiles = () => findTestFiles(createFixture(FILES).repository);
+const findFiles = () => findTestFiles(createTemporaryRepository(FILES).repository);
 
 /** Returns what started, and each combination of kinds that ran at the same time. */
-async function observe(selected: readonly TestFile[], options: Partial<Work> = {}) {
+async function observe(selected: readonly TestFile[], options: Partial<TestScheduleOptions> = {}) {
   const [running, started, together] = [new Set<string>(), [] as string[], new Set<string>()];
   async function occupy(name: string): Promise<boolean> {
     started.push(name);
@@ -26,7 +26,7 @@ async function observe(selected: readonly TestFile[], options: Partial<Work> = {
     running.delete(name);
     return true;
   }
-  await runScheduled(selected, {
+  await runTestSchedule(selected, {
     jobs: 2,
     isK0sReal: false,
     run: async ({ path }) => void (await occupy(/(\w+)\./.exec(path)?.[1] ?? "")),
@@ -50,6 +50,6 @@ test("container tests on a real k0s run alone", async () => {
 });
 
 test("the fixed set builds no installed disk, and one job runs one file at a time", async () => {
-  const { started, together } = await observe(findFiles().filter(isInFixedSet), { jobs: 1 });
+  const { started, together } = await observe(findFiles().filter(runsOnEveryCommit), { jobs: 1 });
   expect([started.length, started.includes("disk"), together]).toEqual([11, false, []]);
 });

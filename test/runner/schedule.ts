@@ -1,10 +1,10 @@
 /** Decides which test files run side by side, and builds each image just before its first use. */
-import { MAIN_JOB, type TestFile } from "./files.ts";
+import { MAIN_JOB_TEST_PATH, type TestFile } from "./files.ts";
 
 /** Each of these machines has one CPU. */
 const VMS_AT_ONCE = 2;
 
-export interface Work {
+export interface TestScheduleOptions {
   readonly jobs: number;
   /** A real cluster uses every CPU, so its tests get the host to themselves. */
   readonly isK0sReal: boolean;
@@ -18,7 +18,7 @@ export interface Work {
  * Runs the test files in parallel where that is safe. Two image builds never run at once, because they would write the
  * same cache stages.
  */
-export async function runScheduled(files: readonly TestFile[], options: Work): Promise<void> {
+export async function runTestSchedule(files: readonly TestFile[], options: TestScheduleOptions): Promise<void> {
   // Long files go first, so that none is left running alone at the end.
   const sorted = files.toSorted((a, b) => b.budgetSeconds - a.budgetSeconds);
   const queueOf = (isWanted: (file: TestFile) => boolean): TestFile[] => sorted.filter(isWanted);
@@ -36,7 +36,7 @@ export async function runScheduled(files: readonly TestFile[], options: Work): P
   // One worker takes the files that must run one after another, and then helps the others with the fast files.
   const fast = queueOf(({ kind }) => kind === "fast");
   const firstWorker = async (): Promise<void> => {
-    await drain(queueOf(({ path }) => path === MAIN_JOB));
+    await drain(queueOf(({ path }) => path === MAIN_JOB_TEST_PATH));
     if (!options.isK0sReal) await runContainers();
     await drain(fast);
   };
@@ -44,7 +44,7 @@ export async function runScheduled(files: readonly TestFile[], options: Work): P
   await drain(queueOf(({ kind }) => kind === "loop"));
   if (options.isK0sReal) await runContainers();
 
-  const others = queueOf(({ kind, path }) => kind === "vm" && path !== MAIN_JOB);
+  const others = queueOf(({ kind, path }) => kind === "vm" && path !== MAIN_JOB_TEST_PATH);
   const hasImage = others.some(({ needsImage }) => needsImage) && (await options.buildVmImage());
   const runnable = others.filter(({ needsImage }) => hasImage || !needsImage);
   const { together = [], alone = [] } = Object.groupBy(runnable, (file) => (file.isVmCluster ? "alone" : "together"));

@@ -4,23 +4,23 @@
  */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { connect } from "node:tls";
-import { localCaller } from "../../supervisor/server/caller.ts";
+import { createLocalCaller } from "../../supervisor/server/caller.ts";
 import { listenOnTls } from "../../supervisor/server/listener.ts";
 import { problem } from "../../supervisor/server/problem.ts";
 import { ROUTES } from "../../supervisor/server/routes/all.ts";
 import { MAX_BACKUP_BYTES } from "../../lib/archive/model.ts";
-import { type HttpCall, openConnection } from "../../lib/client/connection.ts";
-import { STORE_PATH } from "../../api/backup.ts";
+import { type NodeHttpRequest, openNodeConnection } from "../../lib/client/connection.ts";
+import { BACKUP_STORE_ROUTE } from "../../api/backup.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { temporaryName } from "../../lib/core/temporary.ts";
+import { formatTemporaryFileName } from "../../lib/core/temporary.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
-import { mintServer } from "../support/mint-server.ts";
+import { createLegacyServerCertificate } from "../support/mint-server.ts";
 import type { KeyPair } from "../../lib/pki/model.ts";
-import { CLEAR, DAY_MS, type FakeBackups, fitBackups } from "../support/fake-backups.ts";
+import { PLAINTEXT_MARKER, DAY_MS, type FakeBackups, installFakeBackups } from "../support/fake-backups.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
-import { type Ran, runCctl } from "../support/run-cctl.ts";
-import { scriptedNode } from "../support/scripted-node.ts";
+import { type CctlResult, runCctl } from "../support/run-cctl.ts";
+import { startScriptedNode } from "../support/scripted-node.ts";
 import { until } from "../../sandbox/until.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
@@ -34,14 +34,15 @@ const DOCUMENTS = {
 const RECEIVED_DIR = "/var/corium/received-backups";
 const nameOf = (day: number): string => `corium-n1-00000000-2099010${day}T000000.000Z.tar.age`;
 
-const mint = (): Promise<KeyPair> => mintServer({ hostname: "corium", nowMs: Date.now(), random: realRandom });
+const mint = (): Promise<KeyPair> =>
+  createLegacyServerCertificate({ hostname: "corium", nowMs: Date.now(), random: realRandom });
 const [eve, bob, stranger] = [await mint(), await mint(), await mint()];
 
 let operator: FakeHost;
 let n1: StoryNode & FakeBackups;
 let vault: StoryNode & FakeBackups;
 let openNodes: StoryNode[];
-const cctl = (...argv: string[]): Promise<Ran> => runCctl(operator, ["--yes", ...argv]);
+const cctl = (...argv: string[]): Promise<CctlResult> => runCctl(operator, ["--yes", ...argv]);
 
 async function startNode(document: string): Promise<StoryNode & FakeBackups> {
   const node = await startStoryNode();
@@ -58,7 +59,7 @@ async function startNode(document: string): Promise<StoryNode & FakeBackups> {
     "/node.yaml",
   );
   node.bootstrap(document);
-  const backups = fitBackups(node.machine, node.state);
+  const backups = installFakeBackups(node.machine, node.state);
   Object.assign(node.services, { backups: backups.ports });
   return Object.assign(backups, node);
 }
@@ -94,7 +95,7 @@ function allowSenders(more: object = {}): Promise<void> {
   });
 }
 
-function runNextDay(): Promise<Ran> {
+function runNextDay(): Promise<CctlResult> {
   n1.machine.setNow(n1.machine.clock.nowMs() + DAY_MS);
   return cctl("backup", "run", "n1");
 }
@@ -104,12 +105,16 @@ const port = (): number => Number(vault.address.split(":")[1]);
 /** Calls the receiver and returns the HTTP status with the reason code of a refusal, or else the body. */
 async function callReceiver(
   identity: KeyPair,
-  method: HttpCall["method"],
+  method: NodeHttpRequest["method"],
   path: string,
   body?: string,
 ): Promise<[number, string]> {
   const credentials = { certificate: identity.certificate, key: new Secret("key", identity.privateKey) };
-  const opened = await openConnection({ address: { host: "127.0.0.1", port: port() }, credentials, timeoutMs: 60_000 });
+  const opened = await openNodeConnection({
+    address: { host: "127.0.0.1", port: port() },
+    credentials,
+    timeoutMs: 60_000,
+  });
   const response = opened.ok
     ? await opened.value.call({ method, path, idleTimeoutMs: 60_000, ...(body && { body }) })
     : opened;
@@ -119,7 +124,7 @@ async function callReceiver(
 }
 
 const put = (identity: KeyPair, name: string, body = "sealed") =>
-  callReceiver(identity, "PUT", `${STORE_PATH}/${name}`, body);
+  callReceiver(identity, "PUT", `${BACKUP_STORE_ROUTE}/${name}`, body);
 
 /** Starts an upload and sends only its first byte. */
 function startUpload(identity: KeyPair, sizeBytes: number) {
@@ -131,7 +136,9 @@ function startUpload(identity: KeyPair, sizeBytes: number) {
     key: identity.privateKey,
   });
   socket.on("error", () => socket.destroy());
-  socket.write(`PUT ${STORE_PATH}/${nameOf(1)} HTTP/1.1\r\nhost: vault\r\ncontent-length: ${sizeBytes}\r\n\r\nx`);
+  socket.write(
+    `PUT ${BACKUP_STORE_ROUTE}/${nameOf(1)} HTTP/1.1\r\nhost: vault\r\ncontent-length: ${sizeBytes}\r\n\r\nx`,
+  );
   const status = new Promise<string>((resolve) => socket.once("data", (head) => resolve(String(head).slice(9, 12))));
   return { socket, status };
 }
@@ -157,7 +164,7 @@ test("the receiver keeps the newest backups encrypted, and they can be fetched a
   expect((await cctl("backup", "list", "n1")).out).toContain(`node ${vault.address}`);
   vault.machine.boot();
   expect(vault.machine.paths(RECEIVED_DIR)).toEqual(kept);
-  expect(vault.machine.paths().filter((path) => vault.machine.text(path)?.includes(CLEAR))).toEqual([]);
+  expect(vault.machine.paths().filter((path) => vault.machine.text(path)?.includes(PLAINTEXT_MARKER))).toEqual([]);
 
   await openNodes.shift()?.close();
   // Another sender uploads a file under the newest backup's name, and the dead sender is removed from the document.
@@ -191,7 +198,7 @@ test("reports each wrong fingerprint with a hint, and still writes the backup to
 });
 
 test("a backup does not count as stored if the receiver returns different data", async () => {
-  const liar = await scriptedNode(() => ({ body: { backups: "all of them" } }));
+  const liar = await startScriptedNode(() => ({ body: { backups: "all of them" } }));
   try {
     await configureReceiver(liar);
     expect(await runNextDay()).toMatchObject({ status: 1, err: expect.stringContaining("what was read back") });
@@ -210,7 +217,7 @@ test("an older receiver's limit is reported, though it refuses while the backup 
     ...keys,
     port: 0,
     address: "127.0.0.1",
-    door: () => localCaller("local"),
+    door: () => createLocalCaller("local"),
     handle: () => problem(413, error, { reason: "backup-too-large" }),
   });
   try {
@@ -235,10 +242,10 @@ test("a sender can access only its own backups, and nobody else can use the send
   for (const { method, path } of [...ROUTES, { method: "POST", path: "/v1/enroll" } as const]) {
     expect([path, ...(await callReceiver(eve, method, path))]).toEqual([path, 403, "role"]);
   }
-  expect(await callReceiver(eve, "GET", `${STORE_PATH}/../health`)).toEqual([403, "role"]);
-  expect(await callReceiver(eve, "GET", STORE_PATH)).toEqual([200, '{"backups":[]}\n']);
-  expect(await callReceiver(eve, "GET", `${STORE_PATH}/${nameOf(1)}`)).toEqual([404, "no-backup"]);
-  await callReceiver(eve, "DELETE", `${STORE_PATH}/${nameOf(1)}`);
+  expect(await callReceiver(eve, "GET", `${BACKUP_STORE_ROUTE}/../health`)).toEqual([403, "role"]);
+  expect(await callReceiver(eve, "GET", BACKUP_STORE_ROUTE)).toEqual([200, '{"backups":[]}\n']);
+  expect(await callReceiver(eve, "GET", `${BACKUP_STORE_ROUTE}/${nameOf(1)}`)).toEqual([404, "no-backup"]);
+  await callReceiver(eve, "DELETE", `${BACKUP_STORE_ROUTE}/${nameOf(1)}`);
   const bad = [
     `..%2Ffrom-bob%2F${nameOf(1)}`,
     `${nameOf(1)}%0A`,
@@ -248,7 +255,7 @@ test("a sender can access only its own backups, and nobody else can use the send
   ];
   for (const name of bad) {
     for (const method of ["PUT", "GET", "DELETE"] as const) {
-      expect(await callReceiver(eve, method, `${STORE_PATH}/${name}`, method === "PUT" ? "x" : "")).toEqual([
+      expect(await callReceiver(eve, method, `${BACKUP_STORE_ROUTE}/${name}`, method === "PUT" ? "x" : "")).toEqual([
         400,
         "backup-name",
       ]);
@@ -258,7 +265,7 @@ test("a sender can access only its own backups, and nobody else can use the send
   const admin = { certificate: stored("client.crt"), privateKey: stored("client.key") };
   expect([await put(admin, nameOf(2)), (await put(stranger, nameOf(2)))[0]]).toEqual([[403, "role"], 401]);
   expect(vault.machine.paths(RECEIVED_DIR)).toEqual([`${RECEIVED_DIR}/from-bob/${nameOf(1)}`]);
-  expect(await callReceiver(bob, "GET", `${STORE_PATH}/${nameOf(1)}`)).toEqual([200, "sealed"]);
+  expect(await callReceiver(bob, "GET", `${BACKUP_STORE_ROUTE}/${nameOf(1)}`)).toEqual([200, "sealed"]);
 });
 
 test("enforces the limits on size, count and free space", async () => {
@@ -295,8 +302,8 @@ test("an upload that is interrupted or loses its authorization leaves no file, a
   expect([await put(eve, nameOf(2)), (await put(bob, nameOf(2)))[0]]).toEqual([[429, "busy"], 200]);
   interrupted.socket.destroy();
   // Simulate the temporary file that a power loss leaves during a write.
-  vault.machine.put(`${RECEIVED_DIR}/from-eve/${temporaryName(nameOf(1), 7, 1)}`, "half");
-  expect(await callReceiver(eve, "GET", STORE_PATH)).toEqual([200, '{"backups":[]}\n']);
+  vault.machine.put(`${RECEIVED_DIR}/from-eve/${formatTemporaryFileName(nameOf(1), 7, 1)}`, "half");
+  expect(await callReceiver(eve, "GET", BACKUP_STORE_ROUTE)).toEqual([200, '{"backups":[]}\n']);
   await until("it may send again", async () => (await put(eve, nameOf(2)))[0] === 200);
 
   const late = await startAcceptedUpload(eve, 2);

@@ -3,15 +3,15 @@
  * in-memory machine.
  */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
-import { BACKUP_TIMER } from "../../provision/parts/backup-timer.ts";
+import { BACKUP_TIMER_PATH } from "../../provision/parts/backup-timer.ts";
 import { exitStatus } from "../../cctl/cli/context.ts";
-import { beginRun } from "../../state/runner.ts";
-import { metricsOf } from "../../supervisor/server/metrics.ts";
-import { CLEAR, type FakeBackups, fitBackups } from "../support/fake-backups.ts";
+import { beginOperation } from "../../state/runner.ts";
+import { formatPrometheusMetrics } from "../../supervisor/server/metrics.ts";
+import { PLAINTEXT_MARKER, type FakeBackups, installFakeBackups } from "../support/fake-backups.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
-import { type Ran, runCctl } from "../support/run-cctl.ts";
-import { S3_KEY, startS3 } from "../support/s3-server.ts";
-import { operatorKey } from "../support/sample-backup.ts";
+import { type CctlResult, runCctl } from "../support/run-cctl.ts";
+import { TEST_S3_CREDENTIALS, startFakeS3Server } from "../support/s3-server.ts";
+import { generateBackupKeyPair } from "../support/sample-backup.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -22,7 +22,7 @@ const DOCUMENT = "role: single\ncluster: {name: shop}\nnode: {name: n1}\n";
 let node: StoryNode;
 let backups: FakeBackups;
 let operator: FakeHost;
-const cctl = (...argv: string[]): Promise<Ran> => runCctl(operator, ["--yes", ...argv]);
+const cctl = (...argv: string[]): Promise<CctlResult> => runCctl(operator, ["--yes", ...argv]);
 
 beforeEach(async () => {
   node = await startStoryNode();
@@ -40,25 +40,25 @@ beforeEach(async () => {
     "/site/node.yaml",
   );
   node.bootstrap(DOCUMENT);
-  backups = fitBackups(node.machine, node.state);
+  backups = installFakeBackups(node.machine, node.state);
   Object.assign(node.services, { backups: backups.ports });
 });
 afterEach(() => node.close());
 
-async function apply(block: string): Promise<Ran> {
+async function apply(block: string): Promise<CctlResult> {
   operator.put("/site/node.yaml", `${DOCUMENT}backup: ${block}\n`);
   return cctl("apply", "n1", "--file", "/site/node.yaml");
 }
 
 test("the first backup creates a key, is downloaded encrypted, and also opens with a colleague's key", async () => {
-  const bob = await operatorKey();
+  const bob = await generateBackupKeyPair();
   // The content has every byte value and spans more than one transport chunk.
   backups.members.set("kine-state-backup.db", Buffer.from(Array.from({ length: 300_000 }, (_, at) => at % 256)));
   const firstBackup = await cctl("backup", "n1", "--file", "/b.age", "--recipient", bob.recipient);
   expect(firstBackup).toMatchObject({ status: 0, err: expect.stringContaining("KEEP A COPY OF IT") });
   expect(firstBackup.out).toMatch(/^\/b\.age \(.*\) is good\n {2}made .* by n1 \(single\)\n {2}cluster +shop /);
   expect(["/b.age", "/home/ann/.corium/backups.key"].map((path) => operator.node(path)?.mode)).toEqual([0o600, 0o600]);
-  expect(operator.text("/b.age")).not.toContain(CLEAR);
+  expect(operator.text("/b.age")).not.toContain(PLAINTEXT_MARKER);
   expect((await cctl("audit", "n1")).out).toContain(bob.recipient);
 
   operator.put("/bob.key", bob.key.reveal());
@@ -77,7 +77,7 @@ test("the first backup creates a key, is downloaded encrypted, and also opens wi
 });
 
 test("a refused backup command changes nothing", async () => {
-  const { key } = await operatorKey();
+  const { key } = await generateBackupKeyPair();
   operator.put("/b.age", "yesterday's");
   const expectRefusal = async (message: string, ...argv: string[]): Promise<void> => {
     const result = await cctl("backup", ...argv);
@@ -95,7 +95,7 @@ test("a refused backup command changes nothing", async () => {
     "n1",
     "corium-n1-00000000-20200101T000000.000Z.tar.age",
   );
-  beginRun(backups.ports, "drain", { kind: "local" });
+  beginOperation(backups.ports, "drain", { kind: "local" });
   await expectRefusal("(drain) is running", "n1");
   expect(node.state.operations.list().filter(({ kind }) => kind === "backup")).toEqual([]);
   expect(operator.text("/b.age")).toBe("yesterday's");
@@ -116,28 +116,30 @@ test("refuses a readonly operator before creating a backup key", async () => {
 test("reports the missing recipient for an older document, and starts the timer once a key and bucket are set", async () => {
   expect((await apply("{enabled: true}")).all).toContain("no backup is made, since there is no key to encrypt it to");
   expect((await cctl("status", "n1")).out).toMatch(/degraded[^]*backup: no backup is made[^]*cctl backup\s+key/);
-  expect(node.machine.text(BACKUP_TIMER)).toBeUndefined();
+  expect(node.machine.text(BACKUP_TIMER_PATH)).toBeUndefined();
 
-  const s3 = startS3();
+  const s3 = startFakeS3Server();
   try {
     const recipient = (await cctl("backup", "key")).out.trim();
     const from = "secretAccessKeyFrom: {file: /etc/corium/secrets/s3}";
-    const store = `{endpoint: "${s3.endpoint}", bucket: shop, accessKeyId: ${S3_KEY.id}, ${from}}`;
+    const store = `{endpoint: "${s3.endpoint}", bucket: shop, accessKeyId: ${TEST_S3_CREDENTIALS.id}, ${from}}`;
     const block = `{enabled: true, recipients: [${recipient}], schedule: "03:00", s3: ${store}}`;
     operator.put("/site/secrets/s3", "an-old-secret");
     expect(await apply(block)).toMatchObject({ status: 0 });
-    expect(node.machine.text(BACKUP_TIMER)).toContain("OnCalendar=03:00\nPersistent=yes\n");
+    expect(node.machine.text(BACKUP_TIMER_PATH)).toContain("OnCalendar=03:00\nPersistent=yes\n");
     expect(node.machine.unitTable.get("corium-backup.timer")).toMatchObject({ isEnabled: true, activeState: "active" });
 
     expect(await cctl("backup", "run", "n1")).toMatchObject({ status: 1 });
     expect((await cctl("status", "n1")).out).toMatch(/backup: failed at [^]*SignatureDoesNotMatch/);
-    expect(metricsOf(await node.services.status.node())).toContain("corium_backup_ok 0\n");
+    expect(formatPrometheusMetrics(await node.services.status.node())).toContain("corium_backup_ok 0\n");
 
-    operator.put("/s3", S3_KEY.secret);
+    operator.put("/s3", TEST_S3_CREDENTIALS.secret);
     await cctl("apply", "n1", "--secret", "s3=/s3");
     expect(await cctl("backup", "run", "n1")).toMatchObject({ status: 0 });
     expect((await cctl("status", "n1")).out).toMatch(/health +healthy[^]*in-sync\nbackup +03:00, last 20/);
-    expect(metricsOf(await node.services.status.node())).toMatch(/_backup_ok 1\n[^]*_backup_timestamp_seconds 1\d{9}/);
+    expect(formatPrometheusMetrics(await node.services.status.node())).toMatch(
+      /_backup_ok 1\n[^]*_backup_timestamp_seconds 1\d{9}/,
+    );
 
     // The local backup directory is lost, but the bucket still has the backup.
     for (const path of node.machine.paths("/var/lib/corium/backups")) node.machine.drop(path);

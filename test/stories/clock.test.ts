@@ -1,12 +1,17 @@
 /** Tests first boot together with the API on a machine whose clock says 1970. */
 import { expect, test } from "bun:test";
-import { bootstrap } from "../../supervisor/first-boot/bootstrap.ts";
+import { runBootstrap } from "../../supervisor/first-boot/bootstrap.ts";
 import { fakeApi } from "../support/fake-api.ts";
-import { plain, services, statusOf, world } from "../support/first-boot.ts";
-import { localCaller } from "../../supervisor/server/caller.ts";
+import {
+  RAID_NODE_DOCUMENT,
+  createFakeBootstrapServices,
+  readFakeBootstrapStatus,
+  createFirstBootMachine,
+} from "../support/first-boot.ts";
+import { createLocalCaller } from "../../supervisor/server/caller.ts";
 
 test("a first boot without a clock battery or NTP server continues once the clock is set", async () => {
-  const testWorld = world(plain);
+  const testWorld = createFirstBootMachine(RAID_NODE_DOCUMENT);
   const { host } = testWorld;
   const builtMs = host.clock.nowMs();
   host.drop("/run/systemd/timesync/synchronized");
@@ -18,14 +23,14 @@ test("a first boot without a clock battery or NTP server continues once the cloc
   host.programs.set("touch", () => "");
   host.unitTable.set("systemd-timesyncd.service", { ...unit });
 
-  const booting = bootstrap(services(testWorld));
-  const statusMessage = (): string => statusOf(testWorld)?.message ?? "";
+  const booting = runBootstrap(createFakeBootstrapServices(testWorld));
+  const statusMessage = (): string => readFakeBootstrapStatus(testWorld)?.message ?? "";
   while (!statusMessage().startsWith("waiting for the right time")) await host.clock.sleep(0);
   expect(statusMessage()).toContain("the key s of the console or 'cctl time set'");
   const api = await fakeApi({ host, state: testWorld.state });
   const json = { time: new Date(builtMs + 86_400_000).toISOString() };
-  expect(await api.call("POST", "/v1/time", { json, as: localCaller("console") })).toMatchObject({ status: 200 });
-  expect([await booting, statusOf(testWorld)?.state]).toEqual([0, "done"]);
+  expect(await api.call("POST", "/v1/time", { json, as: createLocalCaller("console") })).toMatchObject({ status: 200 });
+  expect([await booting, readFakeBootstrapStatus(testWorld)?.state]).toEqual([0, "done"]);
 });
 
 const unit = {

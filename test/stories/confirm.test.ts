@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
-import { type Transcript, transcript } from "./transcript.ts";
+import { type Transcript, createTranscript } from "./transcript.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(60_000);
@@ -19,7 +19,7 @@ let story: Transcript;
 beforeEach(async () => {
   node = await startStoryNode();
   operator = fakeHost({ nowMs: Date.now() });
-  story = transcript(operator, node);
+  story = createTranscript(operator, node);
   await story.type("pki init");
   await story.type("enroll ADDRESS --code CODE --fingerprint FINGERPRINT --name node1");
   node.bootstrap(base);

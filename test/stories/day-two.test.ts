@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from
 import { parse } from "yaml";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
-import { type Transcript, transcript } from "./transcript.ts";
+import { type Transcript, createTranscript } from "./transcript.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -29,7 +29,7 @@ let story: Transcript;
 beforeEach(async () => {
   node = await startStoryNode();
   operator = fakeHost({ nowMs: Date.now() });
-  story = transcript(operator, node);
+  story = createTranscript(operator, node);
 });
 afterEach(async () => {
   checkInvariants();

@@ -4,10 +4,10 @@
  */
 import { type AddressInfo, connect, createServer } from "node:net";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
-import { type Ran, type RunOptions, runCctl } from "../support/run-cctl.ts";
+import { type CctlResult, type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
-export interface FleetNode {
+export interface StoryFleetNode {
   readonly name: string;
   readonly address: string;
   /** The node behind the relay. Replacing it simulates a reset. */
@@ -15,27 +15,27 @@ export interface FleetNode {
   isAway: boolean;
 }
 
-export interface Fleet {
+export interface StoryFleet {
   readonly operator: FakeHost;
-  readonly nodes: readonly [FleetNode, FleetNode, FleetNode];
+  readonly nodes: readonly [StoryFleetNode, StoryFleetNode, StoryFleetNode];
   /** Runs a cctl command line. In its output, each address is replaced with its node's name in capitals. */
-  readonly type: (line: string, options?: RunOptions) => Promise<Ran>;
+  readonly type: (line: string, options?: CctlRunOptions) => Promise<CctlResult>;
   /** Posts directly to a node's API, bypassing cctl, with the certificate of the operator's store or another store. */
   readonly post: (
-    one: FleetNode,
+    one: StoryFleetNode,
     path: string,
     body: unknown,
     store?: string,
   ) => Promise<{ readonly status: number; readonly json: unknown }>;
   /** Puts a new machine at the node's address, and enrolls it from the store that `flags` select. */
-  readonly renew: (one: FleetNode, flags?: string) => Promise<Ran>;
+  readonly renew: (one: StoryFleetNode, flags?: string) => Promise<CctlResult>;
   readonly close: () => Promise<void>;
 }
 
-export const documentOf = (name: string): string => `role: single # kept\nnode: { name: ${name} }\n`;
+export const fleetDocumentOf = (name: string): string => `role: single # kept\nnode: { name: ${name} }\n`;
 
 /** Starts the nodes `n1`, `n2` and `n3`, all claimed and in service. */
-export async function startFleet(): Promise<Fleet> {
+export async function startStoryFleet(): Promise<StoryFleet> {
   const operator = fakeHost({ nowMs: Date.now() });
   const cleanups: (() => unknown)[] = [];
   const startNode = async (): Promise<StoryNode> => {
@@ -43,7 +43,7 @@ export async function startFleet(): Promise<Fleet> {
     cleanups.push(node.close);
     return node;
   };
-  const startRelayedNode = async (name: string): Promise<FleetNode> => {
+  const startRelayedNode = async (name: string): Promise<StoryFleetNode> => {
     const relay = createServer((near) => {
       if (one.isAway) return void near.destroy();
       const far = connect(Number(one.node.address.split(":")[1]), "127.0.0.1");
@@ -53,22 +53,22 @@ export async function startFleet(): Promise<Fleet> {
     await new Promise<void>((resolve) => relay.listen(0, "127.0.0.1", resolve));
     cleanups.push(() => relay.close());
     const address = `127.0.0.1:${(relay.address() as AddressInfo).port}`;
-    const one: FleetNode = { name, address, node: await startNode(), isAway: false };
+    const one: StoryFleetNode = { name, address, node: await startNode(), isAway: false };
     return one;
   };
   const nodes = [await startRelayedNode("n1"), await startRelayedNode("n2"), await startRelayedNode("n3")] as const;
   const replaceAddresses = (text: string): string =>
     nodes.reduce((replaced, { address, name }) => replaced.replaceAll(address, name.toUpperCase()), text);
-  const type: Fleet["type"] = async (line, options) => {
+  const type: StoryFleet["type"] = async (line, options) => {
     const { status, out, err, all } = await runCctl(operator, line.trim().split(" "), options);
     return { status, out: replaceAddresses(out), err: replaceAddresses(err), all: replaceAddresses(all) };
   };
-  const enroll = async ({ name, address, node }: FleetNode, flags = ""): Promise<Ran> => {
+  const enroll = async ({ name, address, node }: StoryFleetNode, flags = ""): Promise<CctlResult> => {
     const result = await type(
       `enroll ${address} --code ${node.code()} --fingerprint ${node.fingerprint} --name ${name} ${flags}`,
     );
     if (result.status !== 0) throw new Error(result.all);
-    node.bootstrap(documentOf(name));
+    node.bootstrap(fleetDocumentOf(name));
     return result;
   };
   await type("pki init");

@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
-import { commandsOf, guides, readGuide, root } from "../support/guides.ts";
+import { parseBlockCommands, guidePaths, readGuideCodeBlocks, repositoryRoot } from "../support/guides.ts";
 import { runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
@@ -36,7 +36,7 @@ function save(name: string, text: string): void {
 }
 
 async function corium(argv: readonly string[]): Promise<{ status: number; all: string }> {
-  const child = Bun.spawn([process.execPath, join(root, "main.ts"), ...argv], {
+  const child = Bun.spawn([process.execPath, join(repositoryRoot, "main.ts"), ...argv], {
     cwd: directory,
     stdin: "ignore",
     stdout: "pipe",
@@ -64,14 +64,14 @@ async function enrollNode(): Promise<void> {
 const expectedStatus = (argv: readonly string[]): number => (argv[0] === "diff" ? 5 : 0);
 
 describe("the commands in the guides work", () => {
-  for (const page of guides) {
+  for (const page of guidePaths) {
     test(page, async () => {
-      const text = await Bun.file(join(root, page)).text();
+      const text = await Bun.file(join(repositoryRoot, page)).text();
       if (text.includes("enrolled as `node1`")) await enrollNode();
       let count = 0;
-      for (const block of await readGuide(page)) {
+      for (const block of await readGuideCodeBlocks(page)) {
         if (block.kind === "yaml" && block.file !== undefined) save(block.file, block.text);
-        for (const [program, ...argv] of block.kind === "sh" ? commandsOf(block) : []) {
+        for (const [program, ...argv] of block.kind === "sh" ? parseBlockCommands(block) : []) {
           if (program === "./dev" || program === "npm") continue;
           const line = [program, ...argv].join(" ");
           const typed = argv.map((word) => word.replace(shownAddress, node.address));

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from
 import type { NodeAnswer } from "../../api/wire.ts";
 import { ok } from "../../lib/core/result.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
-import { type Ran, type RunOptions, runCctl } from "../support/run-cctl.ts";
+import { type CctlResult, type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
 const documentText = (name: string, role: string, mode = "manual"): string => `role: ${role}
@@ -28,7 +28,8 @@ let leader: string;
 /** The node names in the order in which k0s was restarted. */
 let started: string[];
 
-const cctl = (line: string, options: RunOptions = {}): Promise<Ran> => runCctl(operator, line.split(" "), options);
+const cctl = (line: string, options: CctlRunOptions = {}): Promise<CctlResult> =>
+  runCctl(operator, line.split(" "), options);
 const handedOver = (): boolean[] =>
   nodes.map(({ machine }) => machine.text(FILE) === undefined && machine.text(KEPT) !== undefined);
 const phases = (): (string | undefined)[] => nodes.map(({ state }) => state.operations.list()[0]?.phase);

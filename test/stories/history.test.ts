@@ -8,12 +8,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createApi } from "../../supervisor/server/app.ts";
 import { type Listener, listenOnSocket } from "../../supervisor/server/listener.ts";
-import type { Answer } from "../../supervisor/console/dialogue.ts";
-import { beginPrevious, stepPrevious } from "../../supervisor/console/previous-dialogue.ts";
-import type { ApiRequest } from "../../supervisor/console/request.ts";
-import { readTyped } from "../../supervisor/console/typed.ts";
+import type { DialogueResponse } from "../../supervisor/console/dialogue.ts";
+import {
+  startPreviousDocumentDialogue,
+  advancePreviousDocumentDialogue,
+} from "../../supervisor/console/previous-dialogue.ts";
+import type { ConsoleApiRequest } from "../../supervisor/console/request.ts";
+import { parseTypedLine } from "../../supervisor/console/typed.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
-import { type Ran, type RunOptions, runCctl } from "../support/run-cctl.ts";
+import { type CctlResult, type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
 // The node uses TLS, and virtual machines may be running on the same host.
@@ -28,7 +31,8 @@ let operator: FakeHost;
 let directory: string;
 let socket: Listener;
 
-const cctl = (line: string, options: RunOptions = {}): Promise<Ran> => runCctl(operator, line.split(" "), options);
+const cctl = (line: string, options: CctlRunOptions = {}): Promise<CctlResult> =>
+  runCctl(operator, line.split(" "), options);
 const running = (): string | undefined => node.state.baseline.get()?.document.text;
 
 const apply = async (document: string): Promise<void> =>
@@ -76,19 +80,19 @@ test("--previous refuses to drop an add-on until it is uninstalled", async () =>
 async function typeAtConsole(...words: readonly string[]): Promise<string> {
   const remaining = [...words];
   const output: string[] = [];
-  let dialogStep = beginPrevious("node1");
+  let dialogStep = startPreviousDocumentDialogue("node1");
   for (;;) {
     output.push(...dialogStep.lines);
     const { state, request } = dialogStep;
     if (state === undefined) return output.join("\n");
     dialogStep =
       request === undefined
-        ? stepPrevious(state, readTyped(remaining.shift() ?? "q"))
-        : stepPrevious(state, { kind: "answer", answer: await callApi(request) });
+        ? advancePreviousDocumentDialogue(state, parseTypedLine(remaining.shift() ?? "q"))
+        : advancePreviousDocumentDialogue(state, { kind: "answer", answer: await callApi(request) });
   }
 }
 
-async function callApi({ method, path, body, ifMatch }: ApiRequest): Promise<Answer> {
+async function callApi({ method, path, body, ifMatch }: ConsoleApiRequest): Promise<DialogueResponse> {
   const response = await fetch(`http://localhost${path}`, {
     unix: join(directory, "api.sock"),
     method,

@@ -5,29 +5,29 @@ import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { SLICE_BYTES } from "../../cctl/upgrade/slices.ts";
-import { INCOMING, pathIn } from "../../provision/images/model.ts";
-import { fakeApi, operator as asRole } from "../support/fake-api.ts";
+import { UPLOAD_SLICE_BYTES } from "../../cctl/upgrade/slices.ts";
+import { INCOMING_IMAGES_DIRECTORY, imageBundlePath } from "../../provision/images/model.ts";
+import { fakeApi, operatorCaller } from "../support/fake-api.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
-import { imagePrograms, sampleBundle } from "../support/fake-images.ts";
-import { type Ran, runCctl } from "../support/run-cctl.ts";
+import { fakeImageBundlePrograms, sampleImageBundle } from "../support/fake-images.ts";
+import { type CctlResult, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
 const PLAIN = "role: single\nnode: {name: n1}\n";
-const shop = sampleBundle("shop-1-2", "x".repeat(SLICE_BYTES + 1000));
+const shop = sampleImageBundle("shop-1-2", "x".repeat(UPLOAD_SLICE_BYTES + 1000));
 
 let operator: FakeHost;
 let node: StoryNode;
 let directory: string;
 let file: string;
-const cctl = (...argv: string[]): Promise<Ran> => runCctl(operator, ["--yes", ...argv]);
-const push = (): Promise<Ran> => cctl("images", "push", node.address, file, "-o", "json");
+const cctl = (...argv: string[]): Promise<CctlResult> => runCctl(operator, ["--yes", ...argv]);
+const push = (): Promise<CctlResult> => cctl("images", "push", node.address, file, "-o", "json");
 const listed = async (): Promise<unknown> =>
   JSON.parse((await cctl("images", "list", node.address, "-o", "json")).out).bundles;
-function apply(text: string): Promise<Ran> {
+function apply(text: string): Promise<CctlResult> {
   operator.put("/node.yaml", text);
   return cctl("apply", node.address, "--file", "/node.yaml");
 }
@@ -39,7 +39,7 @@ beforeEach(async () => {
   operator = fakeHost({ nowMs: Date.now(), files: { "/node.yaml": PLAIN } });
   node = await startStoryNode();
   Object.assign(node.services, { isInstalled: true });
-  for (const [name, program] of Object.entries(imagePrograms)) node.machine.programs.set(name, program);
+  for (const [name, program] of Object.entries(fakeImageBundlePrograms)) node.machine.programs.set(name, program);
   await cctl("pki", "init");
   await cctl(
     "enroll",
@@ -84,11 +84,11 @@ test("before the first boot, a bundle waits outside the directory where a k0s di
 
 test("an interrupted push resumes, and data corrupted by a power loss is detected and discarded", async () => {
   node.bootstrap(PLAIN);
-  node.machine.put(pathIn(INCOMING, shop, "part"), "\0".repeat(1000));
+  node.machine.put(imageBundlePath(INCOMING_IMAGES_DIRECTORY, shop, "part"), "\0".repeat(1000));
   expect(await listed()).toMatchObject([{ state: "partial", sizeBytes: 1000 }]);
   expect((await push()).err).toContain(`wanted ${shop.sha256}`);
   expect(await listed()).toEqual([]);
-  node.machine.put(pathIn(INCOMING, shop, "part"), shop.content.slice(0, 1000));
+  node.machine.put(imageBundlePath(INCOMING_IMAGES_DIRECTORY, shop, "part"), shop.content.slice(0, 1000));
   expect(JSON.parse((await push()).out)).toMatchObject({ state: "in-place", sentBytes: shop.content.length - 1000 });
 });
 
@@ -98,10 +98,10 @@ test("a compressed file is refused before anything is sent", async () => {
 });
 
 test("the route refuses a full disk, a gap, a bad name, the operator role and a live system", async () => {
-  const { name, sha256, content } = sampleBundle("small");
+  const { name, sha256, content } = sampleImageBundle("small");
   const whole = `/v1/images/${name}?sha256=${sha256}&sizeBytes=${content.length}`;
-  const put = async (path: string, options: Parameters<typeof fakeApi>[0] = {}, as = asRole("admin")) => {
-    const api = await fakeApi({ isInstalled: true, programs: imagePrograms, ...options });
+  const put = async (path: string, options: Parameters<typeof fakeApi>[0] = {}, as = operatorCaller("admin")) => {
+    const api = await fakeApi({ isInstalled: true, programs: fakeImageBundlePrograms, ...options });
     const { status, json } = await api.call("PUT", path, {
       as,
       text: content.slice(path.includes("offset=5") ? 5 : 0),
@@ -117,6 +117,6 @@ test("the route refuses a full disk, a gap, a bad name, the operator role and a 
   expect(await put(`${whole}&offset=5`)).toEqual([409, "offset", 0]);
   expect(await put(`${whole}&offset=-1`)).toEqual([400, "invalid-query", 0]);
   expect(await put(whole.replace(name, "a%2F..%2Fb"))).toEqual([400, "invalid-name", 0]);
-  expect(await put(whole, {}, asRole("operator"))).toEqual([403, "role", 0]);
+  expect(await put(whole, {}, operatorCaller("operator"))).toEqual([403, "role", 0]);
   expect(await put(whole, { isInstalled: false })).toEqual([409, "not-installed", 0]);
 });

@@ -5,7 +5,12 @@
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { fakeHost, type FakeHost } from "../support/fake-host.ts";
-import { linksAt, makeMovable, type Moving, NEW } from "../support/moving-node.ts";
+import {
+  linksYamlForAddress,
+  prepareAddressChange,
+  type AddressChangeFixture,
+  NEW_NODE_ADDRESS,
+} from "../support/moving-node.ts";
 import { runCctl } from "../support/run-cctl.ts";
 import { until } from "../../sandbox/until.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
@@ -15,7 +20,7 @@ setDefaultTimeout(180_000);
 const LEASED = "127.0.0.1";
 const HEAD = "role: single\nnode: { name: n1 }\n";
 let node: StoryNode;
-let moving: Moving;
+let moving: AddressChangeFixture;
 let operator: FakeHost;
 let [oldAddress, newAddress] = ["", ""];
 const servers: Server[] = [];
@@ -49,12 +54,12 @@ beforeEach(async () => {
   await cctl("pki init");
   await cctl(`enroll ${node.address} --code ${node.code()} --fingerprint ${node.fingerprint} --name n1`);
   node.bootstrap(HEAD);
-  moving = makeMovable(node.machine, node.k0s, node.state, LEASED);
+  moving = prepareAddressChange(node.machine, node.k0s, node.state, LEASED);
   moving.network.lease = `${LEASED}/8`;
-  [oldAddress, newAddress] = [await startRelayFor(LEASED), await startRelayFor(NEW)];
+  [oldAddress, newAddress] = [await startRelayFor(LEASED), await startRelayFor(NEW_NODE_ADDRESS)];
   await cctl(`trust ${oldAddress}`);
   await cctl(`forget ${node.address} --yes`);
-  operator.put("n1.yaml", `${HEAD}${linksAt(NEW)}\n`);
+  operator.put("n1.yaml", `${HEAD}${linksYamlForAddress(NEW_NODE_ADDRESS)}\n`);
 });
 
 afterEach(async () => {
@@ -67,16 +72,16 @@ test("confirms at the new address after the response is lost, and the name then 
   const result = await cctl(`cluster move n1 --file n1.yaml --to ${newAddress} --yes`);
   expect(result).toMatchObject({
     status: 0,
-    out: expect.stringContaining(`moved to ${NEW}; n1 is reached at ${newAddress}`),
+    out: expect.stringContaining(`moved to ${NEW_NODE_ADDRESS}; n1 is reached at ${newAddress}`),
   });
-  expect([recorded(), pinnedAddresses()]).toEqual([NEW, [newAddress]]);
+  expect([recorded(), pinnedAddresses()]).toEqual([NEW_NODE_ADDRESS, [newAddress]]);
   expect((await cctl("cluster move n1 --file n1.yaml --yes")).out).toContain("unchanged");
 });
 
 test("the plan shows that cctl will confirm at the new address on the same port", async () => {
   const { status, out } = await cctl("cluster move n1 --file n1.yaml --dry-run");
-  expect(out).toContain(`~ address (guarded) "${LEASED}" → "${NEW}"`);
-  expect(out).toContain(`it is confirmed at ${oldAddress.replace(LEASED, NEW)};`);
+  expect(out).toContain(`~ address (guarded) "${LEASED}" → "${NEW_NODE_ADDRESS}"`);
+  expect(out).toContain(`it is confirmed at ${oldAddress.replace(LEASED, NEW_NODE_ADDRESS)};`);
   expect([status, recorded(), node.state.operations.list().some(({ kind }) => kind === "apply")]).toEqual([
     0,
     LEASED,
@@ -85,15 +90,18 @@ test("the plan shows that cctl will confirm at the new address on the same port"
 });
 
 test("finds a node that rolled back at its old address, and reports the reason", async () => {
-  node.k0s.poison = NEW;
+  node.k0s.poison = NEW_NODE_ADDRESS;
   const result = await cctl(`cluster move n1 --file n1.yaml --to ${newAddress} --yes`);
   expect(result).toMatchObject({ status: 1, err: expect.stringContaining("again and again") });
   expect([recorded(), pinnedAddresses()]).toEqual([LEASED, [oldAddress]]);
 });
 
 test("confirms nothing if only the old address responds", async () => {
-  operator.put("n1.yaml", `${HEAD}links: [{match: eno1, dhcp4: true}, {match: eno2, addresses: [${NEW}/24]}]\n`);
-  const running = cctl(`cluster move n1 --file n1.yaml --address ${NEW} --to ${newAddress} --yes`);
+  operator.put(
+    "n1.yaml",
+    `${HEAD}links: [{match: eno1, dhcp4: true}, {match: eno2, addresses: [${NEW_NODE_ADDRESS}/24]}]\n`,
+  );
+  const running = cctl(`cluster move n1 --file n1.yaml --address ${NEW_NODE_ADDRESS} --to ${newAddress} --yes`);
   await until("it waits", async () => node.state.operations.running()?.phase === "awaiting-confirmation");
   const socketCount = sockets.length;
   await until("cctl has looked again and again", async () => sockets.length > socketCount + 10);

@@ -5,43 +5,48 @@
 import { expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { beginBoard, stepBoard } from "../../supervisor/console/board-dialogue.ts";
-import { boardPerformer } from "../../supervisor/console/board-request.ts";
-import { converse } from "../../supervisor/console/converse.ts";
-import type { Answer } from "../../supervisor/console/dialogue.ts";
-import { renderScreen } from "../../supervisor/console/frame.ts";
-import { gatherView } from "../../supervisor/console/gather.ts";
-import type { ApiRequest } from "../../supervisor/console/request.ts";
+import { startMovedOrCloneDialogue, advanceMovedOrCloneDialogue } from "../../supervisor/console/board-dialogue.ts";
+import { createMovedOrCloneExecutor } from "../../supervisor/console/board-request.ts";
+import { runDialogue } from "../../supervisor/console/converse.ts";
+import type { DialogueResponse } from "../../supervisor/console/dialogue.ts";
+import { renderStatusScreen } from "../../supervisor/console/frame.ts";
+import { collectConsoleView } from "../../supervisor/console/gather.ts";
+import type { ConsoleApiRequest } from "../../supervisor/console/request.ts";
 import { realHost } from "../../lib/host/real.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
-import { memoryState } from "../../state/open.ts";
-import { readOtherBoard } from "../../supervisor/node/board.ts";
-import { createCarryOver } from "../../supervisor/first-boot/carry-over.ts";
-import { postponeCutApplies } from "../../supervisor/operations/cut-apply.ts";
+import { createInMemoryState } from "../../state/open.ts";
+import { readMachineChange } from "../../supervisor/node/board.ts";
+import { createLiveStateCopier } from "../../supervisor/first-boot/carry-over.ts";
+import { postponeInterruptedChangeRecovery } from "../../supervisor/operations/cut-apply.ts";
 import { createResetService } from "../../supervisor/operations/reset-service.ts";
-import { machine as disksOf } from "../machines/machines.ts";
+import { getRecordedInventory } from "../machines/machines.ts";
 import { fakeApi } from "../support/fake-api.ts";
-import { inService, machine, paths, statusOf } from "../support/status-of.ts";
+import {
+  markBootstrapped,
+  createStatusTestHost,
+  statusTestPaths,
+  createTestStatusService,
+} from "../support/status-of.ts";
 
 const FOUND = "27e9a4b0-c813-4f5d-96aa-3cecef70d148";
 const HOLD = `recorded=8f3c21d7-5b6e-4a90-b1c4-0cc47a19e2f5\nfound=${FOUND}\n`;
 
 async function createHeldNode(isHeld = true) {
-  const host = machine({ programs: { systemctl: () => "" }, units: { "corium-reset.service": {} } });
-  if (isHeld) host.put(paths.otherBoard, HOLD);
-  const records = memoryState();
+  const host = createStatusTestHost({ programs: { systemctl: () => "" }, units: { "corium-reset.service": {} } });
+  if (isHeld) host.put(statusTestPaths.otherBoard, HOLD);
+  const records = createInMemoryState();
   // The test process owns the operations, but on a copied disk their owner would be gone.
   const abandoned = () => [records.operations.running()].filter((each) => each !== undefined);
   const state = { ...records, operations: { ...records.operations, abandoned } };
-  inService(state);
-  const otherBoard = await readOtherBoard(host, paths);
+  markBootstrapped(state);
+  const otherBoard = await readMachineChange(host, statusTestPaths);
   const reset = createResetService({
     host,
-    paths,
+    paths: statusTestPaths,
     state,
     version: "1",
-    readInventory: async () => ok(disksOf("blank-pair")),
+    readInventory: async () => ok(getRecordedInventory("blank-pair")),
   });
   const api = await fakeApi({ host, state, otherBoard, reset });
   const post = async (path: string, json = {}) => {
@@ -49,7 +54,7 @@ async function createHeldNode(isHeld = true) {
     return [response.status, response.json["reason"]];
   };
   async function type(hasApi: boolean, ...lines: string[]): Promise<void> {
-    const call = async ({ method, path, body }: ApiRequest): Promise<Answer> =>
+    const call = async ({ method, path, body }: ConsoleApiRequest): Promise<DialogueResponse> =>
       hasApi && (await api.call(method, path, { json: body })).status < 400
         ? { ok: true, json: {} }
         : { ok: false, lines: [] };
@@ -60,28 +65,31 @@ async function createHeldNode(isHeld = true) {
       forget() {},
       setEcho: async () => true,
     };
-    await converse(terminal, beginBoard("n1"), { step: stepBoard, perform: boardPerformer(host, paths, call) });
+    await runDialogue(terminal, startMovedOrCloneDialogue("n1"), {
+      step: advanceMovedOrCloneDialogue,
+      perform: createMovedOrCloneExecutor(host, statusTestPaths, call),
+    });
   }
   return { host, state, otherBoard, post, type };
 }
 
 test("health names both options (moved or clone), and so does a console without the API", async () => {
   const { host, state, otherBoard } = await createHeldNode();
-  expect(await statusOf(state, { host, otherBoard }).health(true)).toMatchObject({
+  expect(await createTestStatusService(state, { host, otherBoard }).health(true)).toMatchObject({
     status: "degraded",
     verdict: "unhealthy",
     problems: [expect.stringMatching(/^board: .*27e9a4b0.*cctl moved.*--clone/)],
   });
   const none = async () => [];
-  const view = await gatherView({
+  const view = await collectConsoleView({
     host,
-    paths,
+    paths: statusTestPaths,
     version: "1",
     get: async () => ({ problem: "off" }),
     addresses: none,
     events: none,
   });
-  expect(renderScreen(view).join("\n")).toMatch(/board: .*cctl moved.*--clone.*keys: b moved or clone/s);
+  expect(renderStatusScreen(view).join("\n")).toMatch(/board: .*cctl moved.*--clone.*keys: b moved or clone/s);
 });
 
 test.each([
@@ -102,7 +110,7 @@ test.each([
 test("a half-finished apply on a copied disk stays open for a move, and does not block a clone's reset", async () => {
   const { host, state, post } = await createHeldNode();
   state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
-  await postponeCutApplies({ host, paths, state });
+  await postponeInterruptedChangeRecovery({ host, paths: statusTestPaths, state });
   expect(state.operations.running()?.kind).toBe("apply");
   expect(await post("lifecycle/reset", { confirm: "n1", clone: true })).toEqual([202, undefined]);
 });
@@ -116,8 +124,14 @@ test("a newly installed disk records the machine that installed it before its fi
   const host = { ...real, exec, files: { ...real.files, stat } };
   try {
     await host.files.write(live.board, `uuid=${FOUND}\n`, { mode: 0o600 });
-    const snapshotTo = (path: string) => memoryState().snapshotTo(path);
-    const carry = createCarryOver({ host, stateDir: live.stateDir, snapshotTo, documentText: "", operation: "o" });
+    const snapshotTo = (path: string) => createInMemoryState().snapshotTo(path);
+    const carry = createLiveStateCopier({
+      host,
+      stateDir: live.stateDir,
+      snapshotTo,
+      documentText: "",
+      operation: "o",
+    });
     const step = { installation: "i" } as Parameters<typeof carry.copy>[1];
     expect(await carry.copy(disk.stateDir, step)).toEqual(ok(undefined));
     expect(readFileSync(disk.board, "utf8")).toContain(FOUND);
@@ -130,7 +144,7 @@ test("the original node refuses commands that were meant for its clone", async (
   const { post, host } = await createHeldNode(false);
   expect(await post("lifecycle/reset", { confirm: "n1", clone: true })).toEqual([409, "same-board"]);
   expect(await post("lifecycle/moved")).toEqual([409, "same-board"]);
-  expect([host.text(paths.resetIntent), host.text(paths.board)]).toEqual([undefined, undefined]);
+  expect([host.text(statusTestPaths.resetIntent), host.text(statusTestPaths.board)]).toEqual([undefined, undefined]);
 });
 
 test.each([true, false])(
@@ -138,9 +152,9 @@ test.each([true, false])(
   async (hasApi) => {
     const { host, state, type } = await createHeldNode();
     await type(hasApi, "m", "n1");
-    expect(host.text(paths.board)).toBeUndefined();
+    expect(host.text(statusTestPaths.board)).toBeUndefined();
     await type(hasApi, "m", "moved n1");
-    expect(host.text(paths.board)).toContain(FOUND);
+    expect(host.text(statusTestPaths.board)).toContain(FOUND);
     expect(state.events.last().some(({ kind }) => kind === "moved")).toBe(hasApi);
   },
 );
@@ -155,7 +169,10 @@ test.each([
   async (hasApi, key, words) => {
     const { host, type, post } = await createHeldNode();
     await type(hasApi, key, words);
-    expect(JSON.parse(host.text(paths.resetIntent) ?? "")).toMatchObject({ isClone: true, isWipingDisks: key === "w" });
+    expect(JSON.parse(host.text(statusTestPaths.resetIntent) ?? "")).toMatchObject({
+      isClone: true,
+      isWipingDisks: key === "w",
+    });
     expect(host.unitTable.get("corium-reset.service")?.activeState).toBe("active");
     expect(await post("lifecycle/moved")).toEqual([409, "resetting"]);
   },

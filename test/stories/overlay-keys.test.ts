@@ -3,16 +3,16 @@
  * handshake.
  */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { privateKeyFrom, publicKeyOf } from "../../wireguard/key.ts";
-import { privateKeyPath } from "../../wireguard/render.ts";
+import { wireguardPrivateKeyFromBytes, deriveWireguardPublicKey } from "../../wireguard/key.ts";
+import { overlayPrivateKeyPath } from "../../wireguard/render.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
-import { type Ran, runCctl } from "../support/run-cctl.ts";
+import { type CctlResult, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
 setDefaultTimeout(60_000);
 
-const keyOf = (seed: number): string => privateKeyFrom(new Uint8Array(32).fill(seed * 8));
-const publicOf = (key: string): string => publicKeyOf(key) ?? "";
+const keyOf = (seed: number): string => wireguardPrivateKeyFromBytes(new Uint8Array(32).fill(seed * 8));
+const publicOf = (key: string): string => deriveWireguardPublicKey(key) ?? "";
 const KEYS = { hub: keyOf(1), a: keyOf(2), b: keyOf(3) };
 const [SHARED, NEW] = [keyOf(4), keyOf(5)];
 const KEY_FILE = "/etc/corium/secrets/wg";
@@ -38,7 +38,7 @@ let nodes: Record<Name, StoryNode>;
 let interfaces: Record<Name, FakeInterface>;
 let blocksNewHandshakes: boolean;
 
-const cctl = (line: string): Promise<Ran> => runCctl(operator, line.split(" "));
+const cctl = (line: string): Promise<CctlResult> => runCctl(operator, line.split(" "));
 const phases = () => NAMES.map((name) => nodes[name].state.operations.list()[0]?.phase);
 
 function hasHandshake(own: FakeInterface, publicKey: string): boolean {
@@ -86,7 +86,7 @@ async function startNode(name: Name): Promise<StoryNode> {
     secretOf: (field) => (field.includes("preshared") ? SHARED : KEYS[name]),
   });
   const { machine } = node;
-  machine.put(privateKeyPath("wg0"), `${KEYS[name]}\n`);
+  machine.put(overlayPrivateKeyPath("wg0"), `${KEYS[name]}\n`);
   machine.put(KEY_FILE, `${KEYS[name]}\n`);
   machine.put("/etc/corium/secrets/psk", `${SHARED}\n`);
   machine.programs.set("wg", ({ argv }) => wg(iface, machine, argv));
@@ -113,9 +113,9 @@ test("the hub generates a new key that never leaves it, and both spokes get the 
   expect([result.status, phases(), links()]).toEqual([0, ["succeeded", "succeeded", "succeeded"], [true, true]]);
   const { key } = interfaces.hub;
   expect(key).not.toBe(KEYS.hub);
-  expect(nodes.hub.machine.text(privateKeyPath("wg0"))).toBe(`${key}\n`);
+  expect(nodes.hub.machine.text(overlayPrivateKeyPath("wg0"))).toBe(`${key}\n`);
   expect(nodes.a.state.baseline.get()?.document.text).toContain(publicOf(key));
-  expect(Object.keys(nodes.hub.state.baseline.get()?.rendered ?? {})).not.toContain(privateKeyPath("wg0"));
+  expect(Object.keys(nodes.hub.state.baseline.get()?.rendered ?? {})).not.toContain(overlayPrivateKeyPath("wg0"));
   expect(result.out + result.err).not.toContain(key);
 });
 
@@ -144,7 +144,10 @@ test("without a handshake all nodes roll back, including the hub's generated key
   expect(result.err).toContain("has had no handshake with the new key");
   blocksNewHandshakes = false;
   expect([result.status, phases(), links()]).toEqual([1, ["cancelled", "cancelled", "cancelled"], [true, true]]);
-  expect([interfaces.hub.key, nodes.hub.machine.text(privateKeyPath("wg0"))]).toEqual([KEYS.hub, `${KEYS.hub}\n`]);
+  expect([interfaces.hub.key, nodes.hub.machine.text(overlayPrivateKeyPath("wg0"))]).toEqual([
+    KEYS.hub,
+    `${KEYS.hub}\n`,
+  ]);
 });
 
 test.each([

@@ -1,8 +1,8 @@
 /** Tests rotating a registry password on two nodes: one keeps it in a file, the other in its document. */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { ok } from "../../lib/core/result.ts";
-import { hostsFile, storedPassword } from "../../provision/outbound/passwords.ts";
-import { openSharing, type Sharing } from "./sharing-controllers.ts";
+import { registryHostsFilePath, parseStoredPassword } from "../../provision/outbound/passwords.ts";
+import { startVipTestCluster, type VipTestCluster } from "./sharing-controllers.ts";
 
 setDefaultTimeout(60_000);
 
@@ -12,10 +12,10 @@ const FROM_FILE = `user: me, passwordFrom: { file: ${FILE} }`;
 const NEW = `#${"new-word".repeat(300)}`;
 const ROTATE = "cluster registry-password n1 n2 --registry r.net --file new.txt --yes";
 
-let site: Sharing;
+let site: VipTestCluster;
 
 const passwordOf = (name: string, host = "r.net"): string | undefined =>
-  storedPassword(hostsFile(host), site.node(name).machine.text(hostsFile(host)) ?? "");
+  parseStoredPassword(registryHostsFilePath(host), site.node(name).machine.text(registryHostsFilePath(host)) ?? "");
 const storedPasswords = () => [passwordOf("n1"), site.node("n1").machine.text(FILE)?.trim(), passwordOf("n2")];
 
 async function applyRegistries(name: string, registries: string): Promise<void> {
@@ -24,7 +24,7 @@ async function applyRegistries(name: string, registries: string): Promise<void> 
 }
 
 beforeEach(async () => {
-  site = await openSharing([], "n1");
+  site = await startVipTestCluster([], "n1");
   for (const name of ["n1", "n2"]) (await site.claim(name)).bootstrap(`role: single\nnode: { name: ${name} }\n`);
   site.node("n1").machine.put(FILE, "old-word\n");
   await applyRegistries("n1", `{ host: r.net, ${FROM_FILE} }, { host: open.net }`);

@@ -4,12 +4,12 @@
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { ok } from "../../lib/core/result.ts";
-import { controllerText, openSharing, type Sharing } from "./sharing-controllers.ts";
+import { vipControllerDocument, startVipTestCluster, type VipTestCluster } from "./sharing-controllers.ts";
 
 setDefaultTimeout(60_000);
 
 const JOIN = "join: { tokenFrom: { file: /etc/corium/secrets/join-token } }\n";
-const NEW = controllerText("n4", ["n1", "n2"]) + JOIN;
+const NEW = vipControllerDocument("n4", ["n1", "n2"]) + JOIN;
 const REPLACE = "cluster replace n3 n4 --via n1 --via n2 --file n4.yaml --secret vrrp=vrrp.txt --yes";
 
 const SECRET = "ab12cd.abcdefghijklmnop";
@@ -22,7 +22,7 @@ current-context: k0s
 users: [{name: ${user}, user: {token: ${SECRET}}}]
 `).toString("base64");
 
-let site: Sharing;
+let site: VipTestCluster;
 /** The removal commands that k0s received. */
 let removed: string[];
 let workers: Record<string, "True" | "Unknown">;
@@ -30,12 +30,12 @@ let doesJoinFail: boolean;
 
 beforeEach(async () => {
   [removed, workers, doesJoinFail] = [[], { w1: "Unknown", w2: "True" }, false];
-  site = await openSharing(["n1", "n2", "n3"], "n1");
+  site = await startVipTestCluster(["n1", "n2", "n3"], "n1");
   const { controlPlane, operator } = site;
   controlPlane.silent = ["n3"];
   for (const name of ["n1", "n2"]) {
     await site.claim(name);
-    site.serve(name, controllerText(name, ["n1", "n2", "n3"]));
+    site.serve(name, vipControllerDocument(name, ["n1", "n2", "n3"]));
   }
   const { machine, k0s } = site.node("n1");
   machine.programs.set("k0s", (request, fake) => {
@@ -76,7 +76,7 @@ beforeEach(async () => {
   });
   operator.put("n4.yaml", NEW);
   operator.put("worker.yaml", `role: worker\nnode: { name: w1 }\ncluster: { name: shop }\n${JOIN}`);
-  operator.put("multicast.yaml", controllerText("n4", []) + JOIN);
+  operator.put("multicast.yaml", vipControllerDocument("n4", []) + JOIN);
   operator.put("vrrp.txt", "old-pass");
 });
 afterEach(() => site.close());

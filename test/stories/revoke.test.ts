@@ -1,8 +1,8 @@
 /** Tests revoking a colleague's certificates on three nodes, including what can go wrong along the way. */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
-import { scriptedNode } from "../support/scripted-node.ts";
-import { type Fleet, startFleet } from "./fleet.ts";
+import { startScriptedNode } from "../support/scripted-node.ts";
+import { type StoryFleet, startStoryFleet } from "./fleet.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(60_000);
@@ -10,9 +10,9 @@ setDefaultTimeout(60_000);
 const STORE = "/home/ann/.corium";
 const LEDGER = `${STORE}/certificates.json`;
 
-let fleet: Fleet;
+let fleet: StoryFleet;
 beforeEach(async () => {
-  fleet = await startFleet();
+  fleet = await startStoryFleet();
   await fleet.type("pki issue --to bob --name bob --role operator");
 });
 afterEach(() => fleet.close());
@@ -152,7 +152,7 @@ test("bad input revokes nothing", async () => {
 
 test("reports a node of an older release as unprotected, keeps working with it, and notifies it after its upgrade", async () => {
   let revoke: object = { status: 404, body: { error: "there is no such route" } };
-  const old = await scriptedNode(({ path }) => (path === "/v1/ca/revoke" ? revoke : { body: { operations: [] } }));
+  const old = await startScriptedNode(({ path }) => (path === "/v1/ca/revoke" ? revoke : { body: { operations: [] } }));
   await fleet.type(`trust ${old.address} --fingerprint ${old.fingerprint} --name old`);
   const result = await fleet.type("pki revoke bob --yes");
   expect([result.status, result.out]).toEqual([
@@ -200,7 +200,7 @@ test("the node accepts revocations only from admins, all or nothing, and never f
 });
 
 test("a live system does not count as notified, because it may install itself without the revocation", async () => {
-  const live = await scriptedNode(() => ({ body: { added: 1, ended: 0, kept: false } }));
+  const live = await startScriptedNode(() => ({ body: { added: 1, ended: 0, kept: false } }));
   await fleet.type(`trust ${live.address} --fingerprint ${live.fingerprint} --name live`);
   const result = await fleet.type("pki revoke bob --yes");
   live.close();

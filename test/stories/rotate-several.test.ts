@@ -1,14 +1,14 @@
 /** Tests rotating the operator CA on three nodes. */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
-import { signProof } from "../../lib/pki/proof.ts";
-import { type Fleet, startFleet } from "./fleet.ts";
+import { signCaRotationProof } from "../../lib/pki/proof.ts";
+import { type StoryFleet, startStoryFleet } from "./fleet.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(60_000);
 
-let fleet: Fleet;
+let fleet: StoryFleet;
 beforeEach(async () => {
-  fleet = await startFleet();
+  fleet = await startStoryFleet();
   await fleet.type("pki init --dir new");
 });
 afterEach(() => fleet.close());
@@ -58,7 +58,7 @@ test("reports where it stopped, and a rerun resumes there", async () => {
 
 test("a rerun completes a rotation that a killed cctl left pending", async () => {
   const { services } = fleet.nodes[0].node;
-  const proof = signProof(services.caChallenge.give(), {
+  const proof = signCaRotationProof(services.caChallenge.give(), {
     certificate: newStoreFile("client.crt"),
     privateKey: newStoreFile("client.key"),
   });

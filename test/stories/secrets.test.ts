@@ -3,9 +3,9 @@
  * client, transport, API and database.
  */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
-import { readExamples } from "../support/examples.ts";
+import { readExampleDocuments } from "../support/examples.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
-import { type Ran, runCctl } from "../support/run-cctl.ts";
+import { type CctlResult, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -23,11 +23,11 @@ afterEach(() => node.close());
 const secretOnNode = (name: string): string | undefined => node.machine.text(`/etc/corium/secrets/${name}`);
 
 test("the second controller of the examples is claimed with its password, and gets its token later", async () => {
-  const { text = "" } = readExamples().find(({ name }) => name === "05-joining-controller.yaml") ?? {};
+  const { text = "" } = readExampleDocuments().find(({ name }) => name === "05-joining-controller.yaml") ?? {};
   operator.put("/site/05.yaml", text);
   operator.put("/site/secrets/vrrp", "harbour1\n");
   operator.put("/token", "the-token\n");
-  const results: Ran[] = [];
+  const results: CctlResult[] = [];
   const type = async (...argv: string[]): Promise<void> => {
     results.push(await runCctl(operator, argv, { answers: ["y", "y"] }));
   };

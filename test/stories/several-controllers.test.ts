@@ -1,9 +1,9 @@
 /** Tests applying cluster-wide settings to three controllers of one cluster. */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { ok } from "../../lib/core/result.ts";
-import { CLUSTER_KEY } from "../../supervisor/status/cluster-digest.ts";
+import { CLUSTER_CA_KEY_PATH } from "../../supervisor/status/cluster-digest.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
-import { type Ran, type RunOptions, runCctl } from "../support/run-cctl.ts";
+import { type CctlResult, type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
 const NAMES = ["n1", "n2", "n3"] as const;
@@ -26,7 +26,8 @@ let operator: FakeHost;
 let restarts: { readonly name: string; readonly isWrittenEverywhere: boolean }[];
 let leader: string;
 
-const cctl = (line: string, options: RunOptions = {}): Promise<Ran> => runCctl(operator, line.split(" "), options);
+const cctl = (line: string, options: CctlRunOptions = {}): Promise<CctlResult> =>
+  runCctl(operator, line.split(" "), options);
 const config = (node: StoryNode): string => node.machine.text("/etc/k0s/k0s.yaml") ?? "";
 const hasIngress = (): boolean[] => nodes.map((node) => config(node).includes("ingress"));
 const phases = (): (string | undefined)[] => nodes.map(({ state }) => state.operations.list()[0]?.phase);
@@ -47,7 +48,7 @@ beforeEach(async () => {
     const node = nodeAt(index);
     await cctl(`enroll ${node.address} --code ${node.code()} --fingerprint ${node.fingerprint} --name ${name}`);
     node.bootstrap(documentText(name));
-    node.machine.put(CLUSTER_KEY, "the key of their CA");
+    node.machine.put(CLUSTER_CA_KEY_PATH, "the key of their CA");
     Object.defineProperty(node.k0s, "controlPlane", { get: () => ({ members: NAMES, leader }) });
     const unit = node.machine.unitTable.get("k0scontroller.service");
     if (unit === undefined) throw new Error("no unit");

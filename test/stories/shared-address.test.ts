@@ -1,11 +1,17 @@
 /** Tests changing the certificate names, VRRP peers and VRRP password on three controllers, one after another. */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { controllerText, K0S_YAML, openSharing, type Sharing, VRRP_FILE } from "./sharing-controllers.ts";
+import {
+  vipControllerDocument,
+  STORY_K0S_CONFIG_PATH,
+  startVipTestCluster,
+  type VipTestCluster,
+  STORY_VRRP_PASSWORD_FILE,
+} from "./sharing-controllers.ts";
 
 setDefaultTimeout(60_000);
 
 const NAMES = ["n1", "n2", "n3"];
-let site: Sharing;
+let site: VipTestCluster;
 
 const each = <T>(read: (name: string) => T): T[] => NAMES.map(read);
 const fileOf = (path: string) => (name: string) => site.node(name).machine.text(path) ?? "";
@@ -15,11 +21,11 @@ const restarts = (): string[] => site.log.flatMap((line) => /^restart (.*)/.exec
 const ROTATE = "cluster password n1 n2 n3 --file new.txt --yes";
 
 beforeEach(async () => {
-  site = await openSharing(NAMES, "n1");
+  site = await startVipTestCluster(NAMES, "n1");
   for (const name of NAMES) {
     await site.claim(name);
     // One node has the password inline in its document.
-    site.serve(name, controllerText(name, NAMES, name === "n3" ? "authPass: old-pass" : undefined));
+    site.serve(name, vipControllerDocument(name, NAMES, name === "n3" ? "authPass: old-pass" : undefined));
   }
   site.operator.put("new.txt", "new-pass\n");
 });
@@ -37,7 +43,7 @@ describe("cctl cluster names", () => {
     });
     expect([result.status, restarts()]).toEqual([0, ["n2", "n3", "n1"]]);
     for (const name of NAMES) {
-      expect(fileOf(K0S_YAML)(name)).toContain("k8s.example.net");
+      expect(fileOf(STORY_K0S_CONFIG_PATH)(name)).toContain("k8s.example.net");
       expect(textOf(name)).toContain("# The switch drops multicast.");
       expect(site.node(name).state.events.last().at(-1)).toMatchObject({
         kind: "cluster-changed",
@@ -47,7 +53,7 @@ describe("cctl cluster names", () => {
     const again = await site.cctl("cluster names n1 n2 n3 --add K8S.example.net --yes");
     expect([again.status, restarts().length]).toEqual([0, 3]);
     await site.cctl("cluster names n1 n2 n3 --remove k8s.example.net --yes");
-    expect(each(fileOf(K0S_YAML)).join()).not.toContain("k8s.example.net");
+    expect(each(fileOf(STORY_K0S_CONFIG_PATH)).join()).not.toContain("k8s.example.net");
   });
 
   test.each([
@@ -77,7 +83,7 @@ describe("cctl cluster peers", () => {
     expect([result.status, restarts()]).toEqual([0, ["n2", "n3", "n1"]]);
     expect(
       each((name) =>
-        fileOf(K0S_YAML)(name)
+        fileOf(STORY_K0S_CONFIG_PATH)(name)
           .match(/(?<=- ")10\.0\.0\.\d(?=")/g)
           ?.join(" "),
       ),
@@ -91,10 +97,10 @@ describe("cctl cluster peers", () => {
   });
 
   test("an apply refuses the node's own address, and peers where it entered service with multicast", async () => {
-    site.operator.put("n1.yaml", controllerText("n1", NAMES).replace("10.0.0.2", "10.0.0.1"));
+    site.operator.put("n1.yaml", vipControllerDocument("n1", NAMES).replace("10.0.0.2", "10.0.0.1"));
     expect((await site.cctl("apply n1 --file n1.yaml --yes")).err).toContain("the address of this node itself");
-    site.node("n1").bootstrap(controllerText("n1", []));
-    site.operator.put("n1.yaml", controllerText("n1", NAMES));
+    site.node("n1").bootstrap(vipControllerDocument("n1", []));
+    site.operator.put("n1.yaml", vipControllerDocument("n1", NAMES));
     expect((await site.cctl("apply n1 --file n1.yaml --yes")).err).toContain("entered service with multicast");
     expect(restarts()).toEqual([]);
   });
@@ -103,7 +109,7 @@ describe("cctl cluster peers", () => {
 describe("cctl cluster password", () => {
   const expectOldPassword = (): void => {
     expect(each(site.passwordOf)).toEqual(["old-pass", "old-pass", "old-pass"]);
-    expect(each(fileOf(VRRP_FILE))).toEqual(["old-pass\n", "old-pass\n", "old-pass\n"]);
+    expect(each(fileOf(STORY_VRRP_PASSWORD_FILE))).toEqual(["old-pass\n", "old-pass\n", "old-pass\n"]);
     expect(textOf("n3")).toContain("old-pass");
   };
 
@@ -114,10 +120,10 @@ describe("cctl cluster password", () => {
       "announce n1, restart n2, announce n1, announce n2, restart n3, announce n2, restart n1, announce n2",
     );
     expect([...site.holders]).toEqual(["n2"]);
-    expect(each(fileOf(VRRP_FILE))).toEqual(["new-pass\n", "new-pass\n", "old-pass\n"]);
+    expect(each(fileOf(STORY_VRRP_PASSWORD_FILE))).toEqual(["new-pass\n", "new-pass\n", "old-pass\n"]);
     expect(textOf("n3")).toContain("authPass: new-pass");
     const { state } = site.node("n1");
-    expect(Object.keys(state.baseline.get()?.rendered ?? {})).not.toContain(VRRP_FILE);
+    expect(Object.keys(state.baseline.get()?.rendered ?? {})).not.toContain(STORY_VRRP_PASSWORD_FILE);
     const everythingRecorded = JSON.stringify([
       result,
       state.events.last(),
@@ -150,7 +156,7 @@ describe("cctl cluster password", () => {
   );
 
   test("requires the new password to be in a source that the node does not write", async () => {
-    site.serve("n2", controllerText("n2", NAMES, "authPassFrom: { file: /run/vrrp }"));
+    site.serve("n2", vipControllerDocument("n2", NAMES, "authPassFrom: { file: /run/vrrp }"));
     site.node("n2").machine.put("/run/vrrp", "old-pass");
     expect((await site.cctl(ROTATE)).err).toContain("put the new one into its source first");
     site.node("n2").machine.put("/run/vrrp", "new-pass");
@@ -163,7 +169,7 @@ describe("cctl cluster password", () => {
   ])(
     "a password file that holds '%s' does not block other changes on one of several controllers",
     async (password, message) => {
-      site.node("n1").machine.put(VRRP_FILE, password);
+      site.node("n1").machine.put(STORY_VRRP_PASSWORD_FILE, password);
       site.operator.put("n1.yaml", textOf("n1"));
       const same = await site.cctl("apply n1 --file n1.yaml --yes");
       expect([same.status, same.out]).toEqual([0, expect.stringContaining(message)]);

@@ -1,12 +1,12 @@
 /** Story controllers that share a virtual IP, with just enough of keepalived simulated to decide which one holds it. */
 import { ok } from "../../lib/core/result.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
-import { type Ran, type RunOptions, runCctl } from "../support/run-cctl.ts";
+import { type CctlResult, type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
-export const VIP = "10.0.0.50";
-export const VRRP_FILE = "/etc/corium/secrets/vrrp";
-export const K0S_YAML = "/etc/k0s/k0s.yaml";
+export const STORY_VIP = "10.0.0.50";
+export const STORY_VRRP_PASSWORD_FILE = "/etc/corium/secrets/vrrp";
+export const STORY_K0S_CONFIG_PATH = "/etc/k0s/k0s.yaml";
 
 const addressOf = (name: string): string => `10.0.0.${name.slice(1)}`;
 
@@ -14,18 +14,18 @@ const addressOf = (name: string): string => `10.0.0.${name.slice(1)}`;
  * Returns the document of a controller that shares the virtual IP. The address follows from the name: `n2` has
  * 10.0.0.2.
  */
-export const controllerText = (
+export const vipControllerDocument = (
   name: string,
   peers: readonly string[],
-  password = `authPassFrom: { file: ${VRRP_FILE} }`,
+  password = `authPassFrom: { file: ${STORY_VRRP_PASSWORD_FILE} }`,
 ) =>
   `role: controller
 node: { name: ${name} }
-cluster: { name: shop, endpoint: ${VIP} }
+cluster: { name: shop, endpoint: ${STORY_VIP} }
 # The switch drops multicast.
 ha:
   enabled: true
-  virtualIP: ${VIP}/24
+  virtualIP: ${STORY_VIP}/24
   unicastPeers: [ ${peers
     .filter((peer) => peer !== name)
     .map(addressOf)
@@ -33,9 +33,9 @@ ha:
   ${password}
 `;
 
-export interface Sharing {
+export interface VipTestCluster {
   readonly operator: FakeHost;
-  readonly cctl: (line: string, options?: RunOptions) => Promise<Ran>;
+  readonly cctl: (line: string, options?: CctlRunOptions) => Promise<CctlResult>;
   readonly nodes: Map<string, StoryNode>;
   readonly node: (name: string) => StoryNode;
   readonly controlPlane: StoryNode["k0s"]["controlPlane"];
@@ -52,22 +52,22 @@ export interface Sharing {
   readonly close: () => Promise<void>;
 }
 
-export async function openSharing(members: readonly string[], holder: string): Promise<Sharing> {
+export async function startVipTestCluster(members: readonly string[], holder: string): Promise<VipTestCluster> {
   const operator = fakeHost({ nowMs: Date.now() });
-  const cctl: Sharing["cctl"] = (line, options = {}) => runCctl(operator, line.split(" "), options);
+  const cctl: VipTestCluster["cctl"] = (line, options = {}) => runCctl(operator, line.split(" "), options);
   const nodes = new Map<string, StoryNode>();
   const holders = new Set([holder]);
   const log: string[] = [];
   const controlPlane = { members, leader: holder };
   /** The password that each node's keepalived has loaded. */
   const passwords = new Map<string, string | undefined>();
-  const node: Sharing["node"] = (name) => {
+  const node: VipTestCluster["node"] = (name) => {
     const found = nodes.get(name);
     if (found === undefined) throw new Error(`no node ${name}`);
     return found;
   };
-  const passwordOf: Sharing["passwordOf"] = (name) =>
-    /authPass: "(.*)"/.exec(node(name).machine.text(K0S_YAML) ?? "")?.[1];
+  const passwordOf: VipTestCluster["passwordOf"] = (name) =>
+    /authPass: "(.*)"/.exec(node(name).machine.text(STORY_K0S_CONFIG_PATH) ?? "")?.[1];
   const note = (line: string): void => void (log.at(-1) === line || log.push(line));
 
   /** A node takes the virtual IP if no current holder shares its password. */
@@ -78,22 +78,22 @@ export async function openSharing(members: readonly string[], holder: string): P
     for (const [name, { machine }] of nodes) {
       machine.put(
         "/proc/net/fib_trie",
-        `Local:\n${holders.has(name) ? `     |-- ${VIP}\n        /32 host LOCAL\n` : ""}`,
+        `Local:\n${holders.has(name) ? `     |-- ${STORY_VIP}\n        /32 host LOCAL\n` : ""}`,
       );
     }
   }
 
-  const claim: Sharing["claim"] = async (name) => {
-    const one = await startStoryNode({ ha: async () => ({ vip: VIP, holder: holders.has(name) }) });
+  const claim: VipTestCluster["claim"] = async (name) => {
+    const one = await startStoryNode({ ha: async () => ({ vip: STORY_VIP, holder: holders.has(name) }) });
     nodes.set(name, one);
     await cctl(`enroll ${one.address} --code ${one.code()} --fingerprint ${one.fingerprint} --name ${name}`);
     return one;
   };
 
-  const serve: Sharing["serve"] = (name, text) => {
+  const serve: VipTestCluster["serve"] = (name, text) => {
     const { machine, k0s, bootstrap } = node(name);
     bootstrap(text, { addresses: { unicastSourceIp: addressOf(name) }, secretOf: () => "old-pass" });
-    machine.put(VRRP_FILE, "old-pass\n", { mode: 0o600 });
+    machine.put(STORY_VRRP_PASSWORD_FILE, "old-pass\n", { mode: 0o600 });
     k0s.controlPlane = controlPlane;
     const addresses = [{ family: "inet", local: addressOf(name), prefixlen: 24, scope: "global" }];
     const link = {

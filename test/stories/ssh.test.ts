@@ -1,11 +1,17 @@
 /** Tests adding and revoking SSH keys, which cctl does by changing the nodes' documents. */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
-import { isCalled, keysIn, parseKeys, withKeys, withoutKeys } from "../../cctl/commands/ssh/keys.ts";
+import {
+  sshKeyMatches,
+  sshKeysInDocument,
+  parseSshPublicKeys,
+  withSshKeysAdded,
+  withSshKeysRemoved,
+} from "../../cctl/commands/ssh/keys.ts";
 import { SSH_KEYS_FILE } from "../../provision/parts/host-files.ts";
 import { SSH_UNIT } from "../../provision/parts/set-services.ts";
-import { scriptedNode } from "../support/scripted-node.ts";
-import { documentOf, type Fleet, startFleet } from "./fleet.ts";
-import { activeUnit } from "./story-node.ts";
+import { startScriptedNode } from "../support/scripted-node.ts";
+import { fleetDocumentOf, type StoryFleet, startStoryFleet } from "./fleet.ts";
+import { activeFakeUnit } from "./story-node.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(60_000);
@@ -14,10 +20,11 @@ const [ANN = "", BOB = ""] = ["A", "B"].map((letter) => `ssh-ed25519 AAAAC3NzaC1
 /** The fingerprint that `ssh-keygen -l` prints for Ann's key. */
 const ANN_FINGERPRINT = "SHA256:kmYcvdi2GkPeWxB6XLjrZB8JHsy2Hm8luHMFp9GMvqk";
 
-let fleet: Fleet;
+let fleet: StoryFleet;
 beforeEach(async () => {
-  fleet = await startFleet();
-  for (const { node } of fleet.nodes) node.machine.unitTable.set(SSH_UNIT, { ...activeUnit, activeState: "inactive" });
+  fleet = await startStoryFleet();
+  for (const { node } of fleet.nodes)
+    node.machine.unitTable.set(SSH_UNIT, { ...activeFakeUnit, activeState: "inactive" });
   fleet.operator.put("ann.pub", `\uFEFF${ANN} ann@example.net\r\n\r\n`);
   fleet.operator.put("bob.pub", `${BOB} bob\n`);
 });
@@ -53,7 +60,7 @@ test("adds, lists and revokes keys by comment or file, leaving the document as i
   ]);
   await fleet.type("access ssh revoke n1 --file bob.pub --yes");
   expect([recorded(), fleet.nodes[0].node.machine.unitTable.get(SSH_UNIT)?.activeState]).toEqual([
-    documentOf("n1"),
+    fleetDocumentOf("n1"),
     "inactive",
   ]);
 });
@@ -71,7 +78,7 @@ test("an unreachable node does not block revocation on the others, and a rerun c
 
 test("a later apply of the operator's own file shows that it removes the key", async () => {
   await fleet.type("access ssh add n1 --file ann.pub --yes");
-  fleet.operator.put("n1.yaml", documentOf("n1"));
+  fleet.operator.put("n1.yaml", fleetDocumentOf("n1"));
   expect((await fleet.type("apply n1 --file n1.yaml --yes")).out).toContain("the SSH daemon stops");
   expect(isAuthorized(ANN)).toEqual([false, false, false]);
 });
@@ -110,10 +117,10 @@ test("reports a node whose release has no SSH as too old", async () => {
     line: 3,
     column: 1,
   };
-  const old = await scriptedNode(({ method }) =>
+  const old = await startScriptedNode(({ method }) =>
     method === "POST"
       ? { status: 400, body: { error: "not valid", reason: "invalid-document", problems: [unknown] } }
-      : { body: { operations: [], bootstrapped: true, document: documentOf("old"), etag: '"1"' } },
+      : { body: { operations: [], bootstrapped: true, document: fleetDocumentOf("old"), etag: '"1"' } },
   );
   await fleet.type(`trust ${old.address} --fingerprint ${old.fingerprint} --name old`);
   const result = await fleet.type("access ssh add n1 old --file ann.pub --yes");
@@ -126,7 +133,7 @@ test("reports a node whose release has no SSH as too old", async () => {
 });
 
 test("edits the keys in any YAML style of document", () => {
-  const bob = parseKeys(`${BOB} #1: "bob"`, "a file");
+  const bob = parseSshPublicKeys(`${BOB} #1: "bob"`, "a file");
   if (!bob.ok) throw new Error(bob.error.message);
   for (const [text, others] of [
     ["role: single\naccess:\n", 0],
@@ -134,11 +141,11 @@ test("edits the keys in any YAML style of document", () => {
     [`role: single\naccess:\n  ssh:\n    - ${ANN} # hers\n`, 1],
     [`#cloud-config\ncorium:\n  role: single\n  access: { ssh: ["${ANN}"] }\n`, 1],
   ] as const) {
-    const extended = withKeys(text, bob.value);
-    const keys = keysIn(extended.ok ? extended.value : "");
-    expect(keys.map((key) => isCalled(key, '#1: "bob"'))).toEqual([...(others === 0 ? [] : [false]), true]);
-    const reduced = withoutKeys(extended.ok ? extended.value : "", bob.value);
-    expect(reduced.ok && [keysIn(reduced.value).length, reduced.value.includes("# hers")]).toEqual([
+    const extended = withSshKeysAdded(text, bob.value);
+    const keys = sshKeysInDocument(extended.ok ? extended.value : "");
+    expect(keys.map((key) => sshKeyMatches(key, '#1: "bob"'))).toEqual([...(others === 0 ? [] : [false]), true]);
+    const reduced = withSshKeysRemoved(extended.ok ? extended.value : "", bob.value);
+    expect(reduced.ok && [sshKeysInDocument(reduced.value).length, reduced.value.includes("# hers")]).toEqual([
       others,
       text.includes("# hers"),
     ]);

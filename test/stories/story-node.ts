@@ -7,32 +7,32 @@ import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createApi } from "../../supervisor/server/app.ts";
-import { caChallenge } from "../../supervisor/server/ca-challenge.ts";
-import { createDoor } from "../../supervisor/server/caller.ts";
-import { countConnections } from "../../supervisor/server/connections.ts";
-import { openEnrolment } from "../../supervisor/server/enrolment.ts";
+import { createCaChallenge } from "../../supervisor/server/ca-challenge.ts";
+import { createAuthenticator } from "../../supervisor/server/caller.ts";
+import { createConnectionRegistry } from "../../supervisor/server/connections.ts";
+import { openEnrollment } from "../../supervisor/server/enrolment.ts";
 import { listenOnTls } from "../../supervisor/server/listener.ts";
 import type { ApiServices } from "../../supervisor/server/services.ts";
-import { serveApply } from "../../apply/service/serve.ts";
+import { handleApplyRequest } from "../../apply/service/serve.ts";
 import type { ApplyDependencies } from "../../apply/service/model.ts";
-import { confirmByConnection, newCaOf, resumeApply } from "../../apply/waiting.ts";
+import { confirmOnNewCaConnection, pendingOperatorCaOf, confirmOrCancelApply } from "../../apply/waiting.ts";
 import { parseDocument } from "../../config/load.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import type { RecordedAddresses } from "../../lib/core/addresses.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
-import { mintServer } from "../support/mint-server.ts";
+import { createLegacyServerCertificate } from "../support/mint-server.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import { renderNode } from "../../provision/parts/render.ts";
-import { openErasable } from "../../state/erase.ts";
-import { type State, openState } from "../../state/open.ts";
+import { openErasableState } from "../../state/erase.ts";
+import { type NodeStateStore, openState } from "../../state/open.ts";
 import type { BootstrapControl } from "../../supervisor/node/bootstrap-control.ts";
-import { carryOutReset } from "../../supervisor/operations/reset.ts";
+import { executeReset } from "../../supervisor/operations/reset.ts";
 import { createResetService } from "../../supervisor/operations/reset-service.ts";
-import { type Collectors, createStatus } from "../../supervisor/status/status.ts";
-import { nodeVolumes } from "../../supervisor/node/volumes.ts";
-import { noteBreaches } from "../openapi/breaches.ts";
+import { type StatusCollectors, createNodeStatusService } from "../../supervisor/status/status.ts";
+import { createEncryptedVolumeService } from "../../supervisor/node/volumes.ts";
+import { recordOpenApiViolations } from "../openapi/breaches.ts";
 import { type FakeHost, type FakeUnit, fakeHost } from "../support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../support/fake-k0s.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
@@ -50,7 +50,7 @@ export interface StoryNode {
   readonly code: () => string;
   readonly machine: FakeHost;
   readonly k0s: FakeK0s;
-  readonly state: State;
+  readonly state: NodeStateStore;
   readonly services: ApiServices;
   /** Simulates a bootstrap by creating its files, units, baseline and marker. */
   readonly bootstrap: (text: string, inputs?: BootstrapInputs) => void;
@@ -62,7 +62,7 @@ export interface StoryNode {
 const version = "0.1.0";
 const machineId = "0123456789abcdef0123456789abcdef";
 
-export async function startStoryNode(collectorOverrides: Partial<Collectors> = {}): Promise<StoryNode> {
+export async function startStoryNode(collectorOverrides: Partial<StatusCollectors> = {}): Promise<StoryNode> {
   const directory = mkdtempSync(join(tmpdir(), "corium-story-"));
   const real = { database: join(directory, "corium.db"), marker: join(directory, "bootstrapped") };
   const opened = openState(real);
@@ -86,10 +86,10 @@ export async function startStoryNode(collectorOverrides: Partial<Collectors> = {
     },
   });
   const paths = nodePaths();
-  const server = await mintServer({ hostname: "corium", nowMs: Date.now(), random: realRandom });
+  const server = await createLegacyServerCertificate({ hostname: "corium", nowMs: Date.now(), random: realRandom });
   const fingerprint = fingerprintOfPem(server.certificate) ?? "";
   machine.put(`${paths.apiDir}/server.pem`, server.privateKey + server.certificate, { mode: 0o600 });
-  const enrolment = await openEnrolment(machine, paths.enrolment, fingerprint);
+  const enrolment = await openEnrollment(machine, paths.enrolment, fingerprint);
   if (!enrolment.ok) throw new Error(enrolment.error.message);
   const parse = (text: string): ReturnType<ApiServices["config"]["parse"]> =>
     parseDocument(text, { nowMs: machine.clock.nowMs() });
@@ -105,7 +105,7 @@ export async function startStoryNode(collectorOverrides: Partial<Collectors> = {
     read: async () => undefined,
     poke: async () => ok(undefined),
   };
-  const collectors: Collectors = {
+  const collectors: StatusCollectors = {
     arrays: async () => [],
     mounts: async () => [],
     volumes: async () => [],
@@ -118,7 +118,7 @@ export async function startStoryNode(collectorOverrides: Partial<Collectors> = {
     ...collectorOverrides,
   };
   const boot = { mode: "disk", slot: "A" } as const;
-  const connections = countConnections();
+  const connections = createConnectionRegistry();
   const gate: ApplyDependencies = {
     lastConnection: () => connections.last,
     host: machine,
@@ -129,7 +129,7 @@ export async function startStoryNode(collectorOverrides: Partial<Collectors> = {
     // Time on the fake machine does not pass on its own, so the hold never expires.
     holdFor: () => new Promise(() => undefined),
   };
-  const status = createStatus({ host: machine, paths, state, boot, version, bootstrap, collectors });
+  const status = createNodeStatusService({ host: machine, paths, state, boot, version, bootstrap, collectors });
   const services: ApiServices = {
     host: machine,
     paths,
@@ -140,13 +140,13 @@ export async function startStoryNode(collectorOverrides: Partial<Collectors> = {
     bootstrap,
     status: { ...status, disks: async () => ok([]) },
     apply: {
-      apply: (request) => serveApply(gate, request),
-      greet: (connection) => confirmByConnection(gate, connection),
-      resume: (operation, options) => resumeApply(gate, operation, options),
+      apply: (request) => handleApplyRequest(gate, request),
+      greet: (connection) => confirmOnNewCaConnection(gate, connection),
+      resume: (operation, options) => confirmOrCancelApply(gate, operation, options),
     },
-    caChallenge: caChallenge(machine),
+    caChallenge: createCaChallenge(machine),
     connections,
-    volumes: nodeVolumes(machine, state),
+    volumes: createEncryptedVolumeService(machine, state),
     arrayStarts: { stopped: async () => ok([]), start: () => Promise.reject(new Error("not in a story")) },
     halfMembers: { free: async () => ok([]) },
     reset: createResetService({
@@ -167,23 +167,23 @@ export async function startStoryNode(collectorOverrides: Partial<Collectors> = {
     address: "127.0.0.1",
     certificate: server.certificate,
     privateKey: server.privateKey,
-    door: createDoor(state, machine.clock, () => newCaOf(state)),
+    door: createAuthenticator(state, machine.clock, () => pendingOperatorCaOf(state)),
     connections,
-    handle: noteBreaches(createApi(services).handle, breaches),
+    handle: recordOpenApiViolations(createApi(services).handle, breaches),
   });
-  const readInventory: Parameters<typeof carryOutReset>[0]["readInventory"] = async () =>
+  const readInventory: Parameters<typeof executeReset>[0]["readInventory"] = async () =>
     ok({ disks: [], arrays: [], unknown: [] });
   // A client that follows the reset has a real connection, and needs some real time to receive the last lines.
   const clock = { ...machine.clock, sleep: (ms: number) => Bun.sleep(Math.min(ms, 1000)) };
   let resetting: Promise<number> | undefined;
-  machine.unitTable.set("corium-apid.service", { ...activeUnit, onStop: () => void listener.close() });
+  machine.unitTable.set("corium-apid.service", { ...activeFakeUnit, onStop: () => void listener.close() });
   machine.unitTable.set("corium-reset.service", {
-    ...activeUnit,
+    ...activeFakeUnit,
     activeState: "inactive",
     onStart: () => {
-      const openReal = () => openErasable(real);
+      const openReal = () => openErasableState(real);
       const common = { paths, version, readInventory, openErasable: openReal, say: () => undefined };
-      resetting = carryOutReset({ ...common, host: { ...machine, clock } });
+      resetting = executeReset({ ...common, host: { ...machine, clock } });
       return ok(undefined);
     },
   });
@@ -207,7 +207,7 @@ export async function startStoryNode(collectorOverrides: Partial<Collectors> = {
   };
 }
 
-export const activeUnit: FakeUnit = {
+export const activeFakeUnit: FakeUnit = {
   activeState: "active",
   subState: "running",
   loadState: "loaded",
@@ -220,7 +220,7 @@ export const activeUnit: FakeUnit = {
 
 function simulateBootstrap(
   text: string,
-  { state, machine, marker }: { readonly state: State; readonly machine: FakeHost; readonly marker: string },
+  { state, machine, marker }: { readonly state: NodeStateStore; readonly machine: FakeHost; readonly marker: string },
   { addresses = {}, secretOf }: BootstrapInputs = {},
 ): void {
   const { document, findings } = parseDocument(text, { nowMs: machine.clock.nowMs() });
@@ -237,7 +237,7 @@ function simulateBootstrap(
   }));
   for (const file of files) put(file.path, file.content, file.mode);
   put("/etc/corium/config.yaml", text, 0o600);
-  machine.unitTable.set("k0scontroller.service", { ...activeUnit });
+  machine.unitTable.set("k0scontroller.service", { ...activeFakeUnit });
   machine.sync();
   const atMs = machine.clock.nowMs();
   const stored = state.documents.add({ text, atMs, requester: { kind: "document" }, origin: "enroll" });

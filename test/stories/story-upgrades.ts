@@ -2,26 +2,33 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { nameOfPiece, sizeOfPieces } from "../../lib/bundle/pieces.ts";
-import type { Range, ReleaseAnswer, TrialBody, UpgradeAnswer, UpgradePlan } from "../../api/upgrade.ts";
+import { hashChunk, totalChunkBytes } from "../../lib/bundle/pieces.ts";
+import type { Range, ReleaseAnswer, TrialBootBody, UpgradeAnswer, UpgradePlan } from "../../api/upgrade.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { ExecResult } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
-import { inTheWay } from "../../state/model.ts";
-import { beginRun, type Run } from "../../state/runner.ts";
-import type { Asking, Started, UpgradeService } from "../../supervisor/upgrade/model.ts";
+import { formatOperationBusyMessage } from "../../state/model.ts";
+import { beginOperation, type OperationHandle } from "../../state/runner.ts";
+import type { UpgradeRequestOptions, UpgradeStartResult, UpgradeService } from "../../supervisor/upgrade/model.ts";
 import type { FakeProgram } from "../support/fake-host.ts";
 import { type FakeKube, fakeKube } from "../support/fake-kube.ts";
 import type { StoryNode } from "./story-node.ts";
 
-export const OLD: ReleaseAnswer = { version: "1.0.0", digest: "a".repeat(64), k0sVersion: "v1.36.3+k0s.2" };
-export const NEW: ReleaseAnswer = { ...OLD, version: "1.1.0", digest: "b".repeat(64) };
+export const OLD_STORY_RELEASE: ReleaseAnswer = {
+  version: "1.0.0",
+  digest: "a".repeat(64),
+  k0sVersion: "v1.36.3+k0s.2",
+};
+export const NEW_STORY_RELEASE: ReleaseAnswer = { ...OLD_STORY_RELEASE, version: "1.1.0", digest: "b".repeat(64) };
 
 const BUNDLE_BYTES = 600_000;
 /** Builds a fake bundle: the release as JSON, padded with spaces. */
 const bundleOf = (release: ReleaseAnswer): Buffer => Buffer.from(JSON.stringify(release).padEnd(BUNDLE_BYTES));
 
-export function bundleFolder(): { write: (release: ReleaseAnswer) => string; [Symbol.dispose]: () => void } {
+export function createTempBundleDirectory(): {
+  write: (release: ReleaseAnswer) => string;
+  [Symbol.dispose]: () => void;
+} {
   const directory = mkdtempSync(join(tmpdir(), "corium-bundles-"));
   return {
     write(release) {
@@ -45,11 +52,11 @@ export interface FakeSlots {
   download: ReleaseAnswer;
 }
 
-export function fakeSlots({ services, state }: StoryNode): FakeSlots {
+export function installFakeSlots({ services, state }: StoryNode): FakeSlots {
   const slots: FakeSlots = {
-    is: { running: OLD, failed: [], snapshots: [] },
+    is: { running: OLD_STORY_RELEASE, failed: [], snapshots: [] },
     onTrial: () => undefined,
-    download: NEW,
+    download: NEW_STORY_RELEASE,
     told: [],
   };
   let bundle: Buffer = Buffer.alloc(0);
@@ -68,15 +75,19 @@ export function fakeSlots({ services, state }: StoryNode): FakeSlots {
       oneWay: k0s === "minor" ? ["the datastore"] : [],
     };
   };
-  const begin = (kind: "stage" | "upgrade", { requester }: Asking, work: (run: Run) => unknown): Started => {
-    const run = beginRun(services, kind, requester);
-    if (!run.ok) return fail("busy", inTheWay(run.error));
+  const begin = (
+    kind: "stage" | "upgrade",
+    { requester }: UpgradeRequestOptions,
+    work: (run: OperationHandle) => unknown,
+  ): UpgradeStartResult => {
+    const run = beginOperation(services, kind, requester);
+    if (!run.ok) return fail("busy", formatOperationBusyMessage(run.error));
     return ok({
       operation: run.value.id,
       ended: Promise.resolve(run.value).then(async (own) => void (await work(own))),
     });
   };
-  const planned = (to: ReleaseAnswer): Started => ok({ plan: planTo(to), ended: Promise.resolve() });
+  const planned = (to: ReleaseAnswer): UpgradeStartResult => ok({ plan: planTo(to), ended: Promise.resolve() });
   const checkBundle = (retryFailed = false) => {
     const release = JSON.parse(bundle.toString()) as ReleaseAnswer;
     if (release.digest === slots.is.running.digest) return fail("already-running", "this node runs that already");
@@ -85,10 +96,13 @@ export function fakeSlots({ services, state }: StoryNode): FakeSlots {
       ? fail("failed-before", "it was tried before", { hint: "--retry-failed" })
       : ok(release);
   };
-  const start = async (to: ReleaseAnswer | undefined, request: TrialBody & Asking): Promise<Started> => {
+  const start = async (
+    to: ReleaseAnswer | undefined,
+    request: TrialBootBody & UpgradeRequestOptions,
+  ): Promise<UpgradeStartResult> => {
     const other = state.operations.running();
     slots.told.push(...Object.keys(request));
-    if (other !== undefined) return fail("busy", inTheWay(other));
+    if (other !== undefined) return fail("busy", formatOperationBusyMessage(other));
     if (to === undefined) return fail("nothing-staged", "the other slot has no such release");
     if (request.isDryRun) return planned(to);
     const hasNoKey = request.skipBackup !== true && request.backupRecipients === undefined;
@@ -112,18 +126,22 @@ export function fakeSlots({ services, state }: StoryNode): FakeSlots {
   const upgrades: UpgradeService = {
     async status() {
       const open = state.operations.running();
-      const backup = { path: "/backups/before.tar.age", at: "2026-01-31T12:00:00Z", version: OLD.version };
+      const backup = {
+        path: "/backups/before.tar.age",
+        at: "2026-01-31T12:00:00Z",
+        version: OLD_STORY_RELEASE.version,
+      };
       if (open?.kind !== "upgrade" && open?.kind !== "stage")
         return ok({ ...slots.is, ...(slots.backedUpFor && { backup }) });
       const { id, kind, message } = open;
       return ok({ ...slots.is, operation: { id, kind, ...(message === undefined ? {} : { message }) } });
     },
     async offer(chunks) {
-      bundle = Buffer.concat([bundle], sizeOfPieces(chunks));
+      bundle = Buffer.concat([bundle], totalChunkBytes(chunks));
       const missing: Range[] = [];
       let at = 0;
       for (const [length, name] of chunks) {
-        if (nameOfPiece(bundle.subarray(at, at + length)) !== name) missing.push([at, length]);
+        if (hashChunk(bundle.subarray(at, at + length)) !== name) missing.push([at, length]);
         at += length;
       }
       return ok(missing);
@@ -164,7 +182,7 @@ export interface StoryCluster {
   readonly k0sOf: (node: StoryNode) => FakeProgram;
 }
 
-export function storyCluster(members: readonly string[], kubelets: readonly string[]): StoryCluster {
+export function createStoryCluster(members: readonly string[], kubelets: readonly string[]): StoryCluster {
   let leaseReads = 0;
   const leases = (): string => {
     leaseReads += 1;

@@ -6,16 +6,16 @@ import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fillSecrets } from "../../k0s/fill.ts";
+import { fillK0sSecrets } from "../../k0s/fill.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { fillPasswords } from "../../provision/outbound/passwords.ts";
+import { fillPasswordPlaceholders } from "../../provision/outbound/passwords.ts";
 import { appError } from "../../lib/core/app-error.ts";
-import { supportArchive } from "../../supervisor/support/archive.ts";
-import { CONTROLLER_TOKEN, leakIn } from "../fuzz/secrets.ts";
-import { fakeApi, operator as role } from "../support/fake-api.ts";
+import { buildSupportArchive } from "../../supervisor/support/archive.ts";
+import { TEST_CONTROLLER_JOIN_TOKEN, findLeakedSecretFragment } from "../fuzz/secrets.ts";
+import { fakeApi, operatorCaller } from "../support/fake-api.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { fakeJournal } from "../support/fake-journal.ts";
-import { type Ran, runCctl } from "../support/run-cctl.ts";
+import { type CctlResult, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -24,7 +24,7 @@ setDefaultTimeout(120_000);
 let node: StoryNode;
 let operator: FakeHost;
 let code: string;
-const cctl = (...argv: string[]): Promise<Ran> => runCctl(operator, ["--yes", ...argv]);
+const cctl = (...argv: string[]): Promise<CctlResult> => runCctl(operator, ["--yes", ...argv]);
 
 beforeEach(async () => {
   node = await startStoryNode();
@@ -67,7 +67,7 @@ const key = (name: string): string => `${planted(name, 42)}Q=`;
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 
 const SECRETS = {
-  token: CONTROLLER_TOKEN,
+  token: TEST_CONTROLLER_JOIN_TOKEN,
   bearer: "zzqq77xxjj995533",
   vrrp: planted("vrrp", 8),
   wireguard: key("wireguard"),
@@ -206,7 +206,7 @@ const encodingsOf = (secret: string): readonly string[] => [
 function fill(machine: FakeHost, byField: Readonly<Record<string, string>>): void {
   const secrets = new Map(Object.entries(byField).map(([field, text]) => [field, new Secret(field, text)]));
   for (const path of machine.paths("/etc")) {
-    for (const filler of [fillSecrets, fillPasswords]) {
+    for (const filler of [fillK0sSecrets, fillPasswordPlaceholders]) {
       const filled = filler({ path, mode: 0o600, content: machine.text(path) ?? "" }, secrets);
       if (!filled.ok) throw new Error(filled.error.message);
       machine.put(path, filled.value.content);
@@ -263,7 +263,10 @@ test("the archive contains none of the secrets planted all over the node", async
   // Search for the middle of each base64 encoding, because its edges depend on the neighboring bytes.
   const encoded = secrets.flatMap((secret) => ["", "a", "ab"].map((before) => base64(before + secret).slice(4, -4)));
   const leaksIn = (text: string) =>
-    [leakIn(text, allSecrets), ...encoded.filter((form) => form.length > 3 && text.includes(form))].filter(Boolean);
+    [
+      findLeakedSecretFragment(text, allSecrets),
+      ...encoded.filter((form) => form.length > 3 && text.includes(form)),
+    ].filter(Boolean);
   expect(Object.entries(archive).flatMap(([name, text]) => leaksIn(text).map((leak) => `${name}: ${leak}`))).toEqual(
     [],
   );
@@ -296,7 +299,7 @@ test("the archive contains none of the secrets planted all over the node", async
   // `cctl logs` redacts every value that the document marks as a secret, but not values that only might be one.
   const logs = (await cctl("logs", "n1", "--boot", "--raw", "--since", "9999d")).out;
   const notRedactedInLogs = [SECRETS.unnamedValue, SECRETS.patch, `/${cmdlinePath}`];
-  expect(secrets.filter((secret) => leakIn(logs, [secret]) !== undefined)).toEqual(notRedactedInLogs);
+  expect(secrets.filter((secret) => findLeakedSecretFragment(logs, [secret]) !== undefined)).toEqual(notRedactedInLogs);
 });
 
 test("the archive has mode 0600, and an existing file is replaced only with --force", async () => {
@@ -341,14 +344,18 @@ test("a hanging or oversized part is skipped alone, and only admins can create a
     { name: "large", read: () => ({ text: "x ".repeat(100) }) },
     { name: "good", read: () => ({ text: "good" }) },
   ];
-  const archive = unpacked(await supportArchive(node.services, parts, { partMs: 50, wholeMs: 1_000, wholeBytes: 100 }));
+  const archive = unpacked(
+    await buildSupportArchive(node.services, parts, { partMs: 50, wholeMs: 1_000, wholeBytes: 100 }),
+  );
   expect(archive).toEqual({
     good: "good",
     "CONTENTS.txt": expect.stringContaining("  hangs: missing: no answer in 1 s\n  large: missing: it is too large\n"),
   });
   const { call } = await fakeApi();
   const responses = await Promise.all(
-    [role("admin"), role("admin"), role("operator")].map((as) => call("GET", "/v1/support", { as })),
+    [operatorCaller("admin"), operatorCaller("admin"), operatorCaller("operator")].map((as) =>
+      call("GET", "/v1/support", { as }),
+    ),
   );
   expect(responses.map(({ status }) => status)).toEqual([200, 409, 403]);
 });

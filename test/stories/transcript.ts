@@ -6,11 +6,11 @@ import { expect } from "bun:test";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { FakeHost } from "../support/fake-host.ts";
-import { type Ran, type RunOptions, runCctl } from "../support/run-cctl.ts";
+import { type CctlResult, type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
 import type { StoryNode } from "./story-node.ts";
 
 export interface Transcript {
-  readonly type: (line: string, options?: RunOptions) => Promise<Ran>;
+  readonly type: (line: string, options?: CctlRunOptions) => Promise<CctlResult>;
   /** Adds a remark between commands that describes what happened meanwhile. */
   readonly note: (text: string) => void;
   /** Returns all output so far, without normalization. */
@@ -18,7 +18,7 @@ export interface Transcript {
   readonly check: (name: string) => void;
 }
 
-export function transcript(operator: FakeHost, node: StoryNode): Transcript {
+export function createTranscript(operator: FakeHost, node: StoryNode): Transcript {
   let page = "";
   let raw = "";
   return {

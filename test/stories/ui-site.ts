@@ -6,7 +6,7 @@ import type { NodeAnswer } from "../../api/wire.ts";
 import { ok } from "../../lib/core/result.ts";
 import { blankDisk } from "../support/disks.ts";
 import { fakeJournal } from "../support/fake-journal.ts";
-import type { Site } from "../support/ui.ts";
+import type { UiTestSite } from "../support/ui.ts";
 import type { StoryNode } from "./story-node.ts";
 
 const GIB = 2 ** 30;
@@ -63,7 +63,7 @@ function addFakeHardware({ machine, services }: StoryNode, busy: number): void {
   Object.assign(services.status, { disks: async () => ok(disks) });
 }
 
-export async function standIns(site: Site) {
+export async function startUiTestNodes(site: UiTestSite) {
   const collectors = (host: number) => ({
     arrays: async () => mirror(host === 1),
     overlay: async () => overlay(host),

@@ -7,9 +7,9 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { type Browser, type Locator, type Page, chromium } from "playwright-core";
 import { testNeeding } from "../runner/needs.ts";
-import { type Site, type Ui, documentOf, openSite } from "../support/ui.ts";
+import { type UiTestSite, type RunningUi, uiNodeDocument, createUiTestSite } from "../support/ui.ts";
 import { until } from "../../sandbox/until.ts";
-import { standIns } from "./ui-site.ts";
+import { startUiTestNodes } from "./ui-site.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -23,17 +23,17 @@ const ADDON =
 const executablePath = Bun.which("chromium");
 const test = (name: string, work: () => Promise<void>): void => testNeeding(["chromium"], name, work);
 
-let site: Site;
-let nodes: Awaited<ReturnType<typeof standIns>>;
-let ui: Ui;
+let site: UiTestSite;
+let nodes: Awaited<ReturnType<typeof startUiTestNodes>>;
+let ui: RunningUi;
 let browser: Browser;
 let page: Page;
 const browserErrors: string[] = [];
 
 beforeAll(async () => {
   if (executablePath === null) return;
-  site = await openSite();
-  nodes = await standIns(site);
+  site = await createUiTestSite();
+  nodes = await startUiTestNodes(site);
   ui = await site.ui();
   browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic", "--disable-lcd-text"] });
   page = await browser.newPage({ viewport: DESKTOP });
@@ -124,7 +124,7 @@ test("an apply works by keyboard alone, from a finding through the plan and coun
   await keyboard.insertText(ADDON);
   await nextRefresh();
   await nextRefresh();
-  expect(await focused(editor).inputValue()).toBe(documentOf("shop-1") + ADDON);
+  expect(await focused(editor).inputValue()).toBe(uiNodeDocument("shop-1") + ADDON);
   await tabTo(page.getByLabel("Confirm within"));
   await keyboard.type("10m");
   await press(button("Plan"));
@@ -140,10 +140,10 @@ test("an apply works by keyboard alone, from a finding through the plan and coun
   const timer = await page.getByRole("timer").innerText();
   expect(timer).toMatch(/^\d+:\d\d until it is taken back$/);
   await page.getByRole("timer").filter({ hasNotText: timer }).waitFor();
-  expect(nodes.healthy.state.baseline.get()?.document.text).toBe(documentOf("shop-1"));
+  expect(nodes.healthy.state.baseline.get()?.document.text).toBe(uiNodeDocument("shop-1"));
   await keyboard.type("-1\n");
   await waitForText("shop-1: kept: restarted k0scontroller");
-  expect(nodes.healthy.state.baseline.get()?.document.text).toBe(documentOf("shop-1") + ADDON);
+  expect(nodes.healthy.state.baseline.get()?.document.text).toBe(uiNodeDocument("shop-1") + ADDON);
 });
 
 test("a typed draft survives switching tabs, and a file replaces it only after confirmation", async () => {

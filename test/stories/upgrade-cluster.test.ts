@@ -1,9 +1,16 @@
 /** Tests upgrading three controllers and two workers with one command. */
 import { afterAll, afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
-import { type Ran, type RunOptions, runCctl } from "../support/run-cctl.ts";
+import { type CctlResult, type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
-import { bundleFolder, type FakeSlots, fakeSlots, NEW, type StoryCluster, storyCluster } from "./story-upgrades.ts";
+import {
+  createTempBundleDirectory,
+  type FakeSlots,
+  installFakeSlots,
+  NEW_STORY_RELEASE,
+  type StoryCluster,
+  createStoryCluster,
+} from "./story-upgrades.ts";
 
 // Five nodes each use TLS, and virtual machines may be running on the same host.
 setDefaultTimeout(180_000);
@@ -12,9 +19,9 @@ const ROLES = { c1: "controller", c2: "controller", c3: "controller+worker", w1:
 type Name = keyof typeof ROLES;
 const NAMES = Object.keys(ROLES) as readonly Name[];
 
-const bundles = bundleFolder();
-const file = bundles.write(NEW);
-const minor = bundles.write({ ...NEW, version: "2.0.0", k0sVersion: "v1.37.0+k0s.0" });
+const bundles = createTempBundleDirectory();
+const file = bundles.write(NEW_STORY_RELEASE);
+const minor = bundles.write({ ...NEW_STORY_RELEASE, version: "2.0.0", k0sVersion: "v1.37.0+k0s.0" });
 afterAll(() => bundles[Symbol.dispose]());
 
 let nodes: Record<Name, StoryNode & { readonly slots: FakeSlots }>;
@@ -25,7 +32,7 @@ let boots: string[];
 /** Hooks that run while a node reboots. A returned string is the reason why its trial boot fails. */
 let duringReboot: Partial<Record<Name, () => string | void | Promise<void>>>;
 
-async function cctl(line: string, options: RunOptions = {}): Promise<Ran> {
+async function cctl(line: string, options: CctlRunOptions = {}): Promise<CctlResult> {
   const result = await runCctl(operator, line.replace("FILE", file).split(" "), options);
   const short = (text: string): string => text.replaceAll(/ \(127\.0\.0\.1:\d+\)/g, "");
   return { ...result, out: short(result.out), err: short(result.err) };
@@ -38,7 +45,7 @@ const touched = (): Name[] =>
 
 beforeEach(async () => {
   operator = fakeHost({ nowMs: Date.now() });
-  cluster = storyCluster(["c1", "c2", "c3"], ["c3", "w1", "w2"]);
+  cluster = createStoryCluster(["c1", "c2", "c3"], ["c3", "w1", "w2"]);
   boots = [];
   duringReboot = {};
   await cctl("pki init");
@@ -52,7 +59,7 @@ beforeEach(async () => {
       `role: ${role}\nnode: { name: ${name} }\ncluster: { name: shop, endpoint: api.example.com }\n${more}\n`,
     );
     node.machine.programs.set("k0s", cluster.k0sOf(node));
-    const slots = fakeSlots(node);
+    const slots = installFakeSlots(node);
     slots.onTrial = async () => {
       boots.push([name, ...cordoned().map((one) => `-${one}`)].join(" "));
       return (await duringReboot[name]?.()) ?? undefined;

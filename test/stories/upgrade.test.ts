@@ -1,22 +1,28 @@
 /** Tests upgrading and rolling back a single node. */
 import { afterAll, afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
-import { type Ran, type RunOptions, runCctl } from "../support/run-cctl.ts";
+import { type CctlResult, type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
-import { bundleFolder, type FakeSlots, fakeSlots, NEW, OLD } from "./story-upgrades.ts";
+import {
+  createTempBundleDirectory,
+  type FakeSlots,
+  installFakeSlots,
+  NEW_STORY_RELEASE,
+  OLD_STORY_RELEASE,
+} from "./story-upgrades.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const bundles = bundleFolder();
-const file = bundles.write(NEW);
+const bundles = createTempBundleDirectory();
+const file = bundles.write(NEW_STORY_RELEASE);
 afterAll(() => bundles[Symbol.dispose]());
 
 let node: StoryNode;
 let slots: FakeSlots;
 let operator: FakeHost;
 
-async function cctl(line: string, options: RunOptions = {}): Promise<Ran> {
+async function cctl(line: string, options: CctlRunOptions = {}): Promise<CctlResult> {
   const result = await runCctl(operator, line.replace("FILE", file).split(" "), options);
   const short = (text: string): string => text.replaceAll(` (${node.address})`, "");
   return { ...result, out: short(result.out), err: short(result.err) };
@@ -25,7 +31,7 @@ async function cctl(line: string, options: RunOptions = {}): Promise<Ran> {
 beforeEach(async () => {
   operator = fakeHost({ nowMs: Date.now() });
   node = await startStoryNode();
-  slots = fakeSlots(node);
+  slots = installFakeSlots(node);
   await cctl("pki init");
   await cctl(`enroll ${node.address} --code ${node.code()} --fingerprint ${node.fingerprint} --name n1`);
   node.bootstrap("role: single\nnode: { name: n1 }\n");
@@ -44,7 +50,7 @@ n1: reboots into 1.1.0 (bbbbbbbb)
 n1: runs 1.1.0 (bbbbbbbb), marked good
 `);
   expect(result.err).toContain("Upgrade n1? [y/N] y\n");
-  expect([result.status, slots.is.running]).toEqual([0, NEW]);
+  expect([result.status, slots.is.running]).toEqual([0, NEW_STORY_RELEASE]);
   const again = await cctl("upgrade n1 FILE");
   expect(again.out).toBe("n1: sent 0 of 600000 bytes (0 B, 0 %)\nn1: runs this release already, nothing to do\n");
   expect(again.status).toBe(0);
@@ -54,13 +60,13 @@ n1: runs 1.1.0 (bbbbbbbb), marked good
 
 test("writes no slot in a dry run, if declined, or without a terminal", async () => {
   const dry = await cctl(
-    `upgrade n1 ${bundles.write({ ...NEW, version: "2.0.0", k0sVersion: "v1.37.0+k0s.0" })} --dry-run`,
+    `upgrade n1 ${bundles.write({ ...NEW_STORY_RELEASE, version: "2.0.0", k0sVersion: "v1.37.0+k0s.0" })} --dry-run`,
   );
   expect(dry.out).toContain("k0s v1.36.3+k0s.2 → v1.37.0+k0s.0, another minor version\n");
   expect(dry.out).toContain("can't be taken back: the datastore\n");
   const others = [await cctl("upgrade n1 FILE", { answers: ["n"] }), await cctl("upgrade n1 FILE")];
   expect([dry, ...others].map(({ status }) => status)).toEqual([0, 1, 1]);
-  expect(slots.is).toEqual({ running: OLD, failed: [], snapshots: [] });
+  expect(slots.is).toEqual({ running: OLD_STORY_RELEASE, failed: [], snapshots: [] });
 });
 
 test("an operator can stage a release, and an admin can start it later", async () => {
@@ -72,14 +78,14 @@ target       1.1.0 (bbbbbbbb), k0s v1.36.3+k0s.2, staged
 `);
   expect((await cctl("--dir /bob upgrade n1 --yes")).status).toBe(4);
   expect((await cctl("upgrade n1 --yes --settle 5m")).status).toBe(0);
-  expect(slots.is.running).toEqual(NEW);
+  expect(slots.is.running).toEqual(NEW_STORY_RELEASE);
 });
 
 test("reports why a node rolled back, and retries that release only with --retry-failed", async () => {
   slots.onTrial = () => "k0s did not answer";
   const result = await cctl("upgrade n1 FILE --yes -o json");
   expect(result.err).toMatch(/^cctl: n1 is back on 1.0.0 \(aaaaaaaa\): .*k0s did not answer\n$/);
-  expect(JSON.parse(result.out)).toMatchObject([{ outcome: "back", plan: { to: NEW } }]);
+  expect(JSON.parse(result.out)).toMatchObject([{ outcome: "back", plan: { to: NEW_STORY_RELEASE } }]);
   expect(result.status).toBe(1);
   slots.onTrial = () => undefined;
   expect((await cctl("upgrade n1 FILE --yes")).err).toContain("--retry-failed");
@@ -106,7 +112,7 @@ test("after Ctrl-C the node continues, a rollback is refused meanwhile, and upgr
   Object.assign(operator.clock, { sleep: (ms: number) => (booted.resolve(undefined), sleep(ms)) });
   const again = await cctl("upgrade n1");
   expect([again.status, again.out]).toEqual([0, expect.stringContaining("is under way; waiting for its end")]);
-  expect(slots.is.running).toEqual(NEW);
+  expect(slots.is.running).toEqual(NEW_STORY_RELEASE);
 });
 
 test.each([

@@ -2,7 +2,7 @@
 
 const ANY_OBJECT = { type: "object", "x-kubernetes-preserve-unknown-fields": true };
 
-export const APPLICATION_KIND = JSON.stringify({
+export const ARGO_APPLICATION_CRD = JSON.stringify({
   apiVersion: "apiextensions.k8s.io/v1",
   kind: "CustomResourceDefinition",
   metadata: { name: "applications.argoproj.io" },
@@ -14,7 +14,7 @@ export const APPLICATION_KIND = JSON.stringify({
   },
 });
 
-export function applicationObject(
+export function argoApplicationJson(
   name: string,
   {
     sync,

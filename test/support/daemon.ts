@@ -3,13 +3,13 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { hostname, tmpdir } from "node:os";
 import { join } from "node:path";
 import { RENDER_VERSION } from "../../apply/render-version.ts";
-import { compile } from "../../iso/compile.ts";
+import { compileBinary } from "../../iso/compile.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { Baseline } from "../../state/model.ts";
-import { openState, type State } from "../../state/open.ts";
+import { openState, type NodeStateStore } from "../../state/open.ts";
 import { recordBaseline } from "./in-service.ts";
 
-export interface Daemon {
+export interface TestDaemon {
   readonly stateDir: string;
   readonly child: Bun.Subprocess<"ignore", "ignore", "pipe">;
   readonly port: number;
@@ -19,19 +19,19 @@ export interface Daemon {
   enrolment(): { readonly code?: string; readonly fingerprint?: string };
 }
 
-export interface DaemonProgram {
+export interface DaemonHarness {
   readonly folder: string;
   readonly corium: string;
   readonly newStateDir: () => string;
   /** Starts a daemon and waits until it listens or exits. */
-  readonly start: (stateDir?: string, env?: Readonly<Record<string, string>>, cwd?: string) => Promise<Daemon>;
-  readonly stop: (daemon: Daemon, signal?: "SIGTERM" | "SIGKILL") => Promise<number>;
+  readonly start: (stateDir?: string, env?: Readonly<Record<string, string>>, cwd?: string) => Promise<TestDaemon>;
+  readonly stop: (daemon: TestDaemon, signal?: "SIGTERM" | "SIGKILL") => Promise<number>;
   /** Call `build` in `beforeAll` and `dispose` in `afterAll`. */
   readonly build: () => void;
   readonly dispose: () => Promise<void>;
 }
 
-export function daemonProgram(): DaemonProgram {
+export function createDaemonHarness(): DaemonHarness {
   const folder = mkdtempSync(join(tmpdir(), "corium-serve-"));
   const corium = join(folder, "corium");
   const running = new Set<Bun.Subprocess>();
@@ -41,7 +41,7 @@ export function daemonProgram(): DaemonProgram {
     folder,
     corium,
     newStateDir,
-    build: () => compile(join(import.meta.dir, "../../main.ts"), corium, "1.2.3"),
+    build: () => compileBinary(join(import.meta.dir, "../../main.ts"), corium, "1.2.3"),
     async dispose() {
       for (const child of running) {
         child.kill("SIGKILL");
@@ -93,10 +93,13 @@ export function daemonProgram(): DaemonProgram {
 }
 
 /** Fills a state directory as a bootstrap with this document would. */
-export function putInService(
+export function writeBootstrappedState(
   stateDir: string,
   text: string,
-  { rendered = {}, also }: { readonly rendered?: Baseline["rendered"]; readonly also?: (state: State) => void } = {},
+  {
+    rendered = {},
+    also,
+  }: { readonly rendered?: Baseline["rendered"]; readonly also?: (state: NodeStateStore) => void } = {},
 ): void {
   mkdirSync(stateDir, { recursive: true });
   const paths = nodePaths(stateDir);

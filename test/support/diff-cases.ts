@@ -4,7 +4,7 @@
  */
 import { parseDocument } from "../../config/load.ts";
 import type { ApplyAnswer, ErrorBody } from "../../api/wire.ts";
-import { readCases } from "./cases.ts";
+import { readCaseTable } from "./cases.ts";
 
 export interface DiffCase {
   readonly name: string;
@@ -17,9 +17,9 @@ export interface DiffCase {
   readonly exit: number;
 }
 
-export const readDiffCases = (): readonly DiffCase[] => readCases<DiffCase>("diff");
+export const readDiffCases = (): readonly DiffCase[] => readCaseTable<DiffCase>("diff");
 
-export type Verdict = Pick<DiffCase, "result" | "removed" | "restarts"> & { readonly fields: readonly string[] };
+export type DiffVerdict = Pick<DiffCase, "result" | "removed" | "restarts"> & { readonly fields: readonly string[] };
 
 /** Formats the changed fields. A refusal lists only the fields that it refuses. */
 const formatFields = (result: DiffCase["result"], fields: DiffCase["fields"]): readonly string[] =>
@@ -27,7 +27,7 @@ const formatFields = (result: DiffCase["result"], fields: DiffCase["fields"]): r
     .filter((field) => result !== "refused" || field.class === "immutable" || field.class === "own-verb")
     .map((field) => `${field.path} ${field.class}`);
 
-export const wantedOf = ({ result, fields, removed, restarts }: DiffCase): Verdict => ({
+export const expectedDiffVerdict = ({ result, fields, removed, restarts }: DiffCase): DiffVerdict => ({
   result,
   fields: formatFields(result, fields),
   removed,
@@ -35,7 +35,7 @@ export const wantedOf = ({ result, fields, removed, restarts }: DiffCase): Verdi
 });
 
 /** Extracts the verdict from the response to `POST /v1/config?dryRun=true`. */
-export function verdictOf({ status, body }: { readonly status: number; readonly body: unknown }): Verdict {
+export function parseDryRunVerdict({ status, body }: { readonly status: number; readonly body: unknown }): DiffVerdict {
   if (status === 200) {
     const { status: word, fields, restarted } = body as ApplyAnswer;
     const isGuarded = fields.some((field) => field.class === "guarded");
@@ -56,7 +56,7 @@ export function verdictOf({ status, body }: { readonly status: number; readonly 
  * Returns the k0s version that a case's node runs. A node that pins a version can only be bootstrapped with that
  * version.
  */
-export function k0sOf({ baseline }: DiffCase): { readonly k0sVersion?: string } {
+export function getPinnedK0sVersion({ baseline }: DiffCase): { readonly k0sVersion?: string } {
   const k0sVersion = parseDocument(baseline, { nowMs: Date.now() }).document?.kubernetes.version;
   return k0sVersion === undefined ? {} : { k0sVersion };
 }

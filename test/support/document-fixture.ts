@@ -4,8 +4,12 @@ import type { Document } from "../../config/document.ts";
 /**
  * Overrides for a document. Blocks that every document has may be partial; lists and optional blocks must be complete.
  */
-export type Changes<T = Document> = {
-  readonly [K in keyof T]?: T[K] extends readonly unknown[] ? T[K] : T[K] extends object ? Changes<T[K]> : T[K];
+export type DocumentOverrides<T = Document> = {
+  readonly [K in keyof T]?: T[K] extends readonly unknown[]
+    ? T[K]
+    : T[K] extends object
+      ? DocumentOverrides<T[K]>
+      : T[K];
 };
 
 const isMap = (value: unknown): value is Record<string, unknown> =>
@@ -23,8 +27,9 @@ function merge(base: unknown, changes: unknown): unknown {
  * Returns a copy of the document with the changes applied. Maps are merged at every depth, and all other values are
  * replaced.
  */
-export const changeDocument = (base: Document, changes: Changes): Document => merge(base, changes) as Document;
+export const withDocumentOverrides = (base: Document, changes: DocumentOverrides): Document =>
+  merge(base, changes) as Document;
 
 /** Creates a parsed document with every default filled in. Its role is `single` unless `changes` sets one. */
-export const makeDocument = (changes: Changes = {}): Document =>
-  changeDocument(applyDefaults({ role: changes.role ?? "single" }), changes);
+export const makeDocument = (changes: DocumentOverrides = {}): Document =>
+  withDocumentOverrides(applyDefaults({ role: changes.role ?? "single" }), changes);

@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { parseDocument, type ParsedDocument } from "../../config/load.ts";
 import { listedK0sVersions } from "../../k0s/lock.ts";
 
-export const examplesFolder = join(import.meta.dir, "../../docs/examples");
+export const examplesDirectory = join(import.meta.dir, "../../docs/examples");
 
-export interface Example {
+export interface ExampleDocument {
   readonly name: string;
   readonly text: string;
   /** The first sentence of the example's header comment, which describes its use case. */
@@ -18,10 +18,10 @@ export interface Example {
 export const examplesNowMs = Date.UTC(2027, 0, 1);
 
 /** Reads every example in the directory, so that all tests cover new ones automatically. */
-export function readExamples(): readonly Example[] {
-  const names = readdirSync(examplesFolder).filter((name) => name.endsWith(".yaml"));
+export function readExampleDocuments(): readonly ExampleDocument[] {
+  const names = readdirSync(examplesDirectory).filter((name) => name.endsWith(".yaml"));
   return names.toSorted().map((name) => {
-    const text = readFileSync(join(examplesFolder, name), "utf8");
+    const text = readFileSync(join(examplesDirectory, name), "utf8");
     const parsed = parseDocument(text, { file: name, nowMs: examplesNowMs, k0sVersions: listedK0sVersions });
     return { name, text, situation: situationOf(text), parsed };
   });
@@ -34,14 +34,14 @@ function situationOf(text: string): string {
 }
 
 /** Lists the top-level blocks that an example sets, except `role`. */
-export const blocksOf = ({ parsed }: Example): readonly string[] =>
+export const listExampleBlocks = ({ parsed }: ExampleDocument): readonly string[] =>
   Object.keys(parsed.raw as object).filter((block) => block !== "role");
 
-export const exampleRows = (): readonly (readonly string[])[] =>
-  readExamples().map((example) => [
+export const buildExampleTableRows = (): readonly (readonly string[])[] =>
+  readExampleDocuments().map((example) => [
     `[${example.name}](${example.name})`,
     example.situation,
     example.parsed.document?.role ?? "",
-    blocksOf(example).join(" "),
+    listExampleBlocks(example).join(" "),
     String(example.text.split("\n").length - 1),
   ]);

@@ -3,41 +3,41 @@
  * against the OpenAPI document.
  */
 import type { Caller } from "../../supervisor/server/caller.ts";
-import { localCaller } from "../../supervisor/server/caller.ts";
-import { caChallenge } from "../../supervisor/server/ca-challenge.ts";
+import { createLocalCaller } from "../../supervisor/server/caller.ts";
+import { createCaChallenge } from "../../supervisor/server/ca-challenge.ts";
 import { createApi } from "../../supervisor/server/app.ts";
-import type { Enrolment } from "../../supervisor/server/enrolment.ts";
-import { openEnrolment } from "../../supervisor/server/enrolment.ts";
-import type { ApiServices, OwnDocument } from "../../supervisor/server/services.ts";
+import type { Enrollment } from "../../supervisor/server/enrolment.ts";
+import { openEnrollment } from "../../supervisor/server/enrolment.ts";
+import type { ApiServices, NodeDocumentLookup } from "../../supervisor/server/services.ts";
 import type { ApplyOutcome, ApplyRequest } from "../../apply/service/model.ts";
 import { parseDocument } from "../../config/load.ts";
-import { nodeVolumes } from "../../supervisor/node/volumes.ts";
+import { createEncryptedVolumeService } from "../../supervisor/node/volumes.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { OperatorRole } from "../../lib/core/operator-role.ts";
 import { err, ok } from "../../lib/core/result.ts";
-import type { State } from "../../state/open.ts";
-import { memoryState } from "../../state/open.ts";
-import { breachesOf } from "../openapi/breaches.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
+import { findOpenApiViolations } from "../openapi/breaches.ts";
 import type { FakeHost, FakeHostOptions } from "./fake-host.ts";
-import { asked } from "./asked.ts";
+import { createRequestHead } from "./asked.ts";
 import { fakeHost } from "./fake-host.ts";
 
 export interface FakeApi {
-  readonly state: State;
+  readonly state: NodeStateStore;
   readonly fake: FakeHost;
-  readonly enrolment: Enrolment;
+  readonly enrolment: Enrollment;
   readonly services: ApiServices;
   readonly pokes: { count: number };
   /** The document that the node's own sources provide. */
-  own: OwnDocument;
+  own: NodeDocumentLookup;
   bootstrap: "idle" | "waiting" | "running" | "failed" | "done";
   applied: ApplyRequest[];
   readonly resumed: (readonly [operation: string, word: string])[];
   outcome: ApplyOutcome;
-  readonly call: (method: string, path: string, callOptions?: CallOptions) => Promise<FakeAnswer>;
+  readonly call: (method: string, path: string, callOptions?: FakeApiCallOptions) => Promise<FakeApiResponse>;
 }
 
-export interface CallOptions {
+export interface FakeApiCallOptions {
   readonly as?: Caller;
   readonly json?: unknown;
   readonly text?: string;
@@ -46,27 +46,27 @@ export interface CallOptions {
   readonly signal?: AbortSignal;
 }
 
-export interface FakeAnswer {
+export interface FakeApiResponse {
   readonly status: number;
   readonly headers: Headers;
   readonly text: string;
   readonly json: Readonly<Record<string, unknown>>;
 }
 
-export const operator = (role: OperatorRole, name = "alice"): Caller => ({
+export const operatorCaller = (role: OperatorRole, name = "alice"): Caller => ({
   kind: "operator",
   role,
   requester: { kind: "operator", name, role, fingerprint: `SHA256:${name}`, address: "192.0.2.1" },
 });
 
-export const fakeCode = (fake: FakeHost): string =>
+export const readFakeClaimCode = (fake: FakeHost): string =>
   (JSON.parse(fake.text("/run/corium/enrolment.json") ?? "{}") as { readonly code?: string }).code ?? "";
 
 export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = {}): Promise<FakeApi> {
   const fake = fakeHost(options);
   const paths = nodePaths();
-  const state = options.state ?? memoryState();
-  const opened = await openEnrolment(fake, paths.enrolment, "SHA256:server");
+  const state = options.state ?? createInMemoryState();
+  const opened = await openEnrollment(fake, paths.enrolment, "SHA256:server");
   if (!opened.ok) throw new Error(opened.error.message);
   const pokes = { count: 0 };
   const services: ApiServices = {
@@ -107,9 +107,9 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
         return api.outcome;
       },
     },
-    caChallenge: caChallenge(fake),
+    caChallenge: createCaChallenge(fake),
     connections: { certified: () => [] },
-    volumes: nodeVolumes(fake, state),
+    volumes: createEncryptedVolumeService(fake, state),
     arrayStarts: {
       stopped: async () => ok([]),
       start: async () => err({ code: "not-stopped", message: "this node has no arrays" }),
@@ -134,11 +134,11 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
     resumed: [],
     outcome: { kind: "refused", status: 409, body: { error: "no", reason: "immutable" } },
     async call(method, path, callOptions = {}) {
-      const caller = callOptions.as ?? localCaller("local");
+      const caller = callOptions.as ?? createLocalCaller("local");
       const text = callOptions.text ?? (callOptions.json === undefined ? "" : JSON.stringify(callOptions.json));
       const bytes = callOptions.bytes ?? new TextEncoder().encode(text);
       const rawResponse = await app.handle(
-        asked(method, path, {
+        createRequestHead(method, path, {
           ...(callOptions.json === undefined ? {} : { "content-type": "application/json" }),
           ...callOptions.headers,
         }),
@@ -158,7 +158,11 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
       );
       const response = new Response(rawResponse.body, rawResponse);
       const body = await response.text();
-      const [violation] = breachesOf(method, path, { status: response.status, headers: response.headers, text: body });
+      const [violation] = findOpenApiViolations(method, path, {
+        status: response.status,
+        headers: response.headers,
+        text: body,
+      });
       if (violation !== undefined) throw new Error(violation);
       const isJson = response.headers.get("content-type") === "application/json";
       return {

@@ -1,12 +1,12 @@
 /** Equips a fake host for backups with the k0s backup unit, filesystems with free space, and systemd's calendar. */
 import { gzipSync } from "node:zlib";
 import { packTar } from "../../lib/archive/tar.ts";
-import { realBucket } from "../../lib/host/s3.ts";
-import { BACKUP_UNIT, K0S_ARCHIVE_NAME, STAGING_LINK } from "../../k0s/backup.ts";
+import { openS3Bucket } from "../../lib/host/s3.ts";
+import { K0S_BACKUP_UNIT, K0S_ARCHIVE_NAME, K0S_BACKUP_STAGING_LINK } from "../../k0s/backup.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
-import { memoryState, type State } from "../../state/open.ts";
+import { createInMemoryState, type NodeStateStore } from "../../state/open.ts";
 import type { BackupPorts } from "../../supervisor/backup/model.ts";
 import { type FakeHost, fakeHost, type FakeHostOptions, type FakeUnit } from "./fake-host.ts";
 import { fakeK0s } from "./fake-k0s.ts";
@@ -15,7 +15,7 @@ import { recordBaseline } from "./in-service.ts";
 export const DAY_MS = 86_400_000;
 const GIB = 1024 ** 3;
 /** A marker in all backup content, so that tests can check that it never appears unencrypted. */
-export const CLEAR = "in-the-clear";
+export const PLAINTEXT_MARKER = "in-the-clear";
 
 export interface FakeBackups {
   readonly host: FakeHost;
@@ -43,7 +43,7 @@ const UNIT: FakeUnit = {
  * Builds the archive that the fake k0s writes. It is not compressed, so a test can search it for `PLAINTEXT_MARKER` and
  * control its size.
  */
-export const archiveOf = ({ members }: FakeBackups): Uint8Array =>
+export const buildFakeK0sArchive = ({ members }: FakeBackups): Uint8Array =>
   gzipSync(
     packTar(
       [...members].map(([name, content]) => ({ name, mode: 0o600, content: Buffer.from(content) })),
@@ -52,18 +52,20 @@ export const archiveOf = ({ members }: FakeBackups): Uint8Array =>
     { level: 0 },
   );
 
-export function fitBackups(host: FakeHost, state: State): FakeBackups {
-  const snapshotTo = (path: string): void => host.put(path, `database ${CLEAR}`);
+export function installFakeBackups(host: FakeHost, state: NodeStateStore): FakeBackups {
+  const snapshotTo = (path: string): void => host.put(path, `database ${PLAINTEXT_MARKER}`);
   const fake: FakeBackups = {
     host,
-    ports: { host, state: { ...state, snapshotTo }, paths: nodePaths(), version: "0.1.0", openBucket: realBucket },
+    ports: { host, state: { ...state, snapshotTo }, paths: nodePaths(), version: "0.1.0", openBucket: openS3Bucket },
     free: new Map([
       ["/", 0],
       ["/var", GIB],
       ["/var/lib/corium", GIB],
       ["/srv/data", GIB],
     ]),
-    members: new Map(["kine-state-backup.db", "k0s.yaml", "pki/ca.crt", "pki/ca.key"].map((name) => [name, CLEAR])),
+    members: new Map(
+      ["kine-state-backup.db", "k0s.yaml", "pki/ca.crt", "pki/ca.key"].map((name) => [name, PLAINTEXT_MARKER]),
+    ),
     refusal: undefined,
   };
   host.put("/var/lib/k0s/pki/ca.crt", "the cluster's authority\n");
@@ -78,14 +80,14 @@ export function fitBackups(host: FakeHost, state: State): FakeBackups {
       activeState = next === "active" ? "inactive" : next;
     },
     onStart() {
-      unit.journal.push(`Starting ${BACKUP_UNIT}...`);
-      const output = `${host.node(STAGING_LINK)?.target}/${K0S_ARCHIVE_NAME}`;
-      if (fake.refusal === undefined) host.put(output, archiveOf(fake));
+      unit.journal.push(`Starting ${K0S_BACKUP_UNIT}...`);
+      const output = `${host.node(K0S_BACKUP_STAGING_LINK)?.target}/${K0S_ARCHIVE_NAME}`;
+      if (fake.refusal === undefined) host.put(output, buildFakeK0sArchive(fake));
       else unit.journal.push(`Error: ${fake.refusal}`);
       return fake.refusal === undefined ? ok(undefined) : fail("systemd", "systemctl start failed");
     },
   };
-  host.unitTable.set(BACKUP_UNIT, unit);
+  host.unitTable.set(K0S_BACKUP_UNIT, unit);
   host.programs.set("findmnt", () =>
     JSON.stringify({ filesystems: [...fake.free].map(([target, avail]) => ({ target, size: GIB, avail })) }),
   );
@@ -100,14 +102,14 @@ export function fitBackups(host: FakeHost, state: State): FakeBackups {
 }
 
 /** Creates a bootstrapped fake node `n1` with this document and one secret, ready for backups. */
-export function backupNode(document: string, options: FakeHostOptions = {}): FakeBackups {
+export function createBackupTestNode(document: string, options: FakeHostOptions = {}): FakeBackups {
   const host = fakeHost({
     programs: { k0s: fakeK0s({ slowness: 0 }).program },
     units: { "k0scontroller.service": { activeState: "active", isEnabled: true } },
     ...options,
   });
-  host.put("/var/lib/corium/etc/corium/secrets/registry", `secret ${CLEAR}`, { mode: 0o600 });
-  const state = memoryState();
+  host.put("/var/lib/corium/etc/corium/secrets/registry", `secret ${PLAINTEXT_MARKER}`, { mode: 0o600 });
+  const state = createInMemoryState();
   recordBaseline(state, document, { atMs: host.clock.nowMs(), addresses: { apiAddress: "192.0.2.11" } });
-  return fitBackups(host, state);
+  return installFakeBackups(host, state);
 }

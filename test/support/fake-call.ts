@@ -2,7 +2,7 @@
  * Wraps one call to a fake host. The call is counted and recorded, and a power loss or disk failure can be injected
  * there.
  */
-export type Call = <T>(name: string, work: () => T | Promise<T>, failure?: () => T) => Promise<T>;
+export type TrackedHostCall = <T>(name: string, work: () => T | Promise<T>, failure?: () => T) => Promise<T>;
 
 /** Signals a simulated power loss. It is thrown rather than returned, because no production code may handle it. */
 export class MachineDied extends Error {
@@ -12,22 +12,22 @@ export class MachineDied extends Error {
 }
 
 /** The fault injected into a call: a power loss before, during or after it, or a failure with no effect. */
-export type Fate = "before" | "during" | "after" | "fails";
+export type InjectedFault = "before" | "during" | "after" | "fails";
 
-export interface Calls {
-  readonly call: Call;
+export interface HostCallTracker {
+  readonly call: TrackedHostCall;
   readonly names: readonly string[];
   readonly isDead: boolean;
   /** True if power will be lost during the current call, so fake programs should leave their work unfinished. */
   readonly isTearing: boolean;
   /** Injects a fault into the `count`-th call from now. */
-  fateAt(count: number, fate: Fate): void;
+  fateAt(count: number, fate: InjectedFault): void;
   revive(): void;
 }
 
-export function countCalls(onCall?: () => void): Calls {
+export function createHostCallTracker(onCall?: () => void): HostCallTracker {
   const names: string[] = [];
-  let pending: { count: number; readonly fate: Fate } | undefined;
+  let pending: { count: number; readonly fate: InjectedFault } | undefined;
   let isDead = false;
   let isTearing = false;
   const die = (name: string): never => {

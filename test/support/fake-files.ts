@@ -4,18 +4,18 @@
  */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { appError } from "../../lib/core/app-error.ts";
-import { collect } from "../../lib/archive/stream.ts";
-import { StreamError, streamFailure } from "../../lib/core/byte-stream.ts";
-import { isKept } from "../../lib/core/paths.ts";
-import type { Files, FileStat, WriteOptions } from "../../lib/core/ports.ts";
+import { collectStream } from "../../lib/archive/stream.ts";
+import { StreamError, streamErrorToResult } from "../../lib/core/byte-stream.ts";
+import { isPersistentPath } from "../../lib/core/paths.ts";
+import type { Files, FileStat, FileWriteOptions } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { err, ok } from "../../lib/core/result.ts";
-import type { Call } from "./fake-call.ts";
+import type { TrackedHostCall } from "./fake-call.ts";
 import type { FakeNode } from "./fake-host-model.ts";
-import { KEPT_ETC } from "../../provision/parts/table.ts";
+import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
 
 export interface FakeFilesOptions {
-  readonly call: Call;
+  readonly call: TrackedHostCall;
   /** The files that the image and hardware provide. They are present on every boot, even in /etc and /run. */
   readonly image: Readonly<Record<string, string | Uint8Array>>;
   readonly keptEtc: string | undefined;
@@ -73,7 +73,9 @@ export function fakeFiles({ call, image: imageFiles, keptEtc, nowMs, onWrite }: 
     );
   };
   const keptCopy = (path: string): string | undefined =>
-    keptEtc !== undefined && isKept(KEPT_ETC, path) ? keptEtc + path.slice("/etc".length) : undefined;
+    keptEtc !== undefined && isPersistentPath(PERSISTENT_ETC_PATHS, path)
+      ? keptEtc + path.slice("/etc".length)
+      : undefined;
   const absent = (path: string): { ok: false; error: AppError } => err(appError("ENOENT", `${path} is not there`));
 
   function set(path: string, node: FakeNode | undefined, isDurable: boolean): void {
@@ -114,7 +116,7 @@ export function fakeFiles({ call, image: imageFiles, keptEtc, nowMs, onWrite }: 
     }
     return { kind: node.kind, sizeBytes: node.content.length, mode: node.mode, uid: 0, gid: 0, mtimeMs: node.mtimeMs };
   }
-  const ownerOf = (how: WriteOptions): string => `${how.owner?.user ?? "root"}:${how.owner?.group ?? "root"}`;
+  const ownerOf = (how: FileWriteOptions): string => `${how.owner?.user ?? "root"}:${how.owner?.group ?? "root"}`;
 
   const files: Files = {
     read: (path, more) => tracked(`files.read ${path}`, () => read(path, more?.maxBytes)),
@@ -131,7 +133,7 @@ export function fakeFiles({ call, image: imageFiles, keptEtc, nowMs, onWrite }: 
     },
     async write(path, content, how) {
       const whole = typeof content === "string" ? encoder.encode(content) : content;
-      const bytes = whole instanceof Uint8Array ? ok(whole) : await collect(whole).then(ok, streamFailure);
+      const bytes = whole instanceof Uint8Array ? ok(whole) : await collectStream(whole).then(ok, streamErrorToResult);
       if (!bytes.ok) return bytes;
       return tracked(`files.write ${path}`, () => {
         if (statOf(path)?.kind === "directory") return err(appError("EISDIR", `${path} is a folder`));

@@ -2,7 +2,7 @@
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { ExecRequest, ExecResult, FileStat, Host, Http } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
-import type { Fate } from "./fake-call.ts";
+import type { InjectedFault } from "./fake-call.ts";
 
 export interface FakeNode {
   readonly kind: FileStat["kind"];
@@ -85,7 +85,7 @@ export interface FakeHost extends Host {
   setHttp(http: Http): void;
   setNow(nowMs: number): void;
   /** Loses power at the `count`-th call from now: `before` it takes effect, `during` it, or right `after` it. */
-  dieAt(count: number, when?: Exclude<Fate, "fails">): void;
+  dieAt(count: number, when?: Exclude<InjectedFault, "fails">): void;
   /** Makes the `count`-th call from now fail with its port's usual error and have no effect. */
   failAt(count: number): void;
   /** True if power will be lost during the current call. A fake program can check this to leave its work unsynced. */

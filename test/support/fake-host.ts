@@ -6,15 +6,15 @@
  * `fake.dieAt(7, "before")` makes the 7th call to any port throw MachineDied, and every call after it.
  * `fake.boot()` restores power and discards whatever was not durable.
  */
-import { collect } from "../../lib/archive/stream.ts";
+import { collectStream } from "../../lib/archive/stream.ts";
 import { appError } from "../../lib/core/app-error.ts";
 import type { ExecRequest, ExecResult, Http } from "../../lib/core/ports.ts";
 import { err } from "../../lib/core/result.ts";
 import { Secret } from "../../lib/core/secret.ts";
-import { countCalls, MachineDied } from "./fake-call.ts";
+import { createHostCallTracker, MachineDied } from "./fake-call.ts";
 import { fakeFiles } from "./fake-files.ts";
 import type { FakeHost, FakeHostOptions, FakeProgram } from "./fake-host-model.ts";
-import { largeFilesOn } from "./fake-large-files.ts";
+import { fakeLargeFiles } from "./fake-large-files.ts";
 import { fakeSystemd } from "./fake-systemd.ts";
 
 export { MachineDied };
@@ -29,7 +29,7 @@ const healthyDiskPrograms: Readonly<Record<string, FakeProgram>> = {
 
 export function fakeHost(options: FakeHostOptions = {}): FakeHost {
   const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
-  const calls = countCalls(options.onCall);
+  const calls = createHostCallTracker(options.onCall);
   const { call } = calls;
   let nowMs = options.nowMs ?? Date.UTC(2026, 0, 1);
   let monotonicMs = 1_000;
@@ -54,7 +54,7 @@ export function fakeHost(options: FakeHostOptions = {}): FakeHost {
 
   async function exec(rawRequest: ExecRequest): Promise<ExecResult> {
     const isStreamed = typeof rawRequest.stdin === "object" && Symbol.asyncIterator in rawRequest.stdin;
-    const request = isStreamed ? { ...rawRequest, stdin: await collect(rawRequest.stdin) } : rawRequest;
+    const request = isStreamed ? { ...rawRequest, stdin: await collectStream(rawRequest.stdin) } : rawRequest;
     const base: ExecResult = {
       argv: request.argv,
       exitCode: 0,
@@ -100,7 +100,7 @@ export function fakeHost(options: FakeHostOptions = {}): FakeHost {
   const fake: FakeHost = {
     exec,
     files: disk.files,
-    large: largeFilesOn({ ...disk, exec }, options.freeBytes ?? (() => 2 ** 40)),
+    large: fakeLargeFiles({ ...disk, exec }, options.freeBytes ?? (() => 2 ** 40)),
     systemd: units.systemd,
     http: (request) =>
       call(

@@ -4,7 +4,7 @@
 import { sha256Of } from "../../lib/core/sha256.ts";
 import type { FakeProgram } from "./fake-host.ts";
 
-export function sampleBundle(name: string, layers = `layers of ${name}`) {
+export function sampleImageBundle(name: string, layers = `layers of ${name}`) {
   const content = `${"index.json".padEnd(257, "\0")}ustar${layers}`;
   const sha256 = sha256Of(content);
   return { name, content, sha256, path: `/var/lib/k0s/images/${name}-${sha256}.tar` };
@@ -12,7 +12,7 @@ export function sampleBundle(name: string, layers = `layers of ${name}`) {
 
 const absent = { exitCode: 1, stderr: "No such file or directory\n" };
 
-export const imagePrograms = {
+export const fakeImageBundlePrograms = {
   cp: ({ argv }, fake) => {
     const [from = "", to = ""] = argv.slice(-2);
     const content = fake.node(from)?.content;

@@ -1,7 +1,7 @@
 /** Simulates the parts of systemd 257's journalctl that `supervisor/logs/argv.ts` uses. */
 import type { FakeProgram } from "./fake-host-model.ts";
 
-export interface Written {
+export interface FakeJournalEntry {
   readonly message: string | readonly number[];
   /** The default is k0scontroller.service. Use `kernel` for kernel messages. */
   readonly unit?: string;
@@ -11,12 +11,12 @@ export interface Written {
 
 export interface FakeJournal {
   readonly journalctl: FakeProgram;
-  readonly write: (...lines: readonly Written[]) => void;
+  readonly write: (...lines: readonly FakeJournalEntry[]) => void;
   readonly reboot: () => void;
 }
 
 export function fakeJournal(): FakeJournal {
-  const entries: (Required<Written> & { readonly boot: number; readonly cursor: string })[] = [];
+  const entries: (Required<FakeJournalEntry> & { readonly boot: number; readonly cursor: string })[] = [];
   let boot = 0;
   return {
     reboot: () => void (boot += 1),

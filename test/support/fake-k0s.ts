@@ -5,7 +5,7 @@
 import { parse } from "yaml";
 import type { ExecResult } from "../../lib/core/ports.ts";
 import { type FakeCharts, fakeCharts } from "./fake-charts.ts";
-import { objectsIn, shownName } from "../../k0s/objects/wanted.ts";
+import { parseManifestObjects, formatObjectName } from "../../k0s/objects/wanted.ts";
 import type { FakeHost, FakeProgram } from "./fake-host.ts";
 
 export interface FakeK0s {
@@ -151,11 +151,11 @@ export function fakeK0s(options: { slowness?: number; poison?: string; invalid?:
   /** Reports every object in the manifests as present in the cluster, with k0s's last-applied annotation. */
   function getAppliedObjects(query: string, fake: FakeHost): string | Partial<ExecResult> {
     if (running(fake) === undefined) return failed("connection refused");
-    const requested = new Set(objectsIn(query).map(shownName));
+    const requested = new Set(parseManifestObjects(query).map(formatObjectName));
     const files = fake.paths().filter((path) => path.startsWith("/var/lib/k0s/manifests/") && path.endsWith(".yaml"));
     const items = files
-      .flatMap((path) => objectsIn(fake.text(path) ?? ""))
-      .filter((each) => requested.has(shownName(each)))
+      .flatMap((path) => parseManifestObjects(fake.text(path) ?? ""))
+      .filter((each) => requested.has(formatObjectName(each)))
       .map(({ apiVersion, kind, namespace, name, whole }) => {
         const annotations = { "k0s.k0sproject.io/last-applied-configuration": JSON.stringify(whole) };
         return { apiVersion, kind, metadata: { name, ...(namespace === "" ? {} : { namespace }), annotations } };

@@ -5,7 +5,7 @@ import { ok } from "../../lib/core/result.ts";
 import type { FakeHost } from "./fake-host-model.ts";
 
 /** Writes are not durable. Each one counts as a host call, so a power loss can be injected there. */
-export function largeFilesOn(
+export function fakeLargeFiles(
   fake: Pick<FakeHost, "node" | "exec" | "put" | "files">,
   freeBytes: () => number,
 ): LargeFiles {

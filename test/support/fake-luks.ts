@@ -3,35 +3,35 @@
  * pitfalls. While the TPM can open a volume, any key is accepted unless `--disable-external-tokens` is given. And if a
  * slot is bound to the same measurement, even by another TPM, enrolling succeeds without doing anything.
  */
-import type { Disk, Inventory, Signature } from "../../lib/core/disk.ts";
+import type { Disk, DiskInventory, Signature } from "../../lib/core/disk.ts";
 import type { ExecResult } from "../../lib/core/ports.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { FakeHost, FakeProgram } from "./fake-host-model.ts";
 
-export interface FakeSlot {
+export interface FakeLuksKeySlot {
   readonly kind: "password" | "tpm2" | "recovery";
   /** The key that opens the slot, or `BOARD:MEASURED` for a TPM slot. */
   readonly opens: string;
 }
 
-export interface FakeHeader {
+export interface FakeLuksHeader {
   readonly uuid: string;
   label?: string;
-  slots: FakeSlot[];
+  slots: FakeLuksKeySlot[];
   inside?: { type: string; uuid: string; label?: string };
 }
 
-export interface FakeDisk {
+export interface FakeLuksDisk {
   readonly serial: string;
-  header?: FakeHeader;
+  header?: FakeLuksHeader;
   /** A non-LUKS signature on the disk. */
   foreign?: { readonly type: string; readonly uuid: string };
 }
 
 export interface FakeLuks {
   /** The disks, by device path. */
-  readonly disks: Map<string, FakeDisk>;
+  readonly disks: Map<string, FakeLuksDisk>;
   /** The TPM as `BOARD:MEASURED`: its identity and its PCR 7 value. It is undefined if there is no TPM. */
   tpm: string | undefined;
   /** Maps each open mapping's name to its disk's path. */
@@ -41,7 +41,7 @@ export interface FakeLuks {
   /** If true, enrollment fails before changing anything. */
   isEnrolmentBroken: boolean;
   readonly programs: Readonly<Record<string, FakeProgram>>;
-  inventory(): Inventory;
+  inventory(): DiskInventory;
   /** Simulates the unit that systemd generates from the mapping's line in crypttab. */
   openByCrypttab(mapping: string, fake: FakeHost): ReturnType<typeof ok<void>> | ReturnType<typeof fail>;
   /** Closes all mappings and mounts. The TPM is unchanged. */
@@ -51,20 +51,20 @@ export interface FakeLuks {
 const failure = (exitCode: number, stderr: string): Partial<ExecResult> => ({ exitCode, stderr });
 const SIZE = 512 * 1024 * 1024;
 
-export function fakeLuks(disks: Readonly<Record<string, FakeDisk>>, tpm: string | undefined = "a:7"): FakeLuks {
+export function fakeLuks(disks: Readonly<Record<string, FakeLuksDisk>>, tpm: string | undefined = "a:7"): FakeLuks {
   const byUuid = (uuid: string): string | undefined =>
     [...luks.disks].find(([, disk]) => disk.header?.uuid === uuid)?.[0];
   /** Finds a disk by a path such as `/dev/vdb` or `/dev/disk/by-uuid/…`. */
-  const find = (path: string): readonly [string, FakeDisk] | undefined => {
+  const find = (path: string): readonly [string, FakeLuksDisk] | undefined => {
     const real = path.startsWith("/dev/disk/by-uuid/") ? byUuid(path.slice("/dev/disk/by-uuid/".length)) : path;
     const disk = real === undefined ? undefined : luks.disks.get(real);
     return real === undefined || disk === undefined ? undefined : [real, disk];
   };
-  const insideOf = (path: string): FakeHeader | undefined =>
+  const insideOf = (path: string): FakeLuksHeader | undefined =>
     luks.disks.get(luks.open.get(path.replace("/dev/mapper/", "")) ?? "")?.header;
-  const isOpenedByTpm = (header: FakeHeader): boolean =>
+  const isOpenedByTpm = (header: FakeLuksHeader): boolean =>
     luks.tpm !== undefined && header.slots.some((slot) => slot.kind === "tpm2" && slot.opens === luks.tpm);
-  const isOpenedBy = (header: FakeHeader, key: string): boolean =>
+  const isOpenedBy = (header: FakeLuksHeader, key: string): boolean =>
     header.slots.some((slot) => slot.kind !== "tpm2" && slot.opens === key);
   const flag = (argv: readonly string[], name: string): string | undefined =>
     argv.find((word) => word.startsWith(`${name}=`))?.slice(name.length + 1) ??
@@ -129,7 +129,7 @@ export function fakeLuks(disks: Readonly<Record<string, FakeDisk>>, tpm: string 
     const wiped = flag(argv, "--wipe-slot");
     const before = header.slots;
     let printed = "";
-    let added: FakeSlot | undefined;
+    let added: FakeLuksKeySlot | undefined;
     if (argv.includes("--tpm2-pcrs=7")) {
       const { tpm: now } = luks;
       if (now === undefined) return failure(1, "No TPM2 device found.");
@@ -254,7 +254,7 @@ export function fakeLuks(disks: Readonly<Record<string, FakeDisk>>, tpm: string 
     },
   };
 
-  const toDisk = (path: string, disk: FakeDisk): Disk => {
+  const toDisk = (path: string, disk: FakeLuksDisk): Disk => {
     const marks = signatureOf(disk);
     const signature = (where: string): Signature => ({ device: path, where, type: "", ...marks });
     const isHeader = marks?.type === "crypto_LUKS";
@@ -281,7 +281,7 @@ export function fakeLuks(disks: Readonly<Record<string, FakeDisk>>, tpm: string 
   return luks;
 }
 
-function signatureOf(disk: FakeDisk | undefined): { type: string; uuid: string; label?: string } | undefined {
+function signatureOf(disk: FakeLuksDisk | undefined): { type: string; uuid: string; label?: string } | undefined {
   if (disk?.foreign !== undefined) return disk.foreign;
   if (disk?.header === undefined) return undefined;
   const { uuid, label } = disk.header;
@@ -290,7 +290,7 @@ function signatureOf(disk: FakeDisk | undefined): { type: string; uuid: string; 
 
 const tokenTypes = { tpm2: "systemd-tpm2", recovery: "systemd-recovery" } as const;
 
-function dumpOf({ slots }: FakeHeader): string {
+function dumpOf({ slots }: FakeLuksHeader): string {
   const tokens = slots.flatMap(({ kind }, at) =>
     kind === "password"
       ? []

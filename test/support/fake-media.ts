@@ -22,13 +22,13 @@ export interface FakeMedium {
 const MOUNTS = "/proc/self/mounts";
 
 /** The files that the fake host needs before the first mount. */
-export const mediaFiles: Readonly<Record<string, string>> = { [MOUNTS]: "proc /proc proc rw 0 0\n" };
+export const fakeMediaHostFiles: Readonly<Record<string, string>> = { [MOUNTS]: "proc /proc proc rw 0 0\n" };
 
 /**
  * Creates the fake programs. `media` is keyed by device path, and a test may change it between polls to insert or
  * remove media.
  */
-export function mediaPrograms(
+export function fakeMediaPrograms(
   lsblk: () => string,
   media: Map<string, FakeMedium>,
 ): Readonly<Record<string, FakeProgram>> {

@@ -2,15 +2,21 @@
  * A fake machine with the two disks of a mirrored system. It simulates the relevant parts of md, lsblk and the tools
  * that write ESPs.
  */
-import { PARTITIONS } from "../../boot/layout.ts";
+import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import type { MirroredRole } from "../../boot/uuids.ts";
-import { arrayUuidOf, guidOf, MIRRORED_ROLES, partUuidsOf, twinOf } from "../../boot/uuids.ts";
+import {
+  deriveSystemArrayUuid,
+  formatHexAsGuid,
+  MIRRORED_ROLES,
+  derivePartitionUuids,
+  deriveMirrorTwinId,
+} from "../../boot/uuids.ts";
 import type { FakeHost } from "./fake-host.ts";
 import { fakeHost } from "./fake-host.ts";
 
-export const INSTALLATION = "0123456789abcdef0123456789abcdef";
+export const MIRROR_INSTALLATION_ID = "0123456789abcdef0123456789abcdef";
 
-export interface FakeDisk {
+export interface FakeMirrorDisk {
   /** The disk's kernel name in this boot, for example `vda`. */
   name: string;
   /** The installation ID from which its partition UUIDs are derived. */
@@ -31,7 +37,7 @@ export interface FakeDisk {
 
 export interface FakeMirror {
   readonly host: FakeHost;
-  readonly disks: readonly [FakeDisk, FakeDisk];
+  readonly disks: readonly [FakeMirrorDisk, FakeMirrorDisk];
   /** Returns true once every array is writable, which lets a resync proceed. */
   readonly isCopying: () => boolean;
   /** Updates the fake sysfs and /dev after a test has changed the disks. */
@@ -40,10 +46,10 @@ export interface FakeMirror {
   readonly reboot: () => void;
 }
 
-const numberOf = (role: string): number => PARTITIONS.find((each) => each.role === role)?.number ?? 0;
+const numberOf = (role: string): number => SYSTEM_PARTITIONS.find((each) => each.role === role)?.number ?? 0;
 
 export function fakeMirror(env: string): FakeMirror {
-  const disk = (name: string, installation: string): FakeDisk => ({
+  const disk = (name: string, installation: string): FakeMirrorDisk => ({
     name,
     installation,
     isThere: true,
@@ -55,24 +61,24 @@ export function fakeMirror(env: string): FakeMirror {
     isFat: true,
     esp: new Map([
       ["EFI/BOOT/BOOTX64.EFI", "shim"],
-      ["corium/id.cfg", `set installation=${INSTALLATION}\n`],
+      ["corium/id.cfg", `set installation=${MIRROR_INSTALLATION_ID}\n`],
       ["corium/env", env],
     ]),
   });
-  const disks = [disk("vda", INSTALLATION), disk("vdb", twinOf(INSTALLATION))] as const;
-  const presentDisks = (): readonly FakeDisk[] => disks.filter(({ isThere }) => isThere);
-  const mounts = new Map<string, FakeDisk>();
+  const disks = [disk("vda", MIRROR_INSTALLATION_ID), disk("vdb", deriveMirrorTwinId(MIRROR_INSTALLATION_ID))] as const;
+  const presentDisks = (): readonly FakeMirrorDisk[] => disks.filter(({ isThere }) => isThere);
+  const mounts = new Map<string, FakeMirrorDisk>();
   /** The arrays that have been written to. State and data are written from their first mount. */
   const written = new Set(["/dev/md124", "/dev/md125"]);
-  const diskOf = (path: string): FakeDisk | undefined =>
+  const diskOf = (path: string): FakeMirrorDisk | undefined =>
     presentDisks().find(
       ({ name, installation }) =>
         path.startsWith(`/dev/${name}`) ||
-        Object.values(partUuidsOf(installation)).some((partUuid) => path.endsWith(partUuid)),
+        Object.values(derivePartitionUuids(installation)).some((partUuid) => path.endsWith(partUuid)),
     );
-  const roleOf = ({ installation }: FakeDisk, path: string): MirroredRole | undefined =>
+  const roleOf = ({ installation }: FakeMirrorDisk, path: string): MirroredRole | undefined =>
     MIRRORED_ROLES.find(
-      (role) => path.endsWith(String(numberOf(role))) || path.endsWith(partUuidsOf(installation)[role]),
+      (role) => path.endsWith(String(numberOf(role))) || path.endsWith(derivePartitionUuids(installation)[role]),
     );
   /** `/dev/vda` holds the boot code, and `/dev/vda1` the core image. */
   const part = (path: string): "code" | "core" => (path.endsWith("1") ? "core" : "code");
@@ -86,14 +92,15 @@ export function fakeMirror(env: string): FakeMirror {
         type: "disk",
         size: 6 * 1024 ** 3,
         "log-sec": 512,
-        children: PARTITIONS.map((each) => ({
+        children: SYSTEM_PARTITIONS.map((each) => ({
           name: `${name}${each.number}`,
           kname: `${name}${each.number}`,
           path: `/dev/${name}${each.number}`,
           type: "part",
           size: 1,
           partn: each.number,
-          partuuid: each.role === "bios" ? guidOf(installation) : partUuidsOf(installation)[each.role],
+          partuuid:
+            each.role === "bios" ? formatHexAsGuid(installation) : derivePartitionUuids(installation)[each.role],
           partlabel: each.name,
         })),
       })),
@@ -107,11 +114,12 @@ export function fakeMirror(env: string): FakeMirror {
       if (found === undefined || role === undefined) return { exitCode: 1 };
       const state = found.hasRunAlone ? "A." : "AA";
       return argv.includes("--export")
-        ? `MD_UUID=${arrayUuidOf(INSTALLATION, role)}\n`
+        ? `MD_UUID=${deriveSystemArrayUuid(MIRROR_INSTALLATION_ID, role)}\n`
         : `   Array State : ${state} ('A' == active, '.' == missing, 'R' == replacing)\n`;
     }
     if (argv.includes("--detail")) {
-      const role = MIRRORED_ROLES.find((each) => path.endsWith(arrayUuidOf(INSTALLATION, each))) ?? "data";
+      const role =
+        MIRRORED_ROLES.find((each) => path.endsWith(deriveSystemArrayUuid(MIRROR_INSTALLATION_ID, each))) ?? "data";
       const members = disks.filter(({ state }) => state !== "out").map(({ name }) => `${name}${numberOf(role)}`);
       return members
         .map((each, index) => `MD_DEVICE_${each}_ROLE=${index}\nMD_DEVICE_${each}_DEV=/dev/${each}\n`)
@@ -203,21 +211,25 @@ export function fakeMirror(env: string): FakeMirror {
   const show = (): void => {
     for (const path of [...host.paths("/sys/block/"), ...host.paths("/sys/class/block/")]) host.drop(path);
     for (const { name, installation } of presentDisks()) {
-      for (const { role, number } of PARTITIONS) {
-        const link = `/dev/disk/by-partuuid/${partUuidsOf(installation)[role]}`;
+      for (const { role, number } of SYSTEM_PARTITIONS) {
+        const link = `/dev/disk/by-partuuid/${derivePartitionUuids(installation)[role]}`;
         host.put(link, "", { kind: "symlink", target: `/dev/${name}${number}` });
         host.put(`/dev/${name}${number}`, "");
       }
       host.put(`/sys/block/${name}/size`, "1");
-      for (const { number } of PARTITIONS) host.put(`/sys/class/block/${name}${number}/partition`, String(number));
+      for (const { number } of SYSTEM_PARTITIONS)
+        host.put(`/sys/class/block/${name}${number}/partition`, String(number));
     }
     MIRRORED_ROLES.forEach((role, index) => {
       const array = `/sys/block/md${120 + index}/md`;
-      const link = `/dev/disk/by-id/md-uuid-${arrayUuidOf(INSTALLATION, role)}`;
+      const link = `/dev/disk/by-id/md-uuid-${deriveSystemArrayUuid(MIRROR_INSTALLATION_ID, role)}`;
       host.put(link, "", { kind: "symlink", target: `/dev/md${120 + index}` });
       host.put(`/dev/md${120 + index}`, "");
       host.put(`${array}/array_state`, written.has(`/dev/md${120 + index}`) ? "clean\n" : "read-auto\n");
-      host.put(`${array}/uuid`, `${guidOf(arrayUuidOf(INSTALLATION, role).replaceAll(":", ""))}\n`);
+      host.put(
+        `${array}/uuid`,
+        `${formatHexAsGuid(deriveSystemArrayUuid(MIRROR_INSTALLATION_ID, role).replaceAll(":", ""))}\n`,
+      );
       for (const { name, state } of disks.filter((each) => each.state !== "out"))
         host.put(`${array}/dev-${name}${numberOf(role)}/state`, `${state}\n`);
     });

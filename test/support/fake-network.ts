@@ -4,7 +4,7 @@
  */
 import type { FakeHost } from "./fake-host.ts";
 
-export const CARDS = { eno1: "52:54:00:00:00:01", eno2: "52:54:00:00:00:02" } as const;
+export const FAKE_INTERFACE_MACS = { eno1: "52:54:00:00:00:01", eno2: "52:54:00:00:00:02" } as const;
 
 export interface FakeNetwork {
   /** The DHCP lease of eno1 unless a file turns DHCP off for it. The gateway is 192.0.2.1. */
@@ -32,7 +32,7 @@ export function fakeNetwork(host: FakeHost): FakeNetwork {
     for (const path of host.paths("/etc/systemd/network")) {
       const text = host.text(path) ?? "";
       const [id = ""] = valuesOf(text, "(?:Name|PermanentMACAddress)");
-      const name = Object.entries(CARDS).find(([, mac]) => mac === id)?.[0] ?? id;
+      const name = Object.entries(FAKE_INTERFACE_MACS).find(([, mac]) => mac === id)?.[0] ?? id;
       if (path.endsWith(".network")) loaded.set(name, text);
       else if (!network.devices.has(name)) network.devices.set(name, text);
       for (const mtu of valuesOf(text, "MTUBytes")) network.mtus.set(name, Number(mtu));
@@ -66,7 +66,7 @@ export function fakeNetwork(host: FakeHost): FakeNetwork {
     ...more,
   });
   const links = (): readonly object[] => [
-    ...Object.entries(CARDS).map(([name, address]) => linkOf(name, { address })),
+    ...Object.entries(FAKE_INTERFACE_MACS).map(([name, address]) => linkOf(name, { address })),
     ...[...network.devices].map(([name, text]) => linkOf(name, { linkinfo: { info_kind: valuesOf(text, "Kind")[0] } })),
     linkOf("kube-bridge", { linkinfo: { info_kind: "bridge" } }),
   ];

@@ -8,7 +8,7 @@ import type { FakeKube } from "./fake-kube.ts";
 
 const pem = (label: string): string => btoa(`-----BEGIN ${label}-----\nfake\n-----END ${label}-----\n`);
 
-export const KUBECONFIG = JSON.stringify({
+export const FAKE_KUBECONFIG = JSON.stringify({
   clusters: [{ cluster: { server: "https://api.example.net:6443", "certificate-authority-data": pem("CERTIFICATE") } }],
   users: [{ user: { "client-certificate-data": pem("CERTIFICATE"), "client-key-data": pem("PRIVATE KEY") } }],
 });

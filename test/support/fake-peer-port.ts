@@ -1,10 +1,10 @@
 import { K0S_DATA } from "../../k0s/paths.ts";
 import { ok } from "../../lib/core/result.ts";
-import { createAuthority, issue } from "../qemu/k0s-sim/certificates.ts";
+import { createSimAuthority, issueSimCertificate } from "../qemu/k0s-sim/certificates.ts";
 import type { FakeHost } from "./fake-host.ts";
 
 const ADDRESS = "192.0.2.1";
-const peer = await issue(await createAuthority("etcd-ca"), {
+const peer = await issueSimCertificate(await createSimAuthority("etcd-ca"), {
   commonName: ADDRESS,
   organization: "etcd-peer",
   sans: [ADDRESS],

@@ -3,7 +3,13 @@
  * changes.
  */
 import { K0S_MANIFESTS } from "../../k0s/paths.ts";
-import { kindKey, objectsIn, type ObjectId, shownName, type WantedObject } from "../../k0s/objects/wanted.ts";
+import {
+  apiKindKey,
+  parseManifestObjects,
+  type KubernetesObjectId,
+  formatObjectName,
+  type ManifestObject,
+} from "../../k0s/objects/wanted.ts";
 import type { FakeHost, FakeProgram } from "./fake-host.ts";
 
 const SECOND = 1_000;
@@ -19,25 +25,25 @@ export interface FakeStacks {
   /** Maps an object's display name to the reason why the cluster rejects it. */
   readonly refused: Map<string, string>;
   /** The objects in the cluster, by display name. */
-  readonly there: ReadonlyMap<string, WantedObject>;
+  readonly there: ReadonlyMap<string, ManifestObject>;
   readonly tries: () => number;
 }
 
 export function fakeStacks(): FakeStacks {
   const unknownKinds = new Set<string>();
   const refused = new Map<string, string>();
-  const there = new Map<string, WantedObject>();
+  const there = new Map<string, ManifestObject>();
   const lines: { readonly atMs: number; readonly text: string }[] = [];
   /** For each stack, the change that k0s is applying and the number of attempts made. */
   const runs = new Map<string, { readonly stamp: string; readonly beganMs: number; tried: number }>();
   let tries = 0;
 
-  function apply(stack: string, wanted: readonly WantedObject[], atMs: number, isLast: boolean): boolean {
+  function apply(stack: string, wanted: readonly ManifestObject[], atMs: number, isLast: boolean): boolean {
     tries += 1;
     const errors = wanted.flatMap((object) => {
-      const name = shownName(object);
+      const name = formatObjectName(object);
       const reason = refused.get(name);
-      if (unknownKinds.has(kindKey(object))) {
+      if (unknownKinds.has(apiKindKey(object))) {
         return [`mapping error: no matches for kind "${object.kind}" in version "${object.apiVersion}"`];
       }
       if (reason !== undefined) return [`cannot create resource ${object.name}: ${reason}`];
@@ -66,7 +72,7 @@ export function fakeStacks(): FakeStacks {
       const known = runs.get(stack);
       const run = known?.stamp === stamp ? known : { stamp, beganMs: touchedMs + SECOND, tried: 0 };
       runs.set(stack, run);
-      const wanted = files.flatMap((path) => objectsIn(fake.text(path) ?? ""));
+      const wanted = files.flatMap((path) => parseManifestObjects(fake.text(path) ?? ""));
       for (const [index, afterMs] of TRIES_MS.entries()) {
         const atMs = run.beganMs + afterMs;
         if (index < run.tried || atMs > fake.clock.nowMs()) continue;
@@ -77,10 +83,10 @@ export function fakeStacks(): FakeStacks {
   }
 
   function find(query: string): ReturnType<FakeProgram> {
-    const requested: readonly ObjectId[] = objectsIn(query);
-    const unknown = requested.filter((object) => unknownKinds.has(kindKey(object)));
+    const requested: readonly KubernetesObjectId[] = parseManifestObjects(query);
+    const unknown = requested.filter((object) => unknownKinds.has(apiKindKey(object)));
     const items = requested.flatMap((object) => {
-      const copy = there.get(shownName(object));
+      const copy = there.get(formatObjectName(object));
       if (copy === undefined) return [];
       const { apiVersion, kind, name, namespace, whole } = copy;
       const annotations = { "k0s.k0sproject.io/last-applied-configuration": JSON.stringify(whole) };

@@ -4,14 +4,14 @@ import { appError } from "../../lib/core/app-error.ts";
 import type { Systemd, UnitStatus } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { err, ok } from "../../lib/core/result.ts";
-import type { Call } from "./fake-call.ts";
+import type { TrackedHostCall } from "./fake-call.ts";
 import type { FakeHost, FakeUnit } from "./fake-host-model.ts";
 
 /** The RestartSec of the units that `k0s install` writes. */
 const RESTART_MS = 10_000;
 
 export interface FakeSystemdOptions {
-  readonly call: Call;
+  readonly call: TrackedHostCall;
   readonly hasFile: (path: string) => boolean;
   readonly host: () => FakeHost;
   /** Defines the behavior of a unit that is known only from its unit file. */

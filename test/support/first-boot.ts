@@ -2,12 +2,12 @@
  * A fake machine before its first boot, for end-to-end bootstrap tests. Disks are modeled coarsely, while k0s and the
  * files behave as on a node.
  */
-import type { Source } from "../../config/source.ts";
-import type { Disk, Inventory } from "../../lib/core/disk.ts";
+import type { DocumentSearchResult } from "../../config/source.ts";
+import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
-import type { Executors, StepContext } from "../../lib/core/step.ts";
+import type { StepExecutorsByKind, StepContext } from "../../lib/core/step.ts";
 import type { StorageStep } from "../../provision/storage/plan.ts";
-import type { State } from "../../state/open.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 import type { FakeHost } from "./fake-host.ts";
 import type { BootstrapServices } from "../../supervisor/first-boot/bootstrap-services.ts";
 import { gzipSync } from "node:zlib";
@@ -15,28 +15,28 @@ import { findDocument } from "../../config/find-document.ts";
 import { k0sExecutors } from "../../k0s/run-steps.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
-import { luksExecutors } from "../../luks/run-steps.ts";
-import { nodeExecutors } from "../../provision/first-boot/steps.ts";
+import { luksStepExecutors } from "../../luks/run-steps.ts";
+import { createNodeStepExecutors } from "../../provision/first-boot/steps.ts";
 import { wireguardExecutors } from "../../wireguard/run-steps.ts";
-import { memoryState } from "../../state/open.ts";
+import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "./fake-host.ts";
 import { fakeK0s } from "./fake-k0s.ts";
-import { machine } from "../machines/machines.ts";
+import { getRecordedInventory } from "../machines/machines.ts";
 import { parseBootstrapStatus } from "../../supervisor/node/bootstrap-status.ts";
-import { createReporter } from "../../supervisor/first-boot/reporter.ts";
-import { checkFiles, writeFiles } from "../../lib/files/write.ts";
+import { createBootstrapReporter } from "../../supervisor/first-boot/reporter.ts";
+import { checkFilesUpToDate, writeFiles } from "../../lib/files/write.ts";
 
 /** The fake machine and its disk state, which is reduced to array members and the filesystem on the array. */
-export interface World {
+export interface FirstBootMachine {
   readonly host: FakeHost;
-  readonly state: State;
+  readonly state: NodeStateStore;
   readonly members: Map<string, string>;
   filesystem: string | undefined;
   readonly destroyed: string[];
   isMounted: boolean;
 }
 
-export const paths = nodePaths();
+export const firstBootPaths = nodePaths();
 const addresses = JSON.stringify([
   { ifname: "lo", flags: ["LOOPBACK", "UP"], addr_info: [] },
   {
@@ -46,16 +46,19 @@ const addresses = JSON.stringify([
   },
 ]);
 
-export const plain = `role: single
+export const RAID_NODE_DOCUMENT = `role: single
 raid:
   - {name: data, level: 1, devices: [{serial: A}, {serial: B}], mountPoint: /var/lib/k0s}
 upgrades: {automatic: download, schedule: "Sun 03:00"}
 `;
 
-export function world(document: string | undefined, more: Readonly<Record<string, string>> = {}): World {
-  const state = memoryState();
+export function createFirstBootMachine(
+  document: string | undefined,
+  more: Readonly<Record<string, string>> = {},
+): FirstBootMachine {
+  const state = createInMemoryState();
   const k0s = fakeK0s();
-  const created: World = {
+  const created: FirstBootMachine = {
     state,
     members: new Map(),
     filesystem: undefined,
@@ -98,7 +101,7 @@ export function world(document: string | undefined, more: Readonly<Record<string
 }
 
 /** Simulates each storage step with a single call. The storage modules have their own crash tests. */
-function storageExecutors(target: World): Executors<StorageStep> {
+function storageExecutors(target: FirstBootMachine): StepExecutorsByKind<StorageStep> {
   const runStorageCommand = async ({ host }: StepContext, ...argv: string[]) => {
     await host.exec({ argv: ["storage", ...argv] });
     return ok(undefined);
@@ -117,7 +120,7 @@ function storageExecutors(target: World): Executors<StorageStep> {
     },
     "disk:mount": {
       argv: () => [],
-      check: async ({ files }, { host }) => (target.isMounted ? checkFiles(host, files) : state(false)),
+      check: async ({ files }, { host }) => (target.isMounted ? checkFilesUpToDate(host, files) : state(false)),
       run: async ({ files }, context) => {
         await writeFiles(context.host, files);
         return runStorageCommand(context, "mount");
@@ -141,18 +144,18 @@ function storageExecutors(target: World): Executors<StorageStep> {
     },
     "raid:config": {
       argv: () => [],
-      check: async ({ files }, { host }) => checkFiles(host, files),
+      check: async ({ files }, { host }) => checkFilesUpToDate(host, files),
       run: async ({ files }, { host }) => {
         await writeFiles(host, files);
         return ok(undefined);
       },
     },
-    ...luksExecutors,
+    ...luksStepExecutors,
   };
 }
 
-function inventoryOf(target: World): Inventory {
-  const blank = machine("blank-pair");
+function inventoryOf(target: FirstBootMachine): DiskInventory {
+  const blank = getRecordedInventory("blank-pair");
   const uuids = [...new Set(target.members.values())];
   const disks = blank.disks.map((disk): Disk => {
     const uuid = target.members.get(disk.identity.serial ?? "");
@@ -175,16 +178,19 @@ function inventoryOf(target: World): Inventory {
   return { disks, arrays, unknown: [] };
 }
 
-export function services(target: World, changes: Partial<BootstrapServices> = {}): BootstrapServices {
+export function createFakeBootstrapServices(
+  target: FirstBootMachine,
+  changes: Partial<BootstrapServices> = {},
+): BootstrapServices {
   const { host, state } = target;
   const boot: BootFacts = { mode: "disk" };
   return {
-    host: withLinks(host),
-    paths,
+    host: withEnableSymlinks(host),
+    paths: firstBootPaths,
     boot,
     version: "0.1.0",
     cmdline: "",
-    reporter: createReporter(host.files, paths.runDir, "bootstrap", () => undefined),
+    reporter: createBootstrapReporter(host.files, firstBootPaths.runDir, "bootstrap", () => undefined),
     // Every simulated process is this one, so treat any running operation as left by a dead process.
     state: {
       ...state,
@@ -196,10 +202,10 @@ export function services(target: World, changes: Partial<BootstrapServices> = {}
         },
       },
     },
-    findDocument: (): Promise<Source> => findDocument(host, { paths, boot, cmdline: "" }),
+    findDocument: (): Promise<DocumentSearchResult> => findDocument(host, { paths: firstBootPaths, boot, cmdline: "" }),
     readInventory: async () => ok(inventoryOf(target)),
     executors: (ports) => ({
-      ...nodeExecutors(ports),
+      ...createNodeStepExecutors(ports),
       ...storageExecutors(target),
       ...wireguardExecutors,
       ...k0sExecutors,
@@ -215,7 +221,7 @@ export function services(target: World, changes: Partial<BootstrapServices> = {}
  * Makes `enable` create the symlink as `systemctl enable` does, because that link must be persisted. The plain fake
  * only sets a flag.
  */
-export function withLinks(host: FakeHost): FakeHost {
+export function withEnableSymlinks(host: FakeHost): FakeHost {
   const enable = async (unit: string) => {
     const enabled = await host.systemd.enable(unit);
     const target = `/etc/systemd/system/${unit}`;
@@ -225,7 +231,7 @@ export function withLinks(host: FakeHost): FakeHost {
   return { ...host, systemd: { ...host.systemd, enable } };
 }
 
-export function joinToken(user: string, ca: string, server = "https://192.0.2.10:6443"): string {
+export function createFakeJoinToken(user: string, ca: string, server = "https://192.0.2.10:6443"): string {
   const authority = Buffer.from(ca).toString("base64");
   const kubeconfig = {
     clusters: [{ cluster: { server, "certificate-authority-data": authority } }],
@@ -236,19 +242,20 @@ export function joinToken(user: string, ca: string, server = "https://192.0.2.10
   return gzipSync(JSON.stringify(kubeconfig)).toString("base64");
 }
 
-export const statusOf = ({ host }: World) => parseBootstrapStatus(host.text("/run/corium/bootstrap.json") ?? "");
+export const readFakeBootstrapStatus = ({ host }: FirstBootMachine) =>
+  parseBootstrapStatus(host.text("/run/corium/bootstrap.json") ?? "");
 /**
  * Captures what defines the node: persistent files, disks, the k0s unit and database records. UUIDs differ between
  * runs, so they are numbered in order of appearance, which keeps their cross-references comparable.
  */
-export function nodeOf(target: World): unknown {
+export function snapshotNodeState(target: FirstBootMachine): unknown {
   const names = new Map<string, string>();
   const node = {
     members: [...target.members].toSorted(([a], [b]) => a.localeCompare(b)),
     filesystem: target.filesystem,
     kept: target.host.paths("/var/lib/corium/etc").map((path) => [path, target.host.text(path)]),
     k0s: target.host.unitTable.get("k0scontroller.service")?.activeState,
-    marker: target.host.text(paths.marker) !== undefined,
+    marker: target.host.text(firstBootPaths.marker) !== undefined,
     baseline: target.state.baseline.get()?.hostname,
     operations: target.state.operations.list().map(({ kind, phase }) => [kind, phase]),
     owned: target.state.owned.list().map(({ name, uuid, filesystemUuid }) => [name, uuid, filesystemUuid]),
@@ -263,7 +270,7 @@ export function nodeOf(target: World): unknown {
   });
 }
 
-export function powerOn(target: World): void {
+export function powerOnFirstBootMachine(target: FirstBootMachine): void {
   target.isMounted = false;
   target.host.boot();
   // The fake remembers that a unit was enabled, but real systemd looks for the symlink, which must have been persisted.

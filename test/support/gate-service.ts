@@ -3,10 +3,10 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ApplyDependencies } from "../../apply/service/model.ts";
-import { ANY_TIME, parseDocument } from "../../config/load.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
 import { renderNode } from "../../provision/parts/render.ts";
-import { isOver, type Operation } from "../../state/model.ts";
-import { memoryState, openState, type State } from "../../state/open.ts";
+import { isOperationFinished, type Operation } from "../../state/model.ts";
+import { createInMemoryState, openState, type NodeStateStore } from "../../state/open.ts";
 import { fakeHost, type FakeHost } from "./fake-host.ts";
 import { type FakeK0s, fakeK0s } from "./fake-k0s.ts";
 import { recordBaseline } from "./in-service.ts";
@@ -15,7 +15,7 @@ import { sha256Of } from "../../lib/core/sha256.ts";
 const directories: string[] = [];
 
 /** Removes the temporary directories of all test nodes. Call it in `afterEach`. */
-export function removeServices(): void {
+export function cleanUpApplyTestNodes(): void {
   for (const directory of directories.splice(0)) rmSync(directory, { recursive: true });
 }
 
@@ -23,7 +23,7 @@ export function removeServices(): void {
 const withPersistentCopy = (path: string): readonly string[] =>
   path.startsWith("/etc/") ? [path, `/var/lib/corium${path}`] : [path];
 
-export interface GateService {
+export interface ApplyTestNode {
   readonly fake: FakeHost;
   readonly dependencies: ApplyDependencies;
   /**
@@ -31,23 +31,23 @@ export interface GateService {
    * reboot.
    */
   reopen(bootId?: string): ApplyDependencies;
-  state(): State;
+  state(): NodeStateStore;
 }
 
 /**
  * Creates a node that runs the `before` document. `isInMemory` uses an in-memory database that is never closed, for
  * tests that reopen it a thousand times.
  */
-export function gateService(
+export function createApplyTestNode(
   before: string,
   k0s: FakeK0s = fakeK0s({ slowness: 0 }),
   { isInMemory = false }: { readonly isInMemory?: boolean } = {},
-): GateService {
+): ApplyTestNode {
   const directory = mkdtempSync(join(tmpdir(), "corium-apply-"));
   directories.push(directory);
   const paths = { database: join(directory, "corium.db"), marker: join(directory, "marker") };
-  const memory = isInMemory ? memoryState() : undefined;
-  const open = (): State => {
+  const memory = isInMemory ? createInMemoryState() : undefined;
+  const open = (): NodeStateStore => {
     if (memory !== undefined) return memory;
     const state = openState(paths);
     if (!state.ok) throw new Error(state.error.message);
@@ -55,7 +55,7 @@ export function gateService(
   };
   let state = open();
   const fake = fakeHost({ programs: { k0s: k0s.program } });
-  const { document } = parseDocument(before, { nowMs: ANY_TIME });
+  const { document } = parseDocument(before, { nowMs: ALREADY_APPLIED_TIME });
   if (document === undefined) throw new Error("not valid");
   const rendered: Record<string, string> = {};
   for (const file of renderNode({ document, hostname: "n1", machineId: "m", addresses: {} }).files) {
@@ -95,7 +95,7 @@ export function gateService(
       const alive = new Set<string>();
       const { operations } = opened;
       const abandoned = (): readonly Operation[] =>
-        operations.list().filter(({ id, phase }) => !isOver(phase) && !alive.has(id));
+        operations.list().filter(({ id, phase }) => !isOperationFinished(phase) && !alive.has(id));
       const adopt = (id: string, atMs: number): void => {
         alive.add(id);
         operations.adopt(id, atMs);

@@ -2,16 +2,19 @@
 import { parseDocument } from "../../config/load.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
-import { memoryState } from "../../state/open.ts";
-import { beginAddition } from "../../supervisor/operations/disk-add/carry-out.ts";
-import { lookAtAddition } from "../../supervisor/operations/disk-add/look.ts";
-import type { DiskAdding } from "../../supervisor/operations/disk-add/model.ts";
+import { createInMemoryState } from "../../state/open.ts";
+import { startDiskAddition } from "../../supervisor/operations/disk-add/carry-out.ts";
+import { previewDiskAddition } from "../../supervisor/operations/disk-add/look.ts";
+import type { DiskAddPorts } from "../../supervisor/operations/disk-add/model.ts";
 import { recordBaseline } from "./in-service.ts";
 
-export const BARE = "role: single\nnode: { name: n1 }\n";
+export const DOCUMENT_WITHOUT_STORAGE = "role: single\nnode: { name: n1 }\n";
 
-export function growingNode(machine: Pick<DiskAdding, "host" | "inventory">, text = BARE): DiskAdding {
-  const state = memoryState();
+export function createDiskAddTestNode(
+  machine: Pick<DiskAddPorts, "host" | "inventory">,
+  text = DOCUMENT_WITHOUT_STORAGE,
+): DiskAddPorts {
+  const state = createInMemoryState();
   recordBaseline(state, text);
   // Every simulated process is this one, so treat any running operation as left by a dead process.
   const abandoned = () => [state.operations.running()].filter((each) => each !== undefined);
@@ -26,11 +29,15 @@ export function growingNode(machine: Pick<DiskAdding, "host" | "inventory">, tex
 }
 
 /** Plans and confirms a storage addition and waits for it to finish. Returns the reason if it was refused or failed. */
-export async function addStorage(node: DiskAdding, text: string, isOwnLost = false): Promise<string | undefined> {
-  const planned = await lookAtAddition(node, { text, isOwnLost });
+export async function addStorageAndWait(
+  node: DiskAddPorts,
+  text: string,
+  isOwnLost = false,
+): Promise<string | undefined> {
+  const planned = await previewDiskAddition(node, { text, isOwnLost });
   if (planned.kind === "refused")
     return [planned.body.error, ...(planned.body.problems ?? []).map(formatFinding)].join("\n");
-  const started = beginAddition(node, planned, { kind: "local" });
+  const started = startDiskAddition(node, planned, { kind: "local" });
   if (started.kind === "busy") return started.message;
   await started.ended;
   return node.state.operations.get(started.operation)?.failureReason;

@@ -1,10 +1,10 @@
 /** Extracts the fenced code blocks from the guides. */
 import { join } from "node:path";
 
-export const root = join(import.meta.dir, "../..");
+export const repositoryRoot = join(import.meta.dir, "../..");
 
 /** The user-facing guides. architecture.md and the generated pages have their own tests. */
-export const guides = [
+export const guidePaths = [
   "README.md",
   "docs/first-node.md",
   "docs/cctl.md",
@@ -14,9 +14,14 @@ export const guides = [
 ] as const;
 
 /** The guides, plus the pages that have no commands to follow. */
-export const pages = [...guides, "docs/overlay-and-ha.md", "docs/handover.md", "docs/monitoring.md"] as const;
+export const checkedDocPaths = [
+  ...guidePaths,
+  "docs/overlay-and-ha.md",
+  "docs/handover.md",
+  "docs/monitoring.md",
+] as const;
 
-export interface Block {
+export interface GuideCodeBlock {
   readonly page: string;
   readonly line: number;
   /** `sh` is run by a test, `yaml` is a valid document (`file=` saves it), `text` is example output. */
@@ -25,8 +30,8 @@ export interface Block {
   readonly text: string;
 }
 
-export function blocksOf(page: string, source: string): readonly Block[] {
-  const blocks: Block[] = [];
+export function parseCodeBlocks(page: string, source: string): readonly GuideCodeBlock[] {
+  const blocks: GuideCodeBlock[] = [];
   for (const match of source.matchAll(/^```(.*)\n([\s\S]*?)^```$/gm)) {
     const [kind = "", ...rest] = (match[1] ?? "").trim().split(" ");
     const file = rest.find((word) => word.startsWith("file="))?.slice(5);
@@ -36,12 +41,12 @@ export function blocksOf(page: string, source: string): readonly Block[] {
   return blocks;
 }
 
-export async function readGuide(page: string): Promise<readonly Block[]> {
-  return blocksOf(page, await Bun.file(join(root, page)).text());
+export async function readGuideCodeBlocks(page: string): Promise<readonly GuideCodeBlock[]> {
+  return parseCodeBlocks(page, await Bun.file(join(repositoryRoot, page)).text());
 }
 
 /** Splits a block into commands, one per line. Guides avoid shell quoting, so that their commands are easy to type. */
-export const commandsOf = (block: Block): readonly (readonly string[])[] =>
+export const parseBlockCommands = (block: GuideCodeBlock): readonly (readonly string[])[] =>
   block.text
     .split("\n")
     .filter((line) => line.trim() !== "" && !line.startsWith("#"))

@@ -1,11 +1,11 @@
 /** Writes the database records of a bootstrapped node. */
 import { RENDER_VERSION } from "../../apply/render-version.ts";
 import type { Baseline } from "../../state/model.ts";
-import type { State } from "../../state/open.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 
 /** Records `text` as the document that the node runs. `overrides` replaces the default baseline fields. */
 export function recordBaseline(
-  state: Pick<State, "documents" | "baseline">,
+  state: Pick<NodeStateStore, "documents" | "baseline">,
   text: string,
   overrides: Partial<Omit<Baseline, "document">> = {},
 ): void {

@@ -6,20 +6,20 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { nodePaths } from "../../lib/core/paths.ts";
-import { openState, type State } from "../../state/open.ts";
+import { openState, type NodeStateStore } from "../../state/open.ts";
 import { recordBaseline } from "./in-service.ts";
 
-export interface Answer {
+export interface LiveDaemonResponse {
   readonly status: number;
   readonly body: Readonly<Record<string, unknown>>;
   readonly etag: string | undefined;
 }
 
-export interface LiveProgram {
+export interface LiveDaemon {
   readonly stateDir: string;
   /** The daemon's database, opened a second time by the test. */
-  readonly state: State;
-  post(path: string, body: object, headers?: Readonly<Record<string, string>>): Promise<Answer>;
+  readonly state: NodeStateStore;
+  post(path: string, body: object, headers?: Readonly<Record<string, string>>): Promise<LiveDaemonResponse>;
   /** Fetches a route that returns one JSON object per line. */
   lines(path: string): Promise<readonly Readonly<Record<string, unknown>>[]>;
   stop(): Promise<number>;
@@ -28,7 +28,7 @@ export interface LiveProgram {
 const MAIN = join(import.meta.dir, "../../main.ts");
 
 /** Starts the daemon with `document` recorded as its baseline. The records contain nothing from the test machine. */
-export async function startProgram(document: string): Promise<LiveProgram> {
+export async function startLiveDaemon(document: string): Promise<LiveDaemon> {
   const stateDir = mkdtempSync(join(tmpdir(), "corium-live-"));
   const paths = nodePaths(stateDir, `${stateDir}/run`);
   mkdirSync(dirname(paths.database), { recursive: true });

@@ -2,23 +2,23 @@
  * Sample arguments for every message in the catalog, used by the reference docs and the wording tests. A message
  * without a sample does not compile.
  */
-import { calendarSays } from "../../config/messages/calendar.ts";
-import type { Problem } from "../../config/messages/codes.ts";
-import { decodeSays } from "../../config/messages/decode.ts";
-import { hostSays } from "../../config/messages/host.ts";
-import { kindHint, kindName } from "../../config/messages/kinds.ts";
-import { linkSays } from "../../config/messages/links.ts";
-import { outboundSays } from "../../config/messages/outbound.ts";
-import { rangeName, ruleSays } from "../../config/messages/rules.ts";
-import { valueSays } from "../../config/messages/values.ts";
+import { calendarMessages } from "../../config/messages/calendar.ts";
+import type { ValidationProblem } from "../../config/messages/codes.ts";
+import { decodeMessages } from "../../config/messages/decode.ts";
+import { hostMessages } from "../../config/messages/host.ts";
+import { valueTypeHints, valueTypeNames } from "../../config/messages/kinds.ts";
+import { linkMessages } from "../../config/messages/links.ts";
+import { outboundMessages } from "../../config/messages/outbound.ts";
+import { ipRangeNames, ruleMessages } from "../../config/messages/rules.ts";
+import { valueMessages } from "../../config/messages/values.ts";
 
-type Catalogue = Readonly<Record<string, (...args: never[]) => Problem>>;
+type Catalogue = Readonly<Record<string, (...args: never[]) => ValidationProblem>>;
 /** A message has several samples if its wording depends on its arguments. */
 type Samples<T extends Catalogue> = { readonly [K in keyof T]: readonly Parameters<T[K]>[] };
 
 const KEY_FIELDS = ["name", "endpoint", "subjectAltNames"];
 
-const decodeSamples: Samples<typeof decodeSays> = {
+const decodeSamples: Samples<typeof decodeMessages> = {
   unreadable: [["ENOENT"], ["EACCES"]],
   tooLarge: [[]],
   notUtf8: [[]],
@@ -33,12 +33,12 @@ const decodeSamples: Samples<typeof decodeSays> = {
   syntax: [["BAD_INDENT"], ["BAD_SCALAR_START"], ["BLOCK_AS_IMPLICIT_KEY"], ["MISSING_CHAR"], ["OPEN_BRACKET"]],
   moreProblems: [[23]],
   emptyDocument: [[]],
-  notAMap: [[kindName.list]],
+  notAMap: [[valueTypeNames.list]],
   noConfiguration: [
     [undefined, undefined],
     ["rolle", "role"],
   ],
-  coriumNotAMap: [[kindName.nothing]],
+  coriumNotAMap: [[valueTypeNames.nothing]],
   coriumTwice: [[3]],
   foreignKeys: [[["users", "write_files"]]],
   duplicateKey: [[1]],
@@ -48,9 +48,9 @@ const decodeSamples: Samples<typeof decodeSays> = {
   unknownKey: [
     ["nmae", "name", KEY_FIELDS, undefined],
     ["color", undefined, KEY_FIELDS, undefined],
-    ["name", undefined, KEY_FIELDS, kindHint.below("name", "node")],
+    ["name", undefined, KEY_FIELDS, valueTypeHints.below("name", "node")],
     [undefined, undefined, KEY_FIELDS, undefined],
-    ["ha", undefined, KEY_FIELDS, kindHint.topLevel("ha")],
+    ["ha", undefined, KEY_FIELDS, valueTypeHints.topLevel("ha")],
     ["<<", undefined, KEY_FIELDS, undefined],
   ],
   valueless: [
@@ -59,16 +59,16 @@ const decodeSamples: Samples<typeof decodeSays> = {
   ],
   missing: [["name"]],
   wrongType: [
-    [kindName.text, kindName.the("number", "1.10"), kindHint.quoteText("1.10", undefined)],
-    [kindName.boolean, kindName.theText("yes"), kindHint.oldBoolean(true)],
-    [kindName.number, kindName.theText("7"), kindHint.unquote],
-    [kindName.list, kindName.map, kindHint.listEntries],
+    [valueTypeNames.text, valueTypeNames.the("number", "1.10"), valueTypeHints.quoteText("1.10", undefined)],
+    [valueTypeNames.boolean, valueTypeNames.theText("yes"), valueTypeHints.oldBoolean(true)],
+    [valueTypeNames.number, valueTypeNames.theText("7"), valueTypeHints.unquote],
+    [valueTypeNames.list, valueTypeNames.map, valueTypeHints.listEntries],
   ],
   notOneOf: [[["nvme", "ssd", "hdd"], '"NVMe"', "nvme"]],
   numberForm: [["012", 12]],
 };
 
-const valueSamples: Samples<typeof valueSays> = {
+const valueSamples: Samples<typeof valueMessages> = {
   empty: [[]],
   range: [[1, 255, 300]],
   tooMany: [[3, 4]],
@@ -93,7 +93,7 @@ const valueSamples: Samples<typeof valueSays> = {
   maskedRange: [["10.9.0.7/24", "10.9.0.0/24"]],
   endpoint: [["https://hub.example.net"], ["hub"]],
   key32: [["the public key"]],
-  calendar: [[calendarSays.month("13")]],
+  calendar: [[calendarMessages.month("13")]],
   cron: [["Sun 04:00"], [undefined]],
   duration: [[]],
   waitRange: [[]],
@@ -140,7 +140,7 @@ const valueSamples: Samples<typeof valueSays> = {
   quotedBoolean: [["false"]],
 };
 
-const ruleSamples: Samples<typeof ruleSays> = {
+const ruleSamples: Samples<typeof ruleMessages> = {
   roleMissing: [[]],
   tokenMissing: [[]],
   joinWithoutToken: [[]],
@@ -173,8 +173,8 @@ const ruleSamples: Samples<typeof ruleSays> = {
   overlayIsVirtual: [["192.0.2.9", "wg0"]],
   passwordComment: [[]],
   notYet: [["this release has no ZFS, and its nodes refuse pools"]],
-  overlap: [[rangeName.overlay("wg0"), "10.244.0.1/24", rangeName.podCIDR, "10.244.0.0/16"]],
-  addressInRange: [["10.244.0.9/24", rangeName.podCIDR, "10.244.0.0/16"]],
+  overlap: [[ipRangeNames.overlay("wg0"), "10.244.0.1/24", ipRangeNames.podCIDR, "10.244.0.0/16"]],
+  addressInRange: [["10.244.0.9/24", ipRangeNames.podCIDR, "10.244.0.0/16"]],
   duplicateName: [["arrays", "data"]],
   duplicateTaint: [["dedicated", "NoSchedule"]],
   duplicateKeyOf: [["peer"]],
@@ -209,8 +209,8 @@ const ruleSamples: Samples<typeof ruleSays> = {
   addressTwice: [["10.9.0.1/24", "wg0"]],
   ownKey: [[]],
   mtuIpv6: [[1000]],
-  inTunnel: [["192.0.2.0/24", rangeName.endpoint("192.0.2.10")]],
-  nodeRefuses: [["10.0.0.0/8", rangeName.serviceCIDR]],
+  inTunnel: [["192.0.2.0/24", ipRangeNames.endpoint("192.0.2.10")]],
+  nodeRefuses: [["10.0.0.0/8", ipRangeNames.serviceCIDR]],
   rangeTwice: [["10.9.0.0/24", 0]],
   rangeRepeated: [["10.9.0.2/32"]],
   manifestBroken: [[7]],
@@ -235,7 +235,7 @@ const ruleSamples: Samples<typeof ruleSays> = {
   unlistedVersion: [["v1.20.1+k0s.0"]],
 };
 
-const linkSamples: Samples<typeof linkSays> = {
+const linkSamples: Samples<typeof linkMessages> = {
   address: [["224.0.0.1"]],
   ownAddress: [["192.0.2.0/24"]],
   name: [["Bond 0"]],
@@ -256,7 +256,7 @@ const linkSamples: Samples<typeof linkSays> = {
   virtual: [["192.0.2.100/24"]],
 };
 
-const outboundSamples: Samples<typeof outboundSays> = {
+const outboundSamples: Samples<typeof outboundMessages> = {
   privateKey: [[]],
   noCertificate: [[]],
   passwordInUrl: [[]],
@@ -272,7 +272,7 @@ const outboundSamples: Samples<typeof outboundSays> = {
   longPassword: [[8192]],
 };
 
-const hostSamples: Samples<typeof hostSays> = {
+const hostSamples: Samples<typeof hostMessages> = {
   moduleName: [["nbd.ko"]],
   moduleLoaded: [["overlay"]],
   size: [["1G", "64Mi to 4Gi"]],
@@ -289,17 +289,17 @@ const hostSamples: Samples<typeof hostSays> = {
   sysctlNumbers: [["10 bananas"]],
 };
 
-const callAll = <T extends Catalogue>(catalogue: T, samples: Samples<T>): readonly Problem[] =>
+const callAll = <T extends Catalogue>(catalogue: T, samples: Samples<T>): readonly ValidationProblem[] =>
   Object.entries(samples).flatMap(([name, calls]) =>
     (calls as readonly (readonly never[])[]).map((args) => (catalogue[name] as Catalogue[string])(...args)),
   );
 
 /** A sample of every problem that a document can have, in catalog order. */
-export const sampleProblems: readonly Problem[] = [
-  ...callAll(decodeSays, decodeSamples),
-  ...callAll(valueSays, valueSamples),
-  ...callAll(ruleSays, ruleSamples),
-  ...callAll(linkSays, linkSamples),
-  ...callAll(outboundSays, outboundSamples),
-  ...callAll(hostSays, hostSamples),
+export const sampleProblems: readonly ValidationProblem[] = [
+  ...callAll(decodeMessages, decodeSamples),
+  ...callAll(valueMessages, valueSamples),
+  ...callAll(ruleMessages, ruleSamples),
+  ...callAll(linkMessages, linkSamples),
+  ...callAll(outboundMessages, outboundSamples),
+  ...callAll(hostMessages, hostSamples),
 ];

@@ -1,9 +1,9 @@
-import { type ServerRequest, selfSigned } from "../../lib/pki/issue.ts";
+import { type ServerCertificateOptions, createSelfSignedServerCertificate } from "../../lib/pki/issue.ts";
 import type { KeyPair } from "../../lib/pki/model.ts";
 
 /**
  * Creates a server certificate like those of the first release: it has only the hostname as its name, and is valid from
  * one day earlier.
  */
-export const mintServer = (input: ServerRequest): Promise<KeyPair> =>
-  selfSigned(input, { name: input.hostname, also: [], notBeforeMs: input.nowMs - 86_400_000 });
+export const createLegacyServerCertificate = (input: ServerCertificateOptions): Promise<KeyPair> =>
+  createSelfSignedServerCertificate(input, { name: input.hostname, also: [], notBeforeMs: input.nowMs - 86_400_000 });

@@ -3,26 +3,26 @@
  * address its kubelet was last started with, and the two etcd gateway calls.
  */
 import { stringify } from "yaml";
-import { ANY_TIME, parseDocument } from "../../config/load.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
 import { addressesToRecord } from "../../k0s/addresses.ts";
-import { installArgv, unitOf } from "../../k0s/argv.ts";
-import { ETCD_FILES } from "../../k0s/cluster/peer-url.ts";
-import { KUBELET_KUBECONFIG, unitFile } from "../../k0s/paths.ts";
-import { execStart, wantedCommand } from "../../k0s/unit.ts";
+import { k0sInstallArgv, k0sUnitNameOf } from "../../k0s/argv.ts";
+import { ETCD_CLIENT_TLS_FILES } from "../../k0s/cluster/peer-url.ts";
+import { KUBELET_KUBECONFIG, k0sUnitFilePath } from "../../k0s/paths.ts";
+import { formatExecStart, unitCommandFromInstallArgv } from "../../k0s/unit.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { renderNode } from "../../provision/parts/render.ts";
-import type { State } from "../../state/open.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 import type { FakeHost } from "./fake-host.ts";
 import type { FakeK0s } from "./fake-k0s.ts";
 import { type FakeNetwork, fakeNetwork } from "./fake-network.ts";
 
-export const [OLD, NEW] = ["192.0.2.10", "192.0.2.11"];
-export const linksAt = (address: string): string =>
+export const [OLD_NODE_ADDRESS, NEW_NODE_ADDRESS] = ["192.0.2.10", "192.0.2.11"];
+export const linksYamlForAddress = (address: string): string =>
   `links: [{match: eno1, addresses: [${address}/24], gateway: 192.0.2.1}]`;
 
-export interface Moving {
+export interface AddressChangeFixture {
   readonly network: FakeNetwork;
   /** The name of the k0s service. `unitPath` is its unit file. */
   readonly unit: string;
@@ -41,20 +41,25 @@ const PEM = ["CERTIFICATE", "EC PRIVATE KEY"]
  * Prepares a fake node for an address change. `address` is the one it was bootstrapped with, or undefined if k0s chose
  * it.
  */
-export function makeMovable(fake: FakeHost, k0s: FakeK0s, state: State, address: string | undefined): Moving {
+export function prepareAddressChange(
+  fake: FakeHost,
+  k0s: FakeK0s,
+  state: NodeStateStore,
+  address: string | undefined,
+): AddressChangeFixture {
   const baseline = state.baseline.get();
-  const document = baseline && parseDocument(baseline.document.text, { nowMs: ANY_TIME }).document;
+  const document = baseline && parseDocument(baseline.document.text, { nowMs: ALREADY_APPLIED_TIME }).document;
   if (baseline === undefined || document === undefined) throw new Error("not in service");
   const addresses = addressesToRecord(document, address);
   const { files } = renderNode({ ...baseline, document, addresses });
   const rendered = Object.fromEntries(files.map(({ path, content }) => [path, sha256Of(content)]));
   state.baseline.set({ ...baseline, addresses, rendered });
-  const [unit, unitPath] = [`${unitOf(document)}.service`, unitFile(unitOf(document))];
-  const content = `[Service]\n${execStart(wantedCommand(installArgv(document, addresses) ?? []))}\nRestart=always\n`;
+  const [unit, unitPath] = [`${k0sUnitNameOf(document)}.service`, k0sUnitFilePath(k0sUnitNameOf(document))];
+  const content = `[Service]\n${formatExecStart(unitCommandFromInstallArgv(k0sInstallArgv(document, addresses) ?? []))}\nRestart=always\n`;
   for (const file of [...files, { path: unitPath, content, mode: 0o644 }]) {
     for (const root of ["", "/var/lib/corium"]) fake.put(root + file.path, file.content, { mode: file.mode });
   }
-  for (const path of [...Object.values(ETCD_FILES), "/var/lib/k0s/kubelet.pem"]) fake.put(path, PEM);
+  for (const path of [...Object.values(ETCD_CLIENT_TLS_FILES), "/var/lib/k0s/kubelet.pem"]) fake.put(path, PEM);
   const [server, own] = ["https://localhost:6443", "/var/lib/k0s/kubelet.pem"];
   const clusters = [{ cluster: { server, "certificate-authority": own } }];
   fake.put(
@@ -63,7 +68,7 @@ export function makeMovable(fake: FakeHost, k0s: FakeK0s, state: State, address:
   );
   fake.sync();
 
-  const fixture: Moving = {
+  const fixture: AddressChangeFixture = {
     network: fakeNetwork(fake),
     unit,
     unitPath,
@@ -79,7 +84,7 @@ export function makeMovable(fake: FakeHost, k0s: FakeK0s, state: State, address:
     return ok(undefined);
   };
   fake.unitTable.set(unit, { ...running, onStart });
-  for (const each of [OLD, NEW]) {
+  for (const each of [OLD_NODE_ADDRESS, NEW_NODE_ADDRESS]) {
     fake.unitTable.set(`corium-address@${each}.service`, { ...running, activeState: "inactive", isEnabled: false });
   }
   fake.programs.set("k0s", (call, host) =>

@@ -1,16 +1,16 @@
 /** Finds the commands, document fields and pages that the program's messages and the docs mention. */
 import { ALL_ROUTES } from "../../supervisor/server/routes/all.ts";
 import { ENROLL_PATH } from "../../supervisor/server/routes/enroll.ts";
-import { GREETING_PATH } from "../../supervisor/restore/greeting.ts";
+import { RESTORE_PEER_CHECK_PATH } from "../../supervisor/restore/greeting.ts";
 import { globalFlags } from "../../cctl/cli/context.ts";
-import { commands } from "../../cctl/command-table.ts";
-import { explain, explainAll } from "../../config/explain.ts";
+import { cctlCommands } from "../../cctl/command-table.ts";
+import { explainField, explainAllFields } from "../../config/explain.ts";
 
 /**
  * Extracts the string and template literals from source code, replacing each template expression with one word. This is
  * accurate enough for formatted code.
  */
-export function stringsOf(code: string): readonly string[] {
+export function extractStringLiterals(code: string): readonly string[] {
   const bare = code.replace(/\/\*[\s\S]*?\*\//g, "").replace(/(^|\s)\/\/ .*$/gm, "$1");
   const found = bare.match(/"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'|`(?:[^`\\]|\\[\s\S])*`/g) ?? [];
   return found.map((text) =>
@@ -23,7 +23,7 @@ export function stringsOf(code: string): readonly string[] {
 }
 
 /** Extracts the code spans and blocks from a page. Outside them, "cctl" is prose rather than a command. */
-export const codeOf = (page: string): readonly string[] => {
+export const extractMarkdownCode = (page: string): readonly string[] => {
   const blocks = [...page.matchAll(/^```.*\n([\s\S]*?)^```$/gm)].map(([, text]) => text ?? "");
   const rest = page.replace(/^```.*\n[\s\S]*?^```$/gm, "");
   return [...blocks, ...[...rest.matchAll(/`([^`]+)`/g)].map(([, text]) => text ?? "")];
@@ -35,7 +35,7 @@ const offline = ["validate", "render", "schema", "explain"];
 const verbs = ["is", "holds", "of", "waits"];
 
 /** Reports each `cctl …` in the text that has an unknown command or flag. */
-export function wrongCommands(text: string): readonly string[] {
+export function findUnknownCctlCommands(text: string): readonly string[] {
   return [...text.matchAll(/(?<![\w/.-])cctl((?: +[^\s`'"();,]+)+)/g)].flatMap(([whole, rest = ""]) => {
     const words = rest
       .trim()
@@ -49,7 +49,7 @@ export function wrongCommands(text: string): readonly string[] {
     }
     const [first] = words;
     if (first === undefined || [...offline, ...verbs, "help", "COMMAND", "X"].includes(first)) return [];
-    const command = commands.find((each) => each.words.every((word, at) => words[at] === word));
+    const command = cctlCommands.find((each) => each.words.every((word, at) => words[at] === word));
     if (command === undefined) return [`${whole}: no command`];
     const known = [...globalFlags, ...command.flags].flatMap(({ name, short }) => [`--${name}`, `-${short ?? name}`]);
     const flags = words.filter((word) => word.startsWith("--")).map((word) => word.split("=")[0] ?? "");
@@ -68,12 +68,12 @@ const entryPoints = [
   .concat("version", "help", "ca", "COMMAND");
 
 /** Reports each unknown `corium …` command. Pass only code, where the word is not the product name. */
-export const wrongPrograms = (code: string): readonly string[] =>
+export const findUnknownCoriumCommands = (code: string): readonly string[] =>
   [...code.matchAll(/^(?:\/usr\/bin\/)?corium +(\w[\w-]*)/gm)].flatMap(([whole, name = ""]) =>
     entryPoints.includes(name) ? [] : [`${whole}: no command`],
   );
 
-const roots = explainAll().flatMap(({ pattern }) => (/^\w+$/.test(pattern) ? [pattern] : []));
+const roots = explainAllFields().flatMap(({ pattern }) => (/^\w+$/.test(pattern) ? [pattern] : []));
 const field = new RegExp(
   String.raw`(?<![\w./$@-])(?:${roots.join("|")})(?:\[[^\]\s]*\])?(?:\.[a-z]\w*(?:\[[^\]\s]*\])?)+(?![\w/(-])`,
   "g",
@@ -84,17 +84,19 @@ const notAField =
   /\.(?:ya?ml|json|ts|tar\.gz)$|\.example\.|kubernetes|k8s|k0sproject|^cluster\.local$|^luks\[X\]\.(?:key|recoveryKey)$/;
 
 /** Reports the field paths in the text, such as `cluster.endpoint`, that the schema does not have. */
-export const wrongFields = (text: string): readonly string[] =>
+export const findUnknownDocumentFields = (text: string): readonly string[] =>
   (text.match(field) ?? [])
     .map((path) => path.replace(/X$/, ""))
-    .filter((path) => !notAField.test(path) && "near" in explain(path));
+    .filter((path) => !notAField.test(path) && "near" in explainField(path));
 
-const routes = [...ALL_ROUTES.map(({ path }) => path), ENROLL_PATH, GREETING_PATH].map((path) => path.split("/"));
+const routes = [...ALL_ROUTES.map(({ path }) => path), ENROLL_PATH, RESTORE_PEER_CHECK_PATH].map((path) =>
+  path.split("/"),
+);
 /** Matches a path parameter: `:id`, `{id}`, `ID` or a template expression. */
 const isPathParameter = (part: string): boolean => /^(?::\w+|\{\w+\}|[A-Z]+)$/.test(part);
 
 /** Reports the API paths in the text that match no route. */
-export function wrongRoutes(text: string): readonly string[] {
+export function findUnknownApiRoutes(text: string): readonly string[] {
   const named = text.match(/(?<![\w.])\/v1\/[\w/.:{}-]*[\w}](?![\w/])/g) ?? [];
   return named.filter((path) => {
     const parts = path.replace(/([a-z])X$/, "$1").split("/");
@@ -107,4 +109,5 @@ export function wrongRoutes(text: string): readonly string[] {
 }
 
 /** Finds the docs pages that a text mentions by their path from the repository root, as messages and comments do. */
-export const pagesIn = (text: string): readonly string[] => text.match(/(?<![\w/.-])docs\/[\w./-]+\.md/g) ?? [];
+export const findDocPageMentions = (text: string): readonly string[] =>
+  text.match(/(?<![\w/.-])docs\/[\w./-]+\.md/g) ?? [];

@@ -2,17 +2,17 @@
 import { connect } from "node:tls";
 import type { KeyPair } from "../../lib/pki/model.ts";
 
-export interface OperatorAnswer {
+export interface OperatorResponse {
   readonly status: number;
   readonly json: Readonly<Record<string, unknown>>;
 }
 
 export interface OperatorConnection {
-  readonly call: (method: "GET" | "POST", path: string, json?: unknown) => Promise<OperatorAnswer>;
+  readonly call: (method: "GET" | "POST", path: string, json?: unknown) => Promise<OperatorResponse>;
   readonly close: () => void;
 }
 
-export async function openOperator(port: number, credentials: KeyPair): Promise<OperatorConnection> {
+export async function openOperatorConnection(port: number, credentials: KeyPair): Promise<OperatorConnection> {
   const { certificate: cert, privateKey: key } = credentials;
   const socket = connect({ host: "127.0.0.1", port, rejectUnauthorized: false, cert, key });
   await new Promise<void>((resolve, reject) => {
@@ -32,7 +32,7 @@ export async function openOperator(port: number, credentials: KeyPair): Promise<
           if (body === undefined) return;
           socket.off("data", read);
           socket.off("close", broken);
-          resolve({ status: Number(text.slice(9, 12)), json: JSON.parse(body) as OperatorAnswer["json"] });
+          resolve({ status: Number(text.slice(9, 12)), json: JSON.parse(body) as OperatorResponse["json"] });
         };
         socket.on("data", read);
         socket.once("close", broken);
@@ -64,12 +64,12 @@ function bodyOf(text: string): string | undefined {
 }
 
 /** Sends one request over a new connection. */
-export async function askAs(
+export async function requestAsOperator(
   port: number,
   credentials: KeyPair,
   ...request: Parameters<OperatorConnection["call"]>
-): Promise<OperatorAnswer> {
-  const connection = await openOperator(port, credentials);
+): Promise<OperatorResponse> {
+  const connection = await openOperatorConnection(port, credentials);
   const response = await connection.call(...request);
   connection.close();
   return response;

@@ -1,13 +1,13 @@
 /** Releases and indexes for tests. */
-import type { Listed, ReleaseIndex } from "../../lib/bundle/index-model.ts";
+import type { IndexedRelease, ReleaseIndex } from "../../lib/bundle/index-model.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { mintAuthority } from "../../lib/pki/issue.ts";
+import { createOperatorCa } from "../../lib/pki/issue.ts";
 import type { KeyPair } from "../../lib/pki/model.ts";
 
 export const DAY_MS = 86_400_000;
 
-export const listed = (version: string, more: Partial<Listed> = {}): Listed => ({
+export const sampleListedRelease = (version: string, more: Partial<IndexedRelease> = {}): IndexedRelease => ({
   version,
   minFrom: "1.0.0",
   architecture: "amd64",
@@ -24,12 +24,12 @@ export const listed = (version: string, more: Partial<Listed> = {}): Listed => (
 });
 
 /** Creates a release index that is valid for thirty days. */
-export const indexOf = (releases: readonly Listed[], issuedAtMs: number): ReleaseIndex => ({
+export const sampleReleaseIndex = (releases: readonly IndexedRelease[], issuedAtMs: number): ReleaseIndex => ({
   format: 1,
   issuedAt: new Date(issuedAtMs).toISOString(),
   expiresAt: new Date(issuedAtMs + 30 * DAY_MS).toISOString(),
   releases,
 });
 
-export const mintSigner = (): Promise<KeyPair> =>
-  mintAuthority({ commonName: "releases", nowMs: Date.now(), random: realRandom });
+export const createReleaseSigningKey = (): Promise<KeyPair> =>
+  createOperatorCa({ commonName: "releases", nowMs: Date.now(), random: realRandom });

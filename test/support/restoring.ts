@@ -2,75 +2,82 @@
  * Helpers for restore tests: an in-memory machine with the restore API, and backups whose datastore is a line of text.
  */
 import { gunzipSync } from "node:zlib";
-import { decrypt } from "../../lib/archive/age.ts";
-import { clusterIdOf } from "../../lib/archive/archive.ts";
-import type { BackupFacts } from "../../lib/archive/model.ts";
-import { collect, streamOf } from "../../lib/archive/stream.ts";
+import { decryptAgeStream } from "../../lib/archive/age.ts";
+import { computeClusterId } from "../../lib/archive/archive.ts";
+import type { BackupMetadata } from "../../lib/archive/model.ts";
+import { collectStream, streamFromChunks } from "../../lib/archive/stream.ts";
 import { unpackTar } from "../../lib/archive/tar.ts";
 import { parseDocument } from "../../config/load.ts";
 import type { RestoreAnswer, RestoreBody } from "../../api/restore.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { ACCEPTED, cipherAt, type Staged } from "../../supervisor/restore/datastore/staged.ts";
-import { migrate } from "../../state/migrate.ts";
-import { type State, stateIn } from "../../state/open.ts";
+import {
+  RESTORE_ACCEPTED_PATH,
+  createStagedBackupCipher,
+  type StagedBackupRange,
+} from "../../supervisor/restore/datastore/staged.ts";
+import { migrateDatabase } from "../../state/migrate.ts";
+import { type NodeStateStore, createStateStore } from "../../state/open.ts";
 import { openDatabase } from "../../state/sqlite.ts";
 import type { RestorePorts, RestoreService } from "../../supervisor/restore/model.ts";
-import { newUpload } from "../../supervisor/restore/upload.ts";
-import type { FakeAnswer, FakeApi } from "./fake-api.ts";
+import { createRestoreUploadReceiver } from "../../supervisor/restore/upload.ts";
+import type { FakeApiResponse, FakeApi } from "./fake-api.ts";
 import type { FakeHost, FakeProgram } from "./fake-host.ts";
-import { paths } from "./first-boot.ts";
+import { firstBootPaths } from "./first-boot.ts";
 import {
-  k0sArchive,
-  operatorKey,
-  SAMPLE_CONTENT,
-  SAMPLE_FACTS,
-  type SampleContent,
-  sealSample,
+  packK0sArchive,
+  generateBackupKeyPair,
+  SAMPLE_BACKUP_CONTENT,
+  SAMPLE_BACKUP_FACTS,
+  type SampleBackupContent,
+  encryptSampleBackup,
 } from "./sample-backup.ts";
 
-export const CA = "the cluster's CA\n";
-export const DATASTORE = "/var/lib/k0s/db/state.db";
+export const SAMPLE_CLUSTER_CA = "the cluster's CA\n";
+export const SQLITE_DATASTORE_PATH = "/var/lib/k0s/db/state.db";
 
-export { k0sArchive };
+export { packK0sArchive };
 
 const archiveOf = (datastore: string): Uint8Array =>
-  k0sArchive({
+  packK0sArchive({
     [datastore]: "as in the backup",
-    "pki/ca.crt": CA,
+    "pki/ca.crt": SAMPLE_CLUSTER_CA,
     "pki/ca.key": "its key",
     "manifests/site/old.yaml": "of another document",
     "k0s.yaml": "of another machine",
   });
 
-export const K0S_ARCHIVE = archiveOf("kine-state-backup.db");
+export const SAMPLE_K0S_ARCHIVE = archiveOf("kine-state-backup.db");
 
 /** Places a k0s archive where an accepted upload is stored. */
-export function stageArchive(host: FakeHost, archive: Uint8Array = K0S_ARCHIVE): Staged {
+export function stageSampleArchive(host: FakeHost, archive: Uint8Array = SAMPLE_K0S_ARCHIVE): StagedBackupRange {
   const key = "5".repeat(64);
-  host.put(ACCEPTED, cipherAt(key, 0).update(archive));
+  host.put(RESTORE_ACCEPTED_PATH, createStagedBackupCipher(key, 0).update(archive));
   return { key, offset: 0, sizeBytes: archive.length };
 }
 
-export function databaseImage(fill: (state: State) => void = () => undefined): Uint8Array {
+export function serializeTestDatabase(fill: (state: NodeStateStore) => void = () => undefined): Uint8Array {
   const database = openDatabase(":memory:");
-  migrate(database);
-  fill(stateIn(database));
+  migrateDatabase(database);
+  fill(createStateStore(database));
   return database.serialize();
 }
 
 /** Creates a decrypted backup, which is what cctl uploads. */
-export async function openedBackup(facts: Partial<BackupFacts> = {}, content: Partial<SampleContent> = {}) {
-  const { key, recipient } = await operatorKey();
-  const k0s = facts.datastore === "etcd" ? archiveOf("etcd-snapshot.db") : K0S_ARCHIVE;
-  const sealed = await sealSample(
-    { ...SAMPLE_FACTS, cluster: { name: "shop", id: clusterIdOf(CA) }, ...facts },
-    { ...SAMPLE_CONTENT, k0s, database: databaseImage(), ...content },
+export async function createDecryptedBackup(
+  facts: Partial<BackupMetadata> = {},
+  content: Partial<SampleBackupContent> = {},
+) {
+  const { key, recipient } = await generateBackupKeyPair();
+  const k0s = facts.datastore === "etcd" ? archiveOf("etcd-snapshot.db") : SAMPLE_K0S_ARCHIVE;
+  const sealed = await encryptSampleBackup(
+    { ...SAMPLE_BACKUP_FACTS, cluster: { name: "shop", id: computeClusterId(SAMPLE_CLUSTER_CA) }, ...facts },
+    { ...SAMPLE_BACKUP_CONTENT, k0s, database: serializeTestDatabase(), ...content },
     [recipient],
   );
   if (!sealed.ok) throw new Error(sealed.error.message);
-  return collect(decrypt(streamOf(sealed.value.bytes), key));
+  return collectStream(decryptAgeStream(streamFromChunks(sealed.value.bytes), key));
 }
 
 function unpackGzipped(archive: Uint8Array): ReturnType<typeof unpackTar> {
@@ -85,7 +92,7 @@ function unpackGzipped(archive: Uint8Array): ReturnType<typeof unpackTar> {
  * Adds `restore` to the host's fake k0s. Like real k0s, it syncs nothing, and a stale WAL file corrupts the SQLite
  * database.
  */
-export function canRestore(host: FakeHost): void {
+export function installFakeK0sRestore(host: FakeHost): void {
   const k0s = host.programs.get("k0s");
   const program: FakeProgram = (request, fake) => {
     const [, command, verb] = request.argv;
@@ -98,7 +105,8 @@ export function canRestore(host: FakeHost): void {
     const temporary = `${request.env?.["TMPDIR"] ?? "/tmp"}/k0s-backup1`;
     for (const { name, content } of members) fake.put(`${temporary}/${name}`, content);
     for (const { name, content } of members.slice(0, fake.isTearing ? 1 : undefined)) {
-      if (name.endsWith(".db")) fake.put(DATASTORE, fake.node(`${DATASTORE}-wal`) ? "malformed" : content);
+      if (name.endsWith(".db"))
+        fake.put(SQLITE_DATASTORE_PATH, fake.node(`${SQLITE_DATASTORE_PATH}-wal`) ? "malformed" : content);
       else if (name !== "k0s.yaml") fake.put(`/var/lib/k0s/${name}`, content);
     }
     return "";
@@ -112,15 +120,19 @@ export function canRestore(host: FakeHost): void {
   });
 }
 
-export const restoreService = (host: Host, state: State, more: Partial<RestorePorts> = {}): RestoreService => ({
+export const createTestRestoreService = (
+  host: Host,
+  state: NodeStateStore,
+  more: Partial<RestorePorts> = {},
+): RestoreService => ({
   host,
   state,
-  paths,
+  paths: firstBootPaths,
   version: "1.2.3",
   parse: (text, nowMs) => parseDocument(text, { nowMs }),
   readInventory: async () => ok({ disks: [], arrays: [], unknown: [] }),
   freeBytes: async () => ok(2 ** 30),
-  upload: newUpload(host),
+  upload: createRestoreUploadReceiver(host),
   say: (line) => {
     throw new Error(line);
   },
@@ -128,11 +140,11 @@ export const restoreService = (host: Host, state: State, more: Partial<RestorePo
 });
 
 /** Uploads a backup and requests a restore, as cctl does. */
-export async function askToRestore(
+export async function uploadAndRestoreBackup(
   { call }: Pick<FakeApi, "call">,
   plain: Uint8Array,
   { isDry = false, ...more }: { readonly isDry?: boolean } & Partial<RestoreBody> = {},
-): Promise<FakeAnswer & { readonly answer: RestoreAnswer }> {
+): Promise<FakeApiResponse & { readonly answer: RestoreAnswer }> {
   const half = Math.floor(plain.length / 2);
   await call("PUT", "/v1/restore/backup?offset=0", { bytes: plain.subarray(0, half) });
   await call("PUT", `/v1/restore/backup?offset=${half}`, { bytes: plain.subarray(half) });

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { parseDocument, type ParseOptions } from "../../config/load.ts";
+import { parseDocument, type ParseDocumentOptions } from "../../config/load.ts";
 
 /** A validation test case: its name, the document, and every expected finding as `code path`, in document order. */
 export type RuleCase = readonly [shows: string, document: string, ...findings: string[]];
@@ -8,7 +8,7 @@ export type RuleCase = readonly [shows: string, document: string, ...findings: s
  * Defines a test for each case. The document goes through the real parser, so the order of findings and the other
  * rules' findings are checked too.
  */
-export function ruleCases(cases: readonly RuleCase[], options: Partial<ParseOptions> = {}): void {
+export function testRuleCases(cases: readonly RuleCase[], options: Partial<ParseDocumentOptions> = {}): void {
   test.each(cases.map(([shows, document, ...findings]) => [shows, document, findings] as const))(
     "%s",
     (_, document, findings) => {
@@ -19,7 +19,7 @@ export function ruleCases(cases: readonly RuleCase[], options: Partial<ParseOpti
 }
 
 /** Returns a stable by-id device path with the given name. */
-export const disk = (name: string): string => `/dev/disk/by-id/${name}`;
+export const diskByIdPath = (name: string): string => `/dev/disk/by-id/${name}`;
 
-export const KEY = "oaz/T6GntS+g8BFaovEUO64kxo89I2d5WO77wRV9RH4=";
-export const OTHER_KEY = "aVJ0qmtkFBo4tQPAZLTkWcFqFBVc1LHdvAWqxGnYWT0=";
+export const SAMPLE_WIREGUARD_KEY = "oaz/T6GntS+g8BFaovEUO64kxo89I2d5WO77wRV9RH4=";
+export const OTHER_WIREGUARD_KEY = "aVJ0qmtkFBo4tQPAZLTkWcFqFBVc1LHdvAWqxGnYWT0=";

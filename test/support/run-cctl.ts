@@ -1,13 +1,13 @@
 /**
  * Runs the whole cctl client in this process, with real TLS and an in-memory store and documents. Large files are real.
  */
-import { run } from "../../cctl/cctl.main.ts";
+import { runCctlOnMachine } from "../../cctl/cctl.main.ts";
 import { realLargeFiles } from "../../lib/host/large-files.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import type { CommandIo } from "../../lib/core/command.ts";
 import type { FakeHost } from "./fake-host.ts";
 
-export interface Ran {
+export interface CctlResult {
   readonly status: number;
   readonly out: string;
   readonly err: string;
@@ -15,7 +15,7 @@ export interface Ran {
   readonly all: string;
 }
 
-export interface RunOptions {
+export interface CctlRunOptions {
   /** The user's replies, one per prompt. If it is absent, the session is not interactive. */
   readonly answers?: readonly string[];
   readonly stdin?: string;
@@ -25,7 +25,11 @@ export interface RunOptions {
   readonly signal?: AbortSignal;
 }
 
-export async function runCctl(host: FakeHost, argv: readonly string[], options: RunOptions = {}): Promise<Ran> {
+export async function runCctl(
+  host: FakeHost,
+  argv: readonly string[],
+  options: CctlRunOptions = {},
+): Promise<CctlResult> {
   let out = "";
   let err = "";
   let all = "";
@@ -60,7 +64,7 @@ export async function runCctl(host: FakeHost, argv: readonly string[], options: 
     columns: 80,
     signal: options.signal ?? new AbortController().signal,
   };
-  const status = await run(argv, io, {
+  const status = await runCctlOnMachine(argv, io, {
     files: host.files,
     largeFiles: realLargeFiles,
     clock: host.clock,

@@ -5,12 +5,12 @@ import { createHmac } from "node:crypto";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import type { KeyPair } from "../../lib/pki/model.ts";
 
-export const S3_KEY = { id: "corium", secret: "s3-secret-of-the-test" };
+export const TEST_S3_CREDENTIALS = { id: "corium", secret: "s3-secret-of-the-test" };
 const BUCKET = "shop";
 /** The page size is small, so that every listing in a test has several pages. */
 const PAGE_SIZE = 2;
 
-export interface S3Server {
+export interface FakeS3Server {
   readonly endpoint: string;
   readonly objects: Map<string, Uint8Array>;
   /** `spoils` stores corrupted bytes, and `hangs` never responds. */
@@ -36,16 +36,16 @@ function isSigned(request: Request): boolean {
   const signed = ["AWS4-HMAC-SHA256", header("x-amz-date"), scope, sha256Of(canonical)].join("\n");
   const mac = [...scope.split("/"), signed].reduce(
     (key: Buffer, part) => createHmac("sha256", key).update(part).digest(),
-    Buffer.from(`AWS4${S3_KEY.secret}`),
+    Buffer.from(`AWS4${TEST_S3_CREDENTIALS.secret}`),
   );
-  return id === S3_KEY.id && mac.toString("hex") === signature;
+  return id === TEST_S3_CREDENTIALS.id && mac.toString("hex") === signature;
 }
 
 const refusal = (status: number, code: string): Response =>
   new Response(`<Error><Code>${code}</Code><Message>the store says no</Message></Error>`, { status });
 
 /** Starts the server. It uses HTTPS if given `keys`, whose certificate must be for `localhost`. */
-export function startS3(keys?: KeyPair): S3Server {
+export function startFakeS3Server(keys?: KeyPair): FakeS3Server {
   const objects = new Map<string, Uint8Array>();
   function list(query: URLSearchParams): Response {
     const keys = [...objects.keys()].filter((key) => key.startsWith(query.get("prefix") ?? "")).toSorted();
@@ -85,7 +85,7 @@ export function startS3(keys?: KeyPair): S3Server {
       return found === undefined ? refusal(404, "NoSuchKey") : new Response(Buffer.from(found));
     },
   });
-  const s3: S3Server = {
+  const s3: FakeS3Server = {
     endpoint: `${keys === undefined ? "http://127.0.0.1" : "https://localhost"}:${server.port}`,
     objects,
     fault: undefined,

@@ -4,9 +4,9 @@ import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import type { Operation } from "../../state/model.ts";
 import { type FakeHost, fakeHost } from "./fake-host.ts";
 import { runCctl } from "./run-cctl.ts";
-import { type Received, type Scripted, type ScriptedNode, scriptedNode } from "./scripted-node.ts";
+import { type ReceivedRequest, type ScriptedResponse, type ScriptedNode, startScriptedNode } from "./scripted-node.ts";
 
-export interface Enrolled {
+export interface EnrolledScriptedNode {
   readonly host: FakeHost;
   readonly node: ScriptedNode;
 }
@@ -15,11 +15,11 @@ export interface Enrolled {
 let lastFingerprint = "";
 
 /** Starts a scripted node and enrolls an operator with it. The caller must close the node. */
-export async function enrollScripted(
-  respond: (request: Received) => Scripted,
+export async function enrollScriptedNode(
+  respond: (request: ReceivedRequest) => ScriptedResponse,
   headers: () => Readonly<Record<string, string>> = () => ({}),
-): Promise<Enrolled> {
-  const node = await scriptedNode((request) =>
+): Promise<EnrolledScriptedNode> {
+  const node = await startScriptedNode((request) =>
     request.path === "/v1/health" && request.method === "GET"
       ? { body: { status: "ok" }, headers: headers() }
       : respond(request),
@@ -35,7 +35,7 @@ export async function enrollScripted(
   return { host, node };
 }
 
-export const requesterWith = (fingerprint: string): Operation["requester"] => ({
+export const sampleOperatorRequester = (fingerprint: string): Operation["requester"] => ({
   kind: "operator",
   name: "ann",
   role: "admin",
@@ -44,18 +44,18 @@ export const requesterWith = (fingerprint: string): Operation["requester"] => ({
 });
 
 /** Creates an apply operation that the most recently enrolled operator requested. */
-export const operation = (phase: Operation["phase"], more: Partial<Operation> = {}): Operation => ({
+export const sampleApplyOperation = (phase: Operation["phase"], more: Partial<Operation> = {}): Operation => ({
   id: "op1",
   kind: "apply",
   phase,
   steps: [],
-  requester: requesterWith(lastFingerprint),
+  requester: sampleOperatorRequester(lastFingerprint),
   version: "1.0.0",
   createdAtMs: 0,
   ...more,
 });
 
-export const plan: ApplyAnswer = {
+export const sampleApplyPlan: ApplyAnswer = {
   status: "planned",
   fields: [{ path: "addons[metallb]", class: "safe", new: { name: "metallb" } }],
   restarted: ["k0scontroller"],
@@ -66,14 +66,15 @@ export const plan: ApplyAnswer = {
 };
 
 /** Scripts a successful apply. `end` lists the updates sent to a client that follows the operation. */
-export const applying =
+export const scriptSuccessfulApply =
   (end: readonly Operation[]) =>
-  ({ path }: Received): Scripted => {
-    if (path === "/v1/config?dryRun=true") return { body: plan };
+  ({ path }: ReceivedRequest): ScriptedResponse => {
+    if (path === "/v1/config?dryRun=true") return { body: sampleApplyPlan };
     if (path === "/v1/health?verdict=true") return { body: { status: "ok", verdict: "healthy" } };
     if (path === "/v1/operations") return { body: { operations: [] } };
-    if (path === "/v1/config") return { body: { ...plan, status: "reconciled", operation: "op1" } };
+    if (path === "/v1/config") return { body: { ...sampleApplyPlan, status: "reconciled", operation: "op1" } };
     return { body: end.map((line) => `${JSON.stringify(line)}\n`).join("") };
   };
 
-export const paths = ({ requests }: ScriptedNode): string[] => requests.map(({ method, path }) => `${method} ${path}`);
+export const listReceivedRequests = ({ requests }: ScriptedNode): string[] =>
+  requests.map(({ method, path }) => `${method} ${path}`);

@@ -5,17 +5,17 @@
 import { type Server, createServer } from "node:tls";
 import type { AddressInfo } from "node:net";
 import { realRandom } from "../../lib/host/random.ts";
-import { mintServer } from "./mint-server.ts";
+import { createLegacyServerCertificate } from "./mint-server.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 
-export interface Received {
+export interface ReceivedRequest {
   readonly method: string;
   readonly path: string;
   readonly headers: ReadonlyMap<string, string>;
   readonly body: string;
 }
 
-export interface Scripted {
+export interface ScriptedResponse {
   readonly status?: number;
   readonly headers?: Readonly<Record<string, string>>;
   /** The response body. Anything other than a string is sent as JSON. */
@@ -27,13 +27,15 @@ export interface Scripted {
 export interface ScriptedNode {
   readonly address: string;
   readonly fingerprint: string;
-  readonly requests: readonly Received[];
+  readonly requests: readonly ReceivedRequest[];
   readonly close: () => void;
 }
 
-export async function scriptedNode(respond: (request: Received) => Scripted): Promise<ScriptedNode> {
-  const pair = await mintServer({ hostname: "scripted", nowMs: Date.now(), random: realRandom });
-  const requests: Received[] = [];
+export async function startScriptedNode(
+  respond: (request: ReceivedRequest) => ScriptedResponse,
+): Promise<ScriptedNode> {
+  const pair = await createLegacyServerCertificate({ hostname: "scripted", nowMs: Date.now(), random: realRandom });
+  const requests: ReceivedRequest[] = [];
   const server: Server = createServer({ key: pair.privateKey, cert: pair.certificate, minVersion: "TLSv1.3" });
   server.on("secureConnection", (socket) => {
     let text = "";
@@ -61,7 +63,7 @@ export async function scriptedNode(respond: (request: Received) => Scripted): Pr
   };
 }
 
-function parse(text: string): Received | undefined {
+function parse(text: string): ReceivedRequest | undefined {
   const end = text.indexOf("\r\n\r\n");
   if (end === -1) return undefined;
   const [first = "", ...lines] = text.slice(0, end).split("\r\n");

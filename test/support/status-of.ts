@@ -3,29 +3,29 @@ import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import type { Baseline } from "../../state/model.ts";
-import type { State } from "../../state/open.ts";
-import { bootstrapControl } from "../../supervisor/node/bootstrap-control.ts";
-import type { Collectors, StatusInput } from "../../supervisor/status/status.ts";
-import { createStatus } from "../../supervisor/status/status.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { createBootstrapControl } from "../../supervisor/node/bootstrap-control.ts";
+import type { StatusCollectors, NodeStatusDependencies } from "../../supervisor/status/status.ts";
+import { createNodeStatusService } from "../../supervisor/status/status.ts";
 import type { FakeHost, FakeHostOptions } from "./fake-host.ts";
 import { fakeHost } from "./fake-host.ts";
 
-export const paths = nodePaths();
-export const K0S_YAML = "/etc/k0s/k0s.yaml";
-export const VERSION = "v1.34.1+k0s.0";
+export const statusTestPaths = nodePaths();
+export const K0S_YAML_PATH = "/etc/k0s/k0s.yaml";
+export const STATUS_TEST_K0S_VERSION = "v1.34.1+k0s.0";
 
-export function inService(state: State, text = "role: single\n"): Baseline {
+export function markBootstrapped(state: NodeStateStore, text = "role: single\n"): Baseline {
   const document = state.documents.add({ text, atMs: 1, requester: { kind: "document" }, origin: "apply" });
   const baseline: Baseline = {
     document,
     hostname: "n1",
     machineId: "m1",
     addresses: {},
-    k0sVersion: VERSION,
+    k0sVersion: STATUS_TEST_K0S_VERSION,
     inputHash: "h",
     renderVersion: RENDER_VERSION,
     secretFingerprints: {},
-    rendered: { [K0S_YAML]: sha256Of("k0s\n") },
+    rendered: { [K0S_YAML_PATH]: sha256Of("k0s\n") },
     atMs: 1,
   };
   state.baseline.set(baseline);
@@ -33,7 +33,7 @@ export function inService(state: State, text = "role: single\n"): Baseline {
   return baseline;
 }
 
-export const machine = (more: FakeHostOptions = {}): FakeHost =>
+export const createStatusTestHost = (more: FakeHostOptions = {}): FakeHost =>
   fakeHost({
     ...more,
     files: {
@@ -42,10 +42,10 @@ export const machine = (more: FakeHostOptions = {}): FakeHost =>
       "/etc/machine-id": "m1\n",
       "/etc/os-release": 'NAME="Debian"\nPRETTY_NAME="Debian GNU/Linux 13 (trixie)"\n',
       "/etc/corium/config.yaml": "role: single\n",
-      [K0S_YAML]: "k0s\n",
+      [K0S_YAML_PATH]: "k0s\n",
       ...more.files,
     },
-    programs: { k0s: () => `${VERSION}\n`, ...more.programs },
+    programs: { k0s: () => `${STATUS_TEST_K0S_VERSION}\n`, ...more.programs },
     units: {
       "k0scontroller.service": { activeState: "active", isEnabled: true },
       "corium-bootstrap.service": {},
@@ -53,7 +53,7 @@ export const machine = (more: FakeHostOptions = {}): FakeHost =>
     },
   });
 
-export const nothing: Collectors = {
+export const emptyStatusCollectors: StatusCollectors = {
   arrays: async () => [],
   mounts: async () => [],
   volumes: async () => [],
@@ -65,15 +65,15 @@ export const nothing: Collectors = {
   hardware: async () => ({ cores: 2 }),
 };
 
-export function statusOf(state: State, more: Partial<StatusInput> = {}) {
-  const host = more.host ?? machine();
-  return createStatus({
+export function createTestStatusService(state: NodeStateStore, more: Partial<NodeStatusDependencies> = {}) {
+  const host = more.host ?? createStatusTestHost();
+  return createNodeStatusService({
     host,
-    paths,
+    paths: statusTestPaths,
     state,
     version: "1.2.3",
-    bootstrap: bootstrapControl(host, paths),
-    collectors: nothing,
+    bootstrap: createBootstrapControl(host, statusTestPaths),
+    collectors: emptyStatusCollectors,
     ...more,
   });
 }

@@ -2,31 +2,31 @@
  * An in-memory node with an upgrade timer, including its release source, its cluster, and fakes for staging and the
  * trial boot.
  */
-import type { Listed } from "../../lib/bundle/index-model.ts";
-import { signIndex } from "../../lib/bundle/index-signature.ts";
-import { KEYRING_FILE } from "../../lib/bundle/model.ts";
+import type { IndexedRelease } from "../../lib/bundle/index-model.ts";
+import { signReleaseIndex } from "../../lib/bundle/index-signature.ts";
+import { BUNDLE_KEYRING_FILE } from "../../lib/bundle/model.ts";
 import type { AutomaticAnswer } from "../../api/automatic.ts";
 import type { UpgradeAnswer } from "../../api/upgrade.ts";
 import { ADMIN_KUBECONFIG, KUBELET_KUBECONFIG } from "../../k0s/paths.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { ExecResult } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
-import { memoryState } from "../../state/open.ts";
-import { beginRun, type Run } from "../../state/runner.ts";
-import type { Automatic } from "../../supervisor/upgrade/auto/model.ts";
-import { reportAutomatic } from "../../supervisor/upgrade/auto/report.ts";
-import { documentReader } from "../../supervisor/node/known-document.ts";
+import { createInMemoryState } from "../../state/open.ts";
+import { beginOperation, type OperationHandle } from "../../state/runner.ts";
+import type { AutoUpgradePorts } from "../../supervisor/upgrade/auto/model.ts";
+import { buildAutoUpgradeStatus } from "../../supervisor/upgrade/auto/report.ts";
+import { createCurrentDocumentReader } from "../../supervisor/node/known-document.ts";
 import { fakeHost, type FakeProgram } from "./fake-host.ts";
 import { fakeKube } from "./fake-kube.ts";
-import { fakeNodesApi, KUBECONFIG } from "./fake-nodes-api.ts";
+import { fakeNodesApi, FAKE_KUBECONFIG } from "./fake-nodes-api.ts";
 import { recordBaseline } from "./in-service.ts";
-import { indexOf, listed, mintSigner } from "./releases.ts";
+import { sampleReleaseIndex, sampleListedRelease, createReleaseSigningKey } from "./releases.ts";
 
-export const SOURCE = "https://releases.example.net/corium";
-export const signer = await mintSigner();
+export const TEST_RELEASE_SOURCE_URL = "https://releases.example.net/corium";
+export const testReleaseSigner = await createReleaseSigningKey();
 
-export const documentWith = (upgrades: string, role = "single"): string =>
-  `role: ${role}\nupgrades: {${upgrades}, source: {url: "${SOURCE}"}}\n` +
+export const autoUpgradeDocument = (upgrades: string, role = "single"): string =>
+  `role: ${role}\nupgrades: {${upgrades}, source: {url: "${TEST_RELEASE_SOURCE_URL}"}}\n` +
   (role === "worker" ? "join: {tokenFrom: {file: /etc/corium/secrets/token}}\n" : "");
 
 /** Simulates the controllers n1, n2 and n3 and the upgrade Lease. */
@@ -73,39 +73,43 @@ interface Slots {
   target?: UpgradeAnswer["target"] | undefined;
   failed: UpgradeAnswer["failed"];
   /** Maps each bundle URL to the release that staging it writes to the slot. */
-  readonly bundles: Map<string, Listed>;
+  readonly bundles: Map<string, IndexedRelease>;
   readonly stagedUrls: string[];
   onStage?: () => unknown;
   /** If set, a trial boot is refused with this reason. */
   refusal?: string;
   /** The trial boot's operation, once the other slot is armed. */
-  trial?: Run;
+  trial?: OperationHandle;
 }
 
-export function timerNode(
+export function createAutoUpgradeNode(
   document: string,
-  releases: readonly Listed[] = [listed("1.1.0")],
+  releases: readonly IndexedRelease[] = [sampleListedRelease("1.1.0")],
   { cluster, program, api } = fakeControllers(),
   hostname = "n1",
 ) {
   const host = fakeHost({
-    files: { [KEYRING_FILE]: signer.certificate, [KUBELET_KUBECONFIG]: KUBECONFIG, [ADMIN_KUBECONFIG]: KUBECONFIG },
+    files: {
+      [BUNDLE_KEYRING_FILE]: testReleaseSigner.certificate,
+      [KUBELET_KUBECONFIG]: FAKE_KUBECONFIG,
+      [ADMIN_KUBECONFIG]: FAKE_KUBECONFIG,
+    },
     programs: { k0s: program },
     units: { "corium-upgrade-finish.service": {}, "corium-upgrade-grant.service": {} },
   });
-  const state = memoryState();
+  const state = createInMemoryState();
   recordBaseline(state, document);
   const baseline = state.baseline.get();
   if (baseline !== undefined) state.baseline.set({ ...baseline, hostname });
-  const running = listed("1.0.0");
+  const running = sampleListedRelease("1.0.0");
   const slots: Slots = { failed: [], bundles: new Map(), stagedUrls: [] };
   const ports = { host, state, version: running.version };
-  const begin = (kind: "stage" | "upgrade"): Run => {
-    const run = beginRun(ports, kind, { kind: "document" });
+  const begin = (kind: "stage" | "upgrade"): OperationHandle => {
+    const run = beginOperation(ports, kind, { kind: "document" });
     if (!run.ok) throw new Error(`${run.error.kind} is in the way`);
     return run.value;
   };
-  const upgrades: Automatic["upgrades"] = {
+  const upgrades: AutoUpgradePorts["upgrades"] = {
     status: async () =>
       ok({ running, failed: slots.failed, snapshots: [], ...(slots.target && { target: slots.target }) }),
     async stage({ url = "" }) {
@@ -136,17 +140,17 @@ export function timerNode(
   };
   const serve = (text: string): void =>
     host.setHttp(async (request) =>
-      request.url.startsWith(SOURCE)
+      request.url.startsWith(TEST_RELEASE_SOURCE_URL)
         ? ok({ status: 200, body: new TextEncoder().encode(text), url: request.url })
         : api(request),
     );
-  const publish = (offered: readonly Listed[]): void => {
-    for (const release of offered) slots.bundles.set(`${SOURCE}/${release.file}`, release);
-    serve(signIndex(indexOf(offered, host.clock.nowMs()), signer.privateKey));
+  const publish = (offered: readonly IndexedRelease[]): void => {
+    for (const release of offered) slots.bundles.set(`${TEST_RELEASE_SOURCE_URL}/${release.file}`, release);
+    serve(signReleaseIndex(sampleReleaseIndex(offered, host.clock.nowMs()), testReleaseSigner.privateKey));
   };
   publish(releases);
   const signal = new AbortController().signal;
-  const automatic: Automatic = { ...ports, paths: { stateDir: "/var/lib/corium" }, signal, running, upgrades };
+  const automatic: AutoUpgradePorts = { ...ports, paths: { stateDir: "/var/lib/corium" }, signal, running, upgrades };
   return {
     ...ports,
     automatic,
@@ -158,17 +162,17 @@ export function timerNode(
     events: (kind: string): readonly string[] =>
       state.events.last().flatMap((event) => (event.kind === kind ? event.message : [])),
     report(runs = running): AutomaticAnswer | undefined {
-      const known = documentReader(state)();
+      const known = createCurrentDocumentReader(state)();
       const standing = { running: runs, failed: slots.failed };
-      return known && reportAutomatic(state, known.document, { standing, nowMs: host.clock.nowMs() });
+      return known && buildAutoUpgradeStatus(state, known.document, { standing, nowMs: host.clock.nowMs() });
     },
   };
 }
 
-export type TimerNode = ReturnType<typeof timerNode>;
+export type AutoUpgradeNode = ReturnType<typeof createAutoUpgradeNode>;
 
 /** Calls `then` during each wait between two upgrade attempts. */
-export function whenWaiting({ host }: TimerNode, then: (waits: number) => unknown): void {
+export function onUpgradeRetryWait({ host }: AutoUpgradeNode, then: (waits: number) => unknown): void {
   const sleep = host.clock.sleep.bind(host.clock);
   let waits = 0;
   host.clock.sleep = async (ms, signal) => {
@@ -178,7 +182,7 @@ export function whenWaiting({ host }: TimerNode, then: (waits: number) => unknow
 }
 
 /** Simulates a failed trial boot, after which the node is back on its old release. */
-export function failTrial({ slots }: TimerNode): void {
+export function simulateFailedTrial({ slots }: AutoUpgradeNode): void {
   if (slots.target === undefined || slots.trial === undefined) throw new Error("no release is on trial");
   slots.trial.end({ phase: "rolled-back", failureReason: "a panic" });
   slots.failed = [{ ...slots.target, at: "2026-01-01T00:00:00.000Z", reason: "a panic" }];

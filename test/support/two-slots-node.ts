@@ -3,14 +3,14 @@
  * check.
  */
 import { RENDER_VERSION } from "../../apply/render-version.ts";
-import { ANY_TIME, parseDocument, type ParsedDocument } from "../../config/load.ts";
+import { ALREADY_APPLIED_TIME, parseDocument, type ParsedDocument } from "../../config/load.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import type { Http } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { renderNode } from "../../provision/parts/render.ts";
-import type { State } from "../../state/open.ts";
+import type { NodeStateStore } from "../../state/open.ts";
 import type { FakeHost, FakeProgram } from "./fake-host.ts";
 import { fakeK0s } from "./fake-k0s.ts";
 import { recordBaseline } from "./in-service.ts";
@@ -22,21 +22,21 @@ const STACK = `manifests:
   - name: site
     files: [{name: a.yaml, content: "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"}]
 `;
-export const DOCUMENTS = {
+export const TWO_SLOT_DOCUMENTS = {
   sqlite: `role: single\n${COMMON}${STACK}upgrades: {automatic: download}\n`,
   etcd: `role: controller\n${COMMON}${STACK}`,
   worker: `role: worker\n${COMMON}join: {tokenFrom: {file: /etc/corium/secrets/token}}\n`,
 };
 
 const parsed = new Map<string, ParsedDocument>();
-export const parse = (text: string): ParsedDocument =>
-  parsed.getOrInsertComputed(text, () => parseDocument(text, { nowMs: ANY_TIME }));
+export const parseDocumentCached = (text: string): ParsedDocument =>
+  parsed.getOrInsertComputed(text, () => parseDocument(text, { nowMs: ALREADY_APPLIED_TIME }));
 
 /**
  * Installs the files and baseline of the older release, which rendered every k0s file differently and had no timers.
  */
-export function installOld(host: FakeHost, state: State, text: string, unit: string): void {
-  const { document, findings } = parse(text);
+export function installOldRelease(host: FakeHost, state: NodeStateStore, text: string, unit: string): void {
+  const { document, findings } = parseDocumentCached(text);
   if (document === undefined) throw new Error(JSON.stringify(findings));
   const addresses = { nodeIp: ADDRESS };
   const files = renderNode({ document, hostname: "n1", machineId: "m", addresses })
@@ -55,7 +55,7 @@ export function installOld(host: FakeHost, state: State, text: string, unit: str
   state.meta.set("in-service-at-ms", "1");
 }
 
-export const HEALTHY = {
+export const HEALTHY_NODE_CONDITIONS = {
   /** If true, the kernel panics or the initramfs finds no root. */
   panics: false,
   hostname: "n1",
@@ -85,16 +85,19 @@ export const HEALTHY = {
   listsPods: true,
 };
 
-export type Health = typeof HEALTHY;
+export type SimulatedNodeConditions = typeof HEALTHY_NODE_CONDITIONS;
 
 const pem = (label: string): string => btoa(`-----BEGIN ${label}-----\nx\n-----END ${label}-----`);
 
-export const KUBELET_CONFIG = JSON.stringify({
+export const FAKE_KUBELET_KUBECONFIG = JSON.stringify({
   clusters: [{ cluster: { server: "https://cluster", "certificate-authority-data": pem("CERTIFICATE") } }],
   users: [{ user: { "client-certificate-data": pem("CERTIFICATE"), "client-key-data": pem("KEY") } }],
 });
 
-export function nodePrograms(health: () => Health, k0sVersion: () => string): Record<string, FakeProgram> {
+export function createSimulatedNodePrograms(
+  health: () => SimulatedNodeConditions,
+  k0sVersion: () => string,
+): Record<string, FakeProgram> {
   const k0s = fakeK0s({ slowness: 0 });
   return {
     k0s: async (request, fake) => {
@@ -117,12 +120,12 @@ export function nodePrograms(health: () => Health, k0sVersion: () => string): Re
   };
 }
 
-export interface Boot {
+export interface SimulatedBoot {
   readonly id: string;
   readonly atMs: number;
 }
 
-function podsOf(health: Health, boot: Boot): readonly object[] {
+function podsOf(health: SimulatedNodeConditions, boot: SimulatedBoot): readonly object[] {
   const earlier = new Date(boot.atMs - 3_600_000).toISOString();
   const stateOf = (index: number): object => {
     if (!health.hasKubelet) return { running: { startedAt: earlier } };
@@ -141,8 +144,8 @@ function podsOf(health: Health, boot: Boot): readonly object[] {
   ];
 }
 
-export const nodeHttp =
-  (health: () => Health, boot: () => Boot): Http =>
+export const createSimulatedNodeHttp =
+  (health: () => SimulatedNodeConditions, boot: () => SimulatedBoot): Http =>
   async ({ url }) => {
     const { hasApi, hasController, hasKubelet, isReady, listsPods } = health();
     if (url.includes("/pods") && !listsPods) return fail("timeout", "no answer");

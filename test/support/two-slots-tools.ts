@@ -2,32 +2,39 @@
  * Simulates the disks and programs of a machine with two slots (two-slots.ts), in as much detail as an upgrade can
  * observe.
  */
-import { type BootEnv, decodeBootEnv, encodeBootEnv, newBootEnv, otherSlot, type Slot } from "../../boot/bootenv.ts";
-import { decide } from "../../boot/bootstate.ts";
-import { PARTITIONS } from "../../boot/layout.ts";
-import { slotLink } from "../../boot/slot-links.ts";
-import { arrayUuidOf, MIRRORED_ROLES } from "../../boot/uuids.ts";
-import type { Manifest, Release } from "../../lib/bundle/model.ts";
-import { encodeManifest } from "../../lib/bundle/parse.ts";
+import {
+  type BootEnv,
+  decodeBootEnv,
+  encodeBootEnv,
+  createInitialBootEnv,
+  otherSlot,
+  type Slot,
+} from "../../boot/bootenv.ts";
+import { evaluateBootStateRequest } from "../../boot/bootstate.ts";
+import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
+import { raucSlotLinkPath } from "../../boot/slot-links.ts";
+import { deriveSystemArrayUuid, MIRRORED_ROLES } from "../../boot/uuids.ts";
+import type { BundleManifest, Release } from "../../lib/bundle/model.ts";
+import { encodeBundleManifest } from "../../lib/bundle/parse.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { FakeHost, FakeProgram } from "./fake-host.ts";
-import { INSTALLATION } from "./fake-mirror.ts";
+import { MIRROR_INSTALLATION_ID } from "./fake-mirror.ts";
 
-export const SLOT_BYTES = 512 * 1024 * 1024;
+export const FAKE_SLOT_BYTES = 512 * 1024 * 1024;
 
 /** Builds a fake bundle from a manifest, a payload and a trailing signature length. */
-export const bundleOf = (
+export const buildFakeUpgradeBundle = (
   release: Release,
-  documentSchema: Manifest["documentSchema"] = {},
+  documentSchema: BundleManifest["documentSchema"] = {},
   payload = "payload",
 ): Buffer => Buffer.from(`${JSON.stringify({ release, documentSchema })}\n${payload}\n${"\0".repeat(8)}`);
 
-const manifestOf = (text = ""): Manifest | undefined =>
-  text.endsWith("\0") ? (parseJson(text.split("\n")[0] ?? "") as Manifest | undefined) : undefined;
+const manifestOf = (text = ""): BundleManifest | undefined =>
+  text.endsWith("\0") ? (parseJson(text.split("\n")[0] ?? "") as BundleManifest | undefined) : undefined;
 
 const refusal = (stderr: string) => ({ exitCode: 1, stderr: `${stderr}\n` });
 
-export class SlotDisks {
+export class FakeSlotDisks {
   /** The boot environment on each disk's ESP, by disk name. */
   readonly esps: Map<string, BootEnv>;
   /** For each slot: the release in its root, if completely written, and its `slot.env` and kernel. */
@@ -38,12 +45,14 @@ export class SlotDisks {
 
   constructor(installed: Release, isMirrored: boolean) {
     this.#isMirrored = isMirrored;
-    this.esps = new Map((isMirrored ? ["vda", "vdb"] : ["vda"]).map((name) => [name, newBootEnv(INSTALLATION)]));
+    this.esps = new Map(
+      (isMirrored ? ["vda", "vdb"] : ["vda"]).map((name) => [name, createInitialBootEnv(MIRROR_INSTALLATION_ID)]),
+    );
     this.slots = { A: { root: installed, env: `\nroothash=${installed.digest}\n` }, B: {} };
   }
 
   device(kind: "root" | "boot", slot: Slot): string {
-    const number = PARTITIONS.find(({ role }) => role === `${kind}${slot}`)?.number;
+    const number = SYSTEM_PARTITIONS.find(({ role }) => role === `${kind}${slot}`)?.number;
     return `/dev/${this.#isMirrored ? "md" : "vda"}${number}`;
   }
 
@@ -53,12 +62,12 @@ export class SlotDisks {
   /** Returns the sysfs files that describe the arrays. */
   sysfs(): Record<string, string> {
     const files = (this.#isMirrored ? MIRRORED_ROLES : []).flatMap((role) => {
-      const number = PARTITIONS.find((each) => each.role === role)?.number;
+      const number = SYSTEM_PARTITIONS.find((each) => each.role === role)?.number;
       const members = [...this.esps.keys()].flatMap((disk) => [
         [`/sys/block/md${number}/md/dev-${disk}${number}/state`, "in_sync"],
         [`/sys/class/block/${disk}${number}`, ""],
       ]);
-      return [[`/sys/block/md${number}/md/uuid`, arrayUuidOf(INSTALLATION, role)], ...members];
+      return [[`/sys/block/md${number}/md/uuid`, deriveSystemArrayUuid(MIRROR_INSTALLATION_ID, role)], ...members];
     });
     return Object.fromEntries(files) as Record<string, string>;
   }
@@ -73,10 +82,10 @@ export class SlotDisks {
     const node = (path: string, type: string, children: readonly object[]) => {
       const isRunning = path === this.device("root", this.booted);
       const root = { path: "/dev/mapper/corium-root", type: "crypt" };
-      return { path, type, size: SLOT_BYTES, children: isRunning ? [root] : children };
+      return { path, type, size: FAKE_SLOT_BYTES, children: isRunning ? [root] : children };
     };
     const disks = [...this.esps.keys()].map((disk) => {
-      const partitions = PARTITIONS.map(({ number, name }) => {
+      const partitions = SYSTEM_PARTITIONS.map(({ number, name }) => {
         const arrays = this.#isMirrored && number > 2 ? [node(`/dev/md${number}`, "raid1", [])] : [];
         return { ...node(`/dev/${disk}${number}`, "part", arrays), partn: number, partlabel: name };
       });
@@ -92,12 +101,12 @@ export class SlotDisks {
   #install(path: string, fake: FakeHost): ReturnType<FakeProgram> {
     const slot = otherSlot(this.booted);
     for (const [disk, env] of this.esps) {
-      const marked = decide(env, { kind: "set-state", slot, verdict: "bad" }, this.booted);
+      const marked = evaluateBootStateRequest(env, { kind: "set-state", slot, verdict: "bad" }, this.booted);
       if (!marked.ok) return refusal(`LastError: Failed marking slot ${slot} as bad`);
       this.esps.set(disk, marked.value.next ?? env);
     }
     const [root, boot] = (["root", "boot"] as const).map((kind) =>
-      this.#slotOn(fake.node(slotLink(kind, slot))?.target, kind),
+      this.#slotOn(fake.node(raucSlotLinkPath(kind, slot))?.target, kind),
     );
     const release = manifestOf(fake.text(path))?.release;
     if (root === undefined || boot === undefined || release === undefined) return refusal("LastError: not found");
@@ -140,7 +149,7 @@ export class SlotDisks {
         const manifest = manifestOf(fake.text(path));
         if (manifest === undefined) return refusal("Signature size (7306916068917079330) exceeds bundle size");
         const bundle = { "verity-size": 0, "verity-salt": "00", "verity-hash": "00" };
-        return JSON.stringify({ update: { build: encodeManifest(manifest) }, bundle });
+        return JSON.stringify({ update: { build: encodeBundleManifest(manifest) }, bundle });
       },
       veritysetup: ({ argv }, fake) => {
         const [path = "", hash] = argv.slice(-2);

@@ -4,43 +4,48 @@
  * run this code; the older one's files are invented, as if it had a different renderer.
  */
 import { RENDER_VERSION } from "../../apply/render-version.ts";
-import { rerender } from "../../apply/rerender/rerender.ts";
-import { type BootEnv, newestEnv, type Slot } from "../../boot/bootenv.ts";
-import { k0sMinorOf, type Release, RELEASE_FILE } from "../../lib/bundle/model.ts";
-import { cutPieces } from "../../lib/bundle/pieces.ts";
-import type { StageBody, TrialBody } from "../../api/upgrade.ts";
+import { rerenderIfNeeded } from "../../apply/rerender/rerender.ts";
+import { type BootEnv, findNewestBootEnv, type Slot } from "../../boot/bootenv.ts";
+import { k0sMinorOf, type Release, RELEASE_METADATA_FILE } from "../../lib/bundle/model.ts";
+import { splitIntoChunks } from "../../lib/bundle/pieces.ts";
+import type { StageUpgradeBody, TrialBootBody } from "../../api/upgrade.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { type BootFacts, nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { entriesIn } from "../../state/entries.ts";
-import { migrate } from "../../state/migrate.ts";
-import { type State, stateIn } from "../../state/open.ts";
-import { operationsIn } from "../../state/operations.ts";
+import { createEntryRepository } from "../../state/entries.ts";
+import { migrateDatabase } from "../../state/migrate.ts";
+import { type NodeStateStore, createStateStore } from "../../state/open.ts";
+import { createOperationRepository } from "../../state/operations.ts";
 import { openDatabase } from "../../state/sqlite.ts";
 import type { BackupPorts } from "../../supervisor/backup/model.ts";
-import { holdPath } from "../../supervisor/node/k0s-hold.ts";
-import { recoverCutApplies } from "../../supervisor/operations/cut-apply.ts";
-import { bootTimeMs } from "../../supervisor/upgrade/look.ts";
-import type { Refusal, Started, UpgradePorts, UpgradeService } from "../../supervisor/upgrade/model.ts";
-import { trialFlag } from "../../supervisor/upgrade/records.ts";
+import { k0sHoldFilePath } from "../../supervisor/node/k0s-hold.ts";
+import { recoverInterruptedChanges } from "../../supervisor/operations/cut-apply.ts";
+import { computeBootTimeMs } from "../../supervisor/upgrade/look.ts";
+import type {
+  UpgradeRefusal,
+  UpgradeStartResult,
+  UpgradePorts,
+  UpgradeService,
+} from "../../supervisor/upgrade/model.ts";
+import { trialFlagPath } from "../../supervisor/upgrade/records.ts";
 import { createUpgradeService } from "../../supervisor/upgrade/service.ts";
-import { carryOutTrial } from "../../supervisor/upgrade/trial.ts";
+import { runTrialBoot } from "../../supervisor/upgrade/trial.ts";
 import { type FakeHost, fakeHost, MachineDied } from "./fake-host.ts";
-import { INSTALLATION } from "./fake-mirror.ts";
+import { MIRROR_INSTALLATION_ID } from "./fake-mirror.ts";
 import {
-  DOCUMENTS,
-  type Health,
-  HEALTHY,
-  installOld,
-  KUBELET_CONFIG,
-  nodeHttp,
-  nodePrograms,
-  parse,
+  TWO_SLOT_DOCUMENTS,
+  type SimulatedNodeConditions,
+  HEALTHY_NODE_CONDITIONS,
+  installOldRelease,
+  FAKE_KUBELET_KUBECONFIG,
+  createSimulatedNodeHttp,
+  createSimulatedNodePrograms,
+  parseDocumentCached,
 } from "./two-slots-node.ts";
-import { bundleOf, SlotDisks } from "./two-slots-tools.ts";
+import { buildFakeUpgradeBundle, FakeSlotDisks } from "./two-slots-tools.ts";
 
-export const releaseOf = (version: string, more: Partial<Release> = {}): Release => ({
+export const sampleRelease = (version: string, more: Partial<Release> = {}): Release => ({
   version,
   digest: sha256Of(version + JSON.stringify(more)),
   minFrom: "1.0.0",
@@ -55,16 +60,16 @@ export const releaseOf = (version: string, more: Partial<Release> = {}): Release
   ...more,
 });
 
-export const OLD = releaseOf("1.0.0", { renderVersion: RENDER_VERSION - 1 });
-export const NEW = releaseOf("1.1.0");
-export const NEXT_MINOR = releaseOf("1.1.0", { k0sVersion: "v1.37.0+k0s.0" });
+export const OLD_RELEASE = sampleRelease("1.0.0", { renderVersion: RENDER_VERSION - 1 });
+export const NEW_RELEASE = sampleRelease("1.1.0");
+export const NEXT_K0S_MINOR_RELEASE = sampleRelease("1.1.0", { k0sVersion: "v1.37.0+k0s.0" });
 
-export const DATASTORE = "/var/lib/k0s/db/state.db";
-export const ASKING = { requester: { kind: "local" }, isDryRun: false } as const;
+export const TWO_SLOT_DATASTORE_PATH = "/var/lib/k0s/db/state.db";
+export const LOCAL_UPGRADE_REQUEST = { requester: { kind: "local" }, isDryRun: false } as const;
 const MAX_BOOTS = 8;
 const paths = nodePaths();
-export interface TwoSlotsOptions {
-  readonly kind?: keyof typeof DOCUMENTS;
+export interface TwoSlotMachineOptions {
+  readonly kind?: keyof typeof TWO_SLOT_DOCUMENTS;
   readonly isMirrored?: boolean;
   /** The minimum duration of each sleep. Longer sleeps let a health gate finish in fewer polls. */
   readonly leastSleepMs?: number;
@@ -72,41 +77,45 @@ export interface TwoSlotsOptions {
   readonly flaw?: "k0s ignores its hold" | "GRUB keeps the trial";
 }
 
-export class TwoSlots {
+export class TwoSlotMachine {
   readonly host: FakeHost;
-  readonly state: State;
-  readonly disks: SlotDisks;
+  readonly state: NodeStateStore;
+  readonly disks: FakeSlotDisks;
   readonly database = openDatabase(":memory:");
   /** The invariants that were violated during the test. */
   readonly violations: string[] = [];
   /** Every start of k0s, with the output of `files()` at that moment. */
   readonly k0sStarts: { readonly release: Release; readonly files: string; readonly atMs: number }[] = [];
   /** Returns the node's faults for a given release and time since boot. */
-  ails: (release: Release, sinceMs: number) => Partial<Health> = () => ({});
+  ails: (release: Release, sinceMs: number) => Partial<SimulatedNodeConditions> = () => ({});
   onCall: (() => void) | undefined;
   /** Whether an injected crash simulates a power loss or only the death of the process. */
   dies: "power" | "process" = "power";
   freeBytes = 8 * 1024 ** 3;
   backups: BackupPorts | undefined;
-  running = OLD;
+  running = OLD_RELEASE;
   boots = 0;
-  readonly #options: TwoSlotsOptions;
+  readonly #options: TwoSlotMachineOptions;
   readonly #unit: string;
   #owner = 0;
   #isRebooting = false;
   #loadedUnit: string | undefined;
 
-  constructor(options: TwoSlotsOptions = {}) {
+  constructor(options: TwoSlotMachineOptions = {}) {
     this.#options = options;
     this.#unit = options.kind === "worker" ? "k0sworker.service" : "k0scontroller.service";
-    this.disks = new SlotDisks(OLD, options.isMirrored === true);
+    this.disks = new FakeSlotDisks(OLD_RELEASE, options.isMirrored === true);
     const health = () => this.#health();
     this.host = fakeHost({
       freeBytes: () => this.freeBytes,
-      files: { ...this.disks.sysfs(), "/var/lib/k0s/kubelet.conf": KUBELET_CONFIG, [DATASTORE]: "36" },
+      files: {
+        ...this.disks.sysfs(),
+        "/var/lib/k0s/kubelet.conf": FAKE_KUBELET_KUBECONFIG,
+        [TWO_SLOT_DATASTORE_PATH]: "36",
+      },
       programs: {
         ...this.disks.programs(),
-        ...nodePrograms(health, () => this.running.k0sVersion),
+        ...createSimulatedNodePrograms(health, () => this.running.k0sVersion),
         systemctl: () => ((this.#isRebooting = true), ""),
       },
       units: {
@@ -114,7 +123,10 @@ export class TwoSlots {
         "corium-apid.service": {},
         "var-lib-k0s.mount": {},
       },
-      http: nodeHttp(health, () => ({ id: this.state.bootId, atMs: bootTimeMs(this.host.clock) })),
+      http: createSimulatedNodeHttp(health, () => ({
+        id: this.state.bootId,
+        atMs: computeBootTimeMs(this.host.clock),
+      })),
       onCall: () => this.onCall?.(),
       onWrite: (path, node) => this.disks.written(path, node?.content),
     });
@@ -130,18 +142,25 @@ export class TwoSlots {
       if (done.ok) this.#loadedUnit = this.host.text(`/etc/systemd/system/${this.#unit}`);
       return done;
     };
-    migrate(this.database);
+    migrateDatabase(this.database);
     const owners = { self: "", isAlive: (owner: string) => owner === owners.self };
     Object.defineProperty(owners, "self", { get: () => String(this.#owner) });
-    const operations = operationsIn(this.database, entriesIn(this.database, "boot"), owners);
-    this.state = { ...stateIn(this.database), operations, snapshotTo: (path) => this.host.put(path, "database") };
+    const operations = createOperationRepository(this.database, createEntryRepository(this.database, "boot"), owners);
+    this.state = {
+      ...createStateStore(this.database),
+      operations,
+      snapshotTo: (path) => this.host.put(path, "database"),
+    };
     Object.defineProperty(this.state, "bootId", { get: () => `boot-${this.boots}` });
-    installOld(this.host, this.state, DOCUMENTS[options.kind ?? "sqlite"], this.#unit);
+    installOldRelease(this.host, this.state, TWO_SLOT_DOCUMENTS[options.kind ?? "sqlite"], this.#unit);
     this.#power("A");
     this.#startK0s();
   }
 
-  #health = (): Health => ({ ...HEALTHY, ...this.ails(this.running, this.host.clock.monotonicMs()) });
+  #health = (): SimulatedNodeConditions => ({
+    ...HEALTHY_NODE_CONDITIONS,
+    ...this.ails(this.running, this.host.clock.monotonicMs()),
+  });
 
   /** Updates the fake files and units to match `ails`. */
   show(): void {
@@ -150,7 +169,7 @@ export class TwoSlots {
     host.put("/proc/sys/kernel/hostname", hostname);
     host.put("/proc/cmdline", `boot=corium corium.hashoffset=${this.running.hashOffsetBytes} ${argument}`);
     host.put("/run/systemd/resolve/resolv.conf", nameServer);
-    host.put(RELEASE_FILE, JSON.stringify(this.running));
+    host.put(RELEASE_METADATA_FILE, JSON.stringify(this.running));
     Object.assign(host.unitTable.get("corium-apid.service") ?? {}, { restarts: apiRestarts });
     Object.assign(host.unitTable.get("var-lib-k0s.mount") ?? {}, { activeState: isMounted ? "active" : "inactive" });
   }
@@ -161,7 +180,7 @@ export class TwoSlots {
     return JSON.stringify([all.map((path) => [path, this.host.text(path)]), this.#loadedUnit]);
   }
 
-  env = (): BootEnv => newestEnv([...this.disks.esps.values()]) as BootEnv;
+  env = (): BootEnv => findNewestBootEnv([...this.disks.esps.values()]) as BootEnv;
   last = () => this.state.operations.list(1)[0];
   isK0sUp = (): boolean => this.host.unitTable.get(this.#unit)?.activeState === "active";
 
@@ -170,7 +189,7 @@ export class TwoSlots {
     const boot: BootFacts = {
       mode: "disk",
       slot: this.disks.booted,
-      installation: INSTALLATION,
+      installation: MIRROR_INSTALLATION_ID,
       rootHash: running.digest,
       partUuids: { esp: "esp", boot: "", root: "", state: "", data: "" },
       isMirrored: this.#options.isMirrored === true,
@@ -182,7 +201,7 @@ export class TwoSlots {
       host,
       state,
       paths,
-      parse,
+      parse: parseDocumentCached,
       boot,
       version,
       ...renderer,
@@ -193,16 +212,16 @@ export class TwoSlots {
   service = (): UpgradeService => createUpgradeService(this.ports());
 
   /** Uploads and stages a bundle, as cctl does. */
-  async stage(bundle: Release | Buffer, consent: StageBody = {}): Promise<Refusal | undefined> {
-    const [service, bytes] = [this.service(), Buffer.isBuffer(bundle) ? bundle : bundleOf(bundle)];
+  async stage(bundle: Release | Buffer, consent: StageUpgradeBody = {}): Promise<UpgradeRefusal | undefined> {
+    const [service, bytes] = [this.service(), Buffer.isBuffer(bundle) ? bundle : buildFakeUpgradeBundle(bundle)];
     return this.#request(async () => {
-      const missing = await service.offer(cutPieces(bytes, true));
+      const missing = await service.offer(splitIntoChunks(bytes, true));
       if (!missing.ok) return missing;
       for (const [offset, length] of missing.value) {
         const sent = await service.receive(offset, bytes.subarray(offset, offset + length));
         if (!sent.ok) return sent;
       }
-      return service.stage({ ...ASKING, ...consent });
+      return service.stage({ ...LOCAL_UPGRADE_REQUEST, ...consent });
     });
   }
 
@@ -210,14 +229,18 @@ export class TwoSlots {
    * Starts an upgrade or rollback and resolves once the machine stops rebooting. The backup is skipped unless `backups`
    * is set.
    */
-  start = (verb: "apply" | "rollback" = "apply", body: TrialBody = {}): Promise<Refusal | undefined> =>
-    this.#request(() => this.service()[verb]({ ...ASKING, skipBackup: this.backups === undefined, ...body }));
+  start = (verb: "apply" | "rollback" = "apply", body: TrialBootBody = {}): Promise<UpgradeRefusal | undefined> =>
+    this.#request(() =>
+      this.service()[verb]({ ...LOCAL_UPGRADE_REQUEST, skipBackup: this.backups === undefined, ...body }),
+    );
 
-  upgrade = async (release: Release, consent: StageBody = { kubernetes: true }): Promise<Refusal | undefined> =>
-    (await this.stage(release, consent)) ?? this.start();
+  upgrade = async (
+    release: Release,
+    consent: StageUpgradeBody = { kubernetes: true },
+  ): Promise<UpgradeRefusal | undefined> => (await this.stage(release, consent)) ?? this.start();
 
-  async #request(send: () => Promise<Started>): Promise<Refusal | undefined> {
-    let refusal: Refusal | undefined = { code: "died", message: "no answer" };
+  async #request(send: () => Promise<UpgradeStartResult>): Promise<UpgradeRefusal | undefined> {
+    let refusal: UpgradeRefusal | undefined = { code: "died", message: "no answer" };
     const isAlive = await this.#survives(async () => {
       const started = await send();
       if (started.ok) await started.value.ended;
@@ -251,7 +274,7 @@ export class TwoSlots {
         throw new Error("not in the menu");
       this.#power(boots === 1 ? (chosen ?? slot) : slot);
       if (this.#health().panics) continue;
-      const isOnTrial = this.host.text(trialFlag(paths.stateDir, this.disks.booted)) !== undefined;
+      const isOnTrial = this.host.text(trialFlagPath(paths.stateDir, this.disks.booted)) !== undefined;
       await this.#daemon(isOnTrial);
       if (isOnTrial && !this.#isRebooting) await this.#trial();
       if (!this.#isRebooting) return this.#startK0s();
@@ -282,8 +305,11 @@ export class TwoSlots {
   async #daemon(isOnTrial = false): Promise<void> {
     const start = async (): Promise<void> => {
       this.#owner += 1;
-      const { waiting } = await recoverCutApplies({ ...this.ports(), say: () => {} }, new AbortController().signal);
-      if (waiting === undefined) await rerender(this.ports());
+      const { waiting } = await recoverInterruptedChanges(
+        { ...this.ports(), say: () => {} },
+        new AbortController().signal,
+      );
+      if (waiting === undefined) await rerenderIfNeeded(this.ports());
       else if (!isOnTrial) this.#startK0s();
       await waiting;
     };
@@ -296,9 +322,9 @@ export class TwoSlots {
   /** Runs the trial. Its unit reboots the machine if the program fails. */
   async #trial(): Promise<void> {
     this.#owner += 1;
-    const ended = await this.#survives(() =>
-      carryOutTrial({ ...this.ports(), openGate: () => this.#startK0s() }),
-    ).catch((thrown: Error) => (thrown.message.startsWith("systemctl failed") ? false : Promise.reject(thrown)));
+    const ended = await this.#survives(() => runTrialBoot({ ...this.ports(), openGate: () => this.#startK0s() })).catch(
+      (thrown: Error) => (thrown.message.startsWith("systemctl failed") ? false : Promise.reject(thrown)),
+    );
     this.#isRebooting ||= !ended;
   }
 
@@ -309,12 +335,13 @@ export class TwoSlots {
 
   #onK0sStart() {
     const { host, running } = this;
-    const isHeld = host.text(holdPath(paths.runDir)) !== undefined && this.#options.flaw !== "k0s ignores its hold";
+    const isHeld =
+      host.text(k0sHoldFilePath(paths.runDir)) !== undefined && this.#options.flaw !== "k0s ignores its hold";
     if (isHeld || !this.#health().isMounted) return fail("condition", "k0s is held");
-    const [own, found] = [k0sMinorOf(running.k0sVersion) ?? 0, host.text(DATASTORE)];
+    const [own, found] = [k0sMinorOf(running.k0sVersion) ?? 0, host.text(TWO_SLOT_DATASTORE_PATH)];
     if (this.#options.kind !== "worker" && !(Number(found) <= own))
       this.violations.push(`k0s 1.${own} meets a datastore of ${found ?? "nothing"}`);
-    host.put(DATASTORE, String(own));
+    host.put(TWO_SLOT_DATASTORE_PATH, String(own));
     host.sync();
     this.k0sStarts.push({ release: running, files: this.files(), atMs: host.clock.monotonicMs() });
     return ok(undefined);

@@ -4,20 +4,21 @@
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { run } from "../../cctl/cctl.main.ts";
-import { type Calls, KEY_HEADER, type NodeRow, type Problem } from "../../cctl/ui/model.ts";
+import { runCctlOnMachine } from "../../cctl/cctl.main.ts";
+import { type UiCalls, UI_SESSION_KEY_HEADER, type OverviewNodeRow, type UiErrorBody } from "../../cctl/ui/model.ts";
 import { realClock } from "../../lib/host/clock.ts";
 import { realFiles } from "../../lib/host/files.ts";
 import { realLargeFiles } from "../../lib/host/large-files.ts";
 import { realRandom } from "../../lib/host/random.ts";
 import type { Clock } from "../../lib/core/ports.ts";
-import type { Collectors } from "../../supervisor/status/status.ts";
+import type { StatusCollectors } from "../../supervisor/status/status.ts";
 import { type StoryNode, startStoryNode } from "../stories/story-node.ts";
 import { until } from "../../sandbox/until.ts";
 
-export const documentOf = (name: string): string => `role: single\ncluster: { name: shop }\nnode: { name: ${name} }\n`;
+export const uiNodeDocument = (name: string): string =>
+  `role: single\ncluster: { name: shop }\nnode: { name: ${name} }\n`;
 
-export interface Ui {
+export interface RunningUi {
   readonly origin: string;
   readonly file: string;
   readonly token: () => string;
@@ -26,10 +27,10 @@ export interface Ui {
   readonly stop: () => Promise<number>;
 }
 
-export type Site = Awaited<ReturnType<typeof openSite>>;
+export type UiTestSite = Awaited<ReturnType<typeof createUiTestSite>>;
 
 /** Sets up an operator's home directory to which nodes can be added. `clock` is the clock that cctl uses. */
-export async function openSite(clock: Clock = realClock) {
+export async function createUiTestSite(clock: Clock = realClock) {
   const home = mkdtempSync(join(tmpdir(), "corium-ui-"));
   const closers: (() => Promise<unknown>)[] = [];
 
@@ -39,7 +40,11 @@ export async function openSite(clock: Clock = realClock) {
     const say = (text: string): void => void (said += text);
     const io = { out: say, err: say, readStdin: async () => "", isTerminal: false, columns: 80 };
     const machine = { files: realFiles(), largeFiles: realLargeFiles, clock, random: realRandom };
-    const ended = run(argv, { ...io, env: { HOME: home, USER: "ann", ...env }, signal: stopping.signal }, machine);
+    const ended = runCctlOnMachine(
+      argv,
+      { ...io, env: { HOME: home, USER: "ann", ...env }, signal: stopping.signal },
+      machine,
+    );
     return { ended, said: () => said, stopping };
   }
 
@@ -53,7 +58,11 @@ export async function openSite(clock: Clock = realClock) {
     home,
     cctl,
     /** Adds an enrolled, bootstrapped node. */
-    async addNode(name: string, collectors: Partial<Collectors> = {}, text = documentOf(name)): Promise<StoryNode> {
+    async addNode(
+      name: string,
+      collectors: Partial<StatusCollectors> = {},
+      text = uiNodeDocument(name),
+    ): Promise<StoryNode> {
       const node = await startStoryNode(collectors);
       // Use real time, so that a client following the node does not fast-forward its clock by days.
       const own = { ...node.machine.clock };
@@ -68,12 +77,12 @@ export async function openSite(clock: Clock = realClock) {
       closers.push(close);
       return { ...node, close };
     },
-    async ui(argv: readonly string[] = ["--no-open"], env: Readonly<Record<string, string>> = {}): Promise<Ui> {
+    async ui(argv: readonly string[] = ["--no-open"], env: Readonly<Record<string, string>> = {}): Promise<RunningUi> {
       const { ended, said, stopping } = start(["ui", ...argv], env);
       const stop = (): Promise<number> => (stopping.abort(), ended);
       closers.push(stop);
       await until("cctl ui says something", async () => said() !== "", { everyMs: 10 });
-      return { ...servedBy(said()), said, stop };
+      return { ...parseUiStartupOutput(said()), said, stop };
     },
     async close(): Promise<void> {
       for (const close of closers.toReversed()) await close();
@@ -83,31 +92,37 @@ export async function openSite(clock: Clock = realClock) {
 }
 
 /** Parses the address and token file from the output of `cctl ui`. */
-export function servedBy(output: string): Pick<Ui, "origin" | "file" | "token"> {
+export function parseUiStartupOutput(output: string): Pick<RunningUi, "origin" | "file" | "token"> {
   const [, origin, file] = /(http:\S+) .*\n(.*)\n/.exec(output) ?? [];
   if (origin === undefined || file === undefined) throw new Error(output);
   return { origin, file, token: () => /#token=([\w-]+)/.exec(readFileSync(file, "utf8"))?.[1] ?? "" };
 }
 
-export type Session = Awaited<ReturnType<typeof sessionOf>>;
+export type UiTestSession = Awaited<ReturnType<typeof openUiSession>>;
 
 /** Opens a session as the web page does, without a browser. */
-export async function sessionOf({ origin, token }: Pick<Ui, "origin" | "token">) {
+export async function openUiSession({ origin, token }: Pick<RunningUi, "origin" | "token">) {
   const login = await fetch(`${origin}/session`, { method: "POST", headers: { origin }, body: `"${token()}"` });
   const cookie = login.headers.get("set-cookie")?.split(";")[0] ?? "";
-  const headers = { origin, cookie, [KEY_HEADER]: (await login.json()) as string };
+  const headers = { origin, cookie, [UI_SESSION_KEY_HEADER]: (await login.json()) as string };
   const post = (path: string, body: unknown): Promise<Response> =>
     fetch(origin + path, { method: "POST", headers, body: JSON.stringify(body) });
   /** Makes a UI call, and throws if it is refused. */
-  async function call<Name extends keyof Calls>(name: Name, input: Calls[Name]["asks"]): Promise<Calls[Name]["gets"]> {
+  async function call<Name extends keyof UiCalls>(
+    name: Name,
+    input: UiCalls[Name]["asks"],
+  ): Promise<UiCalls[Name]["gets"]> {
     const response = await post(`/call/${name}`, input);
     const value: unknown = await response.json();
-    if (!response.ok) throw new Error(`${response.status}: ${(value as Problem).problem}`);
-    return value as Calls[Name]["gets"];
+    if (!response.ok) throw new Error(`${response.status}: ${(value as UiErrorBody).problem}`);
+    return value as UiCalls[Name]["gets"];
   }
   const overview = () => call("overview", { isUrgent: false });
   /** Waits until the node's row satisfies `isWanted`. By default, it waits until the node has been polled. */
-  const row = (name: string, isWanted = (found: NodeRow): boolean => found.looks > 0): Promise<NodeRow> =>
+  const row = (
+    name: string,
+    isWanted = (found: OverviewNodeRow): boolean => found.looks > 0,
+  ): Promise<OverviewNodeRow> =>
     until(
       `the row of ${name}`,
       async () => (await overview()).nodes.find((each) => each.name === name && isWanted(each)),

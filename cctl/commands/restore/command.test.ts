@@ -3,8 +3,18 @@ import { afterEach, expect, test } from "bun:test";
 import type { RestoreAnswer, RestoreProgress } from "../../../api/restore.ts";
 import { fakeHost } from "../../../test/support/fake-host.ts";
 import { runCctl } from "../../../test/support/run-cctl.ts";
-import { sealSample, operatorKey, SAMPLE_CONTENT, SAMPLE_FACTS } from "../../../test/support/sample-backup.ts";
-import { type Received, type Scripted, type ScriptedNode, scriptedNode } from "../../../test/support/scripted-node.ts";
+import {
+  encryptSampleBackup,
+  generateBackupKeyPair,
+  SAMPLE_BACKUP_CONTENT,
+  SAMPLE_BACKUP_FACTS,
+} from "../../../test/support/sample-backup.ts";
+import {
+  type ReceivedRequest,
+  type ScriptedResponse,
+  type ScriptedNode,
+  startScriptedNode,
+} from "../../../test/support/scripted-node.ts";
 
 let node: ScriptedNode | undefined;
 afterEach(() => node?.close());
@@ -25,17 +35,17 @@ const PLAN: RestoreAnswer = {
 };
 
 async function setUpRestore(
-  plan: RestoreAnswer | Scripted = PLAN,
+  plan: RestoreAnswer | ScriptedResponse = PLAN,
   phase = "succeeded",
   progress: RestoreProgress[] = [],
 ) {
-  const { key, recipient } = await operatorKey();
-  const sealed = await sealSample(SAMPLE_FACTS, SAMPLE_CONTENT, [recipient]);
+  const { key, recipient } = await generateBackupKeyPair();
+  const sealed = await encryptSampleBackup(SAMPLE_BACKUP_FACTS, SAMPLE_BACKUP_CONTENT, [recipient]);
   if (!sealed.ok) throw new Error(sealed.error.message);
   const earlier = { id: "op0", kind: "bootstrap", phase: "failed", steps: [] };
   const operation = { id: "op1", kind: "bootstrap", phase, steps: [], failureReason: "kine fails" };
   const begun = () => peer.requests.filter(({ method, path }) => method === "POST" && path === "/v1/restore");
-  const respond = ({ method, path }: Received): Scripted => {
+  const respond = ({ method, path }: ReceivedRequest): ScriptedResponse => {
     if (!("onto" in plan)) return path.includes("dryRun") ? plan : {};
     if (path.includes("dryRun")) return { body: plan };
     if (path === "/v1/restore" && method === "GET")
@@ -45,7 +55,7 @@ async function setUpRestore(
       return { body: { operations: begun().length > 0 ? [earlier, operation] : [earlier] } };
     return path.startsWith("/v1/operations/op1") ? { body: `${JSON.stringify(operation)}\n` } : {};
   };
-  const peer = (node = await scriptedNode(respond));
+  const peer = (node = await startScriptedNode(respond));
   const host = fakeHost({ nowMs: NOW_MS });
   await runCctl(host, ["pki", "init"]);
   host.put(
@@ -136,7 +146,7 @@ test("refuses before prompting while a stale controller is still reachable", asy
 
 test("refuses a truncated, modified or wrongly encrypted file by name, without contacting the node", async () => {
   const { host, peer, restore, bytes } = await setUpRestore();
-  host.put("/other.key", (await operatorKey()).key.reveal());
+  host.put("/other.key", (await generateBackupKeyPair()).key.reveal());
   expect((await restore(["--yes", "--key", "/other.key"])).err).toContain("/b.age was not encrypted to this key");
   host.put("/b.age", bytes.subarray(0, -100));
   expect((await restore(["--yes"])).err).toContain("/b.age was cut");

@@ -3,25 +3,25 @@
  * until the workload runs.
  */
 import { createHash } from "node:crypto";
-import { decrypt } from "../../../lib/archive/age.ts";
-import { openBackup, withFileName } from "../../../lib/archive/archive.ts";
-import { rechunk } from "../../../lib/archive/stream.ts";
+import { decryptAgeStream } from "../../../lib/archive/age.ts";
+import { decryptAndValidateBackup, prefixErrorWithFileName } from "../../../lib/archive/archive.ts";
+import { rechunkStream } from "../../../lib/archive/stream.ts";
 import { parseDuration } from "../../../config/duration.ts";
 import type { RestoreAnswer, RestoreBody } from "../../../api/restore.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
-import { type ByteStream, streamFailure } from "../../../lib/core/byte-stream.ts";
+import { type ByteStream, streamErrorToResult } from "../../../lib/core/byte-stream.ts";
 import { err, ok, type Result } from "../../../lib/core/result.ts";
-import { refuseAnswering } from "../../../supervisor/restore/datastore/former.ts";
-import { agree } from "../../client/agree.ts";
-import type { Arguments } from "../../cli/arguments.ts";
+import { refuseIfStaleControllersReachable } from "../../../supervisor/restore/datastore/former.ts";
+import { confirmWithOperator } from "../../client/agree.ts";
+import type { ParsedArguments } from "../../cli/arguments.ts";
 import { readBackupKey } from "../../cli/backup-key.ts";
-import { type Client, clientFor } from "../../client/client.ts";
-import { type CctlCommand, type Context, exitStatus } from "../../cli/context.ts";
-import { readDocument } from "../../cli/document-file.ts";
-import { followOperation, listOperations, retryEveryMs } from "../../client/follow.ts";
-import { duration, jsonPrintable } from "../../output/printable.ts";
-import { formatRejoining, formatRestore } from "./output.ts";
-import { waitForWorkload } from "./wait.ts";
+import { type NodeClient, createNodeClient } from "../../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../../cli/context.ts";
+import { readValidatedDocument } from "../../cli/document-file.ts";
+import { followOperation, listOperations, reconnectIntervalMs } from "../../client/follow.ts";
+import { formatShortDuration, escapeControlCharsInJson } from "../../output/printable.ts";
+import { formatRejoinInstructions, formatRestorePlan } from "./output.ts";
+import { waitForRestoredWorkload } from "./wait.ts";
 
 /** Each chunk is copied several times on its way. With 4 MiB, cctl peaks at over 200 MiB. */
 const CHUNK_BYTES = 1024 * 1024;
@@ -41,7 +41,10 @@ export const restoreCommand: CctlCommand = {
   run: restore,
 };
 
-async function restore(context: Context, { positionals, flags }: Arguments): Promise<Result<number, AppError>> {
+async function restore(
+  context: CctlContext,
+  { positionals, flags }: ParsedArguments,
+): Promise<Result<number, AppError>> {
   const [node = "", file = ""] = positionals;
   const timeout = flags.get("timeout");
   const timeoutMs = timeout === undefined ? undefined : parseDuration(timeout);
@@ -51,9 +54,9 @@ async function restore(context: Context, { positionals, flags }: Arguments): Pro
   const plaintext = await verifyAndDecrypt(context, file, flags.get("key"));
   if (!plaintext.ok) return plaintext;
   const config = flags.get("config");
-  const document = config === undefined ? undefined : await readDocument(context, config, "new node");
+  const document = config === undefined ? undefined : await readValidatedDocument(context, config, "new node");
   if (document?.ok === false) return document;
-  const client = await clientFor(context, node);
+  const client = await createNodeClient(context, node);
   if (!client.ok) return client;
   const sent = await uploadBackup(client.value, file, plaintext.value);
   if (!sent.ok) return sent;
@@ -66,21 +69,23 @@ async function restore(context: Context, { positionals, flags }: Arguments): Pro
   if (!planned.ok) return fail(planned.error.code, `${file} is not restored`, { cause: planned.error });
   const plan = planned.value.json as RestoreAnswer;
   const isText = context.output === "text";
-  if (isText) context.io.out(formatRestore(client.value.label, plan, context.clock.nowMs()));
+  if (isText) context.io.out(formatRestorePlan(client.value.label, plan, context.clock.nowMs()));
   if (flags.has("dry-run")) {
-    context.io.out(isText ? formatRejoining(node, plan) : `${jsonPrintable(planned.value.body.trimEnd())}\n`);
+    context.io.out(
+      isText ? formatRejoinInstructions(node, plan) : `${escapeControlCharsInJson(planned.value.body.trimEnd())}\n`,
+    );
     return ok(exitStatus.done);
   }
-  const noStaleControllers = refuseAnswering(plan.former.filter(({ isAnswering }) => isAnswering));
+  const noStaleControllers = refuseIfStaleControllersReachable(plan.former.filter(({ isAnswering }) => isAnswering));
   if (!noStaleControllers.ok) return noStaleControllers;
-  const agreed = await agree(context, `take cluster ${plan.backup.cluster} back to ${plan.backup.at}`);
+  const agreed = await confirmWithOperator(context, `take cluster ${plan.backup.cluster} back to ${plan.backup.at}`);
   if (!agreed.ok) return agreed;
 
   const before = await listOperations(client.value);
   if (!before.ok) return before;
   const started = await client.value.post("/v1/restore", body);
   if (!started.ok) return started;
-  if (!isText) context.io.out(`${jsonPrintable(started.value.body.trimEnd())}\n`);
+  if (!isText) context.io.out(`${escapeControlCharsInJson(started.value.body.trimEnd())}\n`);
   const answer = started.value.json as RestoreAnswer;
   const knownIds = before.value.map(({ id }) => id);
   const id =
@@ -89,12 +94,13 @@ async function restore(context: Context, { positionals, flags }: Arguments): Pro
       : ok(answer.operation);
   const followed = id.ok ? await followOperation(context, client.value, id.value) : id;
   if (!followed.ok) return followed;
-  if (isText) context.io.out(`restored: the cluster answers\n${formatRejoining(node, answer)}`);
+  if (isText) context.io.out(`restored: the cluster answers\n${formatRejoinInstructions(node, answer)}`);
   // A node with an earlier release does not check the workload.
   if (answer.workloadTimeoutSeconds === undefined) return ok(exitStatus.done);
   const waitMs = timeoutMs ?? answer.workloadTimeoutSeconds * 1000;
-  if (isText) context.io.out(`waiting up to ${duration(waitMs / 1000)} for the Nodes and pods of the backup\n`);
-  const running = await waitForWorkload(context, client.value, waitMs);
+  if (isText)
+    context.io.out(`waiting up to ${formatShortDuration(waitMs / 1000)} for the Nodes and pods of the backup\n`);
+  const running = await waitForRestoredWorkload(context, client.value, waitMs);
   if (!running.ok) return running;
   if (isText) context.io.out("finished: the workload is running\n");
   return ok(exitStatus.done);
@@ -105,7 +111,7 @@ async function restore(context: Context, { positionals, flags }: Arguments): Pro
  * be read only once, so only the node verifies its content. The node also decides whether the backup is too new.
  */
 async function verifyAndDecrypt(
-  context: Context,
+  context: CctlContext,
   file: string,
   keyFile?: string,
 ): Promise<Result<ByteStream, AppError>> {
@@ -116,33 +122,37 @@ async function verifyAndDecrypt(
   const key = await readBackupKey(context, keyFile);
   if (!key.ok) return key;
   if (found.value.kind !== "other") {
-    const opened = await openBackup({ name: file, chunks: files.readChunks(file) }, key.value);
+    const opened = await decryptAndValidateBackup({ name: file, chunks: files.readChunks(file) }, key.value);
     if (!opened.ok) return opened;
   }
-  return ok(decrypt(files.readChunks(file), key.value));
+  return ok(decryptAgeStream(files.readChunks(file), key.value));
 }
 
 /** Uploads the decrypted backup and returns its SHA-256. */
-async function uploadBackup(client: Client, file: string, plaintext: ByteStream): Promise<Result<string, AppError>> {
+async function uploadBackup(
+  client: NodeClient,
+  file: string,
+  plaintext: ByteStream,
+): Promise<Result<string, AppError>> {
   const hash = createHash("sha256");
   let offset = 0;
   try {
-    for await (const chunk of rechunk(plaintext, CHUNK_BYTES)) {
+    for await (const chunk of rechunkStream(plaintext, CHUNK_BYTES)) {
       const sent = await client.put(`/v1/restore/backup?offset=${offset}`, chunk);
       if (!sent.ok) return sent;
       hash.update(chunk);
       offset += chunk.length;
     }
   } catch (thrown) {
-    return err(withFileName(file, streamFailure(thrown).error));
+    return err(prefixErrorWithFileName(file, streamErrorToResult(thrown).error));
   }
   return ok(hash.digest("hex"));
 }
 
 /** Waits for the first-boot operation, which a different process on the node starts, and returns its ID. */
 async function waitForFirstBootOperation(
-  context: Context,
-  client: Client,
+  context: CctlContext,
+  client: NodeClient,
   knownIds: readonly string[],
 ): Promise<Result<string, AppError>> {
   const { clock, io } = context;
@@ -153,7 +163,7 @@ async function waitForFirstBootOperation(
       ? listed.value.find(({ id, kind }) => kind === "bootstrap" && !knownIds.includes(id))
       : undefined;
     if (started !== undefined) return ok(started.id);
-    await clock.sleep(retryEveryMs, io.signal);
+    await clock.sleep(reconnectIntervalMs, io.signal);
   }
   return fail("not-begun", `${client.label} has the backup, and its first boot was not seen to begin`, {
     hint: `cctl status ${client.name} says what it waits for`,

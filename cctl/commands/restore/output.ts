@@ -1,11 +1,12 @@
 /** Formats the plan that `cctl restore` shows before it prompts, and the remaining steps that it prints afterwards. */
 import type { RestoreAnswer } from "../../../api/restore.ts";
-import { duration, printable } from "../../output/printable.ts";
-import { listed } from "../../output/listed.ts";
+import { formatShortDuration, escapeControlChars } from "../../output/printable.ts";
+import { formatPlanSection } from "../../output/listed.ts";
 
-const formatAge = (ms: number): string => (ms < 0 ? "ahead of this machine's clock" : `${duration(ms / 1000)} ago`);
+const formatAge = (ms: number): string =>
+  ms < 0 ? "ahead of this machine's clock" : `${formatShortDuration(ms / 1000)} ago`;
 
-export function formatRestore(label: string, plan: RestoreAnswer, nowMs: number): string {
+export function formatRestorePlan(label: string, plan: RestoreAnswer, nowMs: number): string {
   const { backup, former } = plan;
   const origin = `${backup.hostname} made ${backup.at}, ${formatAge(nowMs - Date.parse(backup.at))}`;
   const toShutDown = former.map(
@@ -13,12 +14,12 @@ export function formatRestore(label: string, plan: RestoreAnswer, nowMs: number)
       `${name} (${address}) ${isAnswering ? `answers: cctl shutdown ${address}` : "does not answer; make sure that it is off, not cut off"}`,
   );
   return [
-    `restore of ${label}, ${plan.onto === "in-service" ? "over its data" : `as the first boot of ${printable(plan.hostname)}`}`,
-    printable(`  from the backup of cluster ${backup.cluster} that ${origin}`),
-    ...listed("lost", plan.lost),
-    ...listed("kept", plan.kept),
-    ...listed("to be switched off first", toShutDown),
-    ...listed(
+    `restore of ${label}, ${plan.onto === "in-service" ? "over its data" : `as the first boot of ${escapeControlChars(plan.hostname)}`}`,
+    escapeControlChars(`  from the backup of cluster ${backup.cluster} that ${origin}`),
+    ...formatPlanSection("lost", plan.lost),
+    ...formatPlanSection("kept", plan.kept),
+    ...formatPlanSection("to be switched off first", toShutDown),
+    ...formatPlanSection(
       "mind",
       plan.warnings.map((warning) => warning.replaceAll(/\n\s*/g, "; ")),
     ),
@@ -30,7 +31,7 @@ export function formatRestore(label: string, plan: RestoreAnswer, nowMs: number)
  * Formats the steps that reset and rejoin the stale controllers, or an empty string if there are none. `node` is the
  * operator's name for the restored node.
  */
-export function formatRejoining(node: string, plan: RestoreAnswer): string {
+export function formatRejoinInstructions(node: string, plan: RestoreAnswer): string {
   const { former, hostname, isJoinable, isOnDataDisk, secrets = [] } = plan;
   if (former.length === 0) return "";
   const reset = (address: string): string =>
@@ -60,5 +61,5 @@ export function formatRejoining(node: string, plan: RestoreAnswer): string {
         ...disks,
         ...former.map(({ address }) => reset(address)),
       ];
-  return lines.map((line) => `${printable(line)}\n`).join("");
+  return lines.map((line) => `${escapeControlChars(line)}\n`).join("");
 }

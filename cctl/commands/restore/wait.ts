@@ -2,18 +2,18 @@
 import type { RestoreProgress } from "../../../api/restore.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
-import type { Client } from "../../client/client.ts";
-import type { Context } from "../../cli/context.ts";
-import { progress, retryEveryMs } from "../../client/follow.ts";
-import { duration } from "../../output/printable.ts";
+import type { NodeClient } from "../../client/client.ts";
+import type { CctlContext } from "../../cli/context.ts";
+import { createProgressLine, reconnectIntervalMs } from "../../client/follow.ts";
+import { formatShortDuration } from "../../output/printable.ts";
 
-export async function waitForWorkload(
-  context: Context,
-  client: Client,
+export async function waitForRestoredWorkload(
+  context: CctlContext,
+  client: NodeClient,
   timeoutMs: number,
 ): Promise<Result<void, AppError>> {
   const { clock, io } = context;
-  const show = progress(context);
+  const show = createProgressLine(context);
   const untilMs = clock.monotonicMs() + timeoutMs;
   const hint = `the node goes on checking, and \`cctl status ${client.name}\` is degraded until the workload runs`;
   for (;;) {
@@ -26,9 +26,9 @@ export async function waitForWorkload(
     if (state === "finished") return ok(undefined);
     if (io.signal.aborted) return fail("interrupted", "no longer waiting; the data is restored", { hint });
     if (shouldStop) {
-      const message = `the data is restored, but the workload is not running after ${duration(timeoutMs / 1000)}`;
+      const message = `the data is restored, but the workload is not running after ${formatShortDuration(timeoutMs / 1000)}`;
       return fail("workload-missing", message, { details: [...missing, ...hints], hint });
     }
-    await clock.sleep(retryEveryMs, io.signal);
+    await clock.sleep(reconnectIntervalMs, io.signal);
   }
 }

@@ -4,19 +4,24 @@
  */
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
-import { spellSerial } from "../../../lib/pki/serial.ts";
-import type { Arguments } from "../../cli/arguments.ts";
-import type { Context } from "../../cli/context.ts";
-import { printable } from "../../output/printable.ts";
-import { entryOf } from "../../store/revocation-entry.ts";
-import { type Entry, isSameEntry, type Ledger, whoseText } from "../../store/revocation-model.ts";
-import { NOT_WHOLE } from "./report.ts";
+import { normalizeCertificateSerial } from "../../../lib/pki/serial.ts";
+import type { ParsedArguments } from "../../cli/arguments.ts";
+import type { CctlContext } from "../../cli/context.ts";
+import { escapeControlChars } from "../../output/printable.ts";
+import { ledgerEntryFromPem } from "../../store/revocation-entry.ts";
+import {
+  type CertificateLedgerEntry,
+  isSameLedgerEntry,
+  type CertificateLedger,
+  formatCertificateHolders,
+} from "../../store/revocation-model.ts";
+import { INCOMPLETE_LEDGER_NOTE } from "./report.ts";
 
-export interface Revoker {
+export interface RevocationContext {
   readonly operatorCA: string;
   /** The operator's own certificate, from this cctl store. */
-  readonly own: Entry;
-  readonly ledger: Ledger;
+  readonly own: CertificateLedgerEntry;
+  readonly ledger: CertificateLedger;
 }
 
 const UNLISTED_HINT = "--file FILE or --serial HEX revokes one that is not listed; without either, cctl ca rotate";
@@ -25,21 +30,21 @@ const UNLISTED_HINT = "--file FILE or --serial HEX revokes one that is not liste
  * Returns the selected certificates, using their ledger entries where they exist. The list is empty if no selector was
  * given.
  */
-export async function choose(
-  context: Context,
-  { positionals: [name], flags }: Arguments,
-  revoker: Revoker,
-): Promise<Result<readonly Entry[], AppError>> {
+export async function selectCertificatesToRevoke(
+  context: CctlContext,
+  { positionals: [name], flags }: ParsedArguments,
+  revoker: RevocationContext,
+): Promise<Result<readonly CertificateLedgerEntry[], AppError>> {
   const [file, serial] = [flags.get("file"), flags.get("serial")];
   if ([name, file, serial].filter((selector) => selector !== undefined).length > 1) {
     return fail("usage", "pki revoke takes one of NAME, --file FILE and --serial HEX");
   }
-  let found: Result<readonly Entry[], AppError> = ok([]);
+  let found: Result<readonly CertificateLedgerEntry[], AppError> = ok([]);
   if (name !== undefined) found = byName(context, name, revoker);
   if (file !== undefined) found = await byFile(context, file, revoker);
   if (serial !== undefined) found = bySerial(serial, revoker);
   if (!found.ok) return found;
-  const others = found.value.filter((entry) => !isSameEntry(entry, revoker.own));
+  const others = found.value.filter((entry) => !isSameLedgerEntry(entry, revoker.own));
   if (others.length < found.value.length) {
     const ownDescription = "the certificate that you come with";
     if (others.length === 0) {
@@ -49,28 +54,38 @@ export async function choose(
     }
     context.io.err(`cctl: ${ownDescription} stays: ${revoker.own.serial}\n`);
   }
-  return ok(others.map((entry) => revoker.ledger.certificates.find((one) => isSameEntry(one, entry)) ?? entry));
+  return ok(others.map((entry) => revoker.ledger.certificates.find((one) => isSameLedgerEntry(one, entry)) ?? entry));
 }
 
-function byName({ io }: Context, name: string, { ledger, own }: Revoker): Result<readonly Entry[], AppError> {
-  const all = [...ledger.certificates.filter((entry) => !isSameEntry(entry, own)), own];
+function byName(
+  { io }: CctlContext,
+  name: string,
+  { ledger, own }: RevocationContext,
+): Result<readonly CertificateLedgerEntry[], AppError> {
+  const all = [...ledger.certificates.filter((entry) => !isSameLedgerEntry(entry, own)), own];
   const exact = all.filter((entry) => entry.name === name);
   const named = exact.length > 0 ? exact : all.filter((entry) => entry.name?.toLowerCase() === name.toLowerCase());
   if (named.length === 0) {
     return fail("no-such-name", `no certificate of '${name}' is known here; nothing was revoked`, {
-      details: [`known: ${whoseText(all)}`, ...(ledger.isWhole ? [] : [NOT_WHOLE])],
+      details: [`known: ${formatCertificateHolders(all)}`, ...(ledger.isWhole ? [] : [INCOMPLETE_LEDGER_NOTE])],
       hint: UNLISTED_HINT,
     });
   }
   if (!ledger.isWhole) {
-    io.err(`cctl: warning: ${printable(name)} may have more: ${NOT_WHOLE}\n  hint: ${UNLISTED_HINT}\n`);
+    io.err(
+      `cctl: warning: ${escapeControlChars(name)} may have more: ${INCOMPLETE_LEDGER_NOTE}\n  hint: ${UNLISTED_HINT}\n`,
+    );
   }
   return ok(named);
 }
 
-async function byFile(context: Context, file: string, revoker: Revoker): Promise<Result<readonly Entry[], AppError>> {
+async function byFile(
+  context: CctlContext,
+  file: string,
+  revoker: RevocationContext,
+): Promise<Result<readonly CertificateLedgerEntry[], AppError>> {
   const text = file === "-" ? ok(await context.io.readStdin()) : await context.files.readText(file);
-  const entry = text.ok ? entryOf(text.value, revoker.operatorCA) : text;
+  const entry = text.ok ? ledgerEntryFromPem(text.value, revoker.operatorCA) : text;
   if (entry.ok) return ok([entry.value]);
   return fail("certificate", `${file} can't be revoked`, {
     cause: entry.error,
@@ -78,8 +93,8 @@ async function byFile(context: Context, file: string, revoker: Revoker): Promise
   });
 }
 
-function bySerial(text: string, { own }: Revoker): Result<readonly Entry[], AppError> {
-  const serial = spellSerial(text);
+function bySerial(text: string, { own }: RevocationContext): Result<readonly CertificateLedgerEntry[], AppError> {
+  const serial = normalizeCertificateSerial(text);
   if (serial !== undefined) return ok([{ issuer: own.issuer, serial }]);
   return fail("usage", `'${text}' is no serial number: wanted hex, as cctl pki show or openssl x509 -serial prints it`);
 }

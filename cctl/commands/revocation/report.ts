@@ -1,40 +1,51 @@
 /** Builds and formats the certificate list of `cctl pki show`. This module has no side effects. */
-import { knownNodes, type PinnedNode } from "../../store/pins.ts";
-import { printable, table } from "../../output/printable.ts";
-import { type Entry, type Ledger, unheardBy, whoseText } from "../../store/revocation-model.ts";
+import { groupPinsByNode, type PinnedNode } from "../../store/pins.ts";
+import { escapeControlChars, formatAlignedTable } from "../../output/printable.ts";
+import {
+  type CertificateLedgerEntry,
+  type CertificateLedger,
+  revocationsMissedByNode,
+  formatCertificateHolders,
+} from "../../store/revocation-model.ts";
 
-interface IssuedCertificate extends Entry {
+interface IssuedCertificate extends CertificateLedgerEntry {
   readonly state: "valid" | "ended" | "revoked";
 }
 
-export interface Report {
+export interface CertificateReport {
   readonly issued: readonly IssuedCertificate[];
   /** False if certificates issued by an older cctl or from another store may be missing from the list. */
   readonly isListWhole: boolean;
   readonly unheard: readonly { readonly node: string; readonly of: string; readonly serials: readonly string[] }[];
 }
 
-export function reportOf(ledger: Ledger, pins: readonly PinnedNode[], nowMs: number): Report {
-  const stateOf = ({ revoked, expires = "" }: Entry): IssuedCertificate["state"] =>
+export function buildCertificateReport(
+  ledger: CertificateLedger,
+  pins: readonly PinnedNode[],
+  nowMs: number,
+): CertificateReport {
+  const stateOf = ({ revoked, expires = "" }: CertificateLedgerEntry): IssuedCertificate["state"] =>
     revoked === undefined ? (Date.parse(expires) <= nowMs ? "ended" : "valid") : "revoked";
   return {
     issued: ledger.certificates.map((entry) => ({ ...entry, state: stateOf(entry) })),
     isListWhole: ledger.isWhole,
-    unheard: knownNodes(pins).flatMap(({ label, fingerprint }) => {
-      const missed = unheardBy(ledger, fingerprint);
+    unheard: groupPinsByNode(pins).flatMap(({ label, fingerprint }) => {
+      const missed = revocationsMissedByNode(ledger, fingerprint);
       return missed.length === 0
         ? []
-        : { node: label, of: whoseText(missed), serials: missed.map(({ serial }) => serial) };
+        : { node: label, of: formatCertificateHolders(missed), serials: missed.map(({ serial }) => serial) };
     }),
   };
 }
 
-export const NOT_WHOLE =
+export const INCOMPLETE_LEDGER_NOTE =
   "certificates that were issued by an earlier release, or from another store, are not listed here";
 
 const day = (time: string | undefined): string => time?.slice(0, 10) ?? "?";
 
-export function entriesText(entries: readonly (Entry & Partial<IssuedCertificate>)[]): string {
+export function formatCertificateTable(
+  entries: readonly (CertificateLedgerEntry & Partial<IssuedCertificate>)[],
+): string {
   const rows = entries.map(({ name = "?", role = "?", serial, expires, revoked, state = "" }) => [
     name,
     role,
@@ -43,18 +54,18 @@ export function entriesText(entries: readonly (Entry & Partial<IssuedCertificate
     revoked === undefined ? state : `revoked on ${day(revoked)}`,
   ]);
   const hasState = rows.some((row) => row.at(-1) !== "");
-  return table(["NAME", "ROLE", "SERIAL", "UNTIL", hasState ? "STATE" : ""], rows);
+  return formatAlignedTable(["NAME", "ROLE", "SERIAL", "UNTIL", hasState ? "STATE" : ""], rows);
 }
 
-export function reportText({ issued, isListWhole, unheard }: Report): string {
+export function formatCertificateReport({ issued, isListWhole, unheard }: CertificateReport): string {
   if (issued.length === 0) return "";
   const lines = [
-    ...(isListWhole ? [] : [NOT_WHOLE]),
+    ...(isListWhole ? [] : [INCOMPLETE_LEDGER_NOTE]),
     ...unheard.map(({ node, of }) => `${node} has not heard that these are revoked: ${of}`),
     ...(unheard.length === 0 ? [] : ["Next: cctl pki revoke"]),
   ];
   if (unheard.length === 0 && issued.some(({ state }) => state === "revoked")) {
     lines.push("every node known here has heard of what is revoked");
   }
-  return `\n${entriesText(issued)}${lines.length === 0 ? "" : "\n"}${lines.map((line) => `${printable(line)}\n`).join("")}`;
+  return `\n${formatCertificateTable(issued)}${lines.length === 0 ? "" : "\n"}${lines.map((line) => `${escapeControlChars(line)}\n`).join("")}`;
 }

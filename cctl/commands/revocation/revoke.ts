@@ -1,32 +1,47 @@
 /** Implements `cctl pki revoke`. A revocation is saved in the cctl store first, and then sent to every known node. */
 import type { RevokeAnswer } from "../../../api/revocation.ts";
-import { type AppError, fail, inOneLine } from "../../../lib/core/app-error.ts";
+import { type AppError, fail, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
-import { agree } from "../../client/agree.ts";
-import { printValue } from "../../client/answers.ts";
-import type { Arguments } from "../../cli/arguments.ts";
-import { clientFor } from "../../client/client.ts";
-import { type CctlCommand, type Context, exitStatus, type Values } from "../../cli/context.ts";
-import { forgetHint, type KnownNode, knownNodes, labelsOf, type PinnedNode, saidOf } from "../../store/pins.ts";
-import { printable } from "../../output/printable.ts";
-import { atSomeAddress } from "../../cluster/each-node.ts";
-import type { Store } from "../../store/store.ts";
-import { catchingUp, type Reach, tell } from "../../client/send-revocations.ts";
-import { choose, type Revoker } from "./choose.ts";
-import { ownEntry, readLedger, updateLedger } from "../../store/revocation-ledger.ts";
+import { confirmWithOperator } from "../../client/agree.ts";
+import { printJsonOrYaml } from "../../client/answers.ts";
+import type { ParsedArguments } from "../../cli/arguments.ts";
+import { createNodeClient } from "../../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus, type CompletionValues } from "../../cli/context.ts";
 import {
-  type Entry,
-  isSameEntry,
-  revokedIn,
-  unheardBy,
-  whoseText,
-  withHeard,
-  withoutHeard,
-  withRevoked,
+  formatForgetNodeHint,
+  type KnownNode,
+  groupPinsByNode,
+  joinNodeLabels,
+  type PinnedNode,
+  stripNodeNameFromError,
+} from "../../store/pins.ts";
+import { escapeControlChars } from "../../output/printable.ts";
+import { tryEachNodeAddress } from "../../cluster/each-node.ts";
+import type { CctlStore } from "../../store/store.ts";
+import {
+  createRevocationSyncHook,
+  type RevocationClientFactory,
+  sendRevocations,
+} from "../../client/send-revocations.ts";
+import { selectCertificatesToRevoke, type RevocationContext } from "./choose.ts";
+import {
+  readOwnCertificateEntry,
+  readCertificateLedger,
+  updateCertificateLedger,
+} from "../../store/revocation-ledger.ts";
+import {
+  type CertificateLedgerEntry,
+  isSameLedgerEntry,
+  listRevokedCertificates,
+  revocationsMissedByNode,
+  formatCertificateHolders,
+  withRevocationsDelivered,
+  withNodeDeliveriesCleared,
+  withCertificatesRevoked,
 } from "../../store/revocation-model.ts";
-import { entriesText } from "./report.ts";
+import { formatCertificateTable } from "./report.ts";
 
-export const revokeCommand: CctlCommand = {
+export const pkiRevokeCommand: CctlCommand = {
   words: ["pki", "revoke"],
   operands: "[NAME]",
   summary: "shut the certificates of a name out of all nodes known here; without one, tell all nodes again",
@@ -42,21 +57,27 @@ export const revokeCommand: CctlCommand = {
  * Returns completions for the certificates that can be revoked. This store's own certificate is excluded, because it
  * cannot revoke itself.
  */
-async function revocableCompletions(store: Store | undefined): Promise<Values> {
+async function revocableCompletions(store: CctlStore | undefined): Promise<CompletionValues> {
   if (store === undefined) return {};
-  const [own, ledger] = await Promise.all([ownEntry(store), readLedger(store)]);
+  const [own, ledger] = await Promise.all([readOwnCertificateEntry(store), readCertificateLedger(store)]);
   if (!own.ok || !ledger.ok) return {};
-  const active = ledger.value.certificates.filter((one) => one.revoked === undefined && !isSameEntry(one, own.value));
+  const active = ledger.value.certificates.filter(
+    (one) => one.revoked === undefined && !isSameLedgerEntry(one, own.value),
+  );
   return { NAME: active.flatMap(({ name }) => name ?? []), HEX: active.map(({ serial }) => serial) };
 }
 
 const clientFactoryFor =
-  (address: string): Reach =>
+  (address: string): RevocationClientFactory =>
   (context) =>
-    clientFor(context, address, { isUpgrading: true });
+    createNodeClient(context, address, { isUpgrading: true });
 
-async function readRevocationContext({ store }: Context): Promise<Result<Revoker, AppError>> {
-  const [ca, own, ledger] = await Promise.all([store.readText("ca"), ownEntry(store), readLedger(store)]);
+async function readRevocationContext({ store }: CctlContext): Promise<Result<RevocationContext, AppError>> {
+  const [ca, own, ledger] = await Promise.all([
+    store.readText("ca"),
+    readOwnCertificateEntry(store),
+    readCertificateLedger(store),
+  ]);
   if (!ca.ok) return ca;
   if (!own.ok) return own;
   if (!ledger.ok) return ledger;
@@ -68,39 +89,44 @@ async function readRevocationContext({ store }: Context): Promise<Result<Revoker
   return ok({ operatorCA: ca.value ?? "", own: own.value, ledger: ledger.value });
 }
 
-async function revoke(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function revoke(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const revoker = await readRevocationContext(context);
   if (!revoker.ok) return revoker;
   const pins = await context.store.nodes();
   if (!pins.ok) return pins;
-  const chosen = await choose(context, args, revoker.value);
+  const chosen = await selectCertificatesToRevoke(context, args, revoker.value);
   if (!chosen.ok) return chosen;
   const newlyRevoked = chosen.value.filter(({ revoked }) => revoked === undefined);
   const at = new Date(context.clock.nowMs()).toISOString();
-  const ledger = withRevoked(revoker.value.ledger, newlyRevoked, at);
-  const all = revokedIn(ledger);
+  const ledger = withCertificatesRevoked(revoker.value.ledger, newlyRevoked, at);
+  const all = listRevokedCertificates(ledger);
   if (all.length === 0) return fail("usage", "nothing is revoked yet: give NAME, --file FILE or --serial HEX");
   if (newlyRevoked.length > 0) {
-    (context.output === "text" ? context.io.out : context.io.err)(entriesText(newlyRevoked));
-    const agreed = await agree(context, `Revoke ${newlyRevoked.length === 1 ? "it" : "them"} for good`);
-    const written = agreed.ok ? await updateLedger(context, (now) => withRevoked(now, newlyRevoked, at)) : agreed;
+    (context.output === "text" ? context.io.out : context.io.err)(formatCertificateTable(newlyRevoked));
+    const agreed = await confirmWithOperator(context, `Revoke ${newlyRevoked.length === 1 ? "it" : "them"} for good`);
+    const written = agreed.ok
+      ? await updateCertificateLedger(context, (now) => withCertificatesRevoked(now, newlyRevoked, at))
+      : agreed;
     if (!written.ok) return written;
   }
   // Send to nodes that already received them too, because a disk restored to an earlier state keeps its fingerprint.
   const outcomes = await Promise.all(
-    knownNodes(pins.value).map(async (node): Promise<Outcome> => {
-      const told = await atSomeAddress(node, (address) => tell(context, clientFactoryFor(address), all));
+    groupPinsByNode(pins.value).map(async (node): Promise<Outcome> => {
+      const told = await tryEachNodeAddress(node, (address) =>
+        sendRevocations(context, clientFactoryFor(address), all),
+      );
       // A different fingerprint may be the same machine after a reset, which has lost all revocations. So may the
       // system that a live node installs.
       const mayHaveLostRevocations = told.ok ? !told.value.kept : told.error.code === "wrong-peer";
-      const lacks = mayHaveLostRevocations ? all : told.ok ? [] : unheardBy(ledger, node.fingerprint);
+      const lacks = mayHaveLostRevocations ? all : told.ok ? [] : revocationsMissedByNode(ledger, node.fingerprint);
       const outcome = { node, told, lacks };
-      if (context.output === "text") context.io.out(`${printable(node.label)}: ${printable(formatOutcome(outcome))}\n`);
+      if (context.output === "text")
+        context.io.out(`${escapeControlChars(node.label)}: ${escapeControlChars(formatOutcome(outcome))}\n`);
       return outcome;
     }),
   );
   const notified = outcomes.filter(({ told }) => told.ok && told.value.kept).map(({ node }) => node.fingerprint);
-  const recorded = await updateLedger(context, (now) => withHeard(now, all, notified));
+  const recorded = await updateCertificateLedger(context, (now) => withRevocationsDelivered(now, all, notified));
   return recorded.ok ? summarizeOutcomes(context, all, outcomes) : recorded;
 }
 
@@ -108,13 +134,13 @@ interface Outcome {
   readonly node: KnownNode;
   readonly told: Result<RevokeAnswer, AppError>;
   /** The revocations that the node has not received, in this run or earlier. */
-  readonly lacks: readonly Entry[];
+  readonly lacks: readonly CertificateLedgerEntry[];
 }
 
 function formatOutcome({ node, told, lacks }: Outcome): string {
   if (!told.ok) {
-    const error = saidOf(node.label, told.error);
-    const reason = error.code === "unreachable" ? error.message : inOneLine(error);
+    const error = stripNodeNameFromError(node.label, told.error);
+    const reason = error.code === "unreachable" ? error.message : formatErrorOnOneLine(error);
     return `${lacks.length === 0 ? "was told before; now" : "NOT told:"} ${reason}`;
   }
   const { added, ended, kept } = told.value;
@@ -124,12 +150,12 @@ function formatOutcome({ node, told, lacks }: Outcome): string {
 }
 
 function summarizeOutcomes(
-  context: Context,
-  all: readonly Entry[],
+  context: CctlContext,
+  all: readonly CertificateLedgerEntry[],
   outcomes: readonly Outcome[],
 ): Result<number, AppError> {
   if (context.output !== "text") {
-    printValue(context, {
+    printJsonOrYaml(context, {
       revoked: all.map(({ name, serial }) => ({ name, serial })),
       nodes: outcomes.map(({ node, told, lacks }) => ({
         node: node.label,
@@ -141,10 +167,10 @@ function summarizeOutcomes(
   const outstanding = outcomes.filter(({ lacks }) => lacks.length > 0);
   if (outstanding.length === 0) return ok(exitStatus.done);
   const areAllUnreachable = outstanding.every(({ told }) => !told.ok && told.error.code === "unreachable");
-  const holders = whoseText(outstanding.flatMap(({ lacks }) => lacks));
+  const holders = formatCertificateHolders(outstanding.flatMap(({ lacks }) => lacks));
   const code = context.io.signal.aborted ? "interrupted" : areAllUnreachable ? "unreachable" : "not-all";
-  return fail(code, `${holders} may still get into ${labelsOf(outstanding)}`, {
-    hint: `cctl pki revoke tells them again, as does your next command to each; ${forgetHint(outstanding)}`,
+  return fail(code, `${holders} may still get into ${joinNodeLabels(outstanding)}`, {
+    hint: `cctl pki revoke tells them again, as does your next command to each; ${formatForgetNodeHint(outstanding)}`,
   });
 }
 
@@ -152,11 +178,13 @@ function summarizeOutcomes(
  * Sends all revocations to a newly claimed node, whatever the store has recorded. A re-keyed node keeps its fingerprint
  * but may have a new database.
  */
-export async function tellClaimed(context: Context, node: PinnedNode): Promise<void> {
-  const ledger = await readLedger(context.store);
-  if (ledger.ok && revokedIn(ledger.value).length === 0) return;
-  const reset = await updateLedger(context, (now) => withoutHeard(now, node.fingerprint));
-  const sent = reset.ok ? await catchingUp(context, node, clientFactoryFor(node.address))("") : reset;
+export async function sendRevocationsAfterClaim(context: CctlContext, node: PinnedNode): Promise<void> {
+  const ledger = await readCertificateLedger(context.store);
+  if (ledger.ok && listRevokedCertificates(ledger.value).length === 0) return;
+  const reset = await updateCertificateLedger(context, (now) => withNodeDeliveriesCleared(now, node.fingerprint));
+  const sent = reset.ok ? await createRevocationSyncHook(context, node, clientFactoryFor(node.address))("") : reset;
   if (sent.ok) return;
-  context.io.err(`cctl: warning: it has not heard what is revoked: ${printable(inOneLine(sent.error))}\n`);
+  context.io.err(
+    `cctl: warning: it has not heard what is revoked: ${escapeControlChars(formatErrorOnOneLine(sent.error))}\n`,
+  );
 }

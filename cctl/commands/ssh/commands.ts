@@ -6,20 +6,36 @@ import type { ApplyAnswer, ApplyBody, ConfigAnswer } from "../../../api/wire.ts"
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { SSH_KEYS_FILE } from "../../../provision/parts/host-files.ts";
-import { printValue } from "../../client/answers.ts";
-import type { Arguments, FlagSpec } from "../../cli/arguments.ts";
-import { type Client, clientFor } from "../../client/client.ts";
-import { type CctlCommand, type Context, exitStatus } from "../../cli/context.ts";
-import { runWrite } from "../../client/follow.ts";
-import { printable, table } from "../../output/printable.ts";
-import { askEach, atSomeAddress, changeEach, nodesOf, runningDocument, unlessAway } from "../../cluster/each-node.ts";
-import { planText } from "../../output/plan.ts";
-import { isAmong, isCalled, keysIn, keyText, parseKeys, type SshKey, withKeys, withoutKeys } from "./keys.ts";
+import { printJsonOrYaml } from "../../client/answers.ts";
+import type { ParsedArguments, FlagSpec } from "../../cli/arguments.ts";
+import { type NodeClient, createNodeClient } from "../../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../../cli/context.ts";
+import { sendWriteWithProgress } from "../../client/follow.ts";
+import { escapeControlChars, formatAlignedTable } from "../../output/printable.ts";
+import {
+  queryEachNode,
+  tryEachNodeAddress,
+  confirmAndChangeEachNode,
+  resolveTargetNodes,
+  fetchRunningDocument,
+  failIfNodesUnreachable,
+} from "../../cluster/each-node.ts";
+import { formatApplyPlan } from "../../output/plan.ts";
+import {
+  includesSshKey,
+  sshKeyMatches,
+  sshKeysInDocument,
+  formatSshKey,
+  parseSshPublicKeys,
+  type SshKey,
+  withSshKeysAdded,
+  withSshKeysRemoved,
+} from "./keys.ts";
 
 const fileFlag: FlagSpec = { name: "file", short: "f", value: "FILE", help: "a .pub file; - is standard input" };
 const dryRunFlag: FlagSpec = { name: "dry-run", help: "show the plan and stop" };
 
-export const sshCommands: readonly CctlCommand[] = [
+export const sshAccessCommands: readonly CctlCommand[] = [
   {
     words: ["access", "ssh", "add"],
     operands: "ADDR…",
@@ -43,31 +59,37 @@ export const sshCommands: readonly CctlCommand[] = [
   },
 ];
 
-async function readKeysFromFlags(context: Context, { flags }: Arguments): Promise<Result<readonly SshKey[], AppError>> {
+async function readKeysFromFlags(
+  context: CctlContext,
+  { flags }: ParsedArguments,
+): Promise<Result<readonly SshKey[], AppError>> {
   const [file, line] = [flags.get("file"), flags.get("key")];
   if ((file === undefined) === (line === undefined)) return fail("usage", "give either --file FILE or --key KEY");
-  if (file === undefined) return parseKeys(line ?? "", "--key");
-  if (file === "-") return parseKeys(await context.io.readStdin(), "standard input");
+  if (file === undefined) return parseSshPublicKeys(line ?? "", "--key");
+  if (file === "-") return parseSshPublicKeys(await context.io.readStdin(), "standard input");
   const text = await context.files.readText(file);
-  return text.ok ? parseKeys(text.value, file) : fail("ssh-key", `${file} can't be read`, { cause: text.error });
+  return text.ok
+    ? parseSshPublicKeys(text.value, file)
+    : fail("ssh-key", `${file} can't be read`, { cause: text.error });
 }
 
-async function add(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function add(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const keys = await readKeysFromFlags(context, args);
   if (!keys.ok) return keys;
   return changeKeys(context, args, {
     verb: "add",
-    choose: (had) => keys.value.filter((key) => !isAmong(had, key)),
+    choose: (had) => keys.value.filter((key) => !includesSshKey(had, key)),
   });
 }
 
-async function revoke(context: Context, args: Arguments): Promise<Result<number, AppError>> {
+async function revoke(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const selector = args.flags.has("file") ? undefined : args.flags.get("key");
   const keys = selector === undefined ? await readKeysFromFlags(context, args) : ok([]);
   if (!keys.ok) return keys;
   return changeKeys(context, args, {
     verb: "revoke",
-    choose: (had) => had.filter((key) => (selector === undefined ? isAmong(keys.value, key) : isCalled(key, selector))),
+    choose: (had) =>
+      had.filter((key) => (selector === undefined ? includesSshKey(keys.value, key) : sshKeyMatches(key, selector))),
   });
 }
 
@@ -78,7 +100,7 @@ interface KeyChange {
 }
 
 interface NodePlan {
-  readonly client: Client;
+  readonly client: NodeClient;
   readonly had: readonly SshKey[];
   readonly keys: readonly SshKey[];
   /** Absent if the node is already in the desired state. */
@@ -86,29 +108,33 @@ interface NodePlan {
 }
 
 /** Fetches the SSH keys in a node's document. A node without a document has none. */
-async function fetchKeys(client: Client): Promise<Result<readonly SshKey[], AppError>> {
+async function fetchKeys(client: NodeClient): Promise<Result<readonly SshKey[], AppError>> {
   const config = await client.get("/v1/config");
-  if (config.ok) return ok(keysIn((config.value.json as ConfigAnswer).document));
+  if (config.ok) return ok(sshKeysInDocument((config.value.json as ConfigAnswer).document));
   return config.error.code === "unconfigured" ? ok([]) : config;
 }
 
 async function planKeyChange(
-  context: Context,
+  context: CctlContext,
   address: string,
   { verb, choose }: KeyChange,
 ): Promise<Result<NodePlan, AppError>> {
-  const opened = await clientFor(context, address);
+  const opened = await createNodeClient(context, address);
   if (!opened.ok) return opened;
   const client = opened.value;
-  const running = await runningDocument(client);
+  const running = await fetchRunningDocument(client);
   // A node that is not in service blocks a revocation only if it has the key.
   const isRevokeOnNewNode = !running.ok && running.error.code === "not-in-service" && verb === "revoke";
-  const had = running.ok ? ok(keysIn(running.value.document)) : isRevokeOnNewNode ? await fetchKeys(client) : running;
+  const had = running.ok
+    ? ok(sshKeysInDocument(running.value.document))
+    : isRevokeOnNewNode
+      ? await fetchKeys(client)
+      : running;
   if (!had.ok) return had;
   const keys = choose(had.value);
   if (keys.length === 0) return ok({ client, had: had.value, keys });
   if (!running.ok) return running;
-  const text = (verb === "add" ? withKeys : withoutKeys)(running.value.document, keys);
+  const text = (verb === "add" ? withSshKeysAdded : withSshKeysRemoved)(running.value.document, keys);
   if (!text.ok) return text;
   const body = { document: text.value };
   const planned = await client.post("/v1/config?dryRun=true", body);
@@ -131,17 +157,21 @@ const LOCAL_COPY_REMINDERS = {
   revoke: "take it out of access.ssh in your own copies of their documents: an apply of one with it lets it in again\n",
 };
 
-async function changeKeys(context: Context, args: Arguments, keyChange: KeyChange): Promise<Result<number, AppError>> {
-  const nodes = await nodesOf(context, args.positionals);
+async function changeKeys(
+  context: CctlContext,
+  args: ParsedArguments,
+  keyChange: KeyChange,
+): Promise<Result<number, AppError>> {
+  const nodes = await resolveTargetNodes(context, args.positionals);
   if (!nodes.ok) return nodes;
-  const queried = await askEach(nodes.value, (address) =>
+  const queried = await queryEachNode(nodes.value, (address) =>
     planKeyChange({ ...context, output: "text" }, address, keyChange),
   );
   if (!queried.ok) return queried;
   const { there, away } = queried.value;
   const hasChanges = there.some(({ found }) => found.apply !== undefined);
   if (keyChange.verb === "revoke" && !hasChanges && away.length === 0) {
-    const details = [...new Set(there.flatMap(({ found }) => found.had.map((key) => `there is ${keyText(key)}`)))];
+    const details = [...new Set(there.flatMap(({ found }) => found.had.map((key) => `there is ${formatSshKey(key)}`)))];
     return fail("no-such-key", "none of the nodes has that key; nothing was changed", { details });
   }
   const [isText, isDryRun] = [context.output === "text", args.flags.has("dry-run")];
@@ -151,9 +181,9 @@ async function changeKeys(context: Context, args: Arguments, keyChange: KeyChang
     const changes = there.map(({ node, found: { client, apply } }) => {
       if (apply === undefined) return { node };
       const write = () => client.post("/v1/config", apply.body, { "If-Match": apply.etag });
-      return { node, make: () => runWrite(context, client, { kind: "apply", write }) };
+      return { node, make: () => sendWriteWithProgress(context, client, { kind: "apply", write }) };
     });
-    const changed = await changeEach(context, { changes, away }, (labels) => `Change ${labels}`);
+    const changed = await confirmAndChangeEachNode(context, { changes, away }, (labels) => `Change ${labels}`);
     if (!changed.ok) return changed;
     if (isText && hasChanges) context.io.out(`applied; ${LOCAL_COPY_REMINDERS[keyChange.verb]}`);
   }
@@ -163,44 +193,51 @@ async function changeKeys(context: Context, args: Arguments, keyChange: KeyChang
       status: apply === undefined ? "unchanged" : isDryRun ? "planned" : "reconciled",
       keys,
     }));
-    printValue(context, rows);
+    printJsonOrYaml(context, rows);
   }
-  const all = unlessAway(queried.value, "not changed");
+  const all = failIfNodesUnreachable(queried.value, "not changed");
   return all.ok ? ok(exitStatus.done) : all;
 }
 
-function formatNodePlan({ paint }: Context, { verb }: KeyChange, { client: { label }, keys, apply }: NodePlan): string {
-  if (apply === undefined) return `${printable(label)} ${verb === "add" ? "has it already" : "does not have it"}\n`;
-  const lines = keys.map((key) => `  ${verb === "add" ? "+" : "-"} ${printable(keyText(key))}`);
+function formatNodePlan(
+  { paint }: CctlContext,
+  { verb }: KeyChange,
+  { client: { label }, keys, apply }: NodePlan,
+): string {
+  if (apply === undefined)
+    return `${escapeControlChars(label)} ${verb === "add" ? "has it already" : "does not have it"}\n`;
+  const lines = keys.map((key) => `  ${verb === "add" ? "+" : "-"} ${escapeControlChars(formatSshKey(key))}`);
   // The key lines replace the `access` field and its file in the plan. Everything else that the apply would do stays
   // visible.
   const fields = apply.plan.fields.filter(({ path }) => !path.startsWith("access"));
   const files = apply.plan.files.filter(({ path }) => path !== SSH_KEYS_FILE);
-  const [head = "", ...rest] = planText({ ...apply.plan, fields, files }, label, paint).split("\n");
+  const [head = "", ...rest] = formatApplyPlan({ ...apply.plan, fields, files }, label, paint).split("\n");
   return [head, ...lines, ...rest].join("\n");
 }
 
-async function list(context: Context, args: Arguments): Promise<Result<number, AppError>> {
-  const nodes = await nodesOf(context, args.positionals);
+async function list(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const nodes = await resolveTargetNodes(context, args.positionals);
   if (!nodes.ok) return nodes;
   const read = async (address: string): ReturnType<typeof fetchKeys> => {
-    const client = await clientFor({ ...context, output: "text" }, address);
+    const client = await createNodeClient({ ...context, output: "text" }, address);
     return client.ok ? fetchKeys(client.value) : client;
   };
-  const all = await Promise.all(nodes.value.map(async (node) => ({ node, keys: await atSomeAddress(node, read) })));
+  const all = await Promise.all(
+    nodes.value.map(async (node) => ({ node, keys: await tryEachNodeAddress(node, read) })),
+  );
   if (context.output === "text") {
     const rows = all.flatMap(({ node: { label }, keys }) => {
       if (!keys.ok) return [[label, `not known: ${keys.error.message}`]];
       if (keys.value.length === 0) return [[label, "none"]];
       return keys.value.map(({ fingerprint, type, comment }) => [label, fingerprint, type, comment]);
     });
-    context.io.out(table(["NODE", "KEY", "TYPE", "COMMENT"], rows));
+    context.io.out(formatAlignedTable(["NODE", "KEY", "TYPE", "COMMENT"], rows));
   } else {
     const rows = all.map(({ node, keys }) => ({
       node: node.label,
       ...(keys.ok ? { keys: keys.value } : { error: keys.error.message }),
     }));
-    printValue(context, rows);
+    printJsonOrYaml(context, rows);
   }
   const failed = all.map(({ keys }) => keys).find((keys) => !keys.ok);
   return failed ?? ok(exitStatus.done);

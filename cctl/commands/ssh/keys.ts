@@ -2,9 +2,9 @@
  * Reads, matches, adds and removes the keys under `access.ssh` in a document's text. This module has no side effects.
  */
 import { hasPrivateKey } from "../../../config/certificate.ts";
-import { ANY_TIME, parseDocument } from "../../../config/load.ts";
-import { isSshKey, spellKey } from "../../../config/ssh-key.ts";
-import { withField } from "../../../config/with-field.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../../../config/load.ts";
+import { isSshPublicKey, normalizeSshKeyLine } from "../../../config/ssh-key.ts";
+import { withDocumentField } from "../../../config/with-field.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { fingerprintOfDer } from "../../../lib/pki/fingerprint.ts";
@@ -18,69 +18,71 @@ export interface SshKey {
 }
 
 function parseKeyLine(written: string): SshKey {
-  const line = spellKey(written);
+  const line = normalizeSshKeyLine(written);
   const [type = "", blob = "", ...comment] = line.split(" ");
   return { line, type, fingerprint: fingerprintOfDer(Buffer.from(blob, "base64")), comment: comment.join(" ") };
 }
 
-export const keyText = ({ fingerprint, comment }: SshKey): string => `${fingerprint} ${comment}`.trimEnd();
+export const formatSshKey = ({ fingerprint, comment }: SshKey): string => `${fingerprint} ${comment}`.trimEnd();
 
-export const isAmong = (keys: readonly SshKey[], { fingerprint }: SshKey): boolean =>
+export const includesSshKey = (keys: readonly SshKey[], { fingerprint }: SshKey): boolean =>
   keys.some((one) => one.fingerprint === fingerprint);
 
 /** Parses a .pub file, or several concatenated. Errors never quote the input, because it may be a secret. */
-export function parseKeys(text: string, source: string): Result<readonly SshKey[], AppError> {
+export function parseSshPublicKeys(text: string, source: string): Result<readonly SshKey[], AppError> {
   const hint = "wanted the line of a .pub file, as ssh-ed25519 AAAA… ann@example.net, without options";
   if (hasPrivateKey(text)) return fail("ssh-key", `${source} holds a private key; nothing was sent`, { hint });
   const keys: SshKey[] = [];
-  for (const [at, line] of text.split("\n").map(spellKey).entries()) {
+  for (const [at, line] of text.split("\n").map(normalizeSshKeyLine).entries()) {
     if (line === "" || line.startsWith("#")) continue;
-    if (!isSshKey(line)) {
+    if (!isSshPublicKey(line)) {
       return fail("ssh-key", `line ${at + 1} of ${source} is no public SSH key; nothing was sent`, { hint });
     }
-    if (!isAmong(keys, parseKeyLine(line))) keys.push(parseKeyLine(line));
+    if (!includesSshKey(keys, parseKeyLine(line))) keys.push(parseKeyLine(line));
   }
   return keys.length > 0 ? ok(keys) : fail("ssh-key", `${source} holds no key`, { hint });
 }
 
 /** Reads the list from the raw YAML, so that it also works for a redacted document or one from a later release. */
 function rawKeyList(document: string): readonly unknown[] {
-  const root = parseDocument(document, { nowMs: ANY_TIME }).raw as { access?: { ssh?: unknown } | null } | undefined;
+  const root = parseDocument(document, { nowMs: ALREADY_APPLIED_TIME }).raw as
+    { access?: { ssh?: unknown } | null } | undefined;
   const list = root?.access?.ssh;
   return Array.isArray(list) ? list : [];
 }
 
-export const keysIn = (document: string): readonly SshKey[] =>
+export const sshKeysInDocument = (document: string): readonly SshKey[] =>
   rawKeyList(document)
     .filter((entry) => typeof entry === "string")
     .map(parseKeyLine);
 
 /** Checks whether `text` identifies the key by its fingerprint, its whole comment or its full line. */
-export function isCalled(key: SshKey, text: string): boolean {
-  const selector = spellKey(text);
-  if (isSshKey(selector)) return parseKeyLine(selector).fingerprint === key.fingerprint;
+export function sshKeyMatches(key: SshKey, text: string): boolean {
+  const selector = normalizeSshKeyLine(text);
+  if (isSshPublicKey(selector)) return parseKeyLine(selector).fingerprint === key.fingerprint;
   const hash = selector.replace(/^SHA256:/i, "").replace(/=$/, "");
   return (
     `SHA256:${hash}` === key.fingerprint || (selector !== "" && selector.toLowerCase() === key.comment.toLowerCase())
   );
 }
 
-export function withKeys(document: string, keys: readonly SshKey[]): Result<string, AppError> {
+export function withSshKeysAdded(document: string, keys: readonly SshKey[]): Result<string, AppError> {
   const [existingCount, lines] = [rawKeyList(document).length, keys.map(({ line }) => line)];
-  if (existingCount === 0) return withField(document, ["access"], { ssh: lines });
+  if (existingCount === 0) return withDocumentField(document, ["access"], { ssh: lines });
   return lines.reduce<Result<string, AppError>>(
-    (text, line, at) => (text.ok ? withField(text.value, ["access", "ssh", existingCount + at], line) : text),
+    (text, line, at) => (text.ok ? withDocumentField(text.value, ["access", "ssh", existingCount + at], line) : text),
     ok(document),
   );
 }
 
-export function withoutKeys(document: string, keys: readonly SshKey[]): Result<string, AppError> {
-  if (keysIn(document).every((key) => isAmong(keys, key))) return withField(document, ["access"], undefined);
+export function withSshKeysRemoved(document: string, keys: readonly SshKey[]): Result<string, AppError> {
+  if (sshKeysInDocument(document).every((key) => includesSshKey(keys, key)))
+    return withDocumentField(document, ["access"], undefined);
   // Remove from the end, so that the earlier indexes stay valid.
   return rawKeyList(document).reduceRight<Result<string, AppError>>(
     (text, entry, at) =>
-      text.ok && typeof entry === "string" && isAmong(keys, parseKeyLine(entry))
-        ? withField(text.value, ["access", "ssh", at], undefined)
+      text.ok && typeof entry === "string" && includesSshKey(keys, parseKeyLine(entry))
+        ? withDocumentField(text.value, ["access", "ssh", at], undefined)
         : text,
     ok(document),
   );

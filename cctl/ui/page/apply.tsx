@@ -1,24 +1,24 @@
 /** The Apply tab: edit a document, view its plan and apply that plan. */
 import { useRef } from "preact/hooks";
 import { err, ok } from "../../../lib/core/result.ts";
-import type { NodeRow } from "../model.ts";
-import { Consent } from "./consent.tsx";
-import { type Draft, useDraft } from "./draft.ts";
-import { PlanOf } from "./plan.tsx";
-import { call } from "./server.ts";
-import { Outcome } from "./text.tsx";
+import type { OverviewNodeRow } from "../model.ts";
+import { TypeNameToConfirmForm } from "./consent.tsx";
+import { type ApplyTabDraft, useDocumentDraft } from "./draft.ts";
+import { PlanPanel } from "./plan.tsx";
+import { callUiServer } from "./server.ts";
+import { ActionOutcome } from "./text.tsx";
 
 const CONFIRM_WITHIN_CHOICES = ["30s", "2m", "10m", "1h"];
 const MAX_DOCUMENT_BYTES = 1024 * 1024;
 
-export function Apply({ node: { address: node, name, canChange } }: { node: NodeRow }) {
-  const [draft, change] = useDraft(node);
+export function ApplyTab({ node: { address: node, name, canChange } }: { node: OverviewNodeRow }) {
+  const [draft, change] = useDocumentDraft(node);
   const { document, confirmWithin, ownsPatch, busyWith, plan, outcome } = draft;
   const editor = useRef<HTMLTextAreaElement>(null);
   const isBusy = busyWith !== undefined;
   /** Editing discards the plan, because it is valid only for the input that it was made from. */
-  const edit = (changed: Partial<Draft>): void => change({ ...changed, plan: undefined, outcome: undefined });
-  const runBusy = async (activity: string, action: () => Promise<Partial<Draft>>): Promise<void> => {
+  const edit = (changed: Partial<ApplyTabDraft>): void => change({ ...changed, plan: undefined, outcome: undefined });
+  const runBusy = async (activity: string, action: () => Promise<Partial<ApplyTabDraft>>): Promise<void> => {
     if (isBusy) return;
     edit({ busyWith: activity });
     change({ ...(await action()), busyWith: undefined });
@@ -28,7 +28,7 @@ export function Apply({ node: { address: node, name, canChange } }: { node: Node
   const load = (which: "running" | "previous") =>
     runBusy("asking…", async () => {
       if (!mayReplace()) return {};
-      const response = await call("document", { node, which });
+      const response = await callUiServer("document", { node, which });
       return response.ok ? { document: response.value, isTyped: false } : { outcome: response };
     });
   const open = async (input: HTMLInputElement): Promise<void> => {
@@ -46,12 +46,12 @@ export function Apply({ node: { address: node, name, canChange } }: { node: Node
   };
   const makePlan = () =>
     runBusy("planning…", async () => {
-      const response = await call("plan", { node, document, confirmWithin, ownsPatch });
+      const response = await callUiServer("plan", { node, document, confirmWithin, ownsPatch });
       return response.ok ? { plan: response.value } : { outcome: response };
     });
   const apply = (id: string) => (typed: string) =>
     runBusy("applying… the node goes on if this page is closed", async () => {
-      const response = await call("apply", { node, plan: id, typed });
+      const response = await callUiServer("apply", { node, plan: id, typed });
       return response.ok
         ? { outcome: ok(response.value.said), waits: response.value.waits, isTyped: false }
         : { outcome: response };
@@ -116,11 +116,11 @@ export function Apply({ node: { address: node, name, canChange } }: { node: Node
         </div>
       </section>
       <section>
-        {plan && <PlanOf plan={plan} within={confirmWithin} editor={editor} />}
+        {plan && <PlanPanel plan={plan} within={confirmWithin} editor={editor} />}
         {plan?.id !== undefined && (
-          <Consent key={plan.id} name={name} verb="Apply" isBusy={isBusy} onTyped={apply(plan.id)} />
+          <TypeNameToConfirmForm key={plan.id} name={name} verb="Apply" isBusy={isBusy} onTyped={apply(plan.id)} />
         )}
-        {outcome && <Outcome of={outcome} />}
+        {outcome && <ActionOutcome of={outcome} />}
         {!plan && !outcome && (
           <p class="quiet" role="status">
             {busyWith ?? "Plan shows what would change, and changes nothing."}

@@ -12,7 +12,7 @@ interface Props {
 /**
  * A form that requires the node's name to be typed before an irreversible action. The cctl server checks the name too.
  */
-export function Consent({ name, verb, isBusy, onTyped, children }: Props) {
+export function TypeNameToConfirmForm({ name, verb, isBusy, onTyped, children }: Props) {
   const [typed, setTyped] = useState("");
   const isReady = !isBusy && typed.trim().toLowerCase() === name.toLowerCase();
   const submit = (event: Event): void => {

@@ -3,31 +3,31 @@
  * secrets.
  */
 import type { Result } from "../../../lib/core/result.ts";
-import type { Plan } from "../model.ts";
-import { useEvent } from "./hooks.ts";
+import type { UiApplyPlan } from "../model.ts";
+import { useValueOnEvent } from "./hooks.ts";
 
-export interface Draft {
+export interface ApplyTabDraft {
   readonly document: string;
   /** True if the document has edits typed on this page that are not applied yet. */
   readonly isTyped?: boolean;
   readonly confirmWithin: string;
   readonly ownsPatch: boolean;
   readonly busyWith?: string | undefined;
-  readonly plan?: Plan | undefined;
+  readonly plan?: UiApplyPlan | undefined;
   readonly outcome?: Result<string, string> | undefined;
   /** The ID of the applied operation that awaits confirmation. */
   readonly waits?: string | undefined;
 }
 
-const EMPTY: Draft = { document: "", confirmWithin: "", ownsPatch: false };
-const drafts = new Map<string, Draft>();
+const EMPTY: ApplyTabDraft = { document: "", confirmWithin: "", ownsPatch: false };
+const drafts = new Map<string, ApplyTabDraft>();
 const changes = new EventTarget();
 
-export function useDraft(node: string): readonly [Draft, (changed: Partial<Draft>) => void] {
-  const read = (): Draft => drafts.get(node) ?? EMPTY;
-  const change = (changed: Partial<Draft>): void => {
+export function useDocumentDraft(node: string): readonly [ApplyTabDraft, (changed: Partial<ApplyTabDraft>) => void] {
+  const read = (): ApplyTabDraft => drafts.get(node) ?? EMPTY;
+  const change = (changed: Partial<ApplyTabDraft>): void => {
     drafts.set(node, { ...read(), ...changed });
     changes.dispatchEvent(new Event("change"));
   };
-  return [useEvent(changes, "change", read), change];
+  return [useValueOnEvent(changes, "change", read), change];
 }

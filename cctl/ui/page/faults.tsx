@@ -1,9 +1,15 @@
 /** Lists each fault with a hint on how to fix it. */
-import type { Fault, NodeRow } from "../model.ts";
-import { linkTo } from "./route.ts";
-import { Text } from "./text.tsx";
+import type { FaultWithHint, OverviewNodeRow } from "../model.ts";
+import { nodeTabHref } from "./route.ts";
+import { StyledText } from "./text.tsx";
 
-export function Faults({ nodes, others = [] }: { nodes: readonly NodeRow[]; others?: readonly Fault[] }) {
+export function FaultList({
+  nodes,
+  others = [],
+}: {
+  nodes: readonly OverviewNodeRow[];
+  others?: readonly FaultWithHint[];
+}) {
   const all = [
     ...others.map((fault) => ({ fault, node: undefined })),
     ...nodes.flatMap((node) => node.faults.map((fault) => ({ fault, node }))),
@@ -17,14 +23,14 @@ export function Faults({ nodes, others = [] }: { nodes: readonly NodeRow[]; othe
             {node === undefined ? (
               fault.subject
             ) : (
-              <a href={linkTo(node, fault.tab)}>{`${node.name}: ${fault.subject}`}</a>
+              <a href={nodeTabHref(node, fault.tab)}>{`${node.name}: ${fault.subject}`}</a>
             )}
           </p>
           <p>
-            <Text line={fault.what} />
+            <StyledText line={fault.what} />
           </p>
           <p class="cure">
-            <Text line={fault.cure} />
+            <StyledText line={fault.cure} />
           </p>
         </li>
       ))}

@@ -1,33 +1,33 @@
 /** Shows logs or events live. The list scrolls to the newest line until the user scrolls up. */
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import type { FeedLine, FeedWish } from "../model.ts";
-import { pause, useWhileSeen } from "./hooks.ts";
-import { call, follow } from "./server.ts";
-import { Trouble } from "./text.tsx";
+import type { LogFeedLine, LogFeedRequest } from "../model.ts";
+import { delayMs, useEffectWhileVisible } from "./hooks.ts";
+import { callUiServer, followLogFeed } from "./server.ts";
+import { ErrorNotice } from "./text.tsx";
 
 const MAX_LINES = 1_000;
 const RECONNECT_DELAY_MS = 10_000;
 
-function useFeed(request: FeedWish) {
-  const [lines, setLines] = useState<readonly (FeedLine & { readonly key: number })[]>([]);
+function useFeed(request: LogFeedRequest) {
+  const [lines, setLines] = useState<readonly (LogFeedLine & { readonly key: number })[]>([]);
   const [trouble, setError] = useState<string>();
   const count = useRef(0);
-  useWhileSeen(
+  useEffectWhileVisible(
     async (signal) => {
       setLines([]);
       setError(undefined);
       while (!signal.aborted) {
         // Each new connection starts with the node's most recent lines, which replace the ones shown.
         const first = count.current;
-        const appendLines = (more: readonly FeedLine[]): void => {
+        const appendLines = (more: readonly LogFeedLine[]): void => {
           if (more.length === 0) return;
           const keyed = more.map((line) => ({ ...line, key: count.current++ }));
           setLines((old) => [...old.filter(({ key }) => key >= first), ...keyed].slice(-MAX_LINES));
           setError(undefined);
         };
-        const endReason = await follow(request, appendLines, signal);
+        const endReason = await followLogFeed(request, appendLines, signal);
         if (!signal.aborted) setError(endReason);
-        await pause(RECONNECT_DELAY_MS);
+        await delayMs(RECONNECT_DELAY_MS);
       }
     },
     [request.unit],
@@ -35,7 +35,7 @@ function useFeed(request: FeedWish) {
   return { lines, trouble };
 }
 
-export function Feed({ node, of }: Omit<FeedWish, "unit">) {
+export function LogFeed({ node, of }: Omit<LogFeedRequest, "unit">) {
   const [unit, setUnit] = useState("");
   const [filter, setFilter] = useState("");
   const { lines, trouble } = useFeed({ node, of, unit });
@@ -58,7 +58,7 @@ export function Feed({ node, of }: Omit<FeedWish, "unit">) {
           {shown.length} of {lines.length} lines, times in UTC
         </span>
       </div>
-      {trouble !== undefined && <Trouble text={trouble} />}
+      {trouble !== undefined && <ErrorNotice text={trouble} />}
       <div
         class="feed"
         role="log"
@@ -85,8 +85,8 @@ export function Feed({ node, of }: Omit<FeedWish, "unit">) {
 
 function UnitSelect({ node, onChosen }: { node: string; onChosen: (unit: string) => void }) {
   const [units, setUnits] = useState<readonly string[]>([]);
-  useWhileSeen(async (signal) => {
-    const response = await call("units", { node }, signal);
+  useEffectWhileVisible(async (signal) => {
+    const response = await callUiServer("units", { node }, signal);
     if (response.ok) setUnits(response.value);
   }, []);
   return (

@@ -1,7 +1,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 
 /** Returns the value of `read`, and reads it again whenever the event fires. */
-export function useEvent<T>(target: EventTarget, event: string, read: () => T): T {
+export function useValueOnEvent<T>(target: EventTarget, event: string, read: () => T): T {
   const [value, setValue] = useState(read);
   useEffect(() => {
     const update = (): void => setValue(read());
@@ -12,14 +12,17 @@ export function useEvent<T>(target: EventTarget, event: string, read: () => T): 
   return value;
 }
 
-export const useHash = (): string => useEvent(window, "hashchange", () => location.hash);
+export const useLocationHash = (): string => useValueOnEvent(window, "hashchange", () => location.hash);
 
 /**
  * Runs `work` while the browser tab is visible, and restarts it when a dependency changes. A hidden tab sends no
  * requests.
  */
-export function useWhileSeen(work: (signal: AbortSignal) => Promise<void>, dependencies: readonly unknown[]): void {
-  const isHidden = useEvent(document, "visibilitychange", () => document.hidden);
+export function useEffectWhileVisible(
+  work: (signal: AbortSignal) => Promise<void>,
+  dependencies: readonly unknown[],
+): void {
+  const isHidden = useValueOnEvent(document, "visibilitychange", () => document.hidden);
   useEffect(() => {
     const stop = new AbortController();
     if (!isHidden) void work(stop.signal);
@@ -27,13 +30,13 @@ export function useWhileSeen(work: (signal: AbortSignal) => Promise<void>, depen
   }, [isHidden, ...dependencies]);
 }
 
-export const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
+export const delayMs = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 /**
  * Returns a ref that focuses its element when it appears or `dependency` changes, because the previously focused
  * element may be gone.
  */
-export function useFocus<Element extends HTMLElement>(dependency?: unknown) {
+export function useAutoFocus<Element extends HTMLElement>(dependency?: unknown) {
   const element = useRef<Element>(null);
   useEffect(() => {
     const isTyping = document.activeElement?.matches("textarea, input:not([type=file])") === true;

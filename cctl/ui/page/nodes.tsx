@@ -1,7 +1,7 @@
 /** The overview table, with one row per node. */
-import type { NodeRow } from "../model.ts";
-import { linkTo } from "./route.ts";
-import { State, Text } from "./text.tsx";
+import type { OverviewNodeRow } from "../model.ts";
+import { nodeTabHref } from "./route.ts";
+import { StatusIndicator, StyledText } from "./text.tsx";
 
 const COLUMNS = [
   ["is", "role"],
@@ -12,7 +12,7 @@ const COLUMNS = [
   ["up", "up"],
 ] as const;
 
-export function Nodes({ nodes }: { nodes: readonly NodeRow[] }) {
+export function NodeTable({ nodes }: { nodes: readonly OverviewNodeRow[] }) {
   const columns = COLUMNS.filter(([key]) => nodes.some(({ facts }) => facts?.[key]));
   return (
     <table class="nodes" aria-label="Nodes">
@@ -32,25 +32,25 @@ export function Nodes({ nodes }: { nodes: readonly NodeRow[] }) {
   );
 }
 
-function Row({ node, columns }: { node: NodeRow; columns: readonly (typeof COLUMNS)[number][] }) {
+function Row({ node, columns }: { node: OverviewNodeRow; columns: readonly (typeof COLUMNS)[number][] }) {
   const { facts } = node;
   return (
     <tr>
       <th scope="row">
-        <a href={linkTo(node)}>{node.name}</a>
+        <a href={nodeTabHref(node)}>{node.name}</a>
         {node.name !== node.address && <small>{node.address}</small>}
       </th>
       <td>
-        <State standing={node.state} />
+        <StatusIndicator standing={node.state} />
       </td>
       {facts === undefined ? (
         <td class="reason" colSpan={columns.length + 1}>
-          <Text line={node.faults[0]?.what ?? []} />
+          <StyledText line={node.faults[0]?.what ?? []} />
         </td>
       ) : (
         <>
           <td data-title="configuration">
-            <State standing={facts.config} />
+            <StatusIndicator standing={facts.config} />
           </td>
           {columns.map(([key, title]) => (
             <td data-title={title}>

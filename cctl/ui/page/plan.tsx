@@ -1,21 +1,21 @@
 import type { RefObject } from "preact";
-import type { Plan } from "../model.ts";
-import { useFocus } from "./hooks.ts";
-import { Listing, Trouble } from "./text.tsx";
+import type { UiApplyPlan } from "../model.ts";
+import { useAutoFocus } from "./hooks.ts";
+import { PreformattedLines, ErrorNotice } from "./text.tsx";
 
 interface Props {
-  plan: Plan;
+  plan: UiApplyPlan;
   within: string;
   editor: RefObject<HTMLTextAreaElement | null>;
 }
 
-export function PlanOf({ plan, within, editor }: Props) {
+export function PlanPanel({ plan, within, editor }: Props) {
   return (
     <>
-      <h3 tabIndex={-1} ref={useFocus<HTMLHeadingElement>(plan)}>
+      <h3 tabIndex={-1} ref={useAutoFocus<HTMLHeadingElement>(plan)}>
         Plan
       </h3>
-      {plan.obstacle !== undefined && <Trouble text={plan.obstacle} />}
+      {plan.obstacle !== undefined && <ErrorNotice text={plan.obstacle} />}
       {plan.findings.map(({ severity, text, line, source }) => (
         <div class={`notice finding ${severity === "error" ? "is-bad" : "is-warn"}`}>
           <p>{text}</p>
@@ -27,7 +27,7 @@ export function PlanOf({ plan, within, editor }: Props) {
           )}
         </div>
       ))}
-      {plan.listing.length > 0 && <Listing lines={plan.listing} />}
+      {plan.listing.length > 0 && <PreformattedLines lines={plan.listing} />}
       {plan.id !== undefined && within !== "" && <p>The node takes it back unless it is kept within {within}.</p>}
     </>
   );

@@ -1,7 +1,7 @@
 /** Routes the page by URL fragment: `#/ADDRESS/TAB` shows a node, and anything else shows the overview. */
-import type { NodeRow, Tab } from "../model.ts";
+import type { OverviewNodeRow, NodeTabName } from "../model.ts";
 
-export const TABS: Readonly<Record<Tab, string>> = {
+export const NODE_TAB_TITLES: Readonly<Record<NodeTabName, string>> = {
   status: "Status",
   storage: "Storage",
   network: "Network",
@@ -12,9 +12,15 @@ export const TABS: Readonly<Record<Tab, string>> = {
   apply: "Apply",
 };
 
-export const linkTo = ({ address }: NodeRow, tab: Tab = "status"): string => `#/${encodeURIComponent(address)}/${tab}`;
+export const nodeTabHref = ({ address }: OverviewNodeRow, tab: NodeTabName = "status"): string =>
+  `#/${encodeURIComponent(address)}/${tab}`;
 
-export function placeOf(hash: string, nodes: readonly NodeRow[]): { node: NodeRow; tab: Tab } | undefined {
-  const tabs = Object.keys(TABS) as Tab[];
-  return nodes.flatMap((node) => tabs.filter((tab) => linkTo(node, tab) === hash).map((tab) => ({ node, tab })))[0];
+export function parseNodeRoute(
+  hash: string,
+  nodes: readonly OverviewNodeRow[],
+): { node: OverviewNodeRow; tab: NodeTabName } | undefined {
+  const tabs = Object.keys(NODE_TAB_TITLES) as NodeTabName[];
+  return nodes.flatMap((node) =>
+    tabs.filter((tab) => nodeTabHref(node, tab) === hash).map((tab) => ({ node, tab })),
+  )[0];
 }

@@ -1,18 +1,18 @@
 /** Shows the nodes' running operations on every page, so that a change awaiting confirmation is not overlooked. */
 import { useEffect, useRef, useState } from "preact/hooks";
 import { type Result, err, ok } from "../../../lib/core/result.ts";
-import type { NodeRow, Running } from "../model.ts";
-import { Consent } from "./consent.tsx";
-import { useDraft } from "./draft.ts";
-import { useHash } from "./hooks.ts";
-import { linkTo } from "./route.ts";
-import { call } from "./server.ts";
-import { Outcome } from "./text.tsx";
+import type { OverviewNodeRow, RunningOperationInfo } from "../model.ts";
+import { TypeNameToConfirmForm } from "./consent.tsx";
+import { useDocumentDraft } from "./draft.ts";
+import { useLocationHash } from "./hooks.ts";
+import { nodeTabHref } from "./route.ts";
+import { callUiServer } from "./server.ts";
+import { ActionOutcome } from "./text.tsx";
 
 type ActionResult = Result<string, string>;
 
-export function Operations({ nodes }: { nodes: readonly NodeRow[] }) {
-  const hash = useHash();
+export function RunningOperations({ nodes }: { nodes: readonly OverviewNodeRow[] }) {
+  const hash = useLocationHash();
   const [outcome, setOutcome] = useState<{ readonly said: ActionResult; readonly id: string; readonly hash: string }>();
   const isOver = (id: string): boolean => outcome?.id === id && outcome.said.ok;
   if (outcome !== undefined && outcome.hash !== hash) setOutcome(undefined);
@@ -29,7 +29,7 @@ export function Operations({ nodes }: { nodes: readonly NodeRow[] }) {
           });
         return <OperationBanner key={`${node.address} ${running.id}`} node={node} running={running} tell={tell} />;
       })}
-      {outcome && <Outcome of={outcome.said} />}
+      {outcome && <ActionOutcome of={outcome.said} />}
     </div>
   );
 }
@@ -39,13 +39,13 @@ function OperationBanner({
   running,
   tell,
 }: {
-  node: NodeRow;
-  running: Running;
+  node: OverviewNodeRow;
+  running: RunningOperationInfo;
   tell: (said: ActionResult) => void;
 }) {
   const [isBusy, setBusy] = useState(false);
   const section = useRef<HTMLElement>(null);
-  const [draft, change] = useDraft(node.address);
+  const [draft, change] = useDocumentDraft(node.address);
   // Move the focus here for the user who just applied the change, wherever they scrolled to read the plan.
   const isOwn = draft.waits === running.id && running.canKeep;
   useEffect(() => {
@@ -61,7 +61,7 @@ function OperationBanner({
     setBusy(false);
   };
   const rollbackButton = running.canTakeBack && (
-    <button type="button" aria-disabled={isBusy} onClick={() => void runAction(() => call("undo", request))}>
+    <button type="button" aria-disabled={isBusy} onClick={() => void runAction(() => callUiServer("undo", request))}>
       Take back
     </button>
   );
@@ -72,18 +72,18 @@ function OperationBanner({
       aria-label={`Operation of ${node.name}`}
     >
       <p>
-        <a href={linkTo(node, "operations")}>{node.name}</a>: {running.text}
+        <a href={nodeTabHref(node, "operations")}>{node.name}</a>: {running.text}
         {running.leftMs !== undefined && <b role="timer">{formatTimeLeft(running.leftMs)}</b>}
       </p>
       {running.canKeep ? (
-        <Consent
+        <TypeNameToConfirmForm
           name={node.name}
           verb="Keep"
           isBusy={isBusy}
-          onTyped={(typed) => runAction(() => call("keep", { ...request, typed }))}
+          onTyped={(typed) => runAction(() => callUiServer("keep", { ...request, typed }))}
         >
           {rollbackButton}
-        </Consent>
+        </TypeNameToConfirmForm>
       ) : (
         rollbackButton
       )}

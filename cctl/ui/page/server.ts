@@ -1,13 +1,19 @@
 /** The page's HTTP client. It talks only to the `cctl ui` process that served the page. */
 import { type Result, err, ok } from "../../../lib/core/result.ts";
-import { type Calls, type FeedLine, type FeedWish, KEY_HEADER, type Problem } from "../model.ts";
+import {
+  type UiCalls,
+  type LogFeedLine,
+  type LogFeedRequest,
+  UI_SESSION_KEY_HEADER,
+  type UiErrorBody,
+} from "../model.ts";
 
 const SESSION_STORAGE_KEY = "key";
 const SERVER_GONE_MESSAGE = "cctl ui does not answer: it has ended. Start it again.";
 const NO_SESSION_MESSAGE = "This browser is not let in. Open the file that cctl ui has named.";
 
 /** Exchanges the login link's token for a session, and removes the token from the address bar. */
-export async function enter(): Promise<void> {
+export async function redeemLoginToken(): Promise<void> {
   const token = /^#token=(.*)$/.exec(location.hash)?.[1];
   if (token === undefined) return;
   history.replaceState(null, "", "/");
@@ -16,7 +22,10 @@ export async function enter(): Promise<void> {
 }
 
 function post(path: string, body: unknown, signal: AbortSignal | null): Promise<Response> {
-  const headers = { "content-type": "application/json", [KEY_HEADER]: localStorage.getItem(SESSION_STORAGE_KEY) ?? "" };
+  const headers = {
+    "content-type": "application/json",
+    [UI_SESSION_KEY_HEADER]: localStorage.getItem(SESSION_STORAGE_KEY) ?? "",
+  };
   return fetch(path, { method: "POST", headers, body: JSON.stringify(body), signal });
 }
 
@@ -25,19 +34,22 @@ async function postJson<T>(path: string, body: unknown, signal: AbortSignal | nu
     const response = await post(path, body, signal);
     if (response.status === 401) return err(NO_SESSION_MESSAGE);
     const value: unknown = await response.json();
-    return response.ok ? ok(value as T) : err((value as Problem).problem);
+    return response.ok ? ok(value as T) : err((value as UiErrorBody).problem);
   } catch {
     return err(SERVER_GONE_MESSAGE);
   }
 }
 
-export const call = <Name extends keyof Calls>(name: Name, request: Calls[Name]["asks"], signal?: AbortSignal) =>
-  postJson<Calls[Name]["gets"]>(`/call/${name}`, request, signal);
+export const callUiServer = <Name extends keyof UiCalls>(
+  name: Name,
+  request: UiCalls[Name]["asks"],
+  signal?: AbortSignal,
+) => postJson<UiCalls[Name]["gets"]>(`/call/${name}`, request, signal);
 
 /** Streams a log or event feed until it ends, and returns the reason why it ended. */
-export async function follow(
-  request: FeedWish,
-  onLines: (lines: readonly FeedLine[]) => void,
+export async function followLogFeed(
+  request: LogFeedRequest,
+  onLines: (lines: readonly LogFeedLine[]) => void,
   signal: AbortSignal,
 ): Promise<string> {
   try {
@@ -46,7 +58,7 @@ export async function follow(
     for (let chunk = await reader?.read(); chunk?.done === false; chunk = await reader?.read()) {
       const texts = (rest + chunk.value).split("\n");
       rest = texts.pop() ?? "";
-      const rows = texts.map((text) => JSON.parse(text) as FeedLine | Problem);
+      const rows = texts.map((text) => JSON.parse(text) as LogFeedLine | UiErrorBody);
       onLines(rows.filter((row) => "text" in row));
       const problem = rows.find((row) => "problem" in row);
       if (problem !== undefined) return problem.problem;

@@ -1,17 +1,17 @@
 /** Small components that display text. */
 import type { Result } from "../../../lib/core/result.ts";
-import type { Line, Standing } from "../model.ts";
-import { useFocus } from "./hooks.ts";
+import type { StyledLine, StatusBadge } from "../model.ts";
+import { useAutoFocus } from "./hooks.ts";
 
-export const Text = ({ line }: { line: Line }) => (
+export const StyledText = ({ line }: { line: StyledLine }) => (
   <>{line.map(({ text, tone }) => (tone === undefined ? text : <span class={tone}>{text}</span>))}</>
 );
 
-export const Listing = ({ lines }: { lines: readonly Line[] }) => (
+export const PreformattedLines = ({ lines }: { lines: readonly StyledLine[] }) => (
   <pre class="listing">
     {lines.map((line) => (
       <>
-        <Text line={line} />
+        <StyledText line={line} />
         {"\n"}
       </>
     ))}
@@ -20,7 +20,7 @@ export const Listing = ({ lines }: { lines: readonly Line[] }) => (
 
 const SIGNS = { good: "✓", warn: "!", bad: "✕", quiet: "·" } as const;
 
-export const State = ({ standing: { word, tone } }: { standing: Standing }) => (
+export const StatusIndicator = ({ standing: { word, tone } }: { standing: StatusBadge }) => (
   <span class={`state is-${tone}`}>
     <span class="sign" aria-hidden="true">
       {SIGNS[tone]}
@@ -29,15 +29,15 @@ export const State = ({ standing: { word, tone } }: { standing: Standing }) => (
   </span>
 );
 
-export const Trouble = ({ text }: { text: string }) => (
+export const ErrorNotice = ({ text }: { text: string }) => (
   <p class="notice is-bad" role="alert">
     {text}
   </p>
 );
 
 /** Shows the result of a button's action. It takes the focus, because the button may be gone. */
-export const Outcome = ({ of }: { of: Result<string, string> }) => (
-  <p class="notice outcome" role="status" tabIndex={-1} ref={useFocus<HTMLParagraphElement>(of)}>
-    <State standing={of.ok ? { word: of.value, tone: "good" } : { word: of.error, tone: "bad" }} />
+export const ActionOutcome = ({ of }: { of: Result<string, string> }) => (
+  <p class="notice outcome" role="status" tabIndex={-1} ref={useAutoFocus<HTMLParagraphElement>(of)}>
+    <StatusIndicator standing={of.ok ? { word: of.value, tone: "good" } : { word: of.error, tone: "bad" }} />
   </p>
 );

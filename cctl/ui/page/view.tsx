@@ -1,26 +1,26 @@
 /** Renders the sections of a node's tab as the cctl server laid them out. */
 import { useState } from "preact/hooks";
 import type { Result } from "../../../lib/core/result.ts";
-import type { Section, View } from "../model.ts";
-import { useWhileSeen } from "./hooks.ts";
-import { call } from "./server.ts";
-import { Listing, Text, Trouble } from "./text.tsx";
+import type { PageSection, NodeViewName } from "../model.ts";
+import { useEffectWhileVisible } from "./hooks.ts";
+import { callUiServer } from "./server.ts";
+import { PreformattedLines, StyledText, ErrorNotice } from "./text.tsx";
 
 /** Cell text shorter than this, such as a time or a name, is not wrapped. Longer text is. */
 const NO_WRAP_MAX_LENGTH = 32;
 
 /** Fetches and shows one view of a node, and fetches it again when `cause` changes. */
-export function ViewOf({ node, view, cause }: { node: string; view: View; cause: number }) {
-  const [result, setResult] = useState<Result<readonly Section[], string>>();
-  useWhileSeen(
+export function NodeViewSections({ node, view, cause }: { node: string; view: NodeViewName; cause: number }) {
+  const [result, setResult] = useState<Result<readonly PageSection[], string>>();
+  useEffectWhileVisible(
     async (signal) => {
-      const response = await call("view", { node, view }, signal);
+      const response = await callUiServer("view", { node, view }, signal);
       if (!signal.aborted) setResult(response);
     },
     [cause],
   );
   if (result === undefined) return <p class="quiet">asking…</p>;
-  if (!result.ok) return <Trouble text={result.error} />;
+  if (!result.ok) return <ErrorNotice text={result.error} />;
   return (
     <>
       {result.value.map((section) => (
@@ -33,9 +33,9 @@ export function ViewOf({ node, view, cause }: { node: string; view: View; cause:
   );
 }
 
-function SectionBody({ section }: { section: Section }) {
-  if ("listing" in section) return <Listing lines={section.listing} />;
-  if ("note" in section) return <Text line={section.note} />;
+function SectionBody({ section }: { section: PageSection }) {
+  if ("listing" in section) return <PreformattedLines lines={section.listing} />;
+  if ("note" in section) return <StyledText line={section.note} />;
   if ("facts" in section) {
     return (
       <dl>
@@ -44,7 +44,7 @@ function SectionBody({ section }: { section: Section }) {
             <dt>{label}</dt>
             {lines.map((line) => (
               <dd>
-                <Text line={line} />
+                <StyledText line={line} />
               </dd>
             ))}
           </div>
@@ -70,7 +70,7 @@ function SectionBody({ section }: { section: Section }) {
                   data-title={section.head[at]?.toLowerCase()}
                   class={cell.every(({ text }) => text.length < NO_WRAP_MAX_LENGTH) ? "short" : ""}
                 >
-                  <Text line={cell} />
+                  <StyledText line={cell} />
                 </td>
               ))}
             </tr>

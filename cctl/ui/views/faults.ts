@@ -2,13 +2,13 @@
 import type { NodeAnswer } from "../../../api/wire.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { Operation } from "../../../state/model.ts";
-import { printable } from "../../output/printable.ts";
-import { cureOf, memberLines, withLevel } from "../../output/arrays.ts";
-import { awaitsDocument, unsaidReasons } from "../../output/status.ts";
-import type { Fault, Tab } from "../model.ts";
-import { line, withCommands } from "./lines.ts";
+import { escapeControlChars } from "../../output/printable.ts";
+import { formatArrayRepairHint, formatInactiveMembers, withArrayLevelAndProgress } from "../../output/arrays.ts";
+import { isAwaitingDocument, driftReasonsNotInHealthChecks } from "../../output/status.ts";
+import type { FaultWithHint, NodeTabName } from "../model.ts";
+import { styledLine, styledLineWithCommands } from "./lines.ts";
 
-type NextStep = readonly [tab: Tab, cure: string];
+type NextStep = readonly [tab: NodeTabName, cure: string];
 
 const DEFAULT_STEP: NextStep = ["events", "its events say when it began; `cctl logs NODE` says more"];
 
@@ -26,11 +26,11 @@ const NEXT_STEP_BY_CHECK = new Map<string, NextStep>([
   ["bootstrap", ["operations", "`cctl retry NODE` goes on"]],
 ]);
 
-export function faultsOf(node: NodeAnswer, name: string): readonly Fault[] {
-  const fault = (subject: string, problem: string, [tab, hint]: NextStep): Fault => ({
-    subject: printable(subject),
-    what: withCommands(problem, name),
-    cure: withCommands(hint, name),
+export function listNodeFaults(node: NodeAnswer, name: string): readonly FaultWithHint[] {
+  const fault = (subject: string, problem: string, [tab, hint]: NextStep): FaultWithHint => ({
+    subject: escapeControlChars(subject),
+    what: styledLineWithCommands(problem, name),
+    cure: styledLineWithCommands(hint, name),
     tab,
   });
   const unit = node.kubernetes?.service.replace(/\.service$/, "") ?? "UNIT";
@@ -42,17 +42,22 @@ export function faultsOf(node: NodeAnswer, name: string): readonly Fault[] {
     if (rest.some((part) => /\bcctl /.test(part))) return fault(subject, problem, [tab, rest.join("; ")]);
     const array = node.storage.arrays.find((each) => subject === `array ${each.name}`);
     if (array !== undefined) {
-      const hint = cureOf(array, name)?.replace(/cctl disk replace .* --new SERIAL/, "`$&`");
-      return fault(subject, [withLevel(message, array), ...memberLines(array)].join("; "), [tab, hint ?? next]);
+      const hint = formatArrayRepairHint(array, name)?.replace(/cctl disk replace .* --new SERIAL/, "`$&`");
+      return fault(subject, [withArrayLevelAndProgress(message, array), ...formatInactiveMembers(array)].join("; "), [
+        tab,
+        hint ?? next,
+      ]);
     }
     return fault(subject, message, message === "could not be read" ? DEFAULT_STEP : [tab, next]);
   });
   const { state } = node.config;
-  if (awaitsDocument(node))
+  if (isAwaitingDocument(node))
     return [...faults, fault("configuration", "it has no document yet", ["status", NO_DOCUMENT_HINT])];
   // A change awaiting confirmation also makes the configuration pending. It is shown as an operation, so it is left out
   // here.
-  const driftReasons = unsaidReasons(node).filter((reason) => !reason.startsWith(`operation ${node.operation?.id} `));
+  const driftReasons = driftReasonsNotInHealthChecks(node).filter(
+    (reason) => !reason.startsWith(`operation ${node.operation?.id} `),
+  );
   if (driftReasons.length === 0) return faults;
   const hint = state === "drifted" ? DRIFTED_HINT : PENDING_HINT;
   return [...faults, fault(`configuration ${state}`, driftReasons.join("; "), ["configuration", hint])];
@@ -62,18 +67,21 @@ const NO_DOCUMENT_HINT = "`cctl apply NODE --file FILE` gives it one";
 const DRIFTED_HINT = "undo it on the node; a file below /etc that is no unit comes back with `cctl reboot NODE`";
 const PENDING_HINT = "apply the document that is meant; what no apply takes is marked as such";
 
-export const errorFault = (subject: string, { message, details = [], hint }: AppError): Fault => ({
+export const faultFromError = (subject: string, { message, details = [], hint }: AppError): FaultWithHint => ({
   subject,
-  what: line([message, ...details].join("; ").replace(/\s+/g, " ")),
-  cure: line((hint ?? "look at its console").replace(/\n\s*/g, " ")),
+  what: styledLine([message, ...details].join("; ").replace(/\s+/g, " ")),
+  cure: styledLine((hint ?? "look at its console").replace(/\n\s*/g, " ")),
 });
 
 /**
  * Reports a failed or rolled-back operation as a fault. Otherwise a rollback would leave only a healthy-looking node.
  */
-export const endedFault = ({ id, kind, phase, failureReason = "no reason given" }: Operation, name: string): Fault => ({
-  subject: printable(`${kind} ${phase}`),
-  what: line(failureReason.split("\n", 1)[0]),
-  cure: withCommands(`\`cctl operations NODE ${id}\` says how far it came`, name),
+export const faultFromFailedOperation = (
+  { id, kind, phase, failureReason = "no reason given" }: Operation,
+  name: string,
+): FaultWithHint => ({
+  subject: escapeControlChars(`${kind} ${phase}`),
+  what: styledLine(failureReason.split("\n", 1)[0]),
+  cure: styledLineWithCommands(`\`cctl operations NODE ${id}\` says how far it came`, name),
   tab: "operations",
 });

@@ -7,7 +7,7 @@ import type { Operation } from "../../../state/model.ts";
  * The last known state of the operation most recently seen running on a node. The node may since have finished it or
  * become unreachable.
  */
-export interface Watched {
+export interface ObservedOperation {
   readonly operation: Operation;
   /** The operation's progress as text. */
   readonly doing: string;
@@ -17,21 +17,21 @@ export interface Watched {
 }
 
 /** The result of polling a node, with the time of the poll by this machine's clocks. */
-export interface Look {
+export interface NodePollResult {
   readonly status: Result<NodeAnswer, AppError>;
-  readonly watched?: Watched | undefined;
+  readonly watched?: ObservedOperation | undefined;
   readonly atMs: number;
   readonly monotonicMs: number;
 }
 
-export interface Seen {
+export interface CachedNodeStatus {
   readonly address: string;
   readonly name: string;
   readonly looks: number;
   /** The latest poll result. Undefined before the first poll. */
-  readonly look: Look | undefined;
+  readonly look: NodePollResult | undefined;
   readonly ageMs: number;
   readonly isStale: boolean;
 }
 
-export const hasFailed = ({ phase }: Operation): boolean => phase === "failed" || phase === "rolled-back";
+export const isFailedOrRolledBack = ({ phase }: Operation): boolean => phase === "failed" || phase === "rolled-back";

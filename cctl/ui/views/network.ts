@@ -4,13 +4,13 @@
  */
 import type { NodeAnswer } from "../../../api/wire.ts";
 import { formatSize } from "../../../disks/describe.ts";
-import { isQuiet } from "../../output/status.ts";
-import type { Line, Section } from "../model.ts";
-import { line } from "./lines.ts";
-import type { Seen } from "./look.ts";
-import { statusFacts, table } from "./sections.ts";
+import { isBenignPeerState } from "../../output/status.ts";
+import type { StyledLine, PageSection } from "../model.ts";
+import { styledLine } from "./lines.ts";
+import type { CachedNodeStatus } from "./look.ts";
+import { selectStatusFacts, tableSection } from "./sections.ts";
 
-export function networkSections(node: NodeAnswer, all: readonly Seen[]): readonly Section[] {
+export function buildNetworkSections(node: NodeAnswer, all: readonly CachedNodeStatus[]): readonly PageSection[] {
   const namesWhere = (matches: (other: NodeAnswer) => boolean): string =>
     all
       .filter(({ look }) => look?.status.ok === true && matches(look.status.value))
@@ -18,40 +18,43 @@ export function networkSections(node: NodeAnswer, all: readonly Seen[]): readonl
       .join(" and ");
   const ownerOf = (key: string): string =>
     namesWhere(({ overlay }) => overlay.some(({ publicKey }) => publicKey === key));
-  const size = (bytes: number | undefined): Line => line(bytes === undefined ? undefined : formatSize(bytes));
-  const overlays = node.overlay.flatMap(({ name, up, addresses, listenPort, publicKey, peers }): Section[] => [
+  const size = (bytes: number | undefined): StyledLine =>
+    styledLine(bytes === undefined ? undefined : formatSize(bytes));
+  const overlays = node.overlay.flatMap(({ name, up, addresses, listenPort, publicKey, peers }): PageSection[] => [
     {
       title: `Overlay ${name}`,
       facts: [
-        ["link", [up ? line("up") : line("down", "bad")]],
-        ["addresses", [line(addresses.join(", "))]],
-        ["port", [line(listenPort?.toString())]],
-        ["key", [line(publicKey, "code")]],
+        ["link", [up ? styledLine("up") : styledLine("down", "bad")]],
+        ["addresses", [styledLine(addresses.join(", "))]],
+        ["port", [styledLine(listenPort?.toString())]],
+        ["key", [styledLine(publicKey, "code")]],
       ],
     },
-    table(
+    tableSection(
       `Peers of ${name}`,
       ["node", "key", "state", "endpoint", "handshake", "received", "sent"],
       peers.map(({ state, cause, ...peer }) => [
-        line(ownerOf(peer.publicKey) || undefined, "strong"),
-        line(peer.publicKey, "code"),
-        cause === undefined ? line(state) : line(`${state}: ${cause}`, isQuiet(state) ? undefined : "bad"),
-        line(peer.endpoint),
-        line(peer.lastHandshake ?? "none yet"),
+        styledLine(ownerOf(peer.publicKey) || undefined, "strong"),
+        styledLine(peer.publicKey, "code"),
+        cause === undefined
+          ? styledLine(state)
+          : styledLine(`${state}: ${cause}`, isBenignPeerState(state) ? undefined : "bad"),
+        styledLine(peer.endpoint),
+        styledLine(peer.lastHandshake ?? "none yet"),
         size(peer.receivedBytes),
         size(peer.sentBytes),
       ]),
     ),
   ]);
-  const vipFacts = statusFacts(node, (label) => label === "address");
+  const vipFacts = selectStatusFacts(node, (label) => label === "address");
   const holder = namesWhere(
     ({ ha, cluster }) => ha?.holder === true && ha.vip === node.ha?.vip && cluster === node.cluster,
   );
-  const holderFacts = holder === "" ? [] : [["holder", [line(holder, "strong")]] as const];
+  const holderFacts = holder === "" ? [] : [["holder", [styledLine(holder, "strong")]] as const];
   return [
     vipFacts.length > 0
       ? { title: "Shared address", facts: [...vipFacts, ...holderFacts] }
-      : table("Shared address", [], []),
-    ...(overlays.length > 0 ? overlays : [table("Overlay", [], [])]),
+      : tableSection("Shared address", [], []),
+    ...(overlays.length > 0 ? overlays : [tableSection("Overlay", [], [])]),
   ];
 }

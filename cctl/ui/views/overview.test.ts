@@ -3,9 +3,9 @@ import type { NodeAnswer } from "../../../api/wire.ts";
 import { fail } from "../../../lib/core/app-error.ts";
 import { ok } from "../../../lib/core/result.ts";
 import type { Operation } from "../../../state/model.ts";
-import type { Line } from "../model.ts";
-import type { Look, Seen, Watched } from "./look.ts";
-import { overviewOf } from "./overview.ts";
+import type { StyledLine } from "../model.ts";
+import type { NodePollResult, CachedNodeStatus, ObservedOperation } from "./look.ts";
+import { buildOverview } from "./overview.ts";
 
 const healthyNode: NodeAnswer = {
   hostname: "n1",
@@ -20,12 +20,12 @@ const healthyNode: NodeAnswer = {
   config: { state: "in-sync", reasons: [] },
 };
 
-function cachedNode(look: Partial<Look>, name = "n1"): Seen {
+function cachedNode(look: Partial<NodePollResult>, name = "n1"): CachedNodeStatus {
   const pollResult = { status: ok(healthyNode), atMs: 0, monotonicMs: 0, ...look };
   return { address: name, name, looks: 1, look: pollResult, ageMs: 1_000, isStale: false };
 }
 
-function watching(more: Partial<Operation>, confirmation?: Watched["confirmation"]): Partial<Look> {
+function watching(more: Partial<Operation>, confirmation?: ObservedOperation["confirmation"]): Partial<NodePollResult> {
   const requester = { kind: "local" } as const;
   const base = { id: "op1", kind: "apply", steps: [], requester, version: "", createdAtMs: 0 } as const;
   return {
@@ -33,9 +33,9 @@ function watching(more: Partial<Operation>, confirmation?: Watched["confirmation
   };
 }
 
-const rowOf = (look: Partial<Look>) => overviewOf([cachedNode(look)], "admin").nodes[0];
-const textOf = (line: Line): string => line.map(({ text }) => text).join("");
-const faultsOf = (look: Partial<Look>) =>
+const rowOf = (look: Partial<NodePollResult>) => buildOverview([cachedNode(look)], "admin").nodes[0];
+const textOf = (line: StyledLine): string => line.map(({ text }) => text).join("");
+const faultsOf = (look: Partial<NodePollResult>) =>
   rowOf(look)?.faults.map(({ subject, what, cure }) => [subject, textOf(what), textOf(cure)]);
 
 test("shows each fault once, with the node's own hint and name, or else a default next step", () => {
@@ -62,18 +62,21 @@ test("the hint for a stopped k0s names the unit to restart", () => {
 });
 
 test("a malformed status from one node does not break the other rows", () => {
-  const { nodes } = overviewOf([cachedNode({ status: ok({ hostname: 7 } as never) }), cachedNode({}, "n2")], "admin");
+  const { nodes } = buildOverview(
+    [cachedNode({ status: ok({ hostname: 7 } as never) }), cachedNode({}, "n2")],
+    "admin",
+  );
   expect(nodes.map(({ state }) => state.word)).toEqual(["no status", "healthy"]);
   expect(nodes[0]?.faults[0]?.what).toEqual([{ text: "its status is not understood" }]);
 });
 
 test("reports a problem when healthy controllers disagree on cluster settings", () => {
-  const nodeNamed = (name: string): Seen =>
+  const nodeNamed = (name: string): CachedNodeStatus =>
     cachedNode(
       { status: ok({ ...healthyNode, hostname: name, config: { ...healthyNode.config, clusterDigest: name } }) },
       name,
     );
-  const { verdict, faults } = overviewOf([nodeNamed("a"), nodeNamed("b")], "admin");
+  const { verdict, faults } = buildOverview([nodeNamed("a"), nodeNamed("b")], "admin");
   expect(verdict.word).toBe("Not all is well: the controllers of a cluster disagree.");
   expect(textOf(faults[0]?.cure ?? [])).toBe("cctl apply to all of them");
 });
@@ -81,13 +84,13 @@ test("reports a problem when healthy controllers disagree on cluster settings", 
 test("shows a first boot as in progress, and tells the operator to apply a document to an unconfigured node", () => {
   const blank = { ...healthyNode, phase: "provisioning", config: { state: "unconfigured", reasons: [] } } as const;
   const status = ok({ ...blank, operation: { id: "op1", kind: "bootstrap" } });
-  const { verdict } = overviewOf([cachedNode({ status, ...watching({ phase: "running" }) })], "admin");
+  const { verdict } = buildOverview([cachedNode({ status, ...watching({ phase: "running" }) })], "admin");
   expect(verdict.word).toBe("Not all is well: n1 is still at work.");
   expect(faultsOf({ status: ok(blank) })?.[0]?.[2]).toContain("cctl apply n1");
 });
 
 test("offers no Keep button for a change that this certificate cannot confirm", () => {
-  const running = (confirmation?: Watched["confirmation"]) => rowOf(watching({}, confirmation))?.running;
+  const running = (confirmation?: ObservedOperation["confirmation"]) => rowOf(watching({}, confirmation))?.running;
   expect(running({ leftMs: 60_000, needsNewCa: false })).toMatchObject({ leftMs: 59_000, canKeep: true });
   expect(running({ leftMs: 60_000, needsNewCa: true })).toMatchObject({ leftMs: 59_000, canKeep: false });
   expect(running()).toMatchObject({

@@ -3,27 +3,31 @@ import type { NodeAnswer } from "../../../api/wire.ts";
 import { type AppError, appError } from "../../../lib/core/app-error.ts";
 import type { OperatorRole } from "../../../lib/core/operator-role.ts";
 import { version } from "../../../lib/core/version.ts";
-import { duration, printable } from "../../output/printable.ts";
-import { skewOf } from "../../client/skew.ts";
-import { clusterDifferences, isAsWished } from "../../output/status.ts";
-import type { Fault, NodeRow, Overview, Standing } from "../model.ts";
-import { endedFault, errorFault, faultsOf } from "./faults.ts";
-import { line } from "./lines.ts";
-import { type Seen, hasFailed } from "./look.ts";
-import { runningOf } from "./running.ts";
+import { formatShortDuration, escapeControlChars } from "../../output/printable.ts";
+import { findVersionSkewError } from "../../client/skew.ts";
+import { describeControllerMismatches, isHealthyAndInSync } from "../../output/status.ts";
+import type { FaultWithHint, OverviewNodeRow, UiOverview, StatusBadge } from "../model.ts";
+import { faultFromFailedOperation, faultFromError, listNodeFaults } from "./faults.ts";
+import { styledLine } from "./lines.ts";
+import { type CachedNodeStatus, isFailedOrRolledBack } from "./look.ts";
+import { describeRunningOperation } from "./running.ts";
 
-const LOADING_BADGE: Standing = { word: "asking…", tone: "quiet" };
+const LOADING_BADGE: StatusBadge = { word: "asking…", tone: "quiet" };
 
 interface EvaluatedNode {
-  readonly row: NodeRow;
+  readonly row: OverviewNodeRow;
   /** Absent if the node gave no usable status. */
   readonly node?: NodeAnswer;
 }
 
 /** Builds the page's overview. `warning` is in the form that cctl prints, with its hint on a second line. */
-export function overviewOf(all: readonly Seen[], role: OperatorRole | undefined, warning?: string): Overview {
+export function buildOverview(
+  all: readonly CachedNodeStatus[],
+  role: OperatorRole | undefined,
+  warning?: string,
+): UiOverview {
   const evaluated = all.map((seen) => evaluateNode(seen, role === "admin"));
-  const differing = clusterDifferences(evaluated.flatMap(({ node }) => node ?? []));
+  const differing = describeControllerMismatches(evaluated.flatMap(({ node }) => node ?? []));
   const faults = differing.map((text) => splitIntoFault("cluster", text, /; (?=cctl )/));
   if (warning !== undefined)
     faults.push(splitIntoFault("certificate", warning.replace("cctl: warning: ", ""), /\n\s*hint: /));
@@ -37,32 +41,32 @@ export function overviewOf(all: readonly Seen[], role: OperatorRole | undefined,
   };
 }
 
-function splitIntoFault(subject: string, text: string, at: RegExp): Fault {
+function splitIntoFault(subject: string, text: string, at: RegExp): FaultWithHint {
   const [what, cure] = text.trim().split(at);
-  return { subject, what: line(what), cure: line(cure) };
+  return { subject, what: styledLine(what), cure: styledLine(cure) };
 }
 
-function evaluateNode(seen: Seen, isAdmin: boolean): EvaluatedNode {
+function evaluateNode(seen: CachedNodeStatus, isAdmin: boolean): EvaluatedNode {
   const { address, name, looks, look } = seen;
   const baseRow = { address, name, looks, canChange: false, faults: [] };
   const withoutStatus = (error: AppError): EvaluatedNode => {
-    const state: Standing = { word: STATE_BY_ERROR.get(error.code) ?? "no status", tone: "bad" };
-    return { row: { ...baseRow, state, faults: [errorFault("no status", error)] } };
+    const state: StatusBadge = { word: STATE_BY_ERROR.get(error.code) ?? "no status", tone: "bad" };
+    return { row: { ...baseRow, state, faults: [faultFromError("no status", error)] } };
   };
   if (look === undefined) return { row: { ...baseRow, state: LOADING_BADGE } };
   try {
     if (!look.status.ok) {
-      const running = runningOf(seen, false);
+      const running = describeRunningOperation(seen, false);
       return { row: { ...withoutStatus(look.status.error).row, ...(running && { running }) } };
     }
     const node = look.status.value;
-    const skew = skewOf(version, node.os.booted.version);
+    const skew = findVersionSkewError(version, node.os.booted.version);
     const canChange = isAdmin && skew === undefined;
-    const running = runningOf(seen, canChange);
-    const faults = [...faultsOf(node, name)];
-    if (skew !== undefined) faults.push(errorFault("version", skew));
+    const running = describeRunningOperation(seen, canChange);
+    const faults = [...listNodeFaults(node, name)];
+    if (skew !== undefined) faults.push(faultFromError("version", skew));
     const last = look.watched?.operation;
-    if (last !== undefined && hasFailed(last)) faults.push(endedFault(last, name));
+    if (last !== undefined && isFailedOrRolledBack(last)) faults.push(faultFromFailedOperation(last, name));
     const state = seen.isStale ? LOADING_BADGE : stateOf(node);
     return { node, row: { ...baseRow, state, canChange, faults, facts: factsOf(node), ...(running && { running }) } };
   } catch {
@@ -79,22 +83,23 @@ const STATE_BY_ERROR = new Map([
   ["not-authorised", "not let in"],
 ]);
 
-function stateOf({ phase, health: { verdict } }: NodeAnswer): Standing {
-  if (verdict !== "healthy") return { word: printable(verdict), tone: verdict === "degraded" ? "warn" : "bad" };
-  return phase === "in-service" ? { word: verdict, tone: "good" } : { word: printable(phase), tone: "warn" };
+function stateOf({ phase, health: { verdict } }: NodeAnswer): StatusBadge {
+  if (verdict !== "healthy")
+    return { word: escapeControlChars(verdict), tone: verdict === "degraded" ? "warn" : "bad" };
+  return phase === "in-service" ? { word: verdict, tone: "good" } : { word: escapeControlChars(phase), tone: "warn" };
 }
 
-function factsOf(node: NodeAnswer): NonNullable<NodeRow["facts"]> {
+function factsOf(node: NodeAnswer): NonNullable<OverviewNodeRow["facts"]> {
   const { config, kubernetes, ha, automatic } = node;
   return {
-    is: printable([node.role, node.cluster].filter((part) => part !== undefined).join(" of ")),
-    config: { word: printable(config.state), tone: config.state === "in-sync" ? "good" : "warn" },
-    release: printable(node.os.booted.version),
-    ...(automatic?.available && { update: printable(automatic.available.version) }),
-    kubernetes: printable(`${kubernetes?.version ?? ""}${kubernetes?.standIn === true ? " (stand-in)" : ""}`),
+    is: escapeControlChars([node.role, node.cluster].filter((part) => part !== undefined).join(" of ")),
+    config: { word: escapeControlChars(config.state), tone: config.state === "in-sync" ? "good" : "warn" },
+    release: escapeControlChars(node.os.booted.version),
+    ...(automatic?.available && { update: escapeControlChars(automatic.available.version) }),
+    kubernetes: escapeControlChars(`${kubernetes?.version ?? ""}${kubernetes?.standIn === true ? " (stand-in)" : ""}`),
     load: loadOf(node),
-    sharedAddress: ha?.holder === true ? printable(`holds ${ha.vip}`) : "",
-    up: duration(node.health.uptimeSeconds),
+    sharedAddress: ha?.holder === true ? escapeControlChars(`holds ${ha.vip}`) : "",
+    up: formatShortDuration(node.health.uptimeSeconds),
   };
 }
 
@@ -113,12 +118,12 @@ function loadOf({ usage }: NodeAnswer): string {
  * Builds the summary sentence. It reports all well only if every node has a fresh status that passes `cctl status
  * --check`.
  */
-function verdictOf(all: readonly EvaluatedNode[], doClustersDiffer: boolean): Standing {
+function verdictOf(all: readonly EvaluatedNode[], doClustersDiffer: boolean): StatusBadge {
   const loading = all.filter(({ row }) => row.state === LOADING_BADGE);
   const known = all.filter((each) => !loading.includes(each));
   const silent = known.filter(({ node }) => node === undefined);
   const waiting = known.filter(({ node, row }) => node !== undefined && row.running?.leftMs !== undefined);
-  const notHealthy = known.filter(({ node }) => node !== undefined && !isAsWished(node));
+  const notHealthy = known.filter(({ node }) => node !== undefined && !isHealthyAndInSync(node));
   const needingAttention = notHealthy.filter(({ row }) => row.faults.length > 0 || row.running === undefined);
   const busy = notHealthy.filter((each) => !needingAttention.includes(each) && !waiting.includes(each));
   const clauses = [

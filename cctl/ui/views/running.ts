@@ -1,15 +1,19 @@
 /** Describes a node's running operation, and whether the user can confirm it or roll it back. */
-import { isOver } from "../../../state/model.ts";
-import { printable } from "../../output/printable.ts";
-import type { Running } from "../model.ts";
-import type { Seen } from "./look.ts";
+import { isOperationFinished } from "../../../state/model.ts";
+import { escapeControlChars } from "../../output/printable.ts";
+import type { RunningOperationInfo } from "../model.ts";
+import type { CachedNodeStatus } from "./look.ts";
 
-export function runningOf({ look, ageMs }: Seen, canChange: boolean): Running | undefined {
-  if (look?.watched === undefined || isOver(look.watched.operation.phase)) return undefined;
+export function describeRunningOperation(
+  { look, ageMs }: CachedNodeStatus,
+  canChange: boolean,
+): RunningOperationInfo | undefined {
+  if (look?.watched === undefined || isOperationFinished(look.watched.operation.phase)) return undefined;
   const { status, atMs } = look;
   const { operation, doing, confirmation: waiting, atMs: readAtMs } = look.watched;
-  const id = printable(operation.id);
-  const withStaleNote = (text: string): string => printable(status.ok ? text : `when it last answered: ${text}`);
+  const id = escapeControlChars(operation.id);
+  const withStaleNote = (text: string): string =>
+    escapeControlChars(status.ok ? text : `when it last answered: ${text}`);
   const isPending = operation.phase === "awaiting-confirmation";
   // A pending operation without a deadline is part of a multi-controller apply, where the cctl that started it decides
   // when k0s restarts.

@@ -7,12 +7,12 @@ import type { Document } from "../../../config/document.ts";
 import { parseDocument } from "../../../config/load.ts";
 import { ok } from "../../../lib/core/result.ts";
 import type { StepContext } from "../../../lib/core/step.ts";
-import { CRYPTTAB } from "../../../luks/render.ts";
+import { CRYPTTAB_PATH } from "../../../luks/render.ts";
 import { type FakeHost, fakeHost } from "../../../test/support/fake-host.ts";
-import type { EarlierStep } from "../model.ts";
+import type { RemoveLeftoversStep } from "../model.ts";
 import { renderNode } from "../../parts/render.ts";
-import { earlierExecutor, findEarlier } from "./remove.ts";
-import { earlierThan, planEarlier } from "./plan.ts";
+import { leftoverCleanupExecutor, findDocumentLeftovers } from "./remove.ts";
+import { listPossibleDocumentLeftovers, planLeftoverCleanup } from "./plan.ts";
 
 const KEY = "kHh0kIqXyPxSSJlCFdAM7oN4kLFy0A1Cz3sAgD5gB0w=";
 const facts = { hostname: "n1", machineId: "0123456789abcdef0123456789abcdef", addresses: {} };
@@ -42,7 +42,7 @@ function hostConfiguredWith(text: string): FakeHost {
 }
 
 interface CleanupPlan {
-  readonly step: EarlierStep | undefined;
+  readonly step: RemoveLeftoversStep | undefined;
   readonly warnings: readonly string[];
   readonly context: StepContext;
 }
@@ -53,17 +53,17 @@ async function planCorrection(
   after: string,
   hasK0sRecord = false,
 ): Promise<CleanupPlan> {
-  const candidates = earlierThan([documentOf(before)], { ...facts, document: documentOf(after) });
-  const { steps, findings } = planEarlier(await findEarlier(host, candidates), hasK0sRecord);
+  const candidates = listPossibleDocumentLeftovers([documentOf(before)], { ...facts, document: documentOf(after) });
+  const { steps, findings } = planLeftoverCleanup(await findDocumentLeftovers(host, candidates), hasK0sRecord);
   const context = { host, secrets: new Map(), report: () => undefined } as unknown as StepContext;
   return { step: steps[0], warnings: findings.map(({ message }) => message), context };
 }
 
 async function executeCleanup({ step, context }: CleanupPlan): Promise<void> {
   if (step === undefined) throw new Error("nothing to do");
-  expect(await earlierExecutor.check(step, context)).toEqual(ok("todo"));
-  expect(await earlierExecutor.run(step, context)).toEqual(ok(undefined));
-  expect(await earlierExecutor.check(step, context)).toEqual(ok("done"));
+  expect(await leftoverCleanupExecutor.check(step, context)).toEqual(ok("todo"));
+  expect(await leftoverCleanupExecutor.run(step, context)).toEqual(ok(undefined));
+  expect(await leftoverCleanupExecutor.check(step, context)).toEqual(ok("done"));
 }
 
 describe("correcting the document during the first boot", () => {
@@ -128,9 +128,11 @@ describe("correcting the document during the first boot", () => {
     const volume = (name: string): string => `  - { name: ${name}, device: /dev/disk/by-id/${name}, unlock: tpm2 }\n`;
     const before = `${base}luks:\n${volume("vault")}${volume("safe")}`;
     const host = hostConfiguredWith(before);
-    host.put(CRYPTTAB, `other UUID=1 none luks\n${host.text(CRYPTTAB) ?? ""}`);
+    host.put(CRYPTTAB_PATH, `other UUID=1 none luks\n${host.text(CRYPTTAB_PATH) ?? ""}`);
     await executeCleanup(await planCorrection(host, before, `${base}luks:\n${volume("safe")}`));
-    expect(host.text(CRYPTTAB)).toMatch(/^other UUID=1 none luks\n# corium: .*\n\S*safe UUID=\S+ .*\n# corium: end\n$/);
+    expect(host.text(CRYPTTAB_PATH)).toMatch(
+      /^other UUID=1 none luks\n# corium: .*\n\S*safe UUID=\S+ .*\n# corium: end\n$/,
+    );
   });
 
   test("leaves mount units to the storage steps, which unmount them first", async () => {

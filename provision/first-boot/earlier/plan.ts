@@ -6,15 +6,15 @@
 import type { Document } from "../../../config/document.ts";
 import { K0S_CONFIG, K0S_MANIFESTS } from "../../../k0s/paths.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
-import { mappingName } from "../../../luks/argv.ts";
-import { CRYPTTAB } from "../../../luks/render.ts";
-import { keyFiles, overlayOf } from "../../../wireguard/render.ts";
-import type { EarlierStep } from "../model.ts";
-import { renderNode, type RenderInput } from "../../parts/render.ts";
-import { timersIn } from "../../parts/timers.ts";
+import { luksMappingName } from "../../../luks/argv.ts";
+import { CRYPTTAB_PATH } from "../../../luks/render.ts";
+import { listOverlayKeyFiles, overlayNameOfNetdevPath } from "../../../wireguard/render.ts";
+import type { RemoveLeftoversStep } from "../model.ts";
+import { renderNode, type NodeRenderInput } from "../../parts/render.ts";
+import { listTimerUnits } from "../../parts/timers.ts";
 
 /** Files and crypttab entries that an earlier document may have written and the current one does not want. */
-export interface Earlier {
+export interface DocumentLeftovers {
   readonly files: readonly string[];
   /** The names of volumes with a line in Corium's block of /etc/crypttab. */
   readonly volumes: readonly string[];
@@ -24,16 +24,16 @@ export interface Earlier {
 const isMountConfigFile = (path: string): boolean =>
   path.endsWith(".mount") || /^\/etc\/systemd\/system\/[^/]+\.service\.d\/50-corium-(?!overlay-)/.test(path);
 
-export function earlierThan(
+export function listPossibleDocumentLeftovers(
   documents: readonly Document[],
-  current: Omit<RenderInput, "uuids" | "handedOver">,
-): Earlier {
+  current: Omit<NodeRenderInput, "uuids" | "handedOver">,
+): DocumentLeftovers {
   const pathsOf = (document: Document): readonly string[] =>
     renderNode({ ...current, document }).files.map(({ path }) => path);
   // Keys that the node generates are not rendered files. They must be kept explicitly, or every retry would generate
   // new ones.
-  const keys = current.document.wireguard.flatMap(keyFiles).map(({ path }) => path);
-  const wanted = new Set([...pathsOf(current.document), ...keys, CRYPTTAB]);
+  const keys = current.document.wireguard.flatMap(listOverlayKeyFiles).map(({ path }) => path);
+  const wanted = new Set([...pathsOf(current.document), ...keys, CRYPTTAB_PATH]);
   const files = new Set(documents.flatMap(pathsOf).filter((path) => !wanted.has(path) && !isMountConfigFile(path)));
   const isDeclared = (name: string): boolean => current.document.luks.some((volume) => volume.name === name);
   const volumes = new Set(documents.flatMap(({ luks }) => luks.map(({ name }) => name)));
@@ -46,10 +46,10 @@ export function earlierThan(
 const isK0sFile = (path: string): boolean => path === K0S_CONFIG || path.startsWith(`${K0S_MANIFESTS}/`);
 
 /** Plans the step that removes leftovers of earlier documents. `found` lists those that exist on the node. */
-export function planEarlier(
-  found: Earlier,
+export function planLeftoverCleanup(
+  found: DocumentLeftovers,
   hasK0sRecord: boolean,
-): { readonly steps: readonly EarlierStep[]; readonly findings: readonly Finding[] } {
+): { readonly steps: readonly RemoveLeftoversStep[]; readonly findings: readonly Finding[] } {
   const kept = hasK0sRecord ? found.files.filter(isK0sFile) : [];
   const files = found.files.filter((path) => !kept.includes(path));
   const stacks = [...new Set(kept.filter((path) => path !== K0S_CONFIG).map((path) => path.split("/").at(-2) ?? ""))];
@@ -61,16 +61,16 @@ export function planEarlier(
     hint: `to be rid of them: give the document the stack back, or reset this node; removing ${K0S_MANIFESTS}/${stack} makes k0s delete its objects`,
   }));
   if (files.length === 0 && found.volumes.length === 0) return { steps: [], findings };
-  const overlays = files.flatMap((path) => overlayOf(path) ?? []);
-  const descriptions = [...files, ...found.volumes.map((name) => `${name} in ${CRYPTTAB}`)];
-  const step: EarlierStep = {
+  const overlays = files.flatMap((path) => overlayNameOfNetdevPath(path) ?? []);
+  const descriptions = [...files, ...found.volumes.map((name) => `${name} in ${CRYPTTAB_PATH}`)];
+  const step: RemoveLeftoversStep = {
     kind: "node:earlier",
     id: "earlier",
     title: `remove what an earlier document had written: ${descriptions.join(", ")}`,
     files,
     overlays,
-    timers: timersIn(files.map((path) => ({ path }))),
-    mappings: found.volumes.map(mappingName),
+    timers: listTimerUnits(files.map((path) => ({ path }))),
+    mappings: found.volumes.map(luksMappingName),
   };
   return { steps: [step], findings };
 }

@@ -5,56 +5,59 @@ import type { Host } from "../../../lib/core/ports.ts";
 import type { Result } from "../../../lib/core/result.ts";
 import { ok } from "../../../lib/core/result.ts";
 import type { StepContext, StepState } from "../../../lib/core/step.ts";
-import { mappingName } from "../../../luks/argv.ts";
-import { CRYPTTAB, lineNames, withoutLines } from "../../../luks/render.ts";
-import type { EarlierStep } from "../model.ts";
-import type { Earlier } from "./plan.ts";
-import { changeParts } from "../../parts/change.ts";
+import { luksMappingName } from "../../../luks/argv.ts";
+import { CRYPTTAB_PATH, listManagedCrypttabNames, withoutCrypttabLines } from "../../../luks/render.ts";
+import type { RemoveLeftoversStep } from "../model.ts";
+import type { DocumentLeftovers } from "./plan.ts";
+import { applyPartFiles } from "../../parts/change.ts";
 
 /** Returns those possible leftovers that exist on this machine. */
-export async function findEarlier(host: Pick<Host, "files">, candidates: Earlier): Promise<Earlier> {
+export async function findDocumentLeftovers(
+  host: Pick<Host, "files">,
+  candidates: DocumentLeftovers,
+): Promise<DocumentLeftovers> {
   const files: string[] = [];
   for (const path of candidates.files) {
     const stat = await host.files.stat(path);
     if (stat.ok && stat.value !== null) files.push(path);
   }
   if (candidates.volumes.length === 0) return { files, volumes: [] };
-  const names = lineNames(await readCrypttab(host));
-  return { files, volumes: candidates.volumes.filter((name) => names.includes(mappingName(name))) };
+  const names = listManagedCrypttabNames(await readCrypttab(host));
+  return { files, volumes: candidates.volumes.filter((name) => names.includes(luksMappingName(name))) };
 }
 
 async function readCrypttab(host: Pick<Host, "files">): Promise<string> {
-  const text = await host.files.readText(CRYPTTAB, { maxBytes: 1_048_576 });
+  const text = await host.files.readText(CRYPTTAB_PATH, { maxBytes: 1_048_576 });
   return text.ok ? text.value : "";
 }
 
 /** The executor of the `node:earlier` step, which removes what earlier documents wrote. */
-export const earlierExecutor = {
-  argv: ({ overlays, timers }: EarlierStep) => [
+export const leftoverCleanupExecutor = {
+  argv: ({ overlays, timers }: RemoveLeftoversStep) => [
     ...timers.map((timer) => ["systemctl", "disable", "--now", timer]),
     ...overlays.map((name) => ["networkctl", "delete", name]),
   ],
-  check: async (step: EarlierStep, { host }: StepContext): Promise<Result<StepState, AppError>> => {
+  check: async (step: RemoveLeftoversStep, { host }: StepContext): Promise<Result<StepState, AppError>> => {
     for (const path of step.files) {
       const stat = await host.files.stat(path);
       if (!stat.ok) return stat;
       if (stat.value !== null) return ok("todo");
     }
-    const names = step.mappings.length === 0 ? [] : lineNames(await readCrypttab(host));
+    const names = step.mappings.length === 0 ? [] : listManagedCrypttabNames(await readCrypttab(host));
     return ok(step.mappings.some((name) => names.includes(name)) ? "todo" : "done");
   },
   run: async (
-    { files, overlays, mappings }: EarlierStep,
+    { files, overlays, mappings }: RemoveLeftoversStep,
     { host, report }: StepContext,
   ): Promise<Result<void, AppError>> => {
     // Deleting the interface also drops its keys. networkctl fails if the interface does not exist, which is ignored.
     for (const name of overlays) await host.exec({ argv: ["networkctl", "delete", name], timeoutMs: 20_000 });
     const removals = files.map((path) => ({ path }));
-    const removed = await changeParts({ host, reason: "first-boot", warn: report }, removals);
+    const removed = await applyPartFiles({ host, reason: "first-boot", warn: report }, removals);
     if (!removed.ok) return removed;
     if (mappings.length > 0) {
-      const text = withoutLines(await readCrypttab(host), mappings);
-      const written = await host.files.write(CRYPTTAB, text, { mode: 0o644 });
+      const text = withoutCrypttabLines(await readCrypttab(host), mappings);
+      const written = await host.files.write(CRYPTTAB_PATH, text, { mode: 0o644 });
       if (!written.ok) return written;
     }
     if (overlays.length > 0) {

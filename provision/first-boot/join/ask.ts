@@ -2,10 +2,10 @@
  * Uses only the join token to check whether the cluster will accept this node under its name. Worker and controller
  * tokens permit different queries (docs/adr/0407-joining.md). Nothing on this machine is changed.
  */
-import { getAt } from "../../../config/path.ts";
-import { type JoinToken, readJoinToken } from "../../../config/token.ts";
+import { getValueAtPath } from "../../../config/path.ts";
+import { type JoinToken, parseJoinToken } from "../../../config/token.ts";
 import { HANDOVER_RECORD_PATH, parseHandoverRecord } from "../../../k0s/cluster/handover-record.ts";
-import { JOIN_VERSION_HINT, TOKEN_REFUSED, TOKEN_REFUSED_HINT } from "../../../k0s/join-problem.ts";
+import { JOIN_VERSION_HINT, JOIN_TOKEN_REFUSED_MESSAGE, JOIN_TOKEN_REFUSED_HINT } from "../../../k0s/join-problem.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { fail } from "../../../lib/core/app-error.ts";
 import { parseJson } from "../../../lib/core/json.ts";
@@ -13,8 +13,13 @@ import type { Host, HttpRequest } from "../../../lib/core/ports.ts";
 import type { Result } from "../../../lib/core/result.ts";
 import { ok } from "../../../lib/core/result.ts";
 import { Secret } from "../../../lib/core/secret.ts";
-import { issueReader, requestNode } from "../../../lib/pki/issue-joining.ts";
-import { type Joining, judgeMembers, judgeNode, otherMinor } from "./judge.ts";
+import { issueTemporaryClusterClient, createKubeletCsr } from "../../../lib/pki/issue-joining.ts";
+import {
+  type JoiningNodeIdentity,
+  checkEtcdMemberConflict,
+  checkNodeNameConflict,
+  findMinorVersionMismatch,
+} from "./judge.ts";
 
 /**
  * The wait is long because the first controller may still be booting. Nothing has changed on this node yet, so retrying
@@ -51,7 +56,7 @@ const isOutcome = (value: ClusterResponse | CheckOutcome): value is CheckOutcome
 
 interface JoinRequest {
   readonly token: Secret;
-  readonly joining: Joining;
+  readonly joining: JoiningNodeIdentity;
   /** On a joining controller, this is called if the cluster has handed a manifest stack over to GitOps. */
   readonly onHandedOver?: (stack: string) => void;
 }
@@ -60,13 +65,13 @@ interface JoinRequest {
  * Checks with the cluster that this node may join under its name. Resolves to undefined if the name is free, or to a
  * warning if that cannot be determined.
  */
-export async function askCluster(
+export async function checkClusterAcceptsNode(
   host: Host,
   request: JoinRequest,
   report: (message: string) => void,
 ): Promise<Result<string | undefined, AppError>> {
   const { joining } = request;
-  const token = readJoinToken(request.token.reveal());
+  const token = parseJoinToken(request.token.reveal());
   if (token === undefined) return fail("secret-form", "the join token can't be read");
   const deadlineMs = host.clock.monotonicMs() + MAX_WAIT_MS;
   for (;;) {
@@ -91,9 +96,9 @@ export async function askCluster(
  * Uses the worker token to get a kubelet certificate signed, then uses that certificate to read the Node with this
  * name.
  */
-async function checkAsWorker(host: Host, token: JoinToken, joining: Joining): Promise<CheckOutcome> {
+async function checkAsWorker(host: Host, token: JoinToken, joining: JoiningNodeIdentity): Promise<CheckOutcome> {
   const send = createClusterClient(host, token, token.server);
-  const { request, privateKey } = await requestNode(joining.node);
+  const { request, privateKey } = await createKubeletCsr(joining.node);
   const path = "/apis/certificates.k8s.io/v1/certificatesigningrequests";
   const response = await send(path, { bearer: token.bearer, post: JSON.stringify(signingRequest(request)) });
   if (isOutcome(response)) return response;
@@ -112,11 +117,12 @@ async function checkAsWorker(host: Host, token: JoinToken, joining: Joining): Pr
  */
 async function checkWorkerVersion(
   send: (path: string) => Promise<ClusterResponse | CheckOutcome>,
-  joining: Joining,
+  joining: JoiningNodeIdentity,
 ): Promise<CheckOutcome | undefined> {
   if (joining.k0sVersion === undefined) return undefined;
   const version = await send("/version");
-  const minors = isOutcome(version) || version.status !== 200 ? undefined : otherMinor(version.text, joining);
+  const minors =
+    isOutcome(version) || version.status !== 200 ? undefined : findMinorVersionMismatch(version.text, joining);
   if (minors === undefined) return undefined;
   const [nodeMinor, clusterMinor] = minors;
   const workerConfig = await send(`/api/v1/namespaces/kube-system/configmaps/worker-config-default-${nodeMinor}`);
@@ -170,7 +176,12 @@ async function checkAsController(
   if (caResponse.status !== 200 || !certificate || !privateKey) return unexpectedStatus(caResponse, path);
   const { clock, random } = host;
   const name = `corium:joining:${joining.node}`;
-  const reader = await issueReader({ authority: { certificate, privateKey }, name, nowMs: clock.nowMs(), random });
+  const reader = await issueTemporaryClusterClient({
+    authority: { certificate, privateKey },
+    name,
+    nowMs: clock.nowMs(),
+    random,
+  });
   const identity = { certificate: reader.certificate, privateKey: new Secret("a reader's key", reader.privateKey) };
   const server = new URL(token.server);
   server.port = String(API_SERVER_PORT);
@@ -188,19 +199,19 @@ async function checkAsController(
   if (isOutcome(listed)) return listed;
   // This k0s does not keep EtcdMember resources.
   if (listed.status === 404) return conclusive(ok(undefined));
-  const verdict = listed.status === 200 ? judgeMembers(listed.text, joining) : undefined;
+  const verdict = listed.status === 200 ? checkEtcdMemberConflict(listed.text, joining) : undefined;
   return verdict === undefined ? unexpectedStatus(listed, membersPath) : conclusive(verdict);
 }
 
 async function checkNodeName(
   send: (path: string) => Promise<ClusterResponse | CheckOutcome>,
-  joining: Joining,
+  joining: JoiningNodeIdentity,
 ): Promise<CheckOutcome> {
   const path = `/api/v1/nodes/${joining.node}`;
   const response = await send(path);
   if (isOutcome(response)) return response;
   if (response.status === 404) return conclusive(ok(undefined));
-  const verdict = response.status === 200 ? judgeNode(response.text, joining) : undefined;
+  const verdict = response.status === 200 ? checkNodeNameConflict(response.text, joining) : undefined;
   return verdict === undefined ? unexpectedStatus(response, path) : conclusive(verdict);
 }
 
@@ -228,7 +239,8 @@ const createClusterClient =
       );
     }
     const { status, body } = response.value;
-    if (status === 401) return conclusive(fail("join-refused", TOKEN_REFUSED, { hint: TOKEN_REFUSED_HINT }));
+    if (status === 401)
+      return conclusive(fail("join-refused", JOIN_TOKEN_REFUSED_MESSAGE, { hint: JOIN_TOKEN_REFUSED_HINT }));
     if (status === 429 || status >= 500) return { kind: "later", why: `${server} answered with status ${status}` };
     return { status, text: new TextDecoder().decode(body) };
   };
@@ -243,6 +255,6 @@ const unexpectedStatus = ({ status }: ClusterResponse, path: string): Inconclusi
 
 /** Returns the string at a key path in a JSON response, or undefined if there is no string there. */
 function getJsonString(json: string, ...path: readonly string[]): string | undefined {
-  const found = getAt(parseJson(json), path);
+  const found = getValueAtPath(parseJson(json), path);
   return typeof found === "string" ? found : undefined;
 }

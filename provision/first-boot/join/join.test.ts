@@ -2,21 +2,26 @@ import { beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { realRandom } from "../../../lib/host/random.ts";
 import { formatError } from "../../../lib/core/app-error.ts";
 import { Secret } from "../../../lib/core/secret.ts";
-import { mintAuthority } from "../../../lib/pki/issue.ts";
+import { createOperatorCa } from "../../../lib/pki/issue.ts";
 import type { KeyPair } from "../../../lib/pki/model.ts";
 import { type FakeCluster, fakeCluster } from "../../../test/support/fake-cluster.ts";
 import { fakeHost } from "../../../test/support/fake-host.ts";
-import { joinToken } from "../../../test/support/first-boot.ts";
-import { askCluster } from "./ask.ts";
-import { type Joining, judgeMembers, judgeNode } from "./judge.ts";
+import { createFakeJoinToken } from "../../../test/support/first-boot.ts";
+import { checkClusterAcceptsNode } from "./ask.ts";
+import { type JoiningNodeIdentity, checkEtcdMemberConflict, checkNodeNameConflict } from "./judge.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const thisNode: Joining = { node: "n2", machineId: "mine", systemUuid: "ABCD-1", peerAddress: "192.0.2.12" };
+const thisNode: JoiningNodeIdentity = {
+  node: "n2",
+  machineId: "mine",
+  systemUuid: "ABCD-1",
+  peerAddress: "192.0.2.12",
+};
 let authority: KeyPair;
 beforeAll(async () => {
-  authority = await mintAuthority({ commonName: "cluster", nowMs: Date.UTC(2026, 0, 1), random: realRandom });
+  authority = await createOperatorCa({ commonName: "cluster", nowMs: Date.UTC(2026, 0, 1), random: realRandom });
 });
 
 async function runJoinCheck(role: "worker" | "controller", change: (cluster: FakeCluster) => void, joining = thisNode) {
@@ -24,9 +29,9 @@ async function runJoinCheck(role: "worker" | "controller", change: (cluster: Fak
   change(cluster);
   const host = fakeHost({ http: cluster.http });
   const [user, port] = role === "worker" ? ["kubelet-bootstrap", 6443] : ["controller-bootstrap", 9443];
-  const text = joinToken(user, authority.certificate, `https://192.0.2.10:${port}`);
+  const text = createFakeJoinToken(user, authority.certificate, `https://192.0.2.10:${port}`);
   const messages: string[] = [];
-  const result = await askCluster(host, { token: new Secret("join.token", text), joining }, (message) => {
+  const result = await checkClusterAcceptsNode(host, { token: new Secret("join.token", text), joining }, (message) => {
     messages.push(message);
   });
   const said = result.ok ? (result.value ?? "free") : formatError(result.error);
@@ -106,35 +111,37 @@ describe("checking the cluster with the join token", () => {
 
 const node = (status: object): string => JSON.stringify({ kind: "Node", status });
 const ready = (status: string): object => ({ conditions: [{ type: "Ready", status }] });
-const describeVerdict = (result: ReturnType<typeof judgeNode>): string =>
+const describeVerdict = (result: ReturnType<typeof checkNodeNameConflict>): string =>
   result === undefined ? "not understood" : result.ok ? "free" : result.error.message;
 
 describe("an existing Node with the requested name", () => {
   test("is free for the same machine after a reset, or after a reinstall if the Node is not ready", () => {
-    expect(describeVerdict(judgeNode(node({ nodeInfo: { machineID: "mine" }, ...ready("True") }), thisNode))).toBe(
+    expect(
+      describeVerdict(checkNodeNameConflict(node({ nodeInfo: { machineID: "mine" }, ...ready("True") }), thisNode)),
+    ).toBe("free");
+    const reinstalled = { nodeInfo: { machineID: "before", systemUUID: "abcd-1" } };
+    expect(describeVerdict(checkNodeNameConflict(node({ ...reinstalled, ...ready("Unknown") }), thisNode))).toBe(
       "free",
     );
-    const reinstalled = { nodeInfo: { machineID: "before", systemUUID: "abcd-1" } };
-    expect(describeVerdict(judgeNode(node({ ...reinstalled, ...ready("Unknown") }), thisNode))).toBe("free");
     // Machines of one batch may share a system UUID. This Node is ready, so it is another machine.
-    expect(describeVerdict(judgeNode(node({ ...reinstalled, ...ready("True") }), thisNode))).toContain(
+    expect(describeVerdict(checkNodeNameConflict(node({ ...reinstalled, ...ready("True") }), thisNode))).toContain(
       "machine before, ready",
     );
   });
   test("is free if no kubelet has ever reported, and an invalid response gives no verdict", () => {
-    expect(describeVerdict(judgeNode(node({}), thisNode))).toBe("free");
-    expect(describeVerdict(judgeNode("<html>", thisNode))).toBe("not understood");
+    expect(describeVerdict(checkNodeNameConflict(node({}), thisNode))).toBe("free");
+    expect(describeVerdict(checkNodeNameConflict("<html>", thisNode))).toBe("not understood");
   });
   test("is taken if it belongs to another machine, even one that is off", () => {
     const other = node({ nodeInfo: { machineID: "x", systemUUID: "y" }, ...ready("Unknown") });
-    expect(describeVerdict(judgeNode(other, thisNode))).toBe(
+    expect(describeVerdict(checkNodeNameConflict(other, thisNode))).toBe(
       "the cluster has a node 'n2' already: machine x, not ready",
     );
   });
 });
 
 describe("existing etcd members", () => {
-  const members = (...items: readonly object[]) => judgeMembers(JSON.stringify({ items }), thisNode);
+  const members = (...items: readonly object[]) => checkEtcdMemberConflict(JSON.stringify({ items }), thisNode);
   const member = (name: string, peerAddress: string, joined?: string): object => ({
     metadata: { name },
     status: { peerAddress, ...(joined === undefined ? {} : { conditions: [{ type: "Joined", status: joined }] }) },

@@ -1,15 +1,15 @@
 /** Pure checks of API server responses that determine whether a joining node's name is already in use. */
 import { z } from "zod";
-import { leaveByHand } from "../../../k0s/cluster/members.ts";
+import { formatEtcdLeaveCommand } from "../../../k0s/cluster/members.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { fail } from "../../../lib/core/app-error.ts";
-import { getAt } from "../../../config/path.ts";
+import { getValueAtPath } from "../../../config/path.ts";
 import { parseJson } from "../../../lib/core/json.ts";
 import type { Result } from "../../../lib/core/result.ts";
 import { ok } from "../../../lib/core/result.ts";
 import { isSameAddress } from "../../machine/addresses.ts";
 
-export interface Joining {
+export interface JoiningNodeIdentity {
   /** The node's name in Kubernetes. */
   readonly node: string;
   readonly machineId: string;
@@ -35,7 +35,7 @@ const nodeSchema = z.looseObject({
  * Checks whether the Node returned by `GET /api/v1/nodes/NAME` belongs to another machine. Returns undefined if the
  * text is not a Node.
  */
-export function judgeNode(text: string, joining: Joining): Result<void, AppError> | undefined {
+export function checkNodeNameConflict(text: string, joining: JoiningNodeIdentity): Result<void, AppError> | undefined {
   const parsed = nodeSchema.safeParse(parseJson(text));
   if (!parsed.success) return undefined;
   const { nodeInfo, addresses = [], conditions = [] } = parsed.data.status ?? {};
@@ -62,12 +62,15 @@ export function judgeNode(text: string, joining: Joining): Result<void, AppError
  * Returns the minor versions (such as `1.36`) of this node and of the API server's `GET /version` response, if they
  * differ.
  */
-export function otherMinor(
+export function findMinorVersionMismatch(
   text: string,
-  { k0sVersion = "" }: Joining,
+  { k0sVersion = "" }: JoiningNodeIdentity,
 ): readonly [own: string, its: string] | undefined {
   const minorOf = (version: string): string | undefined => /^v(\d+\.\d+)\./.exec(version)?.[1];
-  const [nodeMinor, clusterMinor] = [minorOf(k0sVersion), minorOf(String(getAt(parseJson(text), ["gitVersion"])))];
+  const [nodeMinor, clusterMinor] = [
+    minorOf(k0sVersion),
+    minorOf(String(getValueAtPath(parseJson(text), ["gitVersion"]))),
+  ];
   return nodeMinor === undefined || clusterMinor === undefined || nodeMinor === clusterMinor
     ? undefined
     : [nodeMinor, clusterMinor];
@@ -91,7 +94,10 @@ const etcdMemberListSchema = z.looseObject({
  * Checks the response of `GET /apis/etcd.k0sproject.io/v1beta1/etcdmembers` for a member with this node's name or
  * address. Returns undefined if the text is not such a list.
  */
-export function judgeMembers(text: string, joining: Joining): Result<void, AppError> | undefined {
+export function checkEtcdMemberConflict(
+  text: string,
+  joining: JoiningNodeIdentity,
+): Result<void, AppError> | undefined {
   const parsed = etcdMemberListSchema.safeParse(parseJson(text));
   if (!parsed.success) return undefined;
   for (const { metadata, status } of parsed.data.items) {
@@ -101,7 +107,8 @@ export function judgeMembers(text: string, joining: Joining): Result<void, AppEr
       joining.peerAddress !== undefined && peerAddress !== "" && isSameAddress(peerAddress, joining.peerAddress);
     if (metadata.name !== joining.node && !isOwnAddress) continue;
     // A member without an address never joined etcd, so only its resource needs deleting.
-    const command = peerAddress === "" ? `kubectl delete etcdmember ${metadata.name}` : leaveByHand(metadata.name);
+    const command =
+      peerAddress === "" ? `kubectl delete etcdmember ${metadata.name}` : formatEtcdLeaveCommand(metadata.name);
     const leave = `\`${command}\` and, half a minute later, \`cctl retry\``;
     return fail(
       "member-taken",

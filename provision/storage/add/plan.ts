@@ -2,24 +2,24 @@
  * Plans adding storage to a node in service. The first-boot planner gets only the new entries, so no step can touch
  * storage that is in use. This file adds the checks against existing storage that the planner cannot make.
  */
-import { arrayName } from "../../../config/device.ts";
+import { parseRaidArrayName } from "../../../config/device.ts";
 import type { Document } from "../../../config/document.ts";
-import { mountPointsOf } from "../../../config/mount-points.ts";
-import { describeContent, describeDisk, holdsData } from "../../../disks/describe.ts";
+import { listMountPoints } from "../../../config/mount-points.ts";
+import { describeDiskContent, describeDisk, diskHoldsData } from "../../../disks/describe.ts";
 import { isK0sMount } from "../../../disks/mount.ts";
-import { resolveDevice } from "../../../disks/select.ts";
+import { resolveDiskRef } from "../../../disks/select.ts";
 import type { Disk, DiskIdentity, OwnedStorage } from "../../../lib/core/disk.ts";
-import { sameDisk } from "../../../lib/core/disk.ts";
+import { isSameDisk } from "../../../lib/core/disk.ts";
 import { type Finding, hasErrors } from "../../../lib/core/finding.ts";
-import type { PlanningCode } from "../../machine/finding-codes.ts";
-import { lintInstalled } from "../installed-lint.ts";
-import { planStorage, type StorageInput, type StoragePlan } from "../plan.ts";
+import type { PlanningFindingCode } from "../../machine/finding-codes.ts";
+import { lintAgainstInstalledSystem } from "../installed-lint.ts";
+import { planStorage, type StoragePlanInput, type StoragePlan } from "../plan.ts";
 
 /** Maps each storage list of the document to the name that its entries have in records and step ids. */
 const KINDS = { disks: "disk", raid: "raid", luks: "luks" } as const;
 const LISTS = ["disks", "raid", "luks"] as const;
 
-export interface AdditionInput extends Omit<StorageInput, "document" | "replaced" | "hasK0sRecord"> {
+export interface StorageAdditionInput extends Omit<StoragePlanInput, "document" | "replaced" | "hasK0sRecord"> {
   readonly running: Document;
   readonly proposal: Document;
   /** The mount points that are currently in use. */
@@ -28,19 +28,19 @@ export interface AdditionInput extends Omit<StorageInput, "document" | "replaced
   readonly noFolders: readonly string[];
 }
 
-export interface TakenDisk {
+export interface AddedDisk {
   /** The document entry that uses the disk, such as `raid[data]`. */
   readonly entry: string;
   readonly disk: Disk;
   readonly isOverwritten: boolean;
 }
 
-export interface AdditionPlan extends StoragePlan {
-  readonly disks: readonly TakenDisk[];
+export interface StorageAdditionPlan extends StoragePlan {
+  readonly disks: readonly AddedDisk[];
 }
 
 /** Returns the proposed document with only the disks, arrays and volumes that the node does not have yet. */
-export function addedTo(running: Document, proposal: Document): Document {
+export function selectAddedStorage(running: Document, proposal: Document): Document {
   const onlyNew = <T extends { readonly name: string }>(old: readonly T[], all: readonly T[]): T[] =>
     all.filter(({ name }) => !old.some((each) => each.name === name));
   return {
@@ -52,30 +52,30 @@ export function addedTo(running: Document, proposal: Document): Document {
 }
 
 /** Lists the storage entries by the paths that a document diff uses, such as `disks[media]` and `raid[data]`. */
-export const entriesOf = (document: Document): readonly string[] =>
+export const listStorageEntryPaths = (document: Document): readonly string[] =>
   LISTS.flatMap((list) => document[list].map(({ name }) => `${list}[${name}]`));
 
-export const isStepOf = (document: Document, stepId: string): boolean =>
+export const isStepForStorageEntry = (document: Document, stepId: string): boolean =>
   LISTS.some((list) => document[list].some(({ name }) => stepId.startsWith(`${KINDS[list]}:${name}:`)));
 
 const entryOf = ({ kind, name }: OwnedStorage): string => `${kind === "disk" ? "disks" : kind}[${name}]`;
 
-export function planAddition(input: AdditionInput): AdditionPlan {
+export function planStorageAddition(input: StorageAdditionInput): StorageAdditionPlan {
   const { running, proposal, inventory } = input;
-  const added = addedTo(running, proposal);
-  const points = mountPointsOf(added);
+  const added = selectAddedStorage(running, proposal);
+  const points = listMountPoints(added);
   // Hide the mount units of existing entries, because the planner would consider them stale.
   const written = (input.written ?? []).filter(({ point }) => points.includes(point));
   const storage = planStorage({ ...input, document: added, written });
   const destroyed = storage.steps.flatMap(({ destroys = [] }) => destroys);
-  const disks = inventory.disks.flatMap((disk): TakenDisk[] => {
-    const isThisDisk = (identity: DiskIdentity): boolean => sameDisk(identity, disk.identity);
+  const disks = inventory.disks.flatMap((disk): AddedDisk[] => {
+    const isThisDisk = (identity: DiskIdentity): boolean => isSameDisk(identity, disk.identity);
     const record = storage.owned.find((each) => each.disks.some(isThisDisk));
     return record === undefined ? [] : [{ entry: entryOf(record), disk, isOverwritten: destroyed.some(isThisDisk) }];
   });
   const findings = [
     ...storage.findings,
-    ...lintInstalled(added, inventory).filter(({ severity }) => severity === "error"),
+    ...lintAgainstInstalledSystem(added, inventory).filter(({ severity }) => severity === "error"),
     ...lintMountPoints(added, { ...input, written }),
     ...lintVolumes(added),
   ].map((finding) => ({ ...finding, path: withEntryName(finding.path, added) }));
@@ -93,7 +93,7 @@ const withEntryName = (path: string, added: Document): string =>
     (_, list: keyof typeof KINDS, index: string) => `${list}[${added[list][Number(index)]?.name}]`,
   );
 
-const error = (code: PlanningCode, path: string, message: string, hint: string): Finding => ({
+const error = (code: PlanningFindingCode, path: string, message: string, hint: string): Finding => ({
   severity: "error",
   code,
   path,
@@ -105,10 +105,10 @@ const error = (code: PlanningCode, path: string, message: string, hint: string):
  * Refuses disks that an existing entry uses. A raw disk, a locked volume or a member of a stopped array is not busy,
  * and a raw disk may even look blank.
  */
-function lintDisksInService(disks: readonly TakenDisk[], input: AdditionInput): Finding[] {
+function lintDisksInService(disks: readonly AddedDisk[], input: StorageAdditionInput): Finding[] {
   const inService = disksInService(input);
   return disks.flatMap(({ entry, disk }) => {
-    const user = inService.find(({ identities }) => identities.some((each) => sameDisk(each, disk.identity)));
+    const user = inService.find(({ identities }) => identities.some((each) => isSameDisk(each, disk.identity)));
     if (user === undefined) return [];
     const message = `disk ${describeDisk(disk)} belongs to ${user.entry}, which this node runs`;
     return [error("claimed-twice", entry, message, "name another disk: neither wipe nor --wipe-own takes this one")];
@@ -119,9 +119,9 @@ function lintDisksInService(disks: readonly TakenDisk[], input: AdditionInput): 
  * Lists the disks of existing entries, from the ownership records. The document is used instead if the records were
  * lost with the database, or if a raw disk was swapped or has grown, because its users find it by name.
  */
-function disksInService({ running, owned, inventory }: AdditionInput) {
+function disksInService({ running, owned, inventory }: StorageAdditionInput) {
   const isPresent = (identity: DiskIdentity): boolean =>
-    inventory.disks.some((disk) => sameDisk(disk.identity, identity));
+    inventory.disks.some((disk) => isSameDisk(disk.identity, identity));
   return LISTS.flatMap((list) =>
     running[list].map((spec) => {
       const entry = `${list}[${spec.name}]`;
@@ -129,7 +129,7 @@ function disksInService({ running, owned, inventory }: AdditionInput) {
       const isRaw = list === "disks" && spec.filesystem === "none";
       if (recorded !== undefined && (!isRaw || recorded.some(isPresent))) return { entry, identities: recorded };
       const refs = "devices" in spec ? [...spec.devices, ...spec.spares] : [spec.device];
-      const found = refs.map((ref) => resolveDevice(ref, inventory));
+      const found = refs.map((ref) => resolveDiskRef(ref, inventory));
       return { entry, identities: found.flatMap((disk) => (disk.ok ? [disk.value.identity] : [])) };
     }),
   );
@@ -137,14 +137,14 @@ function disksInService({ running, owned, inventory }: AdditionInput) {
 
 function lintVolumes({ luks, raid }: Document): Finding[] {
   return luks.flatMap(({ device }, index) => {
-    const array = typeof device === "string" ? arrayName(device) : undefined;
+    const array = typeof device === "string" ? parseRaidArrayName(device) : undefined;
     if (array === undefined || raid.some(({ name }) => name === array)) return [];
     const message = `array ${array} is in service, and a volume would overwrite what is on it`;
     return [error("in-use", `luks[${index}].device`, message, "put the volume on a new disk or a new array")];
   });
 }
 
-function lintMountPoints(added: Document, input: AdditionInput): Finding[] {
+function lintMountPoints(added: Document, input: StorageAdditionInput): Finding[] {
   return LISTS.flatMap((list) =>
     added[list].flatMap(({ mountPoint }, index) => {
       const problem = mountPoint === undefined ? undefined : findMountPointProblem(mountPoint, input);
@@ -155,27 +155,27 @@ function lintMountPoints(added: Document, input: AdditionInput): Finding[] {
 
 function findMountPointProblem(
   point: string,
-  input: AdditionInput,
+  input: StorageAdditionInput,
 ): readonly [message: string, hint: string] | undefined {
   const { running, mounted, noFolders, written = [] } = input;
   const chooseAnother = "choose another mount point";
   if (isK0sMount(point))
     return [`${point} is in, or above, a folder that k0s uses`, `${chooseAnother}: k0s gets a disk at first boot only`];
   if (noFolders.includes(point)) return [`${point} is no folder, or is reached through a link`, chooseAnother];
-  const below = [...mounted, ...mountPointsOf(running)].find(
+  const below = [...mounted, ...listMountPoints(running)].find(
     (each) => each.startsWith(`${point}/`) && !written.some((ours) => ours.point === each),
   );
   if (below !== undefined) return [`a mount at ${point} would hide the one at ${below}`, chooseAnother];
   if (mounted.includes(point) && !written.some((ours) => ours.point === point))
     return [`something is mounted at ${point} already`, chooseAnother];
-  const outer = mountPointsOf(running).find((each) => point.startsWith(`${each}/`) && !mounted.includes(each));
+  const outer = listMountPoints(running).find((each) => point.startsWith(`${each}/`) && !mounted.includes(each));
   if (outer === undefined) return undefined;
   return [`${point} lies in ${outer}, which is not mounted: what is there can't be seen`, `bring ${outer} back first`];
 }
 
 /** Describes what will happen to one added disk, for the operator to confirm. */
-export function describeTaken({ entry, disk, isOverwritten }: TakenDisk): string {
-  const content = holdsData(disk) ? describeContent(disk) : undefined;
+export function formatAddedDisk({ entry, disk, isOverwritten }: AddedDisk): string {
+  const content = diskHoldsData(disk) ? describeDiskContent(disk) : undefined;
   const consequence = !isOverwritten
     ? `is taken as it is${content === undefined ? "" : `, with ${content}`}`
     : content === undefined

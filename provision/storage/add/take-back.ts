@@ -1,18 +1,24 @@
 /** Removes the storage of a failed addition from the node. Data that was written to its disks stays there. */
 import type { Document } from "../../../config/document.ts";
-import { mountPointsOf } from "../../../config/mount-points.ts";
-import { howItEnded } from "../../../disks/probe.ts";
+import { listMountPoints } from "../../../config/mount-points.ts";
+import { describeExecFailure } from "../../../disks/probe.ts";
 import { unmountExecutor } from "../../../disks/unmount.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import type { OwnedStorage } from "../../../lib/core/disk.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import type { StepContext } from "../../../lib/core/step.ts";
-import { bootstrapKeyFile, cryptsetupUnit, mappingName, mappingPath, passphraseFile } from "../../../luks/argv.ts";
-import { CRYPTTAB, withoutLines } from "../../../luks/render.ts";
-import { arrayPath } from "../../../raid/argv.ts";
+import {
+  luksBootstrapKeyPath,
+  cryptsetupUnitName,
+  luksMappingName,
+  luksMappingPath,
+  luksPassphrasePath,
+} from "../../../luks/argv.ts";
+import { CRYPTTAB_PATH, withoutCrypttabLines } from "../../../luks/render.ts";
+import { arrayDevicePath } from "../../../raid/argv.ts";
 import { renderArrayConfig } from "../../../raid/render.ts";
-import { unmountSteps } from "../mount-plan.ts";
-import { readWritten } from "../run-steps.ts";
+import { planUnmountSteps } from "../mount-plan.ts";
+import { readInstalledMountUnits } from "../run-steps.ts";
 
 type AsyncResult = Promise<Result<void, AppError>>;
 
@@ -20,15 +26,15 @@ type AsyncResult = Promise<Result<void, AppError>>;
  * Removes mounts, then volumes, then arrays. It is safe to run twice. `plannedRecords` are the ownership records that
  * the plan would have saved.
  */
-export async function takeBack(
+export async function rollBackStorageAddition(
   added: Document,
   plannedRecords: readonly OwnedStorage[],
   context: StepContext,
 ): AsyncResult {
-  const points = mountPointsOf(added);
-  const written = (await readWritten(context.host)).filter(({ point }) => points.includes(point));
+  const points = listMountPoints(added);
+  const written = (await readInstalledMountUnits(context.host)).filter(({ point }) => points.includes(point));
   const actions = [
-    ...unmountSteps(written).map((step) => () => unmountExecutor.run(step, context)),
+    ...planUnmountSteps(written).map((step) => () => unmountExecutor.run(step, context)),
     ...plannedRecords.filter(({ kind }) => kind === "luks").map((volume) => () => closeVolume(volume, context)),
     ...plannedRecords.filter(({ kind }) => kind === "raid").map((array) => () => stopArray(array, context)),
   ];
@@ -40,20 +46,20 @@ export async function takeBack(
 }
 
 async function closeVolume({ name }: OwnedStorage, { host }: StepContext): AsyncResult {
-  const mapping = await host.files.stat(mappingPath(name));
+  const mapping = await host.files.stat(luksMappingPath(name));
   if (!mapping.ok) return mapping;
-  const closed = mapping.value === null ? ok(undefined) : await host.systemd.stop(cryptsetupUnit(name));
+  const closed = mapping.value === null ? ok(undefined) : await host.systemd.stop(cryptsetupUnitName(name));
   if (!closed.ok) return closed;
-  const crypttab = await host.files.readText(CRYPTTAB);
+  const crypttab = await host.files.readText(CRYPTTAB_PATH);
   if (!crypttab.ok && crypttab.error.code !== "ENOENT") return crypttab;
   if (crypttab.ok) {
-    const rest = withoutLines(crypttab.value, [mappingName(name)]);
+    const rest = withoutCrypttabLines(crypttab.value, [luksMappingName(name)]);
     const written = await (rest === ""
-      ? host.files.remove(CRYPTTAB)
-      : host.files.write(CRYPTTAB, rest, { mode: 0o644 }));
+      ? host.files.remove(CRYPTTAB_PATH)
+      : host.files.write(CRYPTTAB_PATH, rest, { mode: 0o644 }));
     if (!written.ok) return written;
   }
-  for (const key of [passphraseFile(name), bootstrapKeyFile(name)]) {
+  for (const key of [luksPassphrasePath(name), luksBootstrapKeyPath(name)]) {
     const removed = await host.files.remove(key);
     if (!removed.ok) return removed;
   }
@@ -63,11 +69,11 @@ async function closeVolume({ name }: OwnedStorage, { host }: StepContext): Async
 async function stopArray({ name, uuid, disks }: OwnedStorage, { host }: StepContext): AsyncResult {
   const removed = await host.files.remove(renderArrayConfig({ name, uuid, memberCount: disks.length }).path);
   if (!removed.ok) return removed;
-  const device = await host.files.stat(arrayPath(uuid));
+  const device = await host.files.stat(arrayDevicePath(uuid));
   if (!device.ok) return device;
   if (device.value === null) return ok(undefined);
-  const stopped = await host.exec({ argv: ["mdadm", "--stop", arrayPath(uuid)], timeoutMs: 120_000 });
+  const stopped = await host.exec({ argv: ["mdadm", "--stop", arrayDevicePath(uuid)], timeoutMs: 120_000 });
   return stopped.exitCode === 0
     ? ok(undefined)
-    : fail("tool-failed", `array ${name} still runs: ${howItEnded(stopped)}`);
+    : fail("tool-failed", `array ${name} still runs: ${describeExecFailure(stopped)}`);
 }

@@ -1,7 +1,7 @@
 /** The steps that replace one disk of a mirrored system with a blank disk. */
 import type { DiskWipeStep, StepDevice } from "../../../disks/model.ts";
 import type { StepBase } from "../../../lib/core/step.ts";
-import type { PartitionStep } from "../../install/model.ts";
+import type { InstallPartitionStep } from "../../install/model.ts";
 
 /** A step that adds each partition to its array and then marks the disk's installation as complete. */
 export interface MirrorJoinStep extends StepBase {
@@ -18,4 +18,4 @@ export interface MirrorRebuildStep extends StepBase {
 }
 
 export type MirrorStep = MirrorJoinStep | MirrorRebuildStep;
-export type ReplacementStep = DiskWipeStep | PartitionStep | MirrorStep;
+export type SystemDiskReplacementStep = DiskWipeStep | InstallPartitionStep | MirrorStep;

@@ -1,18 +1,24 @@
 import { expect, test } from "bun:test";
-import { neededBytes, PARTITIONS, partitionOf } from "../../../boot/layout.ts";
-import type { Disk, Inventory } from "../../../lib/core/disk.ts";
-import { DISK_BYTES, INSTALLATION, layout, mirrorDisk, systemDisk } from "../../../test/support/mirror-disks.ts";
-import { INSTALLING } from "../../install/table.ts";
-import type { SystemReplacement } from "./plan.ts";
-import { planSystemReplacement } from "./plan.ts";
+import { minimumDiskSizeBytes, SYSTEM_PARTITIONS, getPartitionByRole } from "../../../boot/layout.ts";
+import type { Disk, DiskInventory } from "../../../lib/core/disk.ts";
+import {
+  MIRROR_DISK_BYTES,
+  TEST_INSTALLATION_ID,
+  mirrorDiskLayout,
+  blankMirrorDisk,
+  installedMirrorDisk,
+} from "../../../test/support/mirror-disks.ts";
+import { INSTALLING_PARTITION_NAME } from "../../install/table.ts";
+import type { SystemDiskReplacementInput } from "./plan.ts";
+import { planSystemDiskReplacement } from "./plan.ts";
 
 const MIB = 1024 ** 2;
-const survivor = systemDisk("a");
-const inventory = (...disks: Disk[]): Inventory => ({ disks, arrays: [], unknown: [] });
-const plan = (replacement: Disk, more: Partial<SystemReplacement> = {}) =>
-  planSystemReplacement({
+const survivor = installedMirrorDisk("a");
+const inventory = (...disks: Disk[]): DiskInventory => ({ disks, arrays: [], unknown: [] });
+const plan = (replacement: Disk, more: Partial<SystemDiskReplacementInput> = {}) =>
+  planSystemDiskReplacement({
     inventory: inventory(survivor, replacement),
-    installation: INSTALLATION,
+    installation: TEST_INSTALLATION_ID,
     survivor,
     replacement,
     isWipeAllowed: false,
@@ -28,34 +34,34 @@ const layoutOf = (...args: Parameters<typeof plan>) => {
 };
 
 test("partitions a blank disk like the surviving one, with its own UUIDs, and adds it to every array", () => {
-  const { steps, findings } = plan(mirrorDisk("c"));
+  const { steps, findings } = plan(blankMirrorDisk("c"));
   expect(findings).toEqual([]);
   expect(steps.map((step) => step.id)).toEqual(
     ["partition", "join", "rebuild"].map((step) => `mirror:replace:1:${step}`),
   );
-  const newLayout = layoutOf(mirrorDisk("c"));
-  const extents = (diskLayout: typeof layout) =>
+  const newLayout = layoutOf(blankMirrorDisk("c"));
+  const extents = (diskLayout: typeof mirrorDiskLayout) =>
     diskLayout.partitions.map(({ startBytes, sizeBytes }) => [startBytes, sizeBytes]);
-  expect(extents(newLayout)).toEqual(extents(layout));
+  expect(extents(newLayout)).toEqual(extents(mirrorDiskLayout));
   const join = steps.find((step) => step.kind === "mirror:join");
   expect(join?.kind === "mirror:join" && join.members.map(({ partUuid }) => partUuid)).toEqual(
     newLayout.partitions.slice(2).map(({ partUuid }) => partUuid),
   );
-  const others = [layout, layoutOf(mirrorDisk("d"))].flatMap(({ partitions }) =>
+  const others = [mirrorDiskLayout, layoutOf(blankMirrorDisk("d"))].flatMap(({ partitions }) =>
     partitions.map(({ partUuid }) => partUuid),
   );
   expect(newLayout.partitions.filter(({ partUuid }) => others.includes(partUuid))).toEqual([]);
 });
 
 test("resumes with the same UUIDs after a power loss and needs no consent", () => {
-  const firstLayout = layoutOf(mirrorDisk("c"));
-  const partlyPrepared = mirrorDisk("c", {
-    partitions: PARTITIONS.map(({ role, number, name }) => ({
+  const firstLayout = layoutOf(blankMirrorDisk("c"));
+  const partlyPrepared = blankMirrorDisk("c", {
+    partitions: SYSTEM_PARTITIONS.map(({ role, number, name }) => ({
       path: `/dev/c${number}`,
       number,
       sizeBytes: MIB,
-      partUuid: partitionOf(firstLayout, role).partUuid,
-      label: role === "state" ? INSTALLING : name,
+      partUuid: getPartitionByRole(firstLayout, role).partUuid,
+      label: role === "state" ? INSTALLING_PARTITION_NAME : name,
     })),
     signatures: [{ type: "gpt", device: "/dev/c", where: "the whole disk at 0x200" }],
   });
@@ -65,13 +71,15 @@ test("resumes with the same UUIDs after a power loss and needs no consent", () =
 });
 
 test("refuses a disk that holds data, is too small or has a different sector size", () => {
-  const used = mirrorDisk("c", { signatures: [{ type: "ext4", device: "/dev/c", where: "the whole disk at 0x438" }] });
+  const used = blankMirrorDisk("c", {
+    signatures: [{ type: "ext4", device: "/dev/c", where: "the whole disk at 0x438" }],
+  });
   expect(codes(used)).toEqual(["holds-data"]);
   expect(plan(used, { isWipeAllowed: true }).steps[0]).toMatchObject({
     id: "mirror:replace:1:wipe",
     destroys: [used.identity],
   });
-  expect(codes(mirrorDisk("c", { sizeBytes: DISK_BYTES - 2 * MIB }))).toEqual(["disk-too-small"]);
-  expect(codes(mirrorDisk("c", { sizeBytes: neededBytes(300 * MIB, 512) }))).toEqual(["disk-too-small"]);
-  expect(codes(mirrorDisk("c", { logicalSectorBytes: 4096 }))).toEqual(["sector-size"]);
+  expect(codes(blankMirrorDisk("c", { sizeBytes: MIRROR_DISK_BYTES - 2 * MIB }))).toEqual(["disk-too-small"]);
+  expect(codes(blankMirrorDisk("c", { sizeBytes: minimumDiskSizeBytes(300 * MIB, 512) }))).toEqual(["disk-too-small"]);
+  expect(codes(blankMirrorDisk("c", { logicalSectorBytes: 4096 }))).toEqual(["sector-size"]);
 });

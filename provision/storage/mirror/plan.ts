@@ -1,19 +1,30 @@
 /** Plans the steps that restore a mirrored system from its surviving disk and a blank one. The planner is pure. */
-import { describeDisk, holdsData } from "../../../disks/describe.ts";
-import { lintClaims } from "../../../disks/lint.ts";
-import { stepDevice, wipeStep } from "../../../disks/plan.ts";
-import type { Layout } from "../../../boot/layout.ts";
-import { ALIGNMENT_BYTES, gptBytes, partitionOf, PARTITIONS } from "../../../boot/layout.ts";
-import { arrayNameOf, arrayUuidOf, guidOf, MIRRORED_ROLES, partUuidsOf } from "../../../boot/uuids.ts";
-import type { Disk, DiskIdentity, Inventory } from "../../../lib/core/disk.ts";
+import { describeDisk, diskHoldsData } from "../../../disks/describe.ts";
+import { lintDiskClaims } from "../../../disks/lint.ts";
+import { toStepDevice, planDiskWipeStep } from "../../../disks/plan.ts";
+import type { DiskLayout } from "../../../boot/layout.ts";
+import {
+  PARTITION_ALIGNMENT_BYTES,
+  gptTableSizeBytes,
+  getPartitionByRole,
+  SYSTEM_PARTITIONS,
+} from "../../../boot/layout.ts";
+import {
+  getSystemArrayName,
+  deriveSystemArrayUuid,
+  formatHexAsGuid,
+  MIRRORED_ROLES,
+  derivePartitionUuids,
+} from "../../../boot/uuids.ts";
+import type { Disk, DiskIdentity, DiskInventory } from "../../../lib/core/disk.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
 import { hasErrors } from "../../../lib/core/finding.ts";
-import { INSTALLING } from "../../install/table.ts";
-import type { ReplacementStep } from "./model.ts";
+import { INSTALLING_PARTITION_NAME } from "../../install/table.ts";
+import type { SystemDiskReplacementStep } from "./model.ts";
 import { sha256Of } from "../../../lib/core/sha256.ts";
 
-export interface SystemReplacement {
-  readonly inventory: Inventory;
+export interface SystemDiskReplacementInput {
+  readonly inventory: DiskInventory;
   readonly installation: string;
   /** The fully synced disk, which the replacement becomes a copy of. */
   readonly survivor: Disk;
@@ -26,24 +37,24 @@ export interface SystemReplacement {
   readonly prefix: string;
 }
 
-export interface SystemReplacementPlan {
-  readonly steps: readonly ReplacementStep[];
+export interface SystemDiskReplacementPlan {
+  readonly steps: readonly SystemDiskReplacementStep[];
   readonly findings: readonly Finding[];
 }
 
-export function planSystemReplacement(input: SystemReplacement): SystemReplacementPlan {
+export function planSystemDiskReplacement(input: SystemDiskReplacementInput): SystemDiskReplacementPlan {
   const { inventory, installation, survivor, replacement, isWipeAllowed, path, prefix } = input;
   const layout = copyLayout(survivor, deriveUuidSeed(installation, replacement.identity));
   const isOurs = isPartlyPrepared(replacement, layout);
   const findings = [
-    ...lintClaims([{ disk: replacement, field: path, wipe: isWipeAllowed, isOurs }], inventory),
+    ...lintDiskClaims([{ disk: replacement, field: path, wipe: isWipeAllowed, isOurs }], inventory),
     ...lintFit(input, layout),
   ];
   if (hasErrors(findings)) return { steps: [], findings };
-  const device = stepDevice(replacement);
+  const device = toStepDevice(replacement);
   const wipes =
-    !isOurs && (holdsData(replacement) || replacement.users.length > 0)
-      ? [wipeStep(`${prefix}:wipe`, replacement)]
+    !isOurs && (diskHoldsData(replacement) || replacement.users.length > 0)
+      ? [planDiskWipeStep(`${prefix}:wipe`, replacement)]
       : [];
   return {
     findings,
@@ -63,9 +74,9 @@ export function planSystemReplacement(input: SystemReplacement): SystemReplaceme
         title: `make ${describeDisk(replacement)} part of the mirrored system`,
         device,
         members: MIRRORED_ROLES.map((role) => ({
-          name: arrayNameOf(role),
-          arrayUuid: arrayUuidOf(installation, role),
-          partUuid: partitionOf(layout, role).partUuid,
+          name: getSystemArrayName(role),
+          arrayUuid: deriveSystemArrayUuid(installation, role),
+          partUuid: getPartitionByRole(layout, role).partUuid,
         })),
       },
       {
@@ -92,30 +103,30 @@ function deriveUuidSeed(installation: string, { serial, wwn, byPath }: DiskIdent
  * Copies the surviving disk's layout from its partition sizes alone, because each partition starts where the previous
  * one ends (boot/layout.ts).
  */
-function copyLayout(survivor: Disk, name: string): Layout {
-  const partUuids = partUuidsOf(name);
-  let startBytes = ALIGNMENT_BYTES;
-  const partitions = PARTITIONS.map((kind) => {
+function copyLayout(survivor: Disk, name: string): DiskLayout {
+  const partUuids = derivePartitionUuids(name);
+  let startBytes = PARTITION_ALIGNMENT_BYTES;
+  const partitions = SYSTEM_PARTITIONS.map((kind) => {
     const sizeBytes = survivor.partitions.find(({ number }) => number === kind.number)?.sizeBytes ?? 0;
     const partition = { ...kind, partUuid: partUuids[kind.role], startBytes, sizeBytes };
     startBytes += sizeBytes;
     return partition;
   });
-  return { diskGuid: guidOf(name), sectorBytes: survivor.logicalSectorBytes, partitions };
+  return { diskGuid: formatHexAsGuid(name), sectorBytes: survivor.logicalSectorBytes, partitions };
 }
 
 /** Returns true if the disk has the partition table from an earlier attempt at this same replacement. */
-const isPartlyPrepared = (disk: Disk, layout: Layout): boolean =>
+const isPartlyPrepared = (disk: Disk, layout: DiskLayout): boolean =>
   layout.partitions.every(({ number, partUuid, role, name }) =>
     disk.partitions.some(
       (found) =>
         found.number === number &&
         found.partUuid?.toLowerCase() === partUuid &&
-        (found.label === name || (role === "state" && found.label === INSTALLING)),
+        (found.label === name || (role === "state" && found.label === INSTALLING_PARTITION_NAME)),
     ),
   );
 
-function lintFit({ survivor, replacement, path }: SystemReplacement, layout: Layout): Finding[] {
+function lintFit({ survivor, replacement, path }: SystemDiskReplacementInput, layout: DiskLayout): Finding[] {
   const refuse = (code: string, message: string, hint: string): Finding[] => [
     { severity: "error", code, path, message: `${describeDisk(replacement)}: ${message}`, hint },
   ];
@@ -124,8 +135,8 @@ function lintFit({ survivor, replacement, path }: SystemReplacement, layout: Lay
     const message = `its sectors have ${logicalSectorBytes} bytes, those of ${describeDisk(survivor)} ${survivor.logicalSectorBytes}`;
     return refuse("sector-size", message, "take a disk of the same kind");
   }
-  const data = partitionOf(layout, "data");
-  const neededBytes = data.startBytes + data.sizeBytes + gptBytes(layout.sectorBytes);
+  const data = getPartitionByRole(layout, "data");
+  const neededBytes = data.startBytes + data.sizeBytes + gptTableSizeBytes(layout.sectorBytes);
   if (sizeBytes >= neededBytes) return [];
   return refuse("disk-too-small", `the disk has ${sizeBytes} bytes, ${neededBytes} are needed`, "take a larger disk");
 }

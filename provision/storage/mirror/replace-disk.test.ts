@@ -1,9 +1,14 @@
 import { expect, test } from "bun:test";
-import { encodeBootEnv, newBootEnv } from "../../../boot/bootenv.ts";
-import { arrayNameOf, arrayUuidOf, MIRRORED_ROLES, partUuidsOf } from "../../../boot/uuids.ts";
+import { encodeBootEnv, createInitialBootEnv } from "../../../boot/bootenv.ts";
+import {
+  getSystemArrayName,
+  deriveSystemArrayUuid,
+  MIRRORED_ROLES,
+  derivePartitionUuids,
+} from "../../../boot/uuids.ts";
 import type { StepContext } from "../../../lib/core/step.ts";
-import { fakeMirror, INSTALLATION } from "../../../test/support/fake-mirror.ts";
-import { systemReplaceExecutors } from "./replace-disk.ts";
+import { fakeMirror, MIRROR_INSTALLATION_ID } from "../../../test/support/fake-mirror.ts";
+import { systemDiskReplacementExecutors } from "./replace-disk.ts";
 import type { MirrorJoinStep, MirrorRebuildStep } from "./model.ts";
 
 const NEW_DISK_ID = "fedcba9876543210fedcba9876543210";
@@ -14,9 +19,9 @@ const joinStep: MirrorJoinStep = {
   title: "",
   device,
   members: MIRRORED_ROLES.map((role) => ({
-    name: arrayNameOf(role),
-    arrayUuid: arrayUuidOf(INSTALLATION, role),
-    partUuid: partUuidsOf(NEW_DISK_ID)[role],
+    name: getSystemArrayName(role),
+    arrayUuid: deriveSystemArrayUuid(MIRROR_INSTALLATION_ID, role),
+    partUuid: derivePartitionUuids(NEW_DISK_ID)[role],
   })),
 };
 const rebuildStep: MirrorRebuildStep = {
@@ -24,12 +29,12 @@ const rebuildStep: MirrorRebuildStep = {
   id: "mirror:rebuild",
   title: "",
   device,
-  installation: INSTALLATION,
+  installation: MIRROR_INSTALLATION_ID,
 };
 
 /** Creates a mirror whose second disk is gone and whose replacement is already partitioned. */
 function createMachine() {
-  const mirror = fakeMirror(new TextDecoder().decode(encodeBootEnv(newBootEnv(INSTALLATION))));
+  const mirror = fakeMirror(new TextDecoder().decode(encodeBootEnv(createInitialBootEnv(MIRROR_INSTALLATION_ID))));
   const [, second] = mirror.disks;
   Object.assign(second, {
     name: "vdc",
@@ -47,7 +52,7 @@ function createMachine() {
   return { ...mirror, second, said, context };
 }
 
-const { "mirror:join": join, "mirror:rebuild": rebuild } = systemReplaceExecutors;
+const { "mirror:join": join, "mirror:rebuild": rebuild } = systemDiskReplacementExecutors;
 
 test("passes arrays to mdadm by kernel name, because it ignores long md-uuid paths", async () => {
   const { host, context } = createMachine();

@@ -4,24 +4,24 @@ import { fail } from "../../../lib/core/app-error.ts";
 import type { Host } from "../../../lib/core/ports.ts";
 import type { Result } from "../../../lib/core/result.ts";
 import { ok } from "../../../lib/core/result.ts";
-import type { Executors, StepContext, StepState } from "../../../lib/core/step.ts";
+import type { StepExecutorsByKind, StepContext, StepState } from "../../../lib/core/step.ts";
 import { diskExecutors } from "../../../disks/run-steps.ts";
 import { withEspLock } from "../../../boot/esp.ts";
-import { readMirror } from "../../../boot/mirror/read.ts";
-import { copyLoader, isBootEqual } from "../../../boot/mirror/loader.ts";
+import { readSystemMirror } from "../../../boot/mirror/read.ts";
+import { syncBootloader, isBootloaderInSync } from "../../../boot/mirror/loader.ts";
 import type { MirrorDisk } from "../../../boot/mirror/model.ts";
-import { minuteMs, tool } from "../../../disks/tool.ts";
-import { arrayPath } from "../../../raid/argv.ts";
-import { parseDetailExport, parseExamineUuid } from "../../../raid/parse.ts";
-import { partitionPath } from "../../install/block-tools.ts";
-import { finishTable, partitionExecutor } from "../../install/write-table.ts";
-import type { MirrorJoinStep, MirrorRebuildStep, ReplacementStep } from "./model.ts";
+import { ONE_MINUTE_MS, runCommand } from "../../../disks/tool.ts";
+import { arrayDevicePath } from "../../../raid/argv.ts";
+import { parseMdadmDetailExport, parseMemberArrayUuid } from "../../../raid/parse.ts";
+import { partitionPathByUuid } from "../../install/block-tools.ts";
+import { finishInterruptedInstall, writePartitionTableExecutor } from "../../install/write-table.ts";
+import type { MirrorJoinStep, MirrorRebuildStep, SystemDiskReplacementStep } from "./model.ts";
 
 const POLL_MS = 5_000;
 
-export const systemReplaceExecutors: Executors<ReplacementStep> = {
+export const systemDiskReplacementExecutors: StepExecutorsByKind<SystemDiskReplacementStep> = {
   "disk:wipe": diskExecutors["disk:wipe"],
-  "install:partition": partitionExecutor,
+  "install:partition": writePartitionTableExecutor,
   "mirror:join": {
     argv: ({ members }) => members.map(({ name, partUuid }) => addArgv(`/dev/md/${name}`, partUuid)),
     check: checkJoined,
@@ -37,15 +37,17 @@ const addArgv = (array: string, partUuid: string): readonly string[] => [
   "mdadm",
   array,
   "--add",
-  partitionPath(partUuid),
+  partitionPathByUuid(partUuid),
 ];
 
 async function isMember(host: Host, arrayUuid: string, partUuid: string): Promise<boolean> {
-  const argv = ["mdadm", "--detail", "--export", arrayPath(arrayUuid)];
-  const detail = await host.exec({ argv, timeoutMs: minuteMs });
-  const real = await host.files.realpath(partitionPath(partUuid));
+  const argv = ["mdadm", "--detail", "--export", arrayDevicePath(arrayUuid)];
+  const detail = await host.exec({ argv, timeoutMs: ONE_MINUTE_MS });
+  const real = await host.files.realpath(partitionPathByUuid(partUuid));
   return (
-    detail.exitCode === 0 && real.ok && parseDetailExport(detail.stdout).members.some(({ path }) => path === real.value)
+    detail.exitCode === 0 &&
+    real.ok &&
+    parseMdadmDetailExport(detail.stdout).members.some(({ path }) => path === real.value)
   );
 }
 
@@ -57,7 +59,7 @@ async function checkJoined({ members }: MirrorJoinStep, { host }: StepContext): 
 async function joinArrays({ members }: MirrorJoinStep, { host }: StepContext): Promise<Result<void, AppError>> {
   for (const { name, arrayUuid, partUuid } of members) {
     if (await isMember(host, arrayUuid, partUuid)) continue;
-    const running = await host.files.realpath(arrayPath(arrayUuid));
+    const running = await host.files.realpath(arrayDevicePath(arrayUuid));
     if (!running.ok) return fail("mirror", `array ${name} does not run`, { cause: running.error });
     const array = running.value;
     // Remove detached and failed members. There may be none, so errors are ignored.
@@ -65,23 +67,24 @@ async function joinArrays({ members }: MirrorJoinStep, { host }: StepContext): P
       ["--fail", "detached", "--remove", "detached"],
       ["--remove", "failed"],
     ])
-      await host.exec({ argv: ["mdadm", array, ...removalArgs], timeoutMs: minuteMs });
+      await host.exec({ argv: ["mdadm", array, ...removalArgs], timeoutMs: ONE_MINUTE_MS });
     // An array that has not been written to does not rebuild, so make it writable. The error for one that already is
     // can be ignored.
-    await host.exec({ argv: ["mdadm", "--readwrite", array], timeoutMs: minuteMs });
-    const path = partitionPath(partUuid);
-    const examined = await host.exec({ argv: ["mdadm", "--examine", "--export", path], timeoutMs: minuteMs });
+    await host.exec({ argv: ["mdadm", "--readwrite", array], timeoutMs: ONE_MINUTE_MS });
+    const path = partitionPathByUuid(partUuid);
+    const examined = await host.exec({ argv: ["mdadm", "--examine", "--export", path], timeoutMs: ONE_MINUTE_MS });
     // A superblock remains if power was lost after the member was added, and mdadm does not add a device that still has
     // one.
-    if (parseExamineUuid(examined.stdout) !== undefined) {
-      const cleared = await tool(host, ["mdadm", "--zero-superblock", path]);
+    if (parseMemberArrayUuid(examined.stdout) !== undefined) {
+      const cleared = await runCommand(host, ["mdadm", "--zero-superblock", path]);
       if (!cleared.ok) return cleared;
     }
-    const added = await tool(host, addArgv(array, partUuid));
+    const added = await runCommand(host, addArgv(array, partUuid));
     if (!added.ok) return fail("mirror", `the disk can't become part of array ${name}`, { cause: added.error });
   }
   const state = members.find(({ name }) => name === "corium-state");
-  const renamed = state === undefined ? ok(false) : await finishTable(host, partitionPath(state.partUuid));
+  const renamed =
+    state === undefined ? ok(false) : await finishInterruptedInstall(host, partitionPathByUuid(state.partUuid));
   return renamed.ok ? ok(undefined) : renamed;
 }
 
@@ -91,7 +94,7 @@ interface DiskPair {
 }
 
 async function findPair(host: Host, step: MirrorRebuildStep): Promise<Result<DiskPair, AppError>> {
-  const mirror = await readMirror(host, step.installation);
+  const mirror = await readSystemMirror(host, step.installation);
   if (!mirror.ok) return mirror;
   const { disks } = mirror.value;
   const target = disks.find(({ path }) => path === step.device.path);
@@ -106,7 +109,7 @@ async function checkRebuilt(step: MirrorRebuildStep, { host }: StepContext): Pro
   if (!pair.ok) return pair;
   const { source, target } = pair.value;
   if (!target.isInSync) return ok("todo");
-  return withEspLock(host, async () => ok((await isBootEqual(host, source, target)) ? "done" : "todo"));
+  return withEspLock(host, async () => ok((await isBootloaderInSync(host, source, target)) ? "done" : "todo"));
 }
 
 async function rebuild(step: MirrorRebuildStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
@@ -120,7 +123,7 @@ async function rebuild(step: MirrorRebuildStep, { host, report }: StepContext): 
       });
     }
     if (target.isInSync) {
-      const copied = await withEspLock(host, () => copyLoader(host, source, target));
+      const copied = await withEspLock(host, () => syncBootloader(host, source, target));
       return copied.ok ? ok(undefined) : copied;
     }
     report(`copying the system to ${target.path}`);

@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
-import type { Mirror, MirrorDisk, MemberState } from "../../../boot/mirror/model.ts";
+import type { SystemMirror, MirrorDisk, MirrorMemberState } from "../../../boot/mirror/model.ts";
 import { describeDisk } from "../../../disks/describe.ts";
 import { MIRRORED_ROLES } from "../../../boot/uuids.ts";
 import type { Disk } from "../../../lib/core/disk.ts";
-import { mirrorDisk, INSTALLATION, systemDisk } from "../../../test/support/mirror-disks.ts";
-import type { SystemReplaceInput } from "./request.ts";
-import { planSystemDisk } from "./request.ts";
+import { blankMirrorDisk, TEST_INSTALLATION_ID, installedMirrorDisk } from "../../../test/support/mirror-disks.ts";
+import type { SystemDiskRequestInput } from "./request.ts";
+import { planSystemDiskReplaceRequest } from "./request.ts";
 
 const mirrorDiskAt = (path: string, isInSync: boolean): MirrorDisk => ({
   path,
@@ -15,7 +15,7 @@ const mirrorDiskAt = (path: string, isInSync: boolean): MirrorDisk => ({
   isInSync,
   lacking: isInSync ? [] : MIRRORED_ROLES,
 });
-const mirror = (...states: readonly (readonly [string, MemberState])[]): Mirror => ({
+const mirror = (...states: readonly (readonly [string, MirrorMemberState])[]): SystemMirror => ({
   arrays: MIRRORED_ROLES.map((role) => ({
     role,
     path: `/dev/md-${role}`,
@@ -27,12 +27,12 @@ const mirror = (...states: readonly (readonly [string, MemberState])[]): Mirror 
     .map(([name, state]) => mirrorDiskAt(`/dev/${name}`, state === "in-sync")),
 });
 const degradedMirror = mirror(["a", "in-sync"]);
-const plan = (disks: readonly Disk[], more: Partial<SystemReplaceInput> = {}) =>
-  planSystemDisk({
+const plan = (disks: readonly Disk[], more: Partial<SystemDiskRequestInput> = {}) =>
+  planSystemDiskReplaceRequest({
     request: { array: "system", old: "b", new: "c", isWipeAllowed: false },
     id: 7,
     isResumed: false,
-    installation: INSTALLATION,
+    installation: TEST_INSTALLATION_ID,
     mirror: degradedMirror,
     inventory: { disks, arrays: [], unknown: [] },
     owned: [],
@@ -40,7 +40,7 @@ const plan = (disks: readonly Disk[], more: Partial<SystemReplaceInput> = {}) =>
     ...more,
   });
 const codes = (...args: Parameters<typeof plan>): string[] => plan(...args).findings.map(({ code }) => code);
-const [a, b, c] = [systemDisk("a"), systemDisk("b"), mirrorDisk("c")];
+const [a, b, c] = [installedMirrorDisk("a"), installedMirrorDisk("b"), blankMirrorDisk("c")];
 
 test("replaces a missing disk, named by its serial alone, with a blank one", () => {
   const { steps, findings, replaced } = plan([a, c]);
@@ -78,12 +78,14 @@ test("requires the new disk to be present, outside the system and free of data",
   expect(codes([a, c], { request: { array: "system", old: "c", new: "c", isWipeAllowed: false } })).toEqual([
     "not-a-member",
   ]);
-  const used = mirrorDisk("c", { signatures: [{ type: "ext4", device: "/dev/c", where: "the whole disk at 0x438" }] });
+  const used = blankMirrorDisk("c", {
+    signatures: [{ type: "ext4", device: "/dev/c", where: "the whole disk at 0x438" }],
+  });
   expect(codes([a, used])).toEqual(["holds-data"]);
   expect(plan([a, used], requestFor("c", true)).steps[0]).toMatchObject({ id: "mirror:replace:7:wipe" });
   // This disk is a member of another of the node's arrays and was absent for a while.
   const uuid = "557c5b94-881b-e2de-bc5f-369b49d8761f";
-  const ours = mirrorDisk("c", {
+  const ours = blankMirrorDisk("c", {
     signatures: [{ type: "linux_raid_member", device: "/dev/c", where: "the whole disk at 0x1000", uuid }],
   });
   const owned = [{ kind: "raid" as const, name: "data", uuid: "557c5b94:881be2de:bc5f369b:49d8761f", disks: [] }];

@@ -3,30 +3,30 @@
  * request has no steps.
  */
 import { describeDisk } from "../../../disks/describe.ts";
-import { resolveDevice } from "../../../disks/select.ts";
-import type { Mirror, MirrorDisk } from "../../../boot/mirror/model.ts";
-import { isWhole } from "../../../boot/mirror/parse.ts";
-import { SYSTEM_ARRAY } from "../../../boot/mirror/report.ts";
+import { resolveDiskRef } from "../../../disks/select.ts";
+import type { SystemMirror, MirrorDisk } from "../../../boot/mirror/model.ts";
+import { isMirrorFullySynced } from "../../../boot/mirror/parse.ts";
+import { SYSTEM_ARRAY_NAME } from "../../../boot/mirror/report.ts";
 import type { Disk, DiskIdentity } from "../../../lib/core/disk.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
 import { hasErrors } from "../../../lib/core/finding.ts";
-import type { ReplacePlan, ReplaceRequest } from "../replace-plan.ts";
-import type { Records } from "../ownership.ts";
-import { asRequested, lintUsed } from "../replace-plan.ts";
-import { guardOwn } from "../ownership.ts";
-import { planSystemReplacement } from "./plan.ts";
+import type { DiskReplacementPlan, DiskReplacementRequest } from "../replace-plan.ts";
+import type { StorageRecords } from "../ownership.ts";
+import { withReplacementHint, lintDiskNotOwned } from "../replace-plan.ts";
+import { lintOwnDataProtected } from "../ownership.ts";
+import { planSystemDiskReplacement } from "./plan.ts";
 
-export interface SystemReplaceInput extends Records {
-  readonly request: ReplaceRequest;
+export interface SystemDiskRequestInput extends StorageRecords {
+  readonly request: DiskReplacementRequest;
   /** The request's number, which becomes part of its step ids. */
   readonly id: number;
   /** True if the replacement was started earlier, in which case the old disk has already been validated. */
   readonly isResumed: boolean;
   readonly installation: string;
-  readonly mirror: Mirror;
+  readonly mirror: SystemMirror;
 }
 
-export function planSystemDisk(input: SystemReplaceInput): ReplacePlan {
+export function planSystemDiskReplaceRequest(input: SystemDiskRequestInput): DiskReplacementPlan {
   const { request, mirror, inventory, installation, id } = input;
   const oldDisk = inventory.disks.find((disk) => isNamed(disk, request.old));
   const survivors = mirror.disks.filter(({ isInSync, path }) => isInSync && path !== oldDisk?.path);
@@ -34,31 +34,31 @@ export function planSystemDisk(input: SystemReplaceInput): ReplacePlan {
   if (oldDiskRefusal !== undefined) return { findings: [oldDiskRefusal], steps: [] };
   const survivor = inventory.disks.find(({ path }) => path === survivors[0]?.path);
   if (survivor === undefined) return { findings: [arrayLostFinding], steps: [] };
-  const found = resolveDevice(request.new.startsWith("/") ? request.new : { serial: request.new }, inventory);
+  const found = resolveDiskRef(request.new.startsWith("/") ? request.new : { serial: request.new }, inventory);
   if (!found.ok) {
     const { code, message, details, hint = "cctl disks lists every disk" } = found.error;
     return { findings: [{ ...refusal(code, "new", message, hint), ...(details && { details }) }], steps: [] };
   }
   const replacement = found.value;
-  const plan = planSystemReplacement({
+  const plan = planSystemDiskReplacement({
     inventory,
     installation,
     survivor,
     replacement,
     isWipeAllowed: request.isWipeAllowed,
     path: "new",
-    prefix: systemReplaceId(id),
+    prefix: systemDiskReplacementStepPrefix(id),
   });
   const isNothingWiped = plan.steps.length > 0 && plan.steps[0]?.kind !== "disk:wipe";
-  const checked = [...plan.findings, ...(isNothingWiped ? [] : guardOwn([replacement], input, "new"))];
-  const findings = hasErrors(checked) ? checked : [...checked, ...lintUsed(replacement, input.owned, "new")];
-  if (hasErrors(findings)) return { findings: findings.map(asRequested), steps: [] };
+  const checked = [...plan.findings, ...(isNothingWiped ? [] : lintOwnDataProtected([replacement], input, "new"))];
+  const findings = hasErrors(checked) ? checked : [...checked, ...lintDiskNotOwned(replacement, input.owned, "new")];
+  if (hasErrors(findings)) return { findings: findings.map(withReplacementHint), steps: [] };
   const { identity, links } = replacement;
-  const replaced = { array: SYSTEM_ARRAY, device: request.old, old: identityOf(request.old, oldDisk) };
+  const replaced = { array: SYSTEM_ARRAY_NAME, device: request.old, old: identityOf(request.old, oldDisk) };
   return { findings, steps: plan.steps, replaced: { ...replaced, new: identity, newLinks: links } };
 }
 
-export const systemReplaceId = (id: number): string => `mirror:replace:${id}`;
+export const systemDiskReplacementStepPrefix = (id: number): string => `mirror:replace:${id}`;
 
 const isNamed = ({ path, links, identity }: Disk, reference: string): boolean =>
   reference.startsWith("/")
@@ -91,7 +91,7 @@ const arrayLostFinding = refusal(
  * working disk left.
  */
 function lintOldDisk(
-  { mirror, request }: SystemReplaceInput,
+  { mirror, request }: SystemDiskRequestInput,
   oldDisk: Disk | undefined,
   survivors: readonly MirrorDisk[],
 ): Finding | undefined {
@@ -110,7 +110,7 @@ function lintOldDisk(
       `disk ${oldDisk === undefined ? request.old : describeDisk(oldDisk)} alone has the whole system`,
       "name the disk that failed or is gone; this one is what the new disk is copied from",
     );
-  if (isWhole(mirror))
+  if (isMirrorFullySynced(mirror))
     return refusal(
       "still-working",
       "old",

@@ -8,15 +8,19 @@ import { ok } from "../../../lib/core/result.ts";
 import { sha256Of } from "../../../lib/core/sha256.ts";
 import { fakeHost, MachineDied } from "../../../test/support/fake-host.ts";
 import { fakeLuks } from "../../../test/support/fake-luks.ts";
-import { addStorage, BARE, growingNode } from "../../../test/support/growing-node.ts";
-import { resumeAddition } from "./carry-out.ts";
+import {
+  addStorageAndWait,
+  DOCUMENT_WITHOUT_STORAGE,
+  createDiskAddTestNode,
+} from "../../../test/support/growing-node.ts";
+import { resumeDiskAddition } from "./carry-out.ts";
 
 setDefaultTimeout(120_000);
 
 const SOURCE = "/etc/corium/secrets/vault";
 const KEY = "/var/lib/corium/luks/vault.key";
 const PASSPHRASE = "correct horse battery staple";
-const DOCUMENT_WITH_VOLUME = `${BARE}luks:
+const DOCUMENT_WITH_VOLUME = `${DOCUMENT_WITHOUT_STORAGE}luks:
   - { name: vault, device: { serial: A }, unlock: passphrase, passphraseFrom: { file: ${SOURCE} }, mountPoint: /srv/vault }
 `;
 
@@ -46,23 +50,23 @@ function setUp({ hasSource = true, canMount = true } = {}) {
     if (header() !== undefined) host.put(`/dev/disk/by-uuid/${header()?.uuid}`, "", { kind: "block" });
     for (const unit of host.unitTable.values()) unit.activeState = "inactive";
   };
-  const node = growingNode({ host, inventory: async () => ok(luks.inventory()) });
+  const node = createDiskAddTestNode({ host, inventory: async () => ok(luks.inventory()) });
   return { luks, header, host, node, state: node.state, reboot };
 }
 
 test("creates, opens, mounts and records a volume despite a power loss at any point", async () => {
   const reference = setUp();
-  expect(await addStorage(reference.node, DOCUMENT_WITH_VOLUME)).toBeUndefined();
+  expect(await addStorageAndWait(reference.node, DOCUMENT_WITH_VOLUME)).toBeUndefined();
   expect(reference.host.calls.length).toBeGreaterThan(50);
   for (let call = 1; call <= reference.host.calls.length; call += 1) {
     const { luks, header, host, node, state, reboot } = setUp();
     host.dieAt(call, "after");
-    await expect(addStorage(node, DOCUMENT_WITH_VOLUME)).rejects.toBeInstanceOf(MachineDied);
+    await expect(addStorageAndWait(node, DOCUMENT_WITH_VOLUME)).rejects.toBeInstanceOf(MachineDied);
     const hadStarted = state.meta.get("disk-add") !== undefined;
     const wasMounted = luks.mounted !== undefined;
     reboot();
-    await resumeAddition(node);
-    if (!hadStarted) expect(await addStorage(node, DOCUMENT_WITH_VOLUME)).toBeUndefined();
+    await resumeDiskAddition(node);
+    if (!hadStarted) expect(await addStorageAndWait(node, DOCUMENT_WITH_VOLUME)).toBeUndefined();
     expect(state.operations.list()[0], `call ${call}`).toMatchObject({ kind: "disk-add", phase: "succeeded" });
     expect(state.owned.list()).toMatchObject([{ uuid: header()?.uuid, filesystemUuid: header()?.inside?.uuid }]);
     expect(state.baseline.get()?.rendered["/etc/crypttab"]).toBe(sha256Of(host.text("/etc/crypttab") ?? ""));
@@ -74,13 +78,13 @@ test("creates, opens, mounts and records a volume despite a power loss at any po
 
 test("writes to no disk if the passphrase is unavailable", async () => {
   const { header, node } = setUp({ hasSource: false });
-  expect(await addStorage(node, DOCUMENT_WITH_VOLUME)).toContain("no value for luks[vault].passphraseFrom");
+  expect(await addStorageAndWait(node, DOCUMENT_WITH_VOLUME)).toContain("no value for luks[vault].passphraseFrom");
   expect(header()).toBeUndefined();
 });
 
 test("closes a volume that cannot be mounted and removes its crypttab line and key", async () => {
   const { luks, host, node, state } = setUp({ canMount: false });
-  expect(await addStorage(node, DOCUMENT_WITH_VOLUME)).toContain("srv-vault.mount could not be started");
+  expect(await addStorageAndWait(node, DOCUMENT_WITH_VOLUME)).toContain("srv-vault.mount could not be started");
   expect(state.operations.list()).toMatchObject([{ phase: "rolled-back" }]);
   expect([luks.open.size, host.text(KEY), host.paths("/var/lib/corium/etc")]).toEqual([0, undefined, []]);
 });

@@ -2,33 +2,45 @@
  * Adds disks, arrays and encrypted volumes to a node in service, as one operation. After a power loss or a daemon
  * restart the same operation resumes, but only on the disks that were confirmed. A failed operation is rolled back.
  */
-import { replaceSource } from "../../../apply/apply-document.ts";
-import { nodeFingerprintKey } from "../../../apply/fingerprint-key.ts";
-import { inputHash } from "../../../apply/input-hash.ts";
-import { recoverApplies } from "../../../apply/recover.ts";
-import { recordTogether } from "../../../apply/transaction.ts";
+import { replaceConfigFile } from "../../../apply/apply-document.ts";
+import { ensureFingerprintKey } from "../../../apply/fingerprint-key.ts";
+import { hashRenderInputs } from "../../../apply/input-hash.ts";
+import { recoverInterruptedApplies } from "../../../apply/recover.ts";
+import { runStateTransaction } from "../../../apply/transaction.ts";
 import type { Document } from "../../../config/document.ts";
-import { ANY_TIME } from "../../../config/load.ts";
-import { inlineSecrets } from "../../../config/secrets.ts";
+import { ALREADY_APPLIED_TIME } from "../../../config/load.ts";
+import { collectInlineSecrets } from "../../../config/secrets.ts";
 import { type AppError, fail, formatError } from "../../../lib/core/app-error.ts";
 import { formatFinding } from "../../../lib/core/finding.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { sha256Of } from "../../../lib/core/sha256.ts";
-import { passphraseFile } from "../../../luks/argv.ts";
-import { addedTo, type AdditionPlan, entriesOf, isStepOf } from "../../../provision/storage/add/plan.ts";
-import { takeBack } from "../../../provision/storage/add/take-back.ts";
-import { execute } from "../../../provision/machine/execute.ts";
+import { luksPassphrasePath } from "../../../luks/argv.ts";
+import {
+  selectAddedStorage,
+  type StorageAdditionPlan,
+  listStorageEntryPaths,
+  isStepForStorageEntry,
+} from "../../../provision/storage/add/plan.ts";
+import { rollBackStorageAddition } from "../../../provision/storage/add/take-back.ts";
+import { executeSteps } from "../../../provision/machine/execute.ts";
 import { resolveSecrets } from "../../../provision/first-boot/gather.ts";
-import { sameDisks } from "../../../provision/machine/disk-identity.ts";
-import { renderStorage } from "../../../provision/storage/render.ts";
-import { storageExecutors } from "../../../provision/storage/run-steps.ts";
-import { digestFiles } from "../../../provision/first-boot/steps.ts";
-import { madeUuids } from "../../../provision/storage/ownership.ts";
-import { mdUuid } from "../../../raid/argv.ts";
+import { areSameDisks } from "../../../provision/machine/disk-identity.ts";
+import { renderStorageFiles } from "../../../provision/storage/render.ts";
+import { storageStepExecutors } from "../../../provision/storage/run-steps.ts";
+import { readFileDigests } from "../../../provision/first-boot/steps.ts";
+import { listOwnedUuids } from "../../../provision/storage/ownership.ts";
+import { toMdadmUuid } from "../../../raid/argv.ts";
 import type { Requester } from "../../../state/model.ts";
-import { type Begun, beginRun, busyWith, cutOff, type Run, takeOver } from "../../../state/runner.ts";
-import { passphraseSources, planOnDisks } from "./look.ts";
-import type { Addition, DiskAdding, PlannedAddition } from "./model.ts";
+import {
+  type OperationStartResult,
+  beginOperation,
+  operationBusyResult,
+  listInterruptedOperations,
+  type OperationHandle,
+  takeOverOperation,
+} from "../../../state/runner.ts";
+import { listPassphraseSources, inspectDisksAndPlanAddition } from "./look.ts";
+import type { DiskAdditionRecord, DiskAddPorts, PlannedDiskAddition } from "./model.ts";
 
 const SECRETS = { id: "secrets", title: "get the passphrases" };
 const RECORD = { id: "add:record", title: "record what the node runs" };
@@ -39,51 +51,65 @@ const POLL_MS = 3_000;
 
 type StepResult = Promise<Result<void, AppError>>;
 
-interface AdditionContext extends DiskAdding {
-  readonly run: Run;
+interface AdditionContext extends DiskAddPorts {
+  readonly run: OperationHandle;
   readonly running: Document;
   readonly proposal: Document;
   readonly added: Document;
 }
 
-function loadAddition({ state }: DiskAdding): Addition | undefined {
+function loadAddition({ state }: DiskAddPorts): DiskAdditionRecord | undefined {
   const text = state.meta.get("disk-add");
-  return text === undefined ? undefined : (JSON.parse(text) as Addition);
+  return text === undefined ? undefined : (JSON.parse(text) as DiskAdditionRecord);
 }
 
-function saveAddition({ state }: DiskAdding, addition: Addition): Addition {
+function saveAddition({ state }: DiskAddPorts, addition: DiskAdditionRecord): DiskAdditionRecord {
   state.meta.set("disk-add", JSON.stringify(addition));
   return addition;
 }
 
 function forgetIntents({ state, added }: AdditionContext): void {
-  for (const { stepId } of state.journal.intents()) if (isStepOf(added, stepId)) state.journal.forget(stepId);
+  for (const { stepId } of state.journal.intents())
+    if (isStepForStorageEntry(added, stepId)) state.journal.forget(stepId);
 }
 
-function createContext(ports: DiskAdding, run: Run, { runningText, text }: Addition): AdditionContext {
-  const [running, proposal] = [runningText, text].map((each) => ports.parse(each, ANY_TIME).document);
+function createContext(
+  ports: DiskAddPorts,
+  run: OperationHandle,
+  { runningText, text }: DiskAdditionRecord,
+): AdditionContext {
+  const [running, proposal] = [runningText, text].map((each) => ports.parse(each, ALREADY_APPLIED_TIME).document);
   if (running === undefined || proposal === undefined) throw new Error("a document that was read can't be read again");
-  return { ...ports, run, running, proposal, added: addedTo(running, proposal) };
+  return { ...ports, run, running, proposal, added: selectAddedStorage(running, proposal) };
 }
 
 /**
  * Starts executing the plan in the background. `ended` rejects if the database becomes unavailable, and the next daemon
  * then resumes the operation.
  */
-export function beginAddition(ports: DiskAdding, planned: PlannedAddition, requester: Requester): Begun {
-  const run = beginRun(ports, "disk-add", requester);
-  if (!run.ok) return busyWith(run.error);
+export function startDiskAddition(
+  ports: DiskAddPorts,
+  planned: PlannedDiskAddition,
+  requester: Requester,
+): OperationStartResult {
+  const run = beginOperation(ports, "disk-add", requester);
+  if (!run.ok) return operationBusyResult(run.error);
   return { kind: "begun", operation: run.value.id, ended: begin(ports, run.value, planned, requester) };
 }
 
-async function begin(ports: DiskAdding, run: Run, planned: PlannedAddition, requester: Requester): Promise<void> {
+async function begin(
+  ports: DiskAddPorts,
+  run: OperationHandle,
+  planned: PlannedDiskAddition,
+  requester: Requester,
+): Promise<void> {
   const { request, baseline, plan } = planned;
   // Finish any pending apply first. It is recognized by its baseline and would be undone if the baseline changed.
-  const recovered = await recoverApplies(ports);
+  const recovered = await recoverInterruptedApplies(ports);
   if (!recovered.ok) return failBeforeStart(run, formatError(recovered.error));
   if (ports.state.baseline.get()?.document.id !== baseline.document.id)
     return failBeforeStart(run, "somebody applied in between");
-  const addition: Addition = {
+  const addition: DiskAdditionRecord = {
     ...request,
     runningText: baseline.document.text,
     requester,
@@ -92,7 +118,7 @@ async function begin(ports: DiskAdding, run: Run, planned: PlannedAddition, requ
     shown: listUuidsToOverwrite(plan),
   };
   const job = createContext(ports, run, addition);
-  const saved = recordTogether(ports.state, () => {
+  const saved = runStateTransaction(ports.state, () => {
     forgetIntents(job);
     saveAddition(job, addition);
   });
@@ -100,17 +126,17 @@ async function begin(ports: DiskAdding, run: Run, planned: PlannedAddition, requ
   return conclude(job, addition, await createStorage(job, addition, plan));
 }
 
-function failBeforeStart(run: Run, reason: string): void {
+function failBeforeStart(run: OperationHandle, reason: string): void {
   const message = `no storage was added, and nothing was changed: ${reason}`;
   run.fail(message, { kind: "disk-add-failed", severity: "error", message });
 }
 
 /** Runs at daemon startup and resumes a disk addition that a power loss interrupted. */
-export async function resumeAddition(ports: DiskAdding, signal?: AbortSignal): Promise<void> {
+export async function resumeDiskAddition(ports: DiskAddPorts, signal?: AbortSignal): Promise<void> {
   const { host, state } = ports;
-  const interrupted = cutOff(state).find(({ kind }) => kind === "disk-add");
+  const interrupted = listInterruptedOperations(state).find(({ kind }) => kind === "disk-add");
   if (interrupted === undefined) return;
-  const run = takeOver(ports, interrupted.id);
+  const run = takeOverOperation(ports, interrupted.id);
   const addition = loadAddition(ports);
   if (addition === undefined) return failBeforeStart(run, "the machine or the program stopped before the first step");
   const job = createContext(ports, run, addition);
@@ -131,7 +157,7 @@ export async function resumeAddition(ports: DiskAdding, signal?: AbortSignal): P
 }
 
 /** Returns true during early boot. The daemon starts before udev has detected the disks. */
-async function isBooting({ host }: DiskAdding): Promise<boolean> {
+async function isBooting({ host }: DiskAddPorts): Promise<boolean> {
   const target = await host.systemd.status("basic.target");
   return !target.ok || target.value.activeState !== "active";
 }
@@ -142,35 +168,44 @@ async function isBooting({ host }: DiskAdding): Promise<boolean> {
  */
 async function replanAfterInterruption(
   job: AdditionContext,
-  addition: Addition,
-): Promise<Result<AdditionPlan, AppError>> {
+  addition: DiskAdditionRecord,
+): Promise<Result<StorageAdditionPlan, AppError>> {
   const { running, proposal } = job;
-  const plan = await planOnDisks(job, { running, proposal, isOwnLost: addition.isOwnLost, isResumed: true });
+  const plan = await inspectDisksAndPlanAddition(job, {
+    running,
+    proposal,
+    isOwnLost: addition.isOwnLost,
+    isResumed: true,
+  });
   if (!plan.ok) return plan;
   const { findings, owned, disks } = plan.value;
   const refusal = findings.find(({ severity }) => severity === "error");
   if (refusal !== undefined) return fail("refused", `it was cut off, and can't go on: ${formatFinding(refusal)}`);
   const isAgreed =
-    owned.every((each, index) => sameDisks(each.disks, addition.made[index]?.disks ?? [])) &&
+    owned.every((each, index) => areSameDisks(each.disks, addition.made[index]?.disks ?? [])) &&
     disks.every(({ entry, isOverwritten }) => !isOverwritten || addition.overwritten.includes(entry));
   if (!isAgreed) return fail("other-disks", "it was cut off, and the disks are not those that were agreed to");
-  const ours = madeUuids({ owned: addition.made, intents: [] });
+  const ours = listOwnedUuids({ owned: addition.made, intents: [] });
   const unknownUuid = listUuidsToOverwrite(plan.value).find(
-    (uuid) => !addition.shown.includes(uuid) && !ours.includes(mdUuid(uuid)),
+    (uuid) => !addition.shown.includes(uuid) && !ours.includes(toMdadmUuid(uuid)),
   );
   if (unknownUuid === undefined) return plan;
   return fail("other-data", `it was cut off, and one of the disks has got data since, under the UUID ${unknownUuid}`);
 }
 
-const listUuidsToOverwrite = ({ disks }: AdditionPlan): readonly string[] =>
+const listUuidsToOverwrite = ({ disks }: StorageAdditionPlan): readonly string[] =>
   disks.flatMap(({ disk, isOverwritten }) => (isOverwritten ? disk.signatures.flatMap(({ uuid }) => uuid ?? []) : []));
 
-async function createStorage(job: AdditionContext, addition: Addition, { steps }: AdditionPlan): StepResult {
+async function createStorage(
+  job: AdditionContext,
+  addition: DiskAdditionRecord,
+  { steps }: StorageAdditionPlan,
+): StepResult {
   const { host, state, run, added } = job;
   // A source may provide its secret only once, so fall back to the volume's stored passphrase after an interruption.
-  const sources = passphraseSources(added).map((field) => ({
+  const sources = listPassphraseSources(added).map((field) => ({
     ...field,
-    fallbackFile: passphraseFile(field.path.slice("luks[".length, field.path.indexOf("]"))),
+    fallbackFile: luksPassphrasePath(field.path.slice("luks[".length, field.path.indexOf("]"))),
   }));
   run.plan([...(sources.length === 0 ? [] : [SECRETS]), ...steps, RECORD]);
   const fetched = sources.length === 0 ? ok([]) : await run.step(SECRETS, () => resolveSecrets(host, sources, run));
@@ -178,9 +213,9 @@ async function createStorage(job: AdditionContext, addition: Addition, { steps }
   // The daemon is not allowed to load kernel modules, and md_mod is not loaded on a node without arrays. If this fails,
   // mdadm reports what is missing.
   if (added.raid.length > 0) await host.systemd.start("modprobe@md_mod.service");
-  const made = await execute(steps, storageExecutors, {
+  const made = await executeSteps(steps, storageStepExecutors, {
     host,
-    secrets: new Map([...inlineSecrets(added), ...fetched.value]),
+    secrets: new Map([...collectInlineSecrets(added), ...fetched.value]),
     journal: state.journal,
     inventory: job.inventory,
     onStep: run.onStep,
@@ -192,21 +227,21 @@ async function createStorage(job: AdditionContext, addition: Addition, { steps }
 /** Records the storage, the document and the baseline in one transaction. */
 async function record(
   { host, state, proposal, added }: AdditionContext,
-  { text, requester, made }: Addition,
+  { text, requester, made }: DiskAdditionRecord,
 ): StepResult {
-  const paths = renderStorage(added).map(({ path }) => path);
-  const digests = await digestFiles(host, paths);
+  const paths = renderStorageFiles(added).map(({ path }) => path);
+  const digests = await readFileDigests(host, paths);
   if (!digests.ok) return digests;
   const atMs = host.clock.nowMs();
-  return recordTogether(state, () => {
+  return runStateTransaction(state, () => {
     const baseline = state.baseline.get();
     if (baseline === undefined) throw new Error("there is no baseline to replace");
     for (const each of made) state.owned.put(each);
-    const hash = inputHash({
+    const hash = hashRenderInputs({
       ...baseline,
       document: proposal,
       secrets: baseline.secretFingerprints,
-      fingerprintKey: nodeFingerprintKey(state.meta, host.random),
+      fingerprintKey: ensureFingerprintKey(state.meta, host.random),
       isHandedOver: state.handover.done() !== undefined,
     });
     const document = state.documents.add({ text, atMs, requester, origin: "apply" });
@@ -215,13 +250,13 @@ async function record(
   });
 }
 
-const conclude = (job: AdditionContext, addition: Addition, made: Awaited<StepResult>): Promise<void> =>
+const conclude = (job: AdditionContext, addition: DiskAdditionRecord, made: Awaited<StepResult>): Promise<void> =>
   made.ok ? succeed(job, addition) : rollBack(job, formatError(made.error));
 
-async function succeed(job: AdditionContext, { text, runningText }: Addition): Promise<void> {
+async function succeed(job: AdditionContext, { text, runningText }: DiskAdditionRecord): Promise<void> {
   const { state, run, added } = job;
-  const source = await replaceSource(job, { sourceSha256: sha256Of(runningText) }, text);
-  const message = `${entriesOf(added).join(", ")} added to the node`;
+  const source = await replaceConfigFile(job, { sourceSha256: sha256Of(runningText) }, text);
+  const message = `${listStorageEntryPaths(added).join(", ")} added to the node`;
   state.transaction(() => {
     state.meta.remove("disk-add");
     if (source.ok) return run.succeed({ kind: "disk-added", severity: "info", message });
@@ -235,7 +270,7 @@ async function rollBack(job: AdditionContext, failure: string): Promise<void> {
   const addition = loadAddition(job);
   if (addition !== undefined) saveAddition(job, { ...addition, failure });
   const context = { host, secrets: new Map(), report: run.report };
-  const undone = await run.step(ROLLBACK, () => takeBack(added, addition?.made ?? [], context));
+  const undone = await run.step(ROLLBACK, () => rollBackStorageAddition(added, addition?.made ?? [], context));
   const resultingState = undone.ok
     ? "the node runs the document that it ran; what was overwritten on the new disks stays so"
     : `it could not be taken out again (${undone.error.message}): give \`cctl disk add\` the same document again`;

@@ -4,15 +4,15 @@
  */
 import { posix } from "node:path";
 import { diffDocuments } from "../../../apply/classify.ts";
-import { nodeFingerprintKey } from "../../../apply/fingerprint-key.ts";
-import { type Refused, refused } from "../../../apply/service/model.ts";
-import { readProposal } from "../../../apply/service/proposal.ts";
+import { ensureFingerprintKey } from "../../../apply/fingerprint-key.ts";
+import { type ApplyRefusal, applyRefusal } from "../../../apply/service/model.ts";
+import { parseProposal } from "../../../apply/service/proposal.ts";
 import type { Document } from "../../../config/document.ts";
-import { ANY_TIME } from "../../../config/load.ts";
-import { mountPointsOf } from "../../../config/mount-points.ts";
-import { inlineSecrets, secretFields } from "../../../config/secrets.ts";
+import { ALREADY_APPLIED_TIME } from "../../../config/load.ts";
+import { listMountPoints } from "../../../config/mount-points.ts";
+import { collectInlineSecrets, listSecretFields } from "../../../config/secrets.ts";
 import type { AddStorageAnswer } from "../../../api/arrays.ts";
-import { findMounts } from "../../../disks/read-inventory.ts";
+import { listMountedFilesystems } from "../../../disks/read-inventory.ts";
 import { type AppError, formatError } from "../../../lib/core/app-error.ts";
 import { hasErrors } from "../../../lib/core/finding.ts";
 import type { Host } from "../../../lib/core/ports.ts";
@@ -20,97 +20,112 @@ import { ok, type Result } from "../../../lib/core/result.ts";
 import type { Secret } from "../../../lib/core/secret.ts";
 import { sha256Of } from "../../../lib/core/sha256.ts";
 import {
-  addedTo,
-  type AdditionPlan,
-  describeTaken,
-  entriesOf,
-  isStepOf,
-  planAddition,
+  selectAddedStorage,
+  type StorageAdditionPlan,
+  formatAddedDisk,
+  listStorageEntryPaths,
+  isStepForStorageEntry,
+  planStorageAddition,
 } from "../../../provision/storage/add/plan.ts";
 import { resolveSecrets, type SecretSourceField } from "../../../provision/first-boot/gather.ts";
-import { readHidden, readVolumeFacts, readWritten } from "../../../provision/storage/run-steps.ts";
-import type { AddRequest, DiskAdding, PlannedAddition } from "./model.ts";
+import {
+  readMountPointContents,
+  readLuksVolumeFacts,
+  readInstalledMountUnits,
+} from "../../../provision/storage/run-steps.ts";
+import type { DiskAddRequest, DiskAddPorts, PlannedDiskAddition } from "./model.ts";
 
-export async function lookAtAddition(ports: DiskAdding, request: AddRequest): Promise<PlannedAddition | Refused> {
+export async function previewDiskAddition(
+  ports: DiskAddPorts,
+  request: DiskAddRequest,
+): Promise<PlannedDiskAddition | ApplyRefusal> {
   const { host, state, parse } = ports;
   const baseline = state.baseline.get();
   if (baseline === undefined)
-    return refused(
+    return applyRefusal(
       409,
       "no-baseline",
       "this node is not in service: `cctl apply` gives it a document, storage and all",
     );
-  const running = parse(baseline.document.text, ANY_TIME).document;
-  if (running === undefined) return refused(503, "baseline-unreadable", "the recorded document can't be read any more");
-  const { findings, document: proposal } = readProposal(parse, request.text, { running, nowMs: host.clock.nowMs() });
+  const running = parse(baseline.document.text, ALREADY_APPLIED_TIME).document;
+  if (running === undefined)
+    return applyRefusal(503, "baseline-unreadable", "the recorded document can't be read any more");
+  const { findings, document: proposal } = parseProposal(parse, request.text, { running, nowMs: host.clock.nowMs() });
   if (proposal === undefined) {
     const error = "the document is not valid, and nothing was changed; see problems";
-    return refused(400, "invalid-document", error, { problems: findings });
+    return applyRefusal(400, "invalid-document", error, { problems: findings });
   }
-  const added = addedTo(running, proposal);
-  const entries = entriesOf(added);
+  const added = selectAddedStorage(running, proposal);
+  const entries = listStorageEntryPaths(added);
   const { fields, removed } = diffDocuments(running, proposal, {
     addresses: baseline.addresses,
     k0sVersion: baseline.k0sVersion,
-    fingerprintKey: nodeFingerprintKey(state.meta, host.random),
+    fingerprintKey: ensureFingerprintKey(state.meta, host.random),
     replaced: state.replacements.done(),
   });
   const otherChanges = [...fields, ...removed].map(({ path }) => path).filter((path) => !entries.includes(path));
   if (otherChanges.length > 0) {
     const error = `the document may differ from the one that the node runs only by new entries of disks, raid and luks, but it also changes ${otherChanges.join(", ")}; leave that for \`cctl apply\`; nothing was changed`;
-    return refused(409, "not-only-storage", error);
+    return applyRefusal(409, "not-only-storage", error);
   }
   if (entries.length === 0)
-    return refused(409, "nothing-new", "the document has no entry of disks, raid or luks that this node lacks");
+    return applyRefusal(409, "nothing-new", "the document has no entry of disks, raid or luks that this node lacks");
 
-  const plan = await planOnDisks(ports, { running, proposal, isOwnLost: request.isOwnLost, isResumed: false });
-  if (!plan.ok) return refused(503, plan.error.code, `nothing was changed: ${formatError(plan.error)}`);
+  const plan = await inspectDisksAndPlanAddition(ports, {
+    running,
+    proposal,
+    isOwnLost: request.isOwnLost,
+    isResumed: false,
+  });
+  if (!plan.ok) return applyRefusal(503, plan.error.code, `nothing was changed: ${formatError(plan.error)}`);
   if (hasErrors(plan.value.findings)) {
     const error = "the storage is not added, and nothing was changed; see problems";
-    return refused(409, "refused", error, { problems: plan.value.findings });
+    return applyRefusal(409, "refused", error, { problems: plan.value.findings });
   }
   return { kind: "planned", request, baseline, added, plan: plan.value };
 }
 
-interface AdditionOptions extends Pick<AddRequest, "isOwnLost"> {
+interface AdditionOptions extends Pick<DiskAddRequest, "isOwnLost"> {
   readonly running: Document;
   readonly proposal: Document;
   /** True when resuming. Only then do the journal's intents for the new entries belong to this addition. */
   readonly isResumed: boolean;
 }
 
-export async function planOnDisks(
-  ports: DiskAdding,
+export async function inspectDisksAndPlanAddition(
+  ports: DiskAddPorts,
   options: AdditionOptions,
-): Promise<Result<AdditionPlan, AppError>> {
+): Promise<Result<StorageAdditionPlan, AppError>> {
   const { host, state } = ports;
-  const added = addedTo(options.running, options.proposal);
+  const added = selectAddedStorage(options.running, options.proposal);
   const inventory = await ports.inventory();
   if (!inventory.ok) return inventory;
-  const intents = state.journal.intents().filter(({ stepId }) => options.isResumed || !isStepOf(added, stepId));
+  const intents = state.journal
+    .intents()
+    .filter(({ stepId }) => options.isResumed || !isStepForStorageEntry(added, stepId));
   const records = { inventory: inventory.value, owned: state.owned.list(), intents };
   const volumes =
     added.luks.length === 0
       ? undefined
-      : await readVolumeFacts(host, added, records, ({ name }) => readLocalPassphrase(host, added, name));
+      : await readLuksVolumeFacts(host, added, records, ({ name }) => readLocalPassphrase(host, added, name));
   if (volumes?.ok === false) return volumes;
   const noFolders: string[] = [];
-  for (const point of mountPointsOf(added)) {
+  for (const point of listMountPoints(added)) {
     const isDirectory = await canBeDirectory(host, point);
     if (!isDirectory.ok) return isDirectory;
     if (!isDirectory.value) noFolders.push(point);
   }
   return ok(
-    planAddition({
+    planStorageAddition({
       ...options,
       ...records,
       ...(volumes === undefined ? {} : { volumes: volumes.value }),
       // No timestamp is needed: every journal intent for the new entries was created under this consent, and no other
       // intent was.
       ...(options.isOwnLost ? { ownLossSinceMs: 0 } : {}),
-      hidden: await readHidden(host, added),
-      written: await readWritten(host),
-      mounted: (await findMounts(host)).map(({ point }) => point),
+      hidden: await readMountPointContents(host, added),
+      written: await readInstalledMountUnits(host),
+      mounted: (await listMountedFilesystems(host)).map(({ point }) => point),
       noFolders,
       uuid: () => host.random.uuid(),
     }),
@@ -129,8 +144,8 @@ async function canBeDirectory(host: Host, path: string): Promise<Result<boolean,
   return found.ok ? ok(found.value === null || found.value.kind === "directory") : found;
 }
 
-export const passphraseSources = (document: Document): readonly SecretSourceField[] =>
-  secretFields(document).flatMap(({ path, source }) =>
+export const listPassphraseSources = (document: Document): readonly SecretSourceField[] =>
+  listSecretFields(document).flatMap(({ path, source }) =>
     source !== undefined && path.startsWith("luks[") ? [{ path, source }] : [],
   );
 
@@ -140,8 +155,8 @@ export const passphraseSources = (document: Document): readonly SecretSourceFiel
  */
 async function readLocalPassphrase(host: Host, document: Document, volume: string): Promise<Secret | undefined> {
   const path = `luks[${volume}].passphraseFrom`;
-  const file = passphraseSources(document).find((each) => each.path === path)?.source.file;
-  if (file === undefined) return inlineSecrets(document).get(`luks[${volume}].passphrase`);
+  const file = listPassphraseSources(document).find((each) => each.path === path)?.source.file;
+  if (file === undefined) return collectInlineSecrets(document).get(`luks[${volume}].passphrase`);
   const resolved = await resolveSecrets(host, [{ path, source: { file } }], { report: () => undefined });
   return resolved.ok ? resolved.value.get(path) : undefined;
 }
@@ -150,12 +165,12 @@ async function readLocalPassphrase(host: Host, document: Document, volume: strin
  * Converts the plan to the API response. The confirmation token changes if the new document, the running document, a
  * disk or a disk's contents change.
  */
-export function answerOf({ request, baseline, added, plan }: PlannedAddition): AddStorageAnswer {
+export function toAddStorageResponse({ request, baseline, added, plan }: PlannedDiskAddition): AddStorageAnswer {
   const steps = plan.steps.map(({ id, title }) => ({ id, title }));
   const diskContents = plan.disks.map(({ entry, disk }) => [entry, disk.identity, disk.signatures, disk.partitions]);
   return {
     status: "planned",
-    disks: plan.disks.map(describeTaken),
+    disks: plan.disks.map(formatAddedDisk),
     steps,
     consequences: [
       "what is overwritten can't be brought back, also when a later step fails",

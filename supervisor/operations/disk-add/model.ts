@@ -2,37 +2,37 @@
 import type { ApplyDependencies } from "../../../apply/service/model.ts";
 import type { Document } from "../../../config/document.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
-import type { Inventory, OwnedStorage } from "../../../lib/core/disk.ts";
+import type { DiskInventory, OwnedStorage } from "../../../lib/core/disk.ts";
 import type { Result } from "../../../lib/core/result.ts";
-import type { AdditionPlan } from "../../../provision/storage/add/plan.ts";
+import type { StorageAdditionPlan } from "../../../provision/storage/add/plan.ts";
 import type { Baseline, Requester } from "../../../state/model.ts";
 
-export interface DiskAdding extends ApplyDependencies {
-  readonly inventory: () => Promise<Result<Inventory, AppError>>;
+export interface DiskAddPorts extends ApplyDependencies {
+  readonly inventory: () => Promise<Result<DiskInventory, AppError>>;
   readonly say: (line: string) => void;
 }
 
-export interface AddRequest {
+export interface DiskAddRequest {
   /** The node's document with the new storage entries. It replaces /etc/corium/config.yaml. */
   readonly text: string;
   /** Set by `--wipe-own`. It allows erasing data that Corium created on the new disks if their entry says `wipe`. */
   readonly isOwnLost: boolean;
 }
 
-export interface PlannedAddition {
+export interface PlannedDiskAddition {
   readonly kind: "planned";
-  readonly request: AddRequest;
+  readonly request: DiskAddRequest;
   readonly baseline: Baseline;
   /** The proposed document reduced to its new storage entries. */
   readonly added: Document;
-  readonly plan: AdditionPlan;
+  readonly plan: StorageAdditionPlan;
 }
 
 /**
  * The record of a running disk addition. It is stored in the `meta` table from before the first step until the
  * operation ends.
  */
-export interface Addition extends AddRequest {
+export interface DiskAdditionRecord extends DiskAddRequest {
   /** The document that the node was running when the addition started. */
   readonly runningText: string;
   readonly requester: Requester;

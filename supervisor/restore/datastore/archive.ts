@@ -5,21 +5,33 @@
  */
 import { createGzip } from "node:zlib";
 import { readK0sArchive } from "../../../lib/archive/k0s-archive.ts";
-import { streamOf, throughZlib } from "../../../lib/archive/stream.ts";
-import { type Entry, writeTar } from "../../../lib/archive/tar-stream.ts";
-import { FILE } from "../../../lib/archive/tar.ts";
+import { streamFromChunks, pipeThroughZlib } from "../../../lib/archive/stream.ts";
+import { type TarEntry, writeTar } from "../../../lib/archive/tar-stream.ts";
+import { TAR_TYPE_FILE } from "../../../lib/archive/tar.ts";
 import type { ByteStream } from "../../../lib/core/byte-stream.ts";
-import { type RevisionPorts, withRaisedRevision } from "./revision.ts";
-import type { EntryFilter } from "./stacks.ts";
+import { type DatastoreRevisionPorts, withRaisedDatastoreRevision } from "./revision.ts";
+import type { K0sArchiveEntryFilter } from "./stacks.ts";
 
 const CHUNK_BYTES = 256 * 1024;
 
 /** The k0s.yaml is written last, after the whole backup has been validated, because k0s restores nothing without it. */
-export function archiveFor(k0s: ByteStream, config: Uint8Array, keep: EntryFilter, ports: RevisionPorts): ByteStream {
-  async function* entries(): AsyncIterable<Entry> {
-    for await (const entry of readK0sArchive(k0s)) if (keep(entry.name)) yield* withRaisedRevision(entry, ports);
-    yield { name: "k0s.yaml", type: FILE, mode: 0o600, sizeBytes: config.length, content: streamOf(config) };
+export function buildK0sRestoreArchive(
+  k0s: ByteStream,
+  config: Uint8Array,
+  keep: K0sArchiveEntryFilter,
+  ports: DatastoreRevisionPorts,
+): ByteStream {
+  async function* entries(): AsyncIterable<TarEntry> {
+    for await (const entry of readK0sArchive(k0s))
+      if (keep(entry.name)) yield* withRaisedDatastoreRevision(entry, ports);
+    yield {
+      name: "k0s.yaml",
+      type: TAR_TYPE_FILE,
+      mode: 0o600,
+      sizeBytes: config.length,
+      content: streamFromChunks(config),
+    };
   }
   // k0s insists on gzip, but the archive only goes through a pipe, so it is not compressed.
-  return throughZlib(writeTar(entries(), 0), createGzip({ level: 0, chunkSize: CHUNK_BYTES }));
+  return pipeThroughZlib(writeTar(entries(), 0), createGzip({ level: 0, chunkSize: CHUNK_BYTES }));
 }

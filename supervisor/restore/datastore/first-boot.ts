@@ -1,33 +1,49 @@
 /** Implements the two extra steps of a first boot that restores a backup: one before k0s starts and one after. */
-import { K0S_STACKS } from "../../../config/names.ts";
-import { K0S_CONFIG, shownK0s } from "../../../k0s/paths.ts";
+import { RESERVED_K0S_STACK_NAMES } from "../../../config/names.ts";
+import { K0S_CONFIG, k0sArgvForDisplay } from "../../../k0s/paths.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { parseJson } from "../../../lib/core/json.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
-import { inTurn } from "./in-turn.ts";
-import type { Executors } from "../../../lib/core/step.ts";
-import type { State } from "../../../state/open.ts";
-import { dateRestore, readRestored, recordRestored } from "../../../state/restored.ts";
-import { archiveFor } from "./archive.ts";
-import { forgetFormer, refuseAnswering, whoAnswers } from "./former.ts";
+import { runInSequence } from "./in-turn.ts";
+import type { StepExecutorsByKind } from "../../../lib/core/step.ts";
+import type { NodeStateStore } from "../../../state/open.ts";
+import { recordRestoreTime, readRestoreRecord, writeRestoreRecord } from "../../../state/restored.ts";
+import { buildK0sRestoreArchive } from "./archive.ts";
+import {
+  deleteStaleControllerObjects,
+  refuseIfStaleControllersReachable,
+  findReachableStaleControllers,
+} from "./former.ts";
 import type { RestoreStep } from "../../../provision/first-boot/restore-plan.ts";
-import { keepEntries, removeStacksExcept } from "./stacks.ts";
-import { ACCEPTED, readStaged, stagedSchema } from "./staged.ts";
-import { commit, discard, setAside, type Swap, unpack, workFolder } from "./swap.ts";
+import { createRestoreEntryFilter, removeManifestStacksExcept } from "./stacks.ts";
+import { RESTORE_ACCEPTED_PATH, readStagedBackupRange, stagedBackupRangeSchema } from "./staged.ts";
+import {
+  commitDatastoreSwap,
+  deleteOldDatastore,
+  setOldDatastoreAside,
+  type DatastoreSwapPorts,
+  runK0sRestore,
+  restoreRuntimeDirectory,
+} from "./swap.ts";
 
 /**
  * Returns the path of the file in which the API tells bootstrap where the k0s archive is within the staged backup. The
  * file is in RAM because it holds the decryption key.
  */
-export const givenArchive = (paths: Swap["paths"]): string => `${workFolder(paths)}/k0s.json`;
+export const stagedArchiveInfoPath = (paths: DatastoreSwapPorts["paths"]): string =>
+  `${restoreRuntimeDirectory(paths)}/k0s.json`;
 
 /**
  * Fails if a restore is pending but a reboot has lost the staged backup's key. This runs before the first step, because
  * without its backup the machine must neither wipe disks nor create a cluster.
  */
-export async function refuseLostBackup({ host, paths, state }: Restoring): Promise<Result<void, AppError>> {
-  if (readRestored(state.meta)?.firstBoot?.isUnpacked !== false) return ok(undefined);
-  const found = await host.files.stat(givenArchive(paths));
+export async function checkStagedBackupAvailable({
+  host,
+  paths,
+  state,
+}: FirstBootRestorePorts): Promise<Result<void, AppError>> {
+  if (readRestoreRecord(state.meta)?.firstBoot?.isUnpacked !== false) return ok(undefined);
+  const found = await host.files.stat(stagedArchiveInfoPath(paths));
   if (!found.ok || found.value !== null) return found.ok ? ok(undefined) : found;
   return fail(
     "backup-gone",
@@ -38,34 +54,44 @@ export async function refuseLostBackup({ host, paths, state }: Restoring): Promi
   );
 }
 
-export interface Restoring extends Swap {
-  readonly state: Pick<State, "meta" | "handover">;
+export interface FirstBootRestorePorts extends DatastoreSwapPorts {
+  readonly state: Pick<NodeStateStore, "meta" | "handover">;
 }
 
-export function restoreExecutors(ports: Restoring, warn: (message: string) => void): Executors<RestoreStep> {
+export function restoreExecutors(
+  ports: FirstBootRestorePorts,
+  warn: (message: string) => void,
+): StepExecutorsByKind<RestoreStep> {
   const { host, paths, state } = ports;
   let isTidy = false;
   return {
     "restore:unpack": {
-      argv: () => [shownK0s("restore", "-")],
-      check: async () => ok(readRestored(state.meta)?.firstBoot?.isUnpacked === true ? "done" : "todo"),
+      argv: () => [k0sArgvForDisplay("restore", "-")],
+      check: async () => ok(readRestoreRecord(state.meta)?.firstBoot?.isUnpacked === true ? "done" : "todo"),
       run: async ({ restored, stacks }) => {
         // Check again, because controllers behind an overlay network are reachable only now.
-        const noOldControllers = refuseAnswering(await whoAnswers(host, restored));
+        const noOldControllers = refuseIfStaleControllersReachable(await findReachableStaleControllers(host, restored));
         if (!noOldControllers.ok) return noOldControllers;
-        const archiveInfo = await host.files.readText(givenArchive(paths));
+        const archiveInfo = await host.files.readText(stagedArchiveInfoPath(paths));
         if (!archiveInfo.ok) return archiveInfo;
-        const k0s = readStaged(host.files, ACCEPTED, stagedSchema.parse(parseJson(archiveInfo.value)));
+        const k0s = readStagedBackupRange(
+          host.files,
+          RESTORE_ACCEPTED_PATH,
+          stagedBackupRangeSchema.parse(parseJson(archiveInfo.value)),
+        );
         const config = await host.files.read(K0S_CONFIG);
         if (!config.ok) return config;
-        const archive = archiveFor(k0s, config.value, keepEntries(K0S_STACKS), { host, warn });
-        const unpacked = await inTurn([
-          () => setAside(ports),
-          () => removeStacksExcept(host.files, stacks),
-          () => unpack(ports, archive),
+        const archive = buildK0sRestoreArchive(k0s, config.value, createRestoreEntryFilter(RESERVED_K0S_STACK_NAMES), {
+          host,
+          warn,
+        });
+        const unpacked = await runInSequence([
+          () => setOldDatastoreAside(ports),
+          () => removeManifestStacksExcept(host.files, stacks),
+          () => runK0sRestore(ports, archive),
         ]);
         if (!unpacked.ok) return unpacked;
-        recordRestored(state.meta, { ...restored, firstBoot: { ...restored.firstBoot, isUnpacked: true } });
+        writeRestoreRecord(state.meta, { ...restored, firstBoot: { ...restored.firstBoot, isUnpacked: true } });
         return ok(undefined);
       },
     },
@@ -73,15 +99,15 @@ export function restoreExecutors(ports: Restoring, warn: (message: string) => vo
       argv: () => [],
       check: async () => ok(isTidy ? "done" : "todo"),
       run: async ({ restored, hostname }) => {
-        for (const warning of await forgetFormer(host, restored, hostname)) warn(warning);
+        for (const warning of await deleteStaleControllerObjects(host, restored, hostname)) warn(warning);
         const handedOver = restored.firstBoot?.handedOver;
         if (handedOver !== undefined) state.handover.finish(handedOver);
-        dateRestore(state.meta, host.clock.nowMs());
-        const tidied = await inTurn([
-          () => commit(ports),
-          () => discard(ports),
-          () => host.files.remove(ACCEPTED),
-          () => host.files.remove(workFolder(paths), { recursive: true }),
+        recordRestoreTime(state.meta, host.clock.nowMs());
+        const tidied = await runInSequence([
+          () => commitDatastoreSwap(ports),
+          () => deleteOldDatastore(ports),
+          () => host.files.remove(RESTORE_ACCEPTED_PATH),
+          () => host.files.remove(restoreRuntimeDirectory(paths), { recursive: true }),
         ]);
         isTidy = tidied.ok;
         return tidied;

@@ -2,25 +2,30 @@
  * Handles the other controllers of the backed-up cluster: checks whether they are still running and deletes their
  * objects from the restored data.
  */
-import type { FormerController } from "../../../api/restore.ts";
+import type { StaleController } from "../../../api/restore.ts";
 import { callK0s } from "../../../k0s/call.ts";
-import { failureOf, readVersion } from "../../../k0s/service/control.ts";
+import { describeK0sFailure, readK0sVersion } from "../../../k0s/service/control.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import type { Host } from "../../../lib/core/ports.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
-import type { Restored } from "../../../state/restored.ts";
-import { isAnswering } from "../../../provision/first-boot/probe-network.ts";
+import type { RestoreRecord } from "../../../state/restored.ts";
+import { isEndpointResponding } from "../../../provision/first-boot/probe-network.ts";
 
-type Cluster = Pick<Restored, "datastore" | "former">;
+type Cluster = Pick<RestoreRecord, "datastore" | "former">;
 
 /** An etcd member listens on its peer port even without quorum. A node with SQLite has only its API server port. */
 const PORTS = { etcd: 2380, sqlite: 6443 } as const;
 
-export const doorOf = (address: string, datastore: Cluster["datastore"]): string =>
+export const formatControllerProbeAddress = (address: string, datastore: Cluster["datastore"]): string =>
   `${address.includes(":") ? `[${address}]` : address}:${PORTS[datastore]}`;
 
-export async function whoAnswers(host: Host, { datastore, former }: Cluster): Promise<readonly FormerController[]> {
-  const isReachable = await Promise.all(former.map(({ address }) => isAnswering(host, doorOf(address, datastore))));
+export async function findReachableStaleControllers(
+  host: Host,
+  { datastore, former }: Cluster,
+): Promise<readonly StaleController[]> {
+  const isReachable = await Promise.all(
+    former.map(({ address }) => isEndpointResponding(host, formatControllerProbeAddress(address, datastore))),
+  );
   return former.filter((_, at) => isReachable[at] === true);
 }
 
@@ -28,7 +33,7 @@ export async function whoAnswers(host: Host, { datastore, former }: Cluster): Pr
  * Refuses the restore while an old controller is running. With its old data it would continue as a second cluster with
  * the same keys and the same virtual IP.
  */
-export function refuseAnswering(reachable: readonly FormerController[]): Result<void, AppError> {
+export function refuseIfStaleControllersReachable(reachable: readonly StaleController[]): Result<void, AppError> {
   if (reachable.length === 0) return ok(undefined);
   const names = reachable.map(({ name, address }) => `${name} (${address})`).join(", ");
   return fail(
@@ -45,7 +50,7 @@ export function refuseAnswering(reachable: readonly FormerController[]): Result<
  * nothing applies manifests or publishes this controller's address to the workers' load balancers.
  */
 async function listLeaderLeases(host: Host): Promise<readonly (readonly string[])[]> {
-  const version = await readVersion(host);
+  const version = await readK0sVersion(host);
   const minor = version.ok ? /\d+\.\d+/.exec(version.value)?.[0] : undefined;
   const names = ["k0s-endpoint-reconciler", ...(minor === undefined ? [] : [`k0s-worker-config-${minor}`])];
   return names.map((name) => ["lease", name, "-n", "kube-node-lease"]);
@@ -56,9 +61,9 @@ async function listLeaderLeases(host: Host): Promise<readonly (readonly string[]
  * `ownName` is this node's name and is skipped if an old controller had it. Returns a message with the manual command
  * for each object that could not be deleted, which does not fail the restore.
  */
-export async function forgetFormer(
+export async function deleteStaleControllerObjects(
   host: Host,
-  { datastore, controllers }: Restored,
+  { datastore, controllers }: RestoreRecord,
   ownName: string,
 ): Promise<readonly string[]> {
   const names = controllers.map((name) => name.toLowerCase()).filter((name) => name !== ownName.toLowerCase());
@@ -76,7 +81,9 @@ export async function forgetFormer(
   for (const object of [...names.flatMap(objectsFor), ...leases]) {
     const result = await callK0s(host, ["kubectl", "delete", ...object, "--ignore-not-found", "--wait=false"]);
     if (result.exitCode === 0) continue;
-    failures.push(`the former cluster left an object (${failureOf(result)}); kubectl delete ${object.join(" ")}`);
+    failures.push(
+      `the former cluster left an object (${describeK0sFailure(result)}); kubectl delete ${object.join(" ")}`,
+    );
   }
   return failures;
 }

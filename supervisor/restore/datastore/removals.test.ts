@@ -1,10 +1,12 @@
 import { expect, test } from "bun:test";
 import type { Document } from "../../../config/document.ts";
-import { ANY_TIME, parseDocument } from "../../../config/load.ts";
-import { type Comparison, lintCni, listRemovals } from "./removals.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../../../config/load.ts";
+import { type RestoreDocumentComparison, lintRestoreCniChange, listRestoreRemovals } from "./removals.ts";
 
 function documentWith(fields: object): Document {
-  const { document, findings } = parseDocument(JSON.stringify({ role: "single", ...fields }), { nowMs: ANY_TIME });
+  const { document, findings } = parseDocument(JSON.stringify({ role: "single", ...fields }), {
+    nowMs: ALREADY_APPLIED_TIME,
+  });
   if (document === undefined) throw new Error(JSON.stringify(findings));
   return document;
 }
@@ -22,8 +24,8 @@ const stack = (name: string, ...maps: readonly string[]) => ({
     content: JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata: { name: map, namespace: "apps" } }),
   })),
 });
-const compare = (before: object, after: object, overrides: Partial<Comparison> = {}) =>
-  listRemovals({
+const compare = (before: object, after: object, overrides: Partial<RestoreDocumentComparison> = {}) =>
+  listRestoreRemovals({
     before: documentWith(before),
     after: documentWith(after),
     addons: [],
@@ -77,6 +79,6 @@ test("lists the components that k0s.patch removes", () => {
 
 test("reports a different CNI as an error, even if k0s.patch sets it", () => {
   const patched = documentWith({ k0s: { patch: { spec: { network: { provider: "calico" } } } } });
-  expect(lintCni(documentWith({}), patched)).toMatchObject([{ severity: "error", path: "network.cni" }]);
-  expect(lintCni(documentWith({ network: { cni: "calico" } }), patched)).toEqual([]);
+  expect(lintRestoreCniChange(documentWith({}), patched)).toMatchObject([{ severity: "error", path: "network.cni" }]);
+  expect(lintRestoreCniChange(documentWith({ network: { cni: "calico" } }), patched)).toEqual([]);
 });

@@ -3,12 +3,12 @@
  * pure.
  */
 import type { Document } from "../../../config/document.ts";
-import { clusterConfig } from "../../../k0s/cluster-config.ts";
+import { buildClusterConfig } from "../../../k0s/cluster-config.ts";
 import { valueAt } from "../../../k0s/merge.ts";
-import { objectsIn, shownName } from "../../../k0s/objects/wanted.ts";
+import { parseManifestObjects, formatObjectName } from "../../../k0s/objects/wanted.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
 
-export interface Comparison {
+export interface RestoreDocumentComparison {
   /** The document in the backup. It is undefined if this release cannot parse it. */
   readonly before: Document | undefined;
   readonly after: Document;
@@ -23,20 +23,20 @@ export interface Comparison {
   readonly strayStacks: readonly string[];
 }
 
-export interface Removals {
+export interface RestoreRemovals {
   readonly lost: readonly string[];
   readonly warnings: readonly string[];
 }
 
 const specAt = (document: Document | undefined, ...path: readonly string[]): unknown =>
-  document === undefined ? undefined : valueAt(clusterConfig(document, {}), ["spec", ...path]);
+  document === undefined ? undefined : valueAt(buildClusterConfig(document, {}), ["spec", ...path]);
 
 function namedAt(document: Document | undefined, ...path: readonly string[]): ReadonlyMap<string, unknown> {
   const list = specAt(document, ...path);
   return new Map((Array.isArray(list) ? list : []).map((entry: unknown) => [String(valueAt(entry, ["name"])), entry]));
 }
 
-function addonRemovals({ before, after, addons }: Comparison): readonly string[] {
+function addonRemovals({ before, after, addons }: RestoreDocumentComparison): readonly string[] {
   const old = namedAt(before, "extensions", "helm", "charts");
   const wanted = namedAt(after, "extensions", "helm", "charts");
   return [...new Set([...old.keys(), ...addons])].flatMap((name) => {
@@ -58,11 +58,14 @@ function addonRemovals({ before, after, addons }: Comparison): readonly string[]
 const objectsOf = (stack: Document["manifests"][number]): ReadonlyMap<string, string> =>
   new Map(
     stack.files
-      .flatMap(({ content }) => objectsIn(content))
-      .map((object) => [`${object.apiVersion.split("/").slice(0, -1).join()} ${shownName(object)}`, shownName(object)]),
+      .flatMap(({ content }) => parseManifestObjects(content))
+      .map((object) => [
+        `${object.apiVersion.split("/").slice(0, -1).join()} ${formatObjectName(object)}`,
+        formatObjectName(object),
+      ]),
   );
 
-function stackRemovals({ before, after, handedOver, strayStacks }: Comparison): Removals {
+function stackRemovals({ before, after, handedOver, strayStacks }: RestoreDocumentComparison): RestoreRemovals {
   const lost = strayStacks.map(
     (name) => `the objects of stack ${name}: this node has its directory, but no longer the stack`,
   );
@@ -89,7 +92,7 @@ function stackRemovals({ before, after, handedOver, strayStacks }: Comparison): 
   return { lost, warnings };
 }
 
-function componentRemovals({ before, after }: Comparison): readonly string[] {
+function componentRemovals({ before, after }: RestoreDocumentComparison): readonly string[] {
   const hasProxy = (document: Document | undefined): boolean =>
     specAt(document, "network", "kubeProxy", "disabled") !== true;
   const profiles = namedAt(after, "workerProfiles");
@@ -101,7 +104,7 @@ function componentRemovals({ before, after }: Comparison): readonly string[] {
   ];
 }
 
-export function listRemovals(comparison: Comparison): Removals {
+export function listRestoreRemovals(comparison: RestoreDocumentComparison): RestoreRemovals {
   const stacks = stackRemovals(comparison);
   const unknown =
     comparison.before === undefined
@@ -117,7 +120,7 @@ export function listRemovals(comparison: Comparison): Removals {
  * Reports an error if the document's CNI differs from the backup's. k0s cannot change a cluster's CNI, and would keep
  * the old one or run both.
  */
-export function lintCni(before: Document | undefined, after: Document): readonly Finding[] {
+export function lintRestoreCniChange(before: Document | undefined, after: Document): readonly Finding[] {
   const [old, wanted] = [before, after].map((document) => specAt(document, "network", "provider"));
   if (typeof old !== "string" || old === wanted) return [];
   return [

@@ -1,17 +1,17 @@
 import { Database } from "bun:sqlite";
 import { describe, expect, test } from "bun:test";
 import { createHash } from "node:crypto";
-import { collect, streamOf } from "../../../lib/archive/stream.ts";
-import { FILE } from "../../../lib/archive/tar.ts";
+import { collectStream, streamFromChunks } from "../../../lib/archive/stream.ts";
+import { TAR_TYPE_FILE } from "../../../lib/archive/tar.ts";
 import { type FakeHost, fakeHost } from "../../../test/support/fake-host.ts";
-import { withRaisedRevision } from "./revision.ts";
+import { withRaisedDatastoreRevision } from "./revision.ts";
 
 async function raise(host: FakeHost, name: string, bytes: Uint8Array) {
   const warnings: string[] = [];
-  const entry = { name, type: FILE, mode: 0o600, sizeBytes: bytes.length, content: streamOf(bytes) };
+  const entry = { name, type: TAR_TYPE_FILE, mode: 0o600, sizeBytes: bytes.length, content: streamFromChunks(bytes) };
   let content: Buffer = Buffer.alloc(0);
-  for await (const raised of withRaisedRevision(entry, { host, warn: (message) => warnings.push(message) })) {
-    content = await collect(raised.content);
+  for await (const raised of withRaisedDatastoreRevision(entry, { host, warn: (message) => warnings.push(message) })) {
+    content = await collectStream(raised.content);
     expect([raised.name, raised.sizeBytes]).toEqual([name, content.length]);
   }
   expect(host.paths("/var/lib/k0s/restore-staging/")).toEqual([]);

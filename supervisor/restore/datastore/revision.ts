@@ -5,17 +5,17 @@
  */
 import { createHash } from "node:crypto";
 import { z } from "zod";
-import { datastoreOf } from "../../../lib/archive/k0s-archive.ts";
-import type { Entry } from "../../../lib/archive/tar-stream.ts";
-import { RESTORE_STAGING } from "../../../k0s/paths.ts";
-import { failureOf } from "../../../k0s/service/control.ts";
+import { datastoreKindForEntry } from "../../../lib/archive/k0s-archive.ts";
+import type { TarEntry } from "../../../lib/archive/tar-stream.ts";
+import { K0S_RESTORE_STAGING_DIRECTORY } from "../../../k0s/paths.ts";
+import { describeK0sFailure } from "../../../k0s/service/control.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
-import { type ByteStream, orThrow } from "../../../lib/core/byte-stream.ts";
+import { type ByteStream, unwrapOrThrowStreamError } from "../../../lib/core/byte-stream.ts";
 import { parseJson } from "../../../lib/core/json.ts";
 import type { Host } from "../../../lib/core/ports.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 
-const WORK_DIR = `${RESTORE_STAGING}/revision`;
+const WORK_DIR = `${K0S_RESTORE_STAGING_DIRECTORY}/revision`;
 const COPY = `${WORK_DIR}/datastore`;
 const ETCD_DATA = `${WORK_DIR}/etcd`;
 const TIMEOUT_MS = 10 * 60_000;
@@ -31,9 +31,9 @@ const MIN_STEP = 1_000_000_000;
 
 const snapshotStatus = z.object({ revision: z.int().nonnegative() });
 
-type Datastore = Pick<Entry, "sizeBytes" | "content">;
+type Datastore = Pick<TarEntry, "sizeBytes" | "content">;
 
-export interface RevisionPorts {
+export interface DatastoreRevisionPorts {
   readonly host: Host;
   readonly warn: (message: string) => void;
 }
@@ -42,10 +42,13 @@ export interface RevisionPorts {
  * Yields the entry: a datastore with its revision raised, and anything else unchanged. If a tool fails, the datastore is
  * yielded unchanged with a warning, because a restore that needs reboots is better than none.
  */
-export async function* withRaisedRevision(entry: Entry, { host, warn }: RevisionPorts): AsyncIterable<Entry> {
-  const kind = datastoreOf(entry.name);
+export async function* withRaisedDatastoreRevision(
+  entry: TarEntry,
+  { host, warn }: DatastoreRevisionPorts,
+): AsyncIterable<TarEntry> {
+  const kind = datastoreKindForEntry(entry.name);
   if (kind === undefined) return yield entry;
-  orThrow(await host.files.mkdir(WORK_DIR, { mode: 0o700 }));
+  unwrapOrThrowStreamError(await host.files.mkdir(WORK_DIR, { mode: 0o700 }));
   await writeCopy(host, entry.content);
   const raise = kind === "etcd" ? raiseEtcd : raiseKine;
   const raised = await raise(host, host.clock.nowMs() * REVISIONS_PER_MS);
@@ -56,7 +59,7 @@ export async function* withRaisedRevision(entry: Entry, { host, warn }: Revision
   }
   yield { ...entry, ...(raised.ok ? raised.value : await readFile(host, COPY)) };
   // k0s has its own copy now and will make a second one, so this one must not take up space.
-  orThrow(await host.files.remove(WORK_DIR, { recursive: true }));
+  unwrapOrThrowStreamError(await host.files.remove(WORK_DIR, { recursive: true }));
 }
 
 async function raiseEtcd(host: Host, revision: number): Promise<Result<Datastore, AppError>> {
@@ -68,7 +71,7 @@ async function raiseEtcd(host: Host, revision: number): Promise<Result<Datastore
   const flags = [`--data-dir=${ETCD_DATA}`, `--bump-revision=${step}`, "--mark-compacted"];
   const restored = await run(host, ["etcdctl", "snapshot", "restore", COPY, ...flags]);
   if (!restored.ok) return restored;
-  orThrow(await host.files.remove(COPY));
+  unwrapOrThrowStreamError(await host.files.remove(COPY));
   // Only the database is taken, because k0s writes the member's name and address itself. A snapshot ends with its digest.
   const { sizeBytes, content } = await readFile(host, `${ETCD_DATA}/member/snap/db`);
   return ok({ sizeBytes: sizeBytes + SHA256_BYTES, content: withDigest(content) });
@@ -88,19 +91,19 @@ async function raiseKine(host: Host, revision: number): Promise<Result<Datastore
 
 async function run(host: Host, argv: readonly [string, ...string[]]): Promise<Result<string, AppError>> {
   const result = await host.exec({ argv, timeoutMs: TIMEOUT_MS });
-  return result.exitCode === 0 ? ok(result.stdout) : fail("revision", `${argv[0]}: ${failureOf(result)}`);
+  return result.exitCode === 0 ? ok(result.stdout) : fail("revision", `${argv[0]}: ${describeK0sFailure(result)}`);
 }
 
 async function writeCopy(host: Host, content: ByteStream): Promise<void> {
   let offset = 0;
   for await (const chunk of content) {
-    orThrow(await host.large.writeAt(COPY, offset, chunk));
+    unwrapOrThrowStreamError(await host.large.writeAt(COPY, offset, chunk));
     offset += chunk.length;
   }
 }
 
 async function readFile(host: Host, path: string): Promise<Datastore> {
-  const sizeBytes = orThrow(await host.files.stat(path))?.sizeBytes ?? 0;
+  const sizeBytes = unwrapOrThrowStreamError(await host.files.stat(path))?.sizeBytes ?? 0;
   return { sizeBytes, content: host.files.readChunks(path, { offset: 0, sizeBytes }) };
 }
 

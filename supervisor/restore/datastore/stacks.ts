@@ -4,22 +4,22 @@
  * a stack that it finds empty: the CNI, kube-proxy, CoreDNS and, on k0s 1.35, all add-ons. None of these directories
  * may therefore be empty when k0s starts on restored data.
  */
-import { K0S_STACKS } from "../../../config/names.ts";
+import { RESERVED_K0S_STACK_NAMES } from "../../../config/names.ts";
 import { K0S_MANIFESTS } from "../../../k0s/paths.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { Files } from "../../../lib/core/ports.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
-import { inTurn } from "./in-turn.ts";
+import { runInSequence } from "./in-turn.ts";
 
 /**
  * Returns true for an entry of the k0s archive that should be restored. The name has no leading `./` and no trailing
  * `/`.
  */
-export type EntryFilter = (name: string) => boolean;
+export type K0sArchiveEntryFilter = (name: string) => boolean;
 
 /** Keeps the datastore, the certificates and the named stacks. The document's own stacks never come from the backup. */
-export const keepEntries =
-  (stacks: readonly string[]): EntryFilter =>
+export const createRestoreEntryFilter =
+  (stacks: readonly string[]): K0sArchiveEntryFilter =>
   (name) => {
     const [top = "", stack] = name.split("/");
     if (top === "manifests") return stack === undefined || stacks.includes(stack);
@@ -36,9 +36,9 @@ async function listNames(files: Files, directory: string): Promise<Result<readon
  * Lists k0s's own stacks that have no manifest on this node. A node in service takes only these from a backup, because the
  * others must still match its old data if the restore is rolled back.
  */
-export async function listEmptyStacks(files: Files): Promise<Result<readonly string[], AppError>> {
+export async function listEmptyK0sStacks(files: Files): Promise<Result<readonly string[], AppError>> {
   const empty: string[] = [];
-  for (const stack of K0S_STACKS) {
+  for (const stack of RESERVED_K0S_STACK_NAMES) {
     const names = await listNames(files, `${K0S_MANIFESTS}/${stack}`);
     if (!names.ok) return names;
     if (!names.value.some((name) => name.endsWith(".yaml"))) empty.push(stack);
@@ -47,18 +47,23 @@ export async function listEmptyStacks(files: Files): Promise<Result<readonly str
 }
 
 /** Lists the stack directories on this node that are neither k0s's own nor among `known`. */
-export async function listStrayStacks(
+export async function listUnknownManifestStacks(
   files: Files,
   known: readonly string[],
 ): Promise<Result<readonly string[], AppError>> {
   const names = await listNames(files, K0S_MANIFESTS);
-  return names.ok ? ok(names.value.filter((name) => !known.includes(name) && !K0S_STACKS.includes(name))) : names;
+  return names.ok
+    ? ok(names.value.filter((name) => !known.includes(name) && !RESERVED_K0S_STACK_NAMES.includes(name)))
+    : names;
 }
 
 /** Removes the stacks that an earlier installation left on a data disk. k0s must be stopped, or it deletes their objects. */
-export async function removeStacksExcept(files: Files, kept: readonly string[]): Promise<Result<void, AppError>> {
+export async function removeManifestStacksExcept(
+  files: Files,
+  kept: readonly string[],
+): Promise<Result<void, AppError>> {
   const names = await listNames(files, K0S_MANIFESTS);
   if (!names.ok) return names;
   const stale = names.value.filter((name) => !kept.includes(name));
-  return inTurn(stale.map((name) => () => files.remove(`${K0S_MANIFESTS}/${name}`, { recursive: true })));
+  return runInSequence(stale.map((name) => () => files.remove(`${K0S_MANIFESTS}/${name}`, { recursive: true })));
 }

@@ -3,10 +3,10 @@ import { RENDER_VERSION } from "../../../apply/render-version.ts";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { parse } from "yaml";
 import { realRandom } from "../../../lib/host/random.ts";
-import { mintServer } from "../../../test/support/mint-server.ts";
+import { createLegacyServerCertificate } from "../../../test/support/mint-server.ts";
 import type { FakeProgram } from "../../../test/support/fake-host.ts";
 import type { FakeApi } from "../../../test/support/fake-api.ts";
-import { fakeApi, operator } from "../../../test/support/fake-api.ts";
+import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 
 const CONTROLLER = "role: controller\nnode: {name: n1}\ncluster: {name: shop, endpoint: api.example.com}\n";
 const SECRET = "abcdefghijklmnop";
@@ -104,7 +104,11 @@ describe("GET /v1/kubeconfig", () => {
 
   test("warns about an address that the certificate lacks, and names the field that adds it", async () => {
     const { api } = await createNode();
-    const { certificate } = await mintServer({ hostname: "api.example.com", nowMs: Date.now(), random: realRandom });
+    const { certificate } = await createLegacyServerCertificate({
+      hostname: "api.example.com",
+      nowMs: Date.now(),
+      random: realRandom,
+    });
     api.fake.put("/var/lib/k0s/pki/server.crt", certificate);
     const elsewhere = await api.call("GET", "/v1/kubeconfig?server=163.0.0.1");
     expect(String(elsewhere.json["warnings"])).toMatch(/does not name 163\.0\.0\.1.*cluster\.subjectAltNames/);
@@ -114,7 +118,7 @@ describe("GET /v1/kubeconfig", () => {
 
   test("audits who fetched it and never records its content", async () => {
     const { api } = await createNode();
-    await api.call("GET", "/v1/kubeconfig", { as: operator("admin") });
+    await api.call("GET", "/v1/kubeconfig", { as: operatorCaller("admin") });
     expect(api.state.audit.last().at(-1)).toMatchObject({ route: "GET /v1/kubeconfig", requester: { name: "alice" } });
     expect(recordedOutput(api)).not.toContain(SECRET);
   });
@@ -218,7 +222,7 @@ describe("the kubeconfig and join token routes", () => {
 
   test.each(["readonly", "operator"] as const)("refuse the role %s", async (role) => {
     const { api, asked } = await createNode();
-    const as = operator(role);
+    const as = operatorCaller(role);
     expect((await api.call("GET", "/v1/kubeconfig", { as })).status).toBe(403);
     expect((await api.call("POST", "/v1/join-token", { as, json: { role: "worker" } })).status).toBe(403);
     expect(asked.argv).toEqual([]);

@@ -4,18 +4,29 @@
  */
 import { z } from "zod";
 import { parseDuration } from "../../../config/duration.ts";
-import { readJoinToken } from "../../../config/token.ts";
-import { createToken, NOT_JOINABLE, readKubeconfig, readServerCertificate } from "../../../k0s/access/grant.ts";
-import { formatServer, hostOf, isNamedIn, parseServer, withServer } from "../../../k0s/access/server.ts";
-import { withJoinServer } from "../../../k0s/access/token.ts";
-import { overlayAddress } from "../../../k0s/addresses.ts";
+import { parseJoinToken } from "../../../config/token.ts";
+import {
+  createK0sJoinToken,
+  NOT_JOINABLE_CODE,
+  readAdminKubeconfig,
+  readApiServerCertificate,
+} from "../../../k0s/access/grant.ts";
+import {
+  formatApiServerUrl,
+  urlHostWithoutBrackets,
+  checkCertificateCoversHost,
+  parseApiServerUrl,
+  replaceKubeconfigServer,
+} from "../../../k0s/access/server.ts";
+import { replaceJoinTokenServer } from "../../../k0s/access/token.ts";
+import { overlayNodeAddress } from "../../../k0s/addresses.ts";
 import type { JoinTokenAnswer, KubeconfigAnswer } from "../../../api/wire.ts";
-import { virtualAddressOf } from "../../../provision/machine/addresses.ts";
-import { type OnController, onController } from "../controller.ts";
-import { json, problem, sentence } from "../problem.ts";
-import type { Reply } from "../reply.ts";
+import { getVirtualIp } from "../../../provision/machine/addresses.ts";
+import { type ControllerContext, requireController } from "../controller.ts";
+import { jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
-import { SMALL_BODY_BYTES, withBody } from "../route.ts";
+import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 
 const MAX_TOKEN_LIFETIME_MS = 24 * 3_600_000;
 const MIN_TOKEN_LIFETIME_MS = 60_000;
@@ -30,7 +41,7 @@ const tokenSchema = z.strictObject({
 });
 type JoinTokenRequest = z.output<typeof tokenSchema>;
 
-export const ACCESS_ROUTES: readonly Route[] = [
+export const CLUSTER_CREDENTIAL_ROUTES: readonly Route[] = [
   {
     id: "getKubeconfig",
     method: "GET",
@@ -46,42 +57,49 @@ export const ACCESS_ROUTES: readonly Route[] = [
     ],
     run: handleGetKubeconfig,
   },
-  withBody({
+  defineRouteWithBody({
     id: "createJoinToken",
     method: "POST",
     path: "/v1/join-token",
     role: "admin",
     summary: "on a controller: a token with which a node joins the cluster",
     schema: tokenSchema,
-    limitBytes: SMALL_BODY_BYTES,
+    limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleCreateJoinToken,
   }),
 ];
 
-async function handleGetKubeconfig({ services, query, requester }: RouteContext): Promise<Reply<"getKubeconfig">> {
+async function handleGetKubeconfig({
+  services,
+  query,
+  requester,
+}: RouteContext): Promise<RouteResult<"getKubeconfig">> {
   const { host, state } = services;
   const serverParam = query.get("server");
-  const requestedServer = serverParam === null ? undefined : parseServer(serverParam);
+  const requestedServer = serverParam === null ? undefined : parseApiServerUrl(serverParam);
   if (serverParam !== null && requestedServer === undefined) {
     return problem(400, "server is host, host:port or https://host:port", { reason: "invalid-query" });
   }
-  const node = onController(services);
+  const node = requireController(services);
   if (!node.ok) return node.error;
-  const read = await readKubeconfig(host);
-  if (!read.ok) return problem(503, sentence(read.error), { reason: read.error.code });
-  const rewritten = withServer(read.value, (k0sServer) => requestedServer ?? clusterServer(node.value, k0sServer));
-  if (!rewritten.ok) return problem(503, sentence(rewritten.error), { reason: rewritten.error.code });
+  const read = await readAdminKubeconfig(host);
+  if (!read.ok) return problem(503, formatErrorForResponse(read.error), { reason: read.error.code });
+  const rewritten = replaceKubeconfigServer(
+    read.value,
+    (k0sServer) => requestedServer ?? clusterServer(node.value, k0sServer),
+  );
+  if (!rewritten.ok) return problem(503, formatErrorForResponse(rewritten.error), { reason: rewritten.error.code });
   const { server } = rewritten.value;
-  const pem = await readServerCertificate(host);
-  const sanCheck = pem === undefined ? undefined : isNamedIn(pem, hostOf(server));
+  const pem = await readApiServerCertificate(host);
+  const sanCheck = pem === undefined ? undefined : checkCertificateCoversHost(pem, urlHostWithoutBrackets(server));
   const atMs = host.clock.nowMs();
   state.audit.add({ atMs, requester, route: "GET /v1/kubeconfig", status: 200, outcome: "done" });
   const response: KubeconfigAnswer = {
     kubeconfig: rewritten.value.kubeconfig.reveal(),
-    server: formatServer(server),
-    warnings: sanCheck?.isNamed === false ? [missingSanWarning(hostOf(server), sanCheck.names)] : [],
+    server: formatApiServerUrl(server),
+    warnings: sanCheck?.isNamed === false ? [missingSanWarning(urlHostWithoutBrackets(server), sanCheck.names)] : [],
   };
-  return json(200, response);
+  return jsonResponse(200, response);
 }
 
 const missingSanWarning = (host: string, names: string): string =>
@@ -91,13 +109,13 @@ const missingSanWarning = (host: string, names: string): string =>
  * Prefers an address that outlives this node (the endpoint or the virtual IP). Falls back to the node's own address,
  * which k0s chose or was configured with.
  */
-function clusterServer({ document, baseline }: OnController, k0sServer: URL): URL {
+function clusterServer({ document, baseline }: ControllerContext, k0sServer: URL): URL {
   const host =
     document.cluster.endpoint ??
-    virtualAddressOf(document.ha) ??
-    overlayAddress(document) ??
+    getVirtualIp(document.ha) ??
+    overlayNodeAddress(document) ??
     baseline.addresses.apiAddress;
-  const server = host === undefined ? undefined : parseServer(host);
+  const server = host === undefined ? undefined : parseApiServerUrl(host);
   if (server === undefined) return k0sServer;
   server.port = k0sServer.port;
   return server;
@@ -107,7 +125,7 @@ async function handleCreateJoinToken({
   services,
   body,
   note,
-}: RouteContext<JoinTokenRequest>): Promise<Reply<"createJoinToken">> {
+}: RouteContext<JoinTokenRequest>): Promise<RouteResult<"createJoinToken">> {
   const expiry = body.expiry ?? DEFAULT_EXPIRY;
   const lifetimeMs = parseDuration(expiry);
   if (lifetimeMs === undefined || lifetimeMs < MIN_TOKEN_LIFETIME_MS || lifetimeMs > MAX_TOKEN_LIFETIME_MS) {
@@ -115,7 +133,7 @@ async function handleCreateJoinToken({
       reason: "invalid-body",
     });
   }
-  const node = onController(services);
+  const node = requireController(services);
   if (!node.ok) return node.error;
   const { document } = node.value;
   if (document.role === "single") {
@@ -123,24 +141,24 @@ async function handleCreateJoinToken({
       409,
       "this is a single-node cluster: nothing can join it; a cluster that grows begins with a controller",
       {
-        reason: NOT_JOINABLE,
+        reason: NOT_JOINABLE_CODE,
       },
     );
   }
   const { host } = services;
   const atMs = host.clock.nowMs();
-  const created = await createToken(host, { role: body.role, lifetimeMs });
+  const created = await createK0sJoinToken(host, { role: body.role, lifetimeMs });
   // With HA, k0s puts this controller's address in the token, but the controller may be gone when the token is used.
   const rewritten =
     created.ok && document.ha.enabled
-      ? withJoinServer(created.value, (k0sServer) => clusterServer(node.value, k0sServer))
+      ? replaceJoinTokenServer(created.value, (k0sServer) => clusterServer(node.value, k0sServer))
       : created;
   if (!rewritten.ok) {
-    return problem(rewritten.error.code === NOT_JOINABLE ? 409 : 503, sentence(rewritten.error), {
+    return problem(rewritten.error.code === NOT_JOINABLE_CODE ? 409 : 503, formatErrorForResponse(rewritten.error), {
       reason: rewritten.error.code,
     });
   }
-  const token = readJoinToken(rewritten.value.reveal());
+  const token = parseJoinToken(rewritten.value.reveal());
   if (token?.role !== body.role) {
     return problem(503, `k0s token create printed something that is no token for a ${body.role}`, { reason: "token" });
   }
@@ -152,5 +170,5 @@ async function handleCreateJoinToken({
     server: token.server,
     expiresAt: new Date(atMs + lifetimeMs).toISOString(),
   };
-  return json(200, response);
+  return jsonResponse(200, response);
 }

@@ -1,8 +1,8 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { callK0s } from "../../../k0s/call.ts";
-import { readChartStandings } from "../../../k0s/objects/ask.ts";
-import { isOver } from "../../../state/model.ts";
-import { fakeApi, operator } from "../../../test/support/fake-api.ts";
+import { readChartPresences } from "../../../k0s/objects/ask.ts";
+import { isOperationFinished } from "../../../state/model.ts";
+import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import type { FakeProgram } from "../../../test/support/fake-host.ts";
 import { fakeK0s } from "../../../test/support/fake-k0s.ts";
 import { recordBaseline } from "../../../test/support/in-service.ts";
@@ -44,7 +44,7 @@ async function controller(claims: object[] = [], isBroken = false) {
   const remove = async () => {
     const response = await call("POST", PATH, { json: { confirmation: (await plan())["confirmation"] } });
     expect(response.status).toBe(202);
-    while (!state.operations.list().every(({ phase }) => isOver(phase))) await Bun.sleep(1);
+    while (!state.operations.list().every(({ phase }) => isOperationFinished(phase))) await Bun.sleep(1);
     return state.operations.list()[0];
   };
   return { k0s, host, state, call, plan, remove };
@@ -68,7 +68,7 @@ test("lists the release's volumes in the plan, and removes nothing without that 
     "volume claim apps/set-0 stays, with its data",
     "volume claim apps/set-1 is deleted if its owner is, and its data is then LOST FOR GOOD",
   ]);
-  expect((await call("POST", PATH, { json: { confirmation }, as: operator("operator") })).status).toBe(403);
+  expect((await call("POST", PATH, { json: { confirmation }, as: operatorCaller("operator") })).status).toBe(403);
   claims.push(claim("late", { annotations: HELM_ANNOTATIONS }));
   for (const json of [{}, { confirmation }]) expect((await call("POST", PATH, { json })).status).toBe(409);
   expect((await call("POST", "/v1/addons/wbe/remove", { json: {} })).json["error"]).toContain("web, db");
@@ -80,7 +80,7 @@ test.each([false, true])(
   async (isBroken) => {
     const { host, state, remove } = await controller([claim("set-0", { labels: LABELS })], isBroken);
     expect(await remove()).toMatchObject({ kind: "addon-remove", phase: "succeeded" });
-    expect([...(await readChartStandings(host, ["web", "db"])).values()]).toEqual([{ is: "gone" }, { is: "there" }]);
+    expect([...(await readChartPresences(host, ["web", "db"])).values()]).toEqual([{ is: "gone" }, { is: "there" }]);
     expect(state.events.last().map(({ kind }) => kind)).toContain("addon-removed");
   },
 );

@@ -1,39 +1,39 @@
-import type { Route, SenderRoute } from "../route.ts";
-import { ACCESS_ROUTES } from "./access.ts";
-import { ANNOUNCE_ROUTES } from "./announce.ts";
+import type { Route, BackupSenderRoute } from "../route.ts";
+import { CLUSTER_CREDENTIAL_ROUTES } from "./access.ts";
+import { VIP_ANNOUNCE_ROUTES } from "./announce.ts";
 import { ADDON_ROUTES } from "./addons.ts";
 import { ARRAY_START_ROUTES } from "./array-start.ts";
 import { BACKUP_ROUTES } from "./backup.ts";
-import { SENDER_ROUTES } from "./backup-store.ts";
+import { BACKUP_SENDER_ROUTES } from "./backup-store.ts";
 import { BASELINE_ROUTES } from "./baseline.ts";
-import { CA_ROUTES } from "./ca.ts";
+import { CA_ROTATION_ROUTES } from "./ca.ts";
 import { CONFIG_ROUTES } from "./config.ts";
 import { CORDON_ROUTES } from "./cordon.ts";
 import { DISK_ROUTES } from "./disks.ts";
 import { EVENT_ROUTES } from "./events.ts";
-import { FORMER_ROUTES } from "./former.ts";
+import { UNFENCE_CONTROLLER_ROUTES } from "./former.ts";
 import { HANDOVER_ROUTES } from "./handover.ts";
-import { IMAGE_ROUTES } from "./images.ts";
+import { IMAGE_BUNDLE_ROUTES } from "./images.ts";
 import { INSTALL_ROUTES } from "./install.ts";
-import { LIFECYCLE_ROUTES } from "./lifecycle.ts";
+import { POWER_ROUTES } from "./lifecycle.ts";
 import { LOG_ROUTES } from "./logs.ts";
-import { MEMBER_ROUTES } from "./members.ts";
+import { FREE_ETCD_MEMBER_ROUTES } from "./members.ts";
 import { METRICS_ROUTES } from "./metrics.ts";
-import { MOVED_ROUTES } from "./moved.ts";
+import { RECORD_MACHINE_MOVE_ROUTES } from "./moved.ts";
 import { OPENAPI_ROUTE } from "./openapi.ts";
 import { OPERATION_ROUTES } from "./operations.ts";
-import { REGISTRY_ROUTES } from "./registries.ts";
+import { REGISTRY_LOGIN_ROUTES } from "./registries.ts";
 import { REMOVE_NODE_ROUTES } from "./remove-node.ts";
 import { RESET_ROUTES } from "./reset.ts";
 import { RESTORE_ROUTES } from "./restore.ts";
-import { REVOKE_ROUTES } from "./revoke.ts";
+import { CERTIFICATE_REVOCATION_ROUTES } from "./revoke.ts";
 import { SERVICE_ROUTES } from "./services.ts";
 import { STATUS_ROUTES } from "./status.ts";
-import { SUPPORT_ROUTES } from "./support.ts";
+import { SUPPORT_ARCHIVE_ROUTES } from "./support.ts";
 import { TIME_ROUTES } from "./time.ts";
 import { UPGRADE_ROUTES } from "./upgrade.ts";
 import { UPGRADE_CLUSTER_ROUTES } from "./upgrade-cluster.ts";
-import { VOLUME_ROUTES } from "./volumes.ts";
+import { ENCRYPTED_VOLUME_ROUTES } from "./volumes.ts";
 
 /** Every route that operators can call. */
 export const ROUTES: readonly Route[] = [
@@ -41,32 +41,32 @@ export const ROUTES: readonly Route[] = [
   ...CONFIG_ROUTES,
   ...BASELINE_ROUTES,
   ...OPERATION_ROUTES,
-  ...CA_ROUTES,
-  ...REVOKE_ROUTES,
+  ...CA_ROTATION_ROUTES,
+  ...CERTIFICATE_REVOCATION_ROUTES,
   ...EVENT_ROUTES,
   ...SERVICE_ROUTES,
   ...LOG_ROUTES,
-  ...SUPPORT_ROUTES,
-  ...LIFECYCLE_ROUTES,
+  ...SUPPORT_ARCHIVE_ROUTES,
+  ...POWER_ROUTES,
   ...UPGRADE_ROUTES,
-  ...IMAGE_ROUTES,
-  ...REGISTRY_ROUTES,
+  ...IMAGE_BUNDLE_ROUTES,
+  ...REGISTRY_LOGIN_ROUTES,
   ...TIME_ROUTES,
   ...CORDON_ROUTES,
-  ...MEMBER_ROUTES,
+  ...FREE_ETCD_MEMBER_ROUTES,
   ...REMOVE_NODE_ROUTES,
-  ...ANNOUNCE_ROUTES,
+  ...VIP_ANNOUNCE_ROUTES,
   ...UPGRADE_CLUSTER_ROUTES,
   ...HANDOVER_ROUTES,
   ...ADDON_ROUTES,
-  ...ACCESS_ROUTES,
+  ...CLUSTER_CREDENTIAL_ROUTES,
   ...BACKUP_ROUTES,
   ...RESET_ROUTES,
   ...RESTORE_ROUTES,
-  ...FORMER_ROUTES,
-  ...MOVED_ROUTES,
+  ...UNFENCE_CONTROLLER_ROUTES,
+  ...RECORD_MACHINE_MOVE_ROUTES,
   ...INSTALL_ROUTES,
-  ...VOLUME_ROUTES,
+  ...ENCRYPTED_VOLUME_ROUTES,
   ...DISK_ROUTES,
   ...ARRAY_START_ROUTES,
   ...METRICS_ROUTES,
@@ -74,4 +74,4 @@ export const ROUTES: readonly Route[] = [
 ];
 
 /** Every route except enrollment, which is for unauthenticated callers. */
-export const ALL_ROUTES: readonly (Route | SenderRoute)[] = [...ROUTES, ...SENDER_ROUTES];
+export const ALL_ROUTES: readonly (Route | BackupSenderRoute)[] = [...ROUTES, ...BACKUP_SENDER_ROUTES];

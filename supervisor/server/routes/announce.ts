@@ -4,12 +4,12 @@
  */
 import type { AnnounceAnswer } from "../../../api/wire.ts";
 import { announceVip } from "../../watches/vip-watch.ts";
-import { onController } from "../controller.ts";
-import { json } from "../problem.ts";
-import type { Reply } from "../reply.ts";
+import { requireController } from "../controller.ts";
+import { jsonResponse } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 
-export const ANNOUNCE_ROUTES: readonly Route[] = [
+export const VIP_ANNOUNCE_ROUTES: readonly Route[] = [
   {
     id: "announce",
     method: "POST",
@@ -20,9 +20,9 @@ export const ANNOUNCE_ROUTES: readonly Route[] = [
   },
 ];
 
-async function handleAnnounce({ services }: RouteContext): Promise<Reply<"announce">> {
-  const controller = onController(services);
+async function handleAnnounce({ services }: RouteContext): Promise<RouteResult<"announce">> {
+  const controller = requireController(services);
   if (!controller.ok) return controller.error;
   const announced = await announceVip(services.host, controller.value.document);
-  return json(200, { announced } satisfies AnnounceAnswer);
+  return jsonResponse(200, { announced } satisfies AnnounceAnswer);
 }

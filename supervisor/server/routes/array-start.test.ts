@@ -1,10 +1,10 @@
 /** Tests the confirmed array start with a fake mdadm and invented superblocks. test/qemu/array-cuts uses real ones. */
 import { expect, test } from "bun:test";
 import { fail } from "../../../lib/core/app-error.ts";
-import { restoreRefusal } from "../../../raid/force-start.ts";
-import { memoryState } from "../../../state/open.ts";
-import { arrayStarts } from "../../operations/array-start.ts";
-import { fakeApi, operator } from "../../../test/support/fake-api.ts";
+import { disableDirtyDegradedStart } from "../../../raid/force-start.ts";
+import { createInMemoryState } from "../../../state/open.ts";
+import { createArrayStartService } from "../../operations/array-start.ts";
+import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { fakeHost } from "../../../test/support/fake-host.ts";
 import type { StoppedArrayAnswer } from "../../../api/wire.ts";
 
@@ -46,14 +46,14 @@ async function createNode(disks: Record<string, Fields>, isRefusing = false) {
       },
     },
   });
-  const state = memoryState();
+  const state = createInMemoryState();
   state.documents.add({ text, atMs: 1, requester: { kind: "document" }, origin: "apply" });
   state.owned.put({ kind: "raid", name: "data", uuid, disks: ["a", "b", "c", "d"].map(identity) });
   const identities = async () => new Map(Object.keys(disks).map((serial) => [`vd${serial}`, identity(serial)]));
   const inventory = async () => fail("lsblk", "not in this test");
-  const api = await fakeApi({ state, arrayStarts: arrayStarts({ host, state, identities, inventory }) });
+  const api = await fakeApi({ state, arrayStarts: createArrayStartService({ host, state, identities, inventory }) });
   const [shown] = (await api.call("GET", "/v1/arrays/stopped")).json["arrays"] as StoppedArrayAnswer[];
-  const start = (query = "", as = operator("admin")) =>
+  const start = (query = "", as = operatorCaller("admin")) =>
     api.call("POST", `/v1/arrays/data/start${query}`, { json: { confirmation: shown?.confirmation }, as });
   return { api, host, state, shown, start, assembled };
 }
@@ -94,7 +94,7 @@ test("does not force stale members in when too few are up to date", async () => 
 test("starts nothing for the operator role, for a dry run, after the members changed, or during a reset", async () => {
   const disks: Record<string, Fields> = threeMembers();
   const { state, start, assembled } = await createNode(disks);
-  expect((await start("", operator("operator"))).status).toBe(403);
+  expect((await start("", operatorCaller("operator"))).status).toBe(403);
   expect((await start("?dryRun=true")).status).toBe(400);
   delete disks["c"];
   expect((await start()).json["reason"]).toBe("changed");
@@ -106,6 +106,6 @@ test("restores the kernel's refusal of dirty degraded arrays after a failed star
   const { host, start } = await createNode(threeMembers(), true);
   expect([(await start()).status, host.text(PARAMETER)]).toEqual([503, "0"]);
   host.put(PARAMETER, "1\n");
-  await restoreRefusal(host);
+  await disableDirtyDegradedStart(host);
   expect(host.text(PARAMETER)).toBe("0");
 });

@@ -1,10 +1,10 @@
 import { z } from "zod";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { StoppedArraysAnswer } from "../../../api/wire.ts";
-import { oneAtATime } from "../one-at-a-time.ts";
-import { json, problem, type Problem, sentence } from "../problem.ts";
+import { serializeChange } from "../one-at-a-time.ts";
+import { jsonResponse, problem, type Problem, formatErrorForResponse } from "../problem.ts";
 import type { Route } from "../route.ts";
-import { SMALL_BODY_BYTES, withBody } from "../route.ts";
+import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 
 const startSchema = z.strictObject({
   confirmation: z.string().min(1).meta({ description: "as GET /v1/arrays/stopped gave it for this array" }),
@@ -13,7 +13,7 @@ const startSchema = z.strictObject({
 const CONFLICT_CODES = new Set(["busy", "not-stopped", "too-few-members", "changed"]);
 
 const toProblemResponse = (error: AppError): Problem =>
-  problem(CONFLICT_CODES.has(error.code) ? 409 : 503, sentence(error), { reason: error.code });
+  problem(CONFLICT_CODES.has(error.code) ? 409 : 503, formatErrorForResponse(error), { reason: error.code });
 
 export const ARRAY_START_ROUTES: readonly Route[] = [
   {
@@ -25,27 +25,27 @@ export const ARRAY_START_ROUTES: readonly Route[] = [
     async run({ services }) {
       const found = await services.arrayStarts.stopped();
       return found.ok
-        ? json(200, { arrays: found.value } satisfies StoppedArraysAnswer)
+        ? jsonResponse(200, { arrays: found.value } satisfies StoppedArraysAnswer)
         : toProblemResponse(found.error);
     },
   },
-  withBody({
+  defineRouteWithBody({
     id: "startArray",
     method: "POST",
     path: "/v1/arrays/:name/start",
     role: "admin",
     summary: "start an array that is degraded and was not shut down cleanly, and what waited for it",
     schema: startSchema,
-    limitBytes: SMALL_BODY_BYTES,
+    limitBytes: MAX_SMALL_BODY_BYTES,
     dryRunRefusal: problem(400, "the dry run of a start is GET /v1/arrays/stopped; nothing was done", {
       reason: "invalid-query",
     }),
     async run({ services, params, body, note }) {
       const name = params["name"] ?? "";
-      const started = await oneAtATime(services, () => services.arrayStarts.start(name, body.confirmation));
+      const started = await serializeChange(services, () => services.arrayStarts.start(name, body.confirmation));
       if (!started.ok) return toProblemResponse(started.error);
       note(started.value.message);
-      return json(200, started.value);
+      return jsonResponse(200, started.value);
     },
   }),
 ];

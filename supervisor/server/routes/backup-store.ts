@@ -1,75 +1,82 @@
 /** The only routes that another node may call, and only if the document lists it in `backupStore.senders`. */
-import { STORE_PATH } from "../../../api/backup.ts";
+import { BACKUP_STORE_ROUTE } from "../../../api/backup.ts";
 import { type AppError, appError, fail } from "../../../lib/core/app-error.ts";
 import { type ByteStream, StreamError } from "../../../lib/core/byte-stream.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
-import { giveBack, hasStore, judgeName, noTransfers, receive, senderPlace } from "../../backup/store.ts";
-import type { Transfers, Visit } from "../../backup/store.ts";
-import type { Wire } from "../http-server.ts";
-import type { Answer } from "../outgoing.ts";
-import { type FailureStatus, json, problem, type Problem, sentence } from "../problem.ts";
-import type { SenderContext, SenderRoute } from "../route.ts";
-import { runningDocument } from "../controller.ts";
+import {
+  streamBackupToSender,
+  hasBackupStore,
+  validateBackupFileName,
+  createBackupTransferTracker,
+  receiveBackupFromSender,
+  createSenderBackupDestination,
+} from "../../backup/store.ts";
+import type { ActiveBackupTransfers, BackupStoreRequestContext } from "../../backup/store.ts";
+import type { RequestContext } from "../http-server.ts";
+import type { SuccessResponse } from "../outgoing.ts";
+import { type HttpErrorStatus, jsonResponse, problem, type Problem, formatErrorForResponse } from "../problem.ts";
+import type { BackupSenderContext, BackupSenderRoute } from "../route.ts";
+import { readRunningDocument } from "../controller.ts";
 import type { ApiServices } from "../services.ts";
-import { streamedFile } from "../streamed-file.ts";
+import { streamedFileResponse } from "../streamed-file.ts";
 
-export const SENDER_ROUTES: readonly SenderRoute[] = [
+export const BACKUP_SENDER_ROUTES: readonly BackupSenderRoute[] = [
   {
     id: "listKeptBackups",
     method: "GET",
-    path: STORE_PATH,
+    path: BACKUP_STORE_ROUTE,
     role: "sender",
     summary: "the backups that are kept here for the node that asks",
     run: senderHandler(async ({ ports, document, sender }) => {
-      const listed = await senderPlace(ports, document, sender).list();
-      return listed.ok ? ok(json(200, { backups: listed.value })) : listed;
+      const listed = await createSenderBackupDestination(ports, document, sender).list();
+      return listed.ok ? ok(jsonResponse(200, { backups: listed.value })) : listed;
     }),
   },
   {
     id: "keepBackup",
     method: "PUT",
-    path: `${STORE_PATH}/:name`,
+    path: `${BACKUP_STORE_ROUTE}/:name`,
     role: "sender",
     summary: "keep one more of them",
     bytes: "a backup of at most 5 GiB, with Content-Length",
     run: senderHandler(async (visit, name, { header, wire }) => {
       const sizeBytes = Number(header("content-length"));
       if (!(sizeBytes > 0)) return fail("body", "say by Content-Length how large the backup is");
-      const kept = await receive(visit, name, { sizeBytes, chunks: readBackup(wire, sizeBytes) });
-      return kept.ok ? ok(json(200, { name, sizeBytes })) : kept;
+      const kept = await receiveBackupFromSender(visit, name, { sizeBytes, chunks: readBackup(wire, sizeBytes) });
+      return kept.ok ? ok(jsonResponse(200, { name, sizeBytes })) : kept;
     }),
   },
   {
     id: "getKeptBackup",
     method: "GET",
-    path: `${STORE_PATH}/:name`,
+    path: `${BACKUP_STORE_ROUTE}/:name`,
     role: "sender",
     summary: "one of them, as it was sent",
     refuses: { 404: "there is no such backup" },
     run: senderHandler(async (visit, name, { wire }) => {
-      const bytes = await giveBack(visit, name, wire.signal());
-      return bytes.ok ? ok(streamedFile(bytes.value)) : bytes;
+      const bytes = await streamBackupToSender(visit, name, wire.signal());
+      return bytes.ok ? ok(streamedFileResponse(bytes.value)) : bytes;
     }),
   },
   {
     id: "removeKeptBackup",
     method: "DELETE",
-    path: `${STORE_PATH}/:name`,
+    path: `${BACKUP_STORE_ROUTE}/:name`,
     role: "sender",
     summary: "remove one of them",
     refuses: { 404: "there is no such backup" },
     run: senderHandler(async ({ ports, document, sender }, name) => {
-      const destination = senderPlace(ports, document, sender);
+      const destination = createSenderBackupDestination(ports, document, sender);
       // Listing first fails if the directory's disk is not mounted.
       const listed = await destination.list();
       const removed = listed.ok ? await destination.remove(name) : listed;
-      return removed.ok ? ok(json(200, { name })) : removed;
+      return removed.ok ? ok(jsonResponse(200, { name })) : removed;
     }),
   },
 ];
 
 /** Any other error is the receiving node's fault and gives 503. */
-const STATUS_BY_ERROR_CODE: Readonly<Record<string, FailureStatus>> = {
+const STATUS_BY_ERROR_CODE: Readonly<Record<string, HttpErrorStatus>> = {
   "backup-name": 400,
   body: 400,
   "not-a-sender": 401,
@@ -79,31 +86,31 @@ const STATUS_BY_ERROR_CODE: Readonly<Record<string, FailureStatus>> = {
   busy: 429,
 };
 
-const transfersByServices = new WeakMap<ApiServices, Transfers>();
+const transfersByServices = new WeakMap<ApiServices, ActiveBackupTransfers>();
 
-function senderHandler<A extends Answer<unknown, unknown>>(
-  work: (visit: Visit, name: string, context: SenderContext) => Promise<Result<A, AppError>>,
-): (context: SenderContext) => Promise<A | Problem> {
+function senderHandler<A extends SuccessResponse<unknown, unknown>>(
+  work: (visit: BackupStoreRequestContext, name: string, context: BackupSenderContext) => Promise<Result<A, AppError>>,
+): (context: BackupSenderContext) => Promise<A | Problem> {
   return async (context) => {
     const { services, params, sender } = context;
-    const [ports, document] = [services.backups, runningDocument(services)];
-    if (ports === undefined || !hasStore(document)) {
+    const [ports, document] = [services.backups, readRunningDocument(services)];
+    if (ports === undefined || !hasBackupStore(document)) {
       return problem(409, "this is no installed node", { reason: "not-a-node" });
     }
-    const transfers = transfersByServices.getOrInsertComputed(services, noTransfers);
+    const transfers = transfersByServices.getOrInsertComputed(services, createBackupTransferTracker);
     const { name } = params;
-    const nameCheck = name === undefined ? ok(undefined) : judgeName(name);
+    const nameCheck = name === undefined ? ok(undefined) : validateBackupFileName(name);
     const visit = { ports, document, sender, transfers };
     const result = nameCheck.ok ? await work(visit, name ?? "", context) : nameCheck;
     if (result.ok) return result.value;
-    return problem(STATUS_BY_ERROR_CODE[result.error.code] ?? 503, sentence(result.error), {
+    return problem(STATUS_BY_ERROR_CODE[result.error.code] ?? 503, formatErrorForResponse(result.error), {
       reason: result.error.code,
     });
   };
 }
 
 /** Yields the request's body no faster than it is consumed, and fails unless all of it came from a sender that is still allowed. */
-async function* readBackup(wire: Wire, sizeBytes: number): ByteStream {
+async function* readBackup(wire: RequestContext, sizeBytes: number): ByteStream {
   let arrival = Promise.withResolvers<Uint8Array | undefined>();
   let demand = Promise.withResolvers<boolean>();
   let receivedBytes = 0;

@@ -1,29 +1,29 @@
 import { z } from "zod";
 
-import { isRecipient, MAX_RECIPIENTS } from "../../../config/age-key.ts";
+import { isAgeRecipient, MAX_AGE_RECIPIENTS } from "../../../config/age-key.ts";
 import type { Document } from "../../../config/document.ts";
 import type { BackupBegun, BackupBody } from "../../../api/backup.ts";
 import { err, ok, type Result } from "../../../lib/core/result.ts";
 import { planBackup } from "../../backup/make.ts";
 import type { BackupPorts } from "../../backup/model.ts";
-import { beginBackup } from "../../backup/operation.ts";
-import { hasStore } from "../../backup/store.ts";
-import { listBackups, readStored } from "../../backup/stored.ts";
-import { onController, runningDocument } from "../controller.ts";
-import { json, problem, type Problem, sentence } from "../problem.ts";
-import type { Reply } from "../reply.ts";
+import { startBackupOperation } from "../../backup/operation.ts";
+import { hasBackupStore } from "../../backup/store.ts";
+import { listStoredBackups, openStoredBackup } from "../../backup/stored.ts";
+import { requireController, readRunningDocument } from "../controller.ts";
+import { jsonResponse, problem, type Problem, formatErrorForResponse } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
-import { SMALL_BODY_BYTES, withBody } from "../route.ts";
+import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
-import { streamedFile } from "../streamed-file.ts";
+import { streamedFileResponse } from "../streamed-file.ts";
 
-export const recipientsSchema = z
-  .array(z.string().refine(isRecipient, "wanted a public key of age, `age1…`"))
-  .max(MAX_RECIPIENTS)
+export const ageRecipientsSchema = z
+  .array(z.string().refine(isAgeRecipient, "wanted a public key of age, `age1…`"))
+  .max(MAX_AGE_RECIPIENTS)
   .exactOptional();
 
 const backupSchema = z.strictObject({
-  recipients: recipientsSchema.meta({
+  recipients: ageRecipientsSchema.meta({
     description: "public keys of age that it is encrypted to, beside those of the document",
   }),
   scheduled: z
@@ -41,17 +41,17 @@ export const BACKUP_ROUTES: readonly Route[] = [
     summary: "the backups in a controller's places, and those that a node keeps for others",
     async run({ services }) {
       const node = requireBackupHolder(services);
-      return node.ok ? json(200, await listBackups(...node.value)) : node.error;
+      return node.ok ? jsonResponse(200, await listStoredBackups(...node.value)) : node.error;
     },
   },
-  withBody({
+  defineRouteWithBody({
     id: "createBackup",
     method: "POST",
     path: "/v1/backup",
     role: "admin",
     summary: "on a controller: make an encrypted backup",
     schema: backupSchema,
-    limitBytes: SMALL_BODY_BYTES,
+    limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleCreateBackup,
   }),
   {
@@ -73,7 +73,7 @@ export const BACKUP_ROUTES: readonly Route[] = [
 ];
 
 function requireBackupController(services: ApiServices): Result<readonly [BackupPorts, Document], Problem> {
-  const controller = onController(services);
+  const controller = requireController(services);
   if (!controller.ok) return controller;
   if (services.backups === undefined) return err(problem(409, "this is no installed node", { reason: "not-a-node" }));
   return ok([services.backups, controller.value.document]);
@@ -81,8 +81,8 @@ function requireBackupController(services: ApiServices): Result<readonly [Backup
 
 /** Also accepts a worker, which holds only the backups of other nodes. */
 function requireBackupHolder(services: ApiServices): ReturnType<typeof requireBackupController> {
-  const document = runningDocument(services);
-  return services.backups !== undefined && hasStore(document)
+  const document = readRunningDocument(services);
+  return services.backups !== undefined && hasBackupStore(document)
     ? ok([services.backups, document])
     : requireBackupController(services);
 }
@@ -92,26 +92,28 @@ async function handleCreateBackup({
   body,
   requester,
   note,
-}: RouteContext<BackupBody>): Promise<Reply<"createBackup">> {
+}: RouteContext<BackupBody>): Promise<RouteResult<"createBackup">> {
   const node = requireBackupController(services);
   if (!node.ok) return node.error;
   const [ports] = node.value;
   const isScheduled = body.scheduled === true;
   const plan = await planBackup(ports, { isScheduled, recipients: body.recipients ?? [] });
-  if (!plan.ok) return problem(409, sentence(plan.error), { reason: plan.error.code });
-  const started = beginBackup(ports, plan.value, requester);
+  if (!plan.ok) return problem(409, formatErrorForResponse(plan.error), { reason: plan.error.code });
+  const started = startBackupOperation(ports, plan.value, requester);
   if (started.kind === "busy") return problem(409, started.message, { reason: "busy", operation: started.operation });
   // This rejects only if the database is gone or was closed during shutdown. The next daemon closes the operation.
   started.ended.catch((thrown: unknown) => void process.stderr.write(`backup: ${String(thrown)}\n`));
   const { name, recipients } = plan.value;
   note(`${name} for ${recipients.join(", ")}`);
-  return json(202, { operation: started.operation, name } satisfies BackupBegun);
+  return jsonResponse(202, { operation: started.operation, name } satisfies BackupBegun);
 }
 
-async function handleGetBackup({ services, params, query }: RouteContext): Promise<Reply<"getBackup">> {
+async function handleGetBackup({ services, params, query }: RouteContext): Promise<RouteResult<"getBackup">> {
   const node = requireBackupHolder(services);
   if (!node.ok) return node.error;
-  const read = await readStored(...node.value, params["name"] ?? "", query.get("sender") ?? undefined);
-  if (read.ok) return streamedFile(read.value);
-  return problem(read.error.code === "no-backup" ? 404 : 503, sentence(read.error), { reason: read.error.code });
+  const read = await openStoredBackup(...node.value, params["name"] ?? "", query.get("sender") ?? undefined);
+  if (read.ok) return streamedFileResponse(read.value);
+  return problem(read.error.code === "no-backup" ? 404 : 503, formatErrorForResponse(read.error), {
+    reason: read.error.code,
+  });
 }

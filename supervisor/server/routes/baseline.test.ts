@@ -1,7 +1,7 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import type { AdoptOutcome } from "../../../apply/adopt.ts";
-import { memoryState } from "../../../state/open.ts";
-import { fakeApi, operator } from "../../../test/support/fake-api.ts";
+import { createInMemoryState } from "../../../state/open.ts";
+import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { recordBaseline } from "../../../test/support/in-service.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -15,7 +15,7 @@ test("refuses adoption on a node that has a baseline or was never in service", a
   const fresh = await fakeApi();
   const never = await fresh.call("POST", path, { json });
   expect([never.status, never.json["reason"]]).toEqual([409, "not-in-service"]);
-  const state = memoryState();
+  const state = createInMemoryState();
   recordBaseline(state, "role: single\n");
   const known = await (await fakeApi({ state })).call("POST", path, { json });
   expect([known.status, known.json["reason"]]).toEqual([409, "has-baseline"]);
@@ -31,7 +31,7 @@ test("is the only change allowed while the baseline is missing: admin only, audi
   };
   const api = await fakeApi({ stateProblem, adopt });
   expect((await api.call("POST", "/v1/config", { json })).status).toBe(503);
-  expect((await api.call("POST", path, { json, as: operator("operator") })).status).toBe(403);
+  expect((await api.call("POST", path, { json, as: operatorCaller("operator") })).status).toBe(403);
   expect((await api.call("POST", `${path}?dryRun=maybe`, { json })).status).toBe(400);
   expect((await api.call("POST", `${path}?dryRun=true`, { json })).json["status"]).toBe("planned");
   expect((await api.call("POST", path, { json })).json["reason"]).toBe("differs");

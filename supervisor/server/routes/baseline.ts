@@ -1,8 +1,8 @@
 import { z } from "zod";
-import { json, problem, refusalOf } from "../problem.ts";
-import type { Reply } from "../reply.ts";
+import { jsonResponse, problem, problemFromRefusal } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
-import { DOCUMENT_BODY_BYTES, withBody } from "../route.ts";
+import { MAX_DOCUMENT_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 
 const adoptSchema = z.strictObject({
   document: z.string().meta({ description: "the one that was applied last" }),
@@ -10,7 +10,7 @@ const adoptSchema = z.strictObject({
 
 /** These routes work while the state is incomplete, because they repair it. */
 export const BASELINE_ROUTES: readonly Route[] = [
-  withBody({
+  defineRouteWithBody({
     id: "adoptBaseline",
     method: "POST",
     path: "/v1/baseline",
@@ -18,7 +18,7 @@ export const BASELINE_ROUTES: readonly Route[] = [
     summary: "a node that lost the record of what it runs takes a document for it, if its files are what that renders",
     query: [{ name: "dryRun", type: "boolean", description: "true: only compare" }],
     schema: adoptSchema,
-    limitBytes: DOCUMENT_BODY_BYTES,
+    limitBytes: MAX_DOCUMENT_BODY_BYTES,
     needsNoState: true,
     run: handleAdoptBaseline,
   }),
@@ -26,7 +26,7 @@ export const BASELINE_ROUTES: readonly Route[] = [
 
 async function handleAdoptBaseline(
   context: RouteContext<z.output<typeof adoptSchema>>,
-): Promise<Reply<"adoptBaseline">> {
+): Promise<RouteResult<"adoptBaseline">> {
   const { services, body, requester, isDryRun } = context;
   const { state, host, stateProblem } = services;
   if (services.adopt === undefined) {
@@ -41,5 +41,5 @@ async function handleAdoptBaseline(
   // The general audit middleware is off while the state is incomplete, but the audit table still works.
   const route = `POST /v1/baseline${isDryRun ? "?dryRun" : ""}`;
   state.audit.add({ atMs: host.clock.nowMs(), requester, route, status, outcome: auditOutcome });
-  return outcome.kind === "refused" ? refusalOf(outcome) : json(200, outcome.answer);
+  return outcome.kind === "refused" ? problemFromRefusal(outcome) : jsonResponse(200, outcome.answer);
 }

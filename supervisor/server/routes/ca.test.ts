@@ -4,11 +4,11 @@ import { parseDocument } from "../../../config/load.ts";
 import { withOperatorCa } from "../../../config/with-operator-ca.ts";
 import { realRandom } from "../../../lib/host/random.ts";
 import type { OperatorRole } from "../../../lib/core/operator-role.ts";
-import { issueClient, mintAuthority } from "../../../lib/pki/issue.ts";
+import { issueClientCertificate, createOperatorCa } from "../../../lib/pki/issue.ts";
 import { fingerprintOfPem } from "../../../lib/pki/fingerprint.ts";
 import type { KeyPair } from "../../../lib/pki/model.ts";
-import { signProof } from "../../../lib/pki/proof.ts";
-import { fakeApi, type FakeApi, operator } from "../../../test/support/fake-api.ts";
+import { signCaRotationProof } from "../../../lib/pki/proof.ts";
+import { fakeApi, type FakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { recordBaseline } from "../../../test/support/in-service.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
@@ -17,9 +17,9 @@ setDefaultTimeout(60_000);
 const NOW = Date.UTC(2026, 0, 1);
 const NODE_DOCUMENT = "role: single\nnode: {name: n1}\n";
 let [old, next]: readonly KeyPair[] = [];
-const mint = (): Promise<KeyPair> => mintAuthority({ commonName: "ca", nowMs: NOW, random: realRandom });
+const mint = (): Promise<KeyPair> => createOperatorCa({ commonName: "ca", nowMs: NOW, random: realRandom });
 const issue = (authority: KeyPair, role: OperatorRole = "admin"): Promise<KeyPair> =>
-  issueClient({ authority, name: "bob", role, nowMs: NOW, random: realRandom });
+  issueClientCertificate({ authority, name: "bob", role, nowMs: NOW, random: realRandom });
 beforeAll(async () => {
   [old, next] = await Promise.all([mint(), mint()]);
 });
@@ -43,7 +43,7 @@ const fetchNonce = async (api: FakeApi): Promise<string> =>
 describe("a proof", () => {
   test("from an admin of the new CA applies a document that names that CA", async () => {
     const api = await apiInService();
-    const proof = signProof(await fetchNonce(api), await issue(keyPair(next)));
+    const proof = signCaRotationProof(await fetchNonce(api), await issue(keyPair(next)));
     await api.call("POST", "/v1/ca/rotate", { json: { operatorCA: keyPair(next).certificate, proof } });
     expect(api.applied).toMatchObject([{ isConfirmedByConnection: true, confirmWithinMs: 600_000, isDryRun: false }]);
     const { document } = parseDocument(api.applied[0]?.text ?? "", { nowMs: NOW });
@@ -54,16 +54,19 @@ describe("a proof", () => {
   });
 
   test.each([
-    ["over another nonce", async (nonce: string) => signProof(`${nonce}x`, await issue(keyPair(next)))],
+    ["over another nonce", async (nonce: string) => signCaRotationProof(`${nonce}x`, await issue(keyPair(next)))],
     [
       "by another key",
       async (nonce: string) => ({
-        ...signProof(nonce, await issue(keyPair(next))),
+        ...signCaRotationProof(nonce, await issue(keyPair(next))),
         certificate: (await issue(keyPair(next))).certificate,
       }),
     ],
-    ["of the old CA", async (nonce: string) => signProof(nonce, await issue(keyPair(old)))],
-    ["from a readonly user", async (nonce: string) => signProof(nonce, await issue(keyPair(next), "readonly"))],
+    ["of the old CA", async (nonce: string) => signCaRotationProof(nonce, await issue(keyPair(old)))],
+    [
+      "from a readonly user",
+      async (nonce: string) => signCaRotationProof(nonce, await issue(keyPair(next), "readonly")),
+    ],
     ["that is malformed", async () => ({ certificate: "x", signature: "x" })],
   ])("%s is refused, and nothing is applied", async (_, make) => {
     const api = await apiInService();
@@ -77,13 +80,13 @@ describe("a proof", () => {
   test("is accepted only from admins, and not with an expired or replaced nonce", async () => {
     const api = await apiInService();
     for (const method of ["GET", "POST"]) {
-      expect((await api.call(method, "/v1/ca/rotate", { as: operator("operator"), json: {} })).status).toBe(403);
+      expect((await api.call(method, "/v1/ca/rotate", { as: operatorCaller("operator"), json: {} })).status).toBe(403);
     }
-    const early = signProof(await fetchNonce(api), await issue(keyPair(next)));
+    const early = signCaRotationProof(await fetchNonce(api), await issue(keyPair(next)));
     await fetchNonce(api);
     const body = { json: { operatorCA: keyPair(next).certificate, proof: early } };
     expect((await api.call("POST", "/v1/ca/rotate", body)).json["reason"]).toBe("proof");
-    const late = signProof(await fetchNonce(api), await issue(keyPair(next)));
+    const late = signCaRotationProof(await fetchNonce(api), await issue(keyPair(next)));
     await api.fake.clock.sleep(600_001);
     const response = await api.call("POST", "/v1/ca/rotate", {
       json: { operatorCA: keyPair(next).certificate, proof: late },
@@ -93,7 +96,7 @@ describe("a proof", () => {
 
   test("for the CA that the node already trusts changes nothing", async () => {
     const api = await apiInService();
-    const proof = signProof(await fetchNonce(api), await issue(keyPair(old)));
+    const proof = signCaRotationProof(await fetchNonce(api), await issue(keyPair(old)));
     const response = await api.call("POST", "/v1/ca/rotate", { json: { operatorCA: keyPair(old).certificate, proof } });
     expect([response.status, response.json["reason"]]).toEqual([409, "same-ca"]);
   });

@@ -1,12 +1,12 @@
 import { z } from "zod";
 
 import { withOperatorCa } from "../../../config/with-operator-ca.ts";
-import { checkProof } from "../../../lib/pki/proof.ts";
+import { verifyCaRotationProof } from "../../../lib/pki/proof.ts";
 import type { CaNonceAnswer } from "../../../api/wire.ts";
-import { json, problem, refusalOf, sentence } from "../problem.ts";
-import type { Reply } from "../reply.ts";
+import { jsonResponse, problem, problemFromRefusal, formatErrorForResponse } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
-import { SMALL_BODY_BYTES, withBody } from "../route.ts";
+import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 
 const rotateSchema = z.strictObject({
   operatorCA: z.string().meta({ description: "certificate of the new CA, PEM" }),
@@ -19,23 +19,23 @@ type RotateCaRequest = z.output<typeof rotateSchema>;
 /** This leaves enough time to reconnect with the new certificate, even from far away. */
 const ROTATE_WITHIN_MS = 10 * 60_000;
 
-export const CA_ROUTES: readonly Route[] = [
+export const CA_ROTATION_ROUTES: readonly Route[] = [
   {
     id: "getCaNonce",
     method: "GET",
     path: "/v1/ca/rotate",
     role: "admin",
     summary: "a nonce for the proof of a new operator CA; good for one try, for ten minutes",
-    run: ({ services }) => json(200, { nonce: services.caChallenge.give() } satisfies CaNonceAnswer),
+    run: ({ services }) => jsonResponse(200, { nonce: services.caChallenge.give() } satisfies CaNonceAnswer),
   },
-  withBody({
+  defineRouteWithBody({
     id: "rotateCa",
     method: "POST",
     path: "/v1/ca/rotate",
     role: "admin",
     summary: "obey a new operator CA; the old one ends with the first connection of the new one, else all is as before",
     schema: rotateSchema,
-    limitBytes: SMALL_BODY_BYTES,
+    limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleRotateCa,
   }),
 ];
@@ -44,7 +44,7 @@ async function handleRotateCa({
   services,
   body,
   requester,
-}: RouteContext<RotateCaRequest>): Promise<Reply<"rotateCa">> {
+}: RouteContext<RotateCaRequest>): Promise<RouteResult<"rotateCa">> {
   const { state, host, caChallenge } = services;
   const nonce = caChallenge.take();
   if (nonce === undefined) {
@@ -52,8 +52,8 @@ async function handleRotateCa({
   }
   const nowMs = Math.max(host.clock.nowMs(), state.meta.timeFloorMs());
   const isRevoked = (issuer: string, serial: string): boolean => state.claim.isRevoked(issuer, serial);
-  const authority = checkProof({ ...body, nonce }, { nowMs, isRevoked });
-  if (!authority.ok) return problem(400, sentence(authority.error), { reason: authority.error.code });
+  const authority = verifyCaRotationProof({ ...body, nonce }, { nowMs, isRevoked });
+  if (!authority.ok) return problem(400, formatErrorForResponse(authority.error), { reason: authority.error.code });
   if (authority.value.fingerprint === state.claim.get()?.fingerprint) {
     return problem(409, "this node obeys that CA already; nothing was changed", { reason: "same-ca" });
   }
@@ -64,7 +64,7 @@ async function handleRotateCa({
     });
   }
   const text = withOperatorCa(currentText, authority.value.pem);
-  if (!text.ok) return problem(409, sentence(text.error), { reason: text.error.code });
+  if (!text.ok) return problem(409, formatErrorForResponse(text.error), { reason: text.error.code });
   const outcome = await services.apply.apply({
     text: text.value,
     ownPatch: false,
@@ -73,5 +73,5 @@ async function handleRotateCa({
     isConfirmedByConnection: true,
     requester,
   });
-  return outcome.kind === "answer" ? json(200, outcome.answer) : refusalOf(outcome);
+  return outcome.kind === "answer" ? jsonResponse(200, outcome.answer) : problemFromRefusal(outcome);
 }

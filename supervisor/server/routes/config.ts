@@ -1,31 +1,37 @@
 import { z } from "zod";
 
-import { CONFIRM_WITHIN, parseConfirmWithin } from "../../../apply/confirmation.ts";
+import { CONFIRM_WITHIN_RANGE, parseConfirmWithin } from "../../../apply/confirmation.ts";
 import { documentJsonSchema } from "../../../config/json-schema.ts";
 import { parseIp } from "../../../config/ip.ts";
-import { ANY_TIME } from "../../../config/load.ts";
-import { withBlocks } from "../../../config/with-blocks.ts";
+import { ALREADY_APPLIED_TIME } from "../../../config/load.ts";
+import { mergeSharedBlocks } from "../../../config/with-blocks.ts";
 import { K0S_MANIFESTS } from "../../../k0s/paths.ts";
 import { type Finding, hasErrors } from "../../../lib/core/finding.ts";
 import { MAX_SECRET_BYTES } from "../../../config/secret-files.ts";
-import { last } from "../../../lib/core/last.ts";
-import { includesRole } from "../../../lib/core/operator-role.ts";
+import { createLastValueCache } from "../../../lib/core/last.ts";
+import { roleSatisfies } from "../../../lib/core/operator-role.ts";
 import { err, ok, type Result } from "../../../lib/core/result.ts";
 import type { Baseline, StoredDocument } from "../../../state/model.ts";
-import type { State } from "../../../state/open.ts";
-import { nameOf } from "../../../state/requester.ts";
+import type { NodeStateStore } from "../../../state/open.ts";
+import { describeRequester } from "../../../state/requester.ts";
 import type { ApplyAnswer, ConfigAnswer, ConfigReason, ConfigStatusAnswer, PreviousAnswer } from "../../../api/wire.ts";
-import { oneAtATime } from "../one-at-a-time.ts";
-import { acceptDocument } from "../accept-document.ts";
-import { auditTogether } from "../audit-together.ts";
-import { isHeld, jsonWithEtag, tagsIn } from "../etag.ts";
-import type { Answer } from "../outgoing.ts";
-import { json, problem, Problem, refusalOf, sentence } from "../problem.ts";
-import { refuseLockOut } from "../reach.ts";
-import type { Reply } from "../reply.ts";
+import { serializeChange } from "../one-at-a-time.ts";
+import { acceptFirstBootDocument } from "../accept-document.ts";
+import { addAuditRowBatched } from "../audit-together.ts";
+import { matchesIfNoneMatch, jsonWithEtag, parseEntityTags } from "../etag.ts";
+import type { SuccessResponse } from "../outgoing.ts";
+import { jsonResponse, problem, Problem, problemFromRefusal, formatErrorForResponse } from "../problem.ts";
+import { refuseIfCallerLockedOut } from "../reach.ts";
+import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
-import { DOCUMENT_BODY_BYTES, withBody } from "../route.ts";
-import { applyWithSecrets, missingIn, refuseSecrets, secretsSchema, takeSecrets } from "../secrets.ts";
+import { MAX_DOCUMENT_BODY_BYTES, defineRouteWithBody } from "../route.ts";
+import {
+  applyWithSecrets,
+  findMissingSecretsForApply,
+  refuseInvalidSecrets,
+  requestSecretsSchema,
+  storeSecretsWithoutDocument,
+} from "../secrets.ts";
 import type { ApiServices } from "../services.ts";
 
 const applySchema = z.strictObject({
@@ -55,20 +61,21 @@ const applySchema = z.strictObject({
     .string()
     .optional()
     .meta({
-      description: `taken back once it is made, unless the operation is confirmed in this time: ${CONFIRM_WITHIN.words}`,
+      description: `taken back once it is made, unless the operation is confirmed in this time: ${CONFIRM_WITHIN_RANGE.words}`,
     }),
   acknowledge: z.boolean().optional().meta({ description: "own what the patch overrides" }),
-  secrets: secretsSchema.optional(),
+  secrets: requestSecretsSchema.optional(),
 });
 type ApplyConfigRequest = z.output<typeof applySchema>;
 
 /** Returns the ETag of a baseline. It changes with each recorded baseline, even if the document is the same. */
-export const etagOf = (baseline: Baseline): string => `"${baseline.document.id}-${baseline.inputHash.slice(0, 16)}"`;
+export const baselineEtag = (baseline: Baseline): string =>
+  `"${baseline.document.id}-${baseline.inputHash.slice(0, 16)}"`;
 
 /** Returns the ETag of GET /v1/config. Before bootstrap, it identifies the last document submitted. */
-function currentEtag({ baseline, documents }: State): string | undefined {
+function currentEtag({ baseline, documents }: NodeStateStore): string | undefined {
   const recorded = baseline.get();
-  if (recorded !== undefined) return etagOf(recorded);
+  if (recorded !== undefined) return baselineEtag(recorded);
   const latest = documents.latest();
   return latest === undefined ? undefined : `"${latest.id}"`;
 }
@@ -83,7 +90,7 @@ const redactedEtag = (etag: string): string => `${etag.slice(0, -1)}-redacted"`;
 function checkPreconditions({ services, header }: RouteContext<ApplyConfigRequest>): Problem | undefined {
   const etag = currentEtag(services.state);
   const currentTags = etag === undefined ? [] : [etag, redactedEtag(etag)];
-  const ifMatchTags = tagsIn(header("if-match") ?? "*");
+  const ifMatchTags = parseEntityTags(header("if-match") ?? "*");
   if (ifMatchTags.length === 0) {
     const error = "If-Match holds no ETag; give one as the node gave it, its double quotes included; nothing was done";
     return problem(400, error, { reason: "invalid-header" });
@@ -91,7 +98,7 @@ function checkPreconditions({ services, header }: RouteContext<ApplyConfigReques
   if (!ifMatchTags.some((tag) => tag === "*" || currentTags.includes(tag))) {
     return problem(412, "somebody applied in between; look at the plan again", { reason: "changed-in-between" });
   }
-  if (!currentTags.some((tag) => isHeld(header, tag))) return undefined;
+  if (!currentTags.some((tag) => matchesIfNoneMatch(header, tag))) return undefined;
   return problem(412, "the node has a document that If-None-Match rules out; nothing was done", {
     reason: "has-document",
   });
@@ -135,7 +142,7 @@ export const CONFIG_ROUTES: readonly Route[] = [
     needsNoState: true,
     run: () => jsonWithEtag(documentJsonSchema()),
   },
-  withBody({
+  defineRouteWithBody({
     id: "applyConfig",
     method: "POST",
     path: "/v1/config",
@@ -145,7 +152,7 @@ export const CONFIG_ROUTES: readonly Route[] = [
     hasEtag: true,
     query: [{ name: "dryRun", type: "boolean", description: "true: only plan" }],
     schema: applySchema,
-    limitBytes: DOCUMENT_BODY_BYTES,
+    limitBytes: MAX_DOCUMENT_BODY_BYTES,
     run: handleApplyConfig,
   }),
 ];
@@ -161,45 +168,56 @@ function createConfigResponses({ state, config }: ApiServices) {
     at: new Date(stored.atMs).toISOString(),
     etag,
   };
-  let [whole, redacted]: (Answer<200, ConfigAnswer> | undefined)[] = [];
+  let [whole, redacted]: (SuccessResponse<200, ConfigAnswer> | undefined)[] = [];
   return {
     etag,
-    whole: () => (whole ??= json(200, response, { etag })),
+    whole: () => (whole ??= jsonResponse(200, response, { etag })),
     redacted: () =>
-      (redacted ??= json(200, { ...response, document: config.redact(stored.text) }, { etag: redactedEtag(etag) })),
+      (redacted ??= jsonResponse(
+        200,
+        { ...response, document: config.redact(stored.text) },
+        { etag: redactedEtag(etag) },
+      )),
   };
 }
 
 const cachedConfigResponses = new WeakMap<
   ApiServices,
-  ReturnType<typeof last<ReturnType<typeof createConfigResponses>>>
+  ReturnType<typeof createLastValueCache<ReturnType<typeof createConfigResponses>>>
 >();
 
-async function handleGetConfig({ services, role, requester, header }: RouteContext): Promise<Reply<"getConfig">> {
-  const responses = cachedConfigResponses.getOrInsertComputed(services, last)(services.state.revision(), () =>
-    createConfigResponses(services),
+async function handleGetConfig({ services, role, requester, header }: RouteContext): Promise<RouteResult<"getConfig">> {
+  const responses = cachedConfigResponses.getOrInsertComputed(services, createLastValueCache)(
+    services.state.revision(),
+    () => createConfigResponses(services),
   );
   if (responses === undefined) {
     return problem(404, "this node has no document yet; give it one with `cctl apply`", { reason: "unconfigured" });
   }
-  if (!includesRole(role, "admin")) return responses.redacted();
+  if (!roleSatisfies(role, "admin")) return responses.redacted();
   // The document holds secrets, so the audit records who read it.
-  if (!isHeld(header, responses.etag)) {
+  if (!matchesIfNoneMatch(header, responses.etag)) {
     const atMs = services.host.clock.nowMs();
-    await auditTogether(services.state, { atMs, requester, route: "GET /v1/config", status: 200, outcome: "done" });
+    await addAuditRowBatched(services.state, {
+      atMs,
+      requester,
+      route: "GET /v1/config",
+      status: 200,
+      outcome: "done",
+    });
   }
   return responses.whole();
 }
 
-async function handleGetConfigStatus({ services, role }: RouteContext): Promise<Reply<"getConfigStatus">> {
+async function handleGetConfigStatus({ services, role }: RouteContext): Promise<RouteResult<"getConfigStatus">> {
   const baseline = services.state.baseline.get();
   const { state, reasons } = await services.status.config();
   const response: ConfigStatusAnswer = {
     state,
-    reasons: includesRole(role, "admin") ? reasons : reasons.map(withoutPrivateDiff),
-    ...(baseline === undefined ? {} : { etag: etagOf(baseline) }),
+    reasons: roleSatisfies(role, "admin") ? reasons : reasons.map(withoutPrivateDiff),
+    ...(baseline === undefined ? {} : { etag: baselineEtag(baseline) }),
   };
-  return json(200, response);
+  return jsonResponse(200, response);
 }
 
 /**
@@ -216,7 +234,7 @@ function withoutPrivateDiff(reason: ConfigReason): ConfigReason {
  * Returns the newest document that is older than the running one and differs from it. Applying the previous document
  * twice therefore restores the current one.
  */
-function handleGetPreviousConfig({ services, requester }: RouteContext): Reply<"getPreviousConfig"> {
+function handleGetPreviousConfig({ services, requester }: RouteContext): RouteResult<"getPreviousConfig"> {
   const { state, host } = services;
   const running = state.baseline.get()?.document;
   const stored = state.documents.list().find(
@@ -225,7 +243,7 @@ function handleGetPreviousConfig({ services, requester }: RouteContext): Reply<"
       id < running.id &&
       sha256 !== running.sha256 &&
       // A document without a role dates from before bootstrap and cannot be restored.
-      services.config.parse(text, ANY_TIME).document?.role !== undefined,
+      services.config.parse(text, ALREADY_APPLIED_TIME).document?.role !== undefined,
   );
   if (stored === undefined) {
     return problem(404, "this node keeps no document from before the one it runs", { reason: "no-previous" });
@@ -234,25 +252,34 @@ function handleGetPreviousConfig({ services, requester }: RouteContext): Reply<"
   state.audit.add({ atMs, requester, route: "GET /v1/config/previous", status: 200, outcome: "done" });
   const { text, sha256 } = stored;
   const at = new Date(stored.atMs).toISOString();
-  return json(200, { document: text, sha256, at, by: nameOf(stored.requester) } satisfies PreviousAnswer);
+  return jsonResponse(200, {
+    document: text,
+    sha256,
+    at,
+    by: describeRequester(stored.requester),
+  } satisfies PreviousAnswer);
 }
 
-async function handleApplyConfig(context: RouteContext<ApplyConfigRequest>): Promise<Reply<"applyConfig">> {
+async function handleApplyConfig(context: RouteContext<ApplyConfigRequest>): Promise<RouteResult<"applyConfig">> {
   const { services, body, requester, isDryRun } = context;
   const { confirmWithin } = body;
   const confirmWithinMs = confirmWithin === undefined ? undefined : parseConfirmWithin(confirmWithin);
   if (confirmWithin !== undefined && confirmWithinMs === undefined) {
-    return problem(400, `confirmWithin: ${JSON.stringify(confirmWithin.slice(0, 40))} is not ${CONFIRM_WITHIN.words}`, {
-      reason: "invalid-body",
-    });
+    return problem(
+      400,
+      `confirmWithin: ${JSON.stringify(confirmWithin.slice(0, 40))} is not ${CONFIRM_WITHIN_RANGE.words}`,
+      {
+        reason: "invalid-body",
+      },
+    );
   }
   const { secrets = {} } = body;
-  const refusedSecrets = refuseSecrets(secrets);
+  const refusedSecrets = refuseInvalidSecrets(secrets);
   if (refusedSecrets !== undefined) return refusedSecrets;
   if (!isDryRun && Object.keys(secrets).length > 0) context.note(`secrets: ${Object.keys(secrets).join(", ")}`);
   if (isOnlySecrets(body)) {
-    const result = await oneAtATime(services, () => takeSecrets(services, secrets, isDryRun));
-    return result instanceof Problem ? result : json(200, result);
+    const result = await serializeChange(services, () => storeSecretsWithoutDocument(services, secrets, isDryRun));
+    return result instanceof Problem ? result : jsonResponse(200, result);
   }
   const text = resolveDocumentText(context);
   if (!text.ok) return text.error;
@@ -272,7 +299,7 @@ async function handleApplyConfig(context: RouteContext<ApplyConfigRequest>): Pro
         reason: "no-baseline",
       });
     }
-    return oneAtATime(
+    return serializeChange(
       services,
       async () => checkPreconditions(context) ?? (await acceptBeforeBootstrap(context, text.value, isDryRun)),
     );
@@ -297,13 +324,13 @@ async function handleApplyConfig(context: RouteContext<ApplyConfigRequest>): Pro
     run: () => services.apply.apply(request),
   });
   if (outcome instanceof Problem) return outcome;
-  if (outcome.kind === "refused") return refusalOf(outcome);
+  if (outcome.kind === "refused") return problemFromRefusal(outcome);
   const newBaseline = services.state.baseline.get();
-  const etag = newBaseline === undefined ? undefined : etagOf(newBaseline);
-  const { document } = isDryRun ? services.config.parse(text.value, ANY_TIME) : {};
-  const missing = document === undefined ? {} : await missingIn(services, document, outcome.answer);
+  const etag = newBaseline === undefined ? undefined : baselineEtag(newBaseline);
+  const { document } = isDryRun ? services.config.parse(text.value, ALREADY_APPLIED_TIME) : {};
+  const missing = document === undefined ? {} : await findMissingSecretsForApply(services, document, outcome.answer);
   const response = { ...outcome.answer, ...missing, ...(etag === undefined ? {} : { etag }) };
-  return json(200, response, etag === undefined ? {} : { etag });
+  return jsonResponse(200, response, etag === undefined ? {} : { etag });
 }
 
 const isOnlySecrets = ({ secrets = {}, ...others }: ApplyConfigRequest): boolean =>
@@ -328,10 +355,10 @@ function resolveDocumentText({ services, body }: RouteContext<ApplyConfigRequest
   }
   const { findings } = services.config.parse(blocks);
   if (hasErrors(findings)) return err(invalidDocumentProblem(findings));
-  const composed = withBlocks(currentText, blocks);
+  const composed = mergeSharedBlocks(currentText, blocks);
   if (composed.ok) return composed;
   const { code } = composed.error;
-  return err(problem(code === "blocks" ? 400 : 409, sentence(composed.error), { reason: code }));
+  return err(problem(code === "blocks" ? 400 : 409, formatErrorForResponse(composed.error), { reason: code }));
 }
 
 /**
@@ -342,10 +369,10 @@ async function acceptBeforeBootstrap(
   context: RouteContext<ApplyConfigRequest>,
   text: string,
   isDryRun: boolean,
-): Promise<Reply<"applyConfig">> {
+): Promise<RouteResult<"applyConfig">> {
   const { services, requester } = context;
   const { findings, document } = services.config.parse(text);
-  const lockOut = refuseLockOut(document, context.wire);
+  const lockOut = refuseIfCallerLockedOut(document, context.wire);
   if (lockOut !== undefined) return lockOut;
   const consequence =
     document?.role === undefined
@@ -362,8 +389,11 @@ async function acceptBeforeBootstrap(
   };
   const { secrets = {} } = context.body;
   if (isDryRun)
-    return json(200, { ...response, ...(document === undefined ? {} : await missingIn(services, document)) });
-  const refused = await acceptDocument(services, text, requester, "apply", secrets);
+    return jsonResponse(200, {
+      ...response,
+      ...(document === undefined ? {} : await findMissingSecretsForApply(services, document)),
+    });
+  const refused = await acceptFirstBootDocument(services, text, requester, "apply", secrets);
   const names = Object.keys(secrets);
-  return refused ?? json(200, names.length === 0 ? response : { ...response, secrets: names });
+  return refused ?? jsonResponse(200, names.length === 0 ? response : { ...response, secrets: names });
 }

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
-import { isOver } from "../../../state/model.ts";
+import { isOperationFinished } from "../../../state/model.ts";
 import type { Operation } from "../../../state/model.ts";
 import type { FakeApi } from "../../../test/support/fake-api.ts";
-import { fakeApi, operator } from "../../../test/support/fake-api.ts";
+import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { type FakeKube, fakeKube } from "../../../test/support/fake-kube.ts";
 import { recordBaseline } from "../../../test/support/in-service.ts";
 
@@ -21,7 +21,7 @@ async function controller(
 async function waitForOperation(api: FakeApi, id: unknown): Promise<Operation> {
   for (;;) {
     const operation = api.state.operations.get(String(id));
-    if (operation !== undefined && isOver(operation.phase)) return operation;
+    if (operation !== undefined && isOperationFinished(operation.phase)) return operation;
     await Bun.sleep(1);
   }
 }
@@ -29,7 +29,7 @@ async function waitForOperation(api: FakeApi, id: unknown): Promise<Operation> {
 describe("POST /v1/lifecycle/cordon", () => {
   test("cordons the controller itself by default, annotates who did it, and undo removes both", async () => {
     const { api, kube } = await controller();
-    const as = operator("operator");
+    const as = operatorCaller("operator");
     const response = await api.call("POST", "/v1/lifecycle/cordon", { as, json: {} });
     expect([response.status, response.json]).toEqual([200, { node: "n1", cordoned: true, changed: true }]);
     expect(kube.nodes.get("n1")).toMatchObject({
@@ -78,7 +78,7 @@ describe("POST /v1/lifecycle/cordon", () => {
   test("refuses the readonly role and a node that is not in service", async () => {
     const { api } = await controller();
     for (const verb of ["cordon", "drain"]) {
-      const as = operator("readonly");
+      const as = operatorCaller("readonly");
       expect((await api.call("POST", `/v1/lifecycle/${verb}`, { as, json: {} })).status).toBe(403);
       const bare = await (await fakeApi()).call("POST", `/v1/lifecycle/${verb}`, { json: {} });
       expect([bare.status, bare.json["reason"]]).toEqual([409, "not-in-service"]);
@@ -90,7 +90,10 @@ describe("POST /v1/lifecycle/drain", () => {
   test("cordons and evicts as an operation with steps", async () => {
     const { api, kube } = await controller();
     kube.pods = [{ ...WEB }];
-    const response = await api.call("POST", "/v1/lifecycle/drain", { as: operator("operator"), json: { node: "w1" } });
+    const response = await api.call("POST", "/v1/lifecycle/drain", {
+      as: operatorCaller("operator"),
+      json: { node: "w1" },
+    });
     expect([response.status, response.json["draining"]]).toEqual([202, "w1"]);
     const operation = await waitForOperation(api, response.json["operation"]);
     expect([operation.kind, operation.phase]).toEqual(["drain", "succeeded"]);

@@ -1,18 +1,18 @@
 /** Routes that cordon or drain a cluster node through one of the controllers. */
 import { z } from "zod";
-import { readNodes, setCordon } from "../../../k0s/nodes/drain.ts";
+import { readClusterNodes, setNodeCordon } from "../../../k0s/nodes/drain.ts";
 import type { ClusterNode } from "../../../k0s/nodes/model.ts";
-import { FOR_UPGRADE } from "../../../k0s/nodes/parse.ts";
+import { UPGRADE_CORDON_SUFFIX } from "../../../k0s/nodes/parse.ts";
 import { err, ok, type Result } from "../../../lib/core/result.ts";
-import { nameOf } from "../../../state/requester.ts";
-import { beginDrain } from "../../operations/drain.ts";
+import { describeRequester } from "../../../state/requester.ts";
+import { startDrainOperation } from "../../operations/drain.ts";
 import type { CordonAnswer, DrainAnswer } from "../../../api/wire.ts";
-import { onController } from "../controller.ts";
-import { isTrue } from "../paging.ts";
-import { json, problem, type Problem, sentence } from "../problem.ts";
-import type { Reply } from "../reply.ts";
+import { requireController } from "../controller.ts";
+import { isQueryFlagSet } from "../paging.ts";
+import { jsonResponse, problem, type Problem, formatErrorForResponse } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
-import { SMALL_BODY_BYTES, withBody } from "../route.ts";
+import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 
 const nodeSchema = z.strictObject({
   node: z
@@ -24,7 +24,7 @@ const nodeSchema = z.strictObject({
 type NodeRouteContext = RouteContext<z.output<typeof nodeSchema>>;
 
 export const CORDON_ROUTES: readonly Route[] = [
-  withBody({
+  defineRouteWithBody({
     id: "cordon",
     method: "POST",
     path: "/v1/lifecycle/cordon",
@@ -36,10 +36,10 @@ export const CORDON_ROUTES: readonly Route[] = [
       { name: "upgrade", type: "boolean", description: "true: note that it is for an upgrade, whose end undoes it" },
     ],
     schema: nodeSchema,
-    limitBytes: SMALL_BODY_BYTES,
+    limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleCordon,
   }),
-  withBody({
+  defineRouteWithBody({
     id: "drain",
     method: "POST",
     path: "/v1/lifecycle/drain",
@@ -47,7 +47,7 @@ export const CORDON_ROUTES: readonly Route[] = [
     summary: "on a controller: cordon a node and have its pods go elsewhere; never forced",
     refuses: { 404: "the cluster has no such node" },
     schema: nodeSchema,
-    limitBytes: SMALL_BODY_BYTES,
+    limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleDrain,
   }),
 ];
@@ -58,7 +58,7 @@ interface TargetNode {
 }
 
 async function findTargetNode({ services, body }: NodeRouteContext): Promise<Result<TargetNode, Problem>> {
-  const controller = onController(services);
+  const controller = requireController(services);
   if (!controller.ok) return controller;
   const { document, baseline } = controller.value;
   if (body.node === undefined && document.role === "controller") {
@@ -69,22 +69,22 @@ async function findTargetNode({ services, body }: NodeRouteContext): Promise<Res
     );
   }
   const name = body.node ?? baseline.hostname.toLowerCase();
-  const all = await readNodes(services.host);
-  if (!all.ok) return err(problem(503, sentence(all.error), { reason: all.error.code }));
+  const all = await readClusterNodes(services.host);
+  if (!all.ok) return err(problem(503, formatErrorForResponse(all.error), { reason: all.error.code }));
   const node = all.value.find((one) => one.name === name);
   if (node !== undefined) return ok({ node, all: all.value });
   const names = all.value.map((one) => one.name).join(", ");
   return err(problem(404, `the cluster has no node ${name}; it has ${names}`, { reason: "unknown-node" }));
 }
 
-async function handleCordon(context: NodeRouteContext): Promise<Reply<"cordon">> {
+async function handleCordon(context: NodeRouteContext): Promise<RouteResult<"cordon">> {
   const target = await findTargetNode(context);
   if (!target.ok) return target.error;
   const { node } = target.value;
   const { services, requester, query, note } = context;
-  const isUndo = isTrue(query.get("undo"));
+  const isUndo = isQueryFlagSet(query.get("undo"));
   if (node.isCordoned !== isUndo) {
-    return json(200, { node: node.name, cordoned: node.isCordoned, changed: false } satisfies CordonAnswer);
+    return jsonResponse(200, { node: node.name, cordoned: node.isCordoned, changed: false } satisfies CordonAnswer);
   }
   if (isUndo && !node.isOurs) {
     return problem(
@@ -93,14 +93,14 @@ async function handleCordon(context: NodeRouteContext): Promise<Reply<"cordon">>
       { reason: "not-ours" },
     );
   }
-  const by = `${nameOf(requester)}${isTrue(query.get("upgrade")) ? FOR_UPGRADE : ""}`;
-  const result = await setCordon(services.host, node.name, isUndo ? undefined : by);
-  if (!result.ok) return problem(503, sentence(result.error), { reason: result.error.code });
+  const by = `${describeRequester(requester)}${isQueryFlagSet(query.get("upgrade")) ? UPGRADE_CORDON_SUFFIX : ""}`;
+  const result = await setNodeCordon(services.host, node.name, isUndo ? undefined : by);
+  if (!result.ok) return problem(503, formatErrorForResponse(result.error), { reason: result.error.code });
   note(`${node.name} ${isUndo ? "uncordoned" : "cordoned"}`);
-  return json(200, { node: node.name, cordoned: !isUndo, changed: true } satisfies CordonAnswer);
+  return jsonResponse(200, { node: node.name, cordoned: !isUndo, changed: true } satisfies CordonAnswer);
 }
 
-async function handleDrain(context: NodeRouteContext): Promise<Reply<"drain">> {
+async function handleDrain(context: NodeRouteContext): Promise<RouteResult<"drain">> {
   const target = await findTargetNode(context);
   if (!target.ok) return target.error;
   const { node, all } = target.value;
@@ -110,7 +110,7 @@ async function handleDrain(context: NodeRouteContext): Promise<Reply<"drain">> {
       reason: "nowhere-to-go",
     });
   }
-  const started = beginDrain(services, node, requester);
+  const started = startDrainOperation(services, node, requester);
   if (started.kind === "busy") {
     return problem(409, started.message, {
       reason: "busy",
@@ -120,5 +120,5 @@ async function handleDrain(context: NodeRouteContext): Promise<Reply<"drain">> {
   // This rejects only if the database is gone or was closed during shutdown. The next daemon closes the operation.
   started.ended.catch((thrown: unknown) => void process.stderr.write(`drain: ${String(thrown)}\n`));
   note(`${node.name} drained by operation ${started.operation}`);
-  return json(202, { draining: node.name, operation: started.operation } satisfies DrainAnswer);
+  return jsonResponse(202, { draining: node.name, operation: started.operation } satisfies DrainAnswer);
 }

@@ -1,13 +1,13 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import type { ReplacePlan } from "../../../provision/storage/replace-plan.ts";
+import type { DiskReplacementPlan } from "../../../provision/storage/replace-plan.ts";
 import { err, ok } from "../../../lib/core/result.ts";
-import { fakeApi, operator } from "../../../test/support/fake-api.ts";
+import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import type { ApiServices } from "../services.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const plan: ReplacePlan = {
+const plan: DiskReplacementPlan = {
   findings: [],
   steps: [
     {
@@ -82,6 +82,6 @@ describe("POST /v1/disks/replace", () => {
     const { call } = await fakeApi(fakeDiskService());
     expect((await call("POST", "/v1/disks/replace", { json: { ...body, force: true } })).status).toBe(400);
     expect((await call("POST", "/v1/disks/replace?dryRun=maybe", { json: body })).status).toBe(400);
-    expect((await call("POST", "/v1/disks/replace", { json: body, as: operator("operator") })).status).toBe(403);
+    expect((await call("POST", "/v1/disks/replace", { json: body, as: operatorCaller("operator") })).status).toBe(403);
   });
 });

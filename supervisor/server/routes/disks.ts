@@ -1,13 +1,13 @@
 import { z } from "zod";
 
 import { hasErrors } from "../../../lib/core/finding.ts";
-import { inTheWay } from "../../../state/model.ts";
-import { beginAgreed } from "../agreed-plan.ts";
-import { json, problem, refusalOf, sentence } from "../problem.ts";
-import type { Reply } from "../reply.ts";
+import { formatOperationBusyMessage } from "../../../state/model.ts";
+import { startIfPlanConfirmed } from "../agreed-plan.ts";
+import { jsonResponse, problem, problemFromRefusal, formatErrorForResponse } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
-import { DOCUMENT_BODY_BYTES, SMALL_BODY_BYTES, withBody } from "../route.ts";
-import { answerOf } from "../../operations/disk-add/look.ts";
+import { MAX_DOCUMENT_BODY_BYTES, MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
+import { toAddStorageResponse } from "../../operations/disk-add/look.ts";
 import type { ReplaceAnswer } from "../../../api/wire.ts";
 
 const replaceSchema = z.strictObject({
@@ -25,7 +25,7 @@ const addSchema = z.strictObject({
 });
 
 export const DISK_ROUTES: readonly Route[] = [
-  withBody({
+  defineRouteWithBody({
     id: "replaceDisk",
     method: "POST",
     path: "/v1/disks/replace",
@@ -33,10 +33,10 @@ export const DISK_ROUTES: readonly Route[] = [
     summary: "put one disk in the place of another in an array",
     query: [{ name: "dryRun", type: "boolean", description: "true: only plan" }],
     schema: replaceSchema,
-    limitBytes: SMALL_BODY_BYTES,
+    limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleReplaceDisk,
   }),
-  withBody({
+  defineRouteWithBody({
     id: "addStorage",
     method: "POST",
     path: "/v1/disks/add",
@@ -44,7 +44,7 @@ export const DISK_ROUTES: readonly Route[] = [
     summary: "add the new disks, arrays and volumes of a document to a node in service",
     query: [{ name: "dryRun", type: "boolean", description: "true: only plan" }],
     schema: addSchema,
-    limitBytes: DOCUMENT_BODY_BYTES,
+    limitBytes: MAX_DOCUMENT_BODY_BYTES,
     run: handleAddStorage,
   }),
 ];
@@ -54,11 +54,11 @@ async function handleReplaceDisk({
   body,
   isDryRun,
   requester,
-}: RouteContext<ReplaceDiskRequest>): Promise<Reply<"replaceDisk">> {
+}: RouteContext<ReplaceDiskRequest>): Promise<RouteResult<"replaceDisk">> {
   const request = { array: body.array, old: body.old, new: body.new, isWipeAllowed: body.wipe === true };
   const planned = await services.disks.plan(request);
   if (!planned.ok)
-    return problem(planned.error.code === "no-baseline" ? 409 : 503, sentence(planned.error), {
+    return problem(planned.error.code === "no-baseline" ? 409 : 503, formatErrorForResponse(planned.error), {
       reason: planned.error.code,
     });
   const { findings, steps } = planned.value;
@@ -72,14 +72,14 @@ async function handleReplaceDisk({
     steps: steps.map(({ id, title }) => ({ id, title })),
     warnings: findings,
   };
-  if (isDryRun) return json(200, answer);
+  if (isDryRun) return jsonResponse(200, answer);
   const started = services.disks.begin(request, planned.value, requester);
   if (started.kind === "busy")
     return problem(409, started.message, {
       reason: "busy",
       operation: started.operation,
     });
-  return json(202, { ...answer, status: "replacing", operation: started.operation } satisfies ReplaceAnswer);
+  return jsonResponse(202, { ...answer, status: "replacing", operation: started.operation } satisfies ReplaceAnswer);
 }
 
 async function handleAddStorage({
@@ -87,16 +87,17 @@ async function handleAddStorage({
   body,
   isDryRun,
   requester,
-}: RouteContext<z.output<typeof addSchema>>): Promise<Reply<"addStorage">> {
+}: RouteContext<z.output<typeof addSchema>>): Promise<RouteResult<"addStorage">> {
   const { diskAdditions } = services;
   if (diskAdditions === undefined)
     return problem(409, "storage is added only to a node that runs from its own disk", { reason: "not-a-node" });
   // A running operation may have left its disks half set up, which would distort the plan.
   const running = services.state.operations.running();
-  if (running !== undefined) return problem(409, inTheWay(running), { reason: "busy", operation: running.id });
+  if (running !== undefined)
+    return problem(409, formatOperationBusyMessage(running), { reason: "busy", operation: running.id });
   const planned = await diskAdditions.plan({ text: body.document, isOwnLost: body.wipeOwn === true });
-  if (planned.kind === "refused") return refusalOf(planned);
-  const answer = answerOf(planned);
-  if (isDryRun) return json(200, answer);
-  return beginAgreed(answer, body.confirmation, "adding", () => diskAdditions.begin(planned, requester));
+  if (planned.kind === "refused") return problemFromRefusal(planned);
+  const answer = toAddStorageResponse(planned);
+  if (isDryRun) return jsonResponse(200, answer);
+  return startIfPlanConfirmed(answer, body.confirmation, "adding", () => diskAdditions.begin(planned, requester));
 }

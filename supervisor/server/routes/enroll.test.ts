@@ -1,13 +1,13 @@
 import { beforeAll, describe, expect, test } from "bun:test";
 
 import { realRandom } from "../../../lib/host/random.ts";
-import { issueClient, mintAuthority } from "../../../lib/pki/issue.ts";
+import { issueClientCertificate, createOperatorCa } from "../../../lib/pki/issue.ts";
 import { fingerprintOfPem } from "../../../lib/pki/fingerprint.ts";
-import type { FakeApi, FakeAnswer } from "../../../test/support/fake-api.ts";
-import { fakeApi, fakeCode } from "../../../test/support/fake-api.ts";
-import { consentOf } from "../../node/own-consent.ts";
-import { isReKeyed, reKey } from "../../node/re-key.ts";
-import { openEnrolment } from "../enrolment.ts";
+import type { FakeApi, FakeApiResponse } from "../../../test/support/fake-api.ts";
+import { fakeApi, readFakeClaimCode } from "../../../test/support/fake-api.ts";
+import { readWipeOwnConsent } from "../../node/own-consent.ts";
+import { isAwaitingClaimAfterReKey, unpinOperatorCa } from "../../node/re-key.ts";
+import { openEnrollment } from "../enrolment.ts";
 
 const NOW = Date.UTC(2026, 0, 1);
 let operatorCA = "";
@@ -15,17 +15,18 @@ let otherCA = "";
 let clientPem = "";
 let caKey = "";
 beforeAll(async () => {
-  const ca = await mintAuthority({ commonName: "ops", nowMs: NOW, random: realRandom });
+  const ca = await createOperatorCa({ commonName: "ops", nowMs: NOW, random: realRandom });
   operatorCA = ca.certificate;
   caKey = ca.privateKey;
-  otherCA = (await mintAuthority({ commonName: "ops", nowMs: NOW, random: realRandom })).certificate;
-  clientPem = (await issueClient({ authority: ca, name: "a", role: "admin", nowMs: NOW, random: realRandom }))
-    .certificate;
+  otherCA = (await createOperatorCa({ commonName: "ops", nowMs: NOW, random: realRandom })).certificate;
+  clientPem = (
+    await issueClientCertificate({ authority: ca, name: "a", role: "admin", nowMs: NOW, random: realRandom })
+  ).certificate;
 });
 
-const enroll = (api: FakeApi, json: object): Promise<FakeAnswer> =>
+const enroll = (api: FakeApi, json: object): Promise<FakeApiResponse> =>
   api.call("POST", "/v1/enroll", { as: { kind: "unclaimed" }, json });
-const statusAndReason = async (response: Promise<FakeAnswer>): Promise<readonly unknown[]> => {
+const statusAndReason = async (response: Promise<FakeApiResponse>): Promise<readonly unknown[]> => {
   const { status, json } = await response;
   return [status, json["reason"]];
 };
@@ -36,13 +37,13 @@ const expectUnclaimed = ({ state, fake }: FakeApi): void => {
 
 test("stores the claim code in /run with mode 0600, as eight unambiguous characters", async () => {
   const { fake } = await fakeApi();
-  expect(fakeCode(fake)).toMatch(/^[0-9A-HJKMNP-TV-Z]{4}-[0-9A-HJKMNP-TV-Z]{4}$/);
+  expect(readFakeClaimCode(fake)).toMatch(/^[0-9A-HJKMNP-TV-Z]{4}-[0-9A-HJKMNP-TV-Z]{4}$/);
   expect(fake.node("/run/corium/enrolment.json")?.mode).toBe(0o600);
 });
 
 test("the right code and a CA claim the node once, remove the code and start bootstrap", async () => {
   const api = await fakeApi();
-  const code = fakeCode(api.fake).toLowerCase().replace("-", " - ");
+  const code = readFakeClaimCode(api.fake).toLowerCase().replace("-", " - ");
   const response = await enroll(api, { code, operatorCA });
   expect([response.status, response.json]).toEqual([
     200,
@@ -54,26 +55,26 @@ test("the right code and a CA claim the node once, remove the code and start boo
   expect(await statusAndReason(enroll(api, { code, operatorCA: otherCA }))).toEqual([409, "claimed"]);
   const log = JSON.stringify([api.state.audit.last(), api.state.events.last()]);
   expect(log).toContain("claimed");
-  expect(log).not.toContain(fakeCode(api.fake) === "" ? code : "");
+  expect(log).not.toContain(readFakeClaimCode(api.fake) === "" ? code : "");
 });
 
 test("records --wipe-own consent only for a successful claim that includes it", async () => {
   const api = await fakeApi();
   await enroll(api, { code: "WRONG", operatorCA, wipeOwn: true });
-  await enroll(api, { code: fakeCode(api.fake), operatorCA: "no CA", wipeOwn: true });
-  expect(consentOf(api.state)).toBeUndefined();
-  const code = fakeCode(api.fake);
+  await enroll(api, { code: readFakeClaimCode(api.fake), operatorCA: "no CA", wipeOwn: true });
+  expect(readWipeOwnConsent(api.state)).toBeUndefined();
+  const code = readFakeClaimCode(api.fake);
   expect((await enroll(api, { code, operatorCA, wipeOwn: true })).status).toBe(200);
-  expect(consentOf(api.state)).toMatchObject({ by: "who claimed it from 192.0.2.1" });
-  expect(consentOf(api.state)?.disks).toBeUndefined();
+  expect(readWipeOwnConsent(api.state)).toMatchObject({ by: "who claimed it from 192.0.2.1" });
+  expect(readWipeOwnConsent(api.state)?.disks).toBeUndefined();
   const second = await fakeApi();
-  await enroll(second, { code: fakeCode(second.fake), operatorCA });
-  expect(consentOf(second.state)).toBeUndefined();
+  await enroll(second, { code: readFakeClaimCode(second.fake), operatorCA });
+  expect(readWipeOwnConsent(second.state)).toBeUndefined();
 });
 
 test("accepts exactly one of two concurrent claims", async () => {
   const api = await fakeApi();
-  const code = fakeCode(api.fake);
+  const code = readFakeClaimCode(api.fake);
   const responses = await Promise.all([enroll(api, { code, operatorCA }), enroll(api, { code, operatorCA: otherCA })]);
   expect(responses.map(({ status }) => status).toSorted((a, b) => a - b)).toEqual([200, 409]);
   const winner = responses.find(({ status }) => status === 200)?.json["operatorCA"];
@@ -82,7 +83,7 @@ test("accepts exactly one of two concurrent claims", async () => {
 
 test("keeps only the document of the claim that wins a race", async () => {
   const api = await fakeApi();
-  const code = fakeCode(api.fake);
+  const code = readFakeClaimCode(api.fake);
   const documents = ["role: single\ncluster: {name: first}\n", "role: single\ncluster: {name: second}\n"];
   const responses = await Promise.all(
     documents.map((document, at) => enroll(api, { code, operatorCA: at === 0 ? operatorCA : otherCA, document })),
@@ -96,7 +97,7 @@ test("keeps only the document of the claim that wins a race", async () => {
 describe("the throttle", () => {
   test("allows five wrong codes, then one attempt per ten seconds for all callers, and never locks out", async () => {
     const api = await fakeApi();
-    const code = fakeCode(api.fake);
+    const code = readFakeClaimCode(api.fake);
     // A script that omits the code must not use up the attempts of someone who has it.
     for (let at = 0; at < 9; at += 1)
       expect(await statusAndReason(enroll(api, { operatorCA }))).toEqual([401, "no-code"]);
@@ -112,17 +113,17 @@ describe("the throttle", () => {
 
   test("keeps the code and the attempt count across a daemon restart, but not across a reboot", async () => {
     const api = await fakeApi();
-    const code = fakeCode(api.fake);
+    const code = readFakeClaimCode(api.fake);
     for (let at = 0; at < 5; at += 1) await enroll(api, { code: "x", operatorCA });
-    const again = await openEnrolment(api.fake, "/run/corium/enrolment.json", "SHA256:server");
+    const again = await openEnrollment(api.fake, "/run/corium/enrolment.json", "SHA256:server");
     if (!again.ok) throw new Error(again.error.message);
-    expect(fakeCode(api.fake)).toBe(code);
+    expect(readFakeClaimCode(api.fake)).toBe(code);
     expect((await again.value.attempt(code)).kind).toBe("throttled");
     api.fake.boot();
-    const rebooted = await openEnrolment(api.fake, "/run/corium/enrolment.json", "SHA256:server");
+    const rebooted = await openEnrollment(api.fake, "/run/corium/enrolment.json", "SHA256:server");
     if (!rebooted.ok) throw new Error(rebooted.error.message);
-    expect(fakeCode(api.fake)).not.toBe(code);
-    expect((await rebooted.value.attempt(fakeCode(api.fake))).kind).toBe("right");
+    expect(readFakeClaimCode(api.fake)).not.toBe(code);
+    expect((await rebooted.value.attempt(readFakeClaimCode(api.fake))).kind).toBe("right");
   });
 
   test("counts concurrent attempts individually", async () => {
@@ -140,7 +141,7 @@ test("checks the code before validating the rest of the body", async () => {
     "wrong-code",
   ]);
   expect(await statusAndReason(enroll(api, { operatorCA: 7 }))).toEqual([401, "no-code"]);
-  expect(await statusAndReason(enroll(api, { code: fakeCode(api.fake), operatorCA, extra: 1 }))).toEqual([
+  expect(await statusAndReason(enroll(api, { code: readFakeClaimCode(api.fake), operatorCA, extra: 1 }))).toEqual([
     400,
     "invalid-body",
   ]);
@@ -149,7 +150,7 @@ test("checks the code before validating the rest of the body", async () => {
 
 test("rejects a non-CA certificate, a private key and an expired CA, and stays unclaimed", async () => {
   const api = await fakeApi();
-  const code = fakeCode(api.fake);
+  const code = readFakeClaimCode(api.fake);
   expect(await statusAndReason(enroll(api, { code, operatorCA: clientPem }))).toEqual([400, "ca-not-ca"]);
   expect(await statusAndReason(enroll(api, { code, operatorCA: operatorCA + caKey }))).toEqual([400, "ca-private-key"]);
   api.fake.setNow(NOW + 11 * 366 * 86_400_000);
@@ -160,7 +161,7 @@ test("rejects a non-CA certificate, a private key and an expired CA, and stays u
 describe("a document sent with the claim", () => {
   test("is validated first, and an invalid one leaves the node unclaimed", async () => {
     const api = await fakeApi();
-    const code = fakeCode(api.fake);
+    const code = readFakeClaimCode(api.fake);
     const bad = await enroll(api, { code, operatorCA, document: "role: king\n" });
     expect([bad.status, bad.json["reason"]]).toEqual([400, "invalid-document"]);
     expectUnclaimed(api);
@@ -171,7 +172,7 @@ describe("a document sent with the claim", () => {
 
   test("must not name a different CA than the claim", async () => {
     const api = await fakeApi();
-    const code = fakeCode(api.fake);
+    const code = readFakeClaimCode(api.fake);
     const documentWithCa = (pem: string): string =>
       `role: single\napi:\n  operatorCA: |\n${pem
         .trim()
@@ -188,7 +189,7 @@ describe("a document sent with the claim", () => {
 
   test("is written before the claim, so a power loss cannot leave a claim without its document", async () => {
     const api = await fakeApi();
-    const code = fakeCode(api.fake);
+    const code = readFakeClaimCode(api.fake);
     api.fake.dieAt(2, "before");
     await enroll(api, { code, operatorCA, document: "role: single\n" });
     expectUnclaimed(api);
@@ -197,7 +198,7 @@ describe("a document sent with the claim", () => {
 
 test("requires acknowledgement to claim a node that would bootstrap immediately", async () => {
   const api = await fakeApi();
-  const code = fakeCode(api.fake);
+  const code = readFakeClaimCode(api.fake);
   api.own = { kind: "found", text: "role: single\nnode: {name: n7}\ncluster: {name: shop}\n", origin: "config.yaml" };
   const refused = await enroll(api, { code, operatorCA });
   expect([refused.status, refused.json["reason"]]).toEqual([409, "would-bootstrap"]);
@@ -208,7 +209,7 @@ test("requires acknowledgement to claim a node that would bootstrap immediately"
 
 test("refuses to claim a cluster member over the network", async () => {
   const api = await fakeApi();
-  const code = fakeCode(api.fake);
+  const code = readFakeClaimCode(api.fake);
   const document = api.state.documents.add({
     text: "role: single\n",
     atMs: 1,
@@ -233,7 +234,7 @@ test("refuses to claim a cluster member over the network", async () => {
 
 test("lets a node that was re-keyed at its console be claimed by code again, and changes nothing else", async () => {
   const api = await fakeApi();
-  const code = fakeCode(api.fake);
+  const code = readFakeClaimCode(api.fake);
   const document = api.state.documents.add({
     text: "role: single\n",
     atMs: 1,
@@ -254,7 +255,7 @@ test("lets a node that was re-keyed at its console be claimed by code again, and
   };
   api.state.baseline.set(baseline);
   api.state.claim.record({ operatorCA: otherCA, fingerprint: "SHA256:lost", atMs: 1, by: "document" });
-  expect(reKey(api.state, 2).ok).toBe(true);
+  expect(unpinOperatorCa(api.state, 2).ok).toBe(true);
   api.own = { kind: "found", text: "role: single\n", origin: "x" };
   expect(await statusAndReason(enroll(api, { code: "WRONG", operatorCA }))).toEqual([401, "wrong-code"]);
   for (const more of [{ document: "role: worker\n" }, { wipeOwn: true }]) {
@@ -263,14 +264,14 @@ test("lets a node that was re-keyed at its console be claimed by code again, and
   expectUnclaimed(api);
   expect((await enroll(api, { code, operatorCA })).status).toBe(200);
   expect(api.state.claim.get()?.fingerprint).toBe(fingerprintOfPem(operatorCA) ?? "");
-  expect([isReKeyed(api.state), api.pokes.count]).toEqual([false, 0]);
+  expect([isAwaitingClaimAfterReKey(api.state), api.pokes.count]).toEqual([false, 0]);
   expect(api.state.baseline.get()).toEqual(baseline);
   expect(await statusAndReason(enroll(api, { code, operatorCA: otherCA }))).toEqual([409, "claimed"]);
 });
 
 test("refuses a claim once k0s has been started, and a claim with a document while bootstrap runs", async () => {
   const api = await fakeApi();
-  const code = fakeCode(api.fake);
+  const code = readFakeClaimCode(api.fake);
   api.bootstrap = "running";
   expect(await statusAndReason(enroll(api, { code, operatorCA, document: "role: single\n" }))).toEqual([409, "busy"]);
   const started = api.state.operations.begin({
@@ -295,7 +296,7 @@ describe("a power loss at any host call", () => {
     for (; ; calls += 1) {
       for (const when of ["before", "after"] as const) {
         const api = await fakeApi();
-        const code = fakeCode(api.fake);
+        const code = readFakeClaimCode(api.fake);
         api.fake.dieAt(calls, when);
         const response = await enroll(api, { code, operatorCA, document: "role: single\n" });
         api.fake.boot();
@@ -315,7 +316,7 @@ describe("a power loss at any host call", () => {
 test("in insecure mode, needs and shows no code, and records the claim as insecure", async () => {
   const api = await fakeApi();
   await api.enrolment.setInsecure(true);
-  expect(fakeCode(api.fake)).toBe("");
+  expect(readFakeClaimCode(api.fake)).toBe("");
   expect((await enroll(api, { operatorCA })).status).toBe(200);
   expect(api.state.claim.get()?.by).toBe("insecure");
   expect(api.state.events.last()[0]?.severity).toBe("warning");

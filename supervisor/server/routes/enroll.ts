@@ -7,30 +7,30 @@ import type { Document } from "../../../config/document.ts";
 import { hasErrors } from "../../../lib/core/finding.ts";
 import type { Result } from "../../../lib/core/result.ts";
 import { err, ok } from "../../../lib/core/result.ts";
-import type { Authority } from "../../../lib/pki/authority.ts";
-import { checkAuthority } from "../../../lib/pki/authority.ts";
+import type { OperatorCa } from "../../../lib/pki/authority.ts";
+import { validateNewOperatorCa } from "../../../lib/pki/authority.ts";
 import { storeSecrets } from "../../../provision/machine/store-secrets.ts";
 import type { Requester } from "../../../state/model.ts";
-import { nameOf } from "../../../state/requester.ts";
-import { giveConsent } from "../../node/own-consent.ts";
-import { isReKeyed } from "../../node/re-key.ts";
-import type { Asked } from "../asked.ts";
-import { checkBody, readJsonBody } from "../body.ts";
-import { takeClaimersTime, TIME_HEADER } from "../clock.ts";
+import { describeRequester } from "../../../state/requester.ts";
+import { recordWipeOwnConsent } from "../../node/own-consent.ts";
+import { isAwaitingClaimAfterReKey } from "../../node/re-key.ts";
+import type { RequestHead } from "../asked.ts";
+import { validateBody, readJsonBody } from "../body.ts";
+import { setClockFromEnrollingClient, CLIENT_TIME_HEADER } from "../clock.ts";
 import type { EnrollAnswer } from "../../../api/wire.ts";
-import type { Enrolment } from "../enrolment.ts";
-import type { Wire } from "../http-server.ts";
-import { oneAtATime } from "../one-at-a-time.ts";
-import { json, problem, type Problem, sentence } from "../problem.ts";
-import { refuseLockOut } from "../reach.ts";
-import { refuseSecrets, secretsSchema } from "../secrets.ts";
-import type { Reply } from "../reply.ts";
-import { DOCUMENT_BODY_BYTES } from "../route.ts";
+import type { Enrollment } from "../enrolment.ts";
+import type { RequestContext } from "../http-server.ts";
+import { serializeChange } from "../one-at-a-time.ts";
+import { jsonResponse, problem, type Problem, formatErrorForResponse } from "../problem.ts";
+import { refuseIfCallerLockedOut } from "../reach.ts";
+import { refuseInvalidSecrets, requestSecretsSchema } from "../secrets.ts";
+import type { RouteResult } from "../reply.ts";
+import { MAX_DOCUMENT_BODY_BYTES } from "../route.ts";
 import type { ApiServices } from "../services.ts";
 
 export const ENROLL_PATH = "/v1/enroll";
 
-export const CLAIMED = problem(
+export const ALREADY_CLAIMED_PROBLEM = problem(
   409,
   "this node is claimed already; if that was you and the answer was lost, `cctl trust ADDR` makes it known again",
   { reason: "claimed" },
@@ -45,7 +45,7 @@ export const enrollSchema = z.strictObject({
   acknowledge: z.boolean().optional(),
   /** Consents once to wiping data that this node itself created, wherever its document says wipe. */
   wipeOwn: z.boolean().optional(),
-  secrets: secretsSchema.optional(),
+  secrets: requestSecretsSchema.optional(),
 });
 type EnrollRequest = z.output<typeof enrollSchema>;
 
@@ -53,39 +53,43 @@ type EnrollRequest = z.output<typeof enrollSchema>;
 const AUDITED_WRONG_CODES = 100;
 const wrongCodeCounts = new WeakMap<ApiServices, number>();
 
-export async function enroll(services: ApiServices, request: Asked, wire: Wire): Promise<Reply<"enroll">> {
+export async function handleEnroll(
+  services: ApiServices,
+  request: RequestHead,
+  wire: RequestContext,
+): Promise<RouteResult<"enroll">> {
   const { state, enrolment } = services;
   if (services.stateProblem !== undefined) {
-    return problem(503, sentence(services.stateProblem), { reason: services.stateProblem.code });
+    return problem(503, formatErrorForResponse(services.stateProblem), { reason: services.stateProblem.code });
   }
   const refusal = refuseIfClaimed(state);
   if (refusal !== undefined) return refusal;
   if (enrolment === undefined) return problem(409, "this node can't be claimed now", { reason: "not-claimable" });
 
-  const rawBody = await readJsonBody(request, wire, DOCUMENT_BODY_BYTES);
+  const rawBody = await readJsonBody(request, wire, MAX_DOCUMENT_BODY_BYTES);
   if (!rawBody.ok) return rawBody.error;
   const refused = await checkCode(services, enrolment, rawBody.value, wire);
   if (refused !== undefined) return refused;
-  const checked = checkBody(enrollSchema, rawBody.value);
+  const checked = validateBody(enrollSchema, rawBody.value);
   if (!checked.ok) return checked.error;
   const body = checked.value as EnrollRequest;
   // Check again under the lock: another claim may have won, and the loser's document must not be written.
-  return oneAtATime(services, async () => {
+  return serializeChange(services, async () => {
     const lateRefusal = refuseIfClaimed(state);
     if (lateRefusal !== undefined) return lateRefusal;
     // Set the clock first, because the validity of the CA and the document depends on it.
-    const time = request.header(TIME_HEADER);
+    const time = request.header(CLIENT_TIME_HEADER);
     if (time !== undefined && !hasReliedOnClock(state)) {
-      await takeClaimersTime(services, time, `who claims it from ${wire.address}`);
+      await setClockFromEnrollingClient(services, time, `who claims it from ${wire.address}`);
     }
     return claimNode(services, enrolment, body, wire);
   });
 }
 
 function refuseIfClaimed(state: ApiServices["state"]): Problem | undefined {
-  if (state.claim.get() !== undefined) return CLAIMED;
+  if (state.claim.get() !== undefined) return ALREADY_CLAIMED_PROBLEM;
   // Invariant 2: a cluster member cannot be claimed over the network unless it was re-keyed at its console.
-  if (!isClusterMember(state) || isReKeyed(state)) return undefined;
+  if (!isClusterMember(state) || isAwaitingClaimAfterReKey(state)) return undefined;
   return problem(409, "this node is in service and can't be claimed any more; use its console, or reset it", {
     reason: "in-service",
   });
@@ -94,9 +98,9 @@ function refuseIfClaimed(state: ApiServices["state"]): Problem | undefined {
 /** Checks the claim code. This must happen before anything else in the body is validated. */
 async function checkCode(
   services: ApiServices,
-  enrolment: Enrolment,
+  enrolment: Enrollment,
   body: unknown,
-  wire: Wire,
+  wire: RequestContext,
 ): Promise<Problem | undefined> {
   if (enrolment.isInsecure()) return undefined;
   const parsed = codeSchema.safeParse(body);
@@ -138,13 +142,13 @@ const hasReliedOnClock = (state: ApiServices["state"]): boolean =>
 
 async function claimNode(
   services: ApiServices,
-  enrolment: Enrolment,
+  enrolment: Enrollment,
   body: EnrollRequest,
-  wire: Wire,
-): Promise<Reply<"enroll">> {
+  wire: RequestContext,
+): Promise<RouteResult<"enroll">> {
   const { state, host } = services;
   const nowMs = host.clock.nowMs();
-  const authority = checkAuthority(body.operatorCA, Math.max(nowMs, state.meta.timeFloorMs()));
+  const authority = validateNewOperatorCa(body.operatorCA, Math.max(nowMs, state.meta.timeFloorMs()));
   if (!authority.ok) {
     const { code, message, hint } = authority.error;
     const finding = {
@@ -154,7 +158,7 @@ async function claimNode(
       message,
       ...(hint === undefined ? {} : { hint }),
     };
-    return problem(400, sentence(authority.error), { reason: code, problems: [finding] });
+    return problem(400, formatErrorForResponse(authority.error), { reason: code, problems: [finding] });
   }
   if (body.document !== undefined && (await services.bootstrap.settled()) === "running") {
     return problem(
@@ -169,23 +173,23 @@ async function claimNode(
       reason: "in-service",
     });
   }
-  const refusedSecrets = refuseSecrets(body.secrets);
+  const refusedSecrets = refuseInvalidSecrets(body.secrets);
   if (refusedSecrets !== undefined) return refusedSecrets;
   const ownDocumentRefusal = isReclaimed ? undefined : await checkOwnDocument(services, body);
   if (ownDocumentRefusal !== undefined) return ownDocumentRefusal;
   const sentDocument = checkSentDocument(services, body, authority.value);
   if (!sentDocument.ok) return sentDocument.error;
-  const lockOut = refuseLockOut(sentDocument.value, wire);
+  const lockOut = refuseIfCallerLockedOut(sentDocument.value, wire);
   if (lockOut !== undefined) return lockOut;
 
   const { pem, fingerprint } = authority.value;
   const requester: Requester = { kind: "operator", name: "", role: "admin", fingerprint, address: wire.address };
   // Store the secrets before the document, so that whoever reads the document finds them.
   const stored = await storeSecrets(host, body.secrets ?? {});
-  if (!stored.ok) return problem(503, sentence(stored.error), { reason: "not-written" });
+  if (!stored.ok) return problem(503, formatErrorForResponse(stored.error), { reason: "not-written" });
   if (body.document !== undefined) {
     const written = await host.files.write(services.paths.config, body.document, { mode: 0o600 });
-    if (!written.ok) return problem(503, sentence(written.error), { reason: "not-written" });
+    if (!written.ok) return problem(503, formatErrorForResponse(written.error), { reason: "not-written" });
   }
   const isInsecure = enrolment.isInsecure();
   const recorded = state.transaction(() => {
@@ -197,7 +201,7 @@ async function claimNode(
     });
     if (!claimed.ok) return claimed;
     state.meta.remove("re-keyed");
-    if (body.wipeOwn === true) giveConsent(state, { atMs: nowMs, by: nameOf(requester) });
+    if (body.wipeOwn === true) recordWipeOwnConsent(state, { atMs: nowMs, by: describeRequester(requester) });
     if (body.document !== undefined) {
       state.documents.add({ text: body.document, atMs: nowMs, requester, origin: "enroll" });
     }
@@ -209,7 +213,7 @@ async function claimNode(
     });
     return claimed;
   });
-  if (!recorded.ok) return CLAIMED;
+  if (!recorded.ok) return ALREADY_CLAIMED_PROBLEM;
   auditEnrollment(services, requester, 200, isInsecure ? "claimed-insecurely" : "claimed");
   // The claim holds even if these steps fail: the code is useless now, and bootstrap checks again at every boot.
   await enrolment.close();
@@ -220,7 +224,7 @@ async function claimNode(
     operatorCA: fingerprint,
     ...(operation === undefined ? {} : { operation }),
   };
-  return json(200, response);
+  return jsonResponse(200, response);
 }
 
 /** Requires acknowledgement if the node would bootstrap from its own document as soon as it is claimed. */
@@ -241,7 +245,7 @@ async function checkOwnDocument(services: ApiServices, body: EnrollRequest): Pro
 function checkSentDocument(
   services: ApiServices,
   body: EnrollRequest,
-  authority: Authority,
+  authority: OperatorCa,
 ): Result<Document | undefined, Problem> {
   if (body.document === undefined) return ok(undefined);
   const { findings, document } = services.config.parse(body.document);
@@ -255,7 +259,7 @@ function checkSentDocument(
   }
   const inline = document.api?.operatorCA;
   if (inline === undefined) return ok(document);
-  const other = checkAuthority(inline, services.host.clock.nowMs());
+  const other = validateNewOperatorCa(inline, services.host.clock.nowMs());
   if (other.ok && other.value.fingerprint === authority.fingerprint) return ok(document);
   return err(
     problem(400, "the document names another operator CA than the one that claims; send the same one, or none", {
@@ -267,7 +271,7 @@ function checkSentDocument(
   );
 }
 
-const anonymousRequester = (wire: Wire): Requester => ({
+const anonymousRequester = (wire: RequestContext): Requester => ({
   kind: "operator",
   name: "",
   role: "readonly",

@@ -1,12 +1,12 @@
 import type { StreamMark } from "../../../api/wire.ts";
-import type { Found } from "../../../lib/core/found.ts";
+import type { LogBatch } from "../../../lib/core/found.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
 import type { AuditRecord, EventRecord } from "../../../state/model.ts";
-import { HEARTBEAT_QUERY, streamOf } from "../ndjson.ts";
-import type { Answer } from "../outgoing.ts";
-import { isTrue, invalidQuery, readCount } from "../paging.ts";
+import { HEARTBEAT_QUERY_PARAMETER, ndjsonResponse } from "../ndjson.ts";
+import type { SuccessResponse } from "../outgoing.ts";
+import { isQueryFlagSet, invalidQueryError, readCountParameter } from "../paging.ts";
 import type { Route, RouteContext } from "../route.ts";
-import { parseSince } from "../since.ts";
+import { parseSinceParameter } from "../since.ts";
 import type { Problem } from "../problem.ts";
 
 const POLL_MS = 500;
@@ -22,7 +22,7 @@ const QUERY: NonNullable<Route["query"]> = [
     description: `at most 1 to ${MAX_LIMIT}; without since and after the newest, by default ${PAGE_SIZE}`,
   },
   { name: "follow", type: "boolean", description: "true: go on as more comes" },
-  HEARTBEAT_QUERY,
+  HEARTBEAT_QUERY_PARAMETER,
 ];
 
 export const EVENT_ROUTES: readonly Route[] = [
@@ -63,32 +63,33 @@ const isSeq = (text: string | null): boolean => /^\d{1,15}$/.test(text ?? "");
 
 function parseRecordQuery({ query, services }: RouteContext): Result<RecordQuery, Problem> {
   const [since, after] = [query.get("since"), query.get("after")];
-  const fromMs = since === null ? undefined : parseSince(since, services.host.clock.nowMs());
+  const fromMs = since === null ? undefined : parseSinceParameter(since, services.host.clock.nowMs());
   if (since !== null && !isSeq(since) && fromMs === undefined) {
-    return invalidQuery("since is a sequence number, an age like 15m, or a time like 2026-05-01T10:00:00Z");
+    return invalidQueryError("since is a sequence number, an age like 15m, or a time like 2026-05-01T10:00:00Z");
   }
-  if (after !== null && !isSeq(after)) return invalidQuery("after is the seq of the last line that was read, or 0");
-  const limit = readCount(query, "limit", MAX_LIMIT);
+  if (after !== null && !isSeq(after))
+    return invalidQueryError("after is the seq of the last line that was read, or 0");
+  const limit = readCountParameter(query, "limit", MAX_LIMIT);
   if (!limit.ok) return limit;
   const seq = Math.max(Number(after), isSeq(since) ? Number(since) : 0);
   return ok({
     after: since === null && after === null ? undefined : seq,
     fromMs,
     limit: limit.value,
-    isFollowing: isTrue(query.get("follow")),
+    isFollowing: isQueryFlagSet(query.get("follow")),
   });
 }
 
 function streamRecords<T extends EventRecord | AuditRecord>(
   context: RouteContext,
   log: RecordLog<T>,
-): Answer<"lines", T | StreamMark> | Problem {
+): SuccessResponse<"lines", T | StreamMark> | Problem {
   const options = parseRecordQuery(context);
   if (!options.ok) return options.error;
   const { after, limit } = options.value;
   // Read the first page before sending the 200, so that an unreadable database gives a 503.
   const first = after === undefined ? log.last(limit ?? PAGE_SIZE) : log.since(after, PAGE_SIZE);
-  return streamOf(context, readPages(context, log, options.value, first));
+  return ndjsonResponse(context, readPages(context, log, options.value, first));
 }
 
 /** Filters by time row by row, because timestamps are out of order after the clock has been set back. */
@@ -97,7 +98,7 @@ async function* readPages<T extends EventRecord | AuditRecord>(
   log: RecordLog<T>,
   { after, fromMs = 0, limit = Infinity, isFollowing }: RecordQuery,
   first: readonly T[],
-): AsyncGenerator<Found<T>> {
+): AsyncGenerator<LogBatch<T>> {
   let seq = after ?? 0;
   let remaining = after === undefined && isFollowing ? Infinity : limit;
   for (let page = first; ; page = log.since(seq, PAGE_SIZE)) {

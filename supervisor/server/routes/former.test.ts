@@ -6,16 +6,16 @@ import { describe, expect, test } from "bun:test";
 import { fail } from "../../../lib/core/app-error.ts";
 import { nodePaths } from "../../../lib/core/paths.ts";
 import { ok } from "../../../lib/core/result.ts";
-import { memoryState } from "../../../state/open.ts";
-import { dateRestore, recordRestored } from "../../../state/restored.ts";
-import { beginRun } from "../../../state/runner.ts";
-import { documentReader } from "../../node/known-document.ts";
-import { greetPeers } from "../../restore/greet.ts";
-import { GREETING_PATH } from "../../restore/greeting.ts";
-import { peersPath, stoodDownPath } from "../../restore/stand-down.ts";
-import { peersWatcher } from "../../watches/peers-watch.ts";
-import { standDownWatcher } from "../../restore/fence-watch.ts";
-import { type FakeApi, fakeApi, operator } from "../../../test/support/fake-api.ts";
+import { createInMemoryState } from "../../../state/open.ts";
+import { recordRestoreTime, writeRestoreRecord } from "../../../state/restored.ts";
+import { beginOperation } from "../../../state/runner.ts";
+import { createCurrentDocumentReader } from "../../node/known-document.ts";
+import { checkPeersForRestore } from "../../restore/greet.ts";
+import { RESTORE_PEER_CHECK_PATH } from "../../restore/greeting.ts";
+import { peerControllersFilePath, fenceFilePath } from "../../restore/stand-down.ts";
+import { createControllerAddressWatcher } from "../../watches/peers-watch.ts";
+import { createFenceWatcher } from "../../restore/fence-watch.ts";
+import { type FakeApi, fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { fakeHost } from "../../../test/support/fake-host.ts";
 import { recordBaseline } from "../../../test/support/in-service.ts";
 
@@ -61,21 +61,21 @@ function createNetwork() {
           : ok({ status: response.status, body: Buffer.from(response.text), url });
       },
     });
-    const state = memoryState();
+    const state = createInMemoryState();
     recordBaseline(state, text, { hostname: `c${index}` });
     state.meta.set("in-service-at-ms", String(sinceMs));
-    const ports = { host, state, paths, say: () => {}, document: () => documentReader(state)()?.document };
-    const watch = standDownWatcher(ports);
+    const ports = { host, state, paths, say: () => {}, document: () => createCurrentDocumentReader(state)()?.document };
+    const watch = createFenceWatcher(ports);
     const api = await fakeApi({ host, state, standDown: watch });
     on.set(addressOf(index), api);
-    await peersWatcher(ports).round();
+    await createControllerAddressWatcher(ports).round();
     return {
       ...ports,
       api,
       etcd,
       watch,
-      boot: () => greetPeers(ports),
-      isHeld: () => host.node(stoodDownPath(paths)) !== undefined,
+      boot: () => checkPeersForRestore(ports),
+      isHeld: () => host.node(fenceFilePath(paths)) !== undefined,
     };
   }
 
@@ -83,8 +83,8 @@ function createNetwork() {
     const node = await machine(index, { text });
     const former = [1, 2, 3].filter((n) => n !== index).map((n) => ({ name: `c${n}`, address: addressOf(n) }));
     const datastore = text.includes("single") ? "sqlite" : "etcd";
-    recordRestored(node.state.meta, { datastore, controllers: [], former, backupAtMs: BACKED_UP });
-    dateRestore(node.state.meta, atMs);
+    writeRestoreRecord(node.state.meta, { datastore, controllers: [], former, backupAtMs: BACKED_UP });
+    recordRestoreTime(node.state.meta, atMs);
     node.etcd.members = [index];
     return node;
   }
@@ -138,7 +138,7 @@ describe("a stale controller", () => {
     // The stale controller's clock is behind the time of the restore.
     const [stale, restored] = [await machine(2), await restoredOn(1, Date.UTC(2100, 0))];
     const overrule = async (role: "admin" | "operator") =>
-      (await stale.api.call("POST", "/v1/restore/overrule", { as: operator(role) })).status;
+      (await stale.api.call("POST", "/v1/restore/overrule", { as: operatorCaller(role) })).status;
     expect(await overrule("admin")).toBe(409);
     for (const each of [restored, stale]) await each.watch.round();
     expect([await overrule("operator"), stale.isHeld(), await overrule("admin")]).toEqual([403, true, 202]);
@@ -152,10 +152,10 @@ describe("a stale controller", () => {
     const { machine, restoredOn } = createNetwork();
     const stale = await machine(1, { text: "role: single\n" });
     await stale.watch.round();
-    expect([stale.host.node(peersPath(paths)), stale.host.calls.filter((call) => /^(exec|http)/.test(call))]).toEqual([
-      undefined,
-      [],
-    ]);
+    expect([
+      stale.host.node(peerControllersFilePath(paths)),
+      stale.host.calls.filter((call) => /^(exec|http)/.test(call)),
+    ]).toEqual([undefined, []]);
     await (await restoredOn(4, RESTORED, "role: single\n")).watch.round();
     expect(stale.isHeld()).toBe(true);
   });
@@ -179,10 +179,10 @@ describe("no controller is fenced", () => {
     const target = await machine(5);
     const tamperedMessages = [JSON.parse(order.replace("c2", "c5")) as unknown, { text: "{}", mac: "" }, {}, null];
     for (const json of tamperedMessages)
-      expect((await target.api.call("POST", GREETING_PATH, { as: UNAUTHENTICATED, json })).status).toBe(401);
+      expect((await target.api.call("POST", RESTORE_PEER_CHECK_PATH, { as: UNAUTHENTICATED, json })).status).toBe(401);
     const sameName = await machine(2, { key: "another CA's key" });
     expect(
-      (await sameName.api.call("POST", GREETING_PATH, { as: UNAUTHENTICATED, text: order, json: {} })).status,
+      (await sameName.api.call("POST", RESTORE_PEER_CHECK_PATH, { as: UNAUTHENTICATED, text: order, json: {} })).status,
     ).toBe(401);
     expect([...others, target, sameName].filter((each) => each.isHeld())).toEqual([]);
   });
@@ -202,7 +202,7 @@ describe("no controller is fenced", () => {
     }
     for (const { json } of sent) {
       for (const each of [rejoined, restored])
-        await each.api.call("POST", GREETING_PATH, { as: UNAUTHENTICATED, json });
+        await each.api.call("POST", RESTORE_PEER_CHECK_PATH, { as: UNAUTHENTICATED, json });
     }
     expect([stale, rejoined, restored].map((each) => each.isHeld())).toEqual([true, false, false]);
   });
@@ -219,7 +219,7 @@ describe("no controller is fenced", () => {
   test("while it is being restored itself", async () => {
     const { machine, restoredOn } = createNetwork();
     const second = await machine(2);
-    beginRun({ ...second, version: "1" }, "restore", { kind: "local" });
+    beginOperation({ ...second, version: "1" }, "restore", { kind: "local" });
     await (await restoredOn(1)).watch.round();
     expect(second.isHeld()).toBe(false);
   });

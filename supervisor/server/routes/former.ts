@@ -2,17 +2,17 @@
  * Routes for controllers whose data predates a restore: the peer message that fences them, and the operator's request
  * to unfence one.
  */
-import { nameOf } from "../../../state/requester.ts";
-import { GREETING_BYTES } from "../../restore/greeting.ts";
-import type { Asked } from "../asked.ts";
+import { describeRequester } from "../../../state/requester.ts";
+import { MAX_PEER_MESSAGE_BYTES } from "../../restore/greeting.ts";
+import type { RequestHead } from "../asked.ts";
 import { readJsonBody } from "../body.ts";
-import type { Wire } from "../http-server.ts";
-import { json, problem, sentence } from "../problem.ts";
-import type { Reply } from "../reply.ts";
+import type { RequestContext } from "../http-server.ts";
+import { jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import type { ApiServices } from "../services.ts";
 
-export const FORMER_ROUTES: readonly Route[] = [
+export const UNFENCE_CONTROLLER_ROUTES: readonly Route[] = [
   {
     id: "overruleRestore",
     method: "POST",
@@ -27,17 +27,23 @@ export const FORMER_ROUTES: readonly Route[] = [
  * Handles a restore check from another node, which has no operator certificate. Every failure gets the same response,
  * so that an unknown caller learns nothing.
  */
-export async function greeting({ standDown }: ApiServices, request: Asked, wire: Wire): Promise<Reply<"greet">> {
-  const body = await readJsonBody(request, wire, GREETING_BYTES);
+export async function handlePeerGreeting(
+  { standDown }: ApiServices,
+  request: RequestHead,
+  wire: RequestContext,
+): Promise<RouteResult<"greet">> {
+  const body = await readJsonBody(request, wire, MAX_PEER_MESSAGE_BYTES);
   if (!body.ok) return body.error;
   const reply = await standDown?.answer(body.value);
-  return reply === undefined ? problem(401, "not authorised", { reason: "not-greeted" }) : json(200, reply);
+  return reply === undefined ? problem(401, "not authorised", { reason: "not-greeted" }) : jsonResponse(200, reply);
 }
 
-async function handleUnfence({ services, requester }: RouteContext): Promise<Reply<"overruleRestore">> {
+async function handleUnfence({ services, requester }: RouteContext): Promise<RouteResult<"overruleRestore">> {
   if (services.standDown === undefined) return problem(409, "this is no node in service", { reason: "not-stood-down" });
-  const result = await services.standDown.overrule(nameOf(requester));
-  if (result.ok) return json(202, { starting: true });
+  const result = await services.standDown.overrule(describeRequester(requester));
+  if (result.ok) return jsonResponse(202, { starting: true });
   const reason = result.error.code;
-  return problem(["not-stood-down", "busy"].includes(reason) ? 409 : 503, sentence(result.error), { reason });
+  return problem(["not-stood-down", "busy"].includes(reason) ? 409 : 503, formatErrorForResponse(result.error), {
+    reason,
+  });
 }

@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { realRandom } from "../../../lib/host/random.ts";
-import { mintAuthority } from "../../../lib/pki/issue.ts";
-import { isOver } from "../../../state/model.ts";
-import { type FakeApi, fakeApi, operator } from "../../../test/support/fake-api.ts";
+import { createOperatorCa } from "../../../lib/pki/issue.ts";
+import { isOperationFinished } from "../../../state/model.ts";
+import { type FakeApi, fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { fakeK0s } from "../../../test/support/fake-k0s.ts";
 import { recordBaseline } from "../../../test/support/in-service.ts";
 
@@ -31,7 +31,7 @@ afterEach(() => expect(api.state.operations.running()).toBeUndefined());
 describe("POST /v1/handover", () => {
   test("works on a controller whose document has an expired operator CA", async () => {
     const nowMs = Date.UTC(2026, 0, 1);
-    const { certificate } = await mintAuthority({ commonName: "ops", nowMs, random: realRandom });
+    const { certificate } = await createOperatorCa({ commonName: "ops", nowMs, random: realRandom });
     await createNode(`${DOCUMENT}api:\n  operatorCA: |\n    ${certificate.trim().replaceAll("\n", "\n    ")}\n`);
     api.fake.setNow(Date.UTC(2040, 0, 1));
     const dry = await api.call("POST", "/v1/handover?dryRun=true", { json: {} });
@@ -47,12 +47,12 @@ describe("POST /v1/handover", () => {
     ]);
     expect([api.state.operations.list(), api.fake.text(FILE)]).toEqual([[], "a"]);
 
-    const response = await api.call("POST", "/v1/handover", { as: operator("admin"), json: {} });
+    const response = await api.call("POST", "/v1/handover", { as: operatorCaller("admin"), json: {} });
     expect([response.status, response.json["status"]]).toEqual([202, "handing-over"]);
     const id = String(response.json["operation"]);
     for (;;) {
       const operation = api.state.operations.get(id);
-      if (operation !== undefined && isOver(operation.phase)) break;
+      if (operation !== undefined && isOperationFinished(operation.phase)) break;
       await Bun.sleep(1);
     }
     expect(api.state.operations.get(id)).toMatchObject({ phase: "succeeded", requester: { kind: "operator" } });
@@ -75,7 +75,7 @@ describe("POST /v1/handover", () => {
 
   test("requires the admin role, a valid query and an empty body", async () => {
     await createNode(DOCUMENT);
-    expect((await api.call("POST", "/v1/handover", { as: operator("operator"), json: {} })).status).toBe(403);
+    expect((await api.call("POST", "/v1/handover", { as: operatorCaller("operator"), json: {} })).status).toBe(403);
     expect((await api.call("POST", "/v1/handover?dryRun=maybe", { json: {} })).status).toBe(400);
     expect((await api.call("POST", "/v1/handover", { json: { stack: "cni" } })).status).toBe(400);
     expect(api.fake.text(FILE)).toBe("a");

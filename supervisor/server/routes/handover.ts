@@ -1,18 +1,18 @@
 import { z } from "zod";
-import { beginHandover, HANDOVER_STEPS } from "../../../apply/handover/hand-over.ts";
+import { startHandover, HANDOVER_STEPS } from "../../../apply/handover/hand-over.ts";
 import { planHandover } from "../../../apply/handover/look.ts";
 import type { HandoverAnswer } from "../../../api/wire.ts";
-import { onController } from "../controller.ts";
-import { json, problem } from "../problem.ts";
-import type { Reply } from "../reply.ts";
+import { requireController } from "../controller.ts";
+import { jsonResponse, problem } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
-import { SMALL_BODY_BYTES, withBody } from "../route.ts";
+import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 
 const handoverSchema = z.strictObject({});
 type HandoverRequest = z.output<typeof handoverSchema>;
 
 export const HANDOVER_ROUTES: readonly Route[] = [
-  withBody({
+  defineRouteWithBody({
     id: "handOver",
     method: "POST",
     path: "/v1/handover",
@@ -20,7 +20,7 @@ export const HANDOVER_ROUTES: readonly Route[] = [
     summary: "on a controller: let go of the bootstrap CNI, which GitOps has; nothing of it is deleted",
     query: [{ name: "dryRun", type: "boolean", description: "true: only plan" }],
     schema: handoverSchema,
-    limitBytes: SMALL_BODY_BYTES,
+    limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleHandover,
   }),
 ];
@@ -29,8 +29,8 @@ async function handleHandover({
   services,
   isDryRun,
   requester,
-}: RouteContext<HandoverRequest>): Promise<Reply<"handOver">> {
-  const controller = onController(services);
+}: RouteContext<HandoverRequest>): Promise<RouteResult<"handOver">> {
+  const controller = requireController(services);
   if (!controller.ok) return controller.error;
   const { host, state, version, config } = services;
   const dependencies = { host, state, version, parse: config.parse };
@@ -41,7 +41,7 @@ async function handleHandover({
   if (planned.kind === "done") {
     const { stack, keptAt } = planned.done;
     const response: HandoverAnswer = { status: "unchanged", stack, keptAt, restarts: [], steps: [], ...controlPlane };
-    return json(200, response);
+    return jsonResponse(200, response);
   }
   const response: HandoverAnswer = {
     status: "planned",
@@ -51,8 +51,8 @@ async function handleHandover({
     steps: HANDOVER_STEPS,
     ...controlPlane,
   };
-  if (isDryRun) return json(200, response);
-  const started = beginHandover(dependencies, planned.plan, requester);
+  if (isDryRun) return jsonResponse(200, response);
+  const started = startHandover(dependencies, planned.plan, requester);
   const { operation } = started;
   if (started.kind === "busy") return problem(409, started.message, { reason: "busy", operation });
   if (started.kind === "changed")
@@ -62,5 +62,5 @@ async function handleHandover({
     });
   // This rejects only if the database is gone or was closed during shutdown. The next daemon closes the operation.
   started.ended.catch((thrown: unknown) => void process.stderr.write(`handover: ${String(thrown)}\n`));
-  return json(202, { ...response, status: "handing-over", operation } satisfies HandoverAnswer);
+  return jsonResponse(202, { ...response, status: "handing-over", operation } satisfies HandoverAnswer);
 }

@@ -3,37 +3,42 @@
  * image as root.
  */
 import { z } from "zod";
-import { isLabel } from "../../../config/names.ts";
+import { isDnsLabel } from "../../../config/names.ts";
 import type { ImageBundleAnswer, ImagesAnswer } from "../../../api/images.ts";
 import { K0S_IMAGES } from "../../../k0s/paths.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
-import { WAITING_IMAGES } from "../../../lib/core/paths.ts";
+import { PENDING_IMAGES_DIRECTORY } from "../../../lib/core/paths.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
-import { bundlesOf, INCOMING, isSameBundle, LARGEST_IMAGES_BYTES } from "../../../provision/images/model.ts";
-import { removeDanglingLinks } from "../../../provision/images/order.ts";
-import { advancePush, type Push, receivePart } from "../../../provision/images/push.ts";
-import { bundlesIn } from "../../../provision/images/store.ts";
-import { readInBatches } from "../body.ts";
-import { runningDocument } from "../controller.ts";
-import { oneAtATime } from "../one-at-a-time.ts";
-import { json, problem, type Problem, sentence } from "../problem.ts";
-import type { Reply } from "../reply.ts";
-import { type Route, type RouteContext, SMALL_BODY_BYTES, withBody } from "../route.ts";
+import {
+  listBundlesToImport,
+  INCOMING_IMAGES_DIRECTORY,
+  isSameBundle,
+  MAX_IMAGE_BUNDLE_BYTES,
+} from "../../../provision/images/model.ts";
+import { removeDanglingBundleLinks } from "../../../provision/images/order.ts";
+import { advanceBundlePush, type ImageBundlePush, writeBundleChunk } from "../../../provision/images/push.ts";
+import { listImageBundles } from "../../../provision/images/store.ts";
+import { readBodyInBatches } from "../body.ts";
+import { readRunningDocument } from "../controller.ts";
+import { serializeChange } from "../one-at-a-time.ts";
+import { jsonResponse, problem, type Problem, formatErrorForResponse } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
+import { type Route, type RouteContext, MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
 
 const offerSchema = z.strictObject({
   sha256: z.string().regex(/^[0-9a-f]{64}$/, "wanted 64 hexadecimal digits in lower case"),
-  sizeBytes: z.int().min(1).max(LARGEST_IMAGES_BYTES),
+  sizeBytes: z.int().min(1).max(MAX_IMAGE_BUNDLE_BYTES),
 });
 const partSchema = offerSchema.extend({ offset: z.int().min(0) });
 
-const toConflict = (error: AppError): Problem => problem(409, sentence(error), { reason: error.code });
+const toConflict = (error: AppError): Problem => problem(409, formatErrorForResponse(error), { reason: error.code });
 
 const requireInstalledNode =
   <B, R>(run: (context: RouteContext<B>) => Promise<R>) =>
   (context: RouteContext<B>): Problem | Promise<R> => {
     const { name } = context.params;
-    if (name !== undefined && !isLabel(name))
+    if (name !== undefined && !isDnsLabel(name))
       return problem(400, "the name of a bundle is of a-z, 0-9 and hyphens, at most 63", { reason: "invalid-name" });
     if (context.services.isInstalled === true) return run(context);
     return problem(409, "this system was not booted from an installed disk, and keeps no image bundles", {
@@ -41,7 +46,7 @@ const requireInstalledNode =
     });
   };
 
-export const IMAGE_ROUTES: readonly Route[] = [
+export const IMAGE_BUNDLE_ROUTES: readonly Route[] = [
   {
     id: "listImages",
     method: "GET",
@@ -53,14 +58,14 @@ export const IMAGE_ROUTES: readonly Route[] = [
       return found.ok ? bundleListResponse(found.value) : toConflict(found.error);
     }),
   },
-  withBody({
+  defineRouteWithBody({
     id: "offerImages",
     method: "POST",
     path: "/v1/images/:name/offer",
     role: "admin",
     summary: "name an image bundle by hash and size; answers how much of it the node has, or that there is no room",
     schema: offerSchema,
-    limitBytes: SMALL_BODY_BYTES,
+    limitBytes: MAX_SMALL_BODY_BYTES,
     run: requireInstalledNode((context) => receiveBundle(context, context.body)),
   }),
   {
@@ -74,17 +79,17 @@ export const IMAGE_ROUTES: readonly Route[] = [
       { name: "sizeBytes", type: "integer", isRequired: true, description: "the size of the whole bundle" },
       { name: "offset", type: "integer", description: "where this part belongs; default 0" },
     ],
-    bytes: `a plain tar of at most ${LARGEST_IMAGES_BYTES} bytes, or a part of it`,
+    bytes: `a plain tar of at most ${MAX_IMAGE_BUNDLE_BYTES} bytes, or a part of it`,
     run: requireInstalledNode(async (context) => {
       const { query } = context;
       const [sizeBytes, offset] = ["sizeBytes", "offset"].map((name) => Number(query.get(name)));
       const part = partSchema.safeParse({ sha256: query.get("sha256"), sizeBytes, offset }).data;
       if (part !== undefined && part.offset < part.sizeBytes) return receiveBundle(context, part);
-      const wanted = `sha256 in lower case, sizeBytes from 1 to ${LARGEST_IMAGES_BYTES}, and an offset below that`;
+      const wanted = `sha256 in lower case, sizeBytes from 1 to ${MAX_IMAGE_BUNDLE_BYTES}, and an offset below that`;
       return problem(400, `wanted ${wanted}`, { reason: "invalid-query" });
     }),
   },
-  withBody({
+  defineRouteWithBody({
     id: "removeImages",
     method: "POST",
     path: "/v1/images/:name/remove",
@@ -92,7 +97,7 @@ export const IMAGE_ROUTES: readonly Route[] = [
     summary: "remove the image bundles of this name that the document does not name",
     refuses: { 404: "the node has no such bundle" },
     schema: z.strictObject({}),
-    limitBytes: SMALL_BODY_BYTES,
+    limitBytes: MAX_SMALL_BODY_BYTES,
     run: requireInstalledNode(handleRemoveBundle),
   }),
 ];
@@ -104,23 +109,23 @@ export const IMAGE_ROUTES: readonly Route[] = [
 async function receiveBundle(
   { services, params, wire, note }: RouteContext,
   { sha256, sizeBytes, offset }: z.output<typeof offerSchema> & { readonly offset?: number },
-): Promise<Reply<"uploadImages">> {
+): Promise<RouteResult<"uploadImages">> {
   const { host, state } = services;
-  if (runningDocument(services)?.role === "controller")
+  if (readRunningDocument(services)?.role === "controller")
     return problem(409, "this node is a controller and runs no pods; send the bundle to the workers", {
       reason: "no-worker",
     });
-  const bundle: Push = {
+  const bundle: ImageBundlePush = {
     name: params["name"] ?? "",
     sha256,
     sizeBytes,
     isInService: state.baseline.get() !== undefined,
   };
-  const advance = () => oneAtATime(services, () => advancePush(host, bundle));
+  const advance = () => serializeChange(services, () => advanceBundlePush(host, bundle));
   let progress = await advance();
   if (offset !== undefined && progress.ok && progress.value.state === "partial") {
-    const read = await readInBatches(wire, { offset, limitBytes: sizeBytes - offset }, async (at, bytes) => {
-      const written = await oneAtATime(services, () => receivePart(host, bundle, at, bytes));
+    const read = await readBodyInBatches(wire, { offset, limitBytes: sizeBytes - offset }, async (at, bytes) => {
+      const written = await serializeChange(services, () => writeBundleChunk(host, bundle, at, bytes));
       return written.ok ? undefined : toConflict(written.error);
     });
     if (!read.ok) return read.error;
@@ -128,10 +133,10 @@ async function receiveBundle(
   }
   if (!progress.ok) return toConflict(progress.error);
   if (progress.value.state !== "partial") note(`image bundle ${bundle.name} with the SHA-256 ${sha256}`);
-  return json(200, progress.value);
+  return jsonResponse(200, progress.value);
 }
 
-async function handleRemoveBundle({ services, params: { name } }: RouteContext): Promise<Reply<"removeImages">> {
+async function handleRemoveBundle({ services, params: { name } }: RouteContext): Promise<RouteResult<"removeImages">> {
   const found = await findBundles(services);
   if (!found.ok) return toConflict(found.error);
   const matching = found.value.filter((bundle) => bundle.name === name);
@@ -150,22 +155,22 @@ async function handleRemoveBundle({ services, params: { name } }: RouteContext):
     const removed = await services.host.files.remove(path);
     if (!removed.ok) return toConflict(removed.error);
   }
-  const unlinked = await oneAtATime(services, () => removeDanglingLinks(services.host));
+  const unlinked = await serializeChange(services, () => removeDanglingBundleLinks(services.host));
   return unlinked.ok ? bundleListResponse(unwanted) : toConflict(unlinked.error);
 }
 
 type StoredBundle = ImageBundleAnswer & { readonly path: string };
 
-const bundleListResponse = (found: readonly StoredBundle[]): Reply<"listImages"> =>
-  json(200, {
+const bundleListResponse = (found: readonly StoredBundle[]): RouteResult<"listImages"> =>
+  jsonResponse(200, {
     bundles: found.map(({ name, sha256, sizeBytes, state, isNamed }) => ({ name, sha256, sizeBytes, state, isNamed })),
   } satisfies ImagesAnswer);
 
 async function findBundles(services: ApiServices): Promise<Result<readonly StoredBundle[], AppError>> {
-  const named = bundlesOf(runningDocument(services) ?? {});
+  const named = listBundlesToImport(readRunningDocument(services) ?? {});
   const found: StoredBundle[] = [];
-  for (const directory of [K0S_IMAGES, WAITING_IMAGES, INCOMING]) {
-    const stored = await bundlesIn(services.host, directory);
+  for (const directory of [K0S_IMAGES, PENDING_IMAGES_DIRECTORY, INCOMING_IMAGES_DIRECTORY]) {
+    const stored = await listImageBundles(services.host, directory);
     if (!stored.ok) return stored;
     for (const { ending, ...bundle } of stored.value) {
       const state = ending !== "tar" ? "partial" : directory === K0S_IMAGES ? "in-place" : "waiting";

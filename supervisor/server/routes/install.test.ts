@@ -1,24 +1,24 @@
 import { describe, expect, test } from "bun:test";
-import type { Inventory } from "../../../lib/core/disk.ts";
+import type { DiskInventory } from "../../../lib/core/disk.ts";
 import { parseDocument } from "../../../config/load.ts";
 import { ok } from "../../../lib/core/result.ts";
-import { PARTITIONS } from "../../../boot/layout.ts";
-import { partUuidsOf } from "../../../boot/uuids.ts";
-import { memoryState } from "../../../state/open.ts";
+import { SYSTEM_PARTITIONS } from "../../../boot/layout.ts";
+import { derivePartitionUuids } from "../../../boot/uuids.ts";
+import { createInMemoryState } from "../../../state/open.ts";
 import { createInstaller } from "../../first-boot/installer.ts";
-import { consentOf } from "../../node/own-consent.ts";
-import { machine } from "../../../test/machines/machines.ts";
-import { fakeApi, operator } from "../../../test/support/fake-api.ts";
+import { readWipeOwnConsent } from "../../node/own-consent.ts";
+import { getRecordedInventory } from "../../../test/machines/machines.ts";
+import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { fakeHost } from "../../../test/support/fake-host.ts";
-import { localCaller } from "../caller.ts";
+import { createLocalCaller } from "../caller.ts";
 import type { InstallOffersAnswer } from "../../../api/wire.ts";
 
 const GIB = 1024 ** 3;
 const image = "/run/corium/medium/corium";
 
 /** Returns four disks: A is blank, B holds ext4, C holds an installed Corium, and D is too small. */
-function disks(): Inventory {
-  const pair = machine("blank-pair");
+function disks(): DiskInventory {
+  const pair = getRecordedInventory("blank-pair");
   const first = pair.disks.find(({ identity }) => identity.serial === "A");
   if (first === undefined) throw new Error("the machine has no disk");
   const diskWithSerial = (serial: string, more: Partial<typeof first>) => ({
@@ -29,14 +29,14 @@ function disks(): Inventory {
     ...more,
     identity: { serial, sizeBytes: more.sizeBytes ?? 16 * GIB },
   });
-  const uuids = partUuidsOf("ab".repeat(16));
+  const uuids = derivePartitionUuids("ab".repeat(16));
   return {
     ...pair,
     disks: [
       diskWithSerial("A", {}),
       diskWithSerial("B", { signatures: [{ type: "ext4", device: "/dev/vdb", where: "the whole disk at 0x438" }] }),
       diskWithSerial("C", {
-        partitions: PARTITIONS.map(({ role, number, name }) => ({
+        partitions: SYSTEM_PARTITIONS.map(({ role, number, name }) => ({
           path: `/dev/vdc${number}`,
           number,
           sizeBytes: GIB,
@@ -50,7 +50,7 @@ function disks(): Inventory {
 }
 
 async function liveSystemApi() {
-  const state = memoryState();
+  const state = createInMemoryState();
   const host = fakeHost({
     files: { [`${image}/root.img`]: "x".repeat(8192), [`${image}/vmlinuz`]: "k", [`${image}/initrd`]: "i" },
   });
@@ -58,7 +58,7 @@ async function liveSystemApi() {
   const install = createInstaller({ host, state, version: "1.2.3", boot, readInventory: async () => ok(disks()) });
   return fakeApi({ state, install });
 }
-const post = (json: unknown) => ({ json, as: localCaller("console") });
+const post = (json: unknown) => ({ json, as: createLocalCaller("console") });
 
 describe("installing without a document", () => {
   test("refuses on a system that runs from its own disk", async () => {
@@ -129,20 +129,20 @@ describe("installing without a document", () => {
       const response = await api.call("POST", "/v1/install", post(body));
       expect([body, response.status, response.json["reason"]]).toEqual([body, 409, "refused"]);
     }
-    expect([api.fake.text("/etc/corium/config.yaml"), api.pokes.count, consentOf(api.state)]).toEqual([
+    expect([api.fake.text("/etc/corium/config.yaml"), api.pokes.count, readWipeOwnConsent(api.state)]).toEqual([
       undefined,
       0,
       undefined,
     ]);
     expect((await api.call("POST", "/v1/install", post({ disk: { serial: "B" }, wipe: true }))).status).toBe(200);
-    expect(consentOf(api.state)).toBeUndefined();
+    expect(readWipeOwnConsent(api.state)).toBeUndefined();
   });
 
   test("records the consent to wipe an installed Corium for that disk, with who gave it", async () => {
     const api = await liveSystemApi();
     const body = { disk: { serial: "C" }, wipe: true, wipeOwn: true };
     expect((await api.call("POST", "/v1/install", post(body))).status).toBe(200);
-    expect(consentOf(api.state)).toMatchObject({ by: "somebody at the console", disks: [{ serial: "C" }] });
+    expect(readWipeOwnConsent(api.state)).toMatchObject({ by: "somebody at the console", disks: [{ serial: "C" }] });
     expect(api.state.events.last(1)[0]?.kind).toBe("wipe-own-given");
   });
 
@@ -153,7 +153,7 @@ describe("installing without a document", () => {
     const busy = await api.call("POST", "/v1/install", post({ disk: { serial: "A" } }));
     expect([busy.status, busy.json["reason"]]).toEqual([409, "busy"]);
     api.bootstrap = "idle";
-    const as = operator("admin");
+    const as = operatorCaller("admin");
     expect((await api.call("POST", "/v1/install", { json: { disk: { serial: "A" } }, as })).status).toBe(200);
   });
 });

@@ -3,19 +3,19 @@
  */
 import { z } from "zod";
 
-import { withInstall } from "../../../config/with-install.ts";
+import { withInstallBlock } from "../../../config/with-install.ts";
 import { hasErrors } from "../../../lib/core/finding.ts";
 import type { Result } from "../../../lib/core/result.ts";
 import { err, ok } from "../../../lib/core/result.ts";
-import { nameOf } from "../../../state/requester.ts";
-import { giveConsent } from "../../node/own-consent.ts";
-import { acceptDocument } from "../accept-document.ts";
+import { describeRequester } from "../../../state/requester.ts";
+import { recordWipeOwnConsent } from "../../node/own-consent.ts";
+import { acceptFirstBootDocument } from "../accept-document.ts";
 import type { InstallAnswer, InstallOffersAnswer } from "../../../api/wire.ts";
-import { oneAtATime } from "../one-at-a-time.ts";
-import { json, problem, type Problem, sentence } from "../problem.ts";
-import type { Reply } from "../reply.ts";
+import { serializeChange } from "../one-at-a-time.ts";
+import { jsonResponse, problem, type Problem, formatErrorForResponse } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
-import { SMALL_BODY_BYTES, withBody } from "../route.ts";
+import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
 
 /**
@@ -44,35 +44,39 @@ export const INSTALL_ROUTES: readonly Route[] = [
     summary: "live system: the disks it could install itself to, what each holds, and why not the others",
     run: handleListInstallOffers,
   },
-  withBody({
+  defineRouteWithBody({
     id: "install",
     method: "POST",
     path: "/v1/install",
     role: "admin",
     summary: "live system: install to this disk; its document, if there is one, gets that block",
     schema: installSchema,
-    limitBytes: SMALL_BODY_BYTES,
-    run: (context) => oneAtATime(context.services, () => handleInstall(context)),
+    limitBytes: MAX_SMALL_BODY_BYTES,
+    run: (context) => serializeChange(context.services, () => handleInstall(context)),
   }),
 ];
 
 const notLive = (): Problem =>
   problem(409, "only a live system installs; start this machine from the ISO or by PXE", { reason: "not-live" });
 
-async function handleListInstallOffers({ services }: RouteContext): Promise<Reply<"listInstallOffers">> {
+async function handleListInstallOffers({ services }: RouteContext): Promise<RouteResult<"listInstallOffers">> {
   if (services.install === undefined) return notLive();
   const offers = await services.install.offers();
-  if (!offers.ok) return problem(503, sentence(offers.error), { reason: offers.error.code });
-  return json(200, offers.value satisfies InstallOffersAnswer);
+  if (!offers.ok) return problem(503, formatErrorForResponse(offers.error), { reason: offers.error.code });
+  return jsonResponse(200, offers.value satisfies InstallOffersAnswer);
 }
 
-async function handleInstall({ services, body, requester }: RouteContext<InstallRequest>): Promise<Reply<"install">> {
+async function handleInstall({
+  services,
+  body,
+  requester,
+}: RouteContext<InstallRequest>): Promise<RouteResult<"install">> {
   const { install: installer, state, host } = services;
   if (installer === undefined) return notLive();
   const { disk, mirror, wipe = false, wipeOwn = false } = body;
   const block = { disk, ...(mirror === undefined ? {} : { mirror }), wipe };
   const checked = await installer.judge(block, wipeOwn);
-  if (!checked.ok) return problem(503, sentence(checked.error), { reason: checked.error.code });
+  if (!checked.ok) return problem(503, formatErrorForResponse(checked.error), { reason: checked.error.code });
   const { findings, givenUp } = checked.value;
   if (hasErrors(findings)) {
     return problem(409, "this machine can't be installed so, and nothing was changed; see problems", {
@@ -82,8 +86,8 @@ async function handleInstall({ services, body, requester }: RouteContext<Install
   }
   const existing = await readExistingDocument(services);
   if (!existing.ok) return existing.error;
-  const text = withInstall(existing.value, block);
-  if (!text.ok) return problem(409, sentence(text.error), { reason: text.error.code });
+  const text = withInstallBlock(existing.value, block);
+  if (!text.ok) return problem(409, formatErrorForResponse(text.error), { reason: text.error.code });
   const composed = services.config.parse(text.value);
   if (composed.document === undefined) {
     return problem(409, "with this install block the present document is not valid; see problems", {
@@ -93,21 +97,22 @@ async function handleInstall({ services, body, requester }: RouteContext<Install
   }
   // Record the consent before the document, so that whoever reads the document also finds the consent.
   if (wipeOwn && givenUp.length > 0) {
-    giveConsent(state, {
+    recordWipeOwnConsent(state, {
       atMs: host.clock.nowMs(),
-      by: nameOf(requester),
+      by: describeRequester(requester),
       disks: givenUp.map(({ identity }) => identity),
     });
   }
-  const refused = await acceptDocument(services, text.value, requester, "install");
-  return refused ?? json(200, { installing: true, warnings: findings } satisfies InstallAnswer);
+  const refused = await acceptFirstBootDocument(services, text.value, requester, "install");
+  return refused ?? jsonResponse(200, { installing: true, warnings: findings } satisfies InstallAnswer);
 }
 
 /** Fails if a document exists but is unreadable or invalid, so that it is not silently replaced. */
 async function readExistingDocument({ config }: ApiServices): Promise<Result<string, Problem>> {
   const existing = await config.findOwn();
   if (existing.kind === "none") return ok("");
-  if (existing.kind === "failed") return err(problem(409, sentence(existing.error), { reason: existing.error.code }));
+  if (existing.kind === "failed")
+    return err(problem(409, formatErrorForResponse(existing.error), { reason: existing.error.code }));
   const { document, findings } = config.parse(existing.text);
   if (document !== undefined) return ok(existing.text);
   return err(

@@ -1,13 +1,13 @@
-import { inTheWay, type OperationKind } from "../../../state/model.ts";
-import { beginRun, type Run } from "../../../state/runner.ts";
-import type { Answer } from "../outgoing.ts";
-import { json, problem, type Problem } from "../problem.ts";
+import { formatOperationBusyMessage, type OperationKind } from "../../../state/model.ts";
+import { beginOperation, type OperationHandle } from "../../../state/runner.ts";
+import type { SuccessResponse } from "../outgoing.ts";
+import { jsonResponse, problem, type Problem } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";
 
 /** This delay lets the response reach the client before the machine goes down. */
 const RESPONSE_DELAY_MS = 1_000;
 
-export const LIFECYCLE_ROUTES: readonly Route[] = [
+export const POWER_ROUTES: readonly Route[] = [
   {
     id: "reboot",
     method: "POST",
@@ -39,14 +39,14 @@ async function handlePowerAction<A>(
   { services, requester }: RouteContext,
   action: PowerAction,
   response: A,
-): Promise<Answer<202, A> | Problem> {
+): Promise<SuccessResponse<202, A> | Problem> {
   const { state, host } = services;
   const atMs = host.clock.nowMs();
   const bootstrap = await services.bootstrap.state();
-  const started = beginRun(services, action, requester);
+  const started = beginOperation(services, action, requester);
   // A bootstrap that is only waiting does not block, because it resumes waiting after the boot.
   if (!started.ok && (BLOCKING_OPERATIONS.includes(started.error.kind) || bootstrap === "running")) {
-    return problem(409, inTheWay(started.error), { reason: "busy", operation: started.error.id });
+    return problem(409, formatOperationBusyMessage(started.error), { reason: "busy", operation: started.error.id });
   }
   state.events.add({
     atMs,
@@ -55,14 +55,14 @@ async function handlePowerAction<A>(
     message: `the machine ${POWER_ACTIONS[action].says} on request`,
   });
   void runPowerActionAfterDelay(services, action, started.ok ? started.value : undefined);
-  return json(202, { ...response, ...(started.ok ? { operation: started.value.id } : {}) });
+  return jsonResponse(202, { ...response, ...(started.ok ? { operation: started.value.id } : {}) });
 }
 
 /** The next boot closes the operation and marks it as succeeded. */
 async function runPowerActionAfterDelay(
   { host }: RouteContext["services"],
   action: PowerAction,
-  run: Run | undefined,
+  run: OperationHandle | undefined,
 ): Promise<void> {
   await host.clock.sleep(RESPONSE_DELAY_MS);
   const result = await host.exec({ argv: ["systemctl", "--no-block", POWER_ACTIONS[action].verb], timeoutMs: 30_000 });

@@ -1,14 +1,14 @@
 import { describe, expect, test } from "bun:test";
 import type { LogLine } from "../../../api/wire.ts";
-import { type CallOptions, fakeApi, operator } from "../../../test/support/fake-api.ts";
+import { type FakeApiCallOptions, fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { fakeHost } from "../../../test/support/fake-host.ts";
-import { fakeJournal, type Written } from "../../../test/support/fake-journal.ts";
+import { fakeJournal, type FakeJournalEntry } from "../../../test/support/fake-journal.ts";
 
-async function createNode(...written: readonly Written[]) {
+async function createNode(...written: readonly FakeJournalEntry[]) {
   const journal = fakeJournal();
   journal.write(...written);
   const api = await fakeApi({ programs: { journalctl: journal.journalctl }, units: { "iscsid.service": {} } });
-  const lines = async (query: string, more?: CallOptions): Promise<readonly LogLine[]> => {
+  const lines = async (query: string, more?: FakeApiCallOptions): Promise<readonly LogLine[]> => {
     const { status, text } = await api.call("GET", `/v1/logs?${query}`, more);
     expect([query, status]).toEqual([query, 200]);
     return text.split("\n").flatMap((line) => (line === "" ? [] : [JSON.parse(line) as LogLine]));
@@ -18,7 +18,8 @@ async function createNode(...written: readonly Written[]) {
 }
 
 const numbered = (count: number): readonly string[] => Array.from({ length: count }, (_, at) => `line ${at}`);
-const asEntries = (messages: readonly string[]): readonly Written[] => messages.map((message) => ({ message }));
+const asEntries = (messages: readonly string[]): readonly FakeJournalEntry[] =>
+  messages.map((message) => ({ message }));
 const kubeletLine = (line: string): string => `time="1" level=info msg=${JSON.stringify(line)} component=kubelet`;
 
 describe("selecting log lines", () => {
@@ -56,7 +57,7 @@ describe("selecting log lines", () => {
   test("limits the readonly role to the node's own services, without revealing other units", async () => {
     const { call } = await createNode();
     const status = async (query: string, role: "readonly" | "operator") =>
-      (await call("GET", `/v1/logs?${query}`, { as: operator(role) })).status;
+      (await call("GET", `/v1/logs?${query}`, { as: operatorCaller(role) })).status;
     for (const query of ["", "unit=k0sworker", "unit=corium-trial&boot=current"])
       expect(await status(query, "readonly")).toBe(200);
     for (const query of ["unit=kernel", "boot=current", "unit=iscsid"]) {

@@ -1,25 +1,25 @@
-import { foldLine, isAtLeast, LEVELS, levelNamed } from "../../../k0s/fold-line.ts";
+import { unwrapLogLine, isLogLevelAtLeast, LOG_LEVELS, parseLogLevel } from "../../../k0s/fold-line.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
-import type { Found } from "../../../lib/core/found.ts";
-import { includesRole } from "../../../lib/core/operator-role.ts";
+import type { LogBatch } from "../../../lib/core/found.ts";
+import { roleSatisfies } from "../../../lib/core/operator-role.ts";
 import { type Result, err, ok } from "../../../lib/core/result.ts";
-import { SSH_UNIT, UPLOAD_UNIT } from "../../../provision/parts/set-services.ts";
-import { isPlace, type JournalSource, placeAt, unitNamed } from "../../logs/argv.ts";
-import { readPage } from "../../logs/journal.ts";
-import type { Mask } from "../../logs/mask.ts";
-import { secretMasker } from "../../logs/node-secrets.ts";
-import { type JournalLine, KERNEL } from "../../logs/parse.ts";
-import { compilePattern, MAX_PATTERN } from "../../logs/pattern.ts";
-import { type Search, searchJournal } from "../../logs/search.ts";
-import type { Query } from "../asked.ts";
-import { HEARTBEAT_QUERY, streamOf } from "../ndjson.ts";
-import { invalidQuery, isTrue, readCount } from "../paging.ts";
-import { problem, type Problem, sentence } from "../problem.ts";
-import type { Reply } from "../reply.ts";
+import { SSH_UNIT, LOG_UPLOAD_UNIT } from "../../../provision/parts/set-services.ts";
+import { isJournalPosition, type JournalSource, journalPositionAtTime, normalizeUnitName } from "../../logs/argv.ts";
+import { readJournalPage } from "../../logs/journal.ts";
+import type { SecretMask } from "../../logs/mask.ts";
+import { createNodeSecretMasker } from "../../logs/node-secrets.ts";
+import { type JournalLine, KERNEL_LOG_SOURCE } from "../../logs/parse.ts";
+import { compileLogPattern, MAX_LOG_PATTERN_LENGTH } from "../../logs/pattern.ts";
+import { type JournalSearch, searchJournal } from "../../logs/search.ts";
+import type { QueryParameters } from "../asked.ts";
+import { HEARTBEAT_QUERY_PARAMETER, ndjsonResponse } from "../ndjson.ts";
+import { invalidQueryError, isQueryFlagSet, readCountParameter } from "../paging.ts";
+import { problem, type Problem, formatErrorForResponse } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import type { ApiServices } from "../services.ts";
-import { parseSince } from "../since.ts";
-import { UNITS } from "./services.ts";
+import { parseSinceParameter } from "../since.ts";
+import { EXPOSED_SYSTEMD_UNITS } from "./services.ts";
 
 const DEFAULT_LINES = 200;
 const MAX_LINES = 10_000;
@@ -40,11 +40,11 @@ export const LOG_ROUTES: readonly Route[] = [
         description: "a unit, or kernel; default the node's services, and with boot everything",
       },
       { name: "boot", type: "string", description: "current, previous, or -2 for the one before that" },
-      { name: "level", type: "string", description: `only this and graver: ${LEVELS.join(", ")}` },
+      { name: "level", type: "string", description: `only this and graver: ${LOG_LEVELS.join(", ")}` },
       {
         name: "grep",
         type: "string",
-        description: `only what matches this RE2 pattern of at most ${MAX_PATTERN} characters`,
+        description: `only what matches this RE2 pattern of at most ${MAX_LOG_PATTERN_LENGTH} characters`,
       },
       {
         name: "lines",
@@ -59,7 +59,7 @@ export const LOG_ROUTES: readonly Route[] = [
         description: `at most 1 to ${MAX_LINES}; without since and after the same as lines`,
       },
       { name: "follow", type: "boolean", description: "true: go on for at most an hour" },
-      HEARTBEAT_QUERY,
+      HEARTBEAT_QUERY_PARAMETER,
     ],
     needsNoState: true,
     run: handleListLogs,
@@ -71,12 +71,18 @@ const TRIAL_UNITS = ["corium-trial@A.service", "corium-trial@B.service"];
  * The units whose logs belong to Corium: its services, plus those that run only during an upgrade or when the document
  * enables them.
  */
-export const OWN_UNITS = [...UNITS.map(({ unit }) => unit), ...TRIAL_UNITS, SSH_UNIT, UPLOAD_UNIT, "rauc.service"];
+export const CORIUM_LOG_UNITS = [
+  ...EXPOSED_SYSTEMD_UNITS.map(({ unit }) => unit),
+  ...TRIAL_UNITS,
+  SSH_UNIT,
+  LOG_UPLOAD_UNIT,
+  "rauc.service",
+];
 
-const maskers = new WeakMap<ApiServices, () => Promise<Mask>>();
+const maskers = new WeakMap<ApiServices, () => Promise<SecretMask>>();
 
 /** Validates everything before sending the 200, because after that an error can only break the stream. */
-async function handleListLogs(context: RouteContext): Promise<Reply<"listLogs">> {
+async function handleListLogs(context: RouteContext): Promise<RouteResult<"listLogs">> {
   const { services, query, wire } = context;
   const start = parseStart(context);
   if (!start.ok) return start.error;
@@ -84,8 +90,8 @@ async function handleListLogs(context: RouteContext): Promise<Reply<"listLogs">>
   if (!matches.ok) return matches.error;
   const source = await resolveSource(context);
   if (!source.ok) return source.error;
-  const mask = maskers.getOrInsertComputed(services, () => secretMasker(services));
-  const isFollowing = isTrue(query.get("follow"));
+  const mask = maskers.getOrInsertComputed(services, () => createNodeSecretMasker(services));
+  const isFollowing = isQueryFlagSet(query.get("follow"));
   const pages = searchJournal(
     { host: services.host, mask, signal: wire.signal() },
     { ...start.value, source: source.value, matches: matches.value, isFollowing },
@@ -93,7 +99,7 @@ async function handleListLogs(context: RouteContext): Promise<Reply<"listLogs">>
   const first = await pages.next();
   if (first.value?.ok === false) return journalErrorResponse(first.value.error);
   const endMs = isFollowing ? services.host.clock.monotonicMs() + FOLLOW_MAX_MS : Infinity;
-  async function* results(): AsyncGenerator<Found<JournalLine>> {
+  async function* results(): AsyncGenerator<LogBatch<JournalLine>> {
     for (let page = first; page.done !== true; page = await pages.next()) {
       // A client that did not request stream marks can learn of missing lines only from a broken stream.
       if (!page.value.ok) throw new Error(page.value.error.message);
@@ -101,46 +107,47 @@ async function handleListLogs(context: RouteContext): Promise<Reply<"listLogs">>
       if (services.host.clock.monotonicMs() >= endMs) return;
     }
   }
-  return streamOf<JournalLine>(context, results());
+  return ndjsonResponse<JournalLine>(context, results());
 }
 
 const journalErrorResponse = (error: AppError): Problem =>
-  problem(error.code === "no-boot" ? 404 : 503, sentence(error), { reason: error.code });
+  problem(error.code === "no-boot" ? 404 : 503, formatErrorForResponse(error), { reason: error.code });
 
-function parseStart({ query, services }: RouteContext): Result<Pick<Search, "start" | "limit">, Problem> {
-  const [lines, limit] = [readCount(query, "lines", MAX_LINES), readCount(query, "limit", MAX_LINES)];
+function parseStart({ query, services }: RouteContext): Result<Pick<JournalSearch, "start" | "limit">, Problem> {
+  const [lines, limit] = [readCountParameter(query, "lines", MAX_LINES), readCountParameter(query, "limit", MAX_LINES)];
   if (!lines.ok) return lines;
   if (!limit.ok) return limit;
   const since = query.get("since");
-  const sinceMs = since === null ? undefined : parseSince(since, services.host.clock.nowMs());
+  const sinceMs = since === null ? undefined : parseSinceParameter(since, services.host.clock.nowMs());
   if (since !== null && sinceMs === undefined) {
-    return invalidQuery("since is a time like 2026-05-01T10:00:00Z or an age like 15m");
+    return invalidQueryError("since is a time like 2026-05-01T10:00:00Z or an age like 15m");
   }
-  const after = query.get("after") ?? (sinceMs === undefined ? undefined : placeAt(sinceMs));
-  if (after !== undefined && !isPlace(after)) return invalidQuery("after is the cursor of the last line that was read");
+  const after = query.get("after") ?? (sinceMs === undefined ? undefined : journalPositionAtTime(sinceMs));
+  if (after !== undefined && !isJournalPosition(after))
+    return invalidQueryError("after is the cursor of the last line that was read");
   if (lines.value !== undefined && (query.has("after") || query.has("limit"))) {
-    return invalidQuery("lines counts back from the newest line: it goes with neither after nor limit");
+    return invalidQueryError("lines counts back from the newest line: it goes with neither after nor limit");
   }
   if (after !== undefined && lines.value === undefined) return ok({ start: { after }, limit: limit.value });
   return ok({ start: { last: lines.value ?? limit.value ?? DEFAULT_LINES, sinceMs } });
 }
 
-async function parseFilter(query: Query): Promise<Result<Search["matches"], Problem>> {
+async function parseFilter(query: QueryParameters): Promise<Result<JournalSearch["matches"], Problem>> {
   if (!query.has("level") && !query.has("grep")) return ok(undefined);
-  const minLevel = levelNamed(query.get("level") ?? "debug");
-  if (minLevel === undefined) return invalidQuery(`level is one of ${LEVELS.join(", ")}`);
+  const minLevel = parseLogLevel(query.get("level") ?? "debug");
+  if (minLevel === undefined) return invalidQueryError(`level is one of ${LOG_LEVELS.join(", ")}`);
   const grep = query.get("grep");
-  if (grep === null) return ok(({ level }) => isAtLeast(level, minLevel));
-  const pattern = await compilePattern(grep);
+  if (grep === null) return ok(({ level }) => isLogLevelAtLeast(level, minLevel));
+  const pattern = await compileLogPattern(grep);
   if (!pattern.ok) {
-    return invalidQuery(
+    return invalidQueryError(
       `grep is a regular expression of RE2, and \\ makes a sign plain; this is none: ${pattern.error}`,
     );
   }
   // Match both the raw and the displayed form of the line, because quotes are escaped only in the raw form.
   return ok((line) => {
-    if (!isAtLeast(line.level, minLevel)) return false;
-    const { text } = foldLine(line);
+    if (!isLogLevelAtLeast(line.level, minLevel)) return false;
+    const { text } = unwrapLogLine(line);
     return pattern.value(text) || (text !== line.message && pattern.value(line.message));
   });
 }
@@ -153,13 +160,13 @@ async function resolveSource(context: RouteContext): Promise<Result<JournalSourc
   const offset =
     bootParam === null ? undefined : Object.hasOwn(BOOT_OFFSETS, bootParam) ? BOOT_OFFSETS[bootParam] : bootParam;
   if (offset !== undefined && !/^(?:0|-[1-9]\d{0,3})$/.test(offset)) {
-    return invalidQuery("boot is current, previous, or -2 for the one before that");
+    return invalidQueryError("boot is current, previous, or -2 for the one before that");
   }
   const boot = offset === undefined ? undefined : Number(offset);
-  if (boot !== undefined && boot < 0 && isTrue(query.get("follow"))) {
-    return invalidQuery("an earlier boot is over: it can't be followed");
+  if (boot !== undefined && boot < 0 && isQueryFlagSet(query.get("follow"))) {
+    return invalidQueryError("an earlier boot is over: it can't be followed");
   }
-  const units = name === null ? (boot === undefined ? OWN_UNITS : []) : resolveUnits(name);
+  const units = name === null ? (boot === undefined ? CORIUM_LOG_UNITS : []) : resolveUnits(name);
   const unknownUnit = problem(
     404,
     `this node has no unit '${name}', and its journal knows none; \`cctl services\` lists its own`,
@@ -173,20 +180,20 @@ async function resolveSource(context: RouteContext): Promise<Result<JournalSourc
     const needs = `the kernel, a whole boot and other units than those of \`cctl services\` need the role operator`;
     return err(problem(403, `${needs}, and the certificate has ${context.role}`, { reason: "role" }));
   }
-  const other = units === KERNEL ? undefined : units.find((unit) => !OWN_UNITS.includes(unit));
+  const other = units === KERNEL_LOG_SOURCE ? undefined : units.find((unit) => !CORIUM_LOG_UNITS.includes(unit));
   return other === undefined || (await isKnownUnit(services, other)) ? ok(source) : err(unknownUnit);
 }
 
 function resolveUnits(name: string): JournalSource["units"] | undefined {
-  if (name === KERNEL) return KERNEL;
-  const unit = unitNamed(name);
+  if (name === KERNEL_LOG_SOURCE) return KERNEL_LOG_SOURCE;
+  const unit = normalizeUnitName(name);
   return unit === "corium-trial.service" ? TRIAL_UNITS : unit === undefined ? undefined : [unit];
 }
 
 /** The readonly role may read only Corium's units, because Corium cannot vouch for what other programs log. */
 const mayRead = (role: RouteContext["role"], { units }: JournalSource): boolean =>
-  includesRole(role, "operator") ||
-  (units !== KERNEL && units.length > 0 && units.every((unit) => OWN_UNITS.includes(unit)));
+  roleSatisfies(role, "operator") ||
+  (units !== KERNEL_LOG_SOURCE && units.length > 0 && units.every((unit) => CORIUM_LOG_UNITS.includes(unit)));
 
 /**
  * Checks both systemd and the journal: a finished unit may be gone from systemd, and a running one may not have logged
@@ -195,6 +202,6 @@ const mayRead = (role: RouteContext["role"], { units }: JournalSource): boolean 
 async function isKnownUnit({ host }: ApiServices, unit: string): Promise<boolean> {
   const status = await host.systemd.status(unit);
   if (status.ok && status.value.loadState !== "not-found") return true;
-  const page = await readPage(host, { units: [unit] }, { direction: "older", from: undefined, count: 1 });
+  const page = await readJournalPage(host, { units: [unit] }, { direction: "older", from: undefined, count: 1 });
   return !page.ok || page.value.lines.length > 0;
 }

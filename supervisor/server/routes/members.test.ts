@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { fail } from "../../../lib/core/app-error.ts";
 import { ok } from "../../../lib/core/result.ts";
-import { fakeApi, operator } from "../../../test/support/fake-api.ts";
+import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { recordBaseline } from "../../../test/support/in-service.ts";
 
 const PATH = "/v1/lifecycle/free-member";
@@ -10,8 +10,8 @@ test("removes the etcd member of an interrupted join, and audits its address", a
   const api = await fakeApi({ halfMembers: { free: async () => ok(["192.0.2.3"]) } });
   expect((await api.call("POST", PATH)).json["reason"]).toBe("not-in-service");
   recordBaseline(api.state, "role: controller\n");
-  expect((await api.call("POST", PATH, { as: operator("readonly") })).status).toBe(403);
-  const freed = await api.call("POST", PATH, { as: operator("operator") });
+  expect((await api.call("POST", PATH, { as: operatorCaller("readonly") })).status).toBe(403);
+  const freed = await api.call("POST", PATH, { as: operatorCaller("operator") });
   expect([freed.status, freed.json]).toEqual([200, { freed: ["192.0.2.3"] }]);
   expect(api.state.audit.last().at(-1)?.outcome).toContain("192.0.2.3");
 });

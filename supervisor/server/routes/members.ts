@@ -3,12 +3,12 @@
  * every other controller from joining.
  */
 import type { FreeMemberAnswer } from "../../../api/wire.ts";
-import { onController } from "../controller.ts";
-import { json, problem, sentence } from "../problem.ts";
-import type { Reply } from "../reply.ts";
+import { requireController } from "../controller.ts";
+import { jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 
-export const MEMBER_ROUTES: readonly Route[] = [
+export const FREE_ETCD_MEMBER_ROUTES: readonly Route[] = [
   {
     id: "freeMember",
     method: "POST",
@@ -19,13 +19,15 @@ export const MEMBER_ROUTES: readonly Route[] = [
   },
 ];
 
-async function handleFreeMember({ services, note }: RouteContext): Promise<Reply<"freeMember">> {
-  const controller = onController(services);
+async function handleFreeMember({ services, note }: RouteContext): Promise<RouteResult<"freeMember">> {
+  const controller = requireController(services);
   if (!controller.ok) return controller.error;
   const freed = await services.halfMembers.free();
   if (!freed.ok) {
-    return problem(freed.error.code === "joining" ? 409 : 503, sentence(freed.error), { reason: freed.error.code });
+    return problem(freed.error.code === "joining" ? 409 : 503, formatErrorForResponse(freed.error), {
+      reason: freed.error.code,
+    });
   }
   if (freed.value.length > 0) note(`let go of the unfinished join of ${freed.value.join(", ")}`);
-  return json(200, { freed: freed.value } satisfies FreeMemberAnswer);
+  return jsonResponse(200, { freed: freed.value } satisfies FreeMemberAnswer);
 }

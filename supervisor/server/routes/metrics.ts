@@ -1,7 +1,7 @@
-import { METRICS_TYPE, metricsOf } from "../metrics.ts";
-import { plainText } from "../problem.ts";
+import { METRICS_CONTENT_TYPE, formatPrometheusMetrics } from "../metrics.ts";
+import { textResponse } from "../problem.ts";
 import type { Route } from "../route.ts";
-import { nodeFor } from "./status.ts";
+import { readNodeStatusForCaller } from "./status.ts";
 
 export const METRICS_ROUTES: readonly Route[] = [
   {
@@ -12,8 +12,8 @@ export const METRICS_ROUTES: readonly Route[] = [
     summary: "what the node says of itself, for Prometheus",
     needsNoState: true,
     async run(context) {
-      const text = metricsOf(await nodeFor(context));
-      return plainText(text, METRICS_TYPE);
+      const text = formatPrometheusMetrics(await readNodeStatusForCaller(context));
+      return textResponse(text, METRICS_CONTENT_TYPE);
     },
   },
 ];

@@ -1,13 +1,13 @@
-import { nameOf } from "../../../state/requester.ts";
-import { recordMove, restartMoved } from "../../node/board.ts";
-import { json, problem, sentence } from "../problem.ts";
-import type { Reply } from "../reply.ts";
+import { describeRequester } from "../../../state/requester.ts";
+import { recordMoveToNewMachine, rebootAfterMove } from "../../node/board.ts";
+import { jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 
 const RESPONSE_DELAY_MS = 1_000;
 const CONFLICT_CODES = ["same-board", "resetting"];
 
-export const MOVED_ROUTES: readonly Route[] = [
+export const RECORD_MACHINE_MOVE_ROUTES: readonly Route[] = [
   {
     id: "recordMove",
     method: "POST",
@@ -25,25 +25,30 @@ export const MOVED_ROUTES: readonly Route[] = [
 const LOCAL_CHANGES = /^\/v1\/(lifecycle\/(moved|reset|reboot|shutdown)$|time$|ca\/revoke$|luks\/|disks\/|arrays\/)/;
 
 /** Returns true if a route may be used while the node is held back because its disk last ran in a different machine. */
-export const isOpenOnOtherBoard = ({ method, path }: Pick<Route, "method" | "path">): boolean =>
+export const isRouteAllowedOnOtherMachine = ({ method, path }: Pick<Route, "method" | "path">): boolean =>
   method === "GET" || LOCAL_CHANGES.test(path);
 
-async function handleRecordMove({ services, requester }: RouteContext): Promise<Reply<"recordMove">> {
+async function handleRecordMove({ services, requester }: RouteContext): Promise<RouteResult<"recordMove">> {
   const { host, paths, state } = services;
-  const board = await recordMove(host, paths);
+  const board = await recordMoveToNewMachine(host, paths);
   if (!board.ok) {
     const reason = board.error.code;
-    return problem(CONFLICT_CODES.includes(reason) ? 409 : 503, sentence(board.error), { reason });
+    return problem(CONFLICT_CODES.includes(reason) ? 409 : 503, formatErrorForResponse(board.error), { reason });
   }
-  const message = `${nameOf(requester)} says that this node moved from board ${board.value.recorded} to ${board.value.found}`;
+  const message = `${describeRequester(requester)} says that this node moved from board ${board.value.recorded} to ${board.value.found}`;
   void restartAfterDelay(services);
   state.events.add({ atMs: host.clock.nowMs(), kind: "moved", severity: "info", message });
-  return json(202, { rebooting: true });
+  return jsonResponse(202, { rebooting: true });
 }
 
 async function restartAfterDelay({ host, state }: RouteContext["services"]): Promise<void> {
   await host.clock.sleep(RESPONSE_DELAY_MS);
-  const restarted = await restartMoved(host);
+  const restarted = await rebootAfterMove(host);
   if (restarted.ok) return;
-  state.events.add({ atMs: host.clock.nowMs(), kind: "moved", severity: "error", message: sentence(restarted.error) });
+  state.events.add({
+    atMs: host.clock.nowMs(),
+    kind: "moved",
+    severity: "error",
+    message: formatErrorForResponse(restarted.error),
+  });
 }

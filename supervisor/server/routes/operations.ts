@@ -1,16 +1,16 @@
-import { TAKEN_BACK, type Word } from "../../../apply/hold.ts";
-import { withConfirmation } from "../../../apply/waiting.ts";
-import type { Found } from "../../../lib/core/found.ts";
-import { isOver } from "../../../state/model.ts";
+import { CANCELLED_BY_OPERATOR_CODE, type ApplyDecision } from "../../../apply/hold.ts";
+import { withConfirmationDeadline } from "../../../apply/waiting.ts";
+import type { LogBatch } from "../../../lib/core/found.ts";
+import { isOperationFinished } from "../../../state/model.ts";
 import type { Operation } from "../../../state/model.ts";
-import { LIST_LIMIT } from "../../../state/operations.ts";
-import { nameOf } from "../../../state/requester.ts";
-import { giveConsent } from "../../node/own-consent.ts";
+import { DEFAULT_OPERATION_LIST_LIMIT } from "../../../state/operations.ts";
+import { describeRequester } from "../../../state/requester.ts";
+import { recordWipeOwnConsent } from "../../node/own-consent.ts";
 import type { CancelAnswer, OperationsAnswer } from "../../../api/wire.ts";
-import { HEARTBEAT_QUERY, streamOf } from "../ndjson.ts";
-import { isTrue, readCount } from "../paging.ts";
-import { json, problem, type Problem, refusalOf, sentence } from "../problem.ts";
-import type { Reply } from "../reply.ts";
+import { HEARTBEAT_QUERY_PARAMETER, ndjsonResponse } from "../ndjson.ts";
+import { isQueryFlagSet, readCountParameter } from "../paging.ts";
+import { jsonResponse, problem, type Problem, problemFromRefusal, formatErrorForResponse } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 
 const POLL_MS = 200;
@@ -25,7 +25,11 @@ export const OPERATION_ROUTES: readonly Route[] = [
     summary: "what was requested, newest first",
     refuses: { 404: "after names no operation" },
     query: [
-      { name: "limit", type: "integer", description: `at most 1 to ${MAX_LIMIT}, default ${LIST_LIMIT}` },
+      {
+        name: "limit",
+        type: "integer",
+        description: `at most 1 to ${MAX_LIMIT}, default ${DEFAULT_OPERATION_LIST_LIMIT}`,
+      },
       { name: "after", type: "string", description: "the next of the page before: those that are older" },
     ],
     run: handleListOperations,
@@ -39,14 +43,14 @@ export const OPERATION_ROUTES: readonly Route[] = [
     refuses: { 404: "there is no such operation" },
     query: [
       { name: "follow", type: "boolean", description: "true: a line of NDJSON at each change until it is over" },
-      HEARTBEAT_QUERY,
+      HEARTBEAT_QUERY_PARAMETER,
     ],
     run(context) {
       const operation = context.services.state.operations.get(context.params["id"] ?? "");
       if (operation === undefined) return unknownOperationProblem(context);
-      return isTrue(context.query.get("follow"))
-        ? streamOf(context, followOperation(context, operation.id))
-        : json(200, withConfirmation(context.services.state, operation));
+      return isQueryFlagSet(context.query.get("follow"))
+        ? ndjsonResponse(context, followOperation(context, operation.id))
+        : jsonResponse(200, withConfirmationDeadline(context.services.state, operation));
     },
   },
   {
@@ -97,23 +101,23 @@ const unknownOperationProblem = ({ params }: Pick<RouteContext, "params">): Prob
     reason: "unknown-operation",
   });
 
-function handleListOperations(context: RouteContext): Reply<"listOperations"> {
+function handleListOperations(context: RouteContext): RouteResult<"listOperations"> {
   const { operations } = context.services.state;
-  const limit = readCount(context.query, "limit", MAX_LIMIT);
+  const limit = readCountParameter(context.query, "limit", MAX_LIMIT);
   if (!limit.ok) return limit.error;
   const after = context.query.get("after") ?? undefined;
   if (after !== undefined && operations.get(after) === undefined)
     return unknownOperationProblem({ params: { id: after } });
-  const count = limit.value ?? LIST_LIMIT;
+  const count = limit.value ?? DEFAULT_OPERATION_LIST_LIMIT;
   const found = operations.list(count + 1, after);
   const next = found.length > count ? found[count - 1]?.id : undefined;
-  return json(200, {
+  return jsonResponse(200, {
     operations: found.slice(0, count),
     ...(next !== undefined && { next }),
   } satisfies OperationsAnswer);
 }
 
-async function* followOperation({ services, wire }: RouteContext, id: string): AsyncGenerator<Found<Operation>> {
+async function* followOperation({ services, wire }: RouteContext, id: string): AsyncGenerator<LogBatch<Operation>> {
   const { operations } = services.state;
   let sentRevision: number | undefined;
   while (!wire.signal().aborted) {
@@ -121,25 +125,32 @@ async function* followOperation({ services, wire }: RouteContext, id: string): A
     const changed = revision === sentRevision ? [] : [operations.get(id)];
     sentRevision = revision;
     const lines = changed.filter((operation) => operation !== undefined);
-    yield { lines, isLast: changed.some((operation) => operation === undefined || isOver(operation.phase)) };
+    yield {
+      lines,
+      isLast: changed.some((operation) => operation === undefined || isOperationFinished(operation.phase)),
+    };
     await services.host.clock.sleep(POLL_MS, wire.signal());
   }
 }
 
-async function handleConfirmOrCancel(context: RouteContext, word: Word): Promise<Reply<"confirmOperation">> {
+async function handleConfirmOrCancel(
+  context: RouteContext,
+  word: ApplyDecision,
+): Promise<RouteResult<"confirmOperation">> {
   const { services, params, wire } = context;
   const operation = services.state.operations.get(params["id"] ?? "");
   if (operation === undefined) return unknownOperationProblem(context);
   const isOfNewCa = wire.caller.kind === "operator" && wire.caller.isOfNewCa === true;
-  const isLast = isTrue(context.query.get("last"));
+  const isLast = isQueryFlagSet(context.query.get("last"));
   const teller = { connection: wire.connection, isOfNewCa, isInReach: wire.isInReach === true, isLast };
   const outcome = await services.apply.resume(operation.id, { word, teller });
-  if (outcome.kind === "answer") return json(200, outcome.answer);
-  if (outcome.body.reason === TAKEN_BACK) return json(200, { cancelled: operation.id } satisfies CancelAnswer);
-  return refusalOf(outcome);
+  if (outcome.kind === "answer") return jsonResponse(200, outcome.answer);
+  if (outcome.body.reason === CANCELLED_BY_OPERATOR_CODE)
+    return jsonResponse(200, { cancelled: operation.id } satisfies CancelAnswer);
+  return problemFromRefusal(outcome);
 }
 
-async function handleRetry(context: RouteContext): Promise<Reply<"retryOperation">> {
+async function handleRetry(context: RouteContext): Promise<RouteResult<"retryOperation">> {
   const { services, params } = context;
   const operation = services.state.operations.get(params["id"] ?? "");
   if (operation === undefined) return unknownOperationProblem(context);
@@ -150,16 +161,21 @@ async function handleRetry(context: RouteContext): Promise<Reply<"retryOperation
   }
   if (operation.phase !== "failed") {
     return problem(409, `operation ${operation.id} is ${operation.phase}, only a failed one is retried`, {
-      reason: isOver(operation.phase) ? "not-failed" : "busy",
+      reason: isOperationFinished(operation.phase) ? "not-failed" : "busy",
       operation: operation.id,
     });
   }
   if (services.state.meta.get("in-service-at-ms") !== undefined) {
     return problem(409, "this node has bootstrapped since", { reason: "in-service" });
   }
-  if (isTrue(context.query.get("wipeOwn"))) {
-    giveConsent(services.state, { atMs: services.host.clock.nowMs(), by: nameOf(context.requester) });
+  if (isQueryFlagSet(context.query.get("wipeOwn"))) {
+    recordWipeOwnConsent(services.state, {
+      atMs: services.host.clock.nowMs(),
+      by: describeRequester(context.requester),
+    });
   }
   const poked = await services.bootstrap.poke();
-  return poked.ok ? json(200, { retried: operation.id }) : problem(503, sentence(poked.error), { reason: "bootstrap" });
+  return poked.ok
+    ? jsonResponse(200, { retried: operation.id })
+    : problem(503, formatErrorForResponse(poked.error), { reason: "bootstrap" });
 }

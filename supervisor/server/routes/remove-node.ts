@@ -1,18 +1,18 @@
 /** A machine that is permanently gone cannot leave its cluster, so a controller removes it. */
 import { z } from "zod";
 
-import { mayBeSeveral } from "../../../apply/cluster-content.ts";
+import { canHaveMultipleControllers } from "../../../apply/cluster-content.ts";
 import { isDnsName } from "../../../config/names.ts";
 import type { RemoveNodeAnswer } from "../../../api/wire.ts";
-import { findRemains, removeRemains } from "../../../k0s/cluster/remove.ts";
+import { planLostNodeRemoval, removeLostNode } from "../../../k0s/cluster/remove.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
-import { onController } from "../controller.ts";
-import { json, problem, type Problem, sentence } from "../problem.ts";
-import type { Reply } from "../reply.ts";
-import { type Route, type RouteContext, SMALL_BODY_BYTES, withBody } from "../route.ts";
+import { requireController } from "../controller.ts";
+import { jsonResponse, problem, type Problem, formatErrorForResponse } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
+import { type Route, type RouteContext, MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 
 export const REMOVE_NODE_ROUTES: readonly Route[] = [
-  withBody({
+  defineRouteWithBody({
     id: "removeNode",
     method: "POST",
     path: "/v1/lifecycle/remove-node",
@@ -22,33 +22,35 @@ export const REMOVE_NODE_ROUTES: readonly Route[] = [
     schema: z.strictObject({
       node: z.string().refine(isDnsName, "no host name").meta({ description: "its host name" }),
     }),
-    limitBytes: SMALL_BODY_BYTES,
+    limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleRemoveNode,
   }),
 ];
 
 const toProblemResponse = (error: AppError): Problem =>
-  problem(error.code === "kubernetes" || error.code === "etcd" ? 503 : 409, sentence(error), { reason: error.code });
+  problem(error.code === "kubernetes" || error.code === "etcd" ? 503 : 409, formatErrorForResponse(error), {
+    reason: error.code,
+  });
 
 async function handleRemoveNode({
   services,
   body,
   isDryRun,
-}: RouteContext<{ readonly node: string }>): Promise<Reply<"removeNode">> {
-  const controller = onController(services);
+}: RouteContext<{ readonly node: string }>): Promise<RouteResult<"removeNode">> {
+  const controller = requireController(services);
   if (!controller.ok) return controller.error;
   const { host, state } = services;
   const name = body.node.toLowerCase();
   if (name === controller.value.baseline.hostname.toLowerCase())
     return problem(409, `${name} is this node`, { reason: "alive" });
-  const found = await findRemains(host, name, mayBeSeveral(controller.value.document));
+  const found = await planLostNodeRemoval(host, name, canHaveMultipleControllers(controller.value.document));
   if (!found.ok) return toProblemResponse(found.error);
   const { member, hasNode, others } = found.value;
   if (!isDryRun && (hasNode || member !== undefined)) {
-    const removed = await removeRemains(host, found.value);
+    const removed = await removeLostNode(host, found.value);
     if (!removed.ok) return toProblemResponse(removed.error);
     const message = `${name} was taken out of the cluster${member === undefined ? "" : ", and out of etcd"}`;
     state.events.add({ atMs: host.clock.nowMs(), kind: "node-removed", severity: "warning", message });
   }
-  return json(200, { isMember: member !== undefined, hasNode, controllers: others } satisfies RemoveNodeAnswer);
+  return jsonResponse(200, { isMember: member !== undefined, hasNode, controllers: others } satisfies RemoveNodeAnswer);
 }

@@ -1,12 +1,12 @@
 import { describe, expect, test } from "bun:test";
-import { machine } from "../../../test/machines/machines.ts";
-import { fakeApi, operator } from "../../../test/support/fake-api.ts";
+import { getRecordedInventory } from "../../../test/machines/machines.ts";
+import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { fakeHost } from "../../../test/support/fake-host.ts";
 import { recordBaseline } from "../../../test/support/in-service.ts";
 import { ok } from "../../../lib/core/result.ts";
 import { nodePaths } from "../../../lib/core/paths.ts";
-import { parseIntent } from "../../../provision/reset/intent.ts";
-import { memoryState } from "../../../state/open.ts";
+import { parseResetIntent } from "../../../provision/reset/intent.ts";
+import { createInMemoryState } from "../../../state/open.ts";
 import { createResetService } from "../../operations/reset-service.ts";
 
 const paths = nodePaths();
@@ -23,13 +23,13 @@ async function createNode(options: { readonly role?: string; readonly members?: 
     },
     units: { "corium-reset.service": {} },
   });
-  const state = memoryState();
+  const state = createInMemoryState();
   const text = `role: ${role}\nnode: { name: node1 }\ncluster: { name: shop }\n`;
   recordBaseline(state, text, { hostname: "node1" });
-  const disk = machine("blank-pair").disks.find(({ identity }) => identity.serial === "A");
+  const disk = getRecordedInventory("blank-pair").disks.find(({ identity }) => identity.serial === "A");
   if (disk === undefined) throw new Error("no disk");
   state.owned.put({ kind: "disk", name: "media", uuid: "u", filesystemUuid: "u", disks: [disk.identity] });
-  const inventory = machine("blank-pair");
+  const inventory = getRecordedInventory("blank-pair");
   const version = "1";
   const reset = createResetService({ host, paths, state, version, readInventory: async () => ok(inventory) });
   const api = await fakeApi({ state, reset, host });
@@ -39,7 +39,7 @@ async function createNode(options: { readonly role?: string; readonly members?: 
 }
 
 const readResetIntent = (host: { text(path: string): string | undefined }) =>
-  parseIntent(host.text(paths.resetIntent) ?? "", paths.resetIntent);
+  parseResetIntent(host.text(paths.resetIntent) ?? "", paths.resetIntent);
 
 describe("POST /v1/lifecycle/reset", () => {
   test("a dry run lists what is erased, kept and left, and writes nothing", async () => {
@@ -84,14 +84,14 @@ describe("POST /v1/lifecycle/reset", () => {
     for (const role of ["readonly", "operator"] as const)
       for (const path of [route, `${route}?dryRun=true`]) {
         const refused = await api.call("POST", path, {
-          as: operator(role),
+          as: operatorCaller(role),
           json: { confirm: "node1", destroyCluster: true },
         });
         expect([role, path, refused.status]).toEqual([role, path, 403]);
       }
     expect(changes()).toEqual([]);
     const response = await api.call("POST", route, {
-      as: operator("admin"),
+      as: operatorCaller("admin"),
       json: { confirm: "node1", destroyCluster: true },
     });
     expect(response.status).toBe(202);
@@ -100,7 +100,7 @@ describe("POST /v1/lifecycle/reset", () => {
   test("stores the intent, the operation and the requester before responding", async () => {
     const { api, host, state, changes } = await createNode();
     const json = { confirm: "node1", destroyCluster: true, wipeDisks: true };
-    const response = await api.call("POST", route, { as: operator("admin"), json });
+    const response = await api.call("POST", route, { as: operatorCaller("admin"), json });
     expect(response.json).toMatchObject({ status: "resetting", hostname: "node1" });
     const operation = state.operations.running();
     expect(operation).toMatchObject({ kind: "reset", id: response.json["operation"], phase: "running" });

@@ -1,11 +1,11 @@
 import { z } from "zod";
 
-import { readMachine } from "../../node/machine.ts";
+import { readMachineInfo } from "../../node/machine.ts";
 import type { ResetAnswer } from "../../../api/wire.ts";
-import { json, problem, sentence } from "../problem.ts";
-import type { Reply } from "../reply.ts";
+import { jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
-import { SMALL_BODY_BYTES, withBody } from "../route.ts";
+import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 
 const resetSchema = z.strictObject({
   confirm: z.string().optional().meta({ description: "the node's host name; not asked for with dryRun" }),
@@ -19,7 +19,7 @@ const resetSchema = z.strictObject({
 type ResetRequestBody = z.output<typeof resetSchema>;
 
 export const RESET_ROUTES: readonly Route[] = [
-  withBody({
+  defineRouteWithBody({
     id: "reset",
     method: "POST",
     path: "/v1/lifecycle/reset",
@@ -27,7 +27,7 @@ export const RESET_ROUTES: readonly Route[] = [
     summary: "leave the cluster, erase what the node is, and restart unclaimed",
     query: [{ name: "dryRun", type: "boolean", description: "true: only say what would be erased, kept and left" }],
     schema: resetSchema,
-    limitBytes: SMALL_BODY_BYTES,
+    limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleReset,
   }),
 ];
@@ -40,10 +40,10 @@ async function handleReset({
   body,
   isDryRun,
   requester,
-}: RouteContext<ResetRequestBody>): Promise<Reply<"reset">> {
+}: RouteContext<ResetRequestBody>): Promise<RouteResult<"reset">> {
   const service = services.reset;
   if (service === undefined) return problem(409, "a live system keeps nothing: restart it", { reason: "live" });
-  const { hostname } = await readMachine(services.host);
+  const { hostname } = await readMachineInfo(services.host);
   if (hostname === "") return problem(503, "the host name can't be read; try again", { reason: "hostname" });
   if (!isDryRun && body.confirm !== hostname) {
     const confirmedName = body.confirm === undefined ? "nothing" : `'${body.confirm}'`;
@@ -58,18 +58,22 @@ async function handleReset({
   };
   const planned = await service.plan(request);
   if (!planned.ok)
-    return problem(CONFLICT_CODES.includes(planned.error.code) ? 409 : 503, sentence(planned.error), {
+    return problem(CONFLICT_CODES.includes(planned.error.code) ? 409 : 503, formatErrorForResponse(planned.error), {
       reason: planned.error.code,
     });
   const { leave, erase, erased, kept, left, skipped } = planned.value.plan;
   const steps = [...leave, ...erase].map(({ id, title }) => ({ id, title }));
   const response: ResetAnswer = { status: "planned", hostname, erased, kept, left, skipped, steps };
-  if (isDryRun) return json(200, response);
+  if (isDryRun) return jsonResponse(200, response);
   const started = await service.begin(request, planned.value, requester);
   if (started.ok)
-    return json(202, { ...response, status: "resetting", operation: started.value.operation } satisfies ResetAnswer);
+    return jsonResponse(202, {
+      ...response,
+      status: "resetting",
+      operation: started.value.operation,
+    } satisfies ResetAnswer);
   const { operation } = started.error;
-  return problem(started.error.code === "busy" ? 409 : 503, sentence(started.error), {
+  return problem(started.error.code === "busy" ? 409 : 503, formatErrorForResponse(started.error), {
     reason: started.error.code,
     ...(operation === undefined ? {} : { operation }),
   });

@@ -6,22 +6,22 @@ import { z } from "zod";
 import type { RestoreAnswer, UploadAnswer } from "../../../api/restore.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { formatError } from "../../../lib/core/app-error.ts";
-import { refuseAnswering } from "../../restore/datastore/former.ts";
-import { inTheWay } from "../../../state/model.ts";
-import { isResetting } from "../../node/reset-files.ts";
-import { stageRestore } from "../../restore/before-first-boot.ts";
-import { beginRestore } from "../../restore/in-service.ts";
-import { planRestore } from "../../restore/look.ts";
+import { refuseIfStaleControllersReachable } from "../../restore/datastore/former.ts";
+import { formatOperationBusyMessage } from "../../../state/model.ts";
+import { isResetInProgress } from "../../node/reset-files.ts";
+import { stageRestoreForFirstBoot } from "../../restore/before-first-boot.ts";
+import { startInServiceRestore } from "../../restore/in-service.ts";
+import { inspectAndPlanRestore } from "../../restore/look.ts";
 import { describeRestore } from "../../restore/plan.ts";
-import { readProgress } from "../../restore/progress.ts";
-import { acceptDocument } from "../accept-document.ts";
-import { bodyRefusal } from "../body.ts";
-import { oneAtATime } from "../one-at-a-time.ts";
-import { json, problem, type Problem } from "../problem.ts";
-import { refuseLockOut } from "../reach.ts";
-import type { Reply } from "../reply.ts";
+import { readRestoreProgress } from "../../restore/progress.ts";
+import { acceptFirstBootDocument } from "../accept-document.ts";
+import { bodyErrorResponse } from "../body.ts";
+import { serializeChange } from "../one-at-a-time.ts";
+import { jsonResponse, problem, type Problem } from "../problem.ts";
+import { refuseIfCallerLockedOut } from "../reach.ts";
+import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
-import { DOCUMENT_BODY_BYTES, withBody } from "../route.ts";
+import { MAX_DOCUMENT_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 import type { ApiServices } from "../services.ts";
 
 const MAX_CHUNK_BYTES = 8 * 1024 * 1024;
@@ -56,9 +56,10 @@ export const RESTORE_ROUTES: readonly Route[] = [
     path: "/v1/restore",
     role: "readonly",
     summary: "whether the workload runs again after the last restore, and what is still missing",
-    run: async ({ services }): Promise<Reply<"getRestore">> => json(200, readProgress(services.state.meta)),
+    run: async ({ services }): Promise<RouteResult<"getRestore">> =>
+      jsonResponse(200, readRestoreProgress(services.state.meta)),
   },
-  withBody({
+  defineRouteWithBody({
     id: "restore",
     method: "POST",
     path: "/v1/restore",
@@ -72,8 +73,8 @@ export const RESTORE_ROUTES: readonly Route[] = [
       },
     ],
     schema: restoreSchema,
-    limitBytes: DOCUMENT_BODY_BYTES,
-    run: (context) => oneAtATime(context.services, () => handleRestore(context)),
+    limitBytes: MAX_DOCUMENT_BODY_BYTES,
+    run: (context) => serializeChange(context.services, () => handleRestore(context)),
   }),
 ];
 
@@ -83,15 +84,17 @@ const liveSystemProblem = (): Problem =>
 const toProblemResponse = (error: AppError): Problem =>
   problem(error.code.startsWith("backup-") ? 400 : 409, formatError(error), { reason: error.code });
 
-async function handleUploadRestore({ services, query, wire }: RouteContext): Promise<Reply<"uploadRestore">> {
+async function handleUploadRestore({ services, query, wire }: RouteContext): Promise<RouteResult<"uploadRestore">> {
   if (services.restore === undefined) return liveSystemProblem();
   const offset = query.get("offset") ?? "";
   if (!/^\d{1,10}$/.test(offset)) return problem(400, "offset is a number of bytes", { reason: "invalid-query" });
   const chunks: Uint8Array[] = [];
   const read = await wire.readBytes(MAX_CHUNK_BYTES, async (chunk) => chunks.push(chunk) > 0);
-  if (!read.ok) return bodyRefusal(read.error, MAX_CHUNK_BYTES);
+  if (!read.ok) return bodyErrorResponse(read.error, MAX_CHUNK_BYTES);
   const added = await services.restore.upload.add(Number(offset), Buffer.concat(chunks));
-  return added.ok ? json(200, { receivedBytes: added.value } satisfies UploadAnswer) : toProblemResponse(added.error);
+  return added.ok
+    ? jsonResponse(200, { receivedBytes: added.value } satisfies UploadAnswer)
+    : toProblemResponse(added.error);
 }
 
 async function handleRestore({
@@ -101,21 +104,21 @@ async function handleRestore({
   requester,
   note,
   wire,
-}: RouteContext<RestoreRequestBody>): Promise<Reply<"restore">> {
+}: RouteContext<RestoreRequestBody>): Promise<RouteResult<"restore">> {
   const ports = services.restore;
   if (ports === undefined) return liveSystemProblem();
   const uploaded = ports.upload.whole(body.sha256);
   if (!uploaded.ok) return toProblemResponse(uploaded.error);
-  const planned = await planRestore(ports, uploaded.value, body.document);
+  const planned = await inspectAndPlanRestore(ports, uploaded.value, body.document);
   if (!planned.ok) return toProblemResponse(planned.error);
   const description = describeRestore(planned.value);
   if (description.onto === "first-boot") {
-    const lockOut = refuseLockOut(planned.value.document, wire, "give a document that has it with --config");
+    const lockOut = refuseIfCallerLockedOut(planned.value.document, wire, "give a document that has it with --config");
     if (lockOut !== undefined) return lockOut;
   }
-  if (isDryRun) return json(200, { status: "planned", ...description } satisfies RestoreAnswer);
+  if (isDryRun) return jsonResponse(200, { status: "planned", ...description } satisfies RestoreAnswer);
 
-  const staleControllerCheck = refuseAnswering(planned.value.answering);
+  const staleControllerCheck = refuseIfStaleControllersReachable(planned.value.answering);
   if (!staleControllerCheck.ok) return toProblemResponse(staleControllerCheck.error);
   const busy = await refuseBusy(services);
   if (busy !== undefined) return busy;
@@ -124,20 +127,23 @@ async function handleRestore({
   note(`the backup of ${description.backup.hostname} from ${description.backup.at}`);
   const restoring: RestoreAnswer = { status: "restoring", ...description };
   if (description.onto === "first-boot") {
-    const staged = await stageRestore(ports, planned.value);
+    const staged = await stageRestoreForFirstBoot(ports, planned.value);
     if (!staged.ok) return problem(503, formatError(staged.error), { reason: "not-written" });
-    return (await acceptDocument(services, planned.value.text, requester, "apply")) ?? json(202, restoring);
+    return (
+      (await acceptFirstBootDocument(services, planned.value.text, requester, "apply")) ?? jsonResponse(202, restoring)
+    );
   }
-  const started = beginRestore(ports, planned.value, requester);
+  const started = startInServiceRestore(ports, planned.value, requester);
   if (started.kind === "busy") return problem(409, started.message, { reason: "busy", operation: started.operation });
   started.ended.catch((thrown: unknown) => ports.say(`the restore broke off: ${String(thrown)}`));
-  return json(202, { ...restoring, operation: started.operation } satisfies RestoreAnswer);
+  return jsonResponse(202, { ...restoring, operation: started.operation } satisfies RestoreAnswer);
 }
 
 async function refuseBusy({ host, paths, state, bootstrap }: ApiServices): Promise<Problem | undefined> {
   const isProvisioning = state.baseline.get() === undefined && (await bootstrap.settled()) === "running";
   const running = state.operations.running();
-  if (running !== undefined) return problem(409, inTheWay(running), { reason: "busy", operation: running.id });
-  if (!isProvisioning && !(await isResetting(host, paths))) return undefined;
+  if (running !== undefined)
+    return problem(409, formatOperationBusyMessage(running), { reason: "busy", operation: running.id });
+  if (!isProvisioning && !(await isResetInProgress(host, paths))) return undefined;
   return problem(409, `the node is being ${isProvisioning ? "provisioned" : "reset"}; wait for it`, { reason: "busy" });
 }

@@ -1,19 +1,19 @@
 import { z } from "zod";
 
-import { REVOKE_PATH, type RevokeAnswer, type RevokedAnswer } from "../../../api/revocation.ts";
-import { parseAuthority } from "../../../lib/pki/authority.ts";
-import { spellSerial } from "../../../lib/pki/serial.ts";
-import { json, problem } from "../problem.ts";
-import type { Reply } from "../reply.ts";
+import { REVOKE_CERTIFICATES_ROUTE, type RevokeAnswer, type RevokedAnswer } from "../../../api/revocation.ts";
+import { parseOperatorCa } from "../../../lib/pki/authority.ts";
+import { normalizeCertificateSerial } from "../../../lib/pki/serial.ts";
+import { jsonResponse, problem } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
-import { DOCUMENT_BODY_BYTES, withBody } from "../route.ts";
+import { MAX_DOCUMENT_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 
 const MAX_CERTIFICATES_PER_REQUEST = 5_000;
 /** The audit log has one line per request, which lists at most this many serial numbers. */
 const MAX_AUDITED_SERIALS = 8;
 
 const certificateSchema = z.strictObject({
-  serial: z.string().refine((text) => spellSerial(text) !== undefined, "wanted a serial number in hex"),
+  serial: z.string().refine((text) => normalizeCertificateSerial(text) !== undefined, "wanted a serial number in hex"),
   issuer: z.string().min(1).max(1024).optional(),
 });
 const revokeSchema = z.strictObject({
@@ -27,16 +27,16 @@ const revokeSchema = z.strictObject({
 });
 type RevokeRequest = z.output<typeof revokeSchema>;
 
-export const REVOKE_ROUTES: readonly Route[] = [
-  withBody({
+export const CERTIFICATE_REVOCATION_ROUTES: readonly Route[] = [
+  defineRouteWithBody({
     id: "revokeCertificates",
     method: "POST",
-    path: REVOKE_PATH,
+    path: REVOKE_CERTIFICATES_ROUTE,
     role: "admin",
     summary: "let these certificates in no more, and end their connections; never the caller's own",
     refuses: { 409: "one of them is the certificate of the call (own-certificate), or the node obeys no CA" },
     schema: revokeSchema,
-    limitBytes: DOCUMENT_BODY_BYTES,
+    limitBytes: MAX_DOCUMENT_BODY_BYTES,
     run: handleRevoke,
   }),
   {
@@ -49,7 +49,7 @@ export const REVOKE_ROUTES: readonly Route[] = [
       const revoked = services.state.claim
         .revoked()
         .map(({ issuer, serial, atMs }) => ({ issuer, serial, at: new Date(atMs).toISOString() }));
-      return json(200, { revoked } satisfies RevokedAnswer);
+      return jsonResponse(200, { revoked } satisfies RevokedAnswer);
     },
   },
 ];
@@ -64,14 +64,14 @@ function handleRevoke({
   wire,
   note,
   isStillAllowed,
-}: RouteContext<RevokeRequest>): Reply<"revokeCertificates"> {
+}: RouteContext<RevokeRequest>): RouteResult<"revokeCertificates"> {
   const { state, host, connections } = services;
   if (!isStillAllowed()) return problem(401, "the client certificate counts no more", { reason: "revoked" });
-  const authority = parseAuthority(state.claim.get()?.operatorCA ?? "");
+  const authority = parseOperatorCa(state.claim.get()?.operatorCA ?? "");
   if (!authority.ok) return problem(409, "this node obeys no CA; claim it first", { reason: "unclaimed" });
   const toRevoke = body.certificates.map(({ serial, issuer = authority.value.subject }) => ({
     issuer,
-    serial: spellSerial(serial) ?? serial,
+    serial: normalizeCertificateSerial(serial) ?? serial,
   }));
   const affectedConnections = connections
     .certified()
@@ -91,5 +91,5 @@ function handleRevoke({
   const more = added.length > MAX_AUDITED_SERIALS ? ` and ${added.length - MAX_AUDITED_SERIALS} more` : "";
   note(added.length === 0 ? "revoked already" : `revoked ${serials.join(", ")}${more}`);
   const kept = services.install === undefined;
-  return json(200, { added: added.length, ended: affectedConnections.length, kept } satisfies RevokeAnswer);
+  return jsonResponse(200, { added: added.length, ended: affectedConnections.length, kept } satisfies RevokeAnswer);
 }

@@ -1,7 +1,7 @@
-import { inTheWay } from "../../../state/model.ts";
+import { formatOperationBusyMessage } from "../../../state/model.ts";
 import type { ServiceAnswer, ServicesAnswer } from "../../../api/wire.ts";
-import { json, problem, sentence } from "../problem.ts";
-import type { Reply } from "../reply.ts";
+import { jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 
 interface KnownUnit {
@@ -15,7 +15,7 @@ interface KnownUnit {
  * The systemd units that the API exposes. The list is fixed, because the API is not a general remote control for
  * systemd.
  */
-export const UNITS: readonly KnownUnit[] = [
+export const EXPOSED_SYSTEMD_UNITS: readonly KnownUnit[] = [
   { unit: "k0scontroller.service", isRestartable: true, isAlwaysThere: false },
   { unit: "k0sworker.service", isRestartable: true, isAlwaysThere: false },
   { unit: "corium-apid.service", isRestartable: false, isAlwaysThere: true },
@@ -26,8 +26,8 @@ export const UNITS: readonly KnownUnit[] = [
 ];
 
 /** Finds an exposed unit by name, with or without the `.service` suffix. */
-export const findUnit = (name: string): KnownUnit | undefined =>
-  UNITS.find(({ unit }) => unit === name || unit === `${name}.service`);
+export const findExposedUnit = (name: string): KnownUnit | undefined =>
+  EXPOSED_SYSTEMD_UNITS.find(({ unit }) => unit === name || unit === `${name}.service`);
 
 export const SERVICE_ROUTES: readonly Route[] = [
   {
@@ -38,8 +38,8 @@ export const SERVICE_ROUTES: readonly Route[] = [
     summary: "the services that matter on a node",
     needsNoState: true,
     run: async ({ services }) => {
-      const found = await Promise.all(UNITS.map((known) => readService(services.host.systemd, known)));
-      return json(200, { services: found.filter((service) => service !== undefined) } satisfies ServicesAnswer);
+      const found = await Promise.all(EXPOSED_SYSTEMD_UNITS.map((known) => readService(services.host.systemd, known)));
+      return jsonResponse(200, { services: found.filter((service) => service !== undefined) } satisfies ServicesAnswer);
     },
   },
   {
@@ -63,9 +63,9 @@ async function readService(
   return { unit: known.unit, activeState, subState, restarts, isRestartable: known.isRestartable };
 }
 
-async function handleRestartService({ services, params }: RouteContext): Promise<Reply<"restartService">> {
+async function handleRestartService({ services, params }: RouteContext): Promise<RouteResult<"restartService">> {
   const name = params["unit"] ?? "";
-  const known = findUnit(name);
+  const known = findExposedUnit(name);
   if (known === undefined)
     return problem(404, `${name} is not one of this node's services`, { reason: "unknown-unit" });
   if (!known.isRestartable) {
@@ -75,19 +75,19 @@ async function handleRestartService({ services, params }: RouteContext): Promise
   }
   const { systemd } = services.host;
   const status = await systemd.status(known.unit);
-  if (!status.ok) return problem(503, sentence(status.error), { reason: "systemd" });
+  if (!status.ok) return problem(503, formatErrorForResponse(status.error), { reason: "systemd" });
   if (status.value.loadState === "not-found") {
     return problem(404, `${known.unit} is not installed on this node`, { reason: "unknown-unit" });
   }
   const running = services.state.operations.running();
   if (running !== undefined) {
-    return problem(409, inTheWay(running), {
+    return problem(409, formatOperationBusyMessage(running), {
       reason: "busy",
       operation: running.id,
     });
   }
   const restarted = await systemd.restart(known.unit);
-  if (!restarted.ok) return problem(503, sentence(restarted.error), { reason: "systemd" });
+  if (!restarted.ok) return problem(503, formatErrorForResponse(restarted.error), { reason: "systemd" });
   const service = await readService(systemd, known);
-  return json(200, service ?? {});
+  return jsonResponse(200, service ?? {});
 }

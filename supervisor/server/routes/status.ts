@@ -1,8 +1,8 @@
 import type { DisksAnswer, NodeAnswer } from "../../../api/wire.ts";
-import { last } from "../../../lib/core/last.ts";
-import type { Answer } from "../outgoing.ts";
-import { isTrue } from "../paging.ts";
-import { json, problem, sentence } from "../problem.ts";
+import { createLastValueCache } from "../../../lib/core/last.ts";
+import type { SuccessResponse } from "../outgoing.ts";
+import { isQueryFlagSet } from "../paging.ts";
+import { jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";
 
 /** All consoles share a status up to this old, because each collection queries k0s, mdadm, wg and systemd. */
@@ -12,13 +12,17 @@ const CONSOLE_STATUS_MAX_AGE_MS = 3_000;
  * Returns the node's status, cached according to the caller. Local programs always get a fresh one, because they change
  * the node outside the API. So do callers that send `no-cache`.
  */
-export function nodeFor({ services: { status }, requester, header }: RouteContext): Promise<NodeAnswer> {
+export function readNodeStatusForCaller({
+  services: { status },
+  requester,
+  header,
+}: RouteContext): Promise<NodeAnswer> {
   if (requester.kind === "console") return status.node(CONSOLE_STATUS_MAX_AGE_MS);
   const needsFreshStatus = requester.kind !== "operator" || /\bno-cache\b/i.test(header("cache-control") ?? "");
   return needsFreshStatus ? status.node() : status.recent();
 }
 
-const cachedNodeResponse = last<Answer<200, NodeAnswer>>();
+const cachedNodeResponse = createLastValueCache<SuccessResponse<200, NodeAnswer>>();
 
 export const STATUS_ROUTES: readonly Route[] = [
   {
@@ -35,7 +39,8 @@ export const STATUS_ROUTES: readonly Route[] = [
       },
     ],
     needsNoState: true,
-    run: async ({ services, query }) => json(200, await services.status.health(isTrue(query.get("verdict")))),
+    run: async ({ services, query }) =>
+      jsonResponse(200, await services.status.health(isQueryFlagSet(query.get("verdict")))),
   },
   {
     id: "getNode",
@@ -45,8 +50,8 @@ export const STATUS_ROUTES: readonly Route[] = [
     summary: "what the node is and how it fares",
     needsNoState: true,
     async run(context) {
-      const node = await nodeFor(context);
-      return cachedNodeResponse(node, () => json(200, node));
+      const node = await readNodeStatusForCaller(context);
+      return cachedNodeResponse(node, () => jsonResponse(200, node));
     },
   },
   {
@@ -59,8 +64,8 @@ export const STATUS_ROUTES: readonly Route[] = [
     async run({ services }) {
       const disks = await services.status.disks();
       return disks.ok
-        ? json(200, { disks: disks.value } satisfies DisksAnswer)
-        : problem(503, sentence(disks.error), { reason: "inventory" });
+        ? jsonResponse(200, { disks: disks.value } satisfies DisksAnswer)
+        : problem(503, formatErrorForResponse(disks.error), { reason: "inventory" });
     },
   },
 ];

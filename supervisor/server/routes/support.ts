@@ -1,14 +1,14 @@
-import { unitFile } from "../../../k0s/paths.ts";
+import { k0sUnitFilePath } from "../../../k0s/paths.ts";
 import { isSqliteError } from "../../../state/sqlite.ts";
-import { supportArchive } from "../../support/archive.ts";
-import type { SupportPart } from "../../support/model.ts";
-import { machineParts, recordParts, renderedParts } from "../../support/parts.ts";
-import { file, problem, sentence } from "../problem.ts";
-import type { Reply } from "../reply.ts";
+import { buildSupportArchive } from "../../support/archive.ts";
+import type { SupportArchivePart } from "../../support/model.ts";
+import { machineSupportParts, databaseSupportParts, renderedFileSupportParts } from "../../support/parts.ts";
+import { fileResponse, problem, formatErrorForResponse } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import type { ApiServices } from "../services.ts";
 
-export const SUPPORT_ROUTES: readonly Route[] = [
+export const SUPPORT_ARCHIVE_ROUTES: readonly Route[] = [
   {
     id: "getSupport",
     method: "GET",
@@ -23,7 +23,7 @@ export const SUPPORT_ROUTES: readonly Route[] = [
 
 const archivesInProgress = new WeakSet<ApiServices>();
 
-async function handleGetSupport({ services, requester }: RouteContext): Promise<Reply<"getSupport">> {
+async function handleGetSupport({ services, requester }: RouteContext): Promise<RouteResult<"getSupport">> {
   if (archivesInProgress.has(services)) {
     return problem(409, "another support archive is being made; ask again in two minutes", { reason: "busy" });
   }
@@ -33,7 +33,7 @@ async function handleGetSupport({ services, requester }: RouteContext): Promise<
     ignoreDatabaseErrors(() =>
       state.audit.add({ atMs: host.clock.nowMs(), requester, route: "GET /v1/support", status: 200, outcome: "done" }),
     );
-    return file(await supportArchive(services, await listSupportParts(services)));
+    return fileResponse(await buildSupportArchive(services, await listSupportParts(services)));
   } finally {
     archivesInProgress.delete(services);
   }
@@ -52,29 +52,32 @@ function ignoreDatabaseErrors<T>(work: () => T): T | undefined {
   }
 }
 
-const failingPart = (name: string, reason: string): SupportPart => ({
+const failingPart = (name: string, reason: string): SupportArchivePart => ({
   name,
   read: () => Promise.reject(new Error(reason)),
 });
 
-async function listSupportParts(services: ApiServices): Promise<readonly SupportPart[]> {
+async function listSupportParts(services: ApiServices): Promise<readonly SupportArchivePart[]> {
   const { status, stateProblem, host } = services;
-  const disks: SupportPart["read"] = async () => {
+  const disks: SupportArchivePart["read"] = async () => {
     const found = await status.disks();
-    if (!found.ok) throw new Error(sentence(found.error));
+    if (!found.ok) throw new Error(formatErrorForResponse(found.error));
     return { json: found.value };
   };
   // The substitute for an unopenable database is empty, so report the error instead of empty records.
-  const records = recordParts(services).map((part) =>
-    stateProblem !== undefined && part.name.endsWith(".json") ? failingPart(part.name, sentence(stateProblem)) : part,
+  const records = databaseSupportParts(services).map((part) =>
+    stateProblem !== undefined && part.name.endsWith(".json")
+      ? failingPart(part.name, formatErrorForResponse(stateProblem))
+      : part,
   );
-  const rendered = stateProblem === undefined ? ignoreDatabaseErrors(() => renderedParts(services)) : undefined;
-  const unit = await host.files.stat(unitFile("k0scontroller"));
+  const rendered =
+    stateProblem === undefined ? ignoreDatabaseErrors(() => renderedFileSupportParts(services)) : undefined;
+  const unit = await host.files.stat(k0sUnitFilePath("k0scontroller"));
   return [
     { name: "status.json", read: async () => ({ json: await status.node() }) },
     ...records,
     ...(rendered ?? [failingPart("files", "the database does not say which there are")]),
-    ...machineParts(services, unit.ok && unit.value !== null),
+    ...machineSupportParts(services, unit.ok && unit.value !== null),
     { name: "config-status.json", read: async () => ({ json: await status.config() }) },
     { name: "disks.json", read: disks },
   ];

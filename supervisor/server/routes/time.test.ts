@@ -1,11 +1,11 @@
 import { beforeAll, describe, expect, test } from "bun:test";
 
 import { realRandom } from "../../../lib/host/random.ts";
-import { mintAuthority } from "../../../lib/pki/issue.ts";
-import { fakeApi, fakeCode, operator } from "../../../test/support/fake-api.ts";
+import { createOperatorCa } from "../../../lib/pki/issue.ts";
+import { fakeApi, readFakeClaimCode, operatorCaller } from "../../../test/support/fake-api.ts";
 import type { FakeApi } from "../../../test/support/fake-api.ts";
 import type { FakeProgram } from "../../../test/support/fake-host.ts";
-import { localCaller } from "../caller.ts";
+import { createLocalCaller } from "../caller.ts";
 
 const NOW = Date.UTC(2026, 0, 1);
 const YEAR_MS = 365 * 86_400_000;
@@ -13,7 +13,7 @@ const iso = (ms: number): string => new Date(ms).toISOString();
 
 let operatorCA = "";
 beforeAll(async () => {
-  operatorCA = (await mintAuthority({ commonName: "ops", nowMs: NOW, random: realRandom })).certificate;
+  operatorCA = (await createOperatorCa({ commonName: "ops", nowMs: NOW, random: realRandom })).certificate;
 });
 
 /** Like the real timedatectl(1), this fake refuses to set the time while timesyncd runs. */
@@ -44,7 +44,7 @@ describe("a machine without a clock battery or NTP server", () => {
     const api = await createMachine(0);
     const time = iso(NOW);
     expect((await api.call("GET", "/v1/time")).json).toEqual({ now: iso(0), synchronized: false });
-    const set = await api.call("POST", "/v1/time", { json: { time }, as: operator("admin") });
+    const set = await api.call("POST", "/v1/time", { json: { time }, as: operatorCaller("admin") });
     expect([set.status, set.json["synchronized"], isNear(api, NOW)]).toEqual([200, false, true]);
     expect(api.fake.unitTable.get("systemd-timesyncd.service")?.activeState).toBe("active");
     const messages = api.state.events.last().map(({ message }) => message);
@@ -55,7 +55,7 @@ describe("a machine without a clock battery or NTP server", () => {
 
   test("takes the time from a successful claim", async () => {
     const api = await createMachine(0);
-    const json = { code: fakeCode(api.fake), operatorCA, document: "role: single\n" };
+    const json = { code: readFakeClaimCode(api.fake), operatorCA, document: "role: single\n" };
     const headers = { "corium-time": iso(NOW) };
     const wrong = { ...json, code: "AAAA-AAAA" };
     await api.call("POST", "/v1/enroll", { as: { kind: "unclaimed" }, json: wrong, headers });
@@ -67,7 +67,7 @@ describe("a machine without a clock battery or NTP server", () => {
 
   test("accepts a CA once the claim has corrected a clock that was years ahead", async () => {
     const api = await createMachine(NOW + 60 * YEAR_MS);
-    const json = { code: fakeCode(api.fake), operatorCA };
+    const json = { code: readFakeClaimCode(api.fake), operatorCA };
     const enroll = (headers = {}) => api.call("POST", "/v1/enroll", { as: { kind: "unclaimed" }, json, headers });
     const refused = await enroll();
     expect([refused.status, refused.json["error"]]).toEqual([
@@ -82,7 +82,7 @@ describe("the time sent with a claim is ignored", () => {
   const claim = (api: FakeApi, time: string) =>
     api.call("POST", "/v1/enroll", {
       as: { kind: "unclaimed" },
-      json: { code: fakeCode(api.fake), operatorCA },
+      json: { code: readFakeClaimCode(api.fake), operatorCA },
       headers: { "corium-time": time },
     });
 
@@ -117,7 +117,7 @@ describe("the time sent with a claim is ignored", () => {
 });
 
 describe("refusals to set the time", () => {
-  const post = async (api: FakeApi, time: string, as = operator("admin")) => {
+  const post = async (api: FakeApi, time: string, as = operatorCaller("admin")) => {
     const { status, json } = await api.call("POST", "/v1/time", { json: { time }, as });
     return [status, json["reason"], json["error"]];
   };
@@ -128,10 +128,10 @@ describe("refusals to set the time", () => {
     expect(await post(api, iso(0))).toEqual([409, "too-early", expect.stringMatching(/1970-01-01.*2025-01-01/)]);
     expect(await post(api, iso(NOW))).toEqual([409, "time-floor", expect.stringMatching(/2026-01-01.*2027-01-01/)]);
     expect(await post(api, "now")).toEqual([400, expect.anything(), expect.anything()]);
-    expect((await post(api, iso(NOW), localCaller("console")))[0]).toBe(200);
+    expect((await post(api, iso(NOW), createLocalCaller("console")))[0]).toBe(200);
     expect([isNear(api, NOW), api.state.meta.timeFloorMs() < NOW + 5_000]).toEqual([true, true]);
     api.fake.put("/run/systemd/timesync/synchronized", "");
-    expect((await post(api, iso(NOW + YEAR_MS), localCaller("console")))[1]).toBe("synchronized");
+    expect((await post(api, iso(NOW + YEAR_MS), createLocalCaller("console")))[1]).toBe("synchronized");
   });
 
   test("lets the console revoke a confirmed time that was far in the future", async () => {
@@ -140,7 +140,7 @@ describe("refusals to set the time", () => {
     api.state.meta.raiseTimeFloor(NOW + YEAR_MS);
     expect((await post(api, iso(NOW)))[1]).toBe("synchronized");
     expect((await api.call("GET", "/v1/time")).json["latest"]).toBe(iso(NOW + YEAR_MS));
-    expect((await post(api, iso(NOW), localCaller("console")))[0]).toBe(200);
+    expect((await post(api, iso(NOW), createLocalCaller("console")))[0]).toBe(200);
     expect((await api.call("GET", "/v1/time")).json["latest"]).toBeUndefined();
   });
 

@@ -1,13 +1,13 @@
 import { z } from "zod";
 
 import { isClockSynced } from "../../../provision/first-boot/gather.ts";
-import { nameOf } from "../../../state/requester.ts";
-import { believe, checkTime, minuteOf, takeTime } from "../clock.ts";
+import { describeRequester } from "../../../state/requester.ts";
+import { recordConfirmedTime, refuseTimeBeforeImageBuild, formatIsoMinute, setClockAndRecord } from "../clock.ts";
 import type { TimeAnswer } from "../../../api/wire.ts";
-import { json, problem, sentence } from "../problem.ts";
-import type { Reply } from "../reply.ts";
+import { jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
-import { SMALL_BODY_BYTES, withBody } from "../route.ts";
+import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 
 const timeSchema = z.strictObject({
   time: z.iso.datetime({ offset: true }).meta({ description: "ISO 8601, like 2026-05-01T10:00:00Z" }),
@@ -20,16 +20,16 @@ export const TIME_ROUTES: readonly Route[] = [
     path: "/v1/time",
     role: "readonly",
     summary: "what the clock says, and whether a time server keeps it",
-    run: async ({ services }) => json(200, await readTimeStatus(services)),
+    run: async ({ services }) => jsonResponse(200, await readTimeStatus(services)),
   },
-  withBody({
+  defineRouteWithBody({
     id: "setTime",
     method: "POST",
     path: "/v1/time",
     role: "admin",
     summary: "set the clock, where no time server does",
     schema: timeSchema,
-    limitBytes: SMALL_BODY_BYTES,
+    limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleSetTime,
   }),
 ];
@@ -46,7 +46,7 @@ async function handleSetTime({
   services,
   body,
   requester,
-}: RouteContext<z.output<typeof timeSchema>>): Promise<Reply<"setTime">> {
+}: RouteContext<z.output<typeof timeSchema>>): Promise<RouteResult<"setTime">> {
   const { host, state } = services;
   const nowMs = host.clock.nowMs();
   const toMs = Date.parse(body.time);
@@ -54,25 +54,25 @@ async function handleSetTime({
   const isLocal = requester.kind !== "operator";
   if (await isClockSynced(host)) {
     if (isLocal && floorMs > nowMs) {
-      believe(services, nowMs, nameOf(requester));
-      return json(200, await readTimeStatus(services));
+      recordConfirmedTime(services, nowMs, describeRequester(requester));
+      return jsonResponse(200, await readTimeStatus(services));
     }
-    return problem(409, `a time server keeps this clock, which says ${minuteOf(nowMs)}; nothing was changed`, {
+    return problem(409, `a time server keeps this clock, which says ${formatIsoMinute(nowMs)}; nothing was changed`, {
       reason: "synchronized",
     });
   }
-  const checked = await checkTime(services, toMs);
-  if (!checked.ok) return problem(409, sentence(checked.error), { reason: checked.error.code });
+  const checked = await refuseTimeBeforeImageBuild(services, toMs);
+  if (!checked.ok) return problem(409, formatErrorForResponse(checked.error), { reason: checked.error.code });
   // Going back would make expired certificates valid again, so only a local caller may do it.
   if (!isLocal && toMs < floorMs) {
     return problem(
       409,
-      `it is later than ${minuteOf(toMs)} for this node, which had ${minuteOf(floorMs)} confirmed; the key s of its console sets an earlier time`,
+      `it is later than ${formatIsoMinute(toMs)} for this node, which had ${formatIsoMinute(floorMs)} confirmed; the key s of its console sets an earlier time`,
       { reason: "time-floor" },
     );
   }
-  const result = await takeTime(services, toMs, nameOf(requester));
+  const result = await setClockAndRecord(services, toMs, describeRequester(requester));
   return result.ok
-    ? json(200, await readTimeStatus(services))
-    : problem(503, sentence(result.error), { reason: result.error.code });
+    ? jsonResponse(200, await readTimeStatus(services))
+    : problem(503, formatErrorForResponse(result.error), { reason: result.error.code });
 }

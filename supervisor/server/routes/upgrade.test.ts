@@ -3,11 +3,11 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { LARGEST_BUNDLE_BYTES } from "../../../lib/bundle/pieces.ts";
-import { INBOX } from "../../upgrade/inbox.ts";
-import { fakeApi, operator } from "../../../test/support/fake-api.ts";
-import { bundleOf } from "../../../test/support/two-slots-tools.ts";
-import { NEW, TwoSlots } from "../../../test/support/two-slots.ts";
+import { MAX_BUNDLE_BYTES } from "../../../lib/bundle/pieces.ts";
+import { BUNDLE_INBOX_PATH } from "../../upgrade/inbox.ts";
+import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
+import { buildFakeUpgradeBundle } from "../../../test/support/two-slots-tools.ts";
+import { NEW_RELEASE, TwoSlotMachine } from "../../../test/support/two-slots.ts";
 import { until } from "../../../sandbox/until.ts";
 import { createApi } from "../app.ts";
 import { listenOnSocket } from "../listener.ts";
@@ -15,7 +15,7 @@ import { listenOnSocket } from "../listener.ts";
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const apiOf = (node: TwoSlots) => fakeApi({ state: node.state, upgrades: node.service() });
+const apiOf = (node: TwoSlotMachine) => fakeApi({ state: node.state, upgrades: node.service() });
 
 test.each([
   ["GET", "/v1/upgrade", undefined, "readonly"],
@@ -26,10 +26,10 @@ test.each([
   ["POST", "/v1/upgrade/apply", {}, "admin"],
   ["POST", "/v1/upgrade/rollback", {}, "admin"],
 ] as const)("%s %s %j needs %s", async (method, path, json, minRole) => {
-  const { call } = await apiOf(new TwoSlots());
+  const { call } = await apiOf(new TwoSlotMachine());
   const allowed: string[] = [];
   for (const role of ["readonly", "operator", "admin"] as const)
-    if ((await call(method, path, { as: operator(role), json })).status !== 403) allowed.push(role);
+    if ((await call(method, path, { as: operatorCaller(role), json })).status !== 403) allowed.push(role);
   expect([allowed[0], allowed.at(-1)]).toEqual([minRole, "admin"]);
 });
 
@@ -40,13 +40,13 @@ test.each([
   ["POST", "/v1/upgrade/apply", { settleSeconds: 59 }],
   ["PUT", "/v1/upgrade/stage?offset=-1", undefined],
 ] as const)("%s %s %j is refused", async (method, path, json) => {
-  const { status, text } = await (await apiOf(new TwoSlots())).call(method, path, { json });
+  const { status, text } = await (await apiOf(new TwoSlotMachine())).call(method, path, { json });
   expect([status, text.includes("s3cret")]).toEqual([400, false]);
 });
 
 test.each(["dryRun=1", "dry-run=true"])("refuses ?%s instead of starting an upgrade", async (query) => {
-  const node = new TwoSlots();
-  await node.stage(NEW);
+  const node = new TwoSlotMachine();
+  await node.stage(NEW_RELEASE);
   const { status } = await (await apiOf(node)).call("POST", `/v1/upgrade/apply?${query}`, { json: {} });
   expect([status, node.last()?.kind]).toEqual([400, "stage"]);
 });
@@ -63,17 +63,17 @@ describe("a whole bundle through the real listener", () => {
   const directory = mkdtempSync(join(tmpdir(), "corium-upload-"));
   afterAll(() => rmSync(directory, { recursive: true }));
   /** The bundle is larger than one write batch. */
-  const BUNDLE = bundleOf(NEW, {}, `payload${"x".repeat(5_000_000)}`);
+  const BUNDLE = buildFakeUpgradeBundle(NEW_RELEASE, {}, `payload${"x".repeat(5_000_000)}`);
   const PAUSE_MS = 1_500;
 
   interface UploadOptions {
     readonly promised?: number;
     readonly parts: readonly Buffer[];
     readonly isBroken?: true;
-    readonly node?: TwoSlots;
+    readonly node?: TwoSlotMachine;
   }
 
-  async function put({ promised = BUNDLE.length, parts, isBroken, node = new TwoSlots() }: UploadOptions) {
+  async function put({ promised = BUNDLE.length, parts, isBroken, node = new TwoSlotMachine() }: UploadOptions) {
     const path = join(directory, "api.sock");
     const { handle } = createApi((await apiOf(node)).services);
     const listener = await listenOnSocket({ path, handle, limits: { bodyMs: PAUSE_MS } });
@@ -96,31 +96,35 @@ describe("a whole bundle through the real listener", () => {
   test("accepts an upload whose total time exceeds the idle timeout", async () => {
     const parts = Array.from({ length: 13 }, (_, at) => BUNDLE.subarray(at * 400_000, (at + 1) * 400_000));
     const { status, slot, node } = await put({ parts });
-    expect([status, slot, BUNDLE.equals(node.host.node(INBOX)?.content ?? Buffer.of())]).toEqual([202, NEW, true]);
+    expect([status, slot, BUNDLE.equals(node.host.node(BUNDLE_INBOX_PATH)?.content ?? Buffer.of())]).toEqual([
+      202,
+      NEW_RELEASE,
+      true,
+    ]);
   });
 
   test("stages nothing from a stalled, aborted or oversized upload, and allows the next one", async () => {
-    const [node, parts] = [new TwoSlots(), [BUNDLE.subarray(0, -9)]];
+    const [node, parts] = [new TwoSlotMachine(), [BUNDLE.subarray(0, -9)]];
     expect(await put({ parts })).toMatchObject({ status: 408, slot: undefined });
-    expect(await put({ parts: [], promised: LARGEST_BUNDLE_BYTES + 1 })).toMatchObject({ status: 413 });
+    expect(await put({ parts: [], promised: MAX_BUNDLE_BYTES + 1 })).toMatchObject({ status: 413 });
     expect((await put({ parts, isBroken: true, node })).slot).toBeUndefined();
-    expect([await node.stage(NEW), node.disks.slots.B.root]).toEqual([undefined, NEW]);
+    expect([await node.stage(NEW_RELEASE), node.disks.slots.B.root]).toEqual([undefined, NEW_RELEASE]);
   });
 
   test("delivers a refusal to a client that is still uploading", async () => {
-    const node = Object.assign(new TwoSlots(), { freeBytes: 0 });
+    const node = Object.assign(new TwoSlotMachine(), { freeBytes: 0 });
     expect((await put({ parts: [BUNDLE], promised: 2 * BUNDLE.length, node })).status).toBe(409);
   });
 });
 
 test("returns plans and releases that match the OpenAPI document", async () => {
-  const node = new TwoSlots({ leastSleepMs: 60_000 });
+  const node = new TwoSlotMachine({ leastSleepMs: 60_000 });
   const request = async (method: string, path: string) =>
     (await (await apiOf(node)).call(method, path, { json: {} })).json;
-  await node.stage(NEW);
+  await node.stage(NEW_RELEASE);
   expect(await request("GET", "/v1/upgrade")).toHaveProperty("target.state", "staged");
-  expect(await request("POST", "/v1/upgrade/apply?dryRun")).toHaveProperty("plan.to.version", NEW.version);
-  await node.upgrade(NEW);
+  expect(await request("POST", "/v1/upgrade/apply?dryRun")).toHaveProperty("plan.to.version", NEW_RELEASE.version);
+  await node.upgrade(NEW_RELEASE);
   expect(await request("GET", "/v1/upgrade")).toHaveProperty("snapshots.length", 1);
-  expect(await request("POST", "/v1/upgrade/rollback?dryRun")).toHaveProperty("plan.from.version", NEW.version);
+  expect(await request("POST", "/v1/upgrade/rollback?dryRun")).toHaveProperty("plan.from.version", NEW_RELEASE.version);
 });

@@ -1,15 +1,27 @@
 /** Upgrade routes: receive a bundle, stage it, and start a trial boot (docs/upgrade.md). */
 import { z } from "zod";
-import { LARGEST_BUNDLE_BYTES, MOST_PIECES_BYTES, piecesSchema } from "../../../lib/bundle/pieces.ts";
-import type { OfferAnswer, StageBody } from "../../../api/upgrade.ts";
-import { includesRole } from "../../../lib/core/operator-role.ts";
-import { type Asking, type Refusal, SETTLE_SECONDS, type Started, type UpgradeService } from "../../upgrade/model.ts";
-import { readInBatches } from "../body.ts";
-import { isTrue } from "../paging.ts";
-import { json, problem, type Problem, sentence } from "../problem.ts";
-import type { Reply } from "../reply.ts";
-import { type QueryParameter, type Route, type RouteContext, SMALL_BODY_BYTES, withBody } from "../route.ts";
-import { recipientsSchema } from "./backup.ts";
+import { MAX_BUNDLE_BYTES, MAX_CHUNK_LIST_BYTES, chunkListSchema } from "../../../lib/bundle/pieces.ts";
+import type { OfferAnswer, StageUpgradeBody } from "../../../api/upgrade.ts";
+import { roleSatisfies } from "../../../lib/core/operator-role.ts";
+import {
+  type UpgradeRequestOptions,
+  type UpgradeRefusal,
+  TRIAL_SETTLE_SECONDS,
+  type UpgradeStartResult,
+  type UpgradeService,
+} from "../../upgrade/model.ts";
+import { readBodyInBatches } from "../body.ts";
+import { isQueryFlagSet } from "../paging.ts";
+import { jsonResponse, problem, type Problem, formatErrorForResponse } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
+import {
+  type QueryParameter,
+  type Route,
+  type RouteContext,
+  MAX_SMALL_BODY_BYTES,
+  defineRouteWithBody,
+} from "../route.ts";
+import { ageRecipientsSchema } from "./backup.ts";
 
 const LARGEST_PART_BYTES = 16 * 1024 * 1024;
 
@@ -34,13 +46,13 @@ const stageSchema = z.strictObject({
 const trialSchema = z.strictObject({
   settleSeconds: z
     .int()
-    .min(SETTLE_SECONDS.least)
-    .max(SETTLE_SECONDS.most)
+    .min(TRIAL_SETTLE_SECONDS.least)
+    .max(TRIAL_SETTLE_SECONDS.most)
     .exactOptional()
     .meta({
-      description: `from its boot until it has to be as good as the release before; default ${SETTLE_SECONDS.usual}`,
+      description: `from its boot until it has to be as good as the release before; default ${TRIAL_SETTLE_SECONDS.usual}`,
     }),
-  backupRecipients: recipientsSchema.meta({
+  backupRecipients: ageRecipientsSchema.meta({
     description:
       "before another minor version of k0s a controller makes a backup: for these keys of age and the document's",
   }),
@@ -53,14 +65,16 @@ const DRY_RUN: QueryParameter = {
   description: "true: check, and answer with the plan; no slot is written or booted",
 };
 
-const toConflict = (error: Refusal): Problem =>
-  problem(409, sentence(error), {
+const toConflict = (error: UpgradeRefusal): Problem =>
+  problem(409, formatErrorForResponse(error), {
     reason: error.code,
     ...(error.operation !== undefined && { operation: error.operation }),
   });
 
 const withUpgradeService =
-  <B, R>(run: (upgrades: UpgradeService, context: RouteContext<B>, requestOptions: Asking) => Promise<R>) =>
+  <B, R>(
+    run: (upgrades: UpgradeService, context: RouteContext<B>, requestOptions: UpgradeRequestOptions) => Promise<R>,
+  ) =>
   (context: RouteContext<B>): Problem | Promise<R> => {
     const { services, isDryRun, requester } = context;
     return services.upgrades === undefined
@@ -68,18 +82,18 @@ const withUpgradeService =
       : run(services.upgrades, context, { requester, isDryRun });
   };
 
-function respondToStart({ note }: RouteContext, started: Started): Reply<"stageUpgrade"> {
+function respondToStart({ note }: RouteContext, started: UpgradeStartResult): RouteResult<"stageUpgrade"> {
   if (!started.ok) return toConflict(started.error);
   const { ended, ...details } = started.value;
   // This rejects only if the database is gone or was closed during shutdown. The next daemon closes the operation.
   ended.catch((thrown: unknown) => void process.stderr.write(`upgrade: ${String(thrown)}\n`));
   const to = details.plan === undefined ? "" : ` for release ${details.plan.to.version}`;
   if (details.operation !== undefined) note(`operation ${details.operation}${to}`);
-  return details.operation === undefined ? json(200, details) : json(202, details);
+  return details.operation === undefined ? jsonResponse(200, details) : jsonResponse(202, details);
 }
 
 const trialRoute = (verb: "apply" | "rollback", summary: string): Route =>
-  withBody({
+  defineRouteWithBody({
     id: `${verb}Upgrade`,
     method: "POST",
     path: `/v1/upgrade/${verb}`,
@@ -87,7 +101,7 @@ const trialRoute = (verb: "apply" | "rollback", summary: string): Route =>
     summary,
     query: [DRY_RUN],
     schema: trialSchema,
-    limitBytes: SMALL_BODY_BYTES,
+    limitBytes: MAX_SMALL_BODY_BYTES,
     run: withUpgradeService(async (upgrades, context, requestOptions) =>
       respondToStart(context, await upgrades[verb]({ ...context.body, ...requestOptions })),
     ),
@@ -102,20 +116,22 @@ export const UPGRADE_ROUTES: readonly Route[] = [
     summary: "the running, target, previous and failed releases, and the snapshots",
     run: withUpgradeService(async (upgrades) => {
       const status = await upgrades.status();
-      return status.ok ? json(200, status.value) : toConflict(status.error);
+      return status.ok ? jsonResponse(200, status.value) : toConflict(status.error);
     }),
   },
-  withBody({
+  defineRouteWithBody({
     id: "offerUpgrade",
     method: "POST",
     path: "/v1/upgrade/offer",
     role: "operator",
     summary: "name a bundle by its pieces; answers which of its bytes the node lacks",
-    schema: z.strictObject({ pieces: piecesSchema }),
-    limitBytes: MOST_PIECES_BYTES,
+    schema: z.strictObject({ pieces: chunkListSchema }),
+    limitBytes: MAX_CHUNK_LIST_BYTES,
     run: withUpgradeService(async (upgrades, { body }) => {
       const missing = await upgrades.offer(body.pieces);
-      return missing.ok ? json(200, { missing: missing.value } satisfies OfferAnswer) : toConflict(missing.error);
+      return missing.ok
+        ? jsonResponse(200, { missing: missing.value } satisfies OfferAnswer)
+        : toConflict(missing.error);
     }),
   }),
   {
@@ -129,10 +145,10 @@ export const UPGRADE_ROUTES: readonly Route[] = [
       DRY_RUN,
       ...Object.entries(CONSENTS).map(([name, description]) => ({ name, type: "boolean" as const, description })),
     ],
-    bytes: `a bundle of at most ${LARGEST_BUNDLE_BYTES} bytes, or a part of at most ${LARGEST_PART_BYTES}`,
+    bytes: `a bundle of at most ${MAX_BUNDLE_BYTES} bytes, or a part of at most ${LARGEST_PART_BYTES}`,
     run: withUpgradeService(handleUploadUpgrade),
   },
-  withBody({
+  defineRouteWithBody({
     id: "stageUpgrade",
     method: "POST",
     path: "/v1/upgrade/stage",
@@ -140,9 +156,9 @@ export const UPGRADE_ROUTES: readonly Route[] = [
     summary: "check a bundle whole, then write it to the slot that does not run",
     query: [DRY_RUN],
     schema: stageSchema,
-    limitBytes: SMALL_BODY_BYTES,
+    limitBytes: MAX_SMALL_BODY_BYTES,
     run: withUpgradeService(async (upgrades, context, requestOptions) =>
-      context.body.url !== undefined && !includesRole(context.role, "admin")
+      context.body.url !== undefined && !roleSatisfies(context.role, "admin")
         ? problem(403, `a url needs the role admin, and the certificate has ${context.role}`, { reason: "role" })
         : respondToStart(context, await upgrades.stage({ ...context.body, ...requestOptions })),
     ),
@@ -154,21 +170,23 @@ export const UPGRADE_ROUTES: readonly Route[] = [
 async function handleUploadUpgrade(
   upgrades: UpgradeService,
   context: RouteContext,
-  requestOptions: Asking,
-): Promise<Reply<"uploadUpgrade">> {
+  requestOptions: UpgradeRequestOptions,
+): Promise<RouteResult<"uploadUpgrade">> {
   const { query, wire } = context;
   const offsetParam = query.get("offset");
   if (offsetParam !== null && !/^\d{1,15}$/.test(offsetParam)) {
     return problem(400, "offset is a number of bytes, 0 or more", { reason: "invalid-query" });
   }
   const isWhole = offsetParam === null;
-  const limitBytes = isWhole ? LARGEST_BUNDLE_BYTES : LARGEST_PART_BYTES;
-  const reached = await readInBatches(wire, { offset: Number(offsetParam), limitBytes }, async (offset, bytes) => {
+  const limitBytes = isWhole ? MAX_BUNDLE_BYTES : LARGEST_PART_BYTES;
+  const reached = await readBodyInBatches(wire, { offset: Number(offsetParam), limitBytes }, async (offset, bytes) => {
     const received = await upgrades.receive(offset, bytes, isWhole);
     return received.ok ? undefined : toConflict(received.error);
   });
   if (!reached.ok) return reached.error;
-  if (!isWhole) return json(200, { reached: reached.value });
-  const consents: StageBody = Object.fromEntries(Object.keys(CONSENTS).map((name) => [name, isTrue(query.get(name))]));
+  if (!isWhole) return jsonResponse(200, { reached: reached.value });
+  const consents: StageUpgradeBody = Object.fromEntries(
+    Object.keys(CONSENTS).map((name) => [name, isQueryFlagSet(query.get(name))]),
+  );
   return respondToStart(context, await upgrades.stage({ ...consents, ...requestOptions }));
 }

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 
-import { memoryState } from "../../../state/open.ts";
+import { createInMemoryState } from "../../../state/open.ts";
 import type { FakeApi } from "../../../test/support/fake-api.ts";
-import { fakeApi, operator } from "../../../test/support/fake-api.ts";
+import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import type { FakeLuks } from "../../../test/support/fake-luks.ts";
 import { fakeLuks } from "../../../test/support/fake-luks.ts";
 
@@ -13,7 +13,7 @@ const text = "role: single\nluks: [{name: vault, device: {serial: A}, mountPoint
 async function createNode(): Promise<{ api: FakeApi; luks: FakeLuks }> {
   const header = { uuid, label: "corium-vault", slots: [{ kind: "tpm2" as const, opens: "a:7" }] };
   const luks = fakeLuks({ "/dev/vdb": { serial: "A", header } });
-  const state = memoryState();
+  const state = createInMemoryState();
   state.documents.add({ text, atMs: 1, requester: { kind: "document" }, origin: "apply" });
   state.owned.put({ kind: "luks", name: "vault", uuid, disks: [] });
   const api = await fakeApi({
@@ -53,9 +53,9 @@ describe("POST /v1/luks/NAME/recovery", () => {
   test("refuses the operator role and an unknown volume", async () => {
     const { api } = await createNode();
 
-    expect((await api.call("POST", "/v1/luks/vault/recovery", { json: {}, as: operator("operator") })).status).toBe(
-      403,
-    );
+    expect(
+      (await api.call("POST", "/v1/luks/vault/recovery", { json: {}, as: operatorCaller("operator") })).status,
+    ).toBe(403);
     const unknown = await api.call("POST", "/v1/luks/other/recovery", { json: {} });
     expect([unknown.status, unknown.json["reason"]]).toEqual([404, "unknown-volume"]);
     expect(unknown.json["error"]).toBe("this node has no encrypted volume 'other'; it has vault");

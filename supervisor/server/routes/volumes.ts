@@ -1,13 +1,13 @@
 import { z } from "zod";
 import type { AppError } from "../../../lib/core/app-error.ts";
-import type { KnownVolume } from "../../../luks/model.ts";
+import type { RecordedLuksVolume } from "../../../luks/model.ts";
 import { Secret } from "../../../lib/core/secret.ts";
 import type { RecoveryAnswer, UnlockAnswer } from "../../../api/wire.ts";
-import { oneAtATime } from "../one-at-a-time.ts";
-import { json, problem, Problem, sentence } from "../problem.ts";
-import type { Reply } from "../reply.ts";
+import { serializeChange } from "../one-at-a-time.ts";
+import { jsonResponse, problem, Problem, formatErrorForResponse } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
-import { SMALL_BODY_BYTES, withBody } from "../route.ts";
+import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 
 const recoverySchema = z.strictObject({
   replace: z.boolean().optional().meta({ description: "older recovery keys stop working" }),
@@ -16,8 +16,8 @@ const unlockSchema = z.strictObject({
   key: z.string().min(1).meta({ description: "a passphrase, or a recovery key" }),
 });
 
-export const VOLUME_ROUTES: readonly Route[] = [
-  withBody({
+export const ENCRYPTED_VOLUME_ROUTES: readonly Route[] = [
+  defineRouteWithBody({
     id: "createRecoveryKey",
     method: "POST",
     path: "/v1/luks/:name/recovery",
@@ -25,10 +25,10 @@ export const VOLUME_ROUTES: readonly Route[] = [
     summary: "make a recovery key of an encrypted volume: the answer is the only place where it ever stands",
     refuses: { 404: "the node has no such volume" },
     schema: recoverySchema,
-    limitBytes: SMALL_BODY_BYTES,
+    limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleCreateRecoveryKey,
   }),
-  withBody({
+  defineRouteWithBody({
     id: "unlockVolume",
     method: "POST",
     path: "/v1/luks/:name/unlock",
@@ -36,12 +36,12 @@ export const VOLUME_ROUTES: readonly Route[] = [
     summary: "open an encrypted volume that stayed locked, and start what waited for it",
     refuses: { 404: "the node has no such volume" },
     schema: unlockSchema,
-    limitBytes: SMALL_BODY_BYTES,
+    limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleUnlockVolume,
   }),
 ];
 
-function findVolume({ services, params }: RouteContext): KnownVolume | Problem {
+function findVolume({ services, params }: RouteContext): RecordedLuksVolume | Problem {
   const name = params["name"] ?? "";
   const volumes = services.volumes.known();
   const known = volumes.find((volume) => volume.name === name);
@@ -54,30 +54,34 @@ function findVolume({ services, params }: RouteContext): KnownVolume | Problem {
 const CONFLICT_CODES = ["missing", "locked", "has-recovery-key", "already-open", "wrong-key"];
 
 const toProblemResponse = (error: AppError): Problem =>
-  problem(CONFLICT_CODES.includes(error.code) ? 409 : 503, sentence(error), { reason: error.code });
+  problem(CONFLICT_CODES.includes(error.code) ? 409 : 503, formatErrorForResponse(error), { reason: error.code });
 
 async function handleCreateRecoveryKey(
   context: RouteContext<z.output<typeof recoverySchema>>,
-): Promise<Reply<"createRecoveryKey">> {
+): Promise<RouteResult<"createRecoveryKey">> {
   const volume = findVolume(context);
   if (volume instanceof Problem) return volume;
   const { services, body } = context;
-  const minted = await oneAtATime(services, () => services.volumes.recovery(volume, body.replace === true));
+  const minted = await serializeChange(services, () => services.volumes.recovery(volume, body.replace === true));
   if (!minted.ok) return toProblemResponse(minted.error);
   const response: RecoveryAnswer = { volume: volume.name, recoveryKey: minted.value.reveal() };
-  return json(200, response);
+  return jsonResponse(200, response);
 }
 
 async function handleUnlockVolume(
   context: RouteContext<z.output<typeof unlockSchema>>,
-): Promise<Reply<"unlockVolume">> {
+): Promise<RouteResult<"unlockVolume">> {
   const volume = findVolume(context);
   if (volume instanceof Problem) return volume;
   const { services, body } = context;
   const key = new Secret(`luks[${volume.name}].key`, body.key.trim());
-  const opened = await oneAtATime(services, () => services.volumes.unlock(volume, key));
+  const opened = await serializeChange(services, () => services.volumes.unlock(volume, key));
   if (!opened.ok) return toProblemResponse(opened.error);
   const { isBoundAnew, problems } = opened.value;
-  const response: UnlockAnswer = { volume: volume.name, boundAnew: isBoundAnew, problems: problems.map(sentence) };
-  return json(200, response);
+  const response: UnlockAnswer = {
+    volume: volume.name,
+    boundAnew: isBoundAnew,
+    problems: problems.map(formatErrorForResponse),
+  };
+  return jsonResponse(200, response);
 }

@@ -2,14 +2,14 @@
  * Lets a worker request the cluster's upgrade lock. A worker may neither take the Lease nor evict pods, so it asks the
  * controllers to do both (grant.ts).
  */
-import type { Listed } from "../../../lib/bundle/index-model.ts";
-import { compareK0s } from "../../../lib/bundle/index-select.ts";
-import type { TurnAnswer } from "../../../k0s/cluster/model.ts";
-import { postRequest, readAnswer } from "../../../k0s/cluster/requests.ts";
+import type { IndexedRelease } from "../../../lib/bundle/index-model.ts";
+import { compareK0sVersions } from "../../../lib/bundle/index-select.ts";
+import type { UpgradeLockResponse } from "../../../k0s/cluster/model.ts";
+import { postUpgradeLockRequest, readUpgradeLockResponse } from "../../../k0s/cluster/requests.ts";
 import { type AppError, appError } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
-import { type Automatic, type Obstacle, postpone } from "./model.ts";
-import { writeTurn } from "./turn.ts";
+import { type AutoUpgradePorts, type UpgradePostponementCause, postponedUpgradeFailure } from "./model.ts";
+import { writeUpgradeLockFile } from "./turn.ts";
 
 const POLL_INTERVAL_MS = 10_000;
 /** Each controller checks for requests every minute, or every two minutes if its API is disabled. */
@@ -24,41 +24,42 @@ const GRANT_TIMEOUT_MS = 20 * 60_000;
  * On success the worker is drained and may reboot. The caller must call `scheduleUpgradeLockRelease` afterwards,
  * whatever the result.
  */
-export async function askForTurn(
-  ports: Automatic,
+export async function requestWorkerUpgradeLock(
+  ports: AutoUpgradePorts,
   node: string,
-  { version, k0sVersion }: Listed,
-): Promise<Result<void, Obstacle>> {
+  { version, k0sVersion }: IndexedRelease,
+): Promise<Result<void, UpgradePostponementCause>> {
   const { host, running, signal } = ports;
   // Check first that the cluster responds, so that there is nothing to clean up if it does not.
-  const reachable = await readAnswer(host, node);
-  if (!reachable.ok) return postpone("cluster", reachable.error);
-  const recorded = await writeTurn(ports, {
+  const reachable = await readUpgradeLockResponse(host, node);
+  if (!reachable.ok) return postponedUpgradeFailure("cluster", reachable.error);
+  const recorded = await writeUpgradeLockFile(ports, {
     holder: `the timer of ${node}`,
     trial: { role: "worker", node, version },
   });
-  if (!recorded.ok) return postpone("start", recorded.error);
+  if (!recorded.ok) return postponedUpgradeFailure("start", recorded.error);
   const id = Buffer.from(host.random.bytes(8)).toString("hex");
-  const newerK0s = compareK0s(k0sVersion, running.k0sVersion) > 0 ? k0sVersion : undefined;
+  const newerK0s = compareK0sVersions(k0sVersion, running.k0sVersion) > 0 ? k0sVersion : undefined;
   const requestedMs = host.clock.monotonicMs();
-  const posted = await postRequest(host, node, { id, version, newerK0s });
-  if (!posted.ok) return postpone("cluster", posted.error);
-  let response: TurnAnswer | undefined;
+  const posted = await postUpgradeLockRequest(host, node, { id, version, newerK0s });
+  if (!posted.ok) return postponedUpgradeFailure("cluster", posted.error);
+  let response: UpgradeLockResponse | undefined;
   while (
     host.clock.monotonicMs() - requestedMs <
     (response?.state === "draining" ? GRANT_TIMEOUT_MS : RESPONSE_TIMEOUT_MS)
   ) {
     await host.clock.sleep(POLL_INTERVAL_MS, signal);
-    if (signal.aborted) return postpone("late", appError("stopped", "the timer was stopped"));
-    const read = await readAnswer(host, node);
+    if (signal.aborted) return postponedUpgradeFailure("late", appError("stopped", "the timer was stopped"));
+    const read = await readUpgradeLockResponse(host, node);
     if (read.ok && read.value?.id === id) response = read.value;
     if (response?.state === "granted") return ok(undefined);
-    if (response?.state === "refused") return postpone(response.reason, appError("refused", response.message));
+    if (response?.state === "refused")
+      return postponedUpgradeFailure(response.reason, appError("refused", response.message));
   }
-  return postpone("controllers", noResponseError(response, k0sVersion));
+  return postponedUpgradeFailure("controllers", noResponseError(response, k0sVersion));
 }
 
-function noResponseError(response: TurnAnswer | undefined, k0sVersion: string): AppError {
+function noResponseError(response: UpgradeLockResponse | undefined, k0sVersion: string): AppError {
   if (response?.state === "draining")
     return appError("cut", "the controller that drains this worker has fallen silent");
   const summary =

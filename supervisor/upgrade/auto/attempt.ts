@@ -2,120 +2,145 @@
  * Makes one automatic upgrade attempt: fetches the release index, chooses a release and takes the next step that the
  * document allows.
  */
-import { type Listed, urlIn } from "../../../lib/bundle/index-model.ts";
+import { type IndexedRelease, sourceFileUrl } from "../../../lib/bundle/index-model.ts";
 import { selectRelease } from "../../../lib/bundle/index-select.ts";
 import type { Document } from "../../../config/document.ts";
-import { upgradeDutyOf } from "../../../config/upgrade-duty.ts";
+import { getAutoUpgradeAction } from "../../../config/upgrade-duty.ts";
 import type { PostponedFor } from "../../../api/automatic.ts";
 import type { UpgradeAnswer } from "../../../api/upgrade.ts";
 import { type AppError, appError } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
-import { inTheWay } from "../../../state/model.ts";
-import type { Started } from "../model.ts";
-import { askForTurn } from "./ask-for-turn.ts";
-import { lookAtSource } from "./look.ts";
-import { type Automatic, type Obstacle, postpone, TIMER } from "./model.ts";
-import { changeRecord, readRecord } from "./records.ts";
-import { NO_SOURCE } from "./report.ts";
-import { tellChoice } from "./tell.ts";
-import { handOverTurn, takeTurn } from "./turn.ts";
+import { formatOperationBusyMessage } from "../../../state/model.ts";
+import type { UpgradeStartResult } from "../model.ts";
+import { requestWorkerUpgradeLock } from "./ask-for-turn.ts";
+import { fetchReleaseIndex } from "./look.ts";
+import {
+  type AutoUpgradePorts,
+  type UpgradePostponementCause,
+  postponedUpgradeFailure,
+  UPGRADE_TIMER_REQUESTER,
+} from "./model.ts";
+import { updateAutoUpgradeRecord, readAutoUpgradeRecord } from "./records.ts";
+import { NO_UPGRADE_SOURCE_ERROR } from "./report.ts";
+import { emitReleaseChoiceEvents } from "./tell.ts";
+import { scheduleUpgradeLockRelease, acquireControllerUpgradeLock } from "./turn.ts";
 
-export interface Attempted {
+export interface AutoUpgradeAttemptResult {
   /**
    * After `staged`, the caller reads the index and the document again before starting the release, because the download
    * may have taken hours.
    */
-  readonly outcome: Result<"done" | "staged", Obstacle>;
-  readonly release?: Listed;
+  readonly outcome: Result<"done" | "staged", UpgradePostponementCause>;
+  readonly release?: IndexedRelease;
 }
 
-type Outcome = Attempted["outcome"];
+type Outcome = AutoUpgradeAttemptResult["outcome"];
 
-export interface Occasion {
+export interface AutoUpgradeAttemptContext {
   readonly document: Document;
   readonly hostname: string;
   /** True if too much time has passed since the scheduled start to reboot now. */
   readonly isLate: boolean;
 }
 
-export async function attempt(ports: Automatic, context: Occasion): Promise<Attempted> {
+export async function attemptAutoUpgrade(
+  ports: AutoUpgradePorts,
+  context: AutoUpgradeAttemptContext,
+): Promise<AutoUpgradeAttemptResult> {
   const { running, upgrades } = ports;
   const source = context.document.upgrades.source?.url;
-  if (source === undefined) return { outcome: postpone("no-source", NO_SOURCE) };
-  const index = await lookAtSource(ports, source, running);
-  if (!index.ok) return { outcome: postpone(index.error.code === "source" ? "source" : "index", index.error) };
+  if (source === undefined) return { outcome: postponedUpgradeFailure("no-source", NO_UPGRADE_SOURCE_ERROR) };
+  const index = await fetchReleaseIndex(ports, source, running);
+  if (!index.ok)
+    return { outcome: postponedUpgradeFailure(index.error.code === "source" ? "source" : "index", index.error) };
   const status = await upgrades.status();
-  if (!status.ok) return { outcome: postpone("stage", status.error) };
+  if (!status.ok) return { outcome: postponedUpgradeFailure("stage", status.error) };
   const choice = selectRelease(index.value.releases, { running, failed: status.value.failed });
-  tellChoice(ports, choice);
+  emitReleaseChoiceEvents(ports, choice);
   const { release } = choice;
-  const duty = upgradeDutyOf(context.document.upgrades);
+  const duty = getAutoUpgradeAction(context.document.upgrades);
   if (release === undefined || duty === "look") return { outcome: ok("done") };
   const runningOperation = ports.state.operations.running();
   if (runningOperation !== undefined)
-    return { release, outcome: postpone("busy", appError("busy", inTheWay(runningOperation))) };
+    return {
+      release,
+      outcome: postponedUpgradeFailure("busy", appError("busy", formatOperationBusyMessage(runningOperation))),
+    };
   const { target } = status.value;
   if (target?.digest !== release.digest) {
-    return { release, outcome: await stageRelease(ports, release, urlIn(source, release.file), target) };
+    return { release, outcome: await stageRelease(ports, release, sourceFileUrl(source, release.file), target) };
   }
   return { release, outcome: duty === "apply" ? await startUpgrade(ports, context, release) : ok("done") };
 }
 
 async function stageRelease(
-  ports: Automatic,
-  release: Listed,
+  ports: AutoUpgradePorts,
+  release: IndexedRelease,
   url: string,
   alreadyStaged: UpgradeAnswer["target"],
 ): Promise<Outcome> {
   const { state, upgrades } = ports;
-  if (alreadyStaged !== undefined && readRecord(state).staged?.includes(alreadyStaged.digest) !== true) {
+  if (alreadyStaged !== undefined && readAutoUpgradeRecord(state).staged?.includes(alreadyStaged.digest) !== true) {
     const message = `somebody has staged release ${alreadyStaged.version}, which the timer neither starts nor replaces`;
-    return postpone("other-staged", appError("staged", message, { hint: "start it with cctl upgrade" }));
+    return postponedUpgradeFailure("other-staged", appError("staged", message, { hint: "start it with cctl upgrade" }));
   }
-  changeRecord(state, { staged: [release.digest, ...(alreadyStaged === undefined ? [] : [alreadyStaged.digest])] });
-  const staged = await awaitOperation(ports, "stage", await upgrades.stage({ url, requester: TIMER, isDryRun: false }));
+  updateAutoUpgradeRecord(state, {
+    staged: [release.digest, ...(alreadyStaged === undefined ? [] : [alreadyStaged.digest])],
+  });
+  const staged = await awaitOperation(
+    ports,
+    "stage",
+    await upgrades.stage({ url, requester: UPGRADE_TIMER_REQUESTER, isDryRun: false }),
+  );
   if (!staged.ok) return staged;
   const status = await upgrades.status();
-  if (!status.ok) return postpone("stage", status.error);
+  if (!status.ok) return postponedUpgradeFailure("stage", status.error);
   const { target } = status.value;
   if (target?.digest === release.digest) return ok("staged");
   // The bundle's signature proves only who built it. The index determines whether it should be installed.
-  changeRecord(state, { staged: target === undefined ? [] : [target.digest] });
+  updateAutoUpgradeRecord(state, { staged: target === undefined ? [] : [target.digest] });
   const message = `${url} is not the bundle that the index lists, and is not started`;
-  return postpone("stage", appError("swapped", message, { hint: "publish the folder again" }));
+  return postponedUpgradeFailure("stage", appError("swapped", message, { hint: "publish the folder again" }));
 }
 
 const TOO_LATE: AppError = { code: "late", message: "it is staged, and it is too long after the schedule to restart" };
 
-async function startUpgrade(ports: Automatic, context: Occasion, release: Listed): Promise<Outcome> {
+async function startUpgrade(
+  ports: AutoUpgradePorts,
+  context: AutoUpgradeAttemptContext,
+  release: IndexedRelease,
+): Promise<Outcome> {
   const { upgrades } = ports;
   const { document, hostname, isLate } = context;
-  if (isLate) return postpone("late", TOO_LATE);
+  if (isLate) return postponedUpgradeFailure("late", TOO_LATE);
   // A dry run before the drain avoids draining for nothing. Another after the drain checks that the slot still holds
   // the chosen release.
   const apply = async (isDryRun: boolean): Promise<Outcome> => {
     // Do not turn a shutdown that is in progress into a reboot.
-    if (ports.signal.aborted) return postpone("late", appError("stopped", "the timer was stopped"));
-    const started = await upgrades.apply({ requester: TIMER, isDryRun });
+    if (ports.signal.aborted) return postponedUpgradeFailure("late", appError("stopped", "the timer was stopped"));
+    const started = await upgrades.apply({ requester: UPGRADE_TIMER_REQUESTER, isDryRun });
     if (isDryRun && started.ok && started.value.plan?.to.digest !== release.digest) {
-      return postpone("other-staged", appError("staged", "somebody has staged another release meanwhile"));
+      return postponedUpgradeFailure(
+        "other-staged",
+        appError("staged", "somebody has staged another release meanwhile"),
+      );
     }
     return awaitOperation(ports, "start", started);
   };
   const checked = await apply(true);
   if (!checked.ok) return checked;
   if (document.role === "single") return apply(false);
-  if ((await handOverTurn(ports)) === "ending") {
-    return postpone("busy", appError("turn", "this node's last turn is not given back yet"));
+  if ((await scheduleUpgradeLockRelease(ports)) === "ending") {
+    return postponedUpgradeFailure("busy", appError("turn", "this node's last turn is not given back yet"));
   }
   const name = hostname.toLowerCase();
   const lock =
     document.role === "worker"
-      ? await askForTurn(ports, name, release)
-      : await takeTurn(ports, document, name, release.version);
+      ? await requestWorkerUpgradeLock(ports, name, release)
+      : await acquireControllerUpgradeLock(ports, document, name, release.version);
   const ready = lock.ok ? await apply(true) : lock;
   const outcome = ready.ok ? await apply(false) : ready;
-  await handOverTurn(ports);
+  await scheduleUpgradeLockRelease(ports);
   return outcome;
 }
 
@@ -123,10 +148,14 @@ async function startUpgrade(ports: Automatic, context: Occasion, release: Listed
  * Waits until this process has finished its part of the operation. An operation that continues after the reboot counts
  * as successful.
  */
-async function awaitOperation({ state }: Automatic, reason: PostponedFor, started: Started): Promise<Outcome> {
-  if (!started.ok) return postpone(started.error.code === "busy" ? "busy" : reason, started.error);
+async function awaitOperation(
+  { state }: AutoUpgradePorts,
+  reason: PostponedFor,
+  started: UpgradeStartResult,
+): Promise<Outcome> {
+  if (!started.ok) return postponedUpgradeFailure(started.error.code === "busy" ? "busy" : reason, started.error);
   await started.value.ended;
   const { operation } = started.value;
   const failure = operation === undefined ? undefined : state.operations.get(operation)?.failureReason;
-  return failure === undefined ? ok("done") : postpone(reason, appError(reason, failure));
+  return failure === undefined ? ok("done") : postponedUpgradeFailure(reason, appError(reason, failure));
 }

@@ -10,15 +10,15 @@ import type { Command } from "../../../lib/core/command.ts";
 import { nodePaths } from "../../../lib/core/paths.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { version } from "../../../lib/core/version.ts";
-import { KEPT_ETC } from "../../../provision/parts/table.ts";
+import { PERSISTENT_ETC_PATHS } from "../../../provision/parts/table.ts";
 import { openState } from "../../../state/open.ts";
-import { readBootFacts } from "../../node/machine.ts";
+import { tryReadBootFacts } from "../../node/machine.ts";
 import { createUpgradeService } from "../service.ts";
-import { readBooted } from "../slots.ts";
-import { grantTurns } from "./grant.ts";
-import { readRecord } from "./records.ts";
-import { afterTimer, runTimer } from "./run.ts";
-import { finishTurn } from "./turn.ts";
+import { readBootedRelease } from "../slots.ts";
+import { processWorkerUpgradeRequests } from "./grant.ts";
+import { readAutoUpgradeRecord } from "./records.ts";
+import { cleanUpAfterAutoUpgrade, runAutoUpgrade } from "./run.ts";
+import { releaseUpgradeLockAfterTrial } from "./turn.ts";
 
 const VERBS = ["", "stopped", "finish", "grant"] as const;
 
@@ -42,23 +42,23 @@ async function runSubcommand(
   say: (text: string) => void,
 ): Promise<Result<void, AppError>> {
   const paths = nodePaths();
-  const host = realHost({ keptEtc: { folder: paths.keptEtc, paths: KEPT_ETC } });
-  const boot = await readBootFacts(host, paths);
+  const host = realHost({ keptEtc: { folder: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } });
+  const boot = await tryReadBootFacts(host, paths);
   if (boot?.mode !== "disk") return fail("not-installed", "this is no installed node");
   const opened = openState(paths);
   if (!opened.ok) return opened;
   const ports = { host, paths, state: opened.value, version, signal };
   try {
-    if (verb === "stopped") return ok(await afterTimer(ports));
+    if (verb === "stopped") return ok(await cleanUpAfterAutoUpgrade(ports));
     const parse = (text: string, nowMs: number) => parseDocument(text, { nowMs });
     const upgrades = createUpgradeService({ ...ports, boot, parse });
-    if (verb === "finish") return await finishTurn({ ...ports, upgrades });
-    const booted = await readBooted({ host, boot });
+    if (verb === "finish") return await releaseUpgradeLockAfterTrial({ ...ports, upgrades });
+    const booted = await readBootedRelease({ host, boot });
     if (!booted.ok) return booted;
-    if (verb === "grant") return await grantTurns({ ...ports, running: booted.value.release });
-    await runTimer({ ...ports, running: booted.value.release, upgrades });
+    if (verb === "grant") return await processWorkerUpgradeRequests({ ...ports, running: booted.value.release });
+    await runAutoUpgrade({ ...ports, running: booted.value.release, upgrades });
     // Log the postponement too, because the journal is the only place to read it if the API is disabled.
-    const { postponed } = readRecord(ports.state);
+    const { postponed } = readAutoUpgradeRecord(ports.state);
     if (postponed !== undefined) say(`postponed: ${postponed.message}`);
     return ok(undefined);
   } finally {

@@ -2,26 +2,31 @@
  * Starts the grant service when a worker requests the upgrade lock, regardless of this controller's own upgrade
  * settings. While no worker is asking, this costs one API request per minute and no process.
  */
-import { readAskers } from "../../../k0s/cluster/requests.ts";
-import { type Watcher, watcher, type WatchPorts } from "../../node/watch-loop.ts";
+import { listUpgradeRequestingNodes } from "../../../k0s/cluster/requests.ts";
+import { type Watcher, createWatcher, type WatchPorts } from "../../node/watch-loop.ts";
 
-export const GRANT_UNIT = "corium-upgrade-grant.service";
+export const UPGRADE_GRANT_UNIT = "corium-upgrade-grant.service";
 /** The systemd timer that starts the grant service instead of this watch if the API is disabled. */
-export const GRANT_TIMER = "corium-upgrade-grant.timer";
+export const UPGRADE_GRANT_TIMER = "corium-upgrade-grant.timer";
 
 const POLL_MS = 60_000;
 
-export function turnWatcher(
+export function createUpgradeRequestWatcher(
   ports: Pick<WatchPorts, "host" | "say"> & { readonly mayHaveWorkers: () => boolean },
 ): Watcher {
   const { host, say } = ports;
   const look = async (): Promise<void> => {
     if (!ports.mayHaveWorkers()) return;
-    const requesters = await readAskers(host);
+    const requesters = await listUpgradeRequestingNodes(host);
     // Ignore a failed request here. A separate health check reports that k0s is down.
     if (!requesters.ok || requesters.value.length === 0) return;
-    const started = await host.systemd.start(GRANT_UNIT, { noBlock: true });
+    const started = await host.systemd.start(UPGRADE_GRANT_UNIT, { noBlock: true });
     if (!started.ok) say(started.error.message);
   };
-  return watcher(ports, { look, pollMs: POLL_MS, isSlow: true, failure: "the turns of workers could not be watched" });
+  return createWatcher(ports, {
+    look,
+    pollMs: POLL_MS,
+    isSlow: true,
+    failure: "the turns of workers could not be watched",
+  });
 }

@@ -1,39 +1,39 @@
 /** Tests both sides of a worker's upgrade lock: the worker's timer and the controllers that respond. */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import type { Listed } from "../../../lib/bundle/index-model.ts";
-import { readLease, takeLease } from "../../../k0s/cluster/lease.ts";
-import { postRequest } from "../../../k0s/cluster/requests.ts";
-import { beginRun } from "../../../state/runner.ts";
+import type { IndexedRelease } from "../../../lib/bundle/index-model.ts";
+import { readUpgradeLease, acquireUpgradeLease } from "../../../k0s/cluster/lease.ts";
+import { postUpgradeLockRequest } from "../../../k0s/cluster/requests.ts";
+import { beginOperation } from "../../../state/runner.ts";
 import { MachineDied } from "../../../test/support/fake-host.ts";
-import { listed } from "../../../test/support/releases.ts";
+import { sampleListedRelease } from "../../../test/support/releases.ts";
 import {
-  documentWith,
-  failTrial,
+  autoUpgradeDocument,
+  simulateFailedTrial,
   fakeControllers,
-  type TimerNode,
-  timerNode,
+  type AutoUpgradeNode,
+  createAutoUpgradeNode,
 } from "../../../test/support/timer-node.ts";
-import { GRANT_TIMER } from "./grant-watch.ts";
-import { grantTurns } from "./grant.ts";
-import { runTimer } from "./run.ts";
-import { FINISH_UNIT, finishTurn } from "./turn.ts";
+import { UPGRADE_GRANT_TIMER } from "./grant-watch.ts";
+import { processWorkerUpgradeRequests } from "./grant.ts";
+import { runAutoUpgrade } from "./run.ts";
+import { UPGRADE_FINISH_UNIT, releaseUpgradeLockAfterTrial } from "./turn.ts";
 
 /** This timeout only catches hangs. Simulating a power loss at every call takes seconds. */
 setDefaultTimeout(120_000);
 
 const MINUTE_MS = 60_000;
-const NEWER_K0S = listed("1.1.0", { k0sVersion: "v1.36.4+k0s.0" });
+const NEWER_K0S = sampleListedRelease("1.1.0", { k0sVersion: "v1.36.4+k0s.0" });
 const NOTHING_HELD = { holder: undefined, cordoned: [], asking: [] };
 
 /**
  * Creates two workers and three controllers without upgrade settings. The controllers poll once for each minute that a
  * worker waits.
  */
-function cluster(release: Listed = listed("1.1.0")) {
+function cluster(release: IndexedRelease = sampleListedRelease("1.1.0")) {
   const shared = fakeControllers();
   const { kube } = shared.cluster;
-  const controllers = ["n1", "n2", "n3"].map((name) => timerNode("role: controller\n", [], shared, name));
-  const [n1] = controllers as [TimerNode];
+  const controllers = ["n1", "n2", "n3"].map((name) => createAutoUpgradeNode("role: controller\n", [], shared, name));
+  const [n1] = controllers as [AutoUpgradeNode];
   let nowMs = n1.host.clock.nowMs();
   const world = {
     kube,
@@ -41,21 +41,22 @@ function cluster(release: Listed = listed("1.1.0")) {
     /** The controllers that respond to requests. */
     controllers,
     /** The controllers that already run the new release. */
-    upgraded: new Set<TimerNode>(),
+    upgraded: new Set<AutoUpgradeNode>(),
     onLook: (): unknown => undefined,
     async look(afterMs = 0): Promise<void> {
       nowMs += afterMs;
       n1.host.setNow(nowMs);
       for (const one of world.controllers) {
         one.host.setNow(nowMs);
-        await grantTurns({ ...one.automatic, ...(world.upgraded.has(one) && { running: release }) }).catch(
-          recoverFromPowerLoss(one),
-        );
+        await processWorkerUpgradeRequests({
+          ...one.automatic,
+          ...(world.upgraded.has(one) && { running: release }),
+        }).catch(recoverFromPowerLoss(one));
       }
       await world.onLook();
     },
     async held() {
-      const lease = await readLease(n1.host);
+      const lease = await readUpgradeLease(n1.host);
       const nodes = [...kube.nodes];
       return {
         holder: lease.ok ? lease.value?.holder : lease.error.message,
@@ -64,16 +65,16 @@ function cluster(release: Listed = listed("1.1.0")) {
       };
     },
   };
-  const worker = (name: string): TimerNode => {
-    const node = timerNode(documentWith("automatic: apply", "worker"), [release], shared, name);
+  const worker = (name: string): AutoUpgradeNode => {
+    const node = createAutoUpgradeNode(autoUpgradeDocument("automatic: apply", "worker"), [release], shared, name);
     kube.nodes.set(name, { isReady: true, annotations: {} });
     kube.pods.push({ namespace: "shop", name: `web-${name}`, node: name, labels: { app: "web" } });
     let waitedMs = 0;
     const sleep = node.host.clock.sleep.bind(node.host.clock);
     node.host.clock.sleep = async (ms, signal) => {
-      const unit = node.host.unitTable.get(FINISH_UNIT);
+      const unit = node.host.unitTable.get(UPGRADE_FINISH_UNIT);
       if (unit?.activeState === "active" && ms >= 2 * MINUTE_MS) {
-        await finishTurn(node.automatic);
+        await releaseUpgradeLockAfterTrial(node.automatic);
         unit.activeState = "inactive";
       }
       await sleep(ms, signal);
@@ -88,7 +89,7 @@ function cluster(release: Listed = listed("1.1.0")) {
 }
 
 /** Boots the node again after a simulated power loss, leaving its running operation abandoned. */
-const recoverFromPowerLoss = (node: TimerNode) => (thrown: unknown) => {
+const recoverFromPowerLoss = (node: AutoUpgradeNode) => (thrown: unknown) => {
   if (!(thrown instanceof MachineDied)) throw thrown;
   node.host.boot();
   const { operations } = node.state;
@@ -96,16 +97,16 @@ const recoverFromPowerLoss = (node: TimerNode) => (thrown: unknown) => {
   operations.abandoned = () => operations.list().filter(({ id, phase }) => id === interruptedId && phase === "running");
 };
 
-async function endTrial(world: ReturnType<typeof cluster>, worker: TimerNode): Promise<void> {
+async function endTrial(world: ReturnType<typeof cluster>, worker: AutoUpgradeNode): Promise<void> {
   if (worker.state.operations.running()?.kind === "upgrade") worker.slots.trial?.succeed();
-  await finishTurn(worker.automatic);
+  await releaseUpgradeLockAfterTrial(worker.automatic);
   await world.look();
 }
 
 describe("a worker", () => {
   test("is drained by a controller, which holds the Lease during its trial boot and then releases it and uncordons", async () => {
     const world = cluster();
-    await runTimer(world.w1.automatic);
+    await runAutoUpgrade(world.w1.automatic);
     expect(world.w1.slots.target?.state).toBe("trial");
     expect(world.kube.pods.map(({ node }) => node)).toEqual(["elsewhere", "w2"]);
     expect(world.w1.host.calls.filter((call) => call.startsWith("exec"))).toEqual([]);
@@ -119,14 +120,14 @@ describe("a worker", () => {
 
   test("waits for another worker's trial boot", async () => {
     const world = cluster();
-    await runTimer(world.w1.automatic);
+    await runAutoUpgrade(world.w1.automatic);
     world.onLook = async () => {
       if (world.w2.report()?.postponed === undefined) return;
       expect((await world.held()).cordoned).toEqual(["w1"]);
       world.onLook = () => undefined;
       await endTrial(world, world.w1);
     };
-    await runTimer(world.w2.automatic);
+    await runAutoUpgrade(world.w2.automatic);
     expect(world.w2.events("upgrade-postponed")).toEqual([
       expect.stringContaining("timer of w1 (through n1) upgrades"),
     ]);
@@ -136,7 +137,7 @@ describe("a worker", () => {
   test("is uncordoned and reports the reason when a PodDisruptionBudget blocks the drain", async () => {
     const world = cluster();
     world.kube.budgets = [{ namespace: "shop", name: "web", selector: { matchLabels: { app: "web" } }, allowed: 0 }];
-    await runTimer(world.w1.automatic);
+    await runAutoUpgrade(world.w1.automatic);
     expect([world.w1.slots.trial, await world.held()]).toEqual([undefined, NOTHING_HELD]);
     expect(world.w1.report()?.postponed?.reason).toBe("drain");
     expect(world.w1.events("upgrade-postponed")).toEqual([expect.stringContaining("budget shop/web")]);
@@ -145,7 +146,7 @@ describe("a worker", () => {
   test("stays cordoned if someone else had cordoned it", async () => {
     const world = cluster();
     world.kube.nodes.set("w1", { isReady: true, unschedulable: true, annotations: {} });
-    await runTimer(world.w1.automatic);
+    await runAutoUpgrade(world.w1.automatic);
     expect(world.w1.slots.target?.state).toBe("trial");
     await endTrial(world, world.w1);
     expect(await world.held()).toEqual({ ...NOTHING_HELD, cordoned: ["w1"] });
@@ -155,7 +156,7 @@ describe("a worker", () => {
     ["no controller knows of turns", (world) => (world.controllers = []), "controllers", "no controller has given"],
     [
       "all are busy",
-      (world) => world.controllers.map((one) => beginRun(one, "apply", { kind: "local" })),
+      (world) => world.controllers.map((one) => beginOperation(one, "apply", { kind: "local" })),
       "controllers",
       "busy",
     ],
@@ -166,11 +167,11 @@ describe("a worker", () => {
       "cluster",
       "not Ready",
     ],
-    ["an operator upgrades", ({ n1 }) => takeLease(n1.host, "operator ann", 86_400), "lease", "operator ann"],
+    ["an operator upgrades", ({ n1 }) => acquireUpgradeLease(n1.host, "operator ann", 86_400), "lease", "operator ann"],
   ])("is not drained or upgraded when %s", async (_, arrange, reason, expectedMessage) => {
     const world = cluster();
     await arrange(world);
-    await runTimer(world.w1.automatic);
+    await runAutoUpgrade(world.w1.automatic);
     expect([world.w1.slots.trial, world.kube.drains]).toEqual([undefined, 0]);
     expect(world.w1.report()?.postponed).toMatchObject({ reason, message: expect.stringContaining(expectedMessage) });
   });
@@ -180,7 +181,7 @@ describe("a worker", () => {
     const { cluster: shared } = world.n1;
     world.kube.onDrain = () =>
       Object.assign(shared.lease ?? {}, { holderIdentity: "ann", leaseDurationSeconds: 86_400 });
-    await runTimer(world.w1.automatic);
+    await runAutoUpgrade(world.w1.automatic);
     expect(world.w1.slots.trial).toBeUndefined();
     await world.look(86_400_000);
     expect(await world.held()).toEqual(NOTHING_HELD);
@@ -188,18 +189,18 @@ describe("a worker", () => {
 
   test("skips a release that failed on another worker, which does not block controllers", async () => {
     const world = cluster();
-    await runTimer(world.w1.automatic);
-    failTrial(world.w1);
+    await runAutoUpgrade(world.w1.automatic);
+    simulateFailedTrial(world.w1);
     await endTrial(world, world.w1);
-    await runTimer(world.w2.automatic);
+    await runAutoUpgrade(world.w2.automatic);
     expect([world.w2.slots.trial, await world.held()]).toEqual([undefined, NOTHING_HELD]);
     expect(world.w2.report()?.postponed).toMatchObject({
       reason: "failed-elsewhere",
       message: expect.stringContaining("on w1"),
     });
-    const controller = timerNode(documentWith("automatic: apply", "controller"));
+    const controller = createAutoUpgradeNode(autoUpgradeDocument("automatic: apply", "controller"));
     Object.assign(controller.cluster, { lease: world.n1.cluster.lease, leaseNotes: world.n1.cluster.leaseNotes });
-    await runTimer(controller.automatic);
+    await runAutoUpgrade(controller.automatic);
     expect(controller.slots.target?.state).toBe("trial");
   });
 });
@@ -208,7 +209,7 @@ describe("a worker upgrades to a newer k0s", () => {
   test("when every controller runs it", async () => {
     const world = cluster(NEWER_K0S);
     world.upgraded = new Set(world.controllers);
-    await runTimer(world.w1.automatic);
+    await runAutoUpgrade(world.w1.automatic);
     expect(world.w1.slots.target?.state).toBe("trial");
   });
 
@@ -219,7 +220,7 @@ describe("a worker upgrades to a newer k0s", () => {
     const world = cluster(NEWER_K0S);
     world.upgraded = new Set(world.controllers.slice(0, 2));
     world.controllers = world.controllers.slice(0, responding);
-    await runTimer(world.w1.automatic);
+    await runAutoUpgrade(world.w1.automatic);
     expect([world.w1.slots.trial, world.kube.drains]).toEqual([undefined, 0]);
     expect(world.w1.report()?.postponed).toMatchObject({
       reason: "controllers",
@@ -231,7 +232,7 @@ describe("a worker upgrades to a newer k0s", () => {
 describe("the limits of a worker's upgrade lock", () => {
   test("a worker that never returns is uncordoned and its lock is released within an hour", async () => {
     const world = cluster();
-    await runTimer(world.w1.automatic);
+    await runAutoUpgrade(world.w1.automatic);
     await world.look(50 * MINUTE_MS);
     expect(await world.held()).toEqual(NOTHING_HELD);
   });
@@ -240,7 +241,7 @@ describe("the limits of a worker's upgrade lock", () => {
     const world = cluster();
     let free = 0;
     for (let minute = 0; minute < 180; minute += 1) {
-      await postRequest(world.w1.host, "w1", { id: String(minute), version: "1.1.0" });
+      await postUpgradeLockRequest(world.w1.host, "w1", { id: String(minute), version: "1.1.0" });
       await world.look(MINUTE_MS);
       const { holder, cordoned } = await world.held();
       if (holder === undefined) free += 1;
@@ -270,7 +271,7 @@ describe("no cordon or Lease is left after a power loss at any call", () => {
   ): Promise<void> {
     const run = async (world: ReturnType<typeof cluster>): Promise<void> => {
       const night = async (): Promise<void> => {
-        await runTimer(world.w1.automatic);
+        await runAutoUpgrade(world.w1.automatic);
         await endTrial(world, world.w1);
       };
       await night().catch(recoverFromPowerLoss(world.w1));
@@ -313,7 +314,7 @@ describe("no cordon or Lease is left after a power loss at any call", () => {
 });
 
 test("a single node stops the grant timer instead of running it every two minutes", async () => {
-  const { automatic, host } = timerNode("role: single\n", []);
-  await grantTurns(automatic);
-  expect(host.calls).toContain(`systemd.stop ${GRANT_TIMER}`);
+  const { automatic, host } = createAutoUpgradeNode("role: single\n", []);
+  await processWorkerUpgradeRequests(automatic);
+  expect(host.calls).toContain(`systemd.stop ${UPGRADE_GRANT_TIMER}`);
 });

@@ -6,24 +6,24 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { MAX_INDEX_BYTES } from "../../../lib/bundle/index-model.ts";
-import { KEYRING_FILE } from "../../../lib/bundle/model.ts";
+import { BUNDLE_KEYRING_FILE } from "../../../lib/bundle/model.ts";
 import { realHttp } from "../../../lib/host/http.ts";
 import { realRandom } from "../../../lib/host/random.ts";
-import { publish } from "../../../iso/publish.ts";
+import { publishReleaseIndex } from "../../../iso/publish.ts";
 import { formatError } from "../../../lib/core/app-error.ts";
-import { SITE_AUTHORITY } from "../../../lib/core/paths.ts";
-import { mintServer } from "../../../test/support/mint-server.ts";
-import { memoryState } from "../../../state/open.ts";
+import { SITE_CA_PATH } from "../../../lib/core/paths.ts";
+import { createLegacyServerCertificate } from "../../../test/support/mint-server.ts";
+import { createInMemoryState } from "../../../state/open.ts";
 import { fakeHost } from "../../../test/support/fake-host.ts";
-import { DAY_MS, listed, mintSigner } from "../../../test/support/releases.ts";
-import { lookAtSource } from "./look.ts";
-import { keptIndex } from "./records.ts";
+import { DAY_MS, sampleListedRelease, createReleaseSigningKey } from "../../../test/support/releases.ts";
+import { fetchReleaseIndex } from "./look.ts";
+import { readCachedReleaseIndex } from "./records.ts";
 
 const NOW_MS = Date.UTC(2026, 5, 1);
 const directory = mkdtempSync(join(tmpdir(), "corium-index-"));
 const INDEX = join(directory, "index.json");
-const [trustedSigner, untrustedSigner] = [await mintSigner(), await mintSigner()];
-const site = await mintServer({ hostname: "localhost", nowMs: Date.now(), random: realRandom });
+const [trustedSigner, untrustedSigner] = [await createReleaseSigningKey(), await createReleaseSigningKey()];
+const site = await createLegacyServerCertificate({ hostname: "localhost", nowMs: Date.now(), random: realRandom });
 const server = Bun.serve({
   port: 0,
   hostname: "127.0.0.1",
@@ -36,7 +36,7 @@ const server = Bun.serve({
 const origin = `https://localhost:${server.port}`;
 const SOURCE = `${origin}/corium`;
 
-for (const { file, ...release } of ["0.9.0", "1.1.0"].map((version) => listed(version))) {
+for (const { file, ...release } of ["0.9.0", "1.1.0"].map((version) => sampleListedRelease(version))) {
   writeFileSync(join(directory, file), "");
   writeFileSync(join(directory, `${file}.json`), JSON.stringify(release));
 }
@@ -45,7 +45,7 @@ function sign(atMs = NOW_MS, { privateKey, certificate } = trustedSigner): void 
   const [key, cert] = [join(directory, "key.pem"), join(directory, "cert.pem")];
   writeFileSync(key, privateKey);
   writeFileSync(cert, certificate);
-  publish([directory, "--signing-key", key, "--signing-cert", cert], atMs);
+  publishReleaseIndex([directory, "--signing-key", key, "--signing-cert", cert], atMs);
 }
 const edit = (change: (text: string) => string): void => writeFileSync(INDEX, change(readFileSync(INDEX, "utf8")));
 
@@ -57,12 +57,12 @@ afterAll(async () => {
 
 function open() {
   const files = {
-    [KEYRING_FILE]: `${site.certificate}\n${trustedSigner.certificate}`,
-    [SITE_AUTHORITY]: site.certificate,
+    [BUNDLE_KEYRING_FILE]: `${site.certificate}\n${trustedSigner.certificate}`,
+    [SITE_CA_PATH]: site.certificate,
   };
-  const node = { host: fakeHost({ files, http: realHttp, nowMs: NOW_MS }), state: memoryState() };
+  const node = { host: fakeHost({ files, http: realHttp, nowMs: NOW_MS }), state: createInMemoryState() };
   const look = async (source = SOURCE): Promise<string> => {
-    const index = await lookAtSource(node, source, listed("1.0.0"));
+    const index = await fetchReleaseIndex(node, source, sampleListedRelease("1.0.0"));
     return index.ok
       ? index.value.releases.map(({ file }) => file).join()
       : `${index.error.code}: ${formatError(index.error)}`;
@@ -74,7 +74,7 @@ test("stores the newer releases of a valid index, with or without a trailing sla
   const { look, state } = open();
   expect(await look()).toBe("corium-1.1.0-amd64.raucb");
   expect(await look(`${SOURCE}/`)).toBe("corium-1.1.0-amd64.raucb");
-  expect(keptIndex(state, SOURCE)?.expiresAt).toBe("2026-07-01T00:00:00.000Z");
+  expect(readCachedReleaseIndex(state, SOURCE)?.expiresAt).toBe("2026-07-01T00:00:00.000Z");
 });
 
 test.each<[string, () => void, RegExp]>([
@@ -89,10 +89,10 @@ test.each<[string, () => void, RegExp]>([
 ])("refuses an index that is %s and keeps the last valid one", async (_, corrupt, expectedError) => {
   const { look, state } = open();
   await look();
-  const before = keptIndex(state, SOURCE);
+  const before = readCachedReleaseIndex(state, SOURCE);
   corrupt();
   expect(await look()).toMatch(expectedError);
-  expect(keptIndex(state, SOURCE)).toEqual(before);
+  expect(readCachedReleaseIndex(state, SOURCE)).toEqual(before);
 });
 
 test("does not accept an expired index after the clock was set back", async () => {
@@ -111,6 +111,6 @@ test("compares index issue dates separately for each source", async () => {
 test("reports a missing index and a server that the site CA does not trust", async () => {
   const { look, host } = open();
   expect(await look(`${origin}/nothing`)).toMatch(/^source: .*\/nothing\/index.json answers 404/);
-  host.drop(SITE_AUTHORITY);
+  host.drop(SITE_CA_PATH);
   expect(await look()).toMatch(/^source: .*is not trusted/);
 });

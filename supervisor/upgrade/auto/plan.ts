@@ -3,22 +3,22 @@
  * workers' Nodes and the Lease, so any controller can continue after an interruption. A worker can write anything to
  * its own Node, so the limits on its lock depend only on the Lease.
  */
-import { compareK0s } from "../../../lib/bundle/index-select.ts";
+import { compareK0sVersions } from "../../../lib/bundle/index-select.ts";
 import type {
-  Asker,
-  AskerChange,
-  LeaseRecord,
-  NodeTrial,
-  TurnRequest,
-  TurnVerdict,
+  UpgradeRequestingNode,
+  UpgradeRequestUpdate,
+  UpgradeLeaseRecord,
+  FailedNodeTrial,
+  UpgradeLockRequest,
+  UpgradeLockDecision,
   UpgradeLease,
 } from "../../../k0s/cluster/model.ts";
-import { FOR_UPGRADE } from "../../../k0s/nodes/parse.ts";
-import { type AppError, appError, inOneLine } from "../../../lib/core/app-error.ts";
+import { UPGRADE_CORDON_SUFFIX } from "../../../k0s/nodes/parse.ts";
+import { type AppError, appError, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
 
 const MINUTE_MS = 60_000;
 /** How long a worker's upgrade Lease lasts. The Lease is never renewed. */
-export const TURN_MS = 50 * MINUTE_MS;
+export const WORKER_UPGRADE_LEASE_MS = 50 * MINUTE_MS;
 /** This much of the Lease must remain to cover a drain, a slow server's boot, the trial and a rollback boot. */
 const MIN_REMAINING_LEASE_MS = 40 * MINUTE_MS;
 /** A worker cannot get the lock twice in a row within this time, so other nodes always get a chance. */
@@ -29,30 +29,30 @@ const COOLDOWN_MS = 60 * MINUTE_MS;
  */
 const MESSAGE_LENGTH = 2000;
 
-export interface Outlook {
+export interface UpgradeGrantContext {
   /** The controller that is making the decision. */
   readonly own: { readonly name: string; readonly k0sVersion: string; readonly isBusy: boolean };
   /** The number of controllers in the cluster, or Infinity if it is unknown. */
   readonly controllers: number;
-  readonly record: LeaseRecord;
+  readonly record: UpgradeLeaseRecord;
   readonly nowMs: number;
 }
 
-export type GrantStep = { readonly node: Asker } & (
-  | { readonly kind: "change"; readonly change: AskerChange }
-  | { readonly kind: "release"; readonly holder: string; readonly failed?: NodeTrial }
+export type UpgradeGrantStep = { readonly node: UpgradeRequestingNode } & (
+  | { readonly kind: "change"; readonly change: UpgradeRequestUpdate }
+  | { readonly kind: "release"; readonly holder: string; readonly failed?: FailedNodeTrial }
   | { readonly kind: "take"; readonly holder: string }
-  | { readonly kind: "drain"; readonly holder: string; readonly request: TurnRequest }
+  | { readonly kind: "drain"; readonly holder: string; readonly request: UpgradeLockRequest }
 );
 
 const formatHolder = (worker: string, controller: string): string => `the timer of ${worker} (through ${controller})`;
 const isLockForWorker = (worker: string, holder = ""): boolean => holder.startsWith(`the timer of ${worker} (through `);
-const isCordonedForUpgrade = ({ name, cordonedBy }: Asker): boolean =>
-  isLockForWorker(name, cordonedBy) && cordonedBy.endsWith(FOR_UPGRADE);
+const isCordonedForUpgrade = ({ name, cordonedBy }: UpgradeRequestingNode): boolean =>
+  isLockForWorker(name, cordonedBy) && cordonedBy.endsWith(UPGRADE_CORDON_SUFFIX);
 
-type Refused = Extract<TurnVerdict, { readonly state: "refused" }>;
+type Refused = Extract<UpgradeLockDecision, { readonly state: "refused" }>;
 
-export const refused = (reason: Refused["reason"], message: string): Refused => ({
+export const createUpgradeLockRefusal = (reason: Refused["reason"], message: string): Refused => ({
   state: "refused",
   reason,
   message: message.slice(0, MESSAGE_LENGTH),
@@ -62,9 +62,9 @@ export const refused = (reason: Refused["reason"], message: string): Refused => 
  * Returns an error if the release has failed its trial boot on another node. A failure reported by a worker blocks only
  * other workers, not controllers.
  */
-export function failedElsewhere(
-  { failed }: LeaseRecord,
-  role: NodeTrial["role"],
+export function checkReleaseFailedElsewhere(
+  { failed }: UpgradeLeaseRecord,
+  role: FailedNodeTrial["role"],
   version: string,
 ): AppError | undefined {
   const trial = failed.find((one) => one.version === version && (one.role === "controller" || role === "worker"));
@@ -77,7 +77,10 @@ export function failedElsewhere(
 /**
  * Cleanup after earlier upgrades comes before granting a new lock, because the next drain moves pods onto those nodes.
  */
-export function nextStep(requesters: readonly Asker[], context: Outlook): GrantStep | undefined {
+export function planNextGrantStep(
+  requesters: readonly UpgradeRequestingNode[],
+  context: UpgradeGrantContext,
+): UpgradeGrantStep | undefined {
   const { lease } = context.record;
   const steps = requesters.flatMap(
     (node) =>
@@ -88,7 +91,11 @@ export function nextStep(requesters: readonly Asker[], context: Outlook): GrantS
   return steps.find(({ kind }) => kind !== "take" && kind !== "drain") ?? steps[0];
 }
 
-function planWhileLocked(node: Asker, { holder, untilMs }: UpgradeLease, context: Outlook): GrantStep | undefined {
+function planWhileLocked(
+  node: UpgradeRequestingNode,
+  { holder, untilMs }: UpgradeLease,
+  context: UpgradeGrantContext,
+): UpgradeGrantStep | undefined {
   const { own, nowMs } = context;
   const { request, answer, failed } = node;
   if (answer?.state === "granted" && answer.id === request?.id) return undefined;
@@ -110,10 +117,10 @@ function planWhileLocked(node: Asker, { holder, untilMs }: UpgradeLease, context
   return { kind: "release", node, holder, failed: { role: "worker", node: node.name, version: failed } };
 }
 
-function planWhileUnlocked(node: Asker, context: Outlook): GrantStep | undefined {
+function planWhileUnlocked(node: UpgradeRequestingNode, context: UpgradeGrantContext): UpgradeGrantStep | undefined {
   const { own, record } = context;
   const { request, answer } = node;
-  const change = (nodeChange: AskerChange): GrantStep => ({ kind: "change", node, change: nodeChange });
+  const change = (nodeChange: UpgradeRequestUpdate): UpgradeGrantStep => ({ kind: "change", node, change: nodeChange });
   const isCordoned = isCordonedForUpgrade(node);
   // Uncordon only if the Lease is free, because its current holder may have taken over the cordon.
   if (isCordoned && record.lease === undefined) return change({ isUncordoned: true });
@@ -124,7 +131,9 @@ function planWhileUnlocked(node: Asker, context: Outlook): GrantStep | undefined
   }
   const { id } = request;
   const refusal =
-    state === "draining" ? refused("controllers", "its drain was cut off") : findRefusal(node, request, context);
+    state === "draining"
+      ? createUpgradeLockRefusal("controllers", "its drain was cut off")
+      : findRefusal(node, request, context);
   if (refusal !== undefined) return change({ answer: { id, ...refusal }, ...settled });
   // A controller with a running operation cannot start a drain, and its k0s version may still be on trial.
   if (own.isBusy) return undefined;
@@ -134,31 +143,39 @@ function planWhileUnlocked(node: Asker, context: Outlook): GrantStep | undefined
   return by.includes(own.name) ? undefined : change({ answer: { id, state: "seen", by: [...by, own.name] } });
 }
 
-const seenBy = ({ request, answer }: Asker): readonly string[] =>
+const seenBy = ({ request, answer }: UpgradeRequestingNode): readonly string[] =>
   answer?.state === "seen" && answer.id === request?.id ? answer.by : [];
 
 /**
  * A controller knows only its own k0s version, so every controller must confirm a newer k0s before the worker is
  * drained.
  */
-const hasControllerApproval = (node: Asker, { id, newerK0s }: TurnRequest, { controllers }: Outlook): boolean =>
+const hasControllerApproval = (
+  node: UpgradeRequestingNode,
+  { id, newerK0s }: UpgradeLockRequest,
+  { controllers }: UpgradeGrantContext,
+): boolean =>
   newerK0s === undefined ||
   seenBy(node).length >= controllers ||
   (node.answer?.state === "draining" && node.answer.id === id);
 
-function findRefusal(node: Asker, { version, newerK0s }: TurnRequest, context: Outlook): Refused | undefined {
+function findRefusal(
+  node: UpgradeRequestingNode,
+  { version, newerK0s }: UpgradeLockRequest,
+  context: UpgradeGrantContext,
+): Refused | undefined {
   const { own, record, nowMs } = context;
   const { lease, last } = record;
-  const failed = failedElsewhere(record, "worker", version);
-  if (failed !== undefined) return refused("failed-elsewhere", inOneLine(failed));
-  if (lease !== undefined) return refused("lease", `${lease.holder} upgrades this cluster`);
-  if (newerK0s !== undefined && compareK0s(newerK0s, own.k0sVersion) > 0) {
+  const failed = checkReleaseFailedElsewhere(record, "worker", version);
+  if (failed !== undefined) return createUpgradeLockRefusal("failed-elsewhere", formatErrorOnOneLine(failed));
+  if (lease !== undefined) return createUpgradeLockRefusal("lease", `${lease.holder} upgrades this cluster`);
+  if (newerK0s !== undefined && compareK0sVersions(newerK0s, own.k0sVersion) > 0) {
     const newer = `release ${version} has k0s ${newerK0s}, and the controller ${own.name} runs ${own.k0sVersion}`;
-    return refused("controllers", `${newer}; a worker is never newer than its controllers`);
+    return createUpgradeLockRefusal("controllers", `${newer}; a worker is never newer than its controllers`);
   }
-  if (!node.isReady) return refused("cluster", `${node.name} is not Ready, and so can't be drained`);
+  if (!node.isReady) return createUpgradeLockRefusal("cluster", `${node.name} is not Ready, and so can't be drained`);
   if (last !== undefined && isLockForWorker(node.name, last.holder) && nowMs < last.renewedMs + COOLDOWN_MS) {
-    return refused("lease", `${node.name} had the last turn, less than an hour ago`);
+    return createUpgradeLockRefusal("lease", `${node.name} had the last turn, less than an hour ago`);
   }
   return undefined;
 }

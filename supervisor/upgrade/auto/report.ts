@@ -2,36 +2,37 @@
  * Builds the automatic upgrade part of the node status. The release is selected again, because the node may have been
  * upgraded since the index was fetched.
  */
-import { urlIn } from "../../../lib/bundle/index-model.ts";
-import { selectRelease, type Standing } from "../../../lib/bundle/index-select.ts";
+import { sourceFileUrl } from "../../../lib/bundle/index-model.ts";
+import { selectRelease, type NodeReleaseState } from "../../../lib/bundle/index-select.ts";
 import type { Document } from "../../../config/document.ts";
-import { upgradeDutyOf } from "../../../config/upgrade-duty.ts";
+import { getAutoUpgradeAction } from "../../../config/upgrade-duty.ts";
 import type { AutomaticAnswer } from "../../../api/automatic.ts";
-import { type AppError, inOneLine } from "../../../lib/core/app-error.ts";
-import type { State } from "../../../state/open.ts";
-import { answerOf } from "../plan.ts";
-import { keptIndex, readRecord } from "./records.ts";
+import { type AppError, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
+import type { NodeStateStore } from "../../../state/open.ts";
+import { toReleaseSummary } from "../plan.ts";
+import { readCachedReleaseIndex, readAutoUpgradeRecord } from "./records.ts";
 
-export const NO_SOURCE: AppError = {
+export const NO_UPGRADE_SOURCE_ERROR: AppError = {
   code: "no-source",
   message: "neither the document nor the image names a source",
   hint: "set upgrades.source.url",
 };
 
 /** `standing` is undefined if the running release cannot be read. */
-export function reportAutomatic(
-  state: Pick<State, "meta">,
+export function buildAutoUpgradeStatus(
+  state: Pick<NodeStateStore, "meta">,
   { upgrades }: Document,
-  { standing, nowMs }: { readonly standing: Standing | undefined; readonly nowMs: number },
+  { standing, nowMs }: { readonly standing: NodeReleaseState | undefined; readonly nowMs: number },
 ): AutomaticAnswer | undefined {
-  const duty = upgradeDutyOf(upgrades);
+  const duty = getAutoUpgradeAction(upgrades);
   if (duty === undefined) return undefined;
   const source = upgrades.source?.url;
-  if (source === undefined) return { duty, postponed: { reason: "no-source", message: inOneLine(NO_SOURCE) } };
-  const index = keptIndex(state, source);
+  if (source === undefined)
+    return { duty, postponed: { reason: "no-source", message: formatErrorOnOneLine(NO_UPGRADE_SOURCE_ERROR) } };
+  const index = readCachedReleaseIndex(state, source);
   const isUsable = index !== undefined && standing !== undefined && Date.parse(index.expiresAt) > nowMs;
   const { release, withheld } = isUsable ? selectRelease(index.releases, standing) : {};
-  const available = release && { ...answerOf(release), url: urlIn(source, release.file) };
+  const available = release && { ...toReleaseSummary(release), url: sourceFileUrl(source, release.file) };
   const postponed = lastPostponement(state, duty === "look" ? undefined : release?.digest, nowMs);
   return {
     duty,
@@ -47,11 +48,11 @@ export function reportAutomatic(
  * that was missing.
  */
 function lastPostponement(
-  state: Pick<State, "meta">,
+  state: Pick<NodeStateStore, "meta">,
   wantedDigest: string | undefined,
   nowMs: number,
 ): AutomaticAnswer["postponed"] {
-  const { postponed } = readRecord(state);
+  const { postponed } = readAutoUpgradeRecord(state);
   if (postponed === undefined || postponed.reason === "no-source") return undefined;
   const { reason, message, since, retryAt, digest } = postponed;
   if (digest !== undefined && digest !== wantedDigest) return undefined;

@@ -2,22 +2,22 @@
  * Implements one run of the upgrade timer. It retries until an attempt succeeds or the window after the scheduled time
  * has passed.
  */
-import { upgradeDutyOf } from "../../../config/upgrade-duty.ts";
+import { getAutoUpgradeAction } from "../../../config/upgrade-duty.ts";
 import type { PostponedFor } from "../../../api/automatic.ts";
-import { closeCutOff } from "../../../state/runner.ts";
-import { documentReader } from "../../node/known-document.ts";
-import { attempt } from "./attempt.ts";
-import { type Automatic, TIMER, type TimerPorts } from "./model.ts";
-import { changeRecord } from "./records.ts";
-import { tellPostponed } from "./tell.ts";
-import { handOverTurn } from "./turn.ts";
+import { finishInterruptedOperations } from "../../../state/runner.ts";
+import { createCurrentDocumentReader } from "../../node/known-document.ts";
+import { attemptAutoUpgrade } from "./attempt.ts";
+import { type AutoUpgradePorts, UPGRADE_TIMER_REQUESTER, type UpgradeTimerPorts } from "./model.ts";
+import { updateAutoUpgradeRecord } from "./records.ts";
+import { recordUpgradePostponement } from "./tell.ts";
+import { scheduleUpgradeLockRelease } from "./turn.ts";
 
 const MINUTE_MS = 60_000;
 /**
  * How long after the scheduled time an upgrade may still reboot the node. An operator who schedules Sunday at 04:00
  * does not expect a reboot on Monday at noon.
  */
-export const WINDOW_MS = 240 * MINUTE_MS;
+export const AUTO_UPGRADE_WINDOW_MS = 240 * MINUTE_MS;
 
 /**
  * The retry delay for each reason. It is short if the cause clears by itself and retrying is cheap, and undefined if no
@@ -40,24 +40,28 @@ const RETRY_MINUTES: Readonly<Record<PostponedFor, number | undefined>> = {
 };
 
 /** Reads the document before each attempt, so an apply that disables automatic upgrades ends the run. */
-export async function runTimer(ports: Automatic): Promise<void> {
+export async function runAutoUpgrade(ports: AutoUpgradePorts): Promise<void> {
   const { host, state, signal } = ports;
-  const readDocument = documentReader(state);
-  const windowEndMs = host.clock.monotonicMs() + WINDOW_MS;
+  const readDocument = createCurrentDocumentReader(state);
+  const windowEndMs = host.clock.monotonicMs() + AUTO_UPGRADE_WINDOW_MS;
   while (!signal.aborted) {
     const [baseline, document] = [state.baseline.get(), readDocument()?.document];
-    if (baseline === undefined || document === undefined || upgradeDutyOf(document.upgrades) === undefined) return;
+    if (baseline === undefined || document === undefined || getAutoUpgradeAction(document.upgrades) === undefined)
+      return;
     const isLate = host.clock.monotonicMs() > windowEndMs;
-    const { outcome, release } = await attempt(ports, { document, hostname: baseline.hostname, isLate });
+    const { outcome, release } = await attemptAutoUpgrade(ports, { document, hostname: baseline.hostname, isLate });
     if (outcome.ok) {
       if (outcome.value === "staged") continue;
-      return changeRecord(state, { postponed: undefined });
+      return updateAutoUpgradeRecord(state, { postponed: undefined });
     }
     const minutes = RETRY_MINUTES[outcome.error.reason];
     // Add up to a minute of jitter so that nodes with the same schedule do not retry in lockstep.
     const waitMs = minutes === undefined ? Infinity : (minutes + (host.random.bytes(1)[0] ?? 0) / 256) * MINUTE_MS;
     const isLast = host.clock.monotonicMs() + waitMs > windowEndMs;
-    tellPostponed(ports, outcome.error, { release, retryAtMs: isLast ? undefined : host.clock.nowMs() + waitMs });
+    recordUpgradePostponement(ports, outcome.error, {
+      release,
+      retryAtMs: isLast ? undefined : host.clock.nowMs() + waitMs,
+    });
     if (isLast) return;
     await host.clock.sleep(waitMs, signal);
   }
@@ -67,10 +71,11 @@ export async function runTimer(ports: Automatic): Promise<void> {
  * Runs after the timer's process has exited for any reason. It closes the operations that process left open, which
  * would otherwise block all others until the daemon restarts.
  */
-export async function afterTimer(ports: TimerPorts): Promise<void> {
-  closeCutOff(ports.state, ports.host.clock.nowMs(), {
+export async function cleanUpAfterAutoUpgrade(ports: UpgradeTimerPorts): Promise<void> {
+  finishInterruptedOperations(ports.state, ports.host.clock.nowMs(), {
     isResetting: false,
-    only: ({ kind, requester }) => requester.kind === TIMER.kind && ["stage", "drain", "upgrade"].includes(kind),
+    only: ({ kind, requester }) =>
+      requester.kind === UPGRADE_TIMER_REQUESTER.kind && ["stage", "drain", "upgrade"].includes(kind),
   });
-  await handOverTurn(ports);
+  await scheduleUpgradeLockRelease(ports);
 }

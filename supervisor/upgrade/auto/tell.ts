@@ -2,23 +2,23 @@
  * Emits the upgrade timer's events. Each is emitted once, in the same transaction as the record that marks it as
  * emitted.
  */
-import type { Listed } from "../../../lib/bundle/index-model.ts";
-import type { Choice } from "../../../lib/bundle/index-select.ts";
-import { inOneLine } from "../../../lib/core/app-error.ts";
+import type { IndexedRelease } from "../../../lib/bundle/index-model.ts";
+import type { ReleaseSelection } from "../../../lib/bundle/index-select.ts";
+import { formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
 import type { NewEvent } from "../../../state/model.ts";
-import { type Obstacle, type TimerPorts } from "./model.ts";
-import { type AutomaticRecord, changeRecord, readRecord } from "./records.ts";
+import { type UpgradePostponementCause, type UpgradeTimerPorts } from "./model.ts";
+import { type AutoUpgradeRecord, updateAutoUpgradeRecord, readAutoUpgradeRecord } from "./records.ts";
 
-type EventPorts = Pick<TimerPorts, "host" | "state">;
+type EventPorts = Pick<UpgradeTimerPorts, "host" | "state">;
 
-function saveWithEvents({ host, state }: EventPorts, change: AutomaticRecord, events: readonly NewEvent[]): void {
+function saveWithEvents({ host, state }: EventPorts, change: AutoUpgradeRecord, events: readonly NewEvent[]): void {
   state.transaction(() => {
-    changeRecord(state, change);
+    updateAutoUpgradeRecord(state, change);
     for (const event of events) state.events.add({ atMs: host.clock.nowMs(), ...event });
   });
 }
 
-export function tellChoice(ports: EventPorts, { release, withheld }: Choice): void {
+export function emitReleaseChoiceEvents(ports: EventPorts, { release, withheld }: ReleaseSelection): void {
   const events: NewEvent[] = [];
   if (release !== undefined) {
     const message = `release ${release.version} is available, with k0s ${release.k0sVersion}`;
@@ -28,20 +28,20 @@ export function tellChoice(ports: EventPorts, { release, withheld }: Choice): vo
     const message = `the node does not take ${withheld.version} by itself: ${withheld.reason}`;
     events.push({ kind: "upgrade-withheld", severity: "info", message });
   }
-  const { told = [] } = readRecord(ports.state);
+  const { told = [] } = readAutoUpgradeRecord(ports.state);
   const newEvents = events.filter(({ message }) => !told.includes(message));
   saveWithEvents(ports, { told: events.map(({ message }) => message) }, newEvents);
 }
 
 /** Repeated attempts with the same reason and release count as one postponement and emit one event. */
-export function tellPostponed(
+export function recordUpgradePostponement(
   ports: EventPorts,
-  { reason, error }: Obstacle,
-  { release, retryAtMs }: { readonly release: Listed | undefined; readonly retryAtMs: number | undefined },
+  { reason, error }: UpgradePostponementCause,
+  { release, retryAtMs }: { readonly release: IndexedRelease | undefined; readonly retryAtMs: number | undefined },
 ): void {
-  const previous = readRecord(ports.state).postponed;
+  const previous = readAutoUpgradeRecord(ports.state).postponed;
   const isSame = previous?.reason === reason && previous.code === error.code && previous.digest === release?.digest;
-  const message = inOneLine(error);
+  const message = formatErrorOnOneLine(error);
   const postponed = {
     reason,
     message,

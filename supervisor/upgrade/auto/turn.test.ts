@@ -1,58 +1,58 @@
 import { describe, expect, test } from "bun:test";
-import { takeLease } from "../../../k0s/cluster/lease.ts";
-import { closeCutOff } from "../../../state/runner.ts";
+import { acquireUpgradeLease } from "../../../k0s/cluster/lease.ts";
+import { finishInterruptedOperations } from "../../../state/runner.ts";
 import { MachineDied } from "../../../test/support/fake-host.ts";
-import { listed } from "../../../test/support/releases.ts";
+import { sampleListedRelease } from "../../../test/support/releases.ts";
 import {
-  documentWith,
-  failTrial,
+  autoUpgradeDocument,
+  simulateFailedTrial,
   fakeControllers,
-  type TimerNode,
-  timerNode,
-  whenWaiting,
+  type AutoUpgradeNode,
+  createAutoUpgradeNode,
+  onUpgradeRetryWait,
 } from "../../../test/support/timer-node.ts";
-import { runTimer } from "./run.ts";
-import { FINISH_UNIT, finishTurn, turnFile } from "./turn.ts";
+import { runAutoUpgrade } from "./run.ts";
+import { UPGRADE_FINISH_UNIT, releaseUpgradeLockAfterTrial, upgradeLockFilePath } from "./turn.ts";
 
 const OWN_HOLDER = "the timer of n1";
 
-function controller(): TimerNode {
-  const node = timerNode(documentWith("automatic: apply", "controller+worker"));
+function controller(): AutoUpgradeNode {
+  const node = createAutoUpgradeNode(autoUpgradeDocument("automatic: apply", "controller+worker"));
   node.cluster.kube.pods = [{ namespace: "shop", name: "web", node: "n1", labels: { app: "web" } }];
   return node;
 }
 
-const readHeldResources = ({ cluster, host, automatic }: TimerNode) => ({
+const readHeldResources = ({ cluster, host, automatic }: AutoUpgradeNode) => ({
   holder: cluster.lease?.["holderIdentity"] || undefined,
   isCordoned: cluster.kube.nodes.get("n1")?.unschedulable === true,
-  hasFile: host.text(turnFile(automatic)) !== undefined,
+  hasFile: host.text(upgradeLockFilePath(automatic)) !== undefined,
 });
 const NOTHING_HELD = { holder: undefined, isCordoned: false, hasFile: false };
 
 /** Runs the timer and simulates systemd running the finish unit between attempts and at the end. */
-async function runWithUnit(node: TimerNode, meanwhile: (waits: number) => void = () => undefined): Promise<void> {
+async function runWithUnit(node: AutoUpgradeNode, meanwhile: (waits: number) => void = () => undefined): Promise<void> {
   const finish = async (): Promise<void> => {
-    const unit = node.host.unitTable.get(FINISH_UNIT);
+    const unit = node.host.unitTable.get(UPGRADE_FINISH_UNIT);
     if (unit?.activeState !== "active" || node.slots.trial !== undefined) return;
-    await finishTurn(node.automatic);
+    await releaseUpgradeLockAfterTrial(node.automatic);
     unit.activeState = "inactive";
   };
-  whenWaiting(node, async (waits) => {
+  onUpgradeRetryWait(node, async (waits) => {
     await finish();
     meanwhile(waits);
   });
-  await runTimer(node.automatic);
+  await runAutoUpgrade(node.automatic);
   await finish();
 }
 
 describe("a controller", () => {
   test("holds the Lease and stays drained during its trial boot, then releases both", async () => {
     const node = controller();
-    await runTimer(node.automatic);
+    await runAutoUpgrade(node.automatic);
     expect(node.slots.target?.state).toBe("trial");
     expect(node.cluster.kube.pods.filter((pod) => pod.node === "n1")).toEqual([]);
     node.host.boot();
-    const finishing = finishTurn(node.automatic);
+    const finishing = releaseUpgradeLockAfterTrial(node.automatic);
     for (let poll = 0; poll < 10; poll += 1) await node.host.clock.sleep(0);
     expect(readHeldResources(node)).toEqual({ holder: OWN_HOLDER, isCordoned: true, hasFile: true });
     node.slots.trial?.succeed();
@@ -62,7 +62,7 @@ describe("a controller", () => {
 
   test("waits while someone else holds the Lease", async () => {
     const node = controller();
-    await takeLease(node.host, "operator ann", 1800);
+    await acquireUpgradeLease(node.host, "operator ann", 1800);
     const startedMs = node.host.clock.nowMs();
     await runWithUnit(node, () => expect(readHeldResources(node)).toEqual({ ...NOTHING_HELD, holder: "operator ann" }));
     expect(node.events("upgrade-postponed")).toEqual([expect.stringContaining("operator ann upgrades this cluster")]);
@@ -88,7 +88,7 @@ describe("a controller", () => {
 
   test("does not start a release that someone staged after it chose one", async () => {
     const node = controller();
-    node.cluster.kube.onDrain = () => (node.slots.target = { ...listed("1.0.5"), state: "staged" });
+    node.cluster.kube.onDrain = () => (node.slots.target = { ...sampleListedRelease("1.0.5"), state: "staged" });
     await runWithUnit(node);
     expect([node.slots.trial, readHeldResources(node)]).toEqual([undefined, NOTHING_HELD]);
   });
@@ -97,8 +97,8 @@ describe("a controller", () => {
     const node = controller();
     const stopping = new AbortController();
     node.cluster.kube.onDrain = () => stopping.abort();
-    await runTimer({ ...node.automatic, signal: stopping.signal });
-    await finishTurn(node.automatic);
+    await runAutoUpgrade({ ...node.automatic, signal: stopping.signal });
+    await releaseUpgradeLockAfterTrial(node.automatic);
     expect([node.slots.trial, readHeldResources(node)]).toEqual([undefined, NOTHING_HELD]);
   });
 
@@ -124,7 +124,7 @@ describe("a controller", () => {
   test("is not drained if no other node could take its pods", async () => {
     const node = controller();
     for (const name of ["n2", "n3"]) node.cluster.kube.nodes.delete(name);
-    await runTimer(node.automatic);
+    await runAutoUpgrade(node.automatic);
     expect([node.slots.target?.state, node.cluster.kube.drains]).toEqual(["trial", 0]);
   });
 
@@ -135,37 +135,40 @@ describe("a controller", () => {
     const node = controller();
     const annotations = { "corium/cordoned-by": by };
     node.cluster.kube.nodes.set("n1", { isReady: true, unschedulable: true, annotations });
-    await runTimer(node.automatic);
+    await runAutoUpgrade(node.automatic);
     node.slots.trial?.succeed();
-    await finishTurn(node.automatic);
+    await releaseUpgradeLockAfterTrial(node.automatic);
     expect(readHeldResources(node)).toEqual({ ...NOTHING_HELD, isCordoned });
   });
 
   test("skips a release that failed on another controller but takes the next release", async () => {
     const shared = fakeControllers();
     shared.cluster.alive = ["n1", "n2", "n3"];
-    const document = documentWith("automatic: apply", "controller+worker");
-    const [first, second] = [timerNode(document, undefined, shared, "n2"), timerNode(document, undefined, shared)];
-    await runTimer(first.automatic);
-    failTrial(first);
-    await finishTurn(first.automatic);
+    const document = autoUpgradeDocument("automatic: apply", "controller+worker");
+    const [first, second] = [
+      createAutoUpgradeNode(document, undefined, shared, "n2"),
+      createAutoUpgradeNode(document, undefined, shared),
+    ];
+    await runAutoUpgrade(first.automatic);
+    simulateFailedTrial(first);
+    await releaseUpgradeLockAfterTrial(first.automatic);
     await runWithUnit(second);
     expect([second.slots.trial, readHeldResources(second)]).toEqual([undefined, NOTHING_HELD]);
     expect(second.report()?.postponed).toMatchObject({
       reason: "failed-elsewhere",
       message: "release 1.1.0 has failed its trial on n2; cctl upgrade starts it all the same",
     });
-    second.publish([listed("1.1.1")]);
+    second.publish([sampleListedRelease("1.1.1")]);
     await runWithUnit(second);
     expect(second.slots.target).toMatchObject({ version: "1.1.1", state: "trial" });
   });
 
   test("warns once and keeps retrying if Kubernetes is slow to respond after the trial boot", async () => {
     const node = controller();
-    await runTimer(node.automatic);
+    await runAutoUpgrade(node.automatic);
     node.slots.trial?.succeed();
     node.cluster.kube.failure = { exitCode: 1, stderr: "connection refused" };
-    const finishing = finishTurn(node.automatic);
+    const finishing = releaseUpgradeLockAfterTrial(node.automatic);
     for (let poll = 0; poll < 200; poll += 1) await node.host.clock.sleep(0);
     delete node.cluster.kube.failure;
     await finishing;
@@ -175,19 +178,21 @@ describe("a controller", () => {
 
 test("no cordon or Lease is left after a power loss at any call", async () => {
   const reference = controller();
-  await runTimer(reference.automatic);
+  await runAutoUpgrade(reference.automatic);
   let cordonedAfterPowerLoss = 0;
   for (const when of ["before", "after"] as const) {
     for (let count = 1; count <= reference.host.calls.length; count += 1) {
       const node = controller();
       node.host.dieAt(count, when);
-      expect(await runTimer(node.automatic).catch((thrown: unknown) => thrown)).toBeInstanceOf(MachineDied);
+      expect(await runAutoUpgrade(node.automatic).catch((thrown: unknown) => thrown)).toBeInstanceOf(MachineDied);
       node.host.boot();
       node.slots.trial?.succeed();
       const abandoned = () => node.state.operations.list().filter(({ phase }) => phase === "running");
-      closeCutOff({ ...node.state, operations: { ...node.state.operations, abandoned } }, 1, { isResetting: false });
+      finishInterruptedOperations({ ...node.state, operations: { ...node.state.operations, abandoned } }, 1, {
+        isResetting: false,
+      });
       if (readHeldResources(node).isCordoned) cordonedAfterPowerLoss += 1;
-      await finishTurn(node.automatic);
+      await releaseUpgradeLockAfterTrial(node.automatic);
       expect([count, when, readHeldResources(node)]).toEqual([count, when, NOTHING_HELD]);
     }
   }

@@ -1,22 +1,22 @@
 /** Runs one command and records the CPU and memory that it and the nodes' daemons use. */
 import { statfsSync, writeFileSync } from "node:fs";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
-import { childrenOf, readIfPresent } from "../../../sandbox/container/process.ts";
+import { readChildPids, readIfPresent } from "../../../sandbox/container/process.ts";
 
 const SAMPLE_MS = 100;
 const TICK_MS = 10;
 const TMPFS = ["/run", "/tmp", "/dev/shm"];
 
-export interface Usage {
+export interface ResourceUsage {
   readonly peakBytes: number;
   readonly cpuMs: number;
 }
 
-export interface Measured extends Usage {
+export interface CommandMeasurement extends ResourceUsage {
   readonly startedAtMs: number;
   readonly wallMs: number;
   /** The usage of each node's daemon. The peak includes the growth of the node's tmpfs. */
-  readonly daemons: readonly Usage[];
+  readonly daemons: readonly ResourceUsage[];
 }
 
 const peakOf = (pid: number): number =>
@@ -27,9 +27,9 @@ function cpuMsOf(pid: number): number {
   return (Number(fields[11]) + Number(fields[12])) * TICK_MS;
 }
 
-function watchDaemon(node: ContainerNode): { readonly sample: () => void; readonly usage: () => Usage } {
+function watchDaemon(node: ContainerNode): { readonly sample: () => void; readonly usage: () => ResourceUsage } {
   const init = node.initPid() ?? 0;
-  const pid = childrenOf(init).find((each) => readIfPresent(`/proc/${each}/cmdline`)?.includes("corium\0serve"));
+  const pid = readChildPids(init).find((each) => readIfPresent(`/proc/${each}/cmdline`)?.includes("corium\0serve"));
   if (pid === undefined) throw new Error(`the daemon of ${node.name} is not running`);
   const tmpfsBytes = (): number =>
     TMPFS.map((path) => statfsSync(`/proc/${init}/root${path}`)).reduce(
@@ -46,11 +46,11 @@ function watchDaemon(node: ContainerNode): { readonly sample: () => void; readon
   };
 }
 
-export async function measure(
+export async function measureCommand(
   argv: readonly string[],
   options: { readonly cwd: string; readonly env?: Readonly<Record<string, string>> },
   nodes: readonly ContainerNode[] = [],
-): Promise<Measured> {
+): Promise<CommandMeasurement> {
   const daemons = nodes.map(watchDaemon);
   const startedAtMs = Date.now();
   const child = Bun.spawn([...argv], { ...options, stdin: "ignore", stdout: "ignore", stderr: "pipe" });

@@ -1,5 +1,5 @@
 /** Provides the document that the benchmark node runs, and the largest documents that a node accepts. */
-import { DOCUMENT_BODY_BYTES } from "../../../supervisor/server/route.ts";
+import { MAX_DOCUMENT_BODY_BYTES } from "../../../supervisor/server/route.ts";
 
 const HEAD = `role: single
 cluster: { name: shop }
@@ -19,11 +19,11 @@ const times = (count: number, make: (at: number) => string): string =>
   Array.from({ length: count }, (_, at) => make(at)).join("");
 
 /** A typical document of about 200 lines. */
-export const USUAL_DOCUMENT = HEAD + times(48, setting);
+export const TYPICAL_DOCUMENT = HEAD + times(48, setting);
 
 /** Builds a document with as many repeated entries as fit in a request body. */
 function largest(head: string, make: (at: number) => string): string {
-  const availableBytes = DOCUMENT_BODY_BYTES - JSON.stringify({ document: head }).length;
+  const availableBytes = MAX_DOCUMENT_BODY_BYTES - JSON.stringify({ document: head }).length;
   return head + times(Math.floor(availableBytes / (JSON.stringify(make(9_999)).length - 2)), make);
 }
 
@@ -32,7 +32,7 @@ const configMap = (at: number): string =>
 
 export const LARGEST_DOCUMENTS: Readonly<Record<string, string>> = {
   manifests: largest(
-    `${USUAL_DOCUMENT}manifests:\n  - name: pages\n    files:\n      - name: pages.yaml\n        content: |\n`,
+    `${TYPICAL_DOCUMENT}manifests:\n  - name: pages\n    files:\n      - name: pages.yaml\n        content: |\n`,
     (at) => configMap(at).replace(/^(?=.)/gm, " ".repeat(10)),
   ),
   "add-on values": largest(HEAD, setting),

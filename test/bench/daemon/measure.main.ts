@@ -4,23 +4,23 @@
  */
 import { join } from "node:path";
 import { API_PORT, type NodeAnswer } from "../../../api/wire.ts";
-import { HEAP_ENVIRONMENT } from "../../../lib/core/heap-environment.ts";
+import { DAEMON_GC_ENVIRONMENT } from "../../../lib/core/heap-environment.ts";
 import { nodePaths } from "../../../lib/core/paths.ts";
 import type { KeyPair } from "../../../lib/pki/model.ts";
 import { LARGEST_DOCUMENTS } from "./documents.ts";
-import { EVENTS, layNode, LOG_LINES } from "./node.ts";
-import { startServer } from "./server.ts";
+import { BENCH_EVENT_COUNT, setUpBenchmarkNode, BENCH_LOG_LINE_COUNT } from "./node.ts";
+import { startMeasuredServer } from "./server.ts";
 
 const READERS = 4;
 
 const print = (text: string): void => void process.stdout.write(`${text}\n`);
 
 const directory = process.argv[2] ?? "";
-const { readonly: reader, admin } = await layNode(directory);
+const { readonly: reader, admin } = await setUpBenchmarkNode(directory);
 const paths = nodePaths();
-const corium = await startServer([join(directory, "corium"), "serve", "--address", "127.0.0.1"], {
+const corium = await startMeasuredServer([join(directory, "corium"), "serve", "--address", "127.0.0.1"], {
   TMPDIR: paths.tmpDir,
-  ...HEAP_ENVIRONMENT,
+  ...DAEMON_GC_ENVIRONMENT,
 });
 
 async function call(as: KeyPair, path: string, body?: unknown): Promise<string> {
@@ -53,8 +53,11 @@ async function measurePeak(): Promise<void> {
       const node = JSON.parse(await call(reader, "/v1/node")) as NodeAnswer;
       if (node.health.verdict !== "healthy") throw new Error(`the node is not healthy: ${JSON.stringify(node)}`);
     },
-    [`${READERS} readers of ${EVENTS} events`]: atOnce("/v1/events?since=0", EVENTS),
-    [`${READERS} readers of ${LOG_LINES} log lines`]: atOnce(`/v1/logs?lines=${LOG_LINES}`, LOG_LINES),
+    [`${READERS} readers of ${BENCH_EVENT_COUNT} events`]: atOnce("/v1/events?since=0", BENCH_EVENT_COUNT),
+    [`${READERS} readers of ${BENCH_LOG_LINE_COUNT} log lines`]: atOnce(
+      `/v1/logs?lines=${BENCH_LOG_LINE_COUNT}`,
+      BENCH_LOG_LINE_COUNT,
+    ),
   };
   for (const [name, document] of Object.entries(LARGEST_DOCUMENTS)) {
     workloads[`the plan for 1 MiB of ${name}`] = () => call(admin, "/v1/config?dryRun=true", { document });

@@ -4,22 +4,22 @@
  */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { expectedNode } from "../../../apply/expected.ts";
+import { renderExpectedNode } from "../../../apply/expected.ts";
 import { parseDocument } from "../../../config/load.ts";
 import { realRandom } from "../../../lib/host/random.ts";
-import { installArgv } from "../../../k0s/argv.ts";
-import { K0S_BINARY, K0S_DATA, KUBELET_KUBECONFIG, unitFile } from "../../../k0s/paths.ts";
+import { k0sInstallArgv } from "../../../k0s/argv.ts";
+import { K0S_BINARY, K0S_DATA, KUBELET_KUBECONFIG, k0sUnitFilePath } from "../../../k0s/paths.ts";
 import type { OperatorRole } from "../../../lib/core/operator-role.ts";
 import { nodePaths } from "../../../lib/core/paths.ts";
 import { sha256Of } from "../../../lib/core/sha256.ts";
 import { fingerprintOfPem } from "../../../lib/pki/fingerprint.ts";
-import { issueClient, mintAuthority } from "../../../lib/pki/issue.ts";
-import { mintServer } from "../../support/mint-server.ts";
+import { issueClientCertificate, createOperatorCa } from "../../../lib/pki/issue.ts";
+import { createLegacyServerCertificate } from "../../support/mint-server.ts";
 import type { KeyPair } from "../../../lib/pki/model.ts";
-import { beginRun } from "../../../state/runner.ts";
-import type { State } from "../../../state/open.ts";
-import { putInService } from "../../support/daemon.ts";
-import { USUAL_DOCUMENT } from "./documents.ts";
+import { beginOperation } from "../../../state/runner.ts";
+import type { NodeStateStore } from "../../../state/open.ts";
+import { writeBootstrappedState } from "../../support/daemon.ts";
+import { TYPICAL_DOCUMENT } from "./documents.ts";
 
 const FACTS = { hostname: "n1", machineId: "m", addresses: {}, k0sVersion: "v1.36.3+k0s.2" };
 const NETWORK_INTERFACE = {
@@ -27,8 +27,8 @@ const NETWORK_INTERFACE = {
   flags: ["UP"],
   addr_info: [{ family: "inet", local: "192.0.2.5", prefixlen: 24, scope: "global" }],
 };
-export const LOG_LINES = 10_000;
-export const EVENTS = 10_000;
+export const BENCH_LOG_LINE_COUNT = 10_000;
+export const BENCH_EVENT_COUNT = 10_000;
 const OPERATIONS = 100;
 const K0S_CERTIFICATES = 12;
 
@@ -57,7 +57,7 @@ function run(...argv: string[]): void {
 }
 
 /** Sets up the benchmark node and returns a client certificate for each role. */
-export async function layNode(directory: string): Promise<Readonly<Record<OperatorRole, KeyPair>>> {
+export async function setUpBenchmarkNode(directory: string): Promise<Readonly<Record<OperatorRole, KeyPair>>> {
   // Outside its own namespaces, this would mount over the machine's real /etc.
   if (process.pid !== 1) throw new Error("this runs in namespaces of its own alone: `bun run bench daemon`");
   run("ip", "link", "set", "lo", "up");
@@ -80,21 +80,21 @@ export async function layNode(directory: string): Promise<Readonly<Record<Operat
     put(`/usr/local/sbin/${name}`, `#!/bin/sh\n${script}\n`, 0o755);
   put("/etc/machine-id", FACTS.machineId);
   put("/etc/os-release", 'PRETTY_NAME="Debian GNU/Linux 13 (trixie)"\n');
-  put("/var/journal.json", Array.from({ length: LOG_LINES }, (_, at) => journalLine(at)).join(""));
+  put("/var/journal.json", Array.from({ length: BENCH_LOG_LINE_COUNT }, (_, at) => journalLine(at)).join(""));
 
   const now = { nowMs: Date.now(), random: realRandom };
-  const authority = await mintAuthority({ commonName: "bench", ...now });
+  const authority = await createOperatorCa({ commonName: "bench", ...now });
   const paths = nodePaths();
-  putInService(paths.stateDir, USUAL_DOCUMENT, {
+  writeBootstrappedState(paths.stateDir, TYPICAL_DOCUMENT, {
     rendered: writeGeneratedFiles(),
     also: (state) => record(state, authority),
   });
-  put(paths.config, USUAL_DOCUMENT);
+  put(paths.config, TYPICAL_DOCUMENT);
   mkdirSync(paths.tmpDir);
-  const own = await mintServer({ hostname: FACTS.hostname, ...now });
+  const own = await createLegacyServerCertificate({ hostname: FACTS.hostname, ...now });
   put(`${paths.apiDir}/server.pem`, own.privateKey + own.certificate);
-  startFakeKubernetes(await mintServer({ hostname: "localhost", ...now }));
-  const issue = (role: OperatorRole) => issueClient({ authority, name: role, role, ...now });
+  startFakeKubernetes(await createLegacyServerCertificate({ hostname: "localhost", ...now }));
+  const issue = (role: OperatorRole) => issueClientCertificate({ authority, name: role, role, ...now });
   return { readonly: await issue("readonly"), operator: await issue("operator"), admin: await issue("admin") };
 }
 
@@ -108,21 +108,21 @@ const journalLine = (at: number): string =>
 
 /** Writes the files that a first boot generates, and returns their digests. */
 function writeGeneratedFiles(): Record<string, string> {
-  const { document, findings } = parseDocument(USUAL_DOCUMENT, { nowMs: Date.now() });
+  const { document, findings } = parseDocument(TYPICAL_DOCUMENT, { nowMs: Date.now() });
   if (document === undefined) throw new Error(JSON.stringify(findings));
-  const files = [...expectedNode({ document, node: FACTS, owned: [] }).files.values()];
+  const files = [...renderExpectedNode({ document, node: FACTS, owned: [] }).files.values()];
   for (const { path, content } of files) put(path, content);
-  const command = [K0S_BINARY, ...(installArgv(document, {}) ?? []).slice(1)];
-  put(unitFile("k0scontroller"), `[Service]\nExecStart=${command.join(" ")}\n`);
+  const command = [K0S_BINARY, ...(k0sInstallArgv(document, {}) ?? []).slice(1)];
+  put(k0sUnitFilePath("k0scontroller"), `[Service]\nExecStart=${command.join(" ")}\n`);
   return Object.fromEntries(files.map(({ path, content }) => [path, sha256Of(content)]));
 }
 
 /** Records the claim and the history of a long-running node. */
-function record(state: State, { certificate }: KeyPair): void {
+function record(state: NodeStateStore, { certificate }: KeyPair): void {
   const atMs = Date.now();
   state.claim.record({ operatorCA: certificate, fingerprint: fingerprintOfPem(certificate) ?? "", atMs, by: "enroll" });
   state.transaction(() => {
-    for (let at = 0; at < EVENTS; at++) {
+    for (let at = 0; at < BENCH_EVENT_COUNT; at++) {
       state.events.add({
         atMs,
         kind: "config-in-sync",
@@ -132,7 +132,7 @@ function record(state: State, { certificate }: KeyPair): void {
     }
   });
   for (let at = 0; at < OPERATIONS; at++) {
-    const begun = beginRun({ host: { clock: { nowMs: Date.now } }, state, version: "bench" }, "apply", {
+    const begun = beginOperation({ host: { clock: { nowMs: Date.now } }, state, version: "bench" }, "apply", {
       kind: "local",
     });
     if (begun.ok) begun.value.succeed();

@@ -1,14 +1,17 @@
 /** Starts a server to benchmark and reads its peak memory from /proc. */
 import { readFileSync, writeFileSync } from "node:fs";
 
-export interface Server {
+export interface MeasuredServer {
   /** Returns the peak resident memory since the last `forgetPeak`. */
   readonly peakMiB: () => number;
   readonly forgetPeak: () => void;
 }
 
 /** Starts the server and resolves once it is listening. The server exits when the namespace is torn down. */
-export async function startServer(argv: readonly string[], env: Readonly<Record<string, string>>): Promise<Server> {
+export async function startMeasuredServer(
+  argv: readonly string[],
+  env: Readonly<Record<string, string>>,
+): Promise<MeasuredServer> {
   const { pid, stderr } = Bun.spawn([...argv], { env, stdout: "ignore", stderr: "pipe" });
   await new Promise<void>((resolve, reject) => {
     void (async () => {

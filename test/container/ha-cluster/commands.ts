@@ -6,16 +6,16 @@ import { parse } from "yaml";
 import { VIRTUAL_IP } from "../../../sandbox/container/cluster.ts";
 import { eventually } from "../harness/eventually.ts";
 import { WORKLOAD_IMAGE } from "../harness/workload.ts";
-import { type Fleet, statusOf, WORKER } from "./fleet.ts";
+import { type HaFleet, waitForFleetStatus, FLEET_WORKER } from "./fleet.ts";
 
-export async function kubeconfigUsesVirtualIp({ cctl }: Fleet): Promise<void> {
+export async function expectKubeconfigUsesVirtualIp({ cctl }: HaFleet): Promise<void> {
   const kubeconfig = await cctl("kubeconfig", "n12");
   expect([kubeconfig.exitCode, kubeconfig.stderr]).toEqual([0, ""]);
   expect(kubeconfig.stdout).toContain(`server: https://${VIRTUAL_IP}:6443`);
   expect((await cctl("kubeconfig", "n12", "--server", "203.0.113.1")).stderr).toContain("does not name 203.0.113.1");
 }
 
-export async function controllersIssueTokens({ cctl, must, operator }: Fleet): Promise<void> {
+export async function expectOnlyControllersIssueTokens({ cctl, must, operator }: HaFleet): Promise<void> {
   await must("worker-config", "n11", "--name", "n99", "--to", "n99.yaml");
   await must("validate", "n99.yaml");
   const text = readFileSync(join(operator.directory, "n99.yaml"), "utf8");
@@ -23,26 +23,26 @@ export async function controllersIssueTokens({ cctl, must, operator }: Fleet): P
   const audit = await must("audit", "n11", "--output", "json");
   expect(audit).toContain("for a worker, 1h");
   expect(audit).not.toContain(token);
-  const refused = await cctl("join-token", WORKER);
+  const refused = await cctl("join-token", FLEET_WORKER);
   expect([refused.exitCode, refused.stderr]).toEqual([1, expect.stringContaining("is a worker")]);
 }
 
-export async function workerIsCordoned({ cctl, must, node }: Fleet): Promise<void> {
+export async function expectWorkerCordonWorks({ cctl, must, node }: HaFleet): Promise<void> {
   const controller = node("n11");
   const isCordoned = async (): Promise<boolean> =>
-    (await controller.kubectl(["get", "node", WORKER])).includes("SchedulingDisabled");
-  await must("cordon", "n11", "--node", WORKER);
+    (await controller.kubectl(["get", "node", FLEET_WORKER])).includes("SchedulingDisabled");
+  await must("cordon", "n11", "--node", FLEET_WORKER);
   expect(await isCordoned()).toBe(true);
-  await must("uncordon", "n12", "--node", WORKER);
+  await must("uncordon", "n12", "--node", FLEET_WORKER);
   expect(await isCordoned()).toBe(false);
-  await controller.kubectl(["cordon", WORKER]);
-  const refused = await cctl("uncordon", "n11", "--node", WORKER);
+  await controller.kubectl(["cordon", FLEET_WORKER]);
+  const refused = await cctl("uncordon", "n11", "--node", FLEET_WORKER);
   expect([refused.exitCode, refused.stderr]).toEqual([1, expect.stringContaining("cordoned by somebody else")]);
-  await controller.kubectl(["uncordon", WORKER]);
+  await controller.kubectl(["uncordon", FLEET_WORKER]);
 }
 
 /** Starts the pod `kept-1` on the worker, with a budget that allows no disruption. */
-async function startProtectedPod({ node, lab }: Fleet): Promise<void> {
+async function startProtectedPod({ node, lab }: HaFleet): Promise<void> {
   const controller = node("n11");
   const apply = (object: object) => controller.kubectl(["apply", "-f", "-"], JSON.stringify(object));
   // A drain refuses a pod without an owner. A ConfigMap is an owner that won't replace the pod.
@@ -57,7 +57,7 @@ async function startProtectedPod({ node, lab }: Fleet): Promise<void> {
     apiVersion: "v1",
     kind: "Pod",
     metadata: { ...metadata, name: "kept-1", labels, ownerReferences },
-    spec: { nodeName: WORKER, terminationGracePeriodSeconds: 0, containers },
+    spec: { nodeName: FLEET_WORKER, terminationGracePeriodSeconds: 0, containers },
   });
   await apply({
     apiVersion: "policy/v1",
@@ -73,16 +73,16 @@ async function startProtectedPod({ node, lab }: Fleet): Promise<void> {
   await eventually("the pod to run", async () => (await controller.kubectl(healthyPods)).trim() === "1");
 }
 
-export async function drainRespectsBudget(fleet: Fleet): Promise<void> {
+export async function expectDrainRespectsBudget(fleet: HaFleet): Promise<void> {
   const controller = fleet.node("n11");
   const listPods = (): Promise<string> => controller.kubectl(["get", "pods", "-o", "name"]);
   await startProtectedPod(fleet);
-  const drain = fleet.cctl("drain", "n11", "--node", WORKER, "--yes");
+  const drain = fleet.cctl("drain", "n11", "--node", FLEET_WORKER, "--yes");
   let hasEnded = false;
   void drain.then(() => (hasEnded = true));
   const message = await eventually("the drain to wait for the pod", async () => {
     if (hasEnded) return JSON.stringify(await drain);
-    const reported = (await statusOf(fleet, "n11")).operation?.message;
+    const reported = (await waitForFleetStatus(fleet, "n11")).operation?.message;
     return reported?.includes("kept-1") === true && reported;
   });
   expect(message).toContain("pod default/kept-1 is kept by budget default/kept");
@@ -90,5 +90,5 @@ export async function drainRespectsBudget(fleet: Fleet): Promise<void> {
   await controller.kubectl(["delete", "pdb", "kept"]);
   expect(await drain).toMatchObject({ exitCode: 0 });
   expect(await listPods()).not.toContain("kept-1");
-  await fleet.must("uncordon", "n11", "--node", WORKER);
+  await fleet.must("uncordon", "n11", "--node", FLEET_WORKER);
 }

@@ -5,36 +5,41 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { NodeAnswer } from "../../../api/wire.ts";
-import { parseLeader } from "../../../k0s/cluster/parse.ts";
-import { serveCharts } from "../../qemu/harness/chart-repository.ts";
+import { parseK0sLeader } from "../../../k0s/cluster/parse.ts";
+import { startChartRepository } from "../../qemu/harness/chart-repository.ts";
 import { HANDOVER_BLOCKS } from "../../qemu/harness/documents.ts";
-import { createTestCa, startServer } from "../../qemu/harness/http.ts";
-import type { Operator, Ran } from "../../../sandbox/qemu/node.ts";
-import { IN_SERVICE_MS, type Role, VIRTUAL_IP } from "../../../sandbox/container/cluster.ts";
+import { createTestCa, startTestHttpServer } from "../../qemu/harness/http.ts";
+import type { TestOperator, CctlRunResult } from "../../../sandbox/qemu/node.ts";
+import { IN_SERVICE_TIMEOUT_MS, type Role, VIRTUAL_IP } from "../../../sandbox/container/cluster.ts";
 import { eventually } from "../harness/eventually.ts";
-import { installCni } from "../harness/gitops.ts";
-import { type Lab, openLab } from "../../../sandbox/container/lab.ts";
-import { addressOf } from "../../../sandbox/container/network.ts";
+import { installFakeCni } from "../harness/gitops.ts";
+import { type ContainerLab, openContainerLab } from "../../../sandbox/container/lab.ts";
+import { formatBridgeAddress } from "../../../sandbox/container/network.ts";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
 
 /** The role of each node. The number in a node's name is the last octet of its address. */
-export const ROLES = { n11: "controller+worker", n12: "controller+worker", n13: "controller", n14: "worker" } as const;
-export type NodeName = keyof typeof ROLES;
-export const CONTROLLERS: readonly NodeName[] = ["n11", "n12", "n13"];
-export const WORKER: NodeName = "n14";
-export const numberOf = (name: NodeName): number => Number(name.slice(1));
+export const FLEET_ROLES = {
+  n11: "controller+worker",
+  n12: "controller+worker",
+  n13: "controller",
+  n14: "worker",
+} as const;
+export type FleetNodeName = keyof typeof FLEET_ROLES;
+export const FLEET_CONTROLLERS: readonly FleetNodeName[] = ["n11", "n12", "n13"];
+export const FLEET_WORKER: FleetNodeName = "n14";
+export const parseNodeNumber = (name: FleetNodeName): number => Number(name.slice(1));
 
-export interface Fleet {
-  readonly lab: Lab;
-  readonly operator: Operator;
+export interface HaFleet {
+  readonly lab: ContainerLab;
+  readonly operator: TestOperator;
   readonly chartsUrl: string;
-  readonly node: (name: NodeName) => ContainerNode;
+  readonly node: (name: FleetNodeName) => ContainerNode;
   /** Runs cctl with enough time to restart every controller. */
-  readonly cctl: (...argv: readonly string[]) => Promise<Ran>;
+  readonly cctl: (...argv: readonly string[]) => Promise<CctlRunResult>;
   /** Like `cctl`, but returns the standard output and throws on a failure. */
   readonly must: (...argv: readonly string[]) => Promise<string>;
   /** Every node but n11 waits for its token at a URL that ends in `tokenName`. */
-  readonly documentOf: (name: NodeName, options?: DocumentOptions) => string;
+  readonly documentOf: (name: FleetNodeName, options?: DocumentOptions) => string;
   /** Boots a blank machine that trusts the token server, and gives it the document. */
   readonly enroll: (name: string, number: number, document: string) => Promise<ContainerNode>;
   readonly publishToken: (tokenName: string, role: Role) => Promise<void>;
@@ -44,33 +49,33 @@ export interface Fleet {
 }
 
 interface DocumentOptions {
-  readonly controllers?: readonly NodeName[];
+  readonly controllers?: readonly FleetNodeName[];
   readonly tokenName?: string;
 }
 
-function renderDocument(name: NodeName, controllers: readonly NodeName[], tokenUrl: string): string {
-  const peers = controllers.filter((each) => each !== name).map((each) => addressOf(numberOf(each)));
+function renderDocument(name: FleetNodeName, controllers: readonly FleetNodeName[], tokenUrl: string): string {
+  const peers = controllers.filter((each) => each !== name).map((each) => formatBridgeAddress(parseNodeNumber(each)));
   const ha = `ha: { enabled: true, virtualIP: ${VIRTUAL_IP}/24, authPass: s3gm3nt1, unicastPeers: [${peers.join(", ")}] }\n`;
   return [
-    `role: ${ROLES[name]}\ncluster: { name: fleet, endpoint: ${VIRTUAL_IP} }\nnode: { name: ${name} }\napi: { enabled: true }\n`,
-    name === WORKER ? "" : `${ha}${HANDOVER_BLOCKS}`,
+    `role: ${FLEET_ROLES[name]}\ncluster: { name: fleet, endpoint: ${VIRTUAL_IP} }\nnode: { name: ${name} }\napi: { enabled: true }\n`,
+    name === FLEET_WORKER ? "" : `${ha}${HANDOVER_BLOCKS}`,
     name === "n11" ? "" : `join: { tokenFrom: { url: "${tokenUrl}", waitFor: 1h } }\n`,
   ].join("");
 }
 
-export async function openFleet(): Promise<Fleet> {
-  const lab = await openLab();
+export async function openHaFleet(): Promise<HaFleet> {
+  const lab = await openContainerLab();
   const { operator } = lab;
   const authority = await createTestCa();
   const tokens = new Map<string, string>();
-  const tokenServer = startServer({
+  const tokenServer = startTestHttpServer({
     tls: await authority.server(),
     respond: ({ url }) => {
       const token = tokens.get(new URL(url).pathname.slice(1));
       return token === undefined ? undefined : new Response(token);
     },
   });
-  const charts = await serveCharts();
+  const charts = await startChartRepository();
   const nodes = new Map<string, ContainerNode>();
   return {
     lab,
@@ -81,9 +86,9 @@ export async function openFleet(): Promise<Fleet> {
       if (node === undefined) throw new Error(`${name} was not started`);
       return node;
     },
-    cctl: (...argv) => operator.cctl(argv, IN_SERVICE_MS),
-    must: (...argv) => operator.must(argv, IN_SERVICE_MS),
-    documentOf: (name, { controllers = CONTROLLERS, tokenName = name } = {}) =>
+    cctl: (...argv) => operator.cctl(argv, IN_SERVICE_TIMEOUT_MS),
+    must: (...argv) => operator.must(argv, IN_SERVICE_TIMEOUT_MS),
+    documentOf: (name, { controllers = FLEET_CONTROLLERS, tokenName = name } = {}) =>
       renderDocument(name, controllers, `${tokenServer.url}/${tokenName}`),
     enroll: async (name, number, document) => {
       const node = await lab.boot(name, number);
@@ -91,7 +96,7 @@ export async function openFleet(): Promise<Fleet> {
       // An installation with corium.config.ca= leaves these two files.
       for (const directory of ["/etc/corium", "/var/lib/corium/etc/corium"])
         await node.shell.must(`mkdir -p ${directory}; cat >${directory}/site-ca.pem <<'END'\n${authority.cert}END\n`);
-      await installCni(node);
+      await installFakeCni(node);
       await lab.enroll(node, document);
       return node;
     },
@@ -111,27 +116,27 @@ export async function openFleet(): Promise<Fleet> {
   };
 }
 
-export const statusOf = ({ operator }: Fleet, name: NodeName): Promise<NodeAnswer> =>
+export const waitForFleetStatus = ({ operator }: HaFleet, name: FleetNodeName): Promise<NodeAnswer> =>
   eventually(`the status of ${name}`, () => operator.status(name));
 
-export const waitForApi = (controller: ContainerNode): Promise<string> =>
+export const waitForKubernetesApi = (controller: ContainerNode): Promise<string> =>
   eventually(`the API server of ${controller.name}`, () => controller.kubectl(["get", "--raw", "/readyz"]));
 
 /**
  * Starts a controller and waits for its Kubernetes API. A controller is in service as soon as Corium runs, but k0s
  * responds only once it has rejoined etcd.
  */
-export async function powerOn({ operator }: Fleet, controller: ContainerNode): Promise<void> {
+export async function powerOnController({ operator }: HaFleet, controller: ContainerNode): Promise<void> {
   await controller.start();
-  await operator.waitInService(controller.name, IN_SERVICE_MS);
-  await waitForApi(controller);
+  await operator.waitInService(controller.name, IN_SERVICE_TIMEOUT_MS);
+  await waitForKubernetesApi(controller);
 }
 
 /** Waits until one of `candidates` leads k0s, according to the first of them. */
-export function waitForLeader(fleet: Fleet, candidates = CONTROLLERS): Promise<NodeName> {
+export function waitForLeader(fleet: HaFleet, candidates = FLEET_CONTROLLERS): Promise<FleetNodeName> {
   const argv = ["get", "leases", "-n", "kube-node-lease", "-o", "json"];
   return eventually(`one of ${candidates.join(", ")} to lead`, async () => {
-    const leader = parseLeader(await fleet.node(candidates[0] ?? "n11").kubectl(argv));
+    const leader = parseK0sLeader(await fleet.node(candidates[0] ?? "n11").kubectl(argv));
     return candidates.find((name) => name === leader);
   });
 }
@@ -141,11 +146,11 @@ export async function listEtcdMembers(controller: ContainerNode): Promise<unknow
   return (JSON.parse(await controller.shell.must("k0s etcd member-list")) as { readonly members: unknown }).members;
 }
 
-export const etcdMembersOf = (names: readonly NodeName[]): Readonly<Record<string, string>> =>
-  Object.fromEntries(names.map((name) => [name, `https://${addressOf(numberOf(name))}:2380`]));
+export const buildExpectedEtcdMembers = (names: readonly FleetNodeName[]): Readonly<Record<string, string>> =>
+  Object.fromEntries(names.map((name) => [name, `https://${formatBridgeAddress(parseNodeNumber(name))}:2380`]));
 
 /**
  * This script prints only `corium` on a machine where k0s was never set up. It ignores the image bundle, which the
  * harness may have put there.
  */
-export const LIST_SETUP = "ls -A /etc/k0s; ls -A -I images /var/lib/k0s; hostname";
+export const LIST_K0S_SETUP_SCRIPT = "ls -A /etc/k0s; ls -A -I images /var/lib/k0s; hostname";

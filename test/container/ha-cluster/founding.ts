@@ -1,26 +1,26 @@
 /** Test cases: two controllers and a worker form a cluster, and a third controller joins despite losing power. */
 import { expect } from "bun:test";
-import { cutMoments } from "../../qemu/harness/cut-moments.ts";
-import { IN_SERVICE_MS, VIRTUAL_IP } from "../../../sandbox/container/cluster.ts";
+import { choosePowerLossMoments } from "../../qemu/harness/cut-moments.ts";
+import { IN_SERVICE_TIMEOUT_MS, VIRTUAL_IP } from "../../../sandbox/container/cluster.ts";
 import { eventually } from "../harness/eventually.ts";
-import { addressOf } from "../../../sandbox/container/network.ts";
+import { formatBridgeAddress } from "../../../sandbox/container/network.ts";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
 import {
-  CONTROLLERS,
-  etcdMembersOf,
-  type Fleet,
+  FLEET_CONTROLLERS,
+  buildExpectedEtcdMembers,
+  type HaFleet,
   listEtcdMembers,
-  type NodeName,
-  numberOf,
-  ROLES,
-  statusOf,
-  waitForApi,
-  WORKER,
+  type FleetNodeName,
+  parseNodeNumber,
+  FLEET_ROLES,
+  waitForFleetStatus,
+  waitForKubernetesApi,
+  FLEET_WORKER,
 } from "./fleet.ts";
 import { whileClientConnects, whilePodsPing } from "./traffic.ts";
 
-const FIRST_CONTROLLERS: readonly NodeName[] = ["n11", "n12"];
-const JOINERS: readonly NodeName[] = ["n12", WORKER];
+const FIRST_CONTROLLERS: readonly FleetNodeName[] = ["n11", "n12"];
+const JOINERS: readonly FleetNodeName[] = ["n12", FLEET_WORKER];
 
 /** Each of these commands succeeds once a first boot has come far enough. */
 const MILESTONES = [
@@ -42,27 +42,27 @@ const MILESTONES = [
 const DEFAULT_CUTS = new Set([2, 7]);
 const MAX_CUT_DELAY_MS = 200;
 
-export async function joinersWaitForTokens(fleet: Fleet): Promise<void> {
-  const enroll = (name: NodeName) =>
-    fleet.enroll(name, numberOf(name), fleet.documentOf(name, { controllers: FIRST_CONTROLLERS }));
+export async function expectJoinersWaitForTokens(fleet: HaFleet): Promise<void> {
+  const enroll = (name: FleetNodeName) =>
+    fleet.enroll(name, parseNodeNumber(name), fleet.documentOf(name, { controllers: FIRST_CONTROLLERS }));
   await Promise.all((["n11", ...JOINERS] as const).map(enroll));
-  await fleet.operator.waitInService("n11", IN_SERVICE_MS);
+  await fleet.operator.waitInService("n11", IN_SERVICE_TIMEOUT_MS);
   for (const name of JOINERS)
     await eventually(`${name} to wait for its token`, async () => {
-      const { phase, operation } = await statusOf(fleet, name);
+      const { phase, operation } = await waitForFleetStatus(fleet, name);
       expect(operation?.message).toMatch(/^waiting up to 1h for join\.tokenFrom: .*status 404/);
       return phase === "provisioning";
     });
 }
 
-export async function joinersJoin(fleet: Fleet): Promise<void> {
-  for (const name of JOINERS) await fleet.publishToken(name, ROLES[name]);
-  for (const name of JOINERS) await fleet.operator.waitInService(name, IN_SERVICE_MS);
-  expect(await listEtcdMembers(fleet.node("n12"))).toEqual(etcdMembersOf(FIRST_CONTROLLERS));
+export async function expectNodesJoinWithTokens(fleet: HaFleet): Promise<void> {
+  for (const name of JOINERS) await fleet.publishToken(name, FLEET_ROLES[name]);
+  for (const name of JOINERS) await fleet.operator.waitInService(name, IN_SERVICE_TIMEOUT_MS);
+  expect(await listEtcdMembers(fleet.node("n12"))).toEqual(buildExpectedEtcdMembers(FIRST_CONTROLLERS));
 }
 
 async function cutDuringJoin(node: ContainerNode, milestone: string, delayMs: number): Promise<void> {
-  await node.shell.must(`until ${milestone}; do sleep 0.1; done`, IN_SERVICE_MS);
+  await node.shell.must(`until ${milestone}; do sleep 0.1; done`, IN_SERVICE_TIMEOUT_MS);
   await Bun.sleep(delayMs);
   await node.cut();
   const progress = node.console.text().match(/^(phase|step): .*/gm);
@@ -74,36 +74,39 @@ async function cutDuringJoin(node: ContainerNode, milestone: string, delayMs: nu
  * A power loss can leave an etcd member that never started. This runs `cctl free-member` whenever the status advises
  * it.
  */
-async function whileFreeingStuckMembers(fleet: Fleet, work: () => Promise<void>): Promise<void> {
+async function whileFreeingStuckMembers(fleet: HaFleet, work: () => Promise<void>): Promise<void> {
   const working = work();
   const isDone = (): Promise<boolean> => Promise.race([working.then(() => true), Bun.sleep(20_000).then(() => false)]);
   while (!(await isDone()))
-    if (JSON.stringify((await statusOf(fleet, "n11")).health).includes("free-member"))
+    if (JSON.stringify((await waitForFleetStatus(fleet, "n11")).health).includes("free-member"))
       process.stdout.write(await fleet.must("free-member", "n11", "--yes"));
 }
 
-export async function thirdControllerJoins(fleet: Fleet): Promise<void> {
-  const cuts = cutMoments().filter(({ number }) => process.env["CORIUM_ALL_CUTS"] === "1" || DEFAULT_CUTS.has(number));
+export async function expectThirdControllerJoins(fleet: HaFleet): Promise<void> {
+  const cuts = choosePowerLossMoments().filter(
+    ({ number }) => process.env["CORIUM_ALL_CUTS"] === "1" || DEFAULT_CUTS.has(number),
+  );
   const join = async (): Promise<void> => {
-    await fleet.publishToken("n13", ROLES.n13);
+    await fleet.publishToken("n13", FLEET_ROLES.n13);
     const third = await fleet.enroll("n13", 13, fleet.documentOf("n13"));
     for (const { number, chance } of cuts)
       await cutDuringJoin(third, MILESTONES[number] ?? "", chance * MAX_CUT_DELAY_MS);
-    await fleet.operator.waitInService("n13", IN_SERVICE_MS);
-    await waitForApi(third);
+    await fleet.operator.waitInService("n13", IN_SERVICE_TIMEOUT_MS);
+    await waitForKubernetesApi(third);
   };
   await whilePodsPing(fleet, "a third controller", async () => {
     await whileClientConnects(fleet, "a new peer", () =>
-      fleet.must("cluster", "peers", ...FIRST_CONTROLLERS, "--add", addressOf(13), "--yes"),
+      fleet.must("cluster", "peers", ...FIRST_CONTROLLERS, "--add", formatBridgeAddress(13), "--yes"),
     );
     await whileClientConnects(fleet, "the join", () => whileFreeingStuckMembers(fleet, join));
   });
-  for (const name of CONTROLLERS) expect(await listEtcdMembers(fleet.node(name))).toEqual(etcdMembersOf(CONTROLLERS));
+  for (const name of FLEET_CONTROLLERS)
+    expect(await listEtcdMembers(fleet.node(name))).toEqual(buildExpectedEtcdMembers(FLEET_CONTROLLERS));
 }
 
 /** Returns k0s.yaml without the node's own addresses and its VRRP peers. */
 async function readClusterWideConfig({ shell, address }: ContainerNode): Promise<string> {
-  const peerLines = new Set(CONTROLLERS.map((name) => `- "${addressOf(numberOf(name))}"`));
+  const peerLines = new Set(FLEET_CONTROLLERS.map((name) => `- "${formatBridgeAddress(parseNodeNumber(name))}"`));
   return (await shell.must("cat /etc/k0s/k0s.yaml"))
     .split("\n")
     .filter((line) => !/^ +(address|peerAddress|unicastSourceIP): /.test(line) || !line.includes(address))
@@ -111,21 +114,26 @@ async function readClusterWideConfig({ shell, address }: ContainerNode): Promise
     .join("\n");
 }
 
-export async function controllersShareConfig(fleet: Fleet): Promise<void> {
-  const configs = await Promise.all(CONTROLLERS.map((name) => readClusterWideConfig(fleet.node(name))));
+export async function expectControllersShareConfig(fleet: HaFleet): Promise<void> {
+  const configs = await Promise.all(FLEET_CONTROLLERS.map((name) => readClusterWideConfig(fleet.node(name))));
   expect(new Set(configs).size).toBe(1);
   expect(configs[0]).toContain(`- "${VIRTUAL_IP}"`);
 }
 
-export async function everyNodeIsHealthy(fleet: Fleet): Promise<void> {
-  for (const name of [...CONTROLLERS, WORKER]) {
+export async function expectEveryNodeHealthy(fleet: HaFleet): Promise<void> {
+  for (const name of [...FLEET_CONTROLLERS, FLEET_WORKER]) {
     const status = await eventually(`${name} to be healthy`, async () => {
-      const found = await statusOf(fleet, name);
+      const found = await waitForFleetStatus(fleet, name);
       if (found.health.verdict !== "healthy") throw new Error(JSON.stringify(found.health));
       return found.kubernetes?.nodeStarting !== true && found;
     });
     const cluster = { cluster: "fleet", endpoint: VIRTUAL_IP };
-    expect(status).toMatchObject({ phase: "in-service", role: ROLES[name], ...cluster, config: { state: "in-sync" } });
+    expect(status).toMatchObject({
+      phase: "in-service",
+      role: FLEET_ROLES[name],
+      ...cluster,
+      config: { state: "in-sync" },
+    });
   }
   // n13 has no kubelet, so it is not a Node.
   const nodes = await fleet.node("n12").kubectl(["get", "nodes", "-o", "name"]);

@@ -5,47 +5,47 @@
 import { expect } from "bun:test";
 import { cpSync } from "node:fs";
 import { join } from "node:path";
-import { IN_SERVICE_MS } from "../../../sandbox/container/cluster.ts";
+import { IN_SERVICE_TIMEOUT_MS } from "../../../sandbox/container/cluster.ts";
 import {
-  CONTROLLERS,
-  etcdMembersOf,
-  type Fleet,
-  LIST_SETUP,
+  FLEET_CONTROLLERS,
+  buildExpectedEtcdMembers,
+  type HaFleet,
+  LIST_K0S_SETUP_SCRIPT,
   listEtcdMembers,
-  type NodeName,
-  powerOn,
-  ROLES,
-  statusOf,
-  WORKER,
+  type FleetNodeName,
+  powerOnController,
+  FLEET_ROLES,
+  waitForFleetStatus,
+  FLEET_WORKER,
 } from "./fleet.ts";
-import { waitForStableHolder } from "./virtual-ip.ts";
+import { waitForStableVipHolder } from "./virtual-ip.ts";
 
 const REFUSAL_TIMEOUT_MS = 180_000;
 
-async function expectRefusedBeforeAnyChange(fleet: Fleet, number: number, document: string, message: RegExp) {
+async function expectRefusedBeforeAnyChange(fleet: HaFleet, number: number, document: string, message: RegExp) {
   const machine = await fleet.enroll(`twin${number}`, number, document);
   try {
     await machine.console.expect(message, REFUSAL_TIMEOUT_MS);
-    expect(await machine.shell.must(LIST_SETUP)).toBe("corium");
+    expect(await machine.shell.must(LIST_K0S_SETUP_SCRIPT)).toBe("corium");
   } finally {
     await fleet.lab.destroy(machine);
   }
 }
 
-export async function takenNamesAreRefused(fleet: Fleet): Promise<void> {
-  const joinAs = async (name: NodeName, number: number, message: RegExp): Promise<void> => {
+export async function expectDuplicateNamesRefused(fleet: HaFleet): Promise<void> {
+  const joinAs = async (name: FleetNodeName, number: number, message: RegExp): Promise<void> => {
     const tokenName = `twin${number}`;
-    await fleet.publishToken(tokenName, ROLES[name]);
+    await fleet.publishToken(tokenName, FLEET_ROLES[name]);
     await expectRefusedBeforeAnyChange(fleet, number, fleet.documentOf(name, { tokenName }), message);
   };
   await Promise.all([
-    joinAs(WORKER, 15, /the cluster has a node 'n14' already: machine \w{32}/),
+    joinAs(FLEET_WORKER, 15, /the cluster has a node 'n14' already: machine \w{32}/),
     joinAs("n13", 16, /etcd has a member 'n13' at 10\.0\.2\.13 already/),
   ]);
-  expect(await listEtcdMembers(fleet.node("n11"))).toEqual(etcdMembersOf(CONTROLLERS));
+  expect(await listEtcdMembers(fleet.node("n11"))).toEqual(buildExpectedEtcdMembers(FLEET_CONTROLLERS));
 }
 
-export async function reinstalledFounderIsRefused(fleet: Fleet): Promise<void> {
+export async function expectReinstalledFirstControllerRefused(fleet: HaFleet): Promise<void> {
   const founder = fleet.node("n11");
   // cctl records only one machine per address, so its store is restored afterwards.
   const [store, saved] = [join(fleet.operator.directory, "store"), join(fleet.operator.directory, "saved-store")];
@@ -56,16 +56,17 @@ export async function reinstalledFounderIsRefused(fleet: Fleet): Promise<void> {
     await expectRefusedBeforeAnyChange(fleet, 11, fleet.documentOf("n11"), /this cluster exists already: /);
   } finally {
     cpSync(saved, store, { recursive: true });
-    await powerOn(fleet, founder);
+    await powerOnController(fleet, founder);
   }
 }
 
-export async function resetControllerLeaves(fleet: Fleet): Promise<void> {
+export async function expectResetControllerLeavesEtcd(fleet: HaFleet): Promise<void> {
   const leaving = fleet.node("n13");
   await fleet.must("reset", "n13", "--yes", "--confirm", "n13");
-  await leaving.console.expect(/waiting: a claim together with a document: this node was reset/, IN_SERVICE_MS);
-  expect(await listEtcdMembers(fleet.node("n11"))).toEqual(etcdMembersOf(["n11", "n12"]));
-  expect(await leaving.shell.must(LIST_SETUP)).toBe("corium");
-  expect(["n11", "n12"]).toContain((await waitForStableHolder(fleet)).name);
-  for (const name of ["n11", "n12", WORKER] as const) expect((await statusOf(fleet, name)).phase).toBe("in-service");
+  await leaving.console.expect(/waiting: a claim together with a document: this node was reset/, IN_SERVICE_TIMEOUT_MS);
+  expect(await listEtcdMembers(fleet.node("n11"))).toEqual(buildExpectedEtcdMembers(["n11", "n12"]));
+  expect(await leaving.shell.must(LIST_K0S_SETUP_SCRIPT)).toBe("corium");
+  expect(["n11", "n12"]).toContain((await waitForStableVipHolder(fleet)).name);
+  for (const name of ["n11", "n12", FLEET_WORKER] as const)
+    expect((await waitForFleetStatus(fleet, name)).phase).toBe("in-service");
 }

@@ -6,10 +6,16 @@ import { expect } from "bun:test";
 import { until } from "../../../sandbox/until.ts";
 import { VIRTUAL_IP } from "../../../sandbox/container/cluster.ts";
 import { eventually } from "../harness/eventually.ts";
-import { BRIDGE } from "../../../sandbox/container/network.ts";
+import { BRIDGE_NAME } from "../../../sandbox/container/network.ts";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
-import { mustRun, runProgram } from "../../../sandbox/container/process.ts";
-import { CONTROLLERS, type Fleet, powerOn, statusOf, waitForApi } from "./fleet.ts";
+import { runProgramOrThrow, runProgram } from "../../../sandbox/container/process.ts";
+import {
+  FLEET_CONTROLLERS,
+  type HaFleet,
+  powerOnController,
+  waitForFleetStatus,
+  waitForKubernetesApi,
+} from "./fleet.ts";
 import { whileClientConnects, whilePodsPing } from "./traffic.ts";
 
 /** A backup takes over after 3.2 s without an advertisement, so a holder that lasts this long is not about to change. */
@@ -17,19 +23,19 @@ const STABLE_SECONDS = 4;
 const VRRP_MULTICAST_GROUP = "224.0.0.18";
 
 /** Returns the MAC addresses that answer ARP for the virtual IP within a second. */
-async function probeHolders({ lab }: Fleet): Promise<string> {
-  const { stdout } = await runProgram([...lab.network.enter, "arping", "-b", "-w", "1", "-I", BRIDGE, VIRTUAL_IP]);
+async function probeHolders({ lab }: HaFleet): Promise<string> {
+  const { stdout } = await runProgram([...lab.network.enter, "arping", "-b", "-w", "1", "-I", BRIDGE_NAME, VIRTUAL_IP]);
   return [...new Set(stdout.toLowerCase().match(/(?<=\[)[\da-f:]{17}(?=])/g))].join(" ");
 }
 
 /** Waits until the same single controller answers for the virtual IP for several seconds in a row. */
-export async function waitForStableHolder(fleet: Fleet): Promise<ContainerNode> {
+export async function waitForStableVipHolder(fleet: HaFleet): Promise<ContainerNode> {
   const probes: string[] = [];
   const findHolder = async (): Promise<ContainerNode | undefined> => {
     probes.push(await probeHolders(fleet));
     const recent = probes.slice(-STABLE_SECONDS);
     const isHolder = ({ mac }: ContainerNode): boolean => recent.every((probe) => probe === mac);
-    return recent.length === STABLE_SECONDS ? CONTROLLERS.map(fleet.node).find(isHolder) : undefined;
+    return recent.length === STABLE_SECONDS ? FLEET_CONTROLLERS.map(fleet.node).find(isHolder) : undefined;
   };
   return await until("one stable holder of the virtual IP", findHolder, { limitMs: 30_000, everyMs: 0 }).catch(
     (error: unknown) => {
@@ -38,14 +44,14 @@ export async function waitForStableHolder(fleet: Fleet): Promise<ContainerNode> 
   );
 }
 
-export async function oneControllerHoldsAddress(fleet: Fleet): Promise<void> {
-  const holder = await waitForStableHolder(fleet);
-  for (const name of CONTROLLERS) {
+export async function expectSingleVipHolder(fleet: HaFleet): Promise<void> {
+  const holder = await waitForStableVipHolder(fleet);
+  for (const name of FLEET_CONTROLLERS) {
     const { shell } = fleet.node(name);
     const isHolder = name === holder.name;
     expect([name, (await shell.must("ip -4 address")).includes(` ${VIRTUAL_IP}/`)]).toEqual([name, isHolder]);
     await eventually(`${name} to report holder: ${isHolder}`, async () => {
-      return (await statusOf(fleet, name)).ha?.holder === isHolder;
+      return (await waitForFleetStatus(fleet, name)).ha?.holder === isHolder;
     });
     // The backups receive the holder's advertisements without joining VRRP's multicast group, which proves that they
     // are unicast.
@@ -54,24 +60,34 @@ export async function oneControllerHoldsAddress(fleet: Fleet): Promise<void> {
 }
 
 async function failOver(
-  fleet: Fleet,
+  fleet: HaFleet,
   fail: (holder: ContainerNode) => Promise<void>,
   recover: (holder: ContainerNode) => Promise<void>,
 ): Promise<ContainerNode> {
-  const holder = await waitForStableHolder(fleet);
+  const holder = await waitForStableVipHolder(fleet);
   await fail(holder);
   try {
     const failedMs = performance.now();
-    await mustRun([...fleet.lab.network.enter, "arping", "-b", "-f", "-w", "30", "-I", BRIDGE, VIRTUAL_IP]);
+    await runProgramOrThrow([
+      ...fleet.lab.network.enter,
+      "arping",
+      "-b",
+      "-f",
+      "-w",
+      "30",
+      "-I",
+      BRIDGE_NAME,
+      VIRTUAL_IP,
+    ]);
     process.stdout.write(`failover from ${holder.name}: ${Math.round((performance.now() - failedMs) / 1000)} s\n`);
-    expect((await waitForStableHolder(fleet)).name).not.toBe(holder.name);
+    expect((await waitForStableVipHolder(fleet)).name).not.toBe(holder.name);
   } finally {
     await recover(holder);
   }
-  return await waitForStableHolder(fleet);
+  return await waitForStableVipHolder(fleet);
 }
 
-export async function addressSurvivesLinkLoss(fleet: Fleet): Promise<void> {
+export async function expectVipSurvivesLinkLoss(fleet: HaFleet): Promise<void> {
   const rounds = Number(process.env["CORIUM_FAILOVERS"] ?? 2);
   expect(rounds).toBeGreaterThan(0);
   for (let round = 0; round < rounds; round += 1)
@@ -80,25 +96,27 @@ export async function addressSurvivesLinkLoss(fleet: Fleet): Promise<void> {
       (holder) => holder.setLink(false),
       (holder) => holder.setLink(true),
     );
-  for (const name of CONTROLLERS) await waitForApi(fleet.node(name));
+  for (const name of FLEET_CONTROLLERS) await waitForKubernetesApi(fleet.node(name));
 }
 
-export async function addressSurvivesPowerCut(fleet: Fleet): Promise<void> {
+export async function expectVipSurvivesPowerLoss(fleet: HaFleet): Promise<void> {
   await failOver(
     fleet,
     (holder) => holder.cut(),
-    (holder) => powerOn(fleet, holder),
+    (holder) => powerOnController(fleet, holder),
   );
 }
 
-export async function passwordRotates(fleet: Fleet): Promise<void> {
+export async function expectVrrpPasswordRotates(fleet: HaFleet): Promise<void> {
   const password = "r0tated!";
   const file = fleet.writeFile("vrrp.txt", `${password}\n`);
   const rotate = async (): Promise<void> => {
-    expect(await fleet.must("cluster", "password", ...CONTROLLERS, "--file", file, "--yes")).not.toContain(password);
+    expect(await fleet.must("cluster", "password", ...FLEET_CONTROLLERS, "--file", file, "--yes")).not.toContain(
+      password,
+    );
   };
   await whilePodsPing(fleet, "a new password", () => whileClientConnects(fleet, "a new password", rotate));
-  for (const name of CONTROLLERS)
+  for (const name of FLEET_CONTROLLERS)
     expect(await fleet.node(name).shell.must("grep auth_pass /run/k0s/keepalived.conf")).toContain(password);
-  await oneControllerHoldsAddress(fleet);
+  await expectSingleVipHolder(fleet);
 }

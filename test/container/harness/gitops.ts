@@ -1,7 +1,7 @@
 /** Fakes the CNI and Argo CD for a site whose document contains `HANDOVER_BLOCKS`. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { APPLICATION_KIND, applicationObject } from "../../support/argo-cd.ts";
+import { ARGO_APPLICATION_CRD, argoApplicationJson } from "../../support/argo-cd.ts";
 import { eventually } from "./eventually.ts";
 import type { ContainerNode } from "../../../sandbox/container/node.ts";
 
@@ -12,7 +12,7 @@ const CONFIGURATION = JSON.stringify({ cniVersion: "1.0.0", name: "site", plugin
  * Installs the plugin and its configuration, as a CNI's pod does when it first starts. Until then the Node is not
  * Ready.
  */
-export async function installCni(node: ContainerNode): Promise<void> {
+export async function installFakeCni(node: ContainerNode): Promise<void> {
   await node.shell.must(`set -e; mkdir -p /opt/cni/bin /etc/cni/net.d; cd /opt/cni/bin
 cat >new <<'END'\n${PLUGIN}END
 chmod +x new; mv new site; ln -sf site loopback
@@ -23,13 +23,15 @@ echo '${CONFIGURATION}' >/etc/cni/net.d/10-site.conflist`);
 const apply = (node: ContainerNode, object: string): Promise<string> =>
   eventually("kubectl apply to succeed", () => node.kubectl(["apply", "-f", "-"], object));
 
-export async function installArgoCd(node: ContainerNode): Promise<void> {
+export async function installFakeArgoCd(node: ContainerNode): Promise<void> {
   await apply(node, JSON.stringify({ apiVersion: "v1", kind: "Namespace", metadata: { name: "argocd" } }));
-  await apply(node, APPLICATION_KIND);
+  await apply(node, ARGO_APPLICATION_CRD);
 }
 
-export const setApplication = (node: ContainerNode, state: Parameters<typeof applicationObject>[1]): Promise<string> =>
-  apply(node, applicationObject("site-cni", state));
+export const setArgoApplicationState = (
+  node: ContainerNode,
+  state: Parameters<typeof argoApplicationJson>[1],
+): Promise<string> => apply(node, argoApplicationJson("site-cni", state));
 
 /** Changes the bootstrap manifest's ConfigMap, as Argo CD would. */
 export function takeOverCniObject(node: ContainerNode): Promise<string> {

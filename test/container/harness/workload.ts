@@ -6,12 +6,12 @@ import type { ContainerNode } from "../../../sandbox/container/node.ts";
 
 /** An image bundle for the tests has to contain this image. */
 export const WORKLOAD_IMAGE = "docker.io/library/busybox:1.37";
-export const REAL_PODS = "a real k0s to run pods";
+export const NEEDS_REAL_PODS = "a real k0s to run pods";
 
 const POD_TIMEOUT_MS = 300_000;
 
 /** Renders a Deployment and a Service, both called `name`, that respond with that name on HTTP port 80. */
-export const webServer = (name: string, nodeName?: string): string =>
+export const renderWebServerManifest = (name: string, nodeName?: string): string =>
   JSON.stringify({ apiVersion: "v1", kind: "List", items: webServerObjects(name, { nodeName }) });
 
 function webServerObjects(
@@ -32,7 +32,7 @@ function webServerObjects(
 }
 
 /** Fetches the web server's page from inside the pod of `from`, through cluster DNS and the Service, until that succeeds. */
-export async function fetchPage(controller: ContainerNode, name: string, from = name): Promise<string> {
+export async function fetchWebServerPage(controller: ContainerNode, name: string, from = name): Promise<string> {
   const url = `http://${name}.default.svc.cluster.local/`;
   const argv = ["exec", `deployment/${from}`, "--", "wget", "-q", "-T", "3", "-O", "-", url];
   let lastError: unknown;
@@ -47,7 +47,7 @@ export async function fetchPage(controller: ContainerNode, name: string, from = 
  * Renders a Helm template with the web server `shop`, whose claim `shop-data` is bound to a directory on the Node
  * `nodeName`.
  */
-export function volumeChart(nodeName: string): string {
+export function renderVolumeChart(nodeName: string): string {
   const storage = { accessModes: ["ReadWriteOnce"], storageClassName: "" };
   const onNode = { matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: [nodeName] }] };
   const volume = {

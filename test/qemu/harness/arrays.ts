@@ -7,40 +7,40 @@ import { join } from "node:path";
 import { expect } from "bun:test";
 import type { NodeAnswer } from "../../../api/wire.ts";
 import type { EventRecord } from "../../../state/model.ts";
-import { createRaw } from "./disk.ts";
+import { createRawImage } from "./disk.ts";
 import type { TestImage } from "./image.ts";
-import { synchronizeClock } from "./inside.ts";
-import { installedSystem } from "./installed.ts";
-import type { Operator } from "../../../sandbox/qemu/node.ts";
-import type { DiskOptions } from "../../../sandbox/qemu/options.ts";
-import { freePort, startVm, type Vm } from "../../../sandbox/qemu/vm.ts";
+import { markClockSynchronized } from "./inside.ts";
+import { createSystemDiskOverlay } from "./installed.ts";
+import type { TestOperator } from "../../../sandbox/qemu/node.ts";
+import type { VmDiskOptions } from "../../../sandbox/qemu/options.ts";
+import { findFreePort, startVm, type Vm } from "../../../sandbox/qemu/vm.ts";
 
-export type ArrayAnswer = NodeAnswer["storage"]["arrays"][number];
+export type ArrayStatusEntry = NodeAnswer["storage"]["arrays"][number];
 
-export const ARRAYS = ["stripe", "mirror", "parity", "double", "tens"] as const;
+export const TEST_ARRAY_NAMES = ["stripe", "mirror", "parity", "double", "tens"] as const;
 
 /** This timeout only catches hangs; an emulated VM gets little CPU time next to others. */
 const LIMIT_MS = 600_000;
 
-export interface ArrayMachine {
+export interface RaidTestMachine {
   /** The running machine. */
   readonly vm: Vm;
   readonly document: string;
-  readonly data: readonly DiskOptions[];
+  readonly data: readonly VmDiskOptions[];
   /** An unused disk that can replace a member. */
-  readonly fresh: DiskOptions;
+  readonly fresh: VmDiskOptions;
   /** The node's name in cctl. */
   readonly node: string;
   /**
    * Starts the VM. Kernel device names follow the order of `disks`. The second installation has its own system disk.
    */
-  start(name: string, disks: readonly DiskOptions[], installation?: "first" | "second"): Promise<Vm>;
+  start(name: string, disks: readonly VmDiskOptions[], installation?: "first" | "second"): Promise<Vm>;
   /** Shuts the VM down with its power button. */
   switchOff(): Promise<void>;
   /** Enrolls the node with this document, and waits until it is in service and every array is healthy. */
   enter(document: string): Promise<void>;
   /** Waits until the array satisfies the predicate. The timeout error includes the array's last state. */
-  waitArray(name: string, predicate: (array: ArrayAnswer) => boolean): Promise<ArrayAnswer>;
+  waitArray(name: string, predicate: (array: ArrayStatusEntry) => boolean): Promise<ArrayStatusEntry>;
   events(): Promise<readonly EventRecord[]>;
   /** Waits for an event of this kind whose message matches the pattern. */
   waitEvent(kind: string, pattern: RegExp): Promise<EventRecord>;
@@ -51,18 +51,27 @@ export interface ArrayMachine {
   dispose(): Promise<void>;
 }
 
-export const isWhole = (each: ArrayAnswer): boolean => each.state === "healthy" && each.active === each.expected;
+export const isArrayFullyHealthy = (each: ArrayStatusEntry): boolean =>
+  each.state === "healthy" && each.active === each.expected;
 
-export const stateOf = (each: ArrayAnswer, serial: string): string | undefined =>
+export const findArrayMemberState = (each: ArrayStatusEntry, serial: string): string | undefined =>
   each.members?.find((member) => member.serial === serial)?.state;
 
-export async function arrayMachine(image: TestImage, operator: Operator): Promise<ArrayMachine> {
+export async function createRaidTestMachine(image: TestImage, operator: TestOperator): Promise<RaidTestMachine> {
   const directory = mkdtempSync(join(tmpdir(), "corium-raid-"));
   const { data, fresh } = makeDisks(directory);
   // Each installation keeps its port across starts, because cctl identifies a node by its address.
   const systems = {
-    first: { disk: await installedSystem(image, join(directory, "first")), port: await freePort(), node: "node1" },
-    second: { disk: await installedSystem(image, join(directory, "second")), port: await freePort(), node: "again" },
+    first: {
+      disk: await createSystemDiskOverlay(image, join(directory, "first")),
+      port: await findFreePort(),
+      node: "node1",
+    },
+    second: {
+      disk: await createSystemDiskOverlay(image, join(directory, "second")),
+      port: await findFreePort(),
+      node: "again",
+    },
   };
   let { node } = systems.first;
   let started: Vm | undefined;
@@ -71,10 +80,10 @@ export async function arrayMachine(image: TestImage, operator: Operator): Promis
     if (started === undefined) throw new Error("the machine was not started");
     return started;
   };
-  const arrays = async (): Promise<readonly ArrayAnswer[]> => (await operator.status(node))?.storage.arrays ?? [];
+  const arrays = async (): Promise<readonly ArrayStatusEntry[]> => (await operator.status(node))?.storage.arrays ?? [];
   const digests = (): Promise<string> =>
     vm().shell.must(
-      `for name in ${ARRAYS.join(" ")}; do
+      `for name in ${TEST_ARRAY_NAMES.join(" ")}; do
          mountpoint -q /srv/$name || echo "$name is not mounted"
          sha256sum /srv/$name/content
        done`,
@@ -89,7 +98,7 @@ export async function arrayMachine(image: TestImage, operator: Operator): Promis
       await Bun.sleep(1000);
     }
   };
-  const machine: ArrayMachine = {
+  const machine: RaidTestMachine = {
     get vm() {
       return vm();
     },
@@ -118,10 +127,10 @@ export async function arrayMachine(image: TestImage, operator: Operator): Promis
       await vm().waitExit(LIMIT_MS);
     },
     enter: async (document) => {
-      await synchronizeClock(vm().shell);
+      await markClockSynchronized(vm().shell);
       await operator.enroll(vm(), node, LIMIT_MS, document);
       await operator.waitInService(node, 3 * LIMIT_MS);
-      for (const name of ARRAYS) await machine.waitArray(name, isWhole);
+      for (const name of TEST_ARRAY_NAMES) await machine.waitArray(name, isArrayFullyHealthy);
     },
     waitArray: (name, predicate) =>
       until(
@@ -147,7 +156,7 @@ export async function arrayMachine(image: TestImage, operator: Operator): Promis
       ),
     write: async () => {
       await vm().shell.must(
-        `for name in ${ARRAYS.join(" ")}; do head -c 8000000 /dev/urandom >/srv/$name/content; done; sync`,
+        `for name in ${TEST_ARRAY_NAMES.join(" ")}; do head -c 8000000 /dev/urandom >/srv/$name/content; done; sync`,
         LIMIT_MS,
       );
       written = await digests();
@@ -164,10 +173,10 @@ export async function arrayMachine(image: TestImage, operator: Operator): Promis
   return machine;
 }
 
-function makeDisks(directory: string): Pick<ArrayMachine, "data" | "fresh"> {
-  const disk = (serial: string, more: Partial<DiskOptions> = {}): DiskOptions => ({
+function makeDisks(directory: string): Pick<RaidTestMachine, "data" | "fresh"> {
+  const disk = (serial: string, more: Partial<VmDiskOptions> = {}): VmDiskOptions => ({
     serial,
-    path: createRaw(join(directory, `${serial}.raw`), 96),
+    path: createRawImage(join(directory, `${serial}.raw`), 96),
     ...more,
   });
   const scsi = { bus: "scsi" } as const;
@@ -195,7 +204,7 @@ function makeDisks(directory: string): Pick<ArrayMachine, "data" | "fresh"> {
   };
 }
 
-function renderRaidDocument(data: readonly DiskOptions[]): string {
+function renderRaidDocument(data: readonly VmDiskOptions[]): string {
   const array = (name: string, level: number): string => {
     const own = data.filter(({ serial }) => serial.startsWith(`${name}-`));
     const list = (isSpare: boolean): string =>

@@ -2,15 +2,15 @@
 import { expect } from "bun:test";
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { isOver } from "../../../state/model.ts";
-import { INBOX } from "../../../supervisor/upgrade/inbox.ts";
-import type { JudgedCut } from "./cut-upgrade.ts";
+import { isOperationFinished } from "../../../state/model.ts";
+import { BUNDLE_INBOX_PATH } from "../../../supervisor/upgrade/inbox.ts";
+import type { CheckedUpgradeCut } from "./cut-upgrade.ts";
 import type { LoggedUpgrade } from "./logged-upgrade.ts";
-import { openOperator } from "../../../sandbox/qemu/node.ts";
-import { type OneNode, openNodeOn } from "./one-node.ts";
+import { openTestOperator } from "../../../sandbox/qemu/node.ts";
+import { type SingleVmNode, openVmNodeOnDisks } from "./one-node.ts";
 import { ReplayedImage } from "./replayed-image.ts";
-import { SYSCTLS, type UpgradedNode, upgradedNode } from "./upgraded-node.ts";
-import { seeded, type WriteLog } from "./write-log.ts";
+import { SYSCTL_FILE_PATH, type UpgradeTestNode, wrapUpgradeTestNode } from "./upgraded-node.ts";
+import { createSeededFloatGenerator, type WriteLog } from "./write-log.ts";
 
 const CONCURRENT_VMS = 2;
 
@@ -18,9 +18,13 @@ const CONCURRENT_VMS = 2;
  * Selects which power-loss points to boot. `which` is `one`, `distinct` (one for each disk state) or `all` (the
  * distinct ones first).
  */
-export function chooseBoots(cuts: readonly JudgedCut[], which: string, seed: number): readonly JudgedCut[] {
-  const random = seeded(seed);
-  const oneOf = (some: readonly JudgedCut[]) => some.slice(Math.floor(random() * some.length)).slice(0, 1);
+export function selectCutsToBoot(
+  cuts: readonly CheckedUpgradeCut[],
+  which: string,
+  seed: number,
+): readonly CheckedUpgradeCut[] {
+  const random = createSeededFloatGenerator(seed);
+  const oneOf = (some: readonly CheckedUpgradeCut[]) => some.slice(Math.floor(random() * some.length)).slice(0, 1);
   const distinct = [...Map.groupBy(cuts, ({ state }) => state).values()].flatMap(oneOf);
   if (which === "one") return oneOf(distinct);
   if (which === "distinct") return distinct;
@@ -31,10 +35,10 @@ export function chooseBoots(cuts: readonly JudgedCut[], which: string, seed: num
 /**
  * Boots the disks of each power-loss point, and returns a message for each one that did not reach its expected outcome.
  */
-export async function bootCuts(
+export async function bootInterruptedUpgrades(
   upgrade: LoggedUpgrade,
   log: WriteLog,
-  cuts: Iterable<JudgedCut>,
+  cuts: Iterable<CheckedUpgradeCut>,
   directory: string,
 ): Promise<readonly string[]> {
   const failures: string[] = [];
@@ -42,7 +46,7 @@ export async function bootCuts(
   async function runWorker(): Promise<void> {
     for (const cut of waiting) {
       const [workDirectory, startedMs] = [mkdtempSync(join(directory, "boot-")), performance.now()];
-      const booted = upgradedNode(await openNodeAfterCut(upgrade, log, cut, workDirectory));
+      const booted = wrapUpgradeTestNode(await openNodeAfterCut(upgrade, log, cut, workDirectory));
       const end = await expectRecoveryOutcome(booted, upgrade, cut).then(
         () => cut.end,
         async (error: unknown) => {
@@ -64,15 +68,15 @@ export async function bootCuts(
 async function openNodeAfterCut(
   upgrade: LoggedUpgrade,
   log: WriteLog,
-  cut: JudgedCut,
+  cut: CheckedUpgradeCut,
   workDirectory: string,
-): Promise<OneNode> {
+): Promise<SingleVmNode> {
   const replayed = new ReplayedImage(log, upgrade.base);
   replayed.cutAt(cut);
   const disks = upgrade.disks.map(({ serial, offsetBytes, sizeBytes }, bootIndex) => {
     return { serial, bootIndex, path: replayed.view(offsetBytes, sizeBytes).extract(join(workDirectory, serial)) };
   });
-  const node = await openNodeOn({ name: `upgrade-cut-${cut.at}`, disks }, await openOperator());
+  const node = await openVmNodeOnDisks({ name: `upgrade-cut-${cut.at}`, disks }, await openTestOperator());
   const store = join(node.operator.directory, "store");
   cpSync(upgrade.store, store, { recursive: true });
   const configPath = join(store, "config.yaml");
@@ -84,9 +88,9 @@ async function openNodeAfterCut(
 }
 
 async function expectRecoveryOutcome(
-  { node, run, status, belongings }: UpgradedNode,
+  { node, run, status, belongings }: UpgradeTestNode,
   { slots, belongings: before }: LoggedUpgrade,
-  { end }: JudgedCut,
+  { end }: CheckedUpgradeCut,
 ): Promise<void> {
   await node.switchOn();
   const now = await node.until("the end of the operation", async () => {
@@ -109,16 +113,16 @@ async function expectRecoveryOutcome(
 
   const operations = await node.operations();
   expect(operations).not.toBeEmpty();
-  expect(operations.filter(({ phase }) => !isOver(phase))).toEqual([]);
+  expect(operations.filter(({ phase }) => !isOperationFinished(phase))).toEqual([]);
   const phases = { "as before": [undefined], staged: [undefined, "failed"], "rolled back": ["rolled-back"] };
   const expectedPhases = end === undefined || end === "upgraded" ? ["succeeded"] : phases[end];
   expect<unknown[]>(expectedPhases).toContain(operations.find(({ kind }) => kind === "upgrade")?.phase);
 
   const [env = "", cmdline, ...rendered] = (
-    await run(`corium bootstate show; cat /proc/cmdline ${SYSCTLS} /var/lib/corium${SYSCTLS}`)
+    await run(`corium bootstate show; cat /proc/cmdline ${SYSCTL_FILE_PATH} /var/lib/corium${SYSCTL_FILE_PATH}`)
   ).split("\n");
   expect(JSON.parse(env)).toMatchObject({ booted: slot, good: slot, primary: slot });
   expect(cmdline).toContain(`corium.roothash=${slots[slot].rootHash}`);
   expect(rendered.join("\n")).toBe(`${slots[slot].sysctls}\n${slots[slot].sysctls}`);
-  if (end === "upgraded") await run(`test ! -e ${INBOX}`);
+  if (end === "upgraded") await run(`test ! -e ${BUNDLE_INBOX_PATH}`);
 }

@@ -2,8 +2,8 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { runTool } from "./disk.ts";
-import { startServer, type TestServer } from "./http.ts";
+import { runHostTool } from "./disk.ts";
+import { startTestHttpServer, type TestServer } from "./http.ts";
 
 const VERSION = "1.2.3";
 
@@ -17,17 +17,17 @@ data: { greeting: {{ .Values.greeting | quote }} }
  * Serves version 1.2.3 of the chart `hello`. The default template puts the value `greeting` into a ConfigMap. Stopping
  * the server deletes its directory.
  */
-export async function serveCharts(template = CONFIG_MAP): Promise<TestServer> {
+export async function startChartRepository(template = CONFIG_MAP): Promise<TestServer> {
   const directory = mkdtempSync(join(tmpdir(), "corium-charts-"));
   const chart = `apiVersion: v2\nname: hello\nversion: ${VERSION}\n`;
   mkdirSync(join(directory, "hello/templates"), { recursive: true });
   writeFileSync(join(directory, "hello/Chart.yaml"), chart);
   writeFileSync(join(directory, "hello/values.yaml"), "greeting: hello\n");
   writeFileSync(join(directory, "hello/templates/config.yaml"), template);
-  await runTool(["tar", "--create", "--gzip", "--file", join(directory, "hello.tgz"), "-C", directory, "hello"]);
+  await runHostTool(["tar", "--create", "--gzip", "--file", join(directory, "hello.tgz"), "-C", directory, "hello"]);
   const entry = `{ apiVersion: v2, name: hello, version: ${VERSION}, urls: [hello.tgz] }`;
   writeFileSync(join(directory, "index.yaml"), `apiVersion: v1\nentries:\n  hello: [${entry}]\n`);
-  const server = startServer({ directory });
+  const server = startTestHttpServer({ directory });
   return {
     ...server,
     stop: () => {

@@ -8,30 +8,30 @@ import { createHash } from "node:crypto";
 import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { TestImage } from "./image.ts";
-import { synchronizeClock } from "./inside.ts";
-import { installedSystem } from "./installed.ts";
+import { markClockSynchronized } from "./inside.ts";
+import { createSystemDiskOverlay } from "./installed.ts";
 import type { VmOptions } from "../../../sandbox/qemu/options.ts";
-import { freePort, startVm, type Vm } from "../../../sandbox/qemu/vm.ts";
+import { findFreePort, startVm, type Vm } from "../../../sandbox/qemu/vm.ts";
 
 const READY_TIMEOUT_MS = 1_200_000;
 
-export interface Site {
+export interface VmClusterLan {
   /** The UDP port of the LAN. VMs with the same port share a LAN. */
   readonly lanPort: number;
   /** The first three octets of a /24, such as `192.168.77`. Its gateway, .1, does not exist. */
   readonly network: string;
 }
 
-export interface MemberOptions {
+export interface VmClusterMemberOptions {
   readonly name: string;
   /** The last part of the node's IP address and MAC addresses, from 2 to 99. */
   readonly number: number;
-  readonly site: Site;
+  readonly site: VmClusterLan;
   readonly document: string;
   readonly memoryMiB?: number;
 }
 
-export interface Member {
+export interface VmClusterMember {
   readonly name: string;
   /** The node's IP address on the LAN. */
   readonly address: string;
@@ -54,7 +54,7 @@ const twoDigits = (number: number): string => String(number).padStart(2, "0");
 
 /** Returns the systemd-networkd files as pairs of a path relative to `/etc` and the content. */
 function renderNetworkFiles(
-  { number, site }: MemberOptions,
+  { number, site }: VmClusterMemberOptions,
   macs: readonly [string, string],
 ): readonly [string, string][] {
   const outside = `[Match]
@@ -85,14 +85,18 @@ IPv6AcceptRA=no
 const ETC_ROOTS = ["/etc", "/var/lib/corium/etc"];
 
 /** Prepares a cluster VM without starting it. Its disk is created under `directory`. */
-export async function prepareMember(image: TestImage, directory: string, options: MemberOptions): Promise<Member> {
+export async function prepareVmClusterMember(
+  image: TestImage,
+  directory: string,
+  options: VmClusterMemberOptions,
+): Promise<VmClusterMember> {
   const { name, number, site, document } = options;
   const memberDirectory = join(directory, name);
   mkdirSync(memberDirectory, { recursive: true });
   const macs = [`52:54:00:10:00:${twoDigits(number)}`, `52:54:00:20:00:${twoDigits(number)}`] as const;
-  const system = await installedSystem(image, memberDirectory);
+  const system = await createSystemDiskOverlay(image, memberDirectory);
   // The port stays the same across starts, because cctl identifies a node by its address.
-  const hostPorts = { 7443: await freePort() };
+  const hostPorts = { 7443: await findFreePort() };
   const machine: VmOptions = {
     name: `member-${name}`,
     memoryMiB: options.memoryMiB ?? 1280,
@@ -107,7 +111,7 @@ export async function prepareMember(image: TestImage, directory: string, options
     if (running === undefined) throw new Error(`${name} is switched off`);
     return running;
   };
-  const lay: Member["lay"] = async (path, text) => {
+  const lay: VmClusterMember["lay"] = async (path, text) => {
     for (const root of ETC_ROOTS) {
       const file = `${root}/${path}`;
       await vm().shell.must(`mkdir -p ${dirname(file)}; cat >${file} <<'END'\n${text}END\n`);
@@ -132,7 +136,7 @@ export async function prepareMember(image: TestImage, directory: string, options
       for (const [path, text] of renderNetworkFiles(options, macs)) await lay(path, text);
       await shell.must("until networkctl reload; do sleep 1; done", 300_000);
       await shell.must(`until ip -4 addr | grep -q ${site.network}.${number}/; do sleep 0.5; done`, 300_000);
-      await synchronizeClock(shell);
+      await markClockSynchronized(shell);
     },
     lay,
     kill: async () => {

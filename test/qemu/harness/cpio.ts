@@ -13,7 +13,7 @@ export interface CpioEntry {
   readonly device?: readonly [major: number, minor: number];
 }
 
-export function cpio(entries: readonly CpioEntry[]): Buffer {
+export function buildCpioArchive(entries: readonly CpioEntry[]): Buffer {
   const parts: Buffer[] = [];
   let inode = 0;
   for (const entry of [...entries, { path: "TRAILER!!!", mode: 0 }]) {

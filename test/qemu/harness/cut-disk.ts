@@ -6,54 +6,54 @@ import { Database } from "bun:sqlite";
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { type PartitionRole, PARTITIONS } from "../../../boot/layout.ts";
-import { readInventory } from "../../../disks/read-inventory.ts";
-import type { Inventory } from "../../../lib/core/disk.ts";
+import { type PartitionRole, SYSTEM_PARTITIONS } from "../../../boot/layout.ts";
+import { readDiskInventory } from "../../../disks/read-inventory.ts";
+import type { DiskInventory } from "../../../lib/core/disk.ts";
 import type { FakeHost, FakeProgram } from "../../support/fake-host.ts";
 import { fakeHost } from "../../support/fake-host.ts";
-import { readAt } from "./disk.ts";
+import { readImageBytes } from "./disk.ts";
 import { type GptPartition, readGpt } from "./gpt.ts";
-import type { View } from "./replayed-image.ts";
+import type { DiskImageView } from "./replayed-image.ts";
 
 const MIB = 1024 * 1024;
 const PATH = `${process.env["PATH"] ?? ""}:/usr/sbin:/sbin`;
 
-export interface Ran {
+export interface HostToolResult {
   readonly exitCode: number | null;
   readonly stdout: string;
   readonly stderr: string;
 }
 
-export function sh(...argv: readonly string[]): Ran {
+export function runHostToolSync(...argv: readonly string[]): HostToolResult {
   const [program = "", ...rest] = argv;
   const result = spawnSync(program, rest, { env: { PATH, LC_ALL: "C" }, maxBuffer: 64 * MIB });
   return { exitCode: result.status, stdout: result.stdout.toString("utf8"), stderr: result.stderr.toString("utf8") };
 }
 
-export interface CutDisk {
+export interface ReplayedDisk {
   readonly serial: string;
-  readonly view: View;
+  readonly view: DiskImageView;
 }
 
 /** Returns the GPT entry of the installed system's partition with this role. */
-export function placeOf(disk: View, role: PartitionRole): GptPartition {
+export function findSystemPartition(disk: DiskImageView, role: PartitionRole): GptPartition {
   const table = readGpt(disk.read, disk.sizeBytes);
-  const wanted = PARTITIONS.find((each) => each.role === role)?.number;
+  const wanted = SYSTEM_PARTITIONS.find((each) => each.role === role)?.number;
   const found = (table.primary ?? table.backup ?? []).find(({ number }) => number === wanted);
   if (found === undefined) throw new Error(`there is no partition ${wanted}`);
   return found;
 }
 
-export function partition(disk: View, role: PartitionRole): View {
-  const { startBytes, sizeBytes } = placeOf(disk, role);
+export function viewSystemPartition(disk: DiskImageView, role: PartitionRole): DiskImageView {
+  const { startBytes, sizeBytes } = findSystemPartition(disk, role);
   return disk.part(startBytes, sizeBytes);
 }
 
 /** Returns the data area of a small mirror's member, which follows the md superblock. */
-export const insideMember = (disk: View): View => disk.part(MIB, disk.sizeBytes - MIB);
+export const viewMirrorMemberData = (disk: DiskImageView): DiskImageView => disk.part(MIB, disk.sizeBytes - MIB);
 
 /** Renders lsblk's output, with the partitions that a kernel booted with `gpt` sees and the names that udev reads. */
-function renderLsblkOutput(disks: readonly CutDisk[]): string {
+function renderLsblkOutput(disks: readonly ReplayedDisk[]): string {
   const node = (path: string, type: string, size: number) => ({
     path,
     kname: path.slice("/dev/".length),
@@ -84,7 +84,7 @@ const pathOf = (index: number): string => `/dev/vd${"abcdefgh"[index]}`;
  * Creates a fake host that has these disks. Partitions show no signatures, because they do not affect decisions about a
  * disk with a partition table.
  */
-export function machineOf(disks: readonly CutDisk[], directory: string): FakeHost {
+export function createHostWithDiskImages(disks: readonly ReplayedDisk[], directory: string): FakeHost {
   mkdirSync(directory, { recursive: true });
   const images = new Map(
     disks.map(({ view }, index) => {
@@ -96,7 +96,7 @@ export function machineOf(disks: readonly CutDisk[], directory: string): FakeHos
   );
   const onImage: FakeProgram = ({ argv }) => {
     const image = images.get(argv.at(-1) ?? "");
-    return image === undefined ? { exitCode: 2 } : sh(...argv.slice(0, -1), image);
+    return image === undefined ? { exitCode: 2 } : runHostToolSync(...argv.slice(0, -1), image);
   };
   return fakeHost({
     programs: {
@@ -108,14 +108,14 @@ export function machineOf(disks: readonly CutDisk[], directory: string): FakeHos
       dd: ({ argv }) => {
         if (argv.includes("of=/dev/null")) return "";
         const image = images.get((argv[1] ?? "").replace("if=", ""));
-        return image === undefined ? { exitCode: 1 } : readAt(image, 0, 512).toString("latin1");
+        return image === undefined ? { exitCode: 1 } : readImageBytes(image, 0, 512).toString("latin1");
       },
     },
   });
 }
 
-export async function inventoryOf(host: FakeHost): Promise<Inventory> {
-  const read = await readInventory(host, { mode: "live" });
+export async function readInventoryOrThrow(host: FakeHost): Promise<DiskInventory> {
+  const read = await readDiskInventory(host, { mode: "live" });
   if (!read.ok) throw new Error(read.error.message);
   return read.value;
 }
@@ -136,7 +136,7 @@ function crc32c(bytes: Uint8Array): number {
 }
 
 /** Returns the label in the ext4 superblock, or undefined if there is no valid superblock. */
-export function ext4Label(view: View): string | undefined {
+export function readExt4Label(view: DiskImageView): string | undefined {
   const block = view.read(1024, 1024);
   if (block.readUInt16LE(0x38) !== EXT4_MAGIC) return undefined;
   // The node's blkid (util-linux 2.41) ignores a superblock with a wrong checksum, which results from a half-finished
@@ -150,18 +150,18 @@ export function ext4Label(view: View): string | undefined {
  * Replays the ext4 journal as a boot does, and then requires a clean filesystem. Returns the problems that e2fsck
  * found.
  */
-export function checkExt4(view: View, image: string): readonly string[] {
+export function checkExt4(view: DiskImageView, image: string): readonly string[] {
   view.extract(image);
-  const replayed = sh("e2fsck", "-p", image);
+  const replayed = runHostToolSync("e2fsck", "-p", image);
   if ((replayed.exitCode ?? 8) > 1) return [`e2fsck -p: ${replayed.stdout}${replayed.stderr}`];
-  const checked = sh("e2fsck", "-fn", image);
+  const checked = runHostToolSync("e2fsck", "-fn", image);
   return checked.exitCode === 0 ? [] : [`e2fsck -fn: ${checked.stdout}${checked.stderr}`];
 }
 
 /** Extracts a file from an ext4 image and returns its content, or undefined if it does not exist. */
-export function fileIn(image: string, path: string, to: string): Buffer | undefined {
+export function extractExt4File(image: string, path: string, to: string): Buffer | undefined {
   rmSync(to, { force: true });
-  sh("debugfs", "-R", `dump ${path} ${to}`, image);
+  runHostToolSync("debugfs", "-R", `dump ${path} ${to}`, image);
   return existsSync(to) ? readFileSync(to) : undefined;
 }
 
@@ -169,11 +169,11 @@ export function fileIn(image: string, path: string, to: string): Buffer | undefi
  * Runs SQLite's integrity check on the database in a state partition, with the WAL that the power loss left. Returns
  * "ok" or the problem.
  */
-export function checkDatabase(image: string, directory: string, subdirectory = ""): string {
+export function checkImageDatabase(image: string, directory: string, subdirectory = ""): string {
   const path = join(directory, "corium.db");
   for (const suffix of ["-wal", "-shm"]) rmSync(`${path}${suffix}`, { force: true });
-  if (fileIn(image, `${subdirectory}/corium.db`, path) === undefined) return "there is no database";
-  fileIn(image, `${subdirectory}/corium.db-wal`, `${path}-wal`);
+  if (extractExt4File(image, `${subdirectory}/corium.db`, path) === undefined) return "there is no database";
+  extractExt4File(image, `${subdirectory}/corium.db-wal`, `${path}-wal`);
   try {
     const database = new Database(path);
     const { integrity_check: integrity } = database.query("PRAGMA integrity_check").get() as {

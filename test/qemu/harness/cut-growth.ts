@@ -1,27 +1,27 @@
 /** Adds items to one node repeatedly: once undisturbed, and then with a power loss during each addition. */
 import type { Operation } from "../../../state/model.ts";
-import { cutMoments } from "./cut-moments.ts";
-import type { OneNode } from "./one-node.ts";
-import { withoutLoss } from "./pings.ts";
+import { choosePowerLossMoments } from "./cut-moments.ts";
+import type { SingleVmNode } from "./one-node.ts";
+import { expectNoPingLoss } from "./pings.ts";
 
-export interface Growth {
+export interface GrowthScenario {
   readonly name: string;
   readonly kind: Operation["kind"];
   readonly document: string;
   /** Sets up what `countPings` needs after each boot, and returns the address to ping. */
-  readonly layWorkload: (node: OneNode) => Promise<string>;
+  readonly layWorkload: (node: SingleVmNode) => Promise<string>;
   /** Returns the function that adds item `number` (from 0) as an operator would. That function throws if cctl fails. */
-  readonly prepare: (node: OneNode, number: number) => Promise<() => Promise<unknown>>;
+  readonly prepare: (node: SingleVmNode, number: number) => Promise<() => Promise<unknown>>;
   /** Expects the node to have this item and all earlier ones, in working order. */
-  readonly expectGained: (node: OneNode, number: number) => Promise<void>;
+  readonly expectGained: (node: SingleVmNode, number: number) => Promise<void>;
   /** Throws unless an interrupted operation ended correctly. Returns whether it added the item. */
-  readonly judge: (node: OneNode, number: number, finished: Operation) => Promise<boolean>;
+  readonly judge: (node: SingleVmNode, number: number, finished: Operation) => Promise<boolean>;
 }
 
-export async function growUnderCuts(node: OneNode, scenario: Growth): Promise<void> {
+export async function runGrowthWithPowerLosses(node: SingleVmNode, scenario: GrowthScenario): Promise<void> {
   const newest = async () => (await node.operations()).find(({ kind }) => kind === scenario.kind);
   const addUndisturbed = async (number: number, add: (() => Promise<unknown>) | undefined): Promise<void> =>
-    withoutLoss(`${scenario.name} ${number}`, node.shell, await scenario.layWorkload(node), async () => {
+    expectNoPingLoss(`${scenario.name} ${number}`, node.shell, await scenario.layWorkload(node), async () => {
       await add?.();
       await scenario.expectGained(node, number);
     });
@@ -39,7 +39,7 @@ export async function growUnderCuts(node: OneNode, scenario: Growth): Promise<vo
   const { createdAtMs = 0, endedAtMs = 0 } = (await newest()) ?? {};
 
   const cutTimings = [];
-  for (const [before, { share }] of cutMoments().entries()) {
+  for (const [before, { share }] of choosePowerLossMoments().entries()) {
     const number = before + 1;
     const [add, earlier] = [await scenario.prepare(node, number), await newest()];
     await node.shell.must("sync", 120_000);

@@ -1,11 +1,11 @@
 /** Chooses the moments at which power is cut while a cluster grows. */
 import { testSeed } from "../../support/seed.ts";
-import { seeded } from "./write-log.ts";
+import { createSeededFloatGenerator } from "./write-log.ts";
 
 const SEED = testSeed();
 const MOMENT_COUNT = 10;
 
-export interface Moment {
+export interface PowerLossMoment {
   readonly number: number;
   /** A seeded random number from 0 to 1. */
   readonly chance: number;
@@ -13,8 +13,8 @@ export interface Moment {
   readonly share: number;
 }
 
-export function cutMoments(): readonly Moment[] {
-  const random = seeded(SEED);
+export function choosePowerLossMoments(): readonly PowerLossMoment[] {
+  const random = createSeededFloatGenerator(SEED);
   return Array.from({ length: MOMENT_COUNT }, (_, number) => {
     const chance = random();
     return { number, chance, share: (number + chance) / MOMENT_COUNT };

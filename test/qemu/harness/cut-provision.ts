@@ -4,55 +4,55 @@ import { join } from "node:path";
 import type { Document } from "../../../config/document.ts";
 import { formatFinding } from "../../../lib/core/finding.ts";
 import { planStorage } from "../../../provision/storage/plan.ts";
-import type { Intent } from "../../../state/model.ts";
+import type { StepIntent } from "../../../state/model.ts";
 import { openState } from "../../../state/open.ts";
 import {
-  checkDatabase,
+  checkImageDatabase,
   checkExt4,
-  type CutDisk,
-  ext4Label,
-  fileIn,
-  insideMember,
-  inventoryOf,
-  machineOf,
-  partition,
+  type ReplayedDisk,
+  readExt4Label,
+  extractExt4File,
+  viewMirrorMemberData,
+  readInventoryOrThrow,
+  createHostWithDiskImages,
+  viewSystemPartition,
 } from "./cut-disk.ts";
-import { once } from "./cut-install.ts";
-import type { View } from "./replayed-image.ts";
+import { checkOncePerContent } from "./cut-install.ts";
+import type { DiskImageView } from "./replayed-image.ts";
 
-export interface ProvisionCheck {
+export interface InterruptedProvisionCheck {
   /** The IDs of the steps that the next run would execute. */
   readonly steps: readonly string[];
   readonly problems: readonly string[];
   readonly hasMarker: boolean;
 }
 
-export interface Machine {
-  readonly system: View;
-  readonly data: readonly CutDisk[];
+export interface ReplayedMachineDisks {
+  readonly system: DiskImageView;
+  readonly data: readonly ReplayedDisk[];
 }
 
-export async function checkProvisionCut(
-  { system, data }: Machine,
+export async function checkInterruptedProvision(
+  { system, data }: ReplayedMachineDisks,
   document: Pick<Document, "role" | "disks" | "raid" | "luks" | "zfs">,
   directory: string,
-): Promise<ProvisionCheck> {
-  const state = partition(system, "state");
+): Promise<InterruptedProvisionCheck> {
+  const state = viewSystemPartition(system, "state");
   const image = join(directory, "state.raw");
   mkdirSync(directory, { recursive: true });
   const damage = checkExt4(state, image);
   if (damage.length > 0) return { steps: [], problems: damage, hasMarker: false };
-  const integrity = checkDatabase(image, directory);
+  const integrity = checkImageDatabase(image, directory);
   if (integrity !== "ok") return { steps: [], problems: [`corium.db: ${integrity}`], hasMarker: false };
   const marker = join(directory, "bootstrapped");
-  const hasMarker = fileIn(image, "/bootstrapped", marker) !== undefined;
+  const hasMarker = extractExt4File(image, "/bootstrapped", marker) !== undefined;
   const opened = openState({ database: join(directory, "corium.db"), marker });
   if (!opened.ok) return { steps: [], problems: [`${opened.error.code}: ${opened.error.message}`], hasMarker };
   const intents = opened.value.journal.intents();
   const owned = opened.value.owned.list();
   opened.value.close();
 
-  const inventory = await inventoryOf(machineOf(data, directory));
+  const inventory = await readInventoryOrThrow(createHostWithDiskImages(data, directory));
   let uuidCount = 0;
   const uuid = (): string => `00000000-0000-4000-8000-${String((uuidCount += 1)).padStart(12, "0")}`;
   const plan = planStorage({ document, inventory, owned, intents, uuid });
@@ -60,12 +60,13 @@ export async function checkProvisionCut(
   problems.push(...checkIntentsHonored(intents, JSON.stringify(plan.steps)));
   if (hasMarker && intents.some(({ closedAtMs }) => closedAtMs === undefined))
     problems.push("in service, but an intent is open");
-  for (const { serial, view } of data) problems.push(...once(view, () => checkMember(serial, view, directory)));
+  for (const { serial, view } of data)
+    problems.push(...checkOncePerContent(view, () => checkMember(serial, view, directory)));
   return { steps: plan.steps.map(({ id }) => id), problems, hasMarker };
 }
 
 /** Checks that started steps resume with their original UUIDs, and that finished steps are not repeated. */
-function checkIntentsHonored(intents: readonly Intent[], steps: string): readonly string[] {
+function checkIntentsHonored(intents: readonly StepIntent[], steps: string): readonly string[] {
   return intents.flatMap(({ stepId, step, closedAtMs }) => {
     const { uuid } = step as { readonly uuid?: string };
     if (uuid === undefined) return [];
@@ -76,8 +77,8 @@ function checkIntentsHonored(intents: readonly Intent[], steps: string): readonl
 }
 
 /** A filesystem that has its label counts as complete, so it must pass e2fsck. */
-function checkMember(serial: string, disk: View, directory: string): readonly string[] {
-  const inside = insideMember(disk);
-  if (ext4Label(inside) !== "corium-data") return [];
+function checkMember(serial: string, disk: DiskImageView, directory: string): readonly string[] {
+  const inside = viewMirrorMemberData(disk);
+  if (readExt4Label(inside) !== "corium-data") return [];
   return checkExt4(inside, join(directory, "member.raw")).map((problem) => `${serial}: ${problem}`);
 }

@@ -5,41 +5,53 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { type BootEnv, decodeBootEnv, decodeSlotEnv, type Slot } from "../../../boot/bootenv.ts";
-import { primarySlot } from "../../../boot/bootstate.ts";
-import { SLOT_ROLES } from "../../../boot/layout.ts";
+import { getNextBootSlot } from "../../../boot/bootstate.ts";
+import { SLOT_PARTITION_ROLES } from "../../../boot/layout.ts";
 import { sha256Of } from "../../../lib/core/sha256.ts";
 import type { Operation } from "../../../state/model.ts";
 import { openState } from "../../../state/open.ts";
-import { readTrial, type Releases, type Trial, trialFlag } from "../../../supervisor/upgrade/records.ts";
-import { checkDatabase, checkExt4, fileIn, insideMember, partition, sh } from "./cut-disk.ts";
-import { fileOnEsp, once } from "./cut-install.ts";
-import { sha256 } from "./disk.ts";
-import type { Built, LoggedUpgrade } from "./logged-upgrade.ts";
-import { ReplayedImage, type View } from "./replayed-image.ts";
-import type { Moment } from "./upgrade-moments.ts";
-import { SYSCTLS } from "./upgraded-node.ts";
+import {
+  readTrialRecord,
+  type SlotReleasesRecord,
+  type TrialRecord,
+  trialFlagPath,
+} from "../../../supervisor/upgrade/records.ts";
+import {
+  checkImageDatabase,
+  checkExt4,
+  extractExt4File,
+  viewMirrorMemberData,
+  viewSystemPartition,
+  runHostToolSync,
+} from "./cut-disk.ts";
+import { extractBootEnvFromEsp, checkOncePerContent } from "./cut-install.ts";
+import { hashDiskImage } from "./disk.ts";
+import type { BuiltReleaseInfo, LoggedUpgrade } from "./logged-upgrade.ts";
+import { ReplayedImage, type DiskImageView } from "./replayed-image.ts";
+import type { NamedPowerLossPoint } from "./upgrade-moments.ts";
+import { SYSCTL_FILE_PATH } from "./upgraded-node.ts";
 import type { WriteLog } from "./write-log.ts";
 
 /** The states that a node can reach unattended after an interrupted upgrade. Only the last one runs the new release. */
-export const ENDS = ["as before", "staged", "rolled back", "upgraded"] as const;
-export type End = (typeof ENDS)[number];
+export const INTERRUPTED_UPGRADE_OUTCOMES = ["as before", "staged", "rolled back", "upgraded"] as const;
+export type InterruptedUpgradeOutcome = (typeof INTERRUPTED_UPGRADE_OUTCOMES)[number];
 
 interface DiskCheckResult {
   /** A description of the boot environment, operation, step and records. */
   readonly state: string;
   readonly problems: readonly string[];
   /** The expected outcome. It is undefined if the disks are too damaged to predict one. */
-  readonly end?: End;
+  readonly end?: InterruptedUpgradeOutcome;
 }
 
-export type JudgedCut = Moment & DiskCheckResult;
+export type CheckedUpgradeCut = NamedPowerLossPoint & DiskCheckResult;
 
-export function* judgeCuts(
+export function* checkInterruptedUpgrades(
   upgrade: LoggedUpgrade,
   log: WriteLog,
-  moments: readonly Moment[],
+  moments: readonly NamedPowerLossPoint[],
   directory: string,
-): Generator<JudgedCut> {
+): Generator<CheckedUpgradeCut> {
   const replayed = new ReplayedImage(log, upgrade.base);
   for (const moment of moments) {
     replayed.cutAt(moment);
@@ -51,23 +63,25 @@ export function* judgeCuts(
 
 function checkDisks(
   upgrade: LoggedUpgrade,
-  system: View,
-  members: readonly View[],
+  system: DiskImageView,
+  members: readonly DiskImageView[],
   directory: string,
 ): DiskCheckResult {
   const damaged = (...problems: readonly string[]): DiskCheckResult => ({ state: "damaged", problems });
-  const env = decodeBootEnv(fileOnEsp(partition(system, "esp"), directory) ?? new Uint8Array());
+  const env = decodeBootEnv(extractBootEnvFromEsp(viewSystemPartition(system, "esp"), directory) ?? new Uint8Array());
   if (!env.ok) return damaged(env.error.message);
   const image = join(directory, "state.raw");
   const damage = [
     ...prefixProblems("ESP", checkFat(join(directory, "esp.raw"))),
-    ...prefixProblems("state", checkExt4(partition(system, "state"), image)),
+    ...prefixProblems("state", checkExt4(viewSystemPartition(system, "state"), image)),
     ...prefixProblems(
       "/var",
-      once(partition(system, "data"), (part) => checkExt4(part, join(directory, "part.raw"))),
+      checkOncePerContent(viewSystemPartition(system, "data"), (part) => checkExt4(part, join(directory, "part.raw"))),
     ),
     ...members.flatMap((member) =>
-      once(insideMember(member), (part) => prefixProblems("array", checkMember(part, directory))),
+      checkOncePerContent(viewMirrorMemberData(member), (part) =>
+        prefixProblems("array", checkMember(part, directory)),
+      ),
     ),
   ];
   if (damage.length > 0) return damaged(...damage);
@@ -79,7 +93,7 @@ function checkDisks(
   const { good, state } = env.value;
   const startable = (["A", "B"] as const).filter(
     (slot) =>
-      [primarySlot(env.value), good].includes(slot) ||
+      [getNextBootSlot(env.value), good].includes(slot) ||
       state[slot] === "good" ||
       records.releases?.slots[slot] !== undefined,
   );
@@ -101,7 +115,7 @@ const prefixProblems = (what: string, problems: readonly string[]): readonly str
  * Linux all ignore it.
  */
 function checkFat(image: string): readonly string[] {
-  const { exitCode, stdout, stderr } = sh("fsck.vfat", "-n", image);
+  const { exitCode, stdout, stderr } = runHostToolSync("fsck.vfat", "-n", image);
   if (exitCode === 0) return [];
   const harmless =
     /^fsck\.fat |dirty bit|differences between boot sector and its backup|mostly harmless|^ +65:01\/00$|Not automatically fixing|Leaving filesystem unchanged|\d+ files, |^$/i;
@@ -109,7 +123,7 @@ function checkFat(image: string): readonly string[] {
 }
 
 /** Each member must be intact, because md may resync the array from either one. */
-function checkMember(inside: View, directory: string): readonly string[] {
+function checkMember(inside: DiskImageView, directory: string): readonly string[] {
   const image = join(directory, "part.raw");
   const damage = checkExt4(inside, image);
   return readTextFile(image, "/data", directory) === "stock" ? damage : [...damage, "the user's file is not as it was"];
@@ -117,15 +131,15 @@ function checkMember(inside: View, directory: string): readonly string[] {
 
 /** Reads a text file from an image and drops the final newline, as a shell does. */
 const readTextFile = (image: string, path: string, directory: string): string | undefined =>
-  fileIn(image, path, join(directory, "file"))?.toString().replace(/\n$/, "");
+  extractExt4File(image, path, join(directory, "file"))?.toString().replace(/\n$/, "");
 
-function checkSlot(system: View, slot: Slot, release: Built, directory: string): readonly string[] {
-  const { boot, root } = SLOT_ROLES[slot];
+function checkSlot(system: DiskImageView, slot: Slot, release: BuiltReleaseInfo, directory: string): readonly string[] {
+  const { boot, root } = SLOT_PARTITION_ROLES[slot];
   return [
-    ...once(partition(system, boot), (part) => checkBootFiles(part, release, directory)),
-    ...once(partition(system, root), (part) => {
+    ...checkOncePerContent(viewSystemPartition(system, boot), (part) => checkBootFiles(part, release, directory)),
+    ...checkOncePerContent(viewSystemPartition(system, root), (part) => {
       const image = part.extract(join(directory, "part.raw"));
-      const result = sh(
+      const result = runHostToolSync(
         "veritysetup",
         "verify",
         `--hash-offset=${release.hashOffsetBytes}`,
@@ -139,14 +153,14 @@ function checkSlot(system: View, slot: Slot, release: Built, directory: string):
 }
 
 /** Reads the boot files with GRUB's own driver, before anything has repaired the filesystem. */
-function checkBootFiles(part: View, release: Built, directory: string): readonly string[] {
+function checkBootFiles(part: DiskImageView, release: BuiltReleaseInfo, directory: string): readonly string[] {
   const [image, copy] = [part.extract(join(directory, "part.raw")), join(directory, "file")];
   const problems = Object.entries(release.bootFiles).flatMap(([name, hash]) => {
     rmSync(copy, { force: true });
-    const isRead = sh("grub-fstest", image, "cp", `/${name}`, copy).exitCode === 0;
-    return isRead && sha256(copy) === hash ? [] : [`${name} is not that of the release`];
+    const isRead = runHostToolSync("grub-fstest", image, "cp", `/${name}`, copy).exitCode === 0;
+    return isRead && hashDiskImage(copy) === hash ? [] : [`${name} is not that of the release`];
   });
-  const env = decodeSlotEnv(sh("grub-fstest", image, "cat", "/slot.env").stdout);
+  const env = decodeSlotEnv(runHostToolSync("grub-fstest", image, "cat", "/slot.env").stdout);
   if (env?.rootHash !== release.rootHash || env.hashOffsetBytes !== release.hashOffsetBytes)
     problems.push("slot.env is not that of the release");
   return [...problems, ...checkExt4(part, image)];
@@ -155,8 +169,8 @@ function checkBootFiles(part: View, release: Built, directory: string): readonly
 interface Records {
   /** The newest operation. */
   readonly operation: Operation | undefined;
-  readonly releases: Releases | undefined;
-  readonly trial: Trial | undefined;
+  readonly releases: SlotReleasesRecord | undefined;
+  readonly trial: TrialRecord | undefined;
   readonly hasFlag: boolean;
   /** The sysctl file that the next boot starts with, and its recorded digest. */
   readonly sysctls: string | undefined;
@@ -165,21 +179,21 @@ interface Records {
 
 /** Opens the database as the old release would. Returns its records, or an error message. */
 function readRecords(image: string, directory: string): Records | string {
-  const integrity = checkDatabase(image, directory);
+  const integrity = checkImageDatabase(image, directory);
   if (integrity !== "ok") return integrity;
   const marker = join(directory, "bootstrapped");
-  fileIn(image, "/bootstrapped", marker);
+  extractExt4File(image, "/bootstrapped", marker);
   const opened = openState({ database: join(directory, "corium.db"), marker });
   if (!opened.ok) return opened.error.message;
   const state = opened.value;
   const releases = state.meta.get("releases");
   const records = {
     operation: state.operations.list(1)[0],
-    releases: releases === undefined ? undefined : (JSON.parse(releases) as Releases),
-    trial: readTrial(state),
-    hasFlag: readTextFile(image, trialFlag("", "B"), directory) !== undefined,
-    sysctls: readTextFile(image, SYSCTLS, directory),
-    sysctlsDigest: state.baseline.get()?.rendered[SYSCTLS],
+    releases: releases === undefined ? undefined : (JSON.parse(releases) as SlotReleasesRecord),
+    trial: readTrialRecord(state),
+    hasFlag: readTextFile(image, trialFlagPath("", "B"), directory) !== undefined,
+    sysctls: readTextFile(image, SYSCTL_FILE_PATH, directory),
+    sysctlsDigest: state.baseline.get()?.rendered[SYSCTL_FILE_PATH],
   };
   state.close();
   return records;
@@ -210,18 +224,18 @@ function findViolatedInvariants(env: BootEnv, records: Records, { slots }: Logge
   return Object.entries(rules).flatMap(([rule, holds]) => (holds ? [] : [`it is not so that ${rule}`]));
 }
 
-function checkSnapshot(image: string, { snapshot }: Trial, directory: string): readonly string[] {
+function checkSnapshot(image: string, { snapshot }: TrialRecord, directory: string): readonly string[] {
   const path = snapshot.replace("/var/lib/corium", "");
-  const integrity = checkDatabase(image, directory, path);
-  const hasFiles = readTextFile(image, `${path}/files.json`, directory)?.includes(SYSCTLS) === true;
+  const integrity = checkImageDatabase(image, directory, path);
+  const hasFiles = readTextFile(image, `${path}/files.json`, directory)?.includes(SYSCTL_FILE_PATH) === true;
   return [...(integrity === "ok" ? [] : [integrity]), ...(hasFiles ? [] : ["it has no files"])];
 }
 
 /**
  * Predicts where the node ends up. A reboot during the trial counts against the release; one before the trial does not.
  */
-function predictOutcome(env: BootEnv, { releases }: Records): End {
-  if (primarySlot(env) === "B") return "upgraded";
+function predictOutcome(env: BootEnv, { releases }: Records): InterruptedUpgradeOutcome {
+  if (getNextBootSlot(env) === "B") return "upgraded";
   if (env.tried === "B") return "rolled back";
   return releases?.isStaged === true ? "staged" : "as before";
 }

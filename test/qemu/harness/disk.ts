@@ -2,11 +2,11 @@
 import { closeSync, ftruncateSync, mkdirSync, openSync, readSync, writeSync } from "node:fs";
 import { createHash } from "node:crypto";
 import { dirname } from "node:path";
-import { mdSuperblock, type MdMember } from "./md-superblock.ts";
+import { buildMdSuperblock, type MdSuperblockOptions } from "./md-superblock.ts";
 
 const MIB = 1024 * 1024;
 
-export async function runTool(argv: readonly string[], stdin?: string): Promise<string> {
+export async function runHostTool(argv: readonly string[], stdin?: string): Promise<string> {
   const path = `${process.env["PATH"] ?? ""}:/usr/sbin:/sbin`;
   const child = Bun.spawn([...argv], {
     stdin: stdin === undefined ? "ignore" : Buffer.from(stdin),
@@ -20,7 +20,7 @@ export async function runTool(argv: readonly string[], stdin?: string): Promise<
 }
 
 /** Creates a sparse raw image, replacing any existing file. */
-export function createRaw(path: string, sizeMiB: number): string {
+export function createRawImage(path: string, sizeMiB: number): string {
   mkdirSync(dirname(path), { recursive: true });
   const file = openSync(path, "w");
   ftruncateSync(file, sizeMiB * MIB);
@@ -32,19 +32,19 @@ export function createRaw(path: string, sizeMiB: number): string {
  * Creates a qcow2 image. With `backing` it is an overlay, which takes all writes and leaves the backing image
  * unchanged.
  */
-export async function createQcow2(
+export async function createQcow2Image(
   path: string,
   options: { readonly sizeMiB?: number; readonly backing?: string; readonly backingFormat?: "raw" | "qcow2" },
 ): Promise<string> {
   mkdirSync(dirname(path), { recursive: true });
   const backing = options.backing === undefined ? [] : ["-b", options.backing, "-F", options.backingFormat ?? "qcow2"];
   const size = options.sizeMiB === undefined ? [] : [`${options.sizeMiB}M`];
-  await runTool(["qemu-img", "create", "-q", "-f", "qcow2", ...backing, path, ...size]);
+  await runHostTool(["qemu-img", "create", "-q", "-f", "qcow2", ...backing, path, ...size]);
   return path;
 }
 
 /** Returns the SHA-256 of a file. For a raw image, that is the hash of the whole disk as the guest sees it. */
-export function sha256(path: string): string {
+export function hashDiskImage(path: string): string {
   const hash = createHash("sha256");
   const buffer = Buffer.alloc(4 * MIB);
   const file = openSync(path, "r");
@@ -57,7 +57,7 @@ export function sha256(path: string): string {
   return hash.digest("hex");
 }
 
-export function writeAt(path: string, offset: number, bytes: Uint8Array): void {
+export function writeImageBytes(path: string, offset: number, bytes: Uint8Array): void {
   const file = openSync(path, "r+");
   try {
     writeSync(file, bytes, 0, bytes.length, offset);
@@ -66,7 +66,7 @@ export function writeAt(path: string, offset: number, bytes: Uint8Array): void {
   }
 }
 
-export function readAt(path: string, offset: number, length: number): Buffer {
+export function readImageBytes(path: string, offset: number, length: number): Buffer {
   const buffer = Buffer.alloc(length);
   const file = openSync(path, "r");
   try {
@@ -88,18 +88,18 @@ export async function makeFilesystem(path: string, filesystem: FixtureFilesystem
     btrfs: ["mkfs.btrfs", "-q", "-f", "-L", label, path],
     swap: ["mkswap", "-q", "-L", label, path],
   };
-  await runTool(argv[filesystem]);
+  await runHostTool(argv[filesystem]);
 }
 
 /** Creates a GPT with one Linux data partition that spans the disk. */
 export async function makePartitionTable(path: string): Promise<void> {
-  await runTool(["sfdisk", "--quiet", path], "label: gpt\n,,L\n");
+  await runHostTool(["sfdisk", "--quiet", path], "label: gpt\n,,L\n");
 }
 
 /** Creates a GPT with one partition, and an ext4 filesystem in it. sfdisk starts the partition 1 MiB into the disk. */
 export async function makeFilesystemInPartition(path: string, sizeMiB: number): Promise<void> {
   await makePartitionTable(path);
-  await runTool(["mkfs.ext4", "-q", "-F", "-E", `offset=${MIB}`, path, `${(sizeMiB - 2) * 1024}k`]);
+  await runHostTool(["mkfs.ext4", "-q", "-F", "-E", `offset=${MIB}`, path, `${(sizeMiB - 2) * 1024}k`]);
 }
 
 /**
@@ -112,7 +112,7 @@ export function makeForeignArray(
 ): void {
   const setUuid = createHash("sha256").update(`${options.name}${paths.join()}`).digest().subarray(0, 16);
   paths.forEach((path, role) => {
-    const member: MdMember = {
+    const member: MdSuperblockOptions = {
       name: `${options.host ?? "otherhost"}:${options.name}`,
       level: options.level,
       members: paths.length,
@@ -121,6 +121,6 @@ export function makeForeignArray(
       deviceUuid: createHash("sha256").update(`${path}${role}`).digest().subarray(0, 16),
       deviceBytes: options.sizeMiB * MIB,
     };
-    writeAt(path, 4096, mdSuperblock(member));
+    writeImageBytes(path, 4096, buildMdSuperblock(member));
   });
 }

@@ -1,7 +1,7 @@
 /** Node documents and fragments that the life cycle tests share: a single node with its data on a two-disk mirror. */
 export const K0S_UNIT = "k0scontroller.service";
 
-export const MIRRORED_NODE = `role: single
+export const MIRRORED_NODE_DOCUMENT = `role: single
 cluster: { name: demo }
 node: { name: node1 }
 api: { enabled: true }
@@ -13,7 +13,7 @@ raid:
 `;
 
 /** An add-on block to append to a document. More keys of the add-on may follow it, indented by four spaces. */
-export const HELLO_ADDON = `addons:
+export const HELLO_ADDON_YAML = `addons:
   - name: hello
     chart: site/hello
     version: 1.2.3
@@ -22,7 +22,8 @@ export const HELLO_ADDON = `addons:
 `;
 
 /** Renders the `hello` add-on block with the URL of a repository from `startChartRepository`. */
-export const helloAddonFrom = (url: string): string => HELLO_ADDON.replace("https://charts.example.com", url);
+export const renderHelloAddonYaml = (url: string): string =>
+  HELLO_ADDON_YAML.replace("https://charts.example.com", url);
 
 /** Document blocks for a custom CNI that is handed over to GitOps automatically. */
 export const HANDOVER_BLOCKS = `network:
@@ -37,5 +38,5 @@ manifests:
 /**
  * The directory where the bootstrap writes the CNI stack. A handover moves the stack to `CNI_HANDED_OVER_DIRECTORY`.
  */
-export const STACK_FOLDER = "/var/lib/k0s/manifests/site-cni";
-export const HANDED_OVER_FOLDER = "/var/lib/k0s/handed-over/site-cni";
+export const CNI_STACK_DIRECTORY = "/var/lib/k0s/manifests/site-cni";
+export const CNI_HANDED_OVER_DIRECTORY = "/var/lib/k0s/handed-over/site-cni";

@@ -3,11 +3,11 @@
  * sent to its live API as a dry run.
  */
 import { parseDocument } from "../../../config/load.ts";
-import { mayBeSeveral } from "../../../apply/cluster-content.ts";
-import { type DiffCase, k0sOf } from "../../support/diff-cases.ts";
-import type { Shell } from "../../../sandbox/qemu/shell.ts";
+import { canHaveMultipleControllers } from "../../../apply/cluster-content.ts";
+import { type DiffCase, getPinnedK0sVersion } from "../../support/diff-cases.ts";
+import type { GuestShell } from "../../../sandbox/qemu/shell.ts";
 
-export interface Answered {
+export interface GateCaseResponse {
   readonly status: number;
   readonly body: unknown;
 }
@@ -45,17 +45,22 @@ console.log(JSON.stringify(answers));
 /** A node that may have other controllers accepts cluster-wide changes only if the request is marked as coordinated. */
 function buildRequestBody({ proposal }: DiffCase): unknown {
   const { document } = parseDocument(proposal, { nowMs: Date.now() });
-  const coordinated = document !== undefined && mayBeSeveral(document);
+  const coordinated = document !== undefined && canHaveMultipleControllers(document);
   return { document: proposal, ...(coordinated ? { coordinated } : {}) };
 }
 
 /** Returns the responses in the order of the cases. The node's own baseline is restored afterwards. */
-export async function askGate(shell: Shell, cases: readonly DiffCase[]): Promise<readonly Answered[]> {
-  const responses: Answered[] = [];
+export async function runGateCasesOnNode(
+  shell: GuestShell,
+  cases: readonly DiffCase[],
+): Promise<readonly GateCaseResponse[]> {
+  const responses: GateCaseResponse[] = [];
   for (let at = 0; at < cases.length; at += BATCH_SIZE) {
-    const batch = cases
-      .slice(at, at + BATCH_SIZE)
-      .map((testCase) => ({ baseline: testCase.baseline, body: buildRequestBody(testCase), ...k0sOf(testCase) }));
+    const batch = cases.slice(at, at + BATCH_SIZE).map((testCase) => ({
+      baseline: testCase.baseline,
+      body: buildRequestBody(testCase),
+      ...getPinnedK0sVersion(testCase),
+    }));
     const script = `cat >/run/.cases.json <<'END'
 ${JSON.stringify(batch)}
 END
@@ -63,7 +68,7 @@ cat >/run/.cases.js <<'END'
 ${SCRIPT}
 END
 BUN_BE_BUN=1 /usr/bin/corium --config=/dev/null run --no-install --no-env-file /run/.cases.js`;
-    responses.push(...(JSON.parse(await shell.must(script, 300_000)) as readonly Answered[]));
+    responses.push(...(JSON.parse(await shell.must(script, 300_000)) as readonly GateCaseResponse[]));
   }
   return responses;
 }

@@ -11,7 +11,7 @@ export interface GptPartition {
   readonly name: string;
 }
 
-export interface Gpt {
+export interface GptTables {
   /**
    * Whether the protective MBR exists. Without it, udev reads no partition names, and a kernel booted without `gpt`
    * ignores the table.
@@ -24,7 +24,7 @@ export interface Gpt {
 
 type Read = (offset: number, length: number) => Buffer;
 
-export function readGpt(read: Read, sizeBytes: number, sectorBytes = 512): Gpt {
+export function readGpt(read: Read, sizeBytes: number, sectorBytes = 512): GptTables {
   const mbr = read(0, 512);
   const isProtective = [0, 1, 2, 3].some((slot) => mbr[446 + slot * 16 + 4] === 0xee);
   const primary = readCopy(read, 1, sectorBytes);

@@ -4,19 +4,26 @@ import { tmpdir } from "node:os";
 import { Socket } from "node:net";
 import { join } from "node:path";
 import { testNeeding } from "../../runner/needs.ts";
-import { qemuArgv, type Wiring } from "../../../sandbox/qemu/argv.ts";
-import { createRaw, makeFilesystem, makeForeignArray, runTool, sha256, writeAt } from "./disk.ts";
-import { createTestCa, startServer } from "./http.ts";
-import { BrokenMachine, launchQemu, onAnotherMachine } from "../../../sandbox/qemu/qemu.ts";
-import { attachSerial, stripTerminal } from "../../../sandbox/qemu/serial.ts";
+import { buildQemuArgv, type VmHostResources } from "../../../sandbox/qemu/argv.ts";
+import {
+  createRawImage,
+  makeFilesystem,
+  makeForeignArray,
+  runHostTool,
+  hashDiskImage,
+  writeImageBytes,
+} from "./disk.ts";
+import { createTestCa, startTestHttpServer } from "./http.ts";
+import { EmulatorFaultError, launchQemu, retryOnEmulatorFault } from "../../../sandbox/qemu/qemu.ts";
+import { attachSerial, stripTerminalEscapes } from "../../../sandbox/qemu/serial.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "corium-harness-"));
 afterAll(() => {
   rmSync(directory, { recursive: true });
 });
-const createDisk = (name: string, sizeMiB = 16): string => createRaw(join(directory, name), sizeMiB);
+const createDisk = (name: string, sizeMiB = 16): string => createRawImage(join(directory, name), sizeMiB);
 
-const resources: Wiring = {
+const resources: VmHostResources = {
   accel: "tcg",
   directory: "/tmp/x",
   consoleLog: "/tmp/x/log",
@@ -50,7 +57,7 @@ describe("a QEMU crash", () => {
     launchQemu({ name, argv: ["sh", "-c", script], directory, log: join(directory, `${name}.log`), accel: "tcg" });
 
   test("is distinguished from QEMU rejecting its options", async () => {
-    await expect(start("crashes", "kill -SEGV $$")).rejects.toBeInstanceOf(BrokenMachine);
+    await expect(start("crashes", "kill -SEGV $$")).rejects.toBeInstanceOf(EmulatorFaultError);
     await expect(start("refuses", "echo no such option >&2; exit 1")).rejects.toThrow(
       /did not start: .*no such option/s,
     );
@@ -61,7 +68,7 @@ describe("a QEMU crash", () => {
       let machines = 0;
       const again: string[] = [];
       const attempt = async (): Promise<string> => outcomes[machines++] ?? "none left";
-      const last = await onAnotherMachine(attempt, {
+      const last = await retryOnEmulatorFault(attempt, {
         isBroken: (outcome) => outcome === "broken",
         again: (outcome) => void again.push(outcome),
       });
@@ -75,7 +82,7 @@ describe("a QEMU crash", () => {
 });
 
 describe("the command line of QEMU", () => {
-  const argv = qemuArgv(
+  const argv = buildQemuArgv(
     {
       name: "t",
       disks: [
@@ -97,7 +104,10 @@ describe("the command line of QEMU", () => {
       { serial: "A", sizeMiB: 3 },
       { serial: "B", sizeMiB: 2 },
     ];
-    const sliced = qemuArgv({ name: "t", disks, sharedLog: { path: "/tmp/all.raw", log: "/tmp/w.log" } }, resources);
+    const sliced = buildQemuArgv(
+      { name: "t", disks, sharedLog: { path: "/tmp/all.raw", log: "/tmp/w.log" } },
+      resources,
+    );
     const nodes = sliced.filter((word) => word.includes("file=shared,"));
     expect(nodes).toEqual([
       "driver=raw,node-name=img0,file=shared,offset=0,size=3145728,discard=unmap",
@@ -110,25 +120,25 @@ describe("the command line of QEMU", () => {
 
 test("gives no disk a boot index with direct kernel boot, because the kernel takes index 0", () => {
   const disks = [{ serial: "A", bootIndex: 0 }];
-  const direct = qemuArgv({ name: "t", disks, kernel: { path: "/k", append: "" } }, resources).join(" ");
+  const direct = buildQemuArgv({ name: "t", disks, kernel: { path: "/k", append: "" } }, resources).join(" ");
   expect(direct).not.toContain("bootindex");
-  expect(qemuArgv({ name: "t", disks }, resources).join(" ")).toContain(
+  expect(buildQemuArgv({ name: "t", disks }, resources).join(" ")).toContain(
     "serial=A,logical_block_size=512,physical_block_size=512,bootindex=0",
   );
 });
 
 test("strips terminal escapes, even when split across chunks", () => {
-  const first = stripTerminal("a\u001b[2J\u001b[1;1Hb\r\nc\u001b[3");
+  const first = stripTerminalEscapes("a\u001b[2J\u001b[1;1Hb\r\nc\u001b[3");
   expect(first).toEqual({ text: "ab\nc", rest: "\u001b[3" });
-  expect(stripTerminal(`${first.rest}1md`).text).toBe("d");
+  expect(stripTerminalEscapes(`${first.rest}1md`).text).toBe("d");
 });
 
 test("one changed byte changes a disk's hash", () => {
   const disk = createDisk("hash");
-  const before = sha256(disk);
-  expect(sha256(disk)).toBe(before);
-  writeAt(disk, 12_345_678, new Uint8Array([1]));
-  expect(sha256(disk)).not.toBe(before);
+  const before = hashDiskImage(disk);
+  expect(hashDiskImage(disk)).toBe(before);
+  writeImageBytes(disk, 12_345_678, new Uint8Array([1]));
+  expect(hashDiskImage(disk)).not.toBe(before);
 });
 
 testNeeding(["mdadm"], "mdadm recognizes the generated superblocks as an array", async () => {
@@ -136,7 +146,7 @@ testNeeding(["mdadm"], "mdadm recognizes the generated superblocks as an array",
     const members = ["m0", "m1", "m2"].map((name) => createDisk(`${level}-${name}`));
     makeForeignArray(members, { name: "data", level, sizeMiB: 16 });
     for (const [role, path] of members.entries()) {
-      const text = await runTool(["mdadm", "--examine", path]);
+      const text = await runHostTool(["mdadm", "--examine", path]);
       expect(text).toMatch(/Checksum : \w+ - correct/);
       expect(text).toContain("Name : otherhost:data");
       expect(text).toContain(`Raid Level : raid${level}`);
@@ -150,12 +160,12 @@ testNeeding(["mdadm"], "mdadm recognizes the generated superblocks as an array",
 testNeeding(["mkfs.ext4", "blkid"], "blkid finds a filesystem that spans the whole disk", async () => {
   const disk = createDisk("old");
   await makeFilesystem(disk, "ext4");
-  expect(await runTool(["blkid", "-p", "-o", "export", disk])).toMatch(/LABEL=OLD-DATA[\s\S]*TYPE=ext4/);
+  expect(await runHostTool(["blkid", "-p", "-o", "export", disk])).toMatch(/LABEL=OLD-DATA[\s\S]*TYPE=ext4/);
 });
 
 test("the test server serves HTTPS with the test CA and records its requests", async () => {
   const ca = await createTestCa();
-  const server = startServer({ tls: await ca.server(), respond: () => new Response("hi") });
+  const server = startTestHttpServer({ tls: await ca.server(), respond: () => new Response("hi") });
   try {
     const response = await fetch(`https://127.0.0.1:${server.port}/x`, { tls: { ca: ca.cert } });
     expect(await response.text()).toBe("hi");

@@ -1,5 +1,5 @@
 /** Test HTTP servers that guests reach at 10.0.2.2, and a certificate authority for them. */
-import { createAuthority, issue, type Pair } from "../k0s-sim/certificates.ts";
+import { createSimAuthority, issueSimCertificate, type PemCertKeyPair } from "../k0s-sim/certificates.ts";
 import { HOST_ADDRESS } from "../../../sandbox/qemu/options.ts";
 
 export interface TestServer {
@@ -16,11 +16,11 @@ export interface TestServerOptions {
   readonly directory?: string;
   /** A handler that runs first. If it returns undefined, the request is served from `directory`. */
   readonly respond?: (request: Request) => Response | Promise<Response> | undefined;
-  readonly tls?: Pair;
+  readonly tls?: PemCertKeyPair;
   readonly port?: number;
 }
 
-export function startServer(options: TestServerOptions): TestServer {
+export function startTestHttpServer(options: TestServerOptions): TestServer {
   const requests: string[] = [];
   const server = Bun.serve({
     port: options.port ?? 0,
@@ -49,16 +49,16 @@ export function startServer(options: TestServerOptions): TestServer {
 
 export interface TestCa {
   readonly cert: string;
-  readonly pair: Pair;
-  server(names?: readonly string[], days?: number): Promise<Pair>;
+  readonly pair: PemCertKeyPair;
+  server(names?: readonly string[], days?: number): Promise<PemCertKeyPair>;
 }
 
 export async function createTestCa(name = "corium test CA"): Promise<TestCa> {
-  const pair = await createAuthority(name);
+  const pair = await createSimAuthority(name);
   return {
     cert: pair.cert,
     pair,
     server: (names = [HOST_ADDRESS, "127.0.0.1", "localhost"], days = 30) =>
-      issue(pair, { commonName: names[0] ?? HOST_ADDRESS, sans: names }, days),
+      issueSimCertificate(pair, { commonName: names[0] ?? HOST_ADDRESS, sans: names }, days),
   };
 }

@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { bakedSegment } from "../../../iso/baked.ts";
+import { buildEmbeddedConfigCpio } from "../../../iso/baked.ts";
 import type { VmOptions } from "../../../sandbox/qemu/options.ts";
 
 export interface TestImage {
@@ -44,20 +44,20 @@ export async function buildTestImage(document?: string, kernelArguments?: string
 }
 
 /** Returns the runner's prebuilt image, or builds one. If a document is given, it is baked into the boot media. */
-export async function testImage(document?: string): Promise<TestImage> {
+export async function getTestImage(document?: string): Promise<TestImage> {
   const directory = process.env["CORIUM_VM_IMAGE"];
   if (directory !== undefined && document === undefined) return locateImageFiles(directory);
   return await buildTestImage(document);
 }
 
 /** Returns an earlier release's image if CORIUM_VM_EARLIER_IMAGE names its build directory. */
-export function earlierImage(): TestImage | undefined {
+export function findEarlierReleaseImage(): TestImage | undefined {
   const directory = process.env["CORIUM_VM_EARLIER_IMAGE"];
   return directory === undefined ? undefined : locateImageFiles(directory);
 }
 
 /** The metadata that the build records for an image in image.json. The boot files repeat the same values. */
-export interface ImageFacts {
+export interface TestImageMetadata {
   readonly version: string;
   readonly rootHash: string;
   readonly hashOffsetBytes: number;
@@ -66,22 +66,22 @@ export interface ImageFacts {
   readonly bootFiles: string;
 }
 
-export const imageFacts = ({ pxe }: Pick<TestImage, "pxe">): ImageFacts =>
-  JSON.parse(readFileSync(join(dirname(pxe), "image.json"), "utf8")) as ImageFacts;
+export const readTestImageMetadata = ({ pxe }: Pick<TestImage, "pxe">): TestImageMetadata =>
+  JSON.parse(readFileSync(join(dirname(pxe), "image.json"), "utf8")) as TestImageMetadata;
 
 /**
  * The kernel argument that turns off address randomization. QEMU translates a library again for each address at which
  * it is mapped, which takes up much of a first boot (docs/benchmarks.md). VMs that boot through the ISO's or PXE's own
  * loader keep randomization.
  */
-export const FIXED_ADDRESSES = "norandmaps";
+export const DISABLE_ASLR_ARGUMENT = "norandmaps";
 
 /**
  * Returns VM options that boot the live system directly from its kernel with the ISO in the drive, which skips the
  * firmware and boot menu. `options` can add kernel arguments, and a document that acts as if it were baked into the
  * boot media.
  */
-export function liveBoot(
+export function prepareDirectLiveBoot(
   image: TestImage,
   options: { readonly document?: string; readonly append?: string; readonly directory?: string } = {},
 ): Pick<VmOptions, "kernel" | "media"> {
@@ -98,7 +98,9 @@ export function liveBoot(
     copyFileSync(initrd, draft);
     // An appended archive must start at a multiple of four bytes; boot loaders pad the same way.
     const padding = (4 - (statSync(initrd).size % 4)) % 4;
-    writeFileSync(draft, Buffer.concat([Buffer.alloc(padding), bakedSegment(options.document)]), { flag: "a" });
+    writeFileSync(draft, Buffer.concat([Buffer.alloc(padding), buildEmbeddedConfigCpio(options.document)]), {
+      flag: "a",
+    });
     renameSync(draft, copy);
     initrd = copy;
   }
@@ -106,7 +108,7 @@ export function liveBoot(
     kernel: {
       path: join(image.pxe, "vmlinuz"),
       initrd,
-      append: `${line} ${FIXED_ADDRESSES} ${options.append ?? ""}`.trim(),
+      append: `${line} ${DISABLE_ASLR_ARGUMENT} ${options.append ?? ""}`.trim(),
     },
     media: [{ path: image.iso }],
   };

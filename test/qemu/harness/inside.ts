@@ -1,11 +1,11 @@
 /** Inspects a node from inside through the test image's root shell: its persistent state, and when that was written. */
-import type { Shell } from "../../../sandbox/qemu/shell.ts";
+import type { GuestShell } from "../../../sandbox/qemu/shell.ts";
 
 /**
  * Lists every file and directory that an apply could touch, with type, mode, size and timestamps. A file that was
  * replaced by an identical one also shows, through its own and its directory's timestamps.
  */
-export const keptFiles = (shell: Shell): Promise<string> =>
+export const listManagedFileStats = (shell: GuestShell): Promise<string> =>
   shell.must(
     `for each in /etc/hostname /etc/hosts /etc/corium /etc/k0s /etc/systemd /etc/mdadm /var/lib/k0s/manifests \\
        /var/lib/corium/etc /var/lib/corium/undo; do
@@ -14,13 +14,13 @@ export const keptFiles = (shell: Shell): Promise<string> =>
   );
 
 /** Lists the path and SHA-256 of each persistent file under /etc, and of its copy on the state partition. */
-export const contentOfFiles = (shell: Shell): Promise<string> =>
+export const listManagedFileHashes = (shell: GuestShell): Promise<string> =>
   shell.must(
     `find /etc/corium /etc/k0s /etc/systemd/system /etc/mdadm/mdadm.conf.d /var/lib/corium/etc -type f \\
        -not -path '*/sim-faults/*' -exec sha256sum {} + | sort -k 2`,
   );
 
-export interface UnitRun {
+export interface UnitRunState {
   readonly activeState: string;
   readonly mainPid: number;
   /** The start time in microseconds since boot. It changes only when the unit restarts. */
@@ -28,7 +28,7 @@ export interface UnitRun {
   readonly restarts: number;
 }
 
-export async function unitRun(shell: Shell, unit: string): Promise<UnitRun> {
+export async function readUnitRunState(shell: GuestShell, unit: string): Promise<UnitRunState> {
   const text = await shell.must(
     `systemctl show ${unit} -p ActiveState -p MainPID -p NRestarts -p ExecMainStartTimestampMonotonic`,
   );
@@ -41,7 +41,7 @@ export async function unitRun(shell: Shell, unit: string): Promise<UnitRun> {
   };
 }
 
-export interface Kept {
+export interface NodeDatabaseRows {
   readonly documents: readonly { readonly id: number; readonly sha256: string; readonly origin: string }[];
   readonly baseline: { readonly document_id: number; readonly input_hash: string; readonly at_ms: number } | null;
   readonly journal: readonly { readonly step_id: string; readonly is_closed: number }[];
@@ -63,21 +63,21 @@ console.log(JSON.stringify({
 `;
 
 /** Reads rows from the node's database. The query runs as a script, because the corium binary is also a Bun runtime. */
-export async function readDatabase(shell: Shell): Promise<Kept> {
+export async function readNodeDatabaseRows(shell: GuestShell): Promise<NodeDatabaseRows> {
   const text = await shell.must(
     `cat >/run/.query.js <<'END'
 ${QUERY}
 END
 BUN_BE_BUN=1 /usr/bin/corium --config=/dev/null run --no-install --no-env-file /run/.query.js`,
   );
-  return JSON.parse(text) as Kept;
+  return JSON.parse(text) as NodeDatabaseRows;
 }
 
 /**
  * Marks the clock as synchronized, as if an NTP server had responded (systemd-timesyncd(8)). Test VMs have no NTP
  * server, so each first boot would otherwise wait two minutes before it changes anything.
  */
-export const synchronizeClock = (shell: Shell): Promise<string> =>
+export const markClockSynchronized = (shell: GuestShell): Promise<string> =>
   shell.must(
     `until systemctl is-active -q systemd-timesyncd; do sleep 0.2; done
      touch /run/systemd/timesync/synchronized`,
@@ -85,5 +85,5 @@ export const synchronizeClock = (shell: Shell): Promise<string> =>
   );
 
 /** Turns on a fault in the simulator (k0s-sim/simulator.ts). The fault is not persistent, so a reboot turns it off. */
-export const setFault = (shell: Shell, fault: string, content = ""): Promise<string> =>
+export const enableSimulatorFault = (shell: GuestShell, fault: string, content = ""): Promise<string> =>
   shell.must(`mkdir -p /etc/k0s/sim-faults && printf %s '${content}' >/etc/k0s/sim-faults/${fault}`);

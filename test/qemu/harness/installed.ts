@@ -14,9 +14,9 @@ import {
   statSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
-import { createQcow2, runTool } from "./disk.ts";
-import { FIXED_ADDRESSES, liveBoot, type TestImage } from "./image.ts";
-import type { DiskOptions } from "../../../sandbox/qemu/options.ts";
+import { createQcow2Image, runHostTool } from "./disk.ts";
+import { DISABLE_ASLR_ARGUMENT, prepareDirectLiveBoot, type TestImage } from "./image.ts";
+import type { VmDiskOptions } from "../../../sandbox/qemu/options.ts";
 import { withVm } from "../../../sandbox/qemu/vm.ts";
 
 const renderInstallDocument = (install: string): string =>
@@ -47,7 +47,7 @@ const INSTALL_TIMEOUT_MS = 900_000;
 /** Several installations stay cached, so that two source trees and a run in progress do not evict each other's. */
 const CACHED_INSTALLS_KEPT = 3;
 
-export interface Installation {
+export interface InstallationWriteLogs {
   /** The write log of the system disk, which was blank before. */
   readonly log: string;
   /** The write log of a second disk that no document mentions. */
@@ -56,14 +56,14 @@ export interface Installation {
 }
 
 /** Returns the logs of every write that the cached installation made. */
-export async function installationLog(image: TestImage): Promise<Installation> {
+export async function getInstallationWriteLogs(image: TestImage): Promise<InstallationWriteLogs> {
   const installDirectory = await ensureInstalled(image, single);
   const log = join(installDirectory, "writes.log");
   return { log, bystanderLog: join(installDirectory, "bystander.log"), sizeBytes: SIZE_MIB * 1024 * 1024 };
 }
 
 /** Returns the path of the cached installed disk, a qcow2 image that must never be written to. */
-export const installedDisk = async (image: TestImage): Promise<string> =>
+export const getInstalledBaseDisk = async (image: TestImage): Promise<string> =>
   diskImagePath(await ensureInstalled(image, single), "system");
 
 const diskImagePath = (installDirectory: string, serial: string): string =>
@@ -96,26 +96,29 @@ async function ensureInstalled(image: TestImage, layout: InstallLayout): Promise
 }
 
 /** Creates an overlay of the installed disk in `directory`, to be used as a VM's boot disk. */
-export async function installedSystem(image: TestImage, directory: string): Promise<DiskOptions> {
+export async function createSystemDiskOverlay(image: TestImage, directory: string): Promise<VmDiskOptions> {
   const path = join(directory, "system.qcow2");
-  await createQcow2(path, { backing: await installedDisk(image), backingFormat: "qcow2" });
+  await createQcow2Image(path, { backing: await getInstalledBaseDisk(image), backingFormat: "qcow2" });
   return { serial: "system", path, format: "qcow2", bootIndex: 0 };
 }
 
 /** Creates overlays of a mirrored system's two disks in `directory`. The first disk boots first. */
-export async function installedPair(image: TestImage, directory: string): Promise<readonly [DiskOptions, DiskOptions]> {
+export async function createMirroredSystemOverlays(
+  image: TestImage,
+  directory: string,
+): Promise<readonly [VmDiskOptions, VmDiskOptions]> {
   const installDirectory = await ensureInstalled(image, pair);
   mkdirSync(directory, { recursive: true });
-  const overlay = async (serial: string, bootIndex: number): Promise<DiskOptions> => {
+  const overlay = async (serial: string, bootIndex: number): Promise<VmDiskOptions> => {
     const path = join(directory, `${serial}.qcow2`);
-    await createQcow2(path, { backing: diskImagePath(installDirectory, serial), backingFormat: "qcow2" });
+    await createQcow2Image(path, { backing: diskImagePath(installDirectory, serial), backingFormat: "qcow2" });
     return { serial, path, format: "qcow2", bootIndex };
   };
   return [await overlay("first", 0), await overlay("second", 1)];
 }
 
 async function computeCacheKey(image: TestImage, layout: InstallLayout): Promise<string> {
-  const hash = createHash("sha256").update(JSON.stringify([layout.document, SIZE_MIB, FIXED_ADDRESSES]));
+  const hash = createHash("sha256").update(JSON.stringify([layout.document, SIZE_MIB, DISABLE_ASLR_ARGUMENT]));
   for (const path of [image.iso, join(image.pxe, "boot.ipxe"), join(image.pxe, "initrd")]) {
     for await (const chunk of createReadStream(path)) hash.update(chunk as Buffer);
   }
@@ -124,24 +127,30 @@ async function computeCacheKey(image: TestImage, layout: InstallLayout): Promise
 
 async function install(image: TestImage, layout: InstallLayout, installDirectory: string): Promise<void> {
   const images = layout.disks.map((serial) => diskImagePath(installDirectory, serial));
-  for (const path of images) await createQcow2(path, { sizeMiB: SIZE_MIB });
-  const disks: readonly DiskOptions[] =
+  for (const path of images) await createQcow2Image(path, { sizeMiB: SIZE_MIB });
+  const disks: readonly VmDiskOptions[] =
     layout === pair
-      ? pair.disks.map((serial, at): DiskOptions => ({ serial, path: images[at] ?? "", format: "qcow2" }))
+      ? pair.disks.map((serial, at): VmDiskOptions => ({ serial, path: images[at] ?? "", format: "qcow2" }))
       : [
           { serial: "system", path: images[0] ?? "", format: "qcow2", writeLog: join(installDirectory, "writes.log") },
           { serial: "bystander", sizeMiB: 16, writeLog: join(installDirectory, "bystander.log") },
         ];
   const name = layout === pair ? "install-mirror" : "install";
   await withVm(
-    { name, memoryMiB: 1536, disks, isRebootExit: true, ...liveBoot(image, { document: layout.document }) },
+    {
+      name,
+      memoryMiB: 1536,
+      disks,
+      isRebootExit: true,
+      ...prepareDirectLiveBoot(image, { document: layout.document }),
+    },
     async (vm) => {
       // This line proves success: a failed bootstrap does not reboot, and a kernel panic prints something else.
       await vm.console.expect(/reboot: Restarting system/, INSTALL_TIMEOUT_MS);
       await vm.waitExit(120_000);
     },
   );
-  for (const path of images) await runTool(["qemu-img", "check", "-q", path]);
+  for (const path of images) await runHostTool(["qemu-img", "check", "-q", path]);
 }
 
 function pruneCache(images: string, layout: InstallLayout): void {

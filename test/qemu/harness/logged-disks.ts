@@ -3,9 +3,9 @@
  * them.
  */
 import { join } from "node:path";
-import { createQcow2, runTool } from "./disk.ts";
+import { createQcow2Image, runHostTool } from "./disk.ts";
 import type { TestImage } from "./image.ts";
-import { installedDisk } from "./installed.ts";
+import { getInstalledBaseDisk } from "./installed.ts";
 import type { VmOptions } from "../../../sandbox/qemu/options.ts";
 
 const MIB = 1024 * 1024;
@@ -22,7 +22,7 @@ export interface LoggedDisks {
  * Creates the shared image. The returned `machine` options are for one VM start only, because each start truncates the
  * log.
  */
-export async function logDisks(
+export async function createLoggedDisks(
   image: TestImage,
   directory: string,
   blank: readonly { readonly serial: string; readonly sizeMiB: number }[],
@@ -39,7 +39,11 @@ export async function logDisks(
     offsetBytes += disk.sizeBytes;
     return disk;
   });
-  await createQcow2(path, { backing: await installedDisk(image), backingFormat: "qcow2", sizeMiB: offsetBytes / MIB });
-  await runTool(["qemu-img", "convert", "-q", "-O", "raw", path, base]);
+  await createQcow2Image(path, {
+    backing: await getInstalledBaseDisk(image),
+    backingFormat: "qcow2",
+    sizeMiB: offsetBytes / MIB,
+  });
+  await runHostTool(["qemu-img", "convert", "-q", "-O", "raw", path, base]);
   return { logged: { log, base, disks }, machine: { disks: all, sharedLog: { path, format: "qcow2", log } } };
 }

@@ -3,17 +3,17 @@ import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node
 import { dirname, join } from "node:path";
 import type { Slot } from "../../../boot/bootenv.ts";
 import type { Operation } from "../../../state/model.ts";
-import { sha256 } from "./disk.ts";
-import { imageFacts, type TestImage, testImage } from "./image.ts";
-import { logDisks, type LoggedDisks } from "./logged-disks.ts";
-import { openOperator } from "../../../sandbox/qemu/node.ts";
-import { openNodeOn } from "./one-node.ts";
-import { buildRelease, NEXT } from "./releases.ts";
-import { DATA_DISKS, SYSCTLS, upgradedNode } from "./upgraded-node.ts";
-import { loggedSoFar } from "./write-log.ts";
+import { hashDiskImage } from "./disk.ts";
+import { readTestImageMetadata, type TestImage, getTestImage } from "./image.ts";
+import { createLoggedDisks, type LoggedDisks } from "./logged-disks.ts";
+import { openTestOperator } from "../../../sandbox/qemu/node.ts";
+import { openVmNodeOnDisks } from "./one-node.ts";
+import { buildTestRelease, NEXT_RELEASE_EDITS } from "./releases.ts";
+import { UPGRADE_DATA_DISKS, SYSCTL_FILE_PATH, wrapUpgradeTestNode } from "./upgraded-node.ts";
+import { countLoggedEntries } from "./write-log.ts";
 
 /** The build artifacts of a release, and the sysctl file that this release renders. */
-export interface Built {
+export interface BuiltReleaseInfo {
   readonly version: string;
   readonly rootHash: string;
   readonly hashOffsetBytes: number;
@@ -26,7 +26,7 @@ export interface LoggedUpgrade extends LoggedDisks {
   /** The index of the upgrade's first log entry. Earlier entries belong to the first boot. */
   readonly beganAt: number;
   /** The release in each slot. The upgrade goes from A to B. */
-  readonly slots: Readonly<Record<Slot, Built>>;
+  readonly slots: Readonly<Record<Slot, BuiltReleaseInfo>>;
   readonly belongings: object;
   /** The path of a copy of the operator's store, and the node's port in that store. */
   readonly store: string;
@@ -37,7 +37,7 @@ export interface LoggedUpgrade extends LoggedDisks {
  * Records an upgrade in `directory`, or reuses the recording that is already there, because no two upgrades produce the
  * same writes.
  */
-export async function loggedUpgrade(directory: string): Promise<LoggedUpgrade> {
+export async function loadOrRecordUpgrade(directory: string): Promise<LoggedUpgrade> {
   const path = join(directory, "upgrade.json");
   mkdirSync(directory, { recursive: true });
   if (!existsSync(path)) writeFileSync(path, JSON.stringify(await recordUpgrade(directory)));
@@ -45,20 +45,23 @@ export async function loggedUpgrade(directory: string): Promise<LoggedUpgrade> {
 }
 
 async function recordUpgrade(directory: string): Promise<LoggedUpgrade> {
-  const image = await testImage();
-  const { logged, machine } = await logDisks(image, directory, DATA_DISKS);
-  const { node, start, run, cctl, belongings, told } = upgradedNode(
-    await openNodeOn({ name: "upgrade-log", ...machine }, await openOperator()),
+  const image = await getTestImage();
+  const { logged, machine } = await createLoggedDisks(image, directory, UPGRADE_DATA_DISKS);
+  const { node, start, run, cctl, belongings, told } = wrapUpgradeTestNode(
+    await openVmNodeOnDisks({ name: "upgrade-log", ...machine }, await openTestOperator()),
   );
   try {
-    const [next] = await Promise.all([buildRelease(directory, "0.4.0-dev", { edits: NEXT }), start()]);
+    const [next] = await Promise.all([
+      buildTestRelease(directory, "0.4.0-dev", { edits: NEXT_RELEASE_EDITS }),
+      start(),
+    ]);
     const before = await belongings();
-    const A = describeRelease(image, await run(`cat ${SYSCTLS} && sync`));
-    const [beganAt, startedMs] = [loggedSoFar(logged.log), performance.now()];
+    const A = describeRelease(image, await run(`cat ${SYSCTL_FILE_PATH} && sync`));
+    const [beganAt, startedMs] = [countLoggedEntries(logged.log), performance.now()];
     const upgraded = await cctl("upgrade", next.path, "--yes");
     if (upgraded.exitCode !== 0) throw new Error(await told(upgraded));
     printTimings(performance.now() - startedMs, await node.operations());
-    const B = describeRelease({ pxe: join(dirname(next.path), "pxe") }, await run(`cat ${SYSCTLS} && sync`));
+    const B = describeRelease({ pxe: join(dirname(next.path), "pxe") }, await run(`cat ${SYSCTL_FILE_PATH} && sync`));
     const store = join(directory, "store");
     cpSync(join(node.operator.directory, "store"), store, { recursive: true });
     return { ...logged, beganAt, slots: { A, B }, belongings: before, store, port: node.port };
@@ -67,9 +70,11 @@ async function recordUpgrade(directory: string): Promise<LoggedUpgrade> {
   }
 }
 
-function describeRelease(image: Pick<TestImage, "pxe">, sysctls: string): Built {
-  const { version, rootHash, hashOffsetBytes } = imageFacts(image);
-  const bootFiles = Object.fromEntries(["vmlinuz", "initrd"].map((name) => [name, sha256(join(image.pxe, name))]));
+function describeRelease(image: Pick<TestImage, "pxe">, sysctls: string): BuiltReleaseInfo {
+  const { version, rootHash, hashOffsetBytes } = readTestImageMetadata(image);
+  const bootFiles = Object.fromEntries(
+    ["vmlinuz", "initrd"].map((name) => [name, hashDiskImage(join(image.pxe, name))]),
+  );
   return { version, rootHash, hashOffsetBytes, bootFiles, sysctls };
 }
 

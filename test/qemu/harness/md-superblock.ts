@@ -2,7 +2,7 @@
  * Builds the version 1 superblock of an md member (`struct mdp_superblock_1` in linux/raid/md_p.h), without I/O. The
  * build host's kernel may lack md, so tests cannot create foreign arrays with mdadm.
  */
-export interface MdMember {
+export interface MdSuperblockOptions {
   /** `host:name`, at most 32 bytes. */
   readonly name: string;
   readonly level: number;
@@ -27,13 +27,16 @@ const CLEAN = 0xffffffffffffffffn;
 const MAX_DEV = 128;
 
 /** Returns the superblock's offset in bytes from the start of the device. */
-export function mdSuperblockOffset({ version, deviceBytes }: Pick<MdMember, "version" | "deviceBytes">): number {
+export function mdSuperblockOffset({
+  version,
+  deviceBytes,
+}: Pick<MdSuperblockOptions, "version" | "deviceBytes">): number {
   if (version === "1.1") return 0;
   return version === "1.0" ? Math.floor((Math.floor(deviceBytes / 512) - 16) / 8) * 4096 : 4096;
 }
 
 /** Returns the superblock bytes to write at `mdSuperblockOffset`. */
-export function mdSuperblock(member: MdMember): Buffer {
+export function buildMdSuperblock(member: MdSuperblockOptions): Buffer {
   const block = Buffer.alloc(256 + MAX_DEV * 2);
   const sectors = BigInt(Math.floor(member.deviceBytes / 512));
   const isStriped = member.level === 0 || member.level >= 4;
@@ -68,12 +71,12 @@ export function mdSuperblock(member: MdMember): Buffer {
   block.writeUInt32LE(MAX_DEV, 220);
   for (let slot = 0; slot < MAX_DEV; slot += 1)
     block.writeUInt16LE(slot < member.members ? slot : 0xffff, 256 + slot * 2);
-  block.writeUInt32LE(checksum(block), 216);
+  block.writeUInt32LE(computeMdSuperblockChecksum(block), 216);
   return block;
 }
 
 /** Sums all 32-bit words and folds the carry back in once. The checksum field itself counts as 0. */
-export function checksum(block: Buffer): number {
+export function computeMdSuperblockChecksum(block: Buffer): number {
   let sum = 0n;
   for (let at = 0; at + 4 <= block.length; at += 4) if (at !== 216) sum += BigInt(block.readUInt32LE(at));
   return Number(((sum & 0xffffffffn) + (sum >> 32n)) & 0xffffffffn);

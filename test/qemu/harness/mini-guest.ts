@@ -5,7 +5,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { gzipSync } from "node:zlib";
 import { join } from "node:path";
-import { cpio, type CpioEntry } from "./cpio.ts";
+import { buildCpioArchive, type CpioEntry } from "./cpio.ts";
 
 export interface MiniGuest {
   readonly path: string;
@@ -34,7 +34,7 @@ echo "mini guest ready"
 exec setsid sh -c 'exec </dev/ttyS0 >/dev/ttyS0 2>&1; while read -r line; do echo "you said $line"; done; sleep 99999'
 `;
 
-export async function miniGuest(): Promise<MiniGuest> {
+export async function getMiniGuest(): Promise<MiniGuest> {
   const guest = {
     path: join(CACHE, "vmlinuz"),
     initrd: join(CACHE, "initrd"),
@@ -83,7 +83,7 @@ async function build(guest: MiniGuest): Promise<void> {
   mkdirSync(CACHE, { recursive: true });
   renameSync(join(boot, image), guest.path);
   // The initrd is written last and by rename, because its presence marks the guest as complete.
-  writeFileSync(`${guest.initrd}.new`, gzipSync(cpio(entries)));
+  writeFileSync(`${guest.initrd}.new`, gzipSync(buildCpioArchive(entries)));
   renameSync(`${guest.initrd}.new`, guest.initrd);
   rmSync(work, { recursive: true, force: true });
 }

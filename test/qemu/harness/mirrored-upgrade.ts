@@ -1,25 +1,25 @@
 /** Tests an upgrade to the next Kubernetes minor version, which cannot be rolled back, on a mirrored system. */
 import { expect } from "bun:test";
 import { join } from "node:path";
-import { testImage } from "./image.ts";
-import { installedPair } from "./installed.ts";
-import { openOperator } from "../../../sandbox/qemu/node.ts";
-import { openNodeOn } from "./one-node.ts";
-import { buildRelease, NEXT, NEXT_K0S } from "./releases.ts";
-import { dataDisks, SLOW_MS, upgradedNode } from "./upgraded-node.ts";
+import { getTestImage } from "./image.ts";
+import { createMirroredSystemOverlays } from "./installed.ts";
+import { openTestOperator } from "../../../sandbox/qemu/node.ts";
+import { openVmNodeOnDisks } from "./one-node.ts";
+import { buildTestRelease, NEXT_RELEASE_EDITS, NEXT_K0S_MINOR_EDITS } from "./releases.ts";
+import { createUpgradeDataDisks, UPGRADE_TIMEOUT_MS, wrapUpgradeTestNode } from "./upgraded-node.ts";
 import { withVm } from "../../../sandbox/qemu/vm.ts";
 
-export async function mirroredToNextMinor(directory: string): Promise<void> {
+export async function expectMirroredMinorUpgrade(directory: string): Promise<void> {
   const name = "upgrade-mirrored";
   const nodeDirectory = join(directory, name);
-  const [first, second] = await installedPair(await testImage(), nodeDirectory);
-  const data = await dataDisks(nodeDirectory);
-  const { node, start, cctl, status, belongings, told } = upgradedNode(
-    await openNodeOn({ name, disks: [first, second, ...data] }, await openOperator()),
+  const [first, second] = await createMirroredSystemOverlays(await getTestImage(), nodeDirectory);
+  const data = await createUpgradeDataDisks(nodeDirectory);
+  const { node, start, cctl, status, belongings, told } = wrapUpgradeTestNode(
+    await openVmNodeOnDisks({ name, disks: [first, second, ...data] }, await openTestOperator()),
   );
   try {
     const [next] = await Promise.all([
-      buildRelease(nodeDirectory, "0.5.0-dev", { edits: [...NEXT, ...NEXT_K0S] }),
+      buildTestRelease(nodeDirectory, "0.5.0-dev", { edits: [...NEXT_RELEASE_EDITS, ...NEXT_K0S_MINOR_EDITS] }),
       start(),
     ]);
     const before = await belongings();
@@ -30,7 +30,7 @@ export async function mirroredToNextMinor(directory: string): Promise<void> {
       running: { k0sVersion: next.release.k0sVersion },
       backup: { version: "0.1.0-dev" },
     });
-    await node.operator.must(["backup", "fetch", "node1", "--file", "before.age"], SLOW_MS);
+    await node.operator.must(["backup", "fetch", "node1", "--file", "before.age"], UPGRADE_TIMEOUT_MS);
     expect(await node.operator.must(["backup", "check", "before.age"])).toContain("v1.36.");
     const rollback = await cctl("rollback", "--yes");
     expect([rollback.exitCode, rollback.stderr]).toEqual([
@@ -41,7 +41,9 @@ export async function mirroredToNextMinor(directory: string): Promise<void> {
     await node.close();
   }
   await withVm({ name: `${name}-second`, disks: [second, ...data], shell: false }, async (vm) => {
-    const [, slot] = await vm.console.expect(/phase: [a-z -]+\(slot (.)\)/, SLOW_MS, { unless: /not booting/ });
+    const [, slot] = await vm.console.expect(/phase: [a-z -]+\(slot (.)\)/, UPGRADE_TIMEOUT_MS, {
+      unless: /not booting/,
+    });
     expect(slot).toBe("B");
   });
 }

@@ -8,25 +8,25 @@ import type { NodeAnswer } from "../../../api/wire.ts";
 import type { Operation } from "../../../state/model.ts";
 import { until } from "../../../sandbox/until.ts";
 import type { TestImage } from "./image.ts";
-import { synchronizeClock } from "./inside.ts";
-import { installedSystem } from "./installed.ts";
-import { openOperator, type Operator } from "../../../sandbox/qemu/node.ts";
+import { markClockSynchronized } from "./inside.ts";
+import { createSystemDiskOverlay } from "./installed.ts";
+import { openTestOperator, type TestOperator } from "../../../sandbox/qemu/node.ts";
 import type { VmOptions } from "../../../sandbox/qemu/options.ts";
-import type { Serial } from "../../../sandbox/qemu/serial.ts";
-import type { Shell } from "../../../sandbox/qemu/shell.ts";
-import { freePort, startVm, type Vm } from "../../../sandbox/qemu/vm.ts";
+import type { SerialConsole } from "../../../sandbox/qemu/serial.ts";
+import type { GuestShell } from "../../../sandbox/qemu/shell.ts";
+import { findFreePort, startVm, type Vm } from "../../../sandbox/qemu/vm.ts";
 
 const BOOT_TIMEOUT_MS = 600_000;
 const IN_SERVICE_LIMIT_MS = 900_000;
 const POLL_TIMEOUT_MS = 600_000;
 
-export interface OneNode {
-  readonly operator: Operator;
+export interface SingleVmNode {
+  readonly operator: TestOperator;
   /** The host port of the node's API. It stays the same across starts, because cctl identifies the node by it. */
   readonly port: number;
   /** The root shell. Accessing it throws while the node is powered off. */
-  readonly shell: Shell;
-  readonly console: Serial;
+  readonly shell: GuestShell;
+  readonly console: SerialConsole;
   /** Powers the node on and waits until it is in service. If a document is given, the node is claimed with it first. */
   readonly switchOn: (document?: string) => Promise<NodeAnswer>;
   /** Powers the node on for the first time and claims it. It then waits for a document. */
@@ -47,19 +47,25 @@ export interface OneNode {
 type NodeVmOptions = Pick<VmOptions, "name" | "disks" | "cards" | "sharedLog" | "canWatchdogReset">;
 
 /** Creates a node that is powered off. `disks` are attached in addition to the system disk. */
-export async function openOneNode(image: TestImage, { disks = [], ...options }: NodeVmOptions): Promise<OneNode> {
-  const operator = await openOperator();
-  return openNodeOn({ ...options, disks: [await installedSystem(image, operator.directory), ...disks] }, operator);
+export async function openSingleVmNode(
+  image: TestImage,
+  { disks = [], ...options }: NodeVmOptions,
+): Promise<SingleVmNode> {
+  const operator = await openTestOperator();
+  return openVmNodeOnDisks(
+    { ...options, disks: [await createSystemDiskOverlay(image, operator.directory), ...disks] },
+    operator,
+  );
 }
 
 /** Creates a powered-off node from disks that already hold a system. Closing it also disposes of the operator. */
-export async function openNodeOn(options: NodeVmOptions, operator: Operator): Promise<OneNode> {
+export async function openVmNodeOnDisks(options: NodeVmOptions, operator: TestOperator): Promise<SingleVmNode> {
   const { name } = options;
   const machine = {
     ...options,
     memoryMiB: 1536,
     forwards: [7443],
-    hostPorts: { 7443: await freePort() },
+    hostPorts: { 7443: await findFreePort() },
   };
   let running: Vm | undefined;
   const vm = (): Vm => {
@@ -71,7 +77,7 @@ export async function openNodeOn(options: NodeVmOptions, operator: Operator): Pr
     // Nothing may be sent to the shell's port before the console is up, because GRUB would read it.
     if (isClaiming) await operator.enroll(running, "node1", BOOT_TIMEOUT_MS, document);
     await running.shell.waitReady(BOOT_TIMEOUT_MS);
-    await synchronizeClock(running.shell);
+    await markClockSynchronized(running.shell);
   };
   return {
     operator,

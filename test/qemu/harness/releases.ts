@@ -5,25 +5,25 @@
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { RENDER_VERSION } from "../../../apply/render-version.ts";
-import type { Manifest, Release } from "../../../lib/bundle/model.ts";
-import { encodeManifest } from "../../../lib/bundle/parse.ts";
-import { bareDocumentSchema } from "../../../config/json-schema.ts";
-import { buildTime } from "../../../iso/build.ts";
-import { developmentSigner, type Signer } from "../../../iso/build/signing.ts";
+import type { BundleManifest, Release } from "../../../lib/bundle/model.ts";
+import { encodeBundleManifest } from "../../../lib/bundle/parse.ts";
+import { minimalDocumentJsonSchema } from "../../../config/json-schema.ts";
+import { getBuildEpochSeconds } from "../../../iso/build.ts";
+import { ensureDevelopmentSigner, type BundleSigner } from "../../../iso/build/signing.ts";
 import { MIGRATIONS } from "../../../state/migrations/list.ts";
 import { seededBytes } from "../../support/seed.ts";
-import { runTool } from "./disk.ts";
+import { runHostTool } from "./disk.ts";
 
 const repository = join(import.meta.dir, "../../..");
 
-export interface Changes {
+export interface TestReleaseChanges {
   /** Source edits, each as a file, the text to find, and its replacement. */
   readonly edits?: readonly (readonly [string, string, string])[];
   /** Files to add to the image, by path. Those that start with `#!` are made executable. */
   readonly files?: Readonly<Record<string, string>>;
 }
 
-export interface Bundle {
+export interface TestReleaseBundle {
   readonly path: string;
   readonly release: Release;
 }
@@ -34,7 +34,7 @@ const NEXT_TABLE = "CREATE TABLE of_the_next_release (n INTEGER) STRICT";
  * Returns a source edit that adds the next release's migration, followed by `extraSql`. That migration always comes
  * first because a node that failed a trial has kept its number.
  */
-export function withMigrations(...extraSql: readonly string[]): readonly [string, string, string] {
+export function buildMigrationsEdit(...extraSql: readonly string[]): readonly [string, string, string] {
   const added = [NEXT_TABLE, ...extraSql].map((sql, at) => ({
     ...MIGRATIONS[0],
     number: MIGRATIONS.length + at + 1,
@@ -44,22 +44,26 @@ export function withMigrations(...extraSql: readonly string[]): readonly [string
   return ["state/migrate.ts", `${parameter} MIGRATIONS`, `${parameter} [...MIGRATIONS, ...${JSON.stringify(added)}]`];
 }
 
-export const NEXT_RENDERER = "Rendered by the next release";
+export const NEXT_RELEASE_MARKER = "Rendered by the next release";
 
 /** Source edits for a release that renders the `node.sysctls` file differently and adds a database migration. */
-export const NEXT = [
-  ["provision/parts/sysctls.ts", "Written by corium", NEXT_RENDERER],
+export const NEXT_RELEASE_EDITS = [
+  ["provision/parts/sysctls.ts", "Written by corium", NEXT_RELEASE_MARKER],
   ["apply/render-version.ts", `= ${RENDER_VERSION};`, `= ${RENDER_VERSION + 1};`],
-  withMigrations(),
+  buildMigrationsEdit(),
 ] as const;
 
 /** Source edits for a release whose simulator reports the next minor version of k0s. */
-export const NEXT_K0S = [
+export const NEXT_K0S_MINOR_EDITS = [
   ["k0s/k0s.lock.json", "v1.36.", "v1.37."],
   ["test/qemu/k0s-sim/simulator.ts", "v1.36.", "v1.37."],
 ] as const;
 
-export async function buildRelease(directory: string, version: string, changes: Changes): Promise<Bundle> {
+export async function buildTestRelease(
+  directory: string,
+  version: string,
+  changes: TestReleaseChanges,
+): Promise<TestReleaseBundle> {
   const [source, added, out] = ["source", "added", "out"].map((name) => join(directory, version, name)) as [
     string,
     string,
@@ -82,9 +86,9 @@ export async function buildRelease(directory: string, version: string, changes: 
     writeFileSync(join(added, path), text, { mode: text.startsWith("#!") ? 0o755 : 0o644 });
   }
   const options = ["--k0s", "sim", "--dev-shell", "--version", version, "--add", added, "--out", out];
-  await runTool([
+  await runHostTool([
     "env",
-    `SOURCE_DATE_EPOCH=${buildTime()}`,
+    `SOURCE_DATE_EPOCH=${getBuildEpochSeconds()}`,
     process.execPath,
     join(source, "iso/build.ts"),
     ...options,
@@ -99,19 +103,19 @@ export async function buildRelease(directory: string, version: string, changes: 
  * Builds a signed bundle with the given manifest and almost no content. That is enough to test refusals that happen
  * before the slot is written.
  */
-export async function hollowBundle(
+export async function buildStubBundle(
   path: string,
-  { release, documentSchema = bareDocumentSchema() }: Pick<Manifest, "release"> & Partial<Manifest>,
-  signer: Signer = developmentSigner(join(repository, "out/signing")),
+  { release, documentSchema = minimalDocumentJsonSchema() }: Pick<BundleManifest, "release"> & Partial<BundleManifest>,
+  signer: BundleSigner = ensureDevelopmentSigner(join(repository, "out/signing")),
 ): Promise<string> {
   const content = `${path}.content`;
   mkdirSync(content);
   writeFileSync(join(content, "root.img"), seededBytes(32_768));
   writeFileSync(
     join(content, "manifest.raucm"),
-    `[update]\ncompatible=${release.compatible}\nbuild=${encodeManifest({ release, documentSchema })}\n` +
+    `[update]\ncompatible=${release.compatible}\nbuild=${encodeBundleManifest({ release, documentSchema })}\n` +
       "[bundle]\nformat=verity\n[image.rootfs]\nfilename=root.img\n",
   );
-  await runTool(["rauc", "bundle", `--cert=${signer.certificate}`, `--key=${signer.key}`, content, path]);
+  await runHostTool(["rauc", "bundle", `--cert=${signer.certificate}`, `--key=${signer.key}`, content, path]);
   return path;
 }

@@ -4,17 +4,24 @@
  */
 import { spawnSync } from "node:child_process";
 import { closeSync, ftruncateSync, openSync, readSync, writeSync } from "node:fs";
-import { type Cut, durableCount, type LogEntry, seeded, survivors, type WriteLog } from "./write-log.ts";
+import {
+  type PowerLossPoint,
+  countDurableEntries,
+  type WriteLogEntry,
+  createSeededFloatGenerator,
+  selectSurvivingWrites,
+  type WriteLog,
+} from "./write-log.ts";
 
 const PAGE_BYTES = 4096;
 const CHUNK_BYTES = 4 * 1024 * 1024;
 const ZEROS = new Uint8Array(PAGE_BYTES);
 
 /** A read-only view of a disk or of a byte range in it. */
-export interface View {
+export interface DiskImageView {
   readonly sizeBytes: number;
   readonly read: (offset: number, length: number) => Buffer;
-  part(offset: number, sizeBytes: number): View;
+  part(offset: number, sizeBytes: number): DiskImageView;
   /** Returns a hash of the content, comparable between views of the same log. */
   fingerprint(): string;
   /**
@@ -54,11 +61,11 @@ export class ReplayedImage {
   }
 
   /** Moves to the state after this power loss, which must not be earlier in the log than the previous one. */
-  cutAt(cut: Cut): void {
-    const durable = durableCount(this.#log, cut);
+  cutAt(cut: PowerLossPoint): void {
+    const durable = countDurableEntries(this.#log, cut);
     if (durable < this.#applied) throw new Error("cuts go forward only");
     this.#settle(durable);
-    for (const { entry, keptSectors } of survivors(this.#log, cut, durable))
+    for (const { entry, keptSectors } of selectSurvivingWrites(this.#log, cut, durable))
       this.#apply(entry, keptSectors, this.#overlay);
   }
 
@@ -73,7 +80,7 @@ export class ReplayedImage {
     this.#applied = count;
   }
 
-  #apply(entry: LogEntry, sectors: number, into: Map<number, Uint8Array>): void {
+  #apply(entry: WriteLogEntry, sectors: number, into: Map<number, Uint8Array>): void {
     const start = entry.sector * this.#log.sectorBytes;
     const end = start + sectors * this.#log.sectorBytes;
     for (let at = start; at < end;) {
@@ -98,7 +105,7 @@ export class ReplayedImage {
     return found ?? ZEROS;
   }
 
-  view(start: number, sizeBytes: number): View {
+  view(start: number, sizeBytes: number): DiskImageView {
     return {
       sizeBytes,
       fingerprint: () => {
@@ -152,11 +159,11 @@ export class ReplayedImage {
  * end of the log. They are sorted and reproducible from the seed. Two points at the same position differ in which
  * unflushed writes survive.
  */
-export function chooseCuts(
+export function choosePowerLossPoints(
   log: WriteLog,
-  options: { readonly count: number; readonly seed: number; readonly isCritical?: (entry: LogEntry) => boolean },
-): readonly Cut[] {
-  const random = seeded(options.seed);
+  options: { readonly count: number; readonly seed: number; readonly isCritical?: (entry: WriteLogEntry) => boolean },
+): readonly PowerLossPoint[] {
+  const random = createSeededFloatGenerator(options.seed);
   const critical = log.entries.flatMap((entry, index) =>
     options.isCritical?.(entry) === true ? [index, index + 1] : [],
   );
@@ -171,7 +178,7 @@ export function chooseCuts(
  * Returns a predicate for writes to either GPT copy of the log's first disk. Power losses must be tested around these
  * writes.
  */
-export const isTableWrite =
+export const createGptWritePredicate =
   (sizeBytes: number) =>
-  ({ isDiscard, sector, sectors }: LogEntry): boolean =>
+  ({ isDiscard, sector, sectors }: WriteLogEntry): boolean =>
     !isDiscard && sectors > 0 && (sector < 34 || (sector * 512 < sizeBytes && sector * 512 >= sizeBytes - 34 * 512));

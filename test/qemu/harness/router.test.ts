@@ -1,8 +1,8 @@
 import { createSocket } from "node:dgram";
 import { expect, test } from "bun:test";
-import { GROUP } from "../../../sandbox/qemu/argv.ts";
-import { forward, openRouter, readIpv4 } from "./router.ts";
-import { freePort } from "../../../sandbox/qemu/vm.ts";
+import { LAN_MULTICAST_GROUP } from "../../../sandbox/qemu/argv.ts";
+import { rewriteUdpFrame, openSiteRouter, parseIpv4Frame } from "./router.ts";
+import { findFreePort } from "../../../sandbox/qemu/vm.ts";
 
 const NEAR = { address: "192.168.77.11", mac: "52:54:00:20:00:11" };
 const FAR = { address: "10.88.0.14", mac: "52:54:00:20:00:14" };
@@ -38,11 +38,11 @@ function sumHeader(header: Buffer): number {
 }
 
 test("a forwarded packet has the new source, a decremented TTL and a valid checksum", () => {
-  const next = forward(buildUdpFrame(FAR.address, NEAR.address, [51820, 51820], "52:54:00:ff:fe:02", FAR.mac), {
+  const next = rewriteUdpFrame(buildUdpFrame(FAR.address, NEAR.address, [51820, 51820], "52:54:00:ff:fe:02", FAR.mac), {
     source: { address: CARRIER, port: 40_001 },
     macs: { from: "52:54:00:ff:fe:01", to: NEAR.mac },
   });
-  expect(readIpv4(next)).toMatchObject({ source: CARRIER, target: NEAR.address, protocol: 17 });
+  expect(parseIpv4Frame(next)).toMatchObject({ source: CARRIER, target: NEAR.address, protocol: 17 });
   expect([next[22], next.readUInt16BE(34), sumHeader(next.subarray(14, 34))]).toEqual([63, 40_001, 0xffff]);
 });
 
@@ -54,13 +54,13 @@ async function openHost(lanPort: number, { address, mac }: typeof NEAR) {
     if (frame.subarray(0, 6).equals(macBytes(mac))) frames.push(frame);
   });
   await new Promise<void>((resolve) => {
-    socket.bind(lanPort, GROUP, () => {
-      socket.addMembership(GROUP, "127.0.0.1");
+    socket.bind(lanPort, LAN_MULTICAST_GROUP, () => {
+      socket.addMembership(LAN_MULTICAST_GROUP, "127.0.0.1");
       socket.setMulticastInterface("127.0.0.1");
       resolve();
     });
   });
-  const send = (frame: Buffer): void => socket.send(frame, lanPort, GROUP);
+  const send = (frame: Buffer): void => socket.send(frame, lanPort, LAN_MULTICAST_GROUP);
   const announce = Buffer.alloc(60, 0);
   announce.fill(0xff, 0, 6);
   macBytes(mac).copy(announce, 6);
@@ -77,8 +77,8 @@ async function openHost(lanPort: number, { address, mac }: typeof NEAR) {
 }
 
 test("passes only WireGuard, admits only replies to the far site, and forgets its NAT mappings when it moves", async () => {
-  const [nearPort, farPort] = [await freePort(), await freePort()];
-  const router = await openRouter(
+  const [nearPort, farPort] = [await findFreePort(), await findFreePort()];
+  const router = await openSiteRouter(
     { lanPort: nearPort, gateway: "192.168.77.1" },
     { lanPort: farPort, gateway: "10.88.0.1" },
     CARRIER,
@@ -91,13 +91,13 @@ test("passes only WireGuard, admits only replies to the far site, and forgets it
   far.send(buildUdpFrame(FAR.address, NEAR.address, [51820, 6443], gateways.far, FAR.mac));
   far.send(buildUdpFrame(FAR.address, NEAR.address, [51820, 51820], gateways.far, FAR.mac));
   const received = await near.next();
-  expect(readIpv4(received)).toMatchObject({ source: CARRIER, target: NEAR.address });
+  expect(parseIpv4Frame(received)).toMatchObject({ source: CARRIER, target: NEAR.address });
   expect(router.refused.map(({ source, target }) => [source, target])).toEqual([
     [NEAR.address, CARRIER],
     [FAR.address, NEAR.address],
   ]);
   near.send(buildUdpFrame(NEAR.address, CARRIER, [51820, received.readUInt16BE(34)], gateways.near, NEAR.mac));
-  expect(readIpv4(await far.next())).toMatchObject({ source: NEAR.address, target: FAR.address });
+  expect(parseIpv4Frame(await far.next())).toMatchObject({ source: NEAR.address, target: FAR.address });
 
   // After the hub has moved, a peer that contacted its old address hears from it only after contacting the new one.
   const moved = { ...NEAR, address: "192.168.77.21" };
@@ -106,12 +106,12 @@ test("passes only WireGuard, admits only replies to the far site, and forgets it
   expect(far.frames).toEqual([]);
   far.send(buildUdpFrame(FAR.address, moved.address, [51820, 51820], gateways.far, FAR.mac));
   near.send(buildUdpFrame(moved.address, CARRIER, [51820, received.readUInt16BE(34)], gateways.near, NEAR.mac));
-  expect(readIpv4(await far.next())).toMatchObject({ source: moved.address, target: FAR.address });
+  expect(parseIpv4Frame(await far.next())).toMatchObject({ source: moved.address, target: FAR.address });
 
   router.moveFarSite("203.0.113.8");
   near.send(buildUdpFrame(NEAR.address, CARRIER, [51820, received.readUInt16BE(34)], gateways.near, NEAR.mac));
   far.send(buildUdpFrame(FAR.address, NEAR.address, [51820, 51820], gateways.far, FAR.mac));
-  expect(readIpv4(await near.next())).toMatchObject({ source: "203.0.113.8" });
+  expect(parseIpv4Frame(await near.next())).toMatchObject({ source: "203.0.113.8" });
   expect(far.frames).toEqual([]);
 
   router.clear();

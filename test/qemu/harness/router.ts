@@ -3,30 +3,30 @@
  * behind NAT, so its packets come from a carrier address and only hosts that it has contacted can reach it.
  */
 import type { Socket } from "node:dgram";
-import { GROUP } from "../../../sandbox/qemu/argv.ts";
+import { LAN_MULTICAST_GROUP } from "../../../sandbox/qemu/argv.ts";
 import {
-  arpFrame,
-  checksum,
+  buildArpFrame,
+  computeIpChecksum,
   ETHERTYPE_ARP,
   ETHERTYPE_IPV4,
-  ipBytes,
-  ipOf,
-  joinSegment,
-  macBytes,
-  macOf,
+  encodeIpv4Address,
+  formatIpv4Bytes,
+  joinVmLan,
+  encodeMacAddress,
+  formatMacBytes,
 } from "./frames.ts";
 
 const UDP = 17;
 const WIREGUARD_PORT = 51820;
 const FIRST_PORT = 40_000;
 
-export interface Segment {
+export interface RouterLan {
   readonly lanPort: number;
   /** The address of the site's gateway, such as `192.168.77.1`. */
   readonly gateway: string;
 }
 
-export interface Passed {
+export interface PassedPacket {
   readonly atMs: number;
   /** The source address before NAT. */
   readonly source: string;
@@ -34,7 +34,7 @@ export interface Passed {
   readonly bytes: number;
 }
 
-export interface Refused extends Omit<Passed, "bytes"> {
+export interface RefusedPacket extends Omit<PassedPacket, "bytes"> {
   readonly protocol: number;
 }
 
@@ -45,10 +45,10 @@ interface NatMapping {
   readonly called: Set<string>;
 }
 
-export interface Router {
-  readonly passed: readonly Passed[];
+export interface SiteRouter {
+  readonly passed: readonly PassedPacket[];
   /** Packets that were dropped because they were not WireGuard, or not replies to the far site. */
-  readonly refused: readonly Refused[];
+  readonly refused: readonly RefusedPacket[];
   clear(): void;
   /** Gives the far site a new carrier address and drops its NAT mappings. */
   moveFarSite(address: string): void;
@@ -57,7 +57,7 @@ export interface Router {
   close(): void;
 }
 
-export interface Ipv4 {
+export interface Ipv4Header {
   readonly source: string;
   readonly target: string;
   readonly protocol: number;
@@ -67,19 +67,19 @@ export interface Ipv4 {
 }
 
 /** Parses the IPv4 header in an Ethernet frame. Returns undefined for other frames. */
-export function readIpv4(frame: Buffer): Ipv4 | undefined {
+export function parseIpv4Frame(frame: Buffer): Ipv4Header | undefined {
   if (frame.length < 34 || frame.readUInt16BE(12) !== ETHERTYPE_IPV4) return undefined;
   const packet = frame.subarray(14);
   return {
-    source: ipOf(packet.subarray(12, 16)),
-    target: ipOf(packet.subarray(16, 20)),
+    source: formatIpv4Bytes(packet.subarray(12, 16)),
+    target: formatIpv4Bytes(packet.subarray(16, 20)),
     protocol: packet[9] ?? 0,
     headerBytes: ((packet[0] ?? 0) & 15) * 4,
     bytes: packet.readUInt16BE(2),
   };
 }
 
-export interface Rewrite {
+export interface UdpFrameRewrite {
   readonly source?: { readonly address: string; readonly port: number };
   readonly target?: { readonly address: string; readonly port: number };
   readonly macs: { readonly from: string; readonly to: string };
@@ -89,40 +89,40 @@ export interface Rewrite {
  * Returns a copy of a UDP frame with a decremented TTL and rewritten addresses. The UDP checksum is cleared, which IPv4
  * allows.
  */
-export function forward(frame: Buffer, { source, target, macs }: Rewrite): Buffer {
+export function rewriteUdpFrame(frame: Buffer, { source, target, macs }: UdpFrameRewrite): Buffer {
   const next = Buffer.from(frame);
-  macBytes(macs.to).copy(next, 0);
-  macBytes(macs.from).copy(next, 6);
+  encodeMacAddress(macs.to).copy(next, 0);
+  encodeMacAddress(macs.from).copy(next, 6);
   const packet = next.subarray(14);
-  const { headerBytes } = readIpv4(next) ?? { headerBytes: 20 };
+  const { headerBytes } = parseIpv4Frame(next) ?? { headerBytes: 20 };
   packet.writeUInt8((packet[8] ?? 1) - 1, 8);
   if (source !== undefined) {
-    ipBytes(source.address).copy(packet, 12);
+    encodeIpv4Address(source.address).copy(packet, 12);
     packet.writeUInt16BE(source.port, headerBytes);
   }
   if (target !== undefined) {
-    ipBytes(target.address).copy(packet, 16);
+    encodeIpv4Address(target.address).copy(packet, 16);
     packet.writeUInt16BE(target.port, headerBytes + 2);
   }
   packet.writeUInt16BE(0, headerBytes + 6);
   packet.writeUInt16BE(0, 10);
-  packet.writeUInt16BE(checksum(packet.subarray(0, headerBytes)), 10);
+  packet.writeUInt16BE(computeIpChecksum(packet.subarray(0, headerBytes)), 10);
   return next;
 }
 
 interface Port {
   readonly socket: Socket;
-  readonly segment: Segment;
+  readonly segment: RouterLan;
   readonly mac: string;
   /** Maps IP addresses to MAC addresses. */
   readonly neighbours: Map<string, string>;
 }
 
-const macAt = (frame: Buffer, at: number): string => macOf(frame.subarray(at, at + 6));
+const macAt = (frame: Buffer, at: number): string => formatMacBytes(frame.subarray(at, at + 6));
 
-async function openPort(segment: Segment, mac: string, onFrame: (frame: Buffer, port: Port) => void): Promise<Port> {
+async function openPort(segment: RouterLan, mac: string, onFrame: (frame: Buffer, port: Port) => void): Promise<Port> {
   let port: Port | undefined;
-  const socket = await joinSegment(segment.lanPort, (frame) => {
+  const socket = await joinVmLan(segment.lanPort, (frame) => {
     // The port also receives its own frames.
     if (port === undefined || frame.length < 34 || macAt(frame, 6) === mac) return;
     if (frame.readUInt16BE(12) === ETHERTYPE_ARP) handleArp(port, frame);
@@ -133,35 +133,36 @@ async function openPort(segment: Segment, mac: string, onFrame: (frame: Buffer, 
 }
 
 const send = ({ socket, segment }: Port, frame: Buffer): void => {
-  socket.send(frame, segment.lanPort, GROUP);
+  socket.send(frame, segment.lanPort, LAN_MULTICAST_GROUP);
 };
 
 function handleArp(port: Port, frame: Buffer): void {
   const { segment, mac, neighbours } = port;
-  const sender = { mac: macAt(frame, 22), address: ipOf(frame.subarray(28, 32)) };
+  const sender = { mac: macAt(frame, 22), address: formatIpv4Bytes(frame.subarray(28, 32)) };
   neighbours.set(sender.address, sender.mac);
-  const isRequestForGateway = frame.readUInt16BE(20) === 1 && ipOf(frame.subarray(38, 42)) === segment.gateway;
-  if (isRequestForGateway) send(port, arpFrame(2, { mac, address: segment.gateway }, sender));
+  const isRequestForGateway =
+    frame.readUInt16BE(20) === 1 && formatIpv4Bytes(frame.subarray(38, 42)) === segment.gateway;
+  if (isRequestForGateway) send(port, buildArpFrame(2, { mac, address: segment.gateway }, sender));
 }
 
-export async function openRouter(near: Segment, far: Segment, farAddress: string): Promise<Router> {
-  const passed: Passed[] = [];
-  const refused: Refused[] = [];
+export async function openSiteRouter(near: RouterLan, far: RouterLan, farAddress: string): Promise<SiteRouter> {
+  const passed: PassedPacket[] = [];
+  const refused: RefusedPacket[] = [];
   let [address, limitBytes] = [farAddress, undefined as number | undefined];
   /** Maps each port of the carrier address to the far-site host that uses it. */
   let mappings = new Map<number, NatMapping>();
   let nextPort = FIRST_PORT;
 
-  function deliver(frame: Buffer, out: Port, target: string, rewrite: Omit<Rewrite, "macs">): void {
+  function deliver(frame: Buffer, out: Port, target: string, rewrite: Omit<UdpFrameRewrite, "macs">): void {
     const to = out.neighbours.get(target);
     // The packet is dropped while the neighbor is resolved, as often happens on real routers. The sender will retry.
     if (to === undefined)
-      send(out, arpFrame(1, { mac: out.mac, address: out.segment.gateway }, { mac: "", address: target }));
-    else send(out, forward(frame, { ...rewrite, macs: { from: out.mac, to } }));
+      send(out, buildArpFrame(1, { mac: out.mac, address: out.segment.gateway }, { mac: "", address: target }));
+    else send(out, rewriteUdpFrame(frame, { ...rewrite, macs: { from: out.mac, to } }));
   }
 
   function onFrame(frame: Buffer, port: Port): void {
-    const packet = readIpv4(frame);
+    const packet = parseIpv4Frame(frame);
     if (packet === undefined) return;
     const { source, target, protocol, bytes, headerBytes } = packet;
     const [atMs, at] = [performance.now(), 14 + headerBytes];

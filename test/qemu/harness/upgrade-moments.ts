@@ -4,9 +4,9 @@
  * itself.
  */
 import type { LoggedUpgrade } from "./logged-upgrade.ts";
-import { type Cut, type LogEntry, seeded, type WriteLog } from "./write-log.ts";
+import { type PowerLossPoint, type WriteLogEntry, createSeededFloatGenerator, type WriteLog } from "./write-log.ts";
 
-export interface Moment extends Cut {
+export interface NamedPowerLossPoint extends PowerLossPoint {
   readonly name: string;
 }
 
@@ -33,8 +33,12 @@ const PHASES = [
 ] as const;
 
 /** Returns sixty points in log order: those of the phases, and three around each write of the boot environment. */
-export function chooseMoments({ beganAt }: LoggedUpgrade, { entries }: WriteLog, seed: number): readonly Moment[] {
-  const random = seeded(seed);
+export function chooseUpgradePowerLossPoints(
+  { beganAt }: LoggedUpgrade,
+  { entries }: WriteLog,
+  seed: number,
+): readonly NamedPowerLossPoint[] {
+  const random = createSeededFloatGenerator(seed);
   const writes = entries.flatMap((entry, at) => (at >= beganAt && entry.data.length > 0 ? [{ entry, at }] : []));
   const envWrites = writes.filter(({ entry }) => isEnvWrite(entry)).map(({ at }) => at);
   if (envWrites.length !== ENV_WRITES.length)
@@ -70,13 +74,13 @@ export function chooseMoments({ beganAt }: LoggedUpgrade, { entries }: WriteLog,
     .map(({ name, at }) => ({ name: `${name}, entry ${at}`, at, seed: Math.floor(random() * 2 ** 31) }));
 }
 
-const bytesOf = ({ data }: LogEntry): Buffer => Buffer.from(data.buffer, data.byteOffset, data.length);
+const bytesOf = ({ data }: WriteLogEntry): Buffer => Buffer.from(data.buffer, data.byteOffset, data.length);
 
 /** Matches the second line too, because a slot's `slot.env` has the same first line. */
-const isEnvWrite = (entry: LogEntry): boolean => bytesOf(entry).includes("# GRUB Environment Block\nid=");
+const isEnvWrite = (entry: WriteLogEntry): boolean => bytesOf(entry).includes("# GRUB Environment Block\nid=");
 
 /** Detects the database WAL page that records the step as running. */
-function recordsStepStart(entry: LogEntry, step: string): boolean {
+function recordsStepStart(entry: WriteLogEntry, step: string): boolean {
   const [bytes, row] = [bytesOf(entry), `{"step":{"id":"${step}"`];
   return bytes.includes(row) && new RegExp(`\\${row},"title":"[^"]*","state":"running"`).test(bytes.toString("latin1"));
 }

@@ -3,28 +3,28 @@
  * sysctls.
  */
 import type { UpgradeAnswer } from "../../../api/upgrade.ts";
-import { privateKeyFrom, publicKeyOf } from "../../../wireguard/key.ts";
+import { wireguardPrivateKeyFromBytes, deriveWireguardPublicKey } from "../../../wireguard/key.ts";
 import { seededBytes } from "../../support/seed.ts";
-import { MIRRORED_NODE } from "./documents.ts";
-import { testImage } from "./image.ts";
-import { contentOfFiles } from "./inside.ts";
-import type { Ran } from "../../../sandbox/qemu/node.ts";
-import { type OneNode, openOneNode } from "./one-node.ts";
-import type { DiskOptions } from "../../../sandbox/qemu/options.ts";
+import { MIRRORED_NODE_DOCUMENT } from "./documents.ts";
+import { getTestImage } from "./image.ts";
+import { listManagedFileHashes } from "./inside.ts";
+import type { CctlRunResult } from "../../../sandbox/qemu/node.ts";
+import { type SingleVmNode, openSingleVmNode } from "./one-node.ts";
+import type { VmDiskOptions } from "../../../sandbox/qemu/options.ts";
 import { join } from "node:path";
-import { createQcow2 } from "./disk.ts";
+import { createQcow2Image } from "./disk.ts";
 
-export const SLOW_MS = 1_200_000;
-export const SYSCTLS = "/etc/sysctl.d/90-corium.conf";
-export const DATA_DISKS = ["data-a", "data-b"].map((serial) => ({ serial, sizeMiB: 512 }));
+export const UPGRADE_TIMEOUT_MS = 1_200_000;
+export const SYSCTL_FILE_PATH = "/etc/sysctl.d/90-corium.conf";
+export const UPGRADE_DATA_DISKS = ["data-a", "data-b"].map((serial) => ({ serial, sizeMiB: 512 }));
 
-const newKey = (): string => privateKeyFrom(seededBytes(32));
-const DOCUMENT = `${MIRRORED_NODE.replace("name: node1", "name: node1, sysctls: { vm.swappiness: 7 }")}wireguard:
+const newKey = (): string => wireguardPrivateKeyFromBytes(seededBytes(32));
+const DOCUMENT = `${MIRRORED_NODE_DOCUMENT.replace("name: node1", "name: node1, sysctls: { vm.swappiness: 7 }")}wireguard:
   - name: wg0
     address: 10.9.0.1/24
     listenPort: 51820
     privateKey: "${newKey()}"
-    peers: [{ publicKey: "${publicKeyOf(newKey())}", allowedIPs: [10.9.0.2/32] }]
+    peers: [{ publicKey: "${deriveWireguardPublicKey(newKey())}", allowedIPs: [10.9.0.2/32] }]
 `;
 
 const OBJECT = "{apiVersion: v1, kind: ConfigMap, metadata: {name: shop, namespace: default}, data: {open: daily}}";
@@ -32,46 +32,51 @@ const OBJECT = "{apiVersion: v1, kind: ConfigMap, metadata: {name: shop, namespa
 const JOURNALS =
   "for boot in -1 0; do journalctl -b $boot -n 60 --no-pager -u corium-apid -u 'corium-trial@*' -u 'corium-upgrade*' -u rauc -u k0scontroller; done";
 
-export interface UpgradedNode {
-  readonly node: OneNode;
+export interface UpgradeTestNode {
+  readonly node: SingleVmNode;
   /** Brings the node into service and creates its test data. `extra` is appended to the document. */
   readonly start: (extra?: string) => Promise<void>;
   /** Runs a script as root, first waiting for the shell in case the node has rebooted. */
   readonly run: (script: string) => Promise<string>;
-  readonly cctl: (verb: string, ...extra: readonly string[]) => Promise<Ran>;
+  readonly cctl: (verb: string, ...extra: readonly string[]) => Promise<CctlRunResult>;
   readonly status: () => Promise<UpgradeAnswer>;
   /** Waits until the node is healthy, and returns all the state that an upgrade must not change. */
   readonly belongings: () => Promise<object>;
   /** Returns cctl's output and the node's journals, for use in a failure message. */
-  readonly told: (result: Ran) => Promise<string>;
+  readonly told: (result: CctlRunResult) => Promise<string>;
 }
 
-export async function dataDisks(directory: string): Promise<readonly DiskOptions[]> {
-  const disks = DATA_DISKS.map((disk) => ({ ...disk, path: join(directory, disk.serial), format: "qcow2" as const }));
-  for (const { path, sizeMiB } of disks) await createQcow2(path, { sizeMiB });
+export async function createUpgradeDataDisks(directory: string): Promise<readonly VmDiskOptions[]> {
+  const disks = UPGRADE_DATA_DISKS.map((disk) => ({
+    ...disk,
+    path: join(directory, disk.serial),
+    format: "qcow2" as const,
+  }));
+  for (const { path, sizeMiB } of disks) await createQcow2Image(path, { sizeMiB });
   return disks;
 }
 
-export const openUpgradedNode = async (
+export const openUpgradeTestNode = async (
   name: string,
   directory: string,
-  extra: readonly DiskOptions[] = [],
-): Promise<UpgradedNode> =>
-  upgradedNode(
-    await openOneNode(await testImage(), {
+  extra: readonly VmDiskOptions[] = [],
+): Promise<UpgradeTestNode> =>
+  wrapUpgradeTestNode(
+    await openSingleVmNode(await getTestImage(), {
       name,
-      disks: [...(await dataDisks(directory)), ...extra],
+      disks: [...(await createUpgradeDataDisks(directory)), ...extra],
       canWatchdogReset: true,
     }),
   );
 
 /** Adds the upgrade test functions to a node, which must have the `UPGRADE_DATA_DISKS`. */
-export function upgradedNode(node: OneNode): UpgradedNode {
+export function wrapUpgradeTestNode(node: SingleVmNode): UpgradeTestNode {
   const run = async (script: string): Promise<string> => {
-    await node.shell.waitReady(SLOW_MS);
-    return node.shell.must(script, SLOW_MS);
+    await node.shell.waitReady(UPGRADE_TIMEOUT_MS);
+    return node.shell.must(script, UPGRADE_TIMEOUT_MS);
   };
-  const cctl: UpgradedNode["cctl"] = (verb, ...extra) => node.operator.cctl([verb, "node1", ...extra], SLOW_MS);
+  const cctl: UpgradeTestNode["cctl"] = (verb, ...extra) =>
+    node.operator.cctl([verb, "node1", ...extra], UPGRADE_TIMEOUT_MS);
   const healthy = () =>
     node.until("a healthy node", async () => {
       const found = await node.operator.status("node1");
@@ -100,7 +105,7 @@ export function upgradedNode(node: OneNode): UpgradedNode {
         inside: await run(
           "k0s kubectl get configmap shop -n default -o 'jsonpath={.metadata.uid}'; cat /var/lib/k0s/data /proc/sys/vm/swappiness",
         ),
-        files: (await contentOfFiles(node.shell)).split("\n").filter((line) => !line.endsWith(SYSCTLS)),
+        files: (await listManagedFileHashes(node.shell)).split("\n").filter((line) => !line.endsWith(SYSCTL_FILE_PATH)),
       };
     },
     told: async ({ stdout, stderr }) => `${stdout}${stderr}\n${await run(`${JOURNALS}; true`)}`,

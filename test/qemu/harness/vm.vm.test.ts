@@ -3,15 +3,15 @@ import { afterAll, expect, spyOn, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { createQcow2, createRaw, sha256 } from "./disk.ts";
-import { startServer } from "./http.ts";
+import { createQcow2Image, createRawImage, hashDiskImage } from "./disk.ts";
+import { startTestHttpServer } from "./http.ts";
 import { HOST_ADDRESS } from "../../../sandbox/qemu/options.ts";
-import { miniGuest } from "./mini-guest.ts";
-import { EMULATOR_FLAW_SAID } from "../../../sandbox/qemu/serial.ts";
+import { getMiniGuest } from "./mini-guest.ts";
+import { EMULATOR_FAULT_MESSAGE } from "../../../sandbox/qemu/serial.ts";
 import { withVm } from "../../../sandbox/qemu/vm.ts";
-import { readWriteLog, replay, survivors } from "./write-log.ts";
+import { readWriteLog, replayWrites, selectSurvivingWrites } from "./write-log.ts";
 
-const mini = await miniGuest();
+const mini = await getMiniGuest();
 const directory = mkdtempSync(join(tmpdir(), "corium-vm-test-"));
 afterAll(() => {
   rmSync(directory, { recursive: true });
@@ -101,7 +101,7 @@ test("reports a QEMU crash as an emulator fault", async () => {
       await expect(waiting).rejects.toThrow("the machine is gone");
       await vm.waitExit(20_000);
     });
-    expect(stderrSpy.mock.calls.join("")).toContain(EMULATOR_FLAW_SAID);
+    expect(stderrSpy.mock.calls.join("")).toContain(EMULATOR_FAULT_MESSAGE);
   } finally {
     stderrSpy.mockRestore();
   }
@@ -110,7 +110,7 @@ test("reports a QEMU crash as an emulator fault", async () => {
 test.each(["bios", "ovmf"] as const)(
   "an empty machine boots over the network (%s)",
   async (firmware) => {
-    const server = startServer({ directory: dirname(mini.path) });
+    const server = startTestHttpServer({ directory: dirname(mini.path) });
     const base = `http://${HOST_ADDRESS}:${server.port}`;
     const script = `#!ipxe\nkernel ${base}/vmlinuz initrd=initrd ${mini.append}\ninitrd ${base}/initrd\nboot\n`;
     writeFileSync(join(directory, "boot.ipxe"), script);
@@ -152,7 +152,7 @@ test("two VMs reach each other on a private LAN until the link goes down", async
 }, 180_000);
 
 test("replaying a whole write log reproduces the disk byte for byte", async () => {
-  const disk = createRaw(join(directory, "logged.raw"), 16);
+  const disk = createRawImage(join(directory, "logged.raw"), 16);
   const writeLog = join(directory, "writes.log");
   await withVm(
     { name: "harness-log", kernel: mini, memoryMiB: 384, disks: [{ serial: "LOGGED", path: disk, writeLog }] },
@@ -166,15 +166,15 @@ test("replaying a whole write log reproduces the disk byte for byte", async () =
     },
   );
   const log = readWriteLog(writeLog);
-  const copy = createRaw(join(directory, "replayed.raw"), 16);
-  replay(log, survivors(log, { at: log.entries.length, seed: 1 }), copy);
+  const copy = createRawImage(join(directory, "replayed.raw"), 16);
+  replayWrites(log, selectSurvivingWrites(log, { at: log.entries.length, seed: 1 }), copy);
   expect(log.entries.length).toBeGreaterThan(3);
-  expect(sha256(copy)).toBe(sha256(disk));
-  expect(sha256(disk)).not.toBe(sha256(createRaw(join(directory, "empty.raw"), 16)));
+  expect(hashDiskImage(copy)).toBe(hashDiskImage(disk));
+  expect(hashDiskImage(disk)).not.toBe(hashDiskImage(createRawImage(join(directory, "empty.raw"), 16)));
 }, 120_000);
 
 test("loading a snapshot restores the running VM's state", async () => {
-  const path = await createQcow2(join(directory, "snap.qcow2"), { sizeMiB: 64 });
+  const path = await createQcow2Image(join(directory, "snap.qcow2"), { sizeMiB: 64 });
   const disks = [{ serial: "SNAP", path, format: "qcow2" as const }];
   await withVm({ name: "harness-snapshot", kernel: mini, memoryMiB: 384, disks }, async (vm) => {
     await vm.console.expect(/mini guest ready/, 60_000);

@@ -1,28 +1,28 @@
 import { expect, test } from "bun:test";
-import { arpRequest, openWire, readClaim } from "./wire.ts";
-import { freePort } from "../../../sandbox/qemu/vm.ts";
+import { buildArpProbeRequest, openArpMonitor, parseArpClaim } from "./wire.ts";
+import { findFreePort } from "../../../sandbox/qemu/vm.ts";
 
-const GRATUITOUS = arpRequest("192.168.77.100", "192.168.77.100");
+const GRATUITOUS = buildArpProbeRequest("192.168.77.100", "192.168.77.100");
 
 test("an ARP reply and a gratuitous ARP claim an address, and a request does not", () => {
-  const request = arpRequest("192.168.77.100", "192.168.77.250");
-  expect(readClaim(request)).toBeUndefined();
+  const request = buildArpProbeRequest("192.168.77.100", "192.168.77.250");
+  expect(parseArpClaim(request)).toBeUndefined();
   const reply = Buffer.from(request);
   reply.writeUInt16BE(2, 20);
-  expect(readClaim(reply)).toEqual({ mac: "52:54:00:ff:ff:fe", address: "192.168.77.250", isAnswer: true });
-  expect(readClaim(GRATUITOUS)).toMatchObject({ isAnswer: false });
+  expect(parseArpClaim(reply)).toEqual({ mac: "52:54:00:ff:ff:fe", address: "192.168.77.250", isAnswer: true });
+  expect(parseArpClaim(GRATUITOUS)).toMatchObject({ isAnswer: false });
 });
 
 test("a truncated frame and one that is not ARP claim nothing", () => {
-  expect(readClaim(GRATUITOUS.subarray(0, 41))).toBeUndefined();
+  expect(parseArpClaim(GRATUITOUS.subarray(0, 41))).toBeUndefined();
   const ipv6 = Buffer.from(GRATUITOUS);
   ipv6.writeUInt16BE(0x86dd, 12);
-  expect(readClaim(ipv6)).toBeUndefined();
+  expect(parseArpClaim(ipv6)).toBeUndefined();
 });
 
 test("two monitors on one LAN see each other's frames", async () => {
-  const port = await freePort();
-  const [listener, sender] = [await openWire(port), await openWire(port)];
+  const port = await findFreePort();
+  const [listener, sender] = [await openArpMonitor(port), await openArpMonitor(port)];
   const stop = sender.ask("192.168.77.100", "192.168.77.100", 20);
   while (listener.claims.length === 0) await Bun.sleep(10);
   stop();

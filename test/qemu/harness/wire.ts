@@ -1,13 +1,13 @@
 /** Monitors which VM answers ARP (RFC 826) for an address on a private LAN. */
-import { GROUP } from "../../../sandbox/qemu/argv.ts";
-import { arpFrame, ETHERTYPE_ARP, ipOf, joinSegment, macOf } from "./frames.ts";
+import { LAN_MULTICAST_GROUP } from "../../../sandbox/qemu/argv.ts";
+import { buildArpFrame, ETHERTYPE_ARP, formatIpv4Bytes, joinVmLan, formatMacBytes } from "./frames.ts";
 
 /** The MAC address that sends the requests; no machine has it. */
 const OWN_MAC = "52:54:00:ff:ff:fe";
 const ARP_REPLY = 2;
 
 /** A machine's statement that an address is its own: an ARP reply, or a gratuitous ARP. */
-export interface Claim {
+export interface ArpClaim {
   /** From `performance.now()`. */
   readonly atMs: number;
   readonly mac: string;
@@ -15,8 +15,8 @@ export interface Claim {
   readonly isAnswer: boolean;
 }
 
-export interface Wire {
-  readonly claims: readonly Claim[];
+export interface ArpMonitor {
+  readonly claims: readonly ArpClaim[];
   /** Forgets the claims seen so far. */
   clear(): void;
   /** Broadcasts an ARP request for the address every `everyMs`, until the returned function is called. */
@@ -24,22 +24,22 @@ export interface Wire {
   close(): void;
 }
 
-export function readClaim(frame: Buffer): Omit<Claim, "atMs"> | undefined {
+export function parseArpClaim(frame: Buffer): Omit<ArpClaim, "atMs"> | undefined {
   if (frame.length < 42 || frame.readUInt16BE(12) !== ETHERTYPE_ARP) return undefined;
-  const address = ipOf(frame.subarray(28, 32));
-  const isGratuitous = address === ipOf(frame.subarray(38, 42));
+  const address = formatIpv4Bytes(frame.subarray(28, 32));
+  const isGratuitous = address === formatIpv4Bytes(frame.subarray(38, 42));
   if (frame.readUInt16BE(20) !== ARP_REPLY && !isGratuitous) return undefined;
-  return { mac: macOf(frame.subarray(22, 28)), address, isAnswer: !isGratuitous };
+  return { mac: formatMacBytes(frame.subarray(22, 28)), address, isAnswer: !isGratuitous };
 }
 
-export const arpRequest = (address: string, senderAddress: string): Buffer =>
-  arpFrame(1, { mac: OWN_MAC, address: senderAddress }, { mac: "", address });
+export const buildArpProbeRequest = (address: string, senderAddress: string): Buffer =>
+  buildArpFrame(1, { mac: OWN_MAC, address: senderAddress }, { mac: "", address });
 
-export async function openWire(port: number): Promise<Wire> {
-  const claims: Claim[] = [];
+export async function openArpMonitor(port: number): Promise<ArpMonitor> {
+  const claims: ArpClaim[] = [];
   const timers = new Set<ReturnType<typeof setInterval>>();
-  const socket = await joinSegment(port, (frame) => {
-    const claim = readClaim(frame);
+  const socket = await joinVmLan(port, (frame) => {
+    const claim = parseArpClaim(frame);
     if (claim !== undefined) claims.push({ atMs: performance.now(), ...claim });
   });
   return {
@@ -48,9 +48,9 @@ export async function openWire(port: number): Promise<Wire> {
       claims.length = 0;
     },
     ask: (address, senderAddress, everyMs) => {
-      const frame = arpRequest(address, senderAddress);
+      const frame = buildArpProbeRequest(address, senderAddress);
       const timer = setInterval(() => {
-        socket.send(frame, port, GROUP);
+        socket.send(frame, port, LAN_MULTICAST_GROUP);
       }, everyMs);
       timers.add(timer);
       return () => {

@@ -2,10 +2,18 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createRaw, readAt, runTool, sha256, writeAt } from "./disk.ts";
+import { createRawImage, readImageBytes, runHostTool, hashDiskImage, writeImageBytes } from "./disk.ts";
 import { readGpt } from "./gpt.ts";
 import { ReplayedImage } from "./replayed-image.ts";
-import { parseWriteLog, readWriteLog, replay, seeded, survivors, type LogEntry, type WriteLog } from "./write-log.ts";
+import {
+  parseWriteLog,
+  readWriteLog,
+  replayWrites,
+  createSeededFloatGenerator,
+  selectSurvivingWrites,
+  type WriteLogEntry,
+  type WriteLog,
+} from "./write-log.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "corium-log-"));
 afterAll(() => {
@@ -15,7 +23,7 @@ afterAll(() => {
 const log = readWriteLog(join(import.meta.dir, "testdata/blklogwrites-small.log"));
 const entryCount = log.entries.length;
 
-const write = (sector: number, byte: number): LogEntry => ({
+const write = (sector: number, byte: number): WriteLogEntry => ({
   sector,
   sectors: 1,
   isFlush: false,
@@ -23,7 +31,7 @@ const write = (sector: number, byte: number): LogEntry => ({
   isDiscard: false,
   data: new Uint8Array(512).fill(byte),
 });
-const flush: LogEntry = {
+const flush: WriteLogEntry = {
   sector: 0,
   sectors: 0,
   isFlush: true,
@@ -36,7 +44,7 @@ const syntheticLog: WriteLog = {
   entries: [write(0, 1), flush, write(1, 2), flush, write(2, 3), write(3, 4)],
 };
 const sectorsLeft = (at: number, seed: number, ignoredFlushes = 0): readonly number[] =>
-  survivors(syntheticLog, { at, seed, ignoredFlushes }).map((kept) => kept.entry.sector);
+  selectSurvivingWrites(syntheticLog, { at, seed, ignoredFlushes }).map((kept) => kept.entry.sector);
 
 test("refuses a log with a hole", () => {
   const bytes = readFileSync(join(import.meta.dir, "testdata/blklogwrites-small.log"));
@@ -52,9 +60,9 @@ test("a captured log is read to its end", () => {
 
 test("the same power loss gives the same disk with the same seed, and a different one with another seed", () => {
   const disk = (seed: number, name: string): string => {
-    const path = createRaw(join(directory, name), 64);
-    replay(log, survivors(log, { at: entryCount, seed, ignoredFlushes: 1000 }), path);
-    return sha256(path);
+    const path = createRawImage(join(directory, name), 64);
+    replayWrites(log, selectSurvivingWrites(log, { at: entryCount, seed, ignoredFlushes: 1000 }), path);
+    return hashDiskImage(path);
   };
   expect(disk(7, "a")).toBe(disk(7, "b"));
   expect(disk(8, "c")).not.toBe(disk(7, "d"));
@@ -75,19 +83,19 @@ test("successive in-memory power losses give the same disks as replays from the 
   const image = new ReplayedImage(log);
   for (const at of [1, 7, Math.floor(entryCount / 2), entryCount]) {
     const cut = { at, seed: at * 3 };
-    const path = createRaw(join(directory, `replayed-${at}`), 64);
-    replay(log, survivors(log, cut), path);
+    const path = createRawImage(join(directory, `replayed-${at}`), 64);
+    replayWrites(log, selectSurvivingWrites(log, cut), path);
     image.cutAt(cut);
     const disk = image.view(0, 64 * 1024 * 1024);
-    expect(sha256(disk.extract(join(directory, `extracted-${at}`)))).toBe(sha256(path));
-    expect(disk.read(1024, 8192)).toEqual(readAt(path, 1024, 8192));
+    expect(hashDiskImage(disk.extract(join(directory, `extracted-${at}`)))).toBe(hashDiskImage(path));
+    expect(disk.read(1024, 8192)).toEqual(readImageBytes(path, 1024, 8192));
   }
   expect(() => image.cutAt({ at: 1, seed: 1 })).toThrow("forward only");
 });
 
 test("applies the log's writes on top of the base image", () => {
-  const base = createRaw(join(directory, "base"), 1);
-  writeAt(base, 3 * 512, new Uint8Array(1024).fill(9));
+  const base = createRawImage(join(directory, "base"), 1);
+  writeImageBytes(base, 3 * 512, new Uint8Array(1024).fill(9));
   const image = new ReplayedImage(syntheticLog, base);
   image.finish();
   const bytes = image.view(0, 1024 * 1024).read(0, 6 * 512);
@@ -96,12 +104,12 @@ test("applies the log's writes on top of the base image", () => {
 });
 
 test("reads both GPT copies, and ignores one with a wrong checksum", async () => {
-  const path = createRaw(join(directory, "gpt"), 8);
-  await runTool(
+  const path = createRawImage(join(directory, "gpt"), 8);
+  await runHostTool(
     ["sfdisk", "--quiet", path],
     'label: gpt\nstart=2048, size=2048, name="first"\nstart=4096, size=2048, name="second"\n',
   );
-  const readTables = () => readGpt((offset, length) => readAt(path, offset, length), 8 * 1024 * 1024);
+  const readTables = () => readGpt((offset, length) => readImageBytes(path, offset, length), 8 * 1024 * 1024);
   const before = readTables();
   expect(before.hasMbr).toBe(true);
   expect(before.primary?.map(({ name, startBytes }) => [name, startBytes])).toEqual([
@@ -109,7 +117,7 @@ test("reads both GPT copies, and ignores one with a wrong checksum", async () =>
     ["second", 2 * 1024 ** 2],
   ]);
   expect(before.backup).toEqual(before.primary);
-  writeAt(path, 1024 + 60, new Uint8Array([1]));
+  writeImageBytes(path, 1024 + 60, new Uint8Array([1]));
   expect(readTables().primary).toBeUndefined();
   expect(readTables().backup).toEqual(before.backup);
 });
@@ -120,7 +128,7 @@ test("ignoring flushes loses acknowledged writes, which shows that the check can
 });
 
 test("seeded numbers spread from 0 to 1", () => {
-  const random = seeded(1);
+  const random = createSeededFloatGenerator(1);
   const numbers = Array.from({ length: 1000 }, random);
   const mean = numbers.reduce((sum, number) => sum + number, 0) / 1000;
   expect(mean).toBeWithin(0.45, 0.55);

@@ -3,9 +3,9 @@
  * 1) is replayed up to the last flush before the power loss. Each later write is either kept, lost or torn.
  */
 import { closeSync, openSync, readFileSync, readSync, writeSync } from "node:fs";
-import { readAt } from "./disk.ts";
+import { readImageBytes } from "./disk.ts";
 
-export interface LogEntry {
+export interface WriteLogEntry {
   readonly sector: number;
   readonly sectors: number;
   readonly isFlush: boolean;
@@ -17,7 +17,7 @@ export interface LogEntry {
 
 export interface WriteLog {
   readonly sectorBytes: number;
-  readonly entries: readonly LogEntry[];
+  readonly entries: readonly WriteLogEntry[];
 }
 
 const MAGIC = 0x6a736677736872n;
@@ -30,7 +30,7 @@ export function parseWriteLog(bytes: Buffer): WriteLog {
     throw new Error("this is no dm-log-writes log of version 1");
   const count = Number(bytes.readBigUInt64LE(16));
   const sectorBytes = bytes.readUInt32LE(24);
-  const entries: LogEntry[] = [];
+  const entries: WriteLogEntry[] = [];
   let at = sectorBytes;
   for (let index = 0; index < count; index += 1) {
     if (at + sectorBytes > bytes.length) throw new Error(`the log ends within entry ${index} of ${count}`);
@@ -51,10 +51,10 @@ export function parseWriteLog(bytes: Buffer): WriteLog {
 export const readWriteLog = (path: string): WriteLog => parseWriteLog(readFileSync(path));
 
 /** Returns the number of entries in a running VM's write log, up to its last flush. */
-export const loggedSoFar = (path: string): number => Number(readAt(path, 16, 8).readBigUInt64LE());
+export const countLoggedEntries = (path: string): number => Number(readImageBytes(path, 16, 8).readBigUInt64LE());
 
 /** Returns a generator of numbers from 0 to 1 that is reproducible from the seed (mulberry32). */
-export function seeded(seed: number): () => number {
+export function createSeededFloatGenerator(seed: number): () => number {
   let state = seed >>> 0;
   return () => {
     state = (state + 0x6d2b79f5) >>> 0;
@@ -64,7 +64,7 @@ export function seeded(seed: number): () => number {
   };
 }
 
-export interface Cut {
+export interface PowerLossPoint {
   /** The log index of the power loss. All earlier entries had been sent to the disk. */
   readonly at: number;
   readonly seed: number;
@@ -74,23 +74,23 @@ export interface Cut {
   readonly ignoredFlushes?: number;
 }
 
-export interface Survivor {
-  readonly entry: LogEntry;
+export interface SurvivingWrite {
+  readonly entry: WriteLogEntry;
   /** The sectors that reached the disk; less than all when the write was torn. */
   readonly keptSectors: number;
 }
 
 /** Returns the number of log entries that were flushed before this power loss and therefore always survive. */
-export function durableCount(log: WriteLog, cut: Cut): number {
+export function countDurableEntries(log: WriteLog, cut: PowerLossPoint): number {
   const flushes = log.entries.slice(0, cut.at).flatMap((entry, index) => (entry.isFlush ? [index] : []));
   return (flushes.at(-1 - (cut.ignoredFlushes ?? 0)) ?? -1) + 1;
 }
 
 /** Returns the writes that are on the disk after the power loss, in order. `from` skips that many durable entries. */
-export function survivors(log: WriteLog, cut: Cut, from = 0): readonly Survivor[] {
-  const durable = durableCount(log, cut);
-  const random = seeded(cut.seed);
-  return log.entries.slice(from, cut.at).flatMap((entry, index): Survivor[] => {
+export function selectSurvivingWrites(log: WriteLog, cut: PowerLossPoint, from = 0): readonly SurvivingWrite[] {
+  const durable = countDurableEntries(log, cut);
+  const random = createSeededFloatGenerator(cut.seed);
+  return log.entries.slice(from, cut.at).flatMap((entry, index): SurvivingWrite[] => {
     if (entry.sectors === 0) return [];
     const chance = from + index < durable || entry.isFua ? 0 : random();
     if (chance < 0.45) return [{ entry, keptSectors: entry.sectors }];
@@ -99,7 +99,7 @@ export function survivors(log: WriteLog, cut: Cut, from = 0): readonly Survivor[
 }
 
 /** Applies the surviving writes to the image at `path`, which must be in its state from before the log. */
-export function replay(log: WriteLog, kept: readonly Survivor[], path: string): void {
+export function replayWrites(log: WriteLog, kept: readonly SurvivingWrite[], path: string): void {
   const file = openSync(path, "r+");
   try {
     for (const { entry, keptSectors } of kept) {

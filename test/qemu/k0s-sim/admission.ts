@@ -1,5 +1,5 @@
 /** Validates objects as the Kubernetes API server does, with the same messages. */
-import type { KubeObject } from "./resources.ts";
+import type { SimKubeObject } from "./resources.ts";
 import { isRecord } from "./schema.ts";
 
 const NAME = /^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$/;
@@ -19,7 +19,7 @@ function findTypeErrors(value: Readonly<Record<string, unknown>>, path: string):
   });
 }
 
-export function refusedBy(object: KubeObject): string | undefined {
+export function findAdmissionError(object: SimKubeObject): string | undefined {
   const { name } = object.metadata;
   const [group] = object.apiVersion.split("/");
   const problems: string[] = [];

@@ -1,9 +1,9 @@
 /** Calls the simulated API server of this or another node with a kubeconfig's credentials. */
 import { parse, stringify } from "yaml";
-import { at, listAt, textAt } from "./config-values.ts";
-import type { Answer, Call } from "./tls-server.ts";
+import { valueAtPath, listAtPath, stringAtPath } from "./config-values.ts";
+import type { SimHttpResponse, SimHttpRequest } from "./tls-server.ts";
 
-export interface KubeConfig {
+export interface SimKubeConfig {
   readonly server: string;
   readonly ca: string;
   readonly user: string;
@@ -12,7 +12,7 @@ export interface KubeConfig {
   readonly token?: string;
 }
 
-export interface ApiReply {
+export interface SimApiReply {
   readonly status: number;
   readonly body: unknown;
 }
@@ -20,7 +20,7 @@ export interface ApiReply {
 const encode = (text: string): string => Buffer.from(text).toString("base64");
 const decode = (text: string): string => Buffer.from(text, "base64").toString();
 
-export function kubeConfigYaml(config: KubeConfig, context = "k0s", cluster = "k0s"): string {
+export function renderSimKubeConfig(config: SimKubeConfig, context = "k0s", cluster = "k0s"): string {
   const user =
     config.token === undefined
       ? { "client-certificate-data": encode(config.cert ?? ""), "client-key-data": encode(config.key ?? "") }
@@ -35,29 +35,32 @@ export function kubeConfigYaml(config: KubeConfig, context = "k0s", cluster = "k
   });
 }
 
-export function parseKubeConfig(text: string): KubeConfig {
+export function parseSimKubeConfig(text: string): SimKubeConfig {
   const document: unknown = parse(text);
-  const cluster = at(listAt(document, "clusters")[0], "cluster");
-  const entry = listAt(document, "users")[0];
-  const user = at(entry, "user");
-  const token = textAt(user, "token");
+  const cluster = valueAtPath(listAtPath(document, "clusters")[0], "cluster");
+  const entry = listAtPath(document, "users")[0];
+  const user = valueAtPath(entry, "user");
+  const token = stringAtPath(user, "token");
   return {
-    server: textAt(cluster, "server"),
-    ca: decode(textAt(cluster, "certificate-authority-data")),
-    user: textAt(entry, "name"),
+    server: stringAtPath(cluster, "server"),
+    ca: decode(stringAtPath(cluster, "certificate-authority-data")),
+    user: stringAtPath(entry, "name"),
     ...(token === ""
-      ? { cert: decode(textAt(user, "client-certificate-data")), key: decode(textAt(user, "client-key-data")) }
+      ? {
+          cert: decode(stringAtPath(user, "client-certificate-data")),
+          key: decode(stringAtPath(user, "client-key-data")),
+        }
       : { token }),
   };
 }
 
-export async function callApi(
-  config: KubeConfig,
+export async function callSimApi(
+  config: SimKubeConfig,
   method: string,
   path: string,
   body?: unknown,
   timeoutMs = 10_000,
-): Promise<ApiReply> {
+): Promise<SimApiReply> {
   const identity = config.cert === undefined ? {} : { cert: config.cert, key: config.key ?? "" };
   const response = await fetch(`${config.server}${path}`, {
     method,
@@ -80,10 +83,10 @@ export async function callApi(
 }
 
 /** Forwards a request to another API server and returns its response. */
-export async function forward(config: KubeConfig, call: Call): Promise<Answer> {
+export async function forwardSimRequest(config: SimKubeConfig, call: SimHttpRequest): Promise<SimHttpResponse> {
   const query = call.query.size === 0 ? "" : `?${call.query.toString()}`;
   const body: unknown = call.body === "" ? undefined : JSON.parse(call.body);
-  const reply = await callApi(config, call.method, `${call.path}${query}`, body);
+  const reply = await callSimApi(config, call.method, `${call.path}${query}`, body);
   const { status, body: responseBody } = reply;
   return typeof responseBody === "string" ? { status, text: responseBody } : { status, json: responseBody };
 }

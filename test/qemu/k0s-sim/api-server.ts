@@ -1,32 +1,37 @@
 /** Simulates as much of the Kubernetes API as tests need: plain objects, without admission plugins or watches. */
-import { refusedBy } from "./admission.ts";
+import { findAdmissionError } from "./admission.ts";
 import { isRecord } from "./schema.ts";
-import { apiVersionOf, fullName, type KubeObject, type Resource } from "./resources.ts";
-import { matchesSelector } from "./selector.ts";
-import type { Store } from "./store.ts";
-import { fault, SIM_VERSION } from "./stand-in.ts";
-import type { Answer, Call } from "./tls-server.ts";
+import {
+  formatResourceApiVersion,
+  formatQualifiedResourceName,
+  type SimKubeObject,
+  type KubeResourceType,
+} from "./resources.ts";
+import { matchesSimLabelSelector } from "./selector.ts";
+import type { SimObjectStore } from "./store.ts";
+import { readSimFault, SIM_VERSION } from "./stand-in.ts";
+import type { SimHttpResponse, SimHttpRequest } from "./tls-server.ts";
 
-export interface Identity {
+export interface SimCallerIdentity {
   readonly name: string;
   readonly groups: readonly string[];
 }
 
-const failure = (status: number, reason: string, message: string): Answer => ({
+const failure = (status: number, reason: string, message: string): SimHttpResponse => ({
   status,
   json: { kind: "Status", apiVersion: "v1", metadata: {}, status: "Failure", message, reason, code: status },
 });
 
 /** The 401 response. k0s disables anonymous access, even for the health and version endpoints. */
-export const UNAUTHORIZED = failure(401, "Unauthorized", "Unauthorized");
+export const UNAUTHORIZED_RESPONSE = failure(401, "Unauthorized", "Unauthorized");
 
 /**
  * Handles the health and version endpoints, which every authenticated caller may read. Returns undefined for other
  * paths.
  */
-export function publicAnswer(path: string, isReady: () => boolean): Answer | undefined {
+export function handleHealthOrVersion(path: string, isReady: () => boolean): SimHttpResponse | undefined {
   if (["/readyz", "/livez", "/healthz"].includes(path))
-    return isReady() && fault("not-ready") === undefined
+    return isReady() && readSimFault("not-ready") === undefined
       ? { status: 200, text: "ok" }
       : { status: 500, text: `[-]k0s-sim failed: reason withheld\n${path.slice(1)} check failed\n` };
   if (path !== "/version") return undefined;
@@ -39,17 +44,17 @@ export function publicAnswer(path: string, isReady: () => boolean): Answer | und
 }
 
 /** Identifies the caller by a client certificate from the cluster's CA or by a bootstrap token. */
-export function identify(store: Store, call: Call): Identity | undefined {
+export function authenticateSimCaller(store: SimObjectStore, call: SimHttpRequest): SimCallerIdentity | undefined {
   if (call.client !== undefined) return { name: call.client.commonName, groups: [call.client.organization] };
   if (call.bearer === undefined) return undefined;
-  const usage = bootstrapToken(store, call.bearer);
+  const usage = findBootstrapTokenRole(store, call.bearer);
   return usage === undefined
     ? undefined
     : { name: `system:bootstrap:${call.bearer.split(".")[0] ?? ""}`, groups: ["system:bootstrappers"] };
 }
 
 /** Returns `worker` or `controller` if the token is known and has not expired. */
-export function bootstrapToken(store: Store, token: string): "worker" | "controller" | undefined {
+export function findBootstrapTokenRole(store: SimObjectStore, token: string): "worker" | "controller" | undefined {
   const [id, secret] = token.split(".");
   const resource = store.resources().find((each) => each.plural === "secrets");
   const found = resource === undefined ? undefined : store.get(resource, "kube-system", `bootstrap-token-${id ?? ""}`);
@@ -61,13 +66,13 @@ export function bootstrapToken(store: Store, token: string): "worker" | "control
 }
 
 interface Target {
-  readonly resource: Resource;
+  readonly resource: KubeResourceType;
   readonly namespace?: string;
   readonly name?: string;
   readonly isStatus: boolean;
 }
 
-function parsePath(resources: readonly Resource[], path: string): Target | undefined {
+function parsePath(resources: readonly KubeResourceType[], path: string): Target | undefined {
   const match = /^\/(?:api\/(v1)|apis\/([^/]+)\/([^/]+))\/(.+)$/.exec(path);
   if (match === null) return undefined;
   const group = match[2] ?? "";
@@ -103,7 +108,11 @@ function mergePatch(base: unknown, patch: unknown): unknown {
  * Returns a 403 response if the caller is not authorized. Admins may do everything. Kubelets may read, and may write
  * but not delete their own Node. A bootstrap token may only read certificate signing requests.
  */
-export function refusal(store: Store, call: Call, identity: Identity): Answer | undefined {
+export function findAuthorizationFailure(
+  store: SimObjectStore,
+  call: SimHttpRequest,
+  identity: SimCallerIdentity,
+): SimHttpResponse | undefined {
   const target = parsePath(store.resources(), call.path);
   if (target === undefined || identity.groups.includes("system:masters")) return undefined;
   const { resource, name } = target;
@@ -117,50 +126,69 @@ export function refusal(store: Store, call: Call, identity: Identity): Answer | 
     return undefined;
   }
   const verb = call.method.toLowerCase();
-  return failure(403, "Forbidden", `${fullName(resource)} is forbidden: User "${identity.name}" cannot ${verb} it`);
+  return failure(
+    403,
+    "Forbidden",
+    `${formatQualifiedResourceName(resource)} is forbidden: User "${identity.name}" cannot ${verb} it`,
+  );
 }
 
-export function answerApi(store: Store, call: Call, identity: Identity | undefined): Answer {
-  if (identity === undefined) return UNAUTHORIZED;
+export function handleResourceRequest(
+  store: SimObjectStore,
+  call: SimHttpRequest,
+  identity: SimCallerIdentity | undefined,
+): SimHttpResponse {
+  if (identity === undefined) return UNAUTHORIZED_RESPONSE;
   const resources = store.resources();
   if (call.path === "/k0s-sim/resources") return { status: 200, json: resources };
   const target = parsePath(resources, call.path);
   if (target === undefined) return { status: 404, text: "404 page not found\n" };
   const { resource, namespace, name, isStatus } = target;
-  const refused = refusal(store, call, identity);
+  const refused = findAuthorizationFailure(store, call, identity);
   if (refused !== undefined) return refused;
-  const validateAndStore = (object: KubeObject): Answer => {
-    const invalid = refusedBy(object);
+  const validateAndStore = (object: SimKubeObject): SimHttpResponse => {
+    const invalid = findAdmissionError(object);
     if (invalid !== undefined) return failure(422, "Invalid", invalid);
     return { status: call.method === "POST" ? 201 : 200, json: store.put(object) };
   };
   if (name === undefined) {
     if (call.method === "POST") {
-      const object = JSON.parse(call.body) as KubeObject;
+      const object = JSON.parse(call.body) as SimKubeObject;
       if (store.get(resource, namespace, object.metadata.name) !== undefined)
-        return failure(409, "AlreadyExists", `${fullName(resource)} "${object.metadata.name}" already exists`);
+        return failure(
+          409,
+          "AlreadyExists",
+          `${formatQualifiedResourceName(resource)} "${object.metadata.name}" already exists`,
+        );
       return validateAndStore(withNamespace(object, namespace));
     }
     if (call.method !== "GET")
       return failure(405, "MethodNotAllowed", "the server does not allow this method on the requested resource");
     const items = store
       .list(resource, namespace)
-      .filter((each) => matchesSelector(each.metadata.labels, call.query.get("labelSelector")));
-    return { status: 200, json: { apiVersion: apiVersionOf(resource), kind: `${resource.kind}List`, items } };
+      .filter((each) => matchesSimLabelSelector(each.metadata.labels, call.query.get("labelSelector")));
+    return {
+      status: 200,
+      json: { apiVersion: formatResourceApiVersion(resource), kind: `${resource.kind}List`, items },
+    };
   }
   const found = store.get(resource, namespace, name);
   if (found === undefined && call.method !== "PUT")
-    return failure(404, "NotFound", `${fullName(resource)} "${name}" not found`);
+    return failure(404, "NotFound", `${formatQualifiedResourceName(resource)} "${name}" not found`);
   switch (call.method) {
     case "GET":
       return { status: 200, json: found };
     case "PUT":
-      return validateAndStore(withNamespace(JSON.parse(call.body) as KubeObject, namespace));
+      return validateAndStore(withNamespace(JSON.parse(call.body) as SimKubeObject, namespace));
     case "PATCH": {
-      const patched = mergePatch(found, JSON.parse(call.body)) as KubeObject;
+      const patched = mergePatch(found, JSON.parse(call.body)) as SimKubeObject;
       if (patched.metadata.resourceVersion !== found?.metadata.resourceVersion) {
         const why = "the object has been modified; please apply your changes to the latest version and try again";
-        return failure(409, "Conflict", `Operation cannot be fulfilled on ${fullName(resource)} "${name}": ${why}`);
+        return failure(
+          409,
+          "Conflict",
+          `Operation cannot be fulfilled on ${formatQualifiedResourceName(resource)} "${name}": ${why}`,
+        );
       }
       if (found === undefined || (!isStatus && resource.kind !== "Chart")) return validateAndStore(patched);
       // The status subresource changes only the status, and the main resource leaves it alone.
@@ -175,5 +203,5 @@ export function answerApi(store: Store, call: Call, identity: Identity | undefin
   }
 }
 
-const withNamespace = (object: KubeObject, namespace: string | undefined): KubeObject =>
+const withNamespace = (object: SimKubeObject, namespace: string | undefined): SimKubeObject =>
   namespace === undefined ? object : { ...object, metadata: { ...object.metadata, namespace } };

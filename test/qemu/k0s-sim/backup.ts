@@ -12,71 +12,83 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join, relative, resolve } from "node:path";
-import { loadConfig, parseConfig, type ClusterConfig } from "./config.ts";
-import { textAt } from "./config-values.ts";
-import { memberName, peerUrl, writeMembers } from "./etcd/members.ts";
-import { DATA_DIR, DEBUG } from "./flag-sets.ts";
-import { parseFlags } from "./flags.ts";
-import { readRuntime } from "./runtime.ts";
-import { fault, log, rooted, SimError } from "./stand-in.ts";
-import { askSocket, isRunning, type Status } from "./status.ts";
-import { DATASTORES, spoil } from "./store.ts";
+import { loadSimConfig, parseSimConfig, type SimClusterConfig } from "./config.ts";
+import { stringAtPath } from "./config-values.ts";
+import { resolveEtcdMemberName, formatSimPeerUrl, writeSimEtcdMembers } from "./etcd/members.ts";
+import { DATA_DIR_FLAG, K0S_DEBUG_FLAGS } from "./flag-sets.ts";
+import { parsePflags } from "./flags.ts";
+import { readSimRuntimeConfig } from "./runtime.ts";
+import { readSimFault, writeSimLog, resolveUnderSimRoot, SimError } from "./stand-in.ts";
+import { querySimStatusSocket, isSimK0sRunning, type SimK0sStatus } from "./status.ts";
+import { SIM_DATASTORE_PATHS, markDatastoreCorrupt } from "./store.ts";
 
 /** The parts of the data directory that are archived. They include the image bundles, which no flag can exclude. */
 const ARCHIVED_DIRECTORIES = ["pki", "manifests", "images", "helmhome"];
 const SNAPSHOTS = { etcd: "etcd-snapshot.db", kine: "kine-state-backup.db" };
 
-const storageOf = (config: ClusterConfig): "etcd" | "kine" =>
-  textAt(config, "spec", "storage", "type") === "etcd" ? "etcd" : "kine";
+const storageOf = (config: SimClusterConfig): "etcd" | "kine" =>
+  stringAtPath(config, "spec", "storage", "type") === "etcd" ? "etcd" : "kine";
 
 const timeStamp = (): string => new Date().toISOString().replace(/\.\d+/, "_000").replaceAll(":", "_");
 
 /** Creates a temporary directory where Go would. */
 function createTempDirectory(): string {
-  const parent = rooted(process.env["TMPDIR"] ?? "/tmp");
+  const parent = resolveUnderSimRoot(process.env["TMPDIR"] ?? "/tmp");
   mkdirSync(parent, { recursive: true });
   return mkdtempSync(join(parent, "k0s-backup"));
 }
 
-export async function backupCommand(argv: readonly string[]): Promise<void> {
+export async function runSimBackupCommand(argv: readonly string[]): Promise<void> {
   const savePath = { name: "save-path", type: "string", help: "destination directory, use '-' for stdout" } as const;
-  const target = parseFlags([savePath, DATA_DIR, ...DEBUG], argv).text("save-path");
-  if (target !== "-" && (target === "" || !existsSync(rooted(target))))
+  const target = parsePflags([savePath, DATA_DIR_FLAG, ...K0S_DEBUG_FLAGS], argv).text("save-path");
+  if (target !== "-" && (target === "" || !existsSync(resolveUnderSimRoot(target))))
     throw new SimError(`the save-path directory (${target}) does not exist`);
-  const status = (await askSocket("/run/k0s/status.sock", "status").catch((error: unknown) => {
+  const status = (await querySimStatusSocket("/run/k0s/status.sock", "status").catch((error: unknown) => {
     throw new SimError(`unable to detect cluster status ${(error as Error).message}`);
-  })) as Status;
+  })) as SimK0sStatus;
   if (status.Role !== "controller")
     throw new SimError(`backup command must be run on the controller node, have \`${status.Role}\``);
 
-  const { dataDir, configPath } = readRuntime();
-  const storage = storageOf(await loadConfig({ path: configPath, isSingle: status.SingleNode }));
+  const { dataDir, configPath } = readSimRuntimeConfig();
+  const storage = storageOf(await loadSimConfig({ path: configPath, isSingle: status.SingleNode }));
   const tempDirectory = createTempDirectory();
-  const datastore = new Database(join(rooted(dataDir), DATASTORES[storage]), { readonly: true });
+  const datastore = new Database(join(resolveUnderSimRoot(dataDir), SIM_DATASTORE_PATHS[storage]), { readonly: true });
   datastore.run("VACUUM INTO ?", [join(tempDirectory, SNAPSHOTS[storage])]);
   datastore.close();
   const stagedFiles = [SNAPSHOTS[storage]];
-  if (existsSync(rooted(configPath))) {
-    copyFileSync(rooted(configPath), join(tempDirectory, "k0s.yaml"));
+  if (existsSync(resolveUnderSimRoot(configPath))) {
+    copyFileSync(resolveUnderSimRoot(configPath), join(tempDirectory, "k0s.yaml"));
     stagedFiles.push("k0s.yaml");
   }
   const name = `k0s_backup_${timeStamp()}.tar.gz`;
-  const present = ARCHIVED_DIRECTORIES.filter((each) => existsSync(join(rooted(dataDir), each)));
+  const present = ARCHIVED_DIRECTORIES.filter((each) => existsSync(join(resolveUnderSimRoot(dataDir), each)));
   // k0s names a file relative to its data directory if that is anywhere in the file's path, and else by its last component.
-  const isInData = tempDirectory.includes(rooted(dataDir));
+  const isInData = tempDirectory.includes(resolveUnderSimRoot(dataDir));
   const ownArgs = isInData
-    ? ["-C", rooted(dataDir), ...stagedFiles.map((each) => relative(rooted(dataDir), join(tempDirectory, each)))]
+    ? [
+        "-C",
+        resolveUnderSimRoot(dataDir),
+        ...stagedFiles.map((each) => relative(resolveUnderSimRoot(dataDir), join(tempDirectory, each))),
+      ]
     : ["-C", tempDirectory, ...stagedFiles];
   const packed = Bun.spawnSync(
-    ["tar", "-czhf", target === "-" ? "-" : join(tempDirectory, name), ...ownArgs, "-C", rooted(dataDir), ...present],
+    [
+      "tar",
+      "-czhf",
+      target === "-" ? "-" : join(tempDirectory, name),
+      ...ownArgs,
+      "-C",
+      resolveUnderSimRoot(dataDir),
+      ...present,
+    ],
     { stdout: "inherit" },
   );
   if (packed.success && target !== "-") {
-    const saved = join(rooted(target), name);
+    const saved = join(resolveUnderSimRoot(target), name);
     copyFileSync(join(tempDirectory, name), saved);
     // Like k0s, this makes the archive world-readable although it holds the cluster's CA keys.
     chmodSync(saved, 0o644);
-    log("info", `archive ${join(target, name)} created successfully`);
+    writeSimLog("info", `archive ${join(target, name)} created successfully`);
   }
   rmSync(tempDirectory, { recursive: true });
   if (!packed.success) throw new SimError(`failed to create archive \`${name}\`: ${packed.stderr.toString().trim()}`);
@@ -86,20 +98,23 @@ export async function backupCommand(argv: readonly string[]): Promise<void> {
  * Simulates `k0s restore`. As in k0s, a failure leaves the temporary directory with the keys behind, and no versions
  * are checked.
  */
-export async function restoreCommand(argv: readonly string[]): Promise<number> {
+export async function runSimRestoreCommand(argv: readonly string[]): Promise<number> {
   const configOut = { name: "config-out", type: "string", help: "where k0s.yaml goes, use '-' for stdout" } as const;
-  const parsed = parseFlags([configOut, DATA_DIR, ...DEBUG], argv);
+  const parsed = parsePflags([configOut, DATA_DIR_FLAG, ...K0S_DEBUG_FLAGS], argv);
   const [file] = parsed.positional;
   if (file === undefined) throw new SimError("path to backup archive expected");
-  if (await isRunning()) {
-    log("fatal", "k0s seems to be running! k0s must be down during the restore operation.");
+  if (await isSimK0sRunning()) {
+    writeSimLog("fatal", "k0s seems to be running! k0s must be down during the restore operation.");
     return 1;
   }
-  if (file !== "-" && !existsSync(rooted(file))) throw new SimError(`given file ${file} does not exist`);
+  if (file !== "-" && !existsSync(resolveUnderSimRoot(file))) throw new SimError(`given file ${file} does not exist`);
   const tempDirectory = createTempDirectory();
-  const unpacked = Bun.spawnSync(["tar", "-xzf", file === "-" ? file : rooted(file), "-C", tempDirectory], {
-    stdin: "inherit",
-  });
+  const unpacked = Bun.spawnSync(
+    ["tar", "-xzf", file === "-" ? file : resolveUnderSimRoot(file), "-C", tempDirectory],
+    {
+      stdin: "inherit",
+    },
+  );
   if (!unpacked.success) throw new SimError(`failed to unpack backup archive \`${file}\`: unexpected EOF`);
   const configPath = join(tempDirectory, "k0s.yaml");
   if (!existsSync(configPath))
@@ -107,15 +122,15 @@ export async function restoreCommand(argv: readonly string[]): Promise<number> {
       `failed to parse backed-up configuration file, check the backup archive: open ${configPath}: no such file or directory`,
     );
   const configText = await Bun.file(configPath).text();
-  const dataDir = rooted(resolve(parsed.text("data-dir")));
-  restoreDatastore(tempDirectory, dataDir, parseConfig(configText, {}).config);
-  if (fault("restore-fails") !== undefined)
+  const dataDir = resolveUnderSimRoot(resolve(parsed.text("data-dir")));
+  restoreDatastore(tempDirectory, dataDir, parseSimConfig(configText, {}).config);
+  if (readSimFault("restore-fails") !== undefined)
     throw new SimError("failed to restore on step `filesystem path`: the test wants it so");
   for (const name of ARCHIVED_DIRECTORIES.filter((each) => existsSync(join(tempDirectory, each))))
     cpSync(join(tempDirectory, name), join(dataDir, name), { recursive: true });
   const out = parsed.text("config-out");
   if (out === "-") process.stdout.write(configText);
-  else writeFileSync(out === "" ? `k0s_${timeStamp()}.yaml` : rooted(out), configText);
+  else writeFileSync(out === "" ? `k0s_${timeStamp()}.yaml` : resolveUnderSimRoot(out), configText);
   rmSync(tempDirectory, { recursive: true });
   return 0;
 }
@@ -124,17 +139,17 @@ export async function restoreCommand(argv: readonly string[]): Promise<number> {
  * Restores the datastore. `config` comes from the archive, so the single etcd member gets the address of the machine
  * that made the backup.
  */
-function restoreDatastore(tempDirectory: string, dataDir: string, config: ClusterConfig): void {
+function restoreDatastore(tempDirectory: string, dataDir: string, config: SimClusterConfig): void {
   const storage = storageOf(config);
-  const [snapshot, datastore] = [join(tempDirectory, SNAPSHOTS[storage]), join(dataDir, DATASTORES[storage])];
+  const [snapshot, datastore] = [join(tempDirectory, SNAPSHOTS[storage]), join(dataDir, SIM_DATASTORE_PATHS[storage])];
   const stepError = (why: string): SimError => new SimError(`failed to restore on step \`${storage}\`: ${why}`);
   if (!existsSync(snapshot)) throw stepError(`snapshot not found at ${snapshot}`);
   const etcd = join(dataDir, "etcd");
   if (storage === "etcd" && existsSync(etcd) && readdirSync(etcd).length > 0)
-    throw stepError(`data-dir "${etcd.slice(rooted("/").length - 1)}" not empty or could not be read`);
+    throw stepError(`data-dir "${etcd.slice(resolveUnderSimRoot("/").length - 1)}" not empty or could not be read`);
   cpSync(snapshot, datastore);
   if (storage === "etcd") {
-    const url = peerUrl(textAt(config, "spec", "storage", "etcd", "peerAddress"));
-    writeMembers(dataDir, [{ name: memberName(config), url, isLearner: false }]);
-  } else if (existsSync(`${datastore}-wal`)) spoil(datastore);
+    const url = formatSimPeerUrl(stringAtPath(config, "spec", "storage", "etcd", "peerAddress"));
+    writeSimEtcdMembers(dataDir, [{ name: resolveEtcdMemberName(config), url, isLearner: false }]);
+  } else if (existsSync(`${datastore}-wal`)) markDatastoreCorrupt(datastore);
 }

@@ -30,7 +30,7 @@ install -D "$3" "$database"
 sqlite3 "$database" "UPDATE revision SET value = value + \${5#--bump-revision=}"
 `;
 
-export async function buildStandIn(directory: string): Promise<void> {
+export async function buildK0sSimulator(directory: string): Promise<void> {
   const result = await Bun.build({
     entrypoints: [join(import.meta.dir, "main.ts")],
     outdir: join(directory, "usr/lib/k0s-sim"),
@@ -54,5 +54,5 @@ if (import.meta.main) {
     process.stderr.write("usage: bun test/qemu/k0s-sim/build.ts OUTDIR\n");
     process.exit(2);
   }
-  await buildStandIn(directory);
+  await buildK0sSimulator(directory);
 }

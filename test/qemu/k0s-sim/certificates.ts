@@ -5,11 +5,11 @@ import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { webcrypto } from "node:crypto";
 import { isIP } from "node:net";
 import { dirname } from "node:path";
-import { writeWhole } from "./write-whole.ts";
+import { writeSimFileAtomically } from "./write-whole.ts";
 
 x509.cryptoProvider.set(webcrypto as unknown as Crypto);
 
-export interface Pair {
+export interface PemCertKeyPair {
   readonly cert: string;
   readonly key: string;
 }
@@ -35,7 +35,7 @@ async function importKey(pem: string): Promise<CryptoKey> {
   return (await webcrypto.subtle.importKey("pkcs8", der, ALGORITHM, true, ["sign"])) as CryptoKey;
 }
 
-export async function createAuthority(commonName: string, days = 3650): Promise<Pair> {
+export async function createSimAuthority(commonName: string, days = 3650): Promise<PemCertKeyPair> {
   const keys = await generateKeys();
   const now = Date.now();
   const cert = await x509.X509CertificateGenerator.createSelfSigned({
@@ -53,14 +53,18 @@ export async function createAuthority(commonName: string, days = 3650): Promise<
   return { cert: `${cert.toString("pem")}\n`, key: await pemKey(keys.privateKey) };
 }
 
-export interface Subject {
+export interface SimCertificateSubject {
   readonly commonName: string;
   readonly organization?: string;
   /** The IP addresses and DNS names of a server certificate. */
   readonly sans?: readonly string[];
 }
 
-export async function issue(authority: Pair, subject: Subject, days = 365): Promise<Pair> {
+export async function issueSimCertificate(
+  authority: PemCertKeyPair,
+  subject: SimCertificateSubject,
+  days = 365,
+): Promise<PemCertKeyPair> {
   const ca = new x509.X509Certificate(authority.cert);
   const keys = await generateKeys();
   const now = Date.now();
@@ -88,7 +92,7 @@ export async function issue(authority: Pair, subject: Subject, days = 365): Prom
 }
 
 /** Signs a kubelet's request for its client certificate. Returns undefined for any other request. */
-export async function signNodeRequest(authority: Pair, pem: string): Promise<string | undefined> {
+export async function signKubeletCsr(authority: PemCertKeyPair, pem: string): Promise<string | undefined> {
   const request = new x509.Pkcs10CertificateRequest(pem);
   const subject = new x509.Name(request.subject);
   const isNode = subject.getField("CN")[0]?.startsWith("system:node:") === true;
@@ -108,28 +112,31 @@ export async function signNodeRequest(authority: Pair, pem: string): Promise<str
   return `${cert.toString("pem")}\n`;
 }
 
-export const sansOf = (pem: string): readonly string[] => {
+export const listCertificateSans = (pem: string): readonly string[] => {
   const extension = new x509.X509Certificate(pem).getExtension("2.5.29.17");
   return extension === null
     ? []
     : new x509.SubjectAlternativeNameExtension(extension.rawData).names.items.map((item) => item.value);
 };
 
-export const readPair = (base: string): Pair | undefined =>
+export const readCertKeyPair = (base: string): PemCertKeyPair | undefined =>
   existsSync(`${base}.key`) && existsSync(`${base}.crt`)
     ? { cert: readFileSync(`${base}.crt`, "utf8"), key: readFileSync(`${base}.key`, "utf8") }
     : undefined;
 
-export function writePair(base: string, pair: Pair): void {
+export function writeCertKeyPair(base: string, pair: PemCertKeyPair): void {
   mkdirSync(dirname(base), { recursive: true, mode: 0o751 });
-  writeWhole(`${base}.crt`, pair.cert, 0o644);
-  writeWhole(`${base}.key`, pair.key, 0o640);
+  writeSimFileAtomically(`${base}.crt`, pair.cert, 0o644);
+  writeSimFileAtomically(`${base}.key`, pair.key, 0o640);
 }
 
-export async function keepPair(base: string, create: () => Promise<Pair>): Promise<Pair> {
-  const existing = readPair(base);
+export async function loadOrCreateCertKeyPair(
+  base: string,
+  create: () => Promise<PemCertKeyPair>,
+): Promise<PemCertKeyPair> {
+  const existing = readCertKeyPair(base);
   if (existing !== undefined) return existing;
   const pair = await create();
-  writePair(base, pair);
+  writeCertKeyPair(base, pair);
   return pair;
 }

@@ -1,6 +1,14 @@
 /** Validates a parsed ClusterConfig as k0s does, with the same messages. */
 import { isIP } from "node:net";
-import { at, cardByMac, defaultRouteCard, listAt, numberAt, textAt, hostIn } from "./config-values.ts";
+import {
+  valueAtPath,
+  findNicByMac,
+  findDefaultRouteNic,
+  listAtPath,
+  numberAtPath,
+  stringAtPath,
+  stripPortFromAddress,
+} from "./config-values.ts";
 import { isRecord } from "./schema.ts";
 
 const DNS_NAME = /^([a-zA-Z0-9_][a-zA-Z0-9_-]{0,62})(\.[a-zA-Z0-9_][a-zA-Z0-9_-]{0,62})*[._]?$/;
@@ -31,28 +39,28 @@ const prefix = (cidr: string): number => Number(cidr.split("/")[1]);
 
 function validateApi(spec: unknown): Problems {
   const found: string[] = [];
-  const address = textAt(spec, "address");
-  const external = textAt(spec, "externalAddress");
+  const address = stringAtPath(spec, "address");
+  const external = stringAtPath(spec, "externalAddress");
   if (isIP(address) === 0) found.push(invalid("address", address, "invalid IP address"));
   if (["0.0.0.0", "::"].includes(address)) found.push(invalid("address", address, "invalid INADDR_ANY"));
-  if (external !== "" && !isHost(hostIn(external)))
+  if (external !== "" && !isHost(stripPortFromAddress(external)))
     found.push(invalid("externalAddress", external, "invalid IP address / DNS name"));
   // As in k0s, the message shows `address` instead of `externalAddress`.
   if (["0.0.0.0", "::"].includes(external)) found.push(invalid("externalAddress", address, "invalid INADDR_ANY"));
   found.push(
-    ...validatePort("k0sApiPort", numberAt(spec, 9443, "k0sApiPort")),
-    ...validatePort("port", numberAt(spec, 6443, "port")),
+    ...validatePort("k0sApiPort", numberAtPath(spec, 9443, "k0sApiPort")),
+    ...validatePort("port", numberAtPath(spec, 6443, "port")),
   );
-  listAt(spec, "sans").forEach((san, index) => {
+  listAtPath(spec, "sans").forEach((san, index) => {
     if (!isHost(String(san))) found.push(invalid(`sans[${index}]`, san, "invalid IP address / DNS name"));
   });
   return found;
 }
 
 function validateCidrs(network: unknown, featureGates: string): Problems {
-  const [pods, services] = [textAt(network, "podCIDR"), textAt(network, "serviceCIDR")];
+  const [pods, services] = [stringAtPath(network, "podCIDR"), stringAtPath(network, "serviceCIDR")];
   const found: string[] = [];
-  const isDual = at(network, "dualStack", "enabled") === true;
+  const isDual = valueAtPath(network, "dualStack", "enabled") === true;
   if (cidrFamily(pods) === 0) found.push(invalid("podCIDR", pods, "invalid CIDR address"));
   if (cidrFamily(services) === 0) found.push(invalid("serviceCIDR", services, "invalid CIDR address"));
   if (found.length === 0) {
@@ -67,7 +75,7 @@ function validateCidrs(network: unknown, featureGates: string): Problems {
   }
   if (!isDual) return found;
   for (const name of ["IPv6podCIDR", "IPv6serviceCIDR"]) {
-    const value = textAt(network, "dualStack", name);
+    const value = stringAtPath(network, "dualStack", name);
     const path = `dualStack.${name}`;
     if (cidrFamily(value) === 0) found.push(invalid(path, value, "invalid CIDR address"));
     else if (cidrFamily(value) === 4) found.push(invalid(path, value, "must be an IPv6 CIDR, not IPv4"));
@@ -79,63 +87,65 @@ function validateCidrs(network: unknown, featureGates: string): Problems {
     ["serviceCIDR", services],
   ] as const)
     if (cidrFamily(value) !== 4) found.push(invalid(name, value, `if DualStack is enabled, ${name} must be IPv4`));
-  if (textAt(network, "provider") === "calico" && textAt(network, "calico", "mode") !== "bird")
+  if (stringAtPath(network, "provider") === "calico" && stringAtPath(network, "calico", "mode") !== "bird")
     found.push("calico.mode: Forbidden: dual-stack for calico is only supported for mode `bird`");
   return found;
 }
 
 function validateNetwork(spec: unknown, featureGates: string): Problems {
-  const domain = textAt(spec, "clusterDomain");
-  const mode = textAt(spec, "kubeProxy", "mode") || "iptables";
-  const nllb = at(spec, "nodeLocalLoadBalancing");
+  const domain = stringAtPath(spec, "clusterDomain");
+  const mode = stringAtPath(spec, "kubeProxy", "mode") || "iptables";
+  const nllb = valueAtPath(spec, "nodeLocalLoadBalancing");
   const proxies = ["envoyProxy", "traefik"].flatMap((name) =>
-    isRecord(at(nllb, name))
+    isRecord(valueAtPath(nllb, name))
       ? [
           ...validatePort(
             `nodeLocalLoadBalancing.${name}.apiServerBindPort`,
-            numberAt(nllb, 7443, name, "apiServerBindPort"),
+            numberAtPath(nllb, 7443, name, "apiServerBindPort"),
           ),
           ...validatePort(
             `nodeLocalLoadBalancing.${name}.konnectivityServerBindPort`,
-            numberAt(nllb, 7132, name, "konnectivityServerBindPort"),
+            numberAtPath(nllb, 7132, name, "konnectivityServerBindPort"),
           ),
         ]
       : [],
   );
   return [
-    ...oneOf("provider", at(spec, "provider"), ["kuberouter", "calico", "custom"]),
+    ...oneOf("provider", valueAtPath(spec, "provider"), ["kuberouter", "calico", "custom"]),
     ...validateCidrs(spec, featureGates),
     ...(DNS_NAME.test(domain) ? [] : [invalid("clusterDomain", domain, "invalid DNS name")]),
-    ...oneOf("addressFamily", at(spec, "primaryAddressFamily"), ["IPv4", "IPv6"]),
-    ...(at(spec, "kubeProxy", "disabled") === true || ["iptables", "ipvs", "userspace", "nftables"].includes(mode)
+    ...oneOf("addressFamily", valueAtPath(spec, "primaryAddressFamily"), ["IPv4", "IPv6"]),
+    ...(valueAtPath(spec, "kubeProxy", "disabled") === true ||
+    ["iptables", "ipvs", "userspace", "nftables"].includes(mode)
       ? []
       : [`unsupported mode ${mode} for kubeProxy config`]),
-    ...(textAt(spec, "provider") === "calico"
-      ? oneOf("calico.mode", at(spec, "calico", "mode"), ["bird", "vxlan", "ipip"])
+    ...(stringAtPath(spec, "provider") === "calico"
+      ? oneOf("calico.mode", valueAtPath(spec, "calico", "mode"), ["bird", "vxlan", "ipip"])
       : []),
-    ...oneOf("nodeLocalLoadBalancing.type", at(nllb, "type"), ["EnvoyProxy", "Traefik"]),
+    ...oneOf("nodeLocalLoadBalancing.type", valueAtPath(nllb, "type"), ["EnvoyProxy", "Traefik"]),
     ...proxies,
   ];
 }
 
 function validateVrrpInstance(instance: unknown): Problems {
   const found: string[] = [];
-  const nic = textAt(instance, "interface");
+  const nic = stringAtPath(instance, "interface");
   // k0s does not check that a named interface exists. It only looks up a MAC address or the default route's interface.
-  if (nic === "" && defaultRouteCard() === undefined) found.push("failed to get default NIC: no default route found");
-  if (/^(?:[0-9a-f]{2}:){5}[0-9a-f]{2}$/i.test(nic) && cardByMac(nic) === undefined)
+  if (nic === "" && findDefaultRouteNic() === undefined)
+    found.push("failed to get default NIC: no default route found");
+  if (/^(?:[0-9a-f]{2}:){5}[0-9a-f]{2}$/i.test(nic) && findNicByMac(nic) === undefined)
     found.push(`failed to get NIC for MAC address ${nic}: interface with MAC address ${nic} not found`);
-  const router = numberAt(instance, 51, "virtualRouterID");
+  const router = numberAtPath(instance, 51, "virtualRouterID");
   if (router < 0 || router > 255) found.push("VirtualRouterID must be in the range of 1-255");
-  const password = textAt(instance, "authPass");
+  const password = stringAtPath(instance, "authPass");
   if (password === "") found.push("AuthPass must be defined");
   if (Buffer.byteLength(password) > 8) found.push("AuthPass must be 8 characters or less");
-  const addresses = listAt(instance, "virtualIPs").map(String);
+  const addresses = listAtPath(instance, "virtualIPs").map(String);
   if (addresses.length === 0) found.push("VirtualIPs must be defined");
   for (const address of addresses)
     if (cidrFamily(address) === 0) found.push(`VirtualIPs must be a CIDR. Got: ${address}`);
-  const source = textAt(instance, "unicastSourceIP");
-  const peers = listAt(instance, "unicastPeers").map(String);
+  const source = stringAtPath(instance, "unicastSourceIP");
+  const peers = listAtPath(instance, "unicastPeers").map(String);
   if (peers.length > 0 && isIP(source) === 0)
     found.push(`UnicastPeers require a valid UnicastSourceIP. Got: ${source}`);
   for (const peer of peers) {
@@ -146,29 +156,29 @@ function validateVrrpInstance(instance: unknown): Problems {
 }
 
 function validateCplb(spec: unknown): Problems {
-  const type = textAt(spec, "type");
+  const type = stringAtPath(spec, "type");
   return [
     ...(["", "Keepalived"].includes(type) ? [] : [`unsupported CPLB type: ${type}. Only allowed value: Keepalived`]),
-    ...listAt(spec, "keepalived", "vrrpInstances").flatMap(validateVrrpInstance),
-    ...listAt(spec, "keepalived", "virtualServers")
-      .map((server) => textAt(server, "ipAddress"))
+    ...listAtPath(spec, "keepalived", "vrrpInstances").flatMap(validateVrrpInstance),
+    ...listAtPath(spec, "keepalived", "virtualServers")
+      .map((server) => stringAtPath(server, "ipAddress"))
       .filter((address) => isIP(address) === 0)
       .map((address) => `invalid IP address: ${address}`),
   ];
 }
 
 function validateExtensions(spec: unknown): Problems {
-  const repositories = listAt(spec, "helm", "repositories").flatMap((repository) => {
-    if (textAt(repository, "name") === "") return ["repository must have Name field not empty"];
-    return textAt(repository, "url") === "" ? ["repository must have URL field not empty"] : [];
+  const repositories = listAtPath(spec, "helm", "repositories").flatMap((repository) => {
+    if (stringAtPath(repository, "name") === "") return ["repository must have Name field not empty"];
+    return stringAtPath(repository, "url") === "" ? ["repository must have URL field not empty"] : [];
   });
-  const charts = listAt(spec, "helm", "charts").flatMap((chart) => {
-    const name = textAt(chart, "name");
+  const charts = listAtPath(spec, "helm", "charts").flatMap((chart) => {
+    const name = stringAtPath(chart, "name");
     if (name === "") return ["chart must have Name field not empty"];
     if (name.length > 53 || !new RegExp(RELEASE_NAME).test(name))
       return [`invalid release name, must match regex ${RELEASE_NAME} and the length must not be longer than 53`];
-    if (textAt(chart, "chartname") === "") return ["chart must have ChartName field not empty"];
-    return textAt(chart, "namespace") === "" ? ["chart must have TargetNS field not empty"] : [];
+    if (stringAtPath(chart, "chartname") === "") return ["chart must have ChartName field not empty"];
+    return stringAtPath(chart, "namespace") === "" ? ["chart must have TargetNS field not empty"] : [];
   });
   return [...repositories, ...charts];
 }
@@ -176,8 +186,8 @@ function validateExtensions(spec: unknown): Problems {
 function validateWorkerProfiles(profiles: readonly unknown[]): Problems {
   return profiles.flatMap((profile, index) => {
     const path = `workerProfiles[${index}]`;
-    const name = textAt(profile, "name");
-    const values = at(profile, "values");
+    const name = stringAtPath(profile, "name");
+    const values = valueAtPath(profile, "values");
     const isLabel = name.length <= 63 && new RegExp(`^${LABEL}$`).test(name);
     return [
       ...(name === "" ? [`${path}.name: Required value`] : []),
@@ -198,19 +208,23 @@ function validateWorkerProfiles(profiles: readonly unknown[]): Problems {
 }
 
 /** Returns the validation errors in sorted order, because k0s checks its sections in a different order each time. */
-export function problemsOf(spec: unknown, featureGates: string): Problems {
-  const balancing = at(spec, "network", "controlPlaneLoadBalancing");
-  const isBalanced = at(spec, "network", "nodeLocalLoadBalancing", "enabled") === true;
+export function validateSimClusterSpec(spec: unknown, featureGates: string): Problems {
+  const balancing = valueAtPath(spec, "network", "controlPlaneLoadBalancing");
+  const isBalanced = valueAtPath(spec, "network", "nodeLocalLoadBalancing", "enabled") === true;
   const found = [
-    ...prefixWith("api", validateApi(at(spec, "api"))),
-    ...prefixWith("storage", oneOf("type", at(spec, "storage", "type"), ["etcd", "kine"])),
-    ...prefixWith("network", validateNetwork(at(spec, "network"), featureGates)),
-    ...prefixWith("extensions", validateExtensions(at(spec, "extensions"))),
-    ...prefixWith("konnectivity", validatePort("adminPort", numberAt(spec, 8133, "konnectivity", "adminPort"))),
-    ...prefixWith("konnectivity", validatePort("agentPort", numberAt(spec, 8132, "konnectivity", "agentPort"))),
-    ...oneOf("default_pull_policy", at(spec, "images", "default_pull_policy"), ["Always", "IfNotPresent", "Never"]),
-    ...validateWorkerProfiles(listAt(spec, "workerProfiles")),
-    ...(isBalanced && textAt(spec, "api", "externalAddress") !== ""
+    ...prefixWith("api", validateApi(valueAtPath(spec, "api"))),
+    ...prefixWith("storage", oneOf("type", valueAtPath(spec, "storage", "type"), ["etcd", "kine"])),
+    ...prefixWith("network", validateNetwork(valueAtPath(spec, "network"), featureGates)),
+    ...prefixWith("extensions", validateExtensions(valueAtPath(spec, "extensions"))),
+    ...prefixWith("konnectivity", validatePort("adminPort", numberAtPath(spec, 8133, "konnectivity", "adminPort"))),
+    ...prefixWith("konnectivity", validatePort("agentPort", numberAtPath(spec, 8132, "konnectivity", "agentPort"))),
+    ...oneOf("default_pull_policy", valueAtPath(spec, "images", "default_pull_policy"), [
+      "Always",
+      "IfNotPresent",
+      "Never",
+    ]),
+    ...validateWorkerProfiles(listAtPath(spec, "workerProfiles")),
+    ...(isBalanced && stringAtPath(spec, "api", "externalAddress") !== ""
       ? [
           "network.nodeLocalLoadBalancing.enabled: Forbidden: node-local load balancing cannot be used in conjunction with an external Kubernetes API server address",
         ]

@@ -2,15 +2,15 @@
 import { existsSync, readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { parseDocument, stringify } from "yaml";
-import { problemsOf } from "./config-rules.ts";
-import { at, listAt, textAt } from "./config-values.ts";
-import { DURATION } from "./flags.ts";
-import { clusterConfigSchema, decode, isRecord } from "./schema.ts";
-import { rooted, SimError } from "./stand-in.ts";
+import { validateSimClusterSpec } from "./config-rules.ts";
+import { valueAtPath, listAtPath, stringAtPath } from "./config-values.ts";
+import { GO_DURATION_PATTERN } from "./flags.ts";
+import { clusterConfigSchema, decodeLikeGo, isRecord } from "./schema.ts";
+import { resolveUnderSimRoot, SimError } from "./stand-in.ts";
 
-export type Json = Record<string, unknown>;
+export type SimJsonObject = Record<string, unknown>;
 
-export interface Chart {
+export interface SimChartConfig {
   readonly name: string;
   readonly chartname: string;
   readonly namespace: string;
@@ -20,7 +20,7 @@ export interface Chart {
   readonly forceUpgrade?: boolean;
 }
 
-export interface Repository {
+export interface SimHelmRepository {
   readonly name: string;
   readonly url: string;
   readonly username?: string;
@@ -31,18 +31,18 @@ export interface Repository {
   readonly insecure?: boolean;
 }
 
-export interface ClusterConfig {
+export interface SimClusterConfig {
   readonly apiVersion: string;
   readonly kind: string;
   readonly metadata: { readonly name: string; readonly namespace: string };
-  readonly spec: Json;
+  readonly spec: SimJsonObject;
 }
 
 /**
  * Returns the first IPv4 address that is not on loopback or on an interface that k0s skips. k0s does not skip docker0
  * or virbr0.
  */
-export function firstPublicAddress(): string | undefined {
+export function findFirstPublicAddress(): string | undefined {
   for (const [name, addresses] of Object.entries(networkInterfaces())) {
     if (/^(?:vxlan\.calico|kube-bridge|dummyvip0|veth|cali)/.test(name)) continue;
     const found = addresses?.find((address) => address.family === "IPv4" && !address.internal);
@@ -51,7 +51,7 @@ export function firstPublicAddress(): string | undefined {
   return undefined;
 }
 
-export interface LoadOptions {
+export interface SimConfigLoadOptions {
   readonly path: string;
   /** Uses the built-in configuration and reads no file. */
   readonly isDefaults?: boolean;
@@ -63,24 +63,24 @@ export interface LoadOptions {
 }
 
 /** The configuration error prefixes of the k0s commands that run or install a node. */
-export const NODE_CONFIG = { unread: "failed to load node config: ", invalid: "invalid node config: " };
+export const NODE_CONFIG_ERROR_PREFIXES = { unread: "failed to load node config: ", invalid: "invalid node config: " };
 
 /**
  * Reads the configuration file. Returns undefined if the default file is missing, which selects the built-in
  * configuration. Any other missing file is an error.
  */
-export async function readConfigText(path: string): Promise<string | undefined> {
+export async function readSimConfigText(path: string): Promise<string | undefined> {
   if (path === "-") return await Bun.stdin.text();
-  if (existsSync(rooted(path))) return readFileSync(rooted(path), "utf8");
+  if (existsSync(resolveUnderSimRoot(path))) return readFileSync(resolveUnderSimRoot(path), "utf8");
   if (path === "/etc/k0s/k0s.yaml") return undefined;
   throw new SimError(`open ${path}: no such file or directory`);
 }
 
-export async function loadConfig(options: LoadOptions): Promise<ClusterConfig> {
+export async function loadSimConfig(options: SimConfigLoadOptions): Promise<SimClusterConfig> {
   const { unread, invalid } = options.failing ?? { unread: "", invalid: "" };
   try {
-    const text = options.isDefaults === true ? "" : await readConfigText(options.path);
-    const { config, problems } = parseConfig(text ?? "", options);
+    const text = options.isDefaults === true ? "" : await readSimConfigText(options.path);
+    const { config, problems } = parseSimConfig(text ?? "", options);
     if (problems.length === 0) return config;
     throw new InvalidConfigError(`${invalid}${problems.join("\n")}`);
   } catch (error) {
@@ -107,17 +107,17 @@ function parseYaml(text: string): unknown {
   return document.toJS({ maxAliasCount: 100 });
 }
 
-export function parseConfig(
+export function parseSimConfig(
   text: string,
-  options: Omit<LoadOptions, "path">,
-): { readonly config: ClusterConfig; readonly problems: readonly string[] } {
+  options: Omit<SimConfigLoadOptions, "path">,
+): { readonly config: SimClusterConfig; readonly problems: readonly string[] } {
   const raw = parseYaml(text);
   const problems: string[] = [];
   if (raw !== null && raw !== undefined && !isRecord(raw))
     throw new SimError(
       `error unmarshaling JSON: while decoding JSON: json: cannot unmarshal ${Array.isArray(raw) ? "array" : typeof raw} into Go value of type v1beta1.config`,
     );
-  const userConfig = (decode(raw ?? {}, clusterConfigSchema, "", problems) ?? {}) as Json;
+  const userConfig = (decodeLikeGo(raw ?? {}, clusterConfigSchema, "", problems) ?? {}) as SimJsonObject;
   const [problem] = problems;
   // k0s tolerates `podSecurityPolicy`, a field from old releases. It panics on the legacy field `interval`, because it
   // reads an error that it has just discarded.
@@ -125,30 +125,30 @@ export function parseConfig(
     throw new Error("runtime error: invalid memory address or nil pointer dereference");
   if (problem !== undefined && !problem.includes('unknown field "podSecurityPolicy"'))
     throw new SimError(`error unmarshaling JSON: while decoding JSON: ${problem}`);
-  for (const { timeout } of listAt(userConfig, "spec", "extensions", "helm", "charts") as readonly Chart[])
-    if (typeof timeout === "string" && !DURATION.test(timeout))
+  for (const { timeout } of listAtPath(userConfig, "spec", "extensions", "helm", "charts") as readonly SimChartConfig[])
+    if (typeof timeout === "string" && !GO_DURATION_PATTERN.test(timeout))
       throw new SimError(`error unmarshaling JSON: while decoding JSON: time: invalid duration "${timeout}"`);
   const config = withDefaults(userConfig, options);
-  return { config, problems: problemsOf(config.spec, options.featureGates ?? "") };
+  return { config, problems: validateSimClusterSpec(config.spec, options.featureGates ?? "") };
 }
 
 function merge(base: unknown, override: unknown): unknown {
   if (!isRecord(base) || !isRecord(override)) return override === undefined ? base : override;
-  const result: Json = { ...base };
+  const result: SimJsonObject = { ...base };
   for (const [key, value] of Object.entries(override)) result[key] = merge(base[key], value);
   return result;
 }
 
-function withDefaults(userConfig: Json, options: Omit<LoadOptions, "path">): ClusterConfig {
-  const address = firstPublicAddress() ?? "127.0.0.1";
-  const isKine = options.isSingle === true && at(userConfig, "spec", "storage") === undefined;
-  const type = textAt(userConfig, "spec", "storage", "type") || (isKine ? "kine" : "etcd");
+function withDefaults(userConfig: SimJsonObject, options: Omit<SimConfigLoadOptions, "path">): SimClusterConfig {
+  const address = findFirstPublicAddress() ?? "127.0.0.1";
+  const isKine = options.isSingle === true && valueAtPath(userConfig, "spec", "storage") === undefined;
+  const type = stringAtPath(userConfig, "spec", "storage", "type") || (isKine ? "kine" : "etcd");
   const storage =
     type === "kine"
       ? // k0s hard-codes the default directory here and ignores --data-dir.
         { type, kine: { dataSource: "sqlite:///var/lib/k0s/db/state.db?mode=rwc&_journal=WAL" } }
       : { type, etcd: { peerAddress: address } };
-  const defaults: Json = {
+  const defaults: SimJsonObject = {
     apiVersion: "k0s.k0sproject.io/v1beta1",
     kind: "ClusterConfig",
     metadata: { name: "k0s", namespace: "kube-system" },
@@ -187,13 +187,13 @@ function withDefaults(userConfig: Json, options: Omit<LoadOptions, "path">): Clu
       telemetry: { enabled: false },
     },
   };
-  return merge(defaults, userConfig) as ClusterConfig;
+  return merge(defaults, userConfig) as SimClusterConfig;
 }
 
-export const configYaml = (config: unknown): string => stringify(config, { sortMapEntries: true, lineWidth: 0 });
+export const renderSortedYaml = (config: unknown): string => stringify(config, { sortMapEntries: true, lineWidth: 0 });
 
-export const chartsOf = (config: ClusterConfig): readonly Chart[] =>
-  listAt(config, "spec", "extensions", "helm", "charts") as readonly Chart[];
+export const listConfiguredCharts = (config: SimClusterConfig): readonly SimChartConfig[] =>
+  listAtPath(config, "spec", "extensions", "helm", "charts") as readonly SimChartConfig[];
 
-export const repositoriesOf = (config: ClusterConfig): readonly Repository[] =>
-  listAt(config, "spec", "extensions", "helm", "repositories") as readonly Repository[];
+export const listConfiguredRepositories = (config: SimClusterConfig): readonly SimHelmRepository[] =>
+  listAtPath(config, "spec", "extensions", "helm", "repositories") as readonly SimHelmRepository[];

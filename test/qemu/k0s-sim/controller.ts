@@ -2,151 +2,181 @@
 import { chmodSync, existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { join, resolve } from "node:path";
-import { createApiHandler } from "./api-handler.ts";
-import { loadConfig, NODE_CONFIG } from "./config.ts";
-import { at, numberAt, textAt } from "./config-values.ts";
-import { aloneCluster, startCluster } from "./etcd/cluster.ts";
-import { COMPONENTS, CONTROLLER } from "./flag-sets.ts";
-import { parseFlags, type Parsed } from "./flags.ts";
-import { announceMember } from "./etcd/announce.ts";
-import { endingMs } from "./ending.ts";
-import { createCollector } from "./garbage.ts";
-import { createExtension } from "./helm/extension.ts";
-import { joinControlPlane, serveJoinApi } from "./join.ts";
-import { addressesOf, directTunnel, startTunnel } from "./konnectivity/server.ts";
-import { createSettings } from "./konnectivity/settings.ts";
-import { startLeases } from "./leases.ts";
-import { createDeployer } from "./manifests/deployer.ts";
-import { createOwnStacks } from "./manifests/own-stacks.ts";
-import { memberName } from "./etcd/members.ts";
-import { startKeepalived } from "./keepalived.ts";
-import { pacedClock, pause, repeat } from "./pace.ts";
-import { preparePki } from "./pki.ts";
-import { preFlight } from "./pre-flight.ts";
-import { adminConfig, dropRuntime, isAlive, readRuntime, writeRuntime } from "./runtime.ts";
-import { BANNER, fault, log, rooted, SIM_VERSION, SimError } from "./stand-in.ts";
-import { isRunning, serveStatus, type Status } from "./status.ts";
-import { DATASTORES, isSpoilt, leaveLog, openStore, type Store } from "./store.ts";
-import { decodeToken } from "./token.ts";
-import { checkTokenSources, readToken } from "./token-source.ts";
-import { listenTls, type TlsListener } from "./tls-server.ts";
-import { nodeController, startWorkload, type Workload } from "./workload.ts";
+import { createSimApiHandler } from "./api-handler.ts";
+import { loadSimConfig, NODE_CONFIG_ERROR_PREFIXES } from "./config.ts";
+import { valueAtPath, numberAtPath, stringAtPath } from "./config-values.ts";
+import { singleNodeEtcdStub, startSimEtcd } from "./etcd/cluster.ts";
+import { K0S_COMPONENT_NAMES, K0S_CONTROLLER_FLAGS } from "./flag-sets.ts";
+import { parsePflags, type ParsedPflags } from "./flags.ts";
+import { publishEtcdMemberObject } from "./etcd/announce.ts";
+import { controllerShutdownMs } from "./ending.ts";
+import { createSimGarbageCollector } from "./garbage.ts";
+import { createSimHelmController } from "./helm/extension.ts";
+import { joinSimControlPlane, startSimJoinApi } from "./join.ts";
+import { listSimListenAddresses, alwaysConnectedTunnel, startSimKonnectivityServer } from "./konnectivity/server.ts";
+import { createKonnectivitySettingsWriter } from "./konnectivity/settings.ts";
+import { startSimControllerLeases } from "./leases.ts";
+import { createSimManifestDeployer } from "./manifests/deployer.ts";
+import { createBuiltInStacks } from "./manifests/own-stacks.ts";
+import { resolveEtcdMemberName } from "./etcd/members.ts";
+import { startSimKeepalived } from "./keepalived.ts";
+import { createScaledClock, sleepScaled, startSimPollLoop } from "./pace.ts";
+import { prepareSimPki } from "./pki.ts";
+import { runSimPreFlightChecks } from "./pre-flight.ts";
+import {
+  loadSimAdminKubeConfig,
+  removeSimRuntimeConfig,
+  doesPidExist,
+  readSimRuntimeConfig,
+  writeSimRuntimeConfig,
+} from "./runtime.ts";
+import { SIM_BANNER, readSimFault, writeSimLog, resolveUnderSimRoot, SIM_VERSION, SimError } from "./stand-in.ts";
+import { isSimK0sRunning, startSimStatusServer, type SimK0sStatus } from "./status.ts";
+import {
+  SIM_DATASTORE_PATHS,
+  isDatastoreMarkedCorrupt,
+  leaveStaleWalFiles,
+  openSimObjectStore,
+  type SimObjectStore,
+} from "./store.ts";
+import { decodeSimJoinToken } from "./token.ts";
+import { checkSingleTokenSource, readSimJoinToken } from "./token-source.ts";
+import { startSimTlsServer, type SimTlsListener } from "./tls-server.ts";
+import { createSimNodeController, startSimKubelet, type SimKubelet } from "./workload.ts";
 
 /** How often each component polls for work. */
 const POLL_INTERVAL_MS = 1000;
 
-export async function runController(argv: readonly string[]): Promise<void> {
-  const parsed = parseFlags(CONTROLLER, argv);
-  checkTokenSources(parsed);
+export async function runSimController(argv: readonly string[]): Promise<void> {
+  const parsed = parsePflags(K0S_CONTROLLER_FLAGS, argv);
+  checkSingleTokenSource(parsed);
   for (const name of parsed.list("disable-components"))
-    if (!COMPONENTS.has(name)) throw new SimError(`unknown component ${name}`);
-  log("info", `${BANNER} (${SIM_VERSION})`);
+    if (!K0S_COMPONENT_NAMES.has(name)) throw new SimError(`unknown component ${name}`);
+  writeSimLog("info", `${SIM_BANNER} (${SIM_VERSION})`);
   const markStarted = failOnEarlySigterm();
-  if (!parsed.list("disable-components").includes("update-prober")) log("info", "initializing UpdateProber");
-  await guardStart(parsed);
+  if (!parsed.list("disable-components").includes("update-prober")) writeSimLog("info", "initializing UpdateProber");
+  await checkSimCanStart(parsed);
   const isSingle = parsed.isSet("single");
-  const config = await loadConfig({
+  const config = await loadSimConfig({
     path: parsed.text("config"),
     isSingle,
     featureGates: parsed.text("feature-gates"),
-    failing: NODE_CONFIG,
+    failing: NODE_CONFIG_ERROR_PREFIXES,
   });
-  if (isSingle && at(config, "spec", "network", "controlPlaneLoadBalancing", "enabled") === true)
+  if (isSingle && valueAtPath(config, "spec", "network", "controlPlaneLoadBalancing", "enabled") === true)
     throw new SimError("control plane load balancing cannot be used in a single-node cluster");
-  if (isSingle && at(config, "spec", "network", "nodeLocalLoadBalancing", "enabled") === true)
+  if (isSingle && valueAtPath(config, "spec", "network", "nodeLocalLoadBalancing", "enabled") === true)
     throw new SimError("node-local load balancing cannot be used in a single-node cluster");
   const hasWorkload = isSingle || parsed.isSet("enable-worker");
-  preFlight({ isWorker: hasWorkload, isIgnored: parsed.isSet("ignore-pre-flight-checks") });
-  const dataDir = rooted(resolve(parsed.text("data-dir")));
-  prepareDataDir(dataDir);
+  runSimPreFlightChecks({ isWorker: hasWorkload, isIgnored: parsed.isSet("ignore-pre-flight-checks") });
+  const dataDir = resolveUnderSimRoot(resolve(parsed.text("data-dir")));
+  prepareSimDataDir(dataDir);
   const runtime = {
     dataDir: resolve(parsed.text("data-dir")),
     configPath: resolve(parsed.text("config")),
     pid: process.pid,
   };
-  writeRuntime(runtime);
+  writeSimRuntimeConfig(runtime);
 
   // A node with etcd data has already joined and no longer needs a token.
-  const token = existsSync(join(dataDir, "etcd/member")) ? undefined : readToken(parsed);
+  const token = existsSync(join(dataDir, "etcd/member")) ? undefined : readSimJoinToken(parsed);
   if (token !== undefined) {
     const errorPrefix = "failed to join controller: failed to create join client: failed to decode token";
-    await joinControlPlane(decodeToken(token, errorPrefix), dataDir, config);
+    await joinSimControlPlane(decodeSimJoinToken(token, errorPrefix), dataDir, config);
   }
-  const pki = await preparePki(dataDir, config, hostname());
-  const isEtcd = textAt(config, "spec", "storage", "type") === "etcd";
-  const datastore = join(dataDir, isEtcd ? DATASTORES.etcd : DATASTORES.kine);
-  while (isSpoilt(datastore)) {
-    log("error", "database disk image is malformed", "kine");
-    await pause(10_000);
+  const pki = await prepareSimPki(dataDir, config, hostname());
+  const isEtcd = stringAtPath(config, "spec", "storage", "type") === "etcd";
+  const datastore = join(dataDir, isEtcd ? SIM_DATASTORE_PATHS.etcd : SIM_DATASTORE_PATHS.kine);
+  while (isDatastoreMarkedCorrupt(datastore)) {
+    writeSimLog("error", "database disk image is malformed", "kine");
+    await sleepScaled(10_000);
   }
-  const store = openStore(datastore);
+  const store = openSimObjectStore(datastore);
   ensureNamespaces(store);
   if (parsed.isSet("init-only")) return;
-  const cluster = isEtcd ? await startCluster({ dataDir, config, store }) : aloneCluster;
+  const cluster = isEtcd ? await startSimEtcd({ dataDir, config, store }) : singleNodeEtcdStub;
 
-  const startDelayMs = Number(fault("slow-start") ?? "0");
+  const startDelayMs = Number(readSimFault("slow-start") ?? "0");
   if (startDelayMs > 0) await Bun.sleep(startDelayMs);
-  while (fault("never-ready") !== undefined) await Bun.sleep(200);
-  const isBoundToAddress = at(config, "spec", "api", "onlyBindToAddress") === true;
-  const port = numberAt(config, 6443, "spec", "api", "port");
+  while (readSimFault("never-ready") !== undefined) await Bun.sleep(200);
+  const isBoundToAddress = valueAtPath(config, "spec", "api", "onlyBindToAddress") === true;
+  const port = numberAtPath(config, 6443, "spec", "api", "port");
   // A single node needs no tunnel: it has no other controllers and reaches its kubelet directly.
   const isDirect = isSingle || parsed.list("disable-components").includes("konnectivity-server");
-  const tunnel = isDirect ? directTunnel : await startTunnel(config, pki);
-  const handleRequest = createApiHandler({ config, store, cluster, pki, tunnel, admin: adminConfig(runtime.dataDir) });
-  const peerAddress = textAt(config, "spec", "storage", "etcd", "peerAddress");
-  const listeners: TlsListener[] = [];
-  for (const address of addressesOf(config, isBoundToAddress)) {
+  const tunnel = isDirect ? alwaysConnectedTunnel : await startSimKonnectivityServer(config, pki);
+  const handleRequest = createSimApiHandler({
+    config,
+    store,
+    cluster,
+    pki,
+    tunnel,
+    admin: loadSimAdminKubeConfig(runtime.dataDir),
+  });
+  const peerAddress = stringAtPath(config, "spec", "storage", "etcd", "peerAddress");
+  const listeners: SimTlsListener[] = [];
+  for (const address of listSimListenAddresses(config, isBoundToAddress)) {
     const host = address === undefined ? {} : { host: address };
     const hasLeader = (): boolean => cluster.leader() !== undefined;
-    const joinPort = numberAt(config, 9443, "spec", "api", "k0sApiPort");
+    const joinPort = numberAtPath(config, 9443, "spec", "api", "k0sApiPort");
     listeners.push(
-      await listenTls({ port, pair: pki.server, ca: pki.ca.cert, ...host }, handleRequest),
-      await serveJoinApi({ port: joinPort, dataDir, pki, store, hasLeader, peerAddress, ...host }),
+      await startSimTlsServer({ port, pair: pki.server, ca: pki.ca.cert, ...host }, handleRequest),
+      await startSimJoinApi({ port: joinPort, dataDir, pki, store, hasLeader, peerAddress, ...host }),
     );
   }
-  log("info", `listening on port ${port}`, "kube-apiserver");
-  const keepalived = startKeepalived(config);
+  writeSimLog("info", `listening on port ${port}`, "kube-apiserver");
+  const keepalived = startSimKeepalived(config);
   // A single node runs no leader election.
   const leases = isSingle
     ? undefined
-    : startLeases({ name: memberName(config), store, cluster, admin: adminConfig(runtime.dataDir) });
+    : startSimControllerLeases({
+        name: resolveEtcdMemberName(config),
+        store,
+        cluster,
+        admin: loadSimAdminKubeConfig(runtime.dataDir),
+      });
   const leads = (): boolean => (leases === undefined ? cluster.isLeader() : leases.leads());
-  const nowMs = pacedClock();
-  const helm = createExtension({ store, config, leads, nowMs });
-  const fillStacks = createOwnStacks(join(dataDir, "manifests"), config, nowMs);
-  const deploy = createDeployer({ store, root: join(dataDir, "manifests"), leads, nowMs });
-  const collect = createCollector({ store, isSingle, leads, nowMs });
+  const nowMs = createScaledClock();
+  const helm = createSimHelmController({ store, config, leads, nowMs });
+  const fillStacks = createBuiltInStacks(join(dataDir, "manifests"), config, nowMs);
+  const deploy = createSimManifestDeployer({ store, root: join(dataDir, "manifests"), leads, nowMs });
+  const collect = createSimGarbageCollector({ store, isSingle, leads, nowMs });
   const promote = (): void => {
     if (leads()) cluster.promote();
   };
-  const writeSettings = createSettings(store, config, leads);
+  const writeSettings = createKonnectivitySettingsWriter(store, config, leads);
   const components = [() => helm.look(), deploy, fillStacks, collect, promote, writeSettings].map((poll) =>
     // A file may vanish between listing and reading.
-    repeat(POLL_INTERVAL_MS, poll, (error) => log("error", String(error), "applier-manager")),
+    startSimPollLoop(POLL_INTERVAL_MS, poll, (error) => writeSimLog("error", String(error), "applier-manager")),
   );
   const announced = isEtcd
-    ? announceMember({ name: memberName(config), peerAddress, store, cluster, admin: adminConfig(runtime.dataDir) })
+    ? publishEtcdMemberObject({
+        name: resolveEtcdMemberName(config),
+        peerAddress,
+        store,
+        cluster,
+        admin: loadSimAdminKubeConfig(runtime.dataDir),
+      })
     : undefined;
-  const markLost = nodeController(store);
+  const markLost = createSimNodeController(store);
   const lostNodeTimer = setInterval(() => {
     if (cluster.isLeader()) markLost();
   }, 5000);
 
-  let workload: Workload | undefined;
+  let workload: SimKubelet | undefined;
   if (hasWorkload)
-    workload = await startWorkload({
+    workload = await startSimKubelet({
       dataDir,
       parsed,
-      kubeConfig: adminConfig(runtime.dataDir),
+      kubeConfig: loadSimAdminKubeConfig(runtime.dataDir),
       isController: true,
       hasAgent: !isDirect,
-      isDualStack: at(config, "spec", "network", "dualStack", "enabled") === true,
+      isDualStack: valueAtPath(config, "spec", "network", "dualStack", "enabled") === true,
       isTainted: !isSingle && !parsed.isSet("no-taints"),
-      provider: textAt(config, "spec", "network", "provider"),
+      provider: stringAtPath(config, "spec", "network", "provider"),
     });
-  const status = serveStatus(
+  const status = startSimStatusServer(
     parsed.text("status-socket"),
-    async (): Promise<Status> => {
+    async (): Promise<SimK0sStatus> => {
       if (workload !== undefined) await workload.ready;
       return {
         Version: SIM_VERSION,
@@ -170,30 +200,30 @@ export async function runController(argv: readonly string[]): Promise<void> {
     },
     () => cluster.leader() !== undefined,
   );
-  log("info", "control plane is up");
+  writeSimLog("info", "control plane is up");
   markStarted();
-  await untilTold();
-  log("info", "shutting down");
+  await waitForStopSignal();
+  writeSimLog("info", "shutting down");
   clearInterval(lostNodeTimer);
   const isUpgrading = helm.interrupt();
   const [hasLeader, hasLeft, isShared] = [cluster.leader() !== undefined, cluster.hasLeft(), keepalived !== undefined];
   for (const part of [leases, announced, status, workload, ...components, keepalived, tunnel, ...listeners])
     part?.stop();
-  await pause(endingMs({ hasLeader, hasLeft, isShared, isUpgrading }));
+  await sleepScaled(controllerShutdownMs({ hasLeader, hasLeft, isShared, isUpgrading }));
   await cluster.stop();
   store.close();
-  if (!isEtcd) leaveLog(datastore);
-  dropRuntime();
+  if (!isEtcd) leaveStaleWalFiles(datastore);
+  removeSimRuntimeConfig();
 }
 
 /** Throws if the `restart-loop` fault is on, or if another instance is already running. */
-export async function guardStart(parsed: Parsed): Promise<void> {
-  if (fault("restart-loop") !== undefined) {
+export async function checkSimCanStart(parsed: ParsedPflags): Promise<void> {
+  if (readSimFault("restart-loop") !== undefined) {
     await Bun.sleep(500);
     throw new SimError("failed to start: the test wants it so");
   }
-  const running = readRuntime();
-  if (running.pid !== process.pid && isAlive(running.pid) && (await isRunning(parsed.text("status-socket"))))
+  const running = readSimRuntimeConfig();
+  if (running.pid !== process.pid && doesPidExist(running.pid) && (await isSimK0sRunning(parsed.text("status-socket"))))
     throw new SimError("failed to initialize runtime config: another instance of k0s is already running");
 }
 
@@ -210,7 +240,7 @@ function failOnEarlySigterm(): () => void {
   return () => process.off("SIGTERM", fail);
 }
 
-export function untilTold(): Promise<void> {
+export function waitForStopSignal(): Promise<void> {
   const { promise, resolve: done } = Promise.withResolvers<undefined>();
   for (const signal of ["SIGTERM", "SIGINT"] as const)
     process.once(signal, () => {
@@ -220,19 +250,19 @@ export function untilTold(): Promise<void> {
 }
 
 /** Creates the data directory. k0s unpacks its binaries there and runs them, so this fails on a noexec mount. */
-export function prepareDataDir(dataDir: string): void {
+export function prepareSimDataDir(dataDir: string): void {
   for (const name of ["bin", "pki/etcd", "manifests", "images", "containerd", "kubelet", "helmhome", "etcd"])
     mkdirSync(join(dataDir, name), { recursive: true, mode: name === "etcd" ? 0o700 : 0o755 });
   for (const name of ["kubelet", "containerd", "runc", "kube-apiserver", "etcd", "xtables-nft-multi"]) {
     const path = join(dataDir, "bin", name);
-    writeFileSync(path, `#!/bin/sh\n# ${BANNER}\nexit 0\n`);
+    writeFileSync(path, `#!/bin/sh\n# ${SIM_BANNER}\nexit 0\n`);
     chmodSync(path, 0o755);
   }
   const probe = Bun.spawnSync([join(dataDir, "bin/kubelet")], { stdout: "ignore", stderr: "ignore" });
   if (probe.exitCode !== 0) throw new SimError(`fork/exec ${join(dataDir, "bin/kubelet")}: permission denied`);
 }
 
-function ensureNamespaces(store: Store): void {
+function ensureNamespaces(store: SimObjectStore): void {
   const resource = store.resources().find((each) => each.kind === "Namespace");
   for (const name of ["default", "kube-system", "kube-public", "kube-node-lease", "k0s-autopilot"])
     if (resource !== undefined && store.get(resource, undefined, name) === undefined)

@@ -1,18 +1,18 @@
 /** Simulates `k0s kubectl cordon|uncordon|drain` on the client side, with kubectl's messages and exit codes. */
-import { callApi, type KubeConfig } from "./api-client.ts";
-import { at, listAt, textAt } from "./config-values.ts";
-import { matchesSelector } from "./selector.ts";
-import type { Parsed } from "./flags.ts";
-import type { KubectlResult } from "./kubectl-result.ts";
-import { findResource, pathOf, type KubeObject, type Resource } from "./resources.ts";
-import { durationMs } from "./token.ts";
+import { callSimApi, type SimKubeConfig } from "./api-client.ts";
+import { valueAtPath, listAtPath, stringAtPath } from "./config-values.ts";
+import { matchesSimLabelSelector } from "./selector.ts";
+import type { ParsedPflags } from "./flags.ts";
+import type { SimKubectlResult } from "./kubectl-result.ts";
+import { findResourceTypeByName, buildResourcePath, type SimKubeObject, type KubeResourceType } from "./resources.ts";
+import { parseGoDurationMs } from "./token.ts";
 
 const RETRY_MS = 5000;
 
 interface Context {
-  readonly config: KubeConfig;
-  readonly parsed: Parsed;
-  readonly resources: readonly Resource[];
+  readonly config: SimKubeConfig;
+  readonly parsed: ParsedPflags;
+  readonly resources: readonly KubeResourceType[];
 }
 
 /** The output so far. */
@@ -21,10 +21,10 @@ interface Printed {
   err: string;
 }
 
-const toResult = (printed: Printed, exitCode: number): KubectlResult => ({ ...printed, exitCode });
+const toResult = (printed: Printed, exitCode: number): SimKubectlResult => ({ ...printed, exitCode });
 
-function resource(context: Context, name: string): Resource {
-  const found = findResource(context.resources, name);
+function resource(context: Context, name: string): KubeResourceType {
+  const found = findResourceTypeByName(context.resources, name);
   if (found === undefined) throw new Error(`the stand-in has no ${name}`);
   return found;
 }
@@ -36,46 +36,50 @@ async function setUnschedulable(
   printed: Printed,
 ): Promise<boolean> {
   const verb = isUnschedulable ? "cordoned" : "uncordoned";
-  const path = pathOf(resource(context, "nodes"), undefined, name);
-  const found = await callApi(context.config, "GET", path);
+  const path = buildResourcePath(resource(context, "nodes"), undefined, name);
+  const found = await callSimApi(context.config, "GET", path);
   if (found.status !== 200) {
     printed.err += `Error from server (NotFound): nodes "${name}" not found\n`;
     return false;
   }
-  if ((at(found.body, "spec", "unschedulable") === true) === isUnschedulable) {
+  if ((valueAtPath(found.body, "spec", "unschedulable") === true) === isUnschedulable) {
     printed.out += `node/${name} already ${verb}\n`;
     return true;
   }
-  await callApi(context.config, "PATCH", path, { spec: { unschedulable: isUnschedulable ? true : null } });
+  await callSimApi(context.config, "PATCH", path, { spec: { unschedulable: isUnschedulable ? true : null } });
   printed.out += `node/${name} ${verb}\n`;
   return true;
 }
 
-export async function cordon(context: Context, name: string, isUnschedulable: boolean): Promise<KubectlResult> {
+export async function runSimCordon(
+  context: Context,
+  name: string,
+  isUnschedulable: boolean,
+): Promise<SimKubectlResult> {
   const printed: Printed = { out: "", err: "" };
   return toResult(printed, (await setUnschedulable(context, name, isUnschedulable, printed)) ? 0 : 1);
 }
 
-const list = async (context: Context, kind: string, namespace?: string): Promise<readonly KubeObject[]> =>
-  listAt(
-    (await callApi(context.config, "GET", pathOf(resource(context, kind), namespace))).body,
+const list = async (context: Context, kind: string, namespace?: string): Promise<readonly SimKubeObject[]> =>
+  listAtPath(
+    (await callSimApi(context.config, "GET", buildResourcePath(resource(context, kind), namespace))).body,
     "items",
-  ) as readonly KubeObject[];
+  ) as readonly SimKubeObject[];
 
-const fullName = (pod: KubeObject): string => `${pod.metadata.namespace ?? "default"}/${pod.metadata.name}`;
+const fullName = (pod: SimKubeObject): string => `${pod.metadata.namespace ?? "default"}/${pod.metadata.name}`;
 
-const ownersOf = (pod: KubeObject): readonly string[] =>
-  listAt(pod, "metadata", "ownerReferences").map((owner) => textAt(owner, "kind"));
+const ownersOf = (pod: SimKubeObject): readonly string[] =>
+  listAtPath(pod, "metadata", "ownerReferences").map((owner) => stringAtPath(owner, "kind"));
 
-const hasEmptyDir = (pod: KubeObject): boolean =>
-  listAt(pod, "spec", "volumes").some((volume) => at(volume, "emptyDir") !== undefined);
+const hasEmptyDir = (pod: SimKubeObject): boolean =>
+  listAtPath(pod, "spec", "volumes").some((volume) => valueAtPath(volume, "emptyDir") !== undefined);
 
 /**
  * Returns kubectl's errors for pods that it will not evict without extra flags. The repeated "cannot delete" is in
  * kubectl's message too.
  */
-function findDrainBlockers(context: Context, pods: readonly KubeObject[]): readonly string[] {
-  const names = (which: readonly KubeObject[]): string => which.map(fullName).join(", ");
+function findDrainBlockers(context: Context, pods: readonly SimKubeObject[]): readonly string[] {
+  const names = (which: readonly SimKubeObject[]): string => which.map(fullName).join(", ");
   const daemons = pods.filter((pod) => ownersOf(pod).includes("DaemonSet"));
   const local = pods.filter((pod) => !daemons.includes(pod) && hasEmptyDir(pod));
   const bare = pods.filter((pod) => ownersOf(pod).length === 0);
@@ -94,19 +98,23 @@ function findDrainBlockers(context: Context, pods: readonly KubeObject[]): reado
 }
 
 /** Returns whether the eviction API would respond with 429 because a disruption budget allows no evictions. */
-async function isBlockedByBudget(context: Context, pod: KubeObject): Promise<boolean> {
+async function isBlockedByBudget(context: Context, pod: SimKubeObject): Promise<boolean> {
   const budgets = await list(context, "poddisruptionbudgets", pod.metadata.namespace);
   return budgets.some((budget) => {
-    const labels = at(budget, "spec", "selector", "matchLabels") as Readonly<Record<string, string>> | undefined;
+    const labels = valueAtPath(budget, "spec", "selector", "matchLabels") as
+      Readonly<Record<string, string>> | undefined;
     const selector = Object.entries(labels ?? {}).map(([key, value]) => `${key}=${value}`);
-    return at(budget, "status", "disruptionsAllowed") === 0 && matchesSelector(pod.metadata.labels, selector.join(","));
+    return (
+      valueAtPath(budget, "status", "disruptionsAllowed") === 0 &&
+      matchesSimLabelSelector(pod.metadata.labels, selector.join(","))
+    );
   });
 }
 
-export async function drain(context: Context, name: string): Promise<KubectlResult> {
+export async function runSimDrain(context: Context, name: string): Promise<SimKubectlResult> {
   const printed: Printed = { out: "", err: "" };
   if (!(await setUnschedulable(context, name, true, printed))) return toResult(printed, 1);
-  const pods = (await list(context, "pods")).filter((pod) => textAt(pod, "spec", "nodeName") === name);
+  const pods = (await list(context, "pods")).filter((pod) => stringAtPath(pod, "spec", "nodeName") === name);
   const pending = `There are pending nodes to be drained:\n ${name}\n`;
   const problems = findDrainBlockers(context, pods);
   if (problems.length > 0) {
@@ -118,11 +126,11 @@ export async function drain(context: Context, name: string): Promise<KubectlResu
   if (daemons.length > 0)
     printed.err += `Warning: ignoring DaemonSet-managed Pods: ${daemons.map(fullName).join(", ")}\n`;
   const timeout = context.parsed.text("timeout");
-  const limitMs = durationMs(timeout);
+  const limitMs = parseGoDurationMs(timeout);
   const deadlineMs = limitMs === 0 ? Number.POSITIVE_INFINITY : Date.now() + limitMs;
   let remaining = pods.filter((pod) => !daemons.includes(pod));
   while (remaining.length > 0) {
-    const blocked: KubeObject[] = [];
+    const blocked: SimKubeObject[] = [];
     for (const pod of remaining) {
       printed.out += `evicting pod ${fullName(pod)}\n`;
       const { name: podName, namespace = "default" } = pod.metadata;
@@ -131,7 +139,7 @@ export async function drain(context: Context, name: string): Promise<KubectlResu
         printed.err += `error when evicting pods/"${podName}" -n "${namespace}" (will retry after 5s): Cannot evict pod as it would violate the pod's disruption budget.\n`;
         continue;
       }
-      await callApi(context.config, "DELETE", pathOf(resource(context, "pods"), namespace, podName));
+      await callSimApi(context.config, "DELETE", buildResourcePath(resource(context, "pods"), namespace, podName));
       printed.out += `pod/${podName} evicted\n`;
     }
     remaining = blocked;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { endingMs } from "./ending.ts";
+import { controllerShutdownMs } from "./ending.ts";
 
 const ALONE = { hasLeader: true, hasLeft: false, isShared: false, isUpgrading: false };
 
@@ -10,11 +10,11 @@ describe("a 30-second stop timeout kills only slow controllers", () => {
     ["a controller that has left etcd is killed", { hasLeft: true, hasLeader: false }, true],
     ["a controller that is stopped after the others is killed", { hasLeader: false, isShared: true }, true],
   ])("%s", (_name, overrides, isKilled) => {
-    expect(endingMs({ ...ALONE, ...overrides }) > 30_000).toBe(isKilled);
+    expect(controllerShutdownMs({ ...ALONE, ...overrides }) > 30_000).toBe(isKilled);
   });
   test("120 seconds are enough in every case", () => {
     for (const hasLeader of [true, false])
       for (const hasLeft of [true, false])
-        expect(endingMs({ hasLeader, hasLeft, isShared: true, isUpgrading: true })).toBeLessThan(120_000);
+        expect(controllerShutdownMs({ hasLeader, hasLeft, isShared: true, isUpgrading: true })).toBeLessThan(120_000);
   });
 });

@@ -2,7 +2,7 @@
  * Returns how long the simulated controller takes to exit after SIGTERM, using the longest times observed for the real
  * k0s.
  */
-export function endingMs(state: {
+export function controllerShutdownMs(state: {
   /** Whether etcd has a leader. */
   readonly hasLeader: boolean;
   /** Whether this member was removed with `k0s etcd leave`. */

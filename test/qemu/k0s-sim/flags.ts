@@ -1,7 +1,7 @@
 /** Parses flags as spf13/pflag does, with the same error messages. */
 import { SimError } from "./stand-in.ts";
 
-export interface FlagSpec {
+export interface PflagSpec {
   readonly name: string;
   readonly short?: string;
   /** A `map` holds `key=value` pairs, which k0s prints in its own sort order. */
@@ -10,7 +10,7 @@ export interface FlagSpec {
   readonly help: string;
 }
 
-export interface Parsed {
+export interface ParsedPflags {
   readonly positional: readonly string[];
   /** Only the flags that were passed, with each value as pflag prints it. */
   readonly given: ReadonlyMap<string, string>;
@@ -20,11 +20,11 @@ export interface Parsed {
 }
 
 /** Matches a duration in Go's syntax, such as `1h30m`. */
-export const DURATION = /^[-+]?(?:0|(?:(?:\d+\.?\d*|\.\d+)(?:ns|us|µs|ms|s|m|h))+)$/;
+export const GO_DURATION_PATTERN = /^[-+]?(?:0|(?:(?:\d+\.?\d*|\.\d+)(?:ns|us|µs|ms|s|m|h))+)$/;
 const TRUE = new Set(["1", "t", "T", "TRUE", "true", "True"]);
 const FALSE = new Set(["0", "f", "F", "FALSE", "false", "False"]);
 
-function normalize(spec: FlagSpec, label: string, value: string): string {
+function normalize(spec: PflagSpec, label: string, value: string): string {
   const invalid = (reason: string): SimError =>
     new SimError(`invalid argument ${JSON.stringify(value)} for "${label}" flag: ${reason}`);
   switch (spec.type) {
@@ -40,7 +40,7 @@ function normalize(spec: FlagSpec, label: string, value: string): string {
       if (/^[-+]?\d+$/.test(value)) return value;
       throw invalid(`strconv.ParseInt: parsing ${JSON.stringify(value)}: invalid syntax`);
     case "duration":
-      if (DURATION.test(value)) return value;
+      if (GO_DURATION_PATTERN.test(value)) return value;
       throw invalid(`time: invalid duration ${JSON.stringify(value)}`);
   }
 }
@@ -60,12 +60,12 @@ function sortedPairs(text: string): string {
     .join(",");
 }
 
-export function parseFlags(specs: readonly FlagSpec[], argv: readonly string[]): Parsed {
+export function parsePflags(specs: readonly PflagSpec[], argv: readonly string[]): ParsedPflags {
   const byName = new Map(specs.map((spec) => [spec.name, spec]));
   const byShort = new Map(specs.flatMap((spec) => (spec.short === undefined ? [] : [[spec.short, spec] as const])));
   const given = new Map<string, string>();
   const positional: string[] = [];
-  const set = (spec: FlagSpec, label: string, value: string): void => {
+  const set = (spec: PflagSpec, label: string, value: string): void => {
     const next = normalize(spec, label, value);
     const before = given.get(spec.name);
     const isJoined = (spec.type === "list" || spec.type === "map") && before !== undefined;
@@ -114,7 +114,7 @@ export function parseFlags(specs: readonly FlagSpec[], argv: readonly string[]):
   };
 }
 
-export const helpText = (usage: string, specs: readonly FlagSpec[]): string =>
+export const renderPflagHelp = (usage: string, specs: readonly PflagSpec[]): string =>
   [
     "Usage:",
     `  ${usage}`,

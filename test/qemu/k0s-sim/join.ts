@@ -4,27 +4,27 @@
  */
 import { mkdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { bootstrapToken } from "./api-server.ts";
-import { callApi, type ApiReply, type KubeConfig } from "./api-client.ts";
-import { STACK_TRIES, stackDelayMs } from "./backoff.ts";
-import type { ClusterConfig } from "./config.ts";
-import { textAt } from "./config-values.ts";
+import { findBootstrapTokenRole } from "./api-server.ts";
+import { callSimApi, type SimApiReply, type SimKubeConfig } from "./api-client.ts";
+import { MAX_STACK_ATTEMPTS, stackRetryDelayMs } from "./backoff.ts";
+import type { SimClusterConfig } from "./config.ts";
+import { stringAtPath } from "./config-values.ts";
 import {
-  changeMembers,
-  memberName,
-  peerUrl,
-  readMembers,
-  refusedMember,
-  writeMembers,
-  type Members,
+  broadcastMemberList,
+  resolveEtcdMemberName,
+  formatSimPeerUrl,
+  readSimEtcdMembers,
+  findMemberAddError,
+  writeSimEtcdMembers,
+  type SimEtcdMemberList,
 } from "./etcd/members.ts";
-import { pause } from "./pace.ts";
-import type { Pki } from "./pki.ts";
-import { fault, log, SimError } from "./stand-in.ts";
-import type { KubeObject } from "./resources.ts";
-import { DATASTORES, openStore, type Store } from "./store.ts";
-import { listenTls, type TlsListener } from "./tls-server.ts";
-import { writeWhole } from "./write-whole.ts";
+import { sleepScaled } from "./pace.ts";
+import type { SimClusterPki } from "./pki.ts";
+import { readSimFault, writeSimLog, SimError } from "./stand-in.ts";
+import type { SimKubeObject } from "./resources.ts";
+import { SIM_DATASTORE_PATHS, openSimObjectStore, type SimObjectStore } from "./store.ts";
+import { startSimTlsServer, type SimTlsListener } from "./tls-server.ts";
+import { writeSimFileAtomically } from "./write-whole.ts";
 
 /** The PKI files that a joining controller copies from the cluster. */
 const SHARED_PKI_FILES = ["ca.crt", "ca.key", "sa.key", "sa.pub", "etcd/ca.crt", "etcd/ca.key"] as const;
@@ -32,25 +32,25 @@ const REQUEST_TIMEOUT_MS = 10_000;
 /** The delay between being added to etcd and storing the data. A power loss in this window leaves a stuck member. */
 const DATA_WRITE_DELAY_MS = 500;
 
-export async function serveJoinApi(options: {
+export async function startSimJoinApi(options: {
   readonly port: number;
   readonly dataDir: string;
-  readonly pki: Pki;
-  readonly store: Store;
+  readonly pki: SimClusterPki;
+  readonly store: SimObjectStore;
   readonly hasLeader: () => boolean;
   /** The address on which this controller's etcd listens. */
   readonly peerAddress: string;
   readonly host?: string;
-}): Promise<TlsListener> {
+}): Promise<SimTlsListener> {
   const { dataDir, store, hasLeader } = options;
   const host = options.host === undefined ? {} : { host: options.host };
   const shared = (name: string): string => readFileSync(join(dataDir, "pki", name), "utf8");
-  return await listenTls(
+  return await startSimTlsServer(
     { port: options.port, ...host, pair: options.pki.joinApi, ca: options.pki.ca.cert },
     async (call) => {
       // k0s verifies the token with the API server, which does not respond without a quorum.
       while (!hasLeader()) await Bun.sleep(500);
-      if (call.bearer === undefined || bootstrapToken(store, call.bearer) !== "controller")
+      if (call.bearer === undefined || findBootstrapTokenRole(store, call.bearer) !== "controller")
         return { status: 401, json: { message: "Unauthorized" } };
       if (call.method === "GET" && call.path === "/v1beta1/ca")
         return {
@@ -65,64 +65,73 @@ export async function serveJoinApi(options: {
       if (call.method !== "POST" || call.path !== "/v1beta1/etcd/members")
         return { status: 404, json: { message: "not found" } };
       const { peerAddress: url } = JSON.parse(call.body) as { readonly peerAddress: string };
-      const before = readMembers(dataDir);
-      const refused = refusedMember(before, url);
+      const before = readSimEtcdMembers(dataDir);
+      const refused = findMemberAddError(before, url);
       if (refused !== undefined) return { status: 500, text: `etcd member add as learner failed: ${refused}` };
-      const members: Members = [...before, { name: "", url, isLearner: true }];
+      const members: SimEtcdMemberList = [...before, { name: "", url, isLearner: true }];
       // As in etcd, all members learn of the new one before it counts.
-      const via = peerUrl(options.peerAddress);
-      await changeMembers(dataDir, via, members);
+      const via = formatSimPeerUrl(options.peerAddress);
+      await broadcastMemberList(dataDir, via, members);
       return { status: 200, json: { members, via, revision: store.revision(), objects: store.dump() } };
     },
   );
 }
 
 /** Fetches the cluster's CA and datastore, as a controller with a join token does before it starts. */
-export async function joinControlPlane(token: KubeConfig, dataDir: string, config: ClusterConfig): Promise<void> {
+export async function joinSimControlPlane(
+  token: SimKubeConfig,
+  dataDir: string,
+  config: SimClusterConfig,
+): Promise<void> {
   if (token.user !== "controller-bootstrap")
     throw new SimError(
       `failed to join controller: failed to create join client: wrong token type ${token.user}, expected type: controller-bootstrap`,
     );
-  log("info", `Joining existing cluster via ${token.server}`);
+  writeSimLog("info", `Joining existing cluster via ${token.server}`);
   const shared = await requestWithRetries(
     `failed to join controller: failed to join existing cluster via ${token.server}`,
     { token, method: "GET", path: "/v1beta1/ca" },
-    stackDelayMs,
+    stackRetryDelayMs,
   );
   for (const name of SHARED_PKI_FILES) {
     const content = (shared as Record<string, string>)[name] ?? "";
     const path = join(dataDir, "pki", name);
     mkdirSync(dirname(path), { recursive: true });
-    writeWhole(path, content, name.endsWith(".key") ? 0o640 : 0o644);
+    writeSimFileAtomically(path, content, name.endsWith(".key") ? 0o640 : 0o644);
   }
-  log("info", `Synchronizing etcd config with existing cluster via ${token.server}`);
-  const peerAddress = peerUrl(textAt(config, "spec", "storage", "etcd", "peerAddress"));
+  writeSimLog("info", `Synchronizing etcd config with existing cluster via ${token.server}`);
+  const peerAddress = formatSimPeerUrl(stringAtPath(config, "spec", "storage", "etcd", "peerAddress"));
   const joined = await requestWithRetries(
     `failed to start controller node components: failed to sync etcd config: failed to synchronize etcd config with existing cluster via ${token.server}`,
-    { token, method: "POST", path: "/v1beta1/etcd/members", body: { node: memberName(config), peerAddress } },
+    {
+      token,
+      method: "POST",
+      path: "/v1beta1/etcd/members",
+      body: { node: resolveEtcdMemberName(config), peerAddress },
+    },
     (tries) => Math.min(1000 * 2 ** (tries - 1), 60_000),
   );
   const { members, via, objects, revision } = joined as {
     readonly via: string;
-    readonly members: Members;
+    readonly members: SimEtcdMemberList;
     readonly revision: number;
-    readonly objects: readonly KubeObject[];
+    readonly objects: readonly SimKubeObject[];
   };
   // A member that was restored with another machine's k0s.yaml is listed at an address where nothing listens.
   if (!members.some(({ url }) => url === via))
     throw new SimError("failed to start controller node components: discovery failed: error validating peerURLs");
   // This fault simulates a power loss in the critical half second.
-  if (fault("join-cut") !== undefined) process.exit(137);
-  await pause(DATA_WRITE_DELAY_MS);
-  writeMembers(dataDir, members);
-  const store = openStore(join(dataDir, DATASTORES.etcd));
+  if (readSimFault("join-cut") !== undefined) process.exit(137);
+  await sleepScaled(DATA_WRITE_DELAY_MS);
+  writeSimEtcdMembers(dataDir, members);
+  const store = openSimObjectStore(join(dataDir, SIM_DATASTORE_PATHS.etcd));
   store.load(objects, revision);
   store.close();
-  log("info", `joined the control plane as ${memberName(config)}`, "etcd");
+  writeSimLog("info", `joined the control plane as ${resolveEtcdMemberName(config)}`, "etcd");
 }
 
 interface JoinRequest {
-  readonly token: KubeConfig;
+  readonly token: SimKubeConfig;
   readonly method: "GET" | "POST";
   readonly path: string;
   readonly body?: unknown;
@@ -136,18 +145,18 @@ async function requestWithRetries(
 ): Promise<unknown> {
   const verb = method === "GET" ? "Get" : "Post";
   for (let tries = 1; ; tries += 1) {
-    const response = await callApi(token, method, path, body, REQUEST_TIMEOUT_MS).catch(
+    const response = await callSimApi(token, method, path, body, REQUEST_TIMEOUT_MS).catch(
       (error: unknown) => `${verb} ${JSON.stringify(`${token.server}${path}`)}: ${formatNetworkError(error)}`,
     );
     if (typeof response !== "string" && response.status === 200) return response.body;
     const reason = typeof response === "string" ? response : formatResponseError(response);
-    if (tries === STACK_TRIES) throw new SimError(`${errorPrefix}: ${reason}`);
-    await pause(delayMs(tries));
+    if (tries === MAX_STACK_ATTEMPTS) throw new SimError(`${errorPrefix}: ${reason}`);
+    await sleepScaled(delayMs(tries));
   }
 }
 
 /** Formats an error response as the Kubernetes client does. */
-const formatResponseError = ({ status, body }: ApiReply): string =>
+const formatResponseError = ({ status, body }: SimApiReply): string =>
   status === 401
     ? "the server has asked for the client to provide credentials"
     : `an error on the server (${JSON.stringify(typeof body === "string" ? body : JSON.stringify(body))}) has prevented the request from succeeding`;

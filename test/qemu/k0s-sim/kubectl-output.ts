@@ -1,14 +1,14 @@
 /** Formats objects as kubectl prints them. */
-import { configYaml } from "./config.ts";
-import { at, listAt, textAt } from "./config-values.ts";
-import type { Parsed } from "./flags.ts";
-import type { KubeObject, Resource } from "./resources.ts";
+import { renderSortedYaml } from "./config.ts";
+import { valueAtPath, listAtPath, stringAtPath } from "./config-values.ts";
+import type { ParsedPflags } from "./flags.ts";
+import type { SimKubeObject, KubeResourceType } from "./resources.ts";
 
 /** Formats objects as a table, JSON, YAML, names or a JSONPath result, according to `--output`. */
-export function show(
-  parsed: Parsed,
-  resource: Resource,
-  items: readonly KubeObject[],
+export function formatKubectlOutput(
+  parsed: ParsedPflags,
+  resource: KubeResourceType,
+  items: readonly SimKubeObject[],
   isSingleObject: boolean,
 ): string {
   const output = parsed.text("output");
@@ -17,9 +17,10 @@ export function show(
     : { apiVersion: "v1", kind: "List", metadata: { resourceVersion: "" }, items };
   if (value === undefined) return "";
   if (output === "json") return `${JSON.stringify(value, null, 4)}\n`;
-  if (output === "yaml") return configYaml(value);
-  if (output === "name") return items.map((item) => `${shortName(resource)}/${item.metadata.name}\n`).join("");
-  if (output.startsWith("jsonpath=")) return jsonPath(value, output.slice("jsonpath=".length));
+  if (output === "yaml") return renderSortedYaml(value);
+  if (output === "name")
+    return items.map((item) => `${formatKubectlTypeName(resource)}/${item.metadata.name}\n`).join("");
+  if (output.startsWith("jsonpath=")) return renderJsonPathTemplate(value, output.slice("jsonpath=".length));
   if (items.length === 0) return "";
   const isNode = resource.kind === "Node";
   const hasNamespace = resource.isNamespaced && parsed.isSet("all-namespaces");
@@ -35,7 +36,7 @@ export function show(
     item.metadata.name,
     ...(isNode ? [readiness(item), rolesOf(item)] : []),
     ageOf(item),
-    ...(isNode ? [textAt(item, "status", "nodeInfo", "kubeletVersion")] : []),
+    ...(isNode ? [stringAtPath(item, "status", "nodeInfo", "kubeletVersion")] : []),
   ]);
   const widths = head.map(
     (cell, index) => Math.max(...[head, ...rows].map((row) => row[index]?.length ?? 0), cell.length) + 3,
@@ -51,22 +52,22 @@ export function show(
     .join("");
 }
 
-export const shortName = (resource: Resource): string =>
+export const formatKubectlTypeName = (resource: KubeResourceType): string =>
   `${resource.kind.toLowerCase()}${resource.group === "" ? "" : `.${resource.group}`}`;
 
-const readiness = (node: KubeObject): string => {
-  const ready = listAt(node, "status", "conditions").find((each) => textAt(each, "type") === "Ready");
-  const word = textAt(ready, "status") === "True" ? "Ready" : "NotReady";
-  return at(node, "spec", "unschedulable") === true ? `${word},SchedulingDisabled` : word;
+const readiness = (node: SimKubeObject): string => {
+  const ready = listAtPath(node, "status", "conditions").find((each) => stringAtPath(each, "type") === "Ready");
+  const word = stringAtPath(ready, "status") === "True" ? "Ready" : "NotReady";
+  return valueAtPath(node, "spec", "unschedulable") === true ? `${word},SchedulingDisabled` : word;
 };
 
-const rolesOf = (node: KubeObject): string =>
+const rolesOf = (node: SimKubeObject): string =>
   Object.keys(node.metadata.labels ?? {})
     .filter((key) => key.startsWith("node-role.kubernetes.io/"))
     .map((key) => key.split("/")[1])
     .join(",") || "<none>";
 
-function ageOf(object: KubeObject): string {
+function ageOf(object: SimKubeObject): string {
   const seconds = Math.max(0, Math.round((Date.now() - Date.parse(object.metadata.creationTimestamp ?? "")) / 1000));
   if (seconds < 120) return `${seconds}s`;
   return seconds < 7200 ? `${Math.floor(seconds / 60)}m` : `${Math.floor(seconds / 3600)}h`;
@@ -76,12 +77,12 @@ function ageOf(object: KubeObject): string {
  * Renders a template with simple paths such as `{.items[*].metadata.name}` or `{.status.error}`. Text around them is
  * kept.
  */
-export function jsonPath(value: unknown, template: string): string {
+export function renderJsonPathTemplate(value: unknown, template: string): string {
   const [, before, path = "", body = "", after = ""] =
     /^([\s\S]*?)\{range ([^}]*)\}([\s\S]*?)\{end\}([\s\S]*)$/.exec(template) ?? [];
   if (before !== undefined) {
-    const each = selectJsonPath(value, path).map((item) => jsonPath(item, body));
-    return `${jsonPath(value, before)}${each.join("")}${jsonPath(value, after)}`;
+    const each = selectJsonPath(value, path).map((item) => renderJsonPathTemplate(item, body));
+    return `${renderJsonPathTemplate(value, before)}${each.join("")}${renderJsonPathTemplate(value, after)}`;
   }
   return template.replaceAll(/\{([^}]*)\}/g, (_whole, expression: string) =>
     expression.startsWith('"')
@@ -100,7 +101,7 @@ function selectJsonPath(value: unknown, path: string): readonly unknown[] {
     all = all.flatMap((each): unknown[] => {
       if (key === "*") return Array.isArray(each) ? each : [];
       if (Array.isArray(each)) return [each.at(Number(key))];
-      return [at(each, key)];
+      return [valueAtPath(each, key)];
     });
   }
   return all.filter((each) => each !== undefined && each !== null);

@@ -1,5 +1,5 @@
 /** The output and exit code of a simulated kubectl command. */
-export interface KubectlResult {
+export interface SimKubectlResult {
   readonly out: string;
   readonly err: string;
   readonly exitCode: number;

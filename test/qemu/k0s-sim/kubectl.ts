@@ -1,17 +1,23 @@
 /** Simulates the few `k0s kubectl` commands that tests and Corium use, with kubectl's messages and exit codes. */
 import { parseAllDocuments } from "yaml";
-import { callApi, type ApiReply, type KubeConfig } from "./api-client.ts";
-import { listAt, textAt } from "./config-values.ts";
-import { cordon, drain } from "./drain.ts";
-import type { KubectlResult } from "./kubectl-result.ts";
-import { parseFlags, type FlagSpec, type Parsed } from "./flags.ts";
-import { getNamed, readNamed } from "./kubectl-files.ts";
-import { shortName, show } from "./kubectl-output.ts";
-import { findResource, pathOf, resourceOf, type KubeObject, type Resource } from "./resources.ts";
-import { adminConfig, readRuntime } from "./runtime.ts";
-import { fault, SimError } from "./stand-in.ts";
+import { callSimApi, type SimApiReply, type SimKubeConfig } from "./api-client.ts";
+import { listAtPath, stringAtPath } from "./config-values.ts";
+import { runSimCordon, runSimDrain } from "./drain.ts";
+import type { SimKubectlResult } from "./kubectl-result.ts";
+import { parsePflags, type PflagSpec, type ParsedPflags } from "./flags.ts";
+import { getObjectsInManifest, readManifestArgument } from "./kubectl-files.ts";
+import { formatKubectlTypeName, formatKubectlOutput } from "./kubectl-output.ts";
+import {
+  findResourceTypeByName,
+  buildResourcePath,
+  findResourceTypeOfObject,
+  type SimKubeObject,
+  type KubeResourceType,
+} from "./resources.ts";
+import { loadSimAdminKubeConfig, readSimRuntimeConfig } from "./runtime.ts";
+import { readSimFault, SimError } from "./stand-in.ts";
 
-const FLAGS: readonly FlagSpec[] = [
+const FLAGS: readonly PflagSpec[] = [
   { name: "namespace", short: "n", type: "string", help: "namespace", fallback: "default" },
   { name: "all-namespaces", short: "A", type: "bool", help: "all namespaces", fallback: "false" },
   { name: "output", short: "o", type: "string", help: "json, yaml, name, wide, jsonpath=…" },
@@ -32,26 +38,26 @@ const FLAGS: readonly FlagSpec[] = [
   { name: "kubeconfig", type: "string", help: "accepted, the admin's is used" },
 ];
 
-const failed = (err: string): KubectlResult => ({ out: "", err: `${err}\n`, exitCode: 1 });
+const failed = (err: string): SimKubectlResult => ({ out: "", err: `${err}\n`, exitCode: 1 });
 
-export async function kubectlCommand(argv: readonly string[]): Promise<KubectlResult> {
-  const [slowMs, word] = (fault("slow-kubectl") ?? "").split(" ");
+export async function runSimKubectlCommand(argv: readonly string[]): Promise<SimKubectlResult> {
+  const [slowMs, word] = (readSimFault("slow-kubectl") ?? "").split(" ");
   if (slowMs !== "" && (word === undefined || argv.includes(word))) await Bun.sleep(Number(slowMs));
-  const parsed = parseFlags(FLAGS, argv);
+  const parsed = parsePflags(FLAGS, argv);
   const [verb = "", ...words] = parsed.positional;
-  const admin = adminConfig(readRuntime().dataDir);
+  const admin = loadSimAdminKubeConfig(readSimRuntimeConfig().dataDir);
   const config = { ...admin, server: parsed.text("server") || admin.server };
   try {
     if (verb === "get" && parsed.text("raw") !== "") return await getRaw(config, parsed.text("raw"));
     if (verb === "logs" || verb === "exec") return await runLogsOrExec(config, parsed, verb, words);
-    const reply = await callApi(config, "GET", "/k0s-sim/resources");
-    const context: Context = { config, parsed, resources: reply.body as readonly Resource[] };
+    const reply = await callSimApi(config, "GET", "/k0s-sim/resources");
+    const context: Context = { config, parsed, resources: reply.body as readonly KubeResourceType[] };
     switch (verb) {
       case "get": {
         const file = parsed.text("filename");
         if (file === "") return await get(context, words);
-        const request = { text: await readNamed(file), isMissingFine: parsed.isSet("ignore-not-found") };
-        return await getNamed(config, context.resources, request);
+        const request = { text: await readManifestArgument(file), isMissingFine: parsed.isSet("ignore-not-found") };
+        return await getObjectsInManifest(config, context.resources, request);
       }
       case "delete":
         return await remove(context, words);
@@ -62,9 +68,9 @@ export async function kubectlCommand(argv: readonly string[]): Promise<KubectlRe
         return await patch(context, words);
       case "cordon":
       case "uncordon":
-        return await cordon(context, words[0] ?? "", verb === "cordon");
+        return await runSimCordon(context, words[0] ?? "", verb === "cordon");
       case "drain":
-        return await drain(context, words[0] ?? "");
+        return await runSimDrain(context, words[0] ?? "");
       default:
         return failed(
           `error: unknown command "${verb}" for "kubectl" (k0s-sim knows get, delete, apply, patch, logs, exec, cordon, uncordon, drain)`,
@@ -83,14 +89,14 @@ export async function kubectlCommand(argv: readonly string[]): Promise<KubectlRe
 }
 
 interface Context {
-  readonly config: KubeConfig;
-  readonly parsed: Parsed;
-  readonly resources: readonly Resource[];
+  readonly config: SimKubeConfig;
+  readonly parsed: ParsedPflags;
+  readonly resources: readonly KubeResourceType[];
 }
 
 /** Simulates `get --raw PATH`: prints the response body unchanged, or wraps an error in kubectl's message. */
-async function getRaw(config: KubeConfig, path: string): Promise<KubectlResult> {
-  const { status, body } = await callApi(config, "GET", path);
+async function getRaw(config: SimKubeConfig, path: string): Promise<SimKubectlResult> {
+  const { status, body } = await callSimApi(config, "GET", path);
   const text = typeof body === "string" ? body : JSON.stringify(body);
   if (status === 200) return { out: text, err: "", exitCode: 0 };
   const message = `an error on the server (${JSON.stringify(text.trim())}) has prevented the request from succeeding`;
@@ -99,66 +105,70 @@ async function getRaw(config: KubeConfig, path: string): Promise<KubectlResult> 
 
 /** Simulates `logs` and `exec`, which go through the API server and a konnectivity agent to the kubelet. */
 async function runLogsOrExec(
-  config: KubeConfig,
-  parsed: Parsed,
+  config: SimKubeConfig,
+  parsed: ParsedPflags,
   verb: "logs" | "exec",
   [pod = "", ...command]: readonly string[],
-): Promise<KubectlResult> {
+): Promise<SimKubectlResult> {
   const path = `/api/v1/namespaces/${parsed.text("namespace")}/pods/${pod.replace(/^pods?\//, "")}`;
   const query = new URLSearchParams(command.map((word): [string, string] => ["command", word]));
   const reply =
     verb === "logs"
-      ? await callApi(config, "GET", `${path}/log`)
-      : await callApi(config, "POST", `${path}/exec?${query.toString()}`);
+      ? await callSimApi(config, "GET", `${path}/log`)
+      : await callSimApi(config, "POST", `${path}/exec?${query.toString()}`);
   if (reply.status === 200) return { out: String(reply.body), err: "", exitCode: 0 };
-  const [reason, message] = [textAt(reply.body, "reason"), textAt(reply.body, "message")];
+  const [reason, message] = [stringAtPath(reply.body, "reason"), stringAtPath(reply.body, "message")];
   if (reason === "InternalError") return failed(`error: Internal error occurred: ${message}`);
   return failed(`Error from server${reason === "" ? "" : ` (${reason})`}: ${message}`);
 }
 
 interface ResourceSelection {
-  readonly resource: Resource;
+  readonly resource: KubeResourceType;
   readonly names: readonly string[];
 }
 
 /** Parses arguments such as `nodes`, `node/n1` or `charts.helm.k0sproject.io NAME NAME`. */
-function parseSelection(context: Context, words: readonly string[]): ResourceSelection | KubectlResult {
+function parseSelection(context: Context, words: readonly string[]): ResourceSelection | SimKubectlResult {
   const [first = "", ...rest] = words;
   if (first === "") return failed("error: You must specify the type of resource");
   const [type = "", name] = first.split("/");
-  const resource = findResource(context.resources, type);
+  const resource = findResourceTypeByName(context.resources, type);
   if (resource === undefined)
     return failed(`error: the server doesn't have a resource type "${type.split(".")[0] ?? ""}"`);
   return { resource, names: name === undefined ? rest : [name, ...rest.map((each) => each.split("/").at(-1) ?? "")] };
 }
 
-const isResult = (value: ResourceSelection | KubectlResult): value is KubectlResult => "exitCode" in value;
+const isResult = (value: ResourceSelection | SimKubectlResult): value is SimKubectlResult => "exitCode" in value;
 
-const namespaceOf = (context: Context, resource: Resource): string | undefined =>
+const namespaceOf = (context: Context, resource: KubeResourceType): string | undefined =>
   resource.isNamespaced && !context.parsed.isSet("all-namespaces") ? context.parsed.text("namespace") : undefined;
 
-const serverError = (reply: ApiReply): string =>
-  `Error from server (${textAt(reply.body, "reason") || "InternalError"}): ${textAt(reply.body, "message")}`;
+const serverError = (reply: SimApiReply): string =>
+  `Error from server (${stringAtPath(reply.body, "reason") || "InternalError"}): ${stringAtPath(reply.body, "message")}`;
 
 /** Lists the objects of a resource, filtered by the label selector if there is one. */
 async function listBySelector(
   context: Context,
-  resource: Resource,
-): Promise<{ readonly items: readonly KubeObject[]; readonly refused?: string }> {
+  resource: KubeResourceType,
+): Promise<{ readonly items: readonly SimKubeObject[]; readonly refused?: string }> {
   const selector = context.parsed.text("selector");
   const query = selector === "" ? "" : `?labelSelector=${encodeURIComponent(selector)}`;
-  const reply = await callApi(context.config, "GET", `${pathOf(resource, namespaceOf(context, resource))}${query}`);
+  const reply = await callSimApi(
+    context.config,
+    "GET",
+    `${buildResourcePath(resource, namespaceOf(context, resource))}${query}`,
+  );
   if (reply.status !== 200) return { items: [], refused: serverError(reply) };
-  return { items: listAt(reply.body, "items") as readonly KubeObject[] };
+  return { items: listAtPath(reply.body, "items") as readonly SimKubeObject[] };
 }
 
-async function get(context: Context, words: readonly string[]): Promise<KubectlResult> {
+async function get(context: Context, words: readonly string[]): Promise<SimKubectlResult> {
   const target = parseSelection(context, words);
   if (isResult(target)) return target;
   const { parsed, config } = context;
   const { resource, names } = target;
   const namespace = namespaceOf(context, resource);
-  const items: KubeObject[] = [];
+  const items: SimKubeObject[] = [];
   const errors: string[] = [];
   if (names.length === 0) {
     const found = await listBySelector(context, resource);
@@ -166,12 +176,12 @@ async function get(context: Context, words: readonly string[]): Promise<KubectlR
     items.push(...found.items);
   }
   for (const name of names) {
-    const reply = await callApi(config, "GET", pathOf(resource, namespace, name));
-    if (reply.status === 200) items.push(reply.body as KubeObject);
+    const reply = await callSimApi(config, "GET", buildResourcePath(resource, namespace, name));
+    if (reply.status === 200) items.push(reply.body as SimKubeObject);
     else if (reply.status !== 404 || !parsed.isSet("ignore-not-found")) errors.push(serverError(reply));
   }
   const err = errors.map((error) => `${error}\n`).join("");
-  const out = show(parsed, resource, items, names.length === 1);
+  const out = formatKubectlOutput(parsed, resource, items, names.length === 1);
   if (items.length === 0 && errors.length === 0 && names.length === 0 && parsed.text("output") === "")
     return {
       out: "",
@@ -181,7 +191,7 @@ async function get(context: Context, words: readonly string[]): Promise<KubectlR
   return { out, err, exitCode: errors.length === 0 ? 0 : 1 };
 }
 
-async function remove(context: Context, words: readonly string[]): Promise<KubectlResult> {
+async function remove(context: Context, words: readonly string[]): Promise<SimKubectlResult> {
   const target = parseSelection(context, words);
   if (isResult(target)) return target;
   const { parsed, config } = context;
@@ -194,26 +204,27 @@ async function remove(context: Context, words: readonly string[]): Promise<Kubec
   }
   let out = "";
   for (const name of names) {
-    const path = pathOf(target.resource, namespaceOf(context, target.resource), name);
-    const reply = await callApi(config, "DELETE", path);
+    const path = buildResourcePath(target.resource, namespaceOf(context, target.resource), name);
+    const reply = await callSimApi(config, "DELETE", path);
     if (reply.status === 404 && parsed.isSet("ignore-not-found")) continue;
     if (reply.status !== 200) return { ...failed(serverError(reply)), out };
-    out += `${shortName(target.resource)} "${name}" deleted\n`;
+    out += `${formatKubectlTypeName(target.resource)} "${name}" deleted\n`;
     // A finalizer can delay the deletion. kubectl waits indefinitely unless `--wait=false` is set.
-    while (parsed.isSet("wait") && (await callApi(config, "GET", path)).status === 200) await Bun.sleep(250);
+    while (parsed.isSet("wait") && (await callSimApi(config, "GET", path)).status === 200) await Bun.sleep(250);
   }
   return { out, err: "", exitCode: 0 };
 }
 
-async function apply(context: Context, isCreating: boolean): Promise<KubectlResult> {
-  const text = await readNamed(context.parsed.text("filename"));
+async function apply(context: Context, isCreating: boolean): Promise<SimKubectlResult> {
+  const text = await readManifestArgument(context.parsed.text("filename"));
   let out = "";
   for (const document of parseAllDocuments(text)) {
-    const object = document.toJS() as KubeObject | null;
+    const object = document.toJS() as SimKubeObject | null;
     if (object === null) continue;
     // The resources are fetched again because a CRD earlier in the file may have added a kind.
-    const resources = (await callApi(context.config, "GET", "/k0s-sim/resources")).body as readonly Resource[];
-    const resource = resourceOf(resources, object);
+    const resources = (await callSimApi(context.config, "GET", "/k0s-sim/resources"))
+      .body as readonly KubeResourceType[];
+    const resource = findResourceTypeOfObject(resources, object);
     if (resource === undefined)
       return {
         ...failed(
@@ -224,24 +235,24 @@ async function apply(context: Context, isCreating: boolean): Promise<KubectlResu
     const namespace = resource.isNamespaced
       ? (object.metadata.namespace ?? context.parsed.text("namespace"))
       : undefined;
-    const path = pathOf(resource, namespace, object.metadata.name);
-    const exists = !isCreating && (await callApi(context.config, "GET", path)).status === 200;
+    const path = buildResourcePath(resource, namespace, object.metadata.name);
+    const exists = !isCreating && (await callSimApi(context.config, "GET", path)).status === 200;
     const reply = exists
-      ? await callApi(context.config, "PATCH", path, object)
-      : await callApi(context.config, "POST", pathOf(resource, namespace), object);
+      ? await callSimApi(context.config, "PATCH", path, object)
+      : await callSimApi(context.config, "POST", buildResourcePath(resource, namespace), object);
     if (reply.status >= 300) return { ...failed(serverError(reply)), out };
-    out += `${shortName(resource)}/${object.metadata.name} ${exists ? "configured" : "created"}\n`;
+    out += `${formatKubectlTypeName(resource)}/${object.metadata.name} ${exists ? "configured" : "created"}\n`;
   }
   return { out, err: "", exitCode: 0 };
 }
 
-async function patch(context: Context, words: readonly string[]): Promise<KubectlResult> {
+async function patch(context: Context, words: readonly string[]): Promise<SimKubectlResult> {
   const target = parseSelection(context, words);
   if (isResult(target)) return target;
   const name = target.names[0] ?? "";
   const subresource = context.parsed.text("subresource");
-  const path = `${pathOf(target.resource, namespaceOf(context, target.resource), name)}${subresource === "" ? "" : `/${subresource}`}`;
-  const reply = await callApi(context.config, "PATCH", path, JSON.parse(context.parsed.text("patch")));
+  const path = `${buildResourcePath(target.resource, namespaceOf(context, target.resource), name)}${subresource === "" ? "" : `/${subresource}`}`;
+  const reply = await callSimApi(context.config, "PATCH", path, JSON.parse(context.parsed.text("patch")));
   if (reply.status !== 200) return failed(serverError(reply));
-  return { out: `${shortName(target.resource)}/${name} patched\n`, err: "", exitCode: 0 };
+  return { out: `${formatKubectlTypeName(target.resource)}/${name} patched\n`, err: "", exitCode: 0 };
 }

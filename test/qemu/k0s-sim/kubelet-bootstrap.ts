@@ -2,8 +2,8 @@
  * Simulates the kubelet's TLS bootstrap, which exchanges the join token for a node certificate. A refused token is
  * retried forever.
  */
-import type { KubeConfig } from "./api-client.ts";
-import { pacedClock, pause } from "./pace.ts";
+import type { SimKubeConfig } from "./api-client.ts";
+import { createScaledClock, sleepScaled } from "./pace.ts";
 
 const RETRY_MS = 2000;
 const TIMEOUT_LOG_INTERVAL_MS = 60_000;
@@ -14,7 +14,7 @@ const klog = (line: number, message: string, error: string): void => {
   process.stderr.write(`E${time} ${process.pid} bootstrap.go:${line}] "${message}" err=${JSON.stringify(error)}\n`);
 };
 
-async function requestCertificate(config: KubeConfig, name: string): Promise<KubeConfig | string> {
+async function requestCertificate(config: SimKubeConfig, name: string): Promise<SimKubeConfig | string> {
   try {
     const response = await fetch(`${config.server}/k0s-sim/kubelet-certificate`, {
       method: "POST",
@@ -34,12 +34,12 @@ async function requestCertificate(config: KubeConfig, name: string): Promise<Kub
 }
 
 /** Returns the node's credentials, or undefined if `shouldContinue` turns false first. */
-export async function bootstrapKubelet(
-  config: KubeConfig,
+export async function bootstrapSimKubelet(
+  config: SimKubeConfig,
   name: string,
   shouldContinue: () => boolean,
-): Promise<KubeConfig | undefined> {
-  const nowMs = pacedClock();
+): Promise<SimKubeConfig | undefined> {
+  const nowMs = createScaledClock();
   let lastTimeoutLogMs = nowMs();
   while (shouldContinue()) {
     const result = await requestCertificate(config, name);
@@ -49,7 +49,7 @@ export async function bootstrapKubelet(
       klog(251, "Error waiting for apiserver to come up", "timed out waiting to connect to apiserver");
       lastTimeoutLogMs = nowMs();
     }
-    await pause(RETRY_MS);
+    await sleepScaled(RETRY_MS);
   }
   return undefined;
 }

@@ -2,15 +2,15 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createElection, type Election } from "./leases.ts";
-import { openStore, type Store } from "./store.ts";
+import { createSimLeaderElection, type SimLeaderElection } from "./leases.ts";
+import { openSimObjectStore, type SimObjectStore } from "./store.ts";
 
 let directory: string;
-let store: Store;
+let store: SimObjectStore;
 let nowMs: number;
 beforeEach(() => {
   directory = mkdtempSync(join(tmpdir(), "leases-"));
-  store = openStore(join(directory, "db"));
+  store = openSimObjectStore(join(directory, "db"));
   nowMs = 0;
 });
 afterEach(() => {
@@ -18,9 +18,10 @@ afterEach(() => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-const startElection = (): Election => createElection({ store, isLeader: () => true, nowMs: () => nowMs });
+const startElection = (): SimLeaderElection =>
+  createSimLeaderElection({ store, isLeader: () => true, nowMs: () => nowMs });
 /** Returns the number of seconds until this candidate becomes the leader. */
-function secondsUntilLeader(election: Election): number {
+function secondsUntilLeader(election: SimLeaderElection): number {
   const startedMs = nowMs;
   while (!election.look()) nowMs += 1000;
   return (nowMs - startedMs) / 1000;

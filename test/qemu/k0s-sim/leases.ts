@@ -4,13 +4,13 @@
  * manifests. A killed leader's lease lasts another minute, during which nothing is applied.
  */
 import { randomBytes } from "node:crypto";
-import { callApi, type KubeConfig } from "./api-client.ts";
-import type { Cluster } from "./etcd/cluster.ts";
-import { textAt } from "./config-values.ts";
-import { pacedClock, repeat } from "./pace.ts";
-import { findResource, pathOf, type KubeObject } from "./resources.ts";
-import { log } from "./stand-in.ts";
-import type { Store } from "./store.ts";
+import { callSimApi, type SimKubeConfig } from "./api-client.ts";
+import type { SimEtcdCluster } from "./etcd/cluster.ts";
+import { stringAtPath } from "./config-values.ts";
+import { createScaledClock, startSimPollLoop } from "./pace.ts";
+import { findResourceTypeByName, buildResourcePath, type SimKubeObject } from "./resources.ts";
+import { writeSimLog } from "./stand-in.ts";
+import type { SimObjectStore } from "./store.ts";
 
 const NAMESPACE = "kube-node-lease";
 const LEADER_LEASE = "k0s-endpoint-reconciler";
@@ -19,7 +19,7 @@ const DURATION_SECONDS = 60;
 const RENEW_MS = 20_000;
 const POLL_INTERVAL_MS = 1000;
 
-const leaseObject = (name: string, holderIdentity: string): KubeObject => ({
+const leaseObject = (name: string, holderIdentity: string): SimKubeObject => ({
   apiVersion: "coordination.k8s.io/v1",
   kind: "Lease",
   metadata: { name, namespace: NAMESPACE },
@@ -30,7 +30,7 @@ const leaseObject = (name: string, holderIdentity: string): KubeObject => ({
   },
 });
 
-export interface Election {
+export interface SimLeaderElection {
   readonly run: string;
   /** Checks the leader lease, and acquires or renews it if possible. Returns whether this process is the leader. */
   look(): boolean;
@@ -39,18 +39,18 @@ export interface Election {
 }
 
 /** Creates the election. Only the etcd leader is a candidate, because only it can write to its local store. */
-export function createElection(options: {
-  readonly store: Store;
+export function createSimLeaderElection(options: {
+  readonly store: SimObjectStore;
   readonly isLeader: () => boolean;
   readonly nowMs: () => number;
-}): Election {
+}): SimLeaderElection {
   const { store, isLeader, nowMs } = options;
   const run = randomBytes(32).toString("hex");
   /** The last seen state of another holder's lease, timed by the local clock. */
   let seen = { text: "", sinceMs: 0 };
   let renewedMs = 0;
-  const read = (): KubeObject | undefined => {
-    const leases = findResource(store.resources(), "leases");
+  const read = (): SimKubeObject | undefined => {
+    const leases = findResourceTypeByName(store.resources(), "leases");
     return leases === undefined ? undefined : store.get(leases, NAMESPACE, LEADER_LEASE);
   };
   const take = (): boolean => {
@@ -63,7 +63,7 @@ export function createElection(options: {
     look: () => {
       if (!isLeader()) return false;
       const lease = read();
-      const holder = textAt(lease, "spec", "holderIdentity");
+      const holder = stringAtPath(lease, "spec", "holderIdentity");
       if (holder === run) return nowMs() - renewedMs < RENEW_MS || take();
       if (holder === "") return take();
       const text = `${holder} ${lease?.metadata.resourceVersion}`;
@@ -71,54 +71,55 @@ export function createElection(options: {
       return nowMs() - seen.sinceMs >= DURATION_SECONDS * 1000 && take();
     },
     release: () => {
-      if (isLeader() && textAt(read(), "spec", "holderIdentity") === run) store.put(leaseObject(LEADER_LEASE, ""));
+      if (isLeader() && stringAtPath(read(), "spec", "holderIdentity") === run)
+        store.put(leaseObject(LEADER_LEASE, ""));
     },
   };
 }
 
-export interface Leases {
+export interface SimControllerLeases {
   /** Returns whether this process is the leader, which applies add-ons and manifests. */
   leads(): boolean;
   stop(): void;
 }
 
-export function startLeases(options: {
+export function startSimControllerLeases(options: {
   readonly name: string;
-  readonly store: Store;
-  readonly cluster: Cluster;
+  readonly store: SimObjectStore;
+  readonly cluster: SimEtcdCluster;
   /** The credentials for writing through the etcd leader's API. */
-  readonly admin: KubeConfig;
-}): Leases {
+  readonly admin: SimKubeConfig;
+}): SimControllerLeases {
   const { name, store, cluster, admin } = options;
-  const nowMs = pacedClock();
-  const election = createElection({ store, isLeader: () => cluster.isLeader(), nowMs });
+  const nowMs = createScaledClock();
+  const election = createSimLeaderElection({ store, isLeader: () => cluster.isLeader(), nowMs });
   const lease = `k0s-ctrl-${name}`;
   let renewedMs = Number.NEGATIVE_INFINITY;
   let isLeading = false;
   let writing: Promise<unknown> | undefined;
 
   /** Writes the lease to the local store, or through the API of the etcd leader if that is another controller. */
-  async function write(object: KubeObject): Promise<void> {
+  async function write(object: SimKubeObject): Promise<void> {
     const leader = cluster.leader();
-    const resource = findResource(store.resources(), "leases");
+    const resource = findResourceTypeByName(store.resources(), "leases");
     if (resource === undefined || leader === undefined) return;
     if (leader.api === undefined) store.put(object);
     else {
-      const path = pathOf(resource, NAMESPACE, object.metadata.name);
-      const { status } = await callApi({ ...admin, server: leader.api }, "PUT", path, object);
+      const path = buildResourcePath(resource, NAMESPACE, object.metadata.name);
+      const { status } = await callSimApi({ ...admin, server: leader.api }, "PUT", path, object);
       if (status !== 200) return;
     }
     renewedMs = nowMs();
   }
 
-  const logWarning = (error: unknown): void => log("warning", String(error), "leaderelection");
+  const logWarning = (error: unknown): void => writeSimLog("warning", String(error), "leaderelection");
   /** Also checks the holder, because an older state of the cluster may have overwritten this process's lease. */
   const isLeaseCurrent = (): boolean => {
-    const leases = findResource(store.resources(), "leases");
+    const leases = findResourceTypeByName(store.resources(), "leases");
     const found = leases === undefined ? undefined : store.get(leases, NAMESPACE, lease);
-    return textAt(found, "spec", "holderIdentity") === election.run && nowMs() - renewedMs < RENEW_MS;
+    return stringAtPath(found, "spec", "holderIdentity") === election.run && nowMs() - renewedMs < RENEW_MS;
   };
-  const repeated = repeat(
+  const repeated = startSimPollLoop(
     POLL_INTERVAL_MS,
     () => {
       if (!isLeaseCurrent())

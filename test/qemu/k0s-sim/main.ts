@@ -1,18 +1,24 @@
 /** The command line of the k0s simulator. */
 // This import has to be here, because the bundle would otherwise run it after the certificate library.
 import "reflect-metadata";
-import { configYaml, loadConfig } from "./config.ts";
-import { CONFIG, CONTROLLER, FEATURE_GATES, INSTALL, WORKER } from "./flag-sets.ts";
-import { helpText, parseFlags } from "./flags.ts";
-import { install } from "./install.ts";
-import { BANNER, recordCall, rooted, SIM_VERSION, SimError } from "./stand-in.ts";
-import { statusCommand } from "./status.ts";
+import { renderSortedYaml, loadSimConfig } from "./config.ts";
+import {
+  CONFIG_FILE_FLAG,
+  K0S_CONTROLLER_FLAGS,
+  FEATURE_GATES_FLAG,
+  K0S_INSTALL_FLAGS,
+  K0S_WORKER_FLAGS,
+} from "./flag-sets.ts";
+import { renderPflagHelp, parsePflags } from "./flags.ts";
+import { runSimInstallCommand } from "./install.ts";
+import { SIM_BANNER, recordSimInvocation, resolveUnderSimRoot, SIM_VERSION, SimError } from "./stand-in.ts";
+import { runSimStatusCommand } from "./status.ts";
 import { existsSync } from "node:fs";
 
 // The variable is meant for this runtime, and must not reach child processes.
 delete process.env["BUN_BE_BUN"];
 
-const HELP = `${BANNER}
+const HELP = `${SIM_BANNER}
 
 Usage:
   k0s [command]
@@ -43,8 +49,8 @@ const wantsHelp = (argv: readonly string[]): boolean => argv.includes("--help") 
 async function configCommand(argv: readonly string[]): Promise<void> {
   const [verb, ...rest] = argv;
   if (verb === "create") {
-    parseFlags([{ name: "include-images", type: "bool", help: "include the images" }], rest);
-    return out(configYaml(await loadConfig({ path: "", isDefaults: true })));
+    parsePflags([{ name: "include-images", type: "bool", help: "include the images" }], rest);
+    return out(renderSortedYaml(await loadSimConfig({ path: "", isDefaults: true })));
   }
   if (verb === "validate") return await validate(rest);
   if (verb === undefined) return out(`Usage:\n  k0s config [create|edit|status|validate]\n`);
@@ -53,13 +59,13 @@ async function configCommand(argv: readonly string[]): Promise<void> {
 
 /** Validates a configuration file, and prints nothing if it is valid. */
 async function validate(argv: readonly string[]): Promise<void> {
-  const parsed = parseFlags([CONFIG, FEATURE_GATES], argv);
+  const parsed = parsePflags([CONFIG_FILE_FLAG, FEATURE_GATES_FLAG], argv);
   const path = parsed.given.get("config");
   if (path === undefined) throw new SimError('required flag(s) "config" not set');
   if (path === "") throw new SimError("--config can't be empty");
   const file = "failed to read configuration file: ";
-  const unread = path === "-" || existsSync(rooted(path)) ? "failed to parse configuration: " : file;
-  await loadConfig({ path, featureGates: parsed.text("feature-gates"), failing: { unread, invalid: "" } });
+  const unread = path === "-" || existsSync(resolveUnderSimRoot(path)) ? "failed to parse configuration: " : file;
+  await loadSimConfig({ path, featureGates: parsed.text("feature-gates"), failing: { unread, invalid: "" } });
 }
 
 async function main(argv: readonly string[]): Promise<number> {
@@ -73,7 +79,7 @@ async function main(argv: readonly string[]): Promise<number> {
       out(HELP);
       return 0;
     case "version":
-      parseFlags([], rest);
+      parsePflags([], rest);
       out(`${SIM_VERSION}\n`);
       return 0;
     case "config":
@@ -82,49 +88,54 @@ async function main(argv: readonly string[]): Promise<number> {
     case "status":
       // k0s waits only for the socket here, so the first SIGTERM does not stop it.
       process.once("SIGTERM", () => undefined);
-      out(await statusCommand(rest));
+      out(await runSimStatusCommand(rest));
       return 0;
     case "install":
       if (sub !== "controller" && sub !== "worker") {
         if (sub !== "" && !sub.startsWith("-")) throw new SimError(`unknown command "${sub}" for "k0s install"`);
-        out(`${BANNER}\n\nUsage:\n  k0s install [controller|worker]\n`);
+        out(`${SIM_BANNER}\n\nUsage:\n  k0s install [controller|worker]\n`);
       } else if (wantsHelp(rest))
-        out(helpText(`k0s install ${sub} [flags]`, [...(sub === "controller" ? CONTROLLER : WORKER), ...INSTALL]));
-      else await install(sub, rest.slice(1));
+        out(
+          renderPflagHelp(`k0s install ${sub} [flags]`, [
+            ...(sub === "controller" ? K0S_CONTROLLER_FLAGS : K0S_WORKER_FLAGS),
+            ...K0S_INSTALL_FLAGS,
+          ]),
+        );
+      else await runSimInstallCommand(sub, rest.slice(1));
       return 0;
     case "controller":
-      if (wantsHelp(rest)) out(helpText("k0s controller [join-token] [flags]", CONTROLLER));
-      else await (await import("./controller.ts")).runController(rest);
+      if (wantsHelp(rest)) out(renderPflagHelp("k0s controller [join-token] [flags]", K0S_CONTROLLER_FLAGS));
+      else await (await import("./controller.ts")).runSimController(rest);
       return 0;
     case "worker":
-      if (wantsHelp(rest)) out(helpText("k0s worker [join-token] [flags]", WORKER));
-      else await (await import("./worker.ts")).runWorker(rest);
+      if (wantsHelp(rest)) out(renderPflagHelp("k0s worker [join-token] [flags]", K0S_WORKER_FLAGS));
+      else await (await import("./worker.ts")).runSimWorker(rest);
       return 0;
     case "token":
-      if (sub === "") out(`${BANNER}\n\nUsage:\n  k0s token [create|invalidate|list]\n`);
-      else out(await (await import("./token.ts")).tokenCommand(rest));
+      if (sub === "") out(`${SIM_BANNER}\n\nUsage:\n  k0s token [create|invalidate|list]\n`);
+      else out(await (await import("./token.ts")).runSimTokenCommand(rest));
       return 0;
     case "kubectl": {
-      const result = await (await import("./kubectl.ts")).kubectlCommand(rest);
+      const result = await (await import("./kubectl.ts")).runSimKubectlCommand(rest);
       out(result.out);
       process.stderr.write(result.err);
       return result.exitCode;
     }
     case "kubeconfig":
-      if (sub === "") out(`${BANNER}\n\nUsage:\n  k0s kubeconfig [admin]\n`);
-      else out(await (await import("./kubeconfig.ts")).kubeconfigCommand(rest));
+      if (sub === "") out(`${SIM_BANNER}\n\nUsage:\n  k0s kubeconfig [admin]\n`);
+      else out(await (await import("./kubeconfig.ts")).runSimKubeconfigCommand(rest));
       return 0;
     case "etcd":
-      if (sub === "") out(`${BANNER}\n\nUsage:\n  k0s etcd [leave|member-list]\n`);
-      else out(await (await import("./etcd/command.ts")).etcdCommand(rest));
+      if (sub === "") out(`${SIM_BANNER}\n\nUsage:\n  k0s etcd [leave|member-list]\n`);
+      else out(await (await import("./etcd/command.ts")).runSimEtcdCommand(rest));
       return 0;
     case "backup":
-      await (await import("./backup.ts")).backupCommand(rest);
+      await (await import("./backup.ts")).runSimBackupCommand(rest);
       return 0;
     case "restore":
-      return await (await import("./backup.ts")).restoreCommand(rest);
+      return await (await import("./backup.ts")).runSimRestoreCommand(rest);
     case "reset":
-      await (await import("./reset.ts")).resetCommand(rest);
+      await (await import("./reset.ts")).runSimResetCommand(rest);
       return 0;
     default:
       throw new SimError(`unknown command "${command}" for "k0s"`);
@@ -148,5 +159,5 @@ async function runAndExit(argv: readonly string[]): Promise<never> {
 }
 
 const argv = process.argv.slice(2);
-recordCall(argv);
+recordSimInvocation(argv);
 void runAndExit(argv);

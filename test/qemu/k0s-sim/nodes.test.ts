@@ -2,13 +2,13 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { at } from "./config-values.ts";
-import { findResource } from "./resources.ts";
-import { openStore } from "./store.ts";
-import { nodeController } from "./workload.ts";
+import { valueAtPath } from "./config-values.ts";
+import { findResourceTypeByName } from "./resources.ts";
+import { openSimObjectStore } from "./store.ts";
+import { createSimNodeController } from "./workload.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "nodes-"));
-const store = openStore(join(directory, "db"));
+const store = openSimObjectStore(join(directory, "db"));
 afterAll(() => {
   store.close();
   rmSync(directory, { recursive: true, force: true });
@@ -23,15 +23,15 @@ const postHeartbeat = (lastHeartbeatTime: string): unknown =>
   });
 
 function readReadyStatus(): unknown {
-  const nodes = findResource(store.resources(), "nodes");
+  const nodes = findResourceTypeByName(store.resources(), "nodes");
   const node = nodes === undefined ? undefined : store.get(nodes, undefined, "w1");
-  return at((at(node, "status", "conditions") as readonly unknown[])[0], "status");
+  return valueAtPath((valueAtPath(node, "status", "conditions") as readonly unknown[])[0], "status");
 }
 
 describe("the simulator's node controller", () => {
   test("marks a node Unknown only when its heartbeats stop, even if its clock is hours behind", () => {
     let nowMs = 0;
-    const poll = nodeController(store, () => nowMs);
+    const poll = createSimNodeController(store, () => nowMs);
     for (const time of ["2020-01-01T00:00:00.000Z", "2020-01-01T00:00:05.000Z"]) {
       postHeartbeat(time);
       nowMs += 39_000;

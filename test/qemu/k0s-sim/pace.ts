@@ -2,19 +2,19 @@
  * Times the simulator's waits, which by default last as long as those observed in the real k0s. A test that cannot
  * spend minutes sets the `speed` fault (simulator.ts) to a speed-up factor.
  */
-import { fault } from "./stand-in.ts";
+import { readSimFault } from "./stand-in.ts";
 
 function readSpeedFactor(): number {
-  const factor = Number(fault("speed") ?? "1");
+  const factor = Number(readSimFault("speed") ?? "1");
   return factor > 0 ? factor : 1;
 }
 
-export const pause = (ms: number): Promise<void> => Bun.sleep(ms / readSpeedFactor());
+export const sleepScaled = (ms: number): Promise<void> => Bun.sleep(ms / readSpeedFactor());
 
 /**
  * Returns a clock in milliseconds that runs at the simulator's speed. A change of speed applies from the next reading.
  */
-export function pacedClock(monotonicMs: () => number = () => performance.now()): () => number {
+export function createScaledClock(monotonicMs: () => number = () => performance.now()): () => number {
   let atMs = 0;
   let lastReadMs = monotonicMs();
   return () => {
@@ -25,12 +25,12 @@ export function pacedClock(monotonicMs: () => number = () => performance.now()):
   };
 }
 
-export interface Repeated {
+export interface SimPollLoop {
   stop(): void;
 }
 
 /** Calls `poll` immediately and then repeatedly. An error is passed to `onError` and does not stop the loop. */
-export function repeat(everyMs: number, poll: () => void, onError: (error: unknown) => void): Repeated {
+export function startSimPollLoop(everyMs: number, poll: () => void, onError: (error: unknown) => void): SimPollLoop {
   let isRunning = true;
   void (async () => {
     while (isRunning) {
@@ -39,7 +39,7 @@ export function repeat(everyMs: number, poll: () => void, onError: (error: unkno
       } catch (error) {
         onError(error);
       }
-      await pause(everyMs);
+      await sleepScaled(everyMs);
     }
   })();
   return {

@@ -1,6 +1,6 @@
 /** Simulates the pre-flight checks of the host that make k0s refuse to start. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { log, rooted, SimError } from "./stand-in.ts";
+import { writeSimLog, resolveUnderSimRoot, SimError } from "./stand-in.ts";
 
 interface Rejection {
   readonly probe: string;
@@ -14,7 +14,7 @@ function findRejections(isWorker: boolean): readonly Rejection[] {
   };
   const hosts = existsSync("/etc/hosts") ? readFileSync("/etc/hosts", "utf8") : "";
   check("Name resolution", /\slocalhost(?:\s|$)/m.test(hosts), "localhost is not in /etc/hosts");
-  const dropIns = rooted("/etc/k0s/containerd.d");
+  const dropIns = resolveUnderSimRoot("/etc/k0s/containerd.d");
   for (const name of existsSync(dropIns) ? readdirSync(dropIns).filter((each) => each.endsWith(".toml")) : []) {
     const version = /^version\s*=\s*(\d+)/m.exec(readFileSync(`${dropIns}/${name}`, "utf8"))?.[1];
     check(`containerd config file ${name}`, version === "3", "expected version 3");
@@ -32,9 +32,15 @@ function findRejections(isWorker: boolean): readonly Rejection[] {
   return found;
 }
 
-export function preFlight({ isWorker, isIgnored }: { readonly isWorker: boolean; readonly isIgnored: boolean }): void {
+export function runSimPreFlightChecks({
+  isWorker,
+  isIgnored,
+}: {
+  readonly isWorker: boolean;
+  readonly isIgnored: boolean;
+}): void {
   const rejections = findRejections(isWorker);
   for (const { probe, message } of rejections)
-    log(isIgnored ? "warning" : "error", `Rejected: ${message}`, undefined, { probe });
+    writeSimLog(isIgnored ? "warning" : "error", `Rejected: ${message}`, undefined, { probe });
   if (rejections.length > 0 && !isIgnored) throw new SimError("pre-flight checks failed, check out `k0s sysinfo`");
 }

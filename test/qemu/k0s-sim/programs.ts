@@ -1,11 +1,11 @@
 /** Runs external programs for the simulator. */
-export interface ProgramResult {
+export interface SimProgramResult {
   readonly exitCode: number;
   readonly stdout: string;
   readonly stderr: string;
 }
 
-export async function run(argv: readonly string[]): Promise<ProgramResult> {
+export async function runSimProgram(argv: readonly string[]): Promise<SimProgramResult> {
   try {
     const child = Bun.spawn([...argv], { stdin: "ignore", stdout: "pipe", stderr: "pipe" });
     const [stdout, stderr, exitCode] = await Promise.all([child.stdout.text(), child.stderr.text(), child.exited]);

@@ -2,18 +2,18 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { refusal } from "./api-server.ts";
-import { openStore } from "./store.ts";
+import { findAuthorizationFailure } from "./api-server.ts";
+import { openSimObjectStore } from "./store.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "rbac-"));
-const store = openStore(join(directory, "db"));
+const store = openSimObjectStore(join(directory, "db"));
 afterAll(() => {
   store.close();
   rmSync(directory, { recursive: true, force: true });
 });
 
 const isAllowed = (groups: readonly string[], name: string, method: string, path: string): boolean =>
-  refusal(
+  findAuthorizationFailure(
     store,
     { method, path, query: new URLSearchParams(), body: "", contentType: "", localAddress: "" },
     { name, groups },

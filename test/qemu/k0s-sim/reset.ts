@@ -1,34 +1,34 @@
 /** Simulates `k0s reset`, which removes k0s from the host, including its failure modes. */
 import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { loadConfig } from "./config.ts";
-import { CONFIG, DATA_DIR, DEBUG } from "./flag-sets.ts";
-import { parseFlags } from "./flags.ts";
-import { uninstallUnit, unitPath } from "./install.ts";
-import { isAlive, readRuntime } from "./runtime.ts";
-import { fault, log, rooted, simRoot, SimError } from "./stand-in.ts";
-import { isRunning } from "./status.ts";
+import { loadSimConfig } from "./config.ts";
+import { CONFIG_FILE_FLAG, DATA_DIR_FLAG, K0S_DEBUG_FLAGS } from "./flag-sets.ts";
+import { parsePflags } from "./flags.ts";
+import { removeSimK0sUnit, simK0sUnitPath } from "./install.ts";
+import { doesPidExist, readSimRuntimeConfig } from "./runtime.ts";
+import { readSimFault, writeSimLog, resolveUnderSimRoot, getSimRootDirectory, SimError } from "./stand-in.ts";
+import { isSimK0sRunning } from "./status.ts";
 
-export async function resetCommand(argv: readonly string[]): Promise<void> {
+export async function runSimResetCommand(argv: readonly string[]): Promise<void> {
   const flags = [
-    DATA_DIR,
-    CONFIG,
+    DATA_DIR_FLAG,
+    CONFIG_FILE_FLAG,
     { name: "kubelet-root-dir", type: "string", help: "kubelet root directory" } as const,
     { name: "cri-socket", type: "string", help: "container runtime socket to use" } as const,
-    ...DEBUG,
+    ...K0S_DEBUG_FLAGS,
   ];
-  const parsed = parseFlags(flags, argv);
-  if (process.getuid?.() !== 0 && simRoot() === "") throw new SimError("this command must be run as root");
-  if (isAlive(readRuntime().pid) || (await isRunning()))
+  const parsed = parsePflags(flags, argv);
+  if (process.getuid?.() !== 0 && getSimRootDirectory() === "") throw new SimError("this command must be run as root");
+  if (doesPidExist(readSimRuntimeConfig().pid) || (await isSimK0sRunning()))
     throw new SimError("another k0s process is still running, please stop k0s before reset");
   // As in k0s, an unreadable configuration aborts the reset.
-  await loadConfig({ path: parsed.text("config") });
-  const dataDir = rooted(resolve(parsed.text("data-dir")));
+  await loadSimConfig({ path: parsed.text("config") });
+  const dataDir = resolveUnderSimRoot(resolve(parsed.text("data-dir")));
   const kubeletDir = parsed.text("kubelet-root-dir");
   const problems: string[] = [];
   for (const role of ["controller", "worker"] as const)
-    if (existsSync(rooted(unitPath(role)))) await uninstallUnit(role);
-  const directories = [dataDir, ...(kubeletDir === "" ? [] : [rooted(resolve(kubeletDir))])];
+    if (existsSync(resolveUnderSimRoot(simK0sUnitPath(role)))) await removeSimK0sUnit(role);
+  const directories = [dataDir, ...(kubeletDir === "" ? [] : [resolveUnderSimRoot(resolve(kubeletDir))])];
   for (const directory of directories) {
     const [busy] = mountsBelow(directory);
     // k0s descends into mounts and deletes their contents. It fails only on the mount point itself.
@@ -37,14 +37,14 @@ export async function resetCommand(argv: readonly string[]): Promise<void> {
     else problems.push(`failed to delete ${directory}: unlinkat ${busy}: device or resource busy`);
   }
   // k0s deletes the data directory first, including runc, so it can no longer unmount what remains under /run/k0s.
-  if (fault("reset-busy") !== undefined)
+  if (readSimFault("reset-busy") !== undefined)
     problems.push("failed to delete /run/k0s: unlinkat /run/k0s/containerd: device or resource busy");
-  else rmSync(rooted("/run/k0s"), { recursive: true, force: true });
+  else rmSync(resolveUnderSimRoot("/run/k0s"), { recursive: true, force: true });
   for (const file of ["10-kuberouter.conflist", "10-calico.conflist"])
-    rmSync(rooted(`/etc/cni/net.d/${file}`), { force: true });
+    rmSync(resolveUnderSimRoot(`/etc/cni/net.d/${file}`), { force: true });
   if (problems.length > 0) throw new SimError(`errors received during clean-up: ${problems.join("\n")}`);
-  log("info", "k0s cleanup operations done.");
-  log("warning", "To ensure a full reset, a node reboot is recommended.");
+  writeSimLog("info", "k0s cleanup operations done.");
+  writeSimLog("warning", "To ensure a full reset, a node reboot is recommended.");
 }
 
 function deleteWithin(directory: string): void {

@@ -1,5 +1,5 @@
 /** The resource types that the simulator's API knows, and their names in URL paths and on kubectl's command line. */
-export interface Resource {
+export interface KubeResourceType {
   readonly group: string;
   readonly version: string;
   readonly kind: string;
@@ -8,7 +8,7 @@ export interface Resource {
   readonly short?: string;
 }
 
-export interface KubeObject {
+export interface SimKubeObject {
   readonly apiVersion: string;
   readonly kind: string;
   readonly metadata: {
@@ -27,9 +27,9 @@ export interface KubeObject {
 }
 
 /** The finalizer that keeps a deleted object until its dependents are deleted too. */
-export const FOREGROUND = "foregroundDeletion";
+export const FOREGROUND_DELETION_FINALIZER = "foregroundDeletion";
 
-const rows = (group: string, version: string, isNamespaced: boolean, list: string): readonly Resource[] =>
+const rows = (group: string, version: string, isNamespaced: boolean, list: string): readonly KubeResourceType[] =>
   list
     .trim()
     .split(/\s+/)
@@ -39,7 +39,7 @@ const rows = (group: string, version: string, isNamespaced: boolean, list: strin
       return short === undefined ? base : { ...base, short };
     });
 
-export const BUILT_IN: readonly Resource[] = [
+export const BUILT_IN_RESOURCE_TYPES: readonly KubeResourceType[] = [
   ...rows("", "v1", false, "Namespace::ns Node::no PersistentVolume::pv"),
   ...rows(
     "",
@@ -65,8 +65,8 @@ export const BUILT_IN: readonly Resource[] = [
 ];
 
 /** Returns the built-in resource types and those that the CustomResourceDefinitions add. */
-export function allResources(definitions: readonly KubeObject[]): readonly Resource[] {
-  const custom = definitions.map((definition): Resource => {
+export function listResourceTypes(definitions: readonly SimKubeObject[]): readonly KubeResourceType[] {
+  const custom = definitions.map((definition): KubeResourceType => {
     const spec = definition["spec"] as CrdSpec;
     const version = spec.versions.find((each) => each.storage === true) ?? spec.versions[0];
     const short = spec.names.shortNames?.[0];
@@ -79,7 +79,7 @@ export function allResources(definitions: readonly KubeObject[]): readonly Resou
       ...(short === undefined ? {} : { short }),
     };
   });
-  return [...BUILT_IN, ...custom];
+  return [...BUILT_IN_RESOURCE_TYPES, ...custom];
 }
 
 interface CrdSpec {
@@ -93,7 +93,10 @@ interface CrdSpec {
  * Finds a resource type by any name that kubectl accepts, such as `chart`, `charts`, `charts.helm.k0sproject.io` or
  * `no`.
  */
-export function findResource(resources: readonly Resource[], name: string): Resource | undefined {
+export function findResourceTypeByName(
+  resources: readonly KubeResourceType[],
+  name: string,
+): KubeResourceType | undefined {
   const wanted = name.toLowerCase();
   const [plural = "", ...group] = wanted.split(".");
   return resources.find(
@@ -103,23 +106,23 @@ export function findResource(resources: readonly Resource[], name: string): Reso
   );
 }
 
-export const resourceOf = (
-  resources: readonly Resource[],
+export const findResourceTypeOfObject = (
+  resources: readonly KubeResourceType[],
   object: { readonly apiVersion: string; readonly kind: string },
-): Resource | undefined =>
+): KubeResourceType | undefined =>
   resources.find(
     (each) =>
       each.kind === object.kind &&
       (each.group === "" ? "" : each.group) === object.apiVersion.split("/").slice(0, -1).join("/"),
   );
 
-export const fullName = (resource: Resource): string =>
+export const formatQualifiedResourceName = (resource: KubeResourceType): string =>
   resource.group === "" ? resource.plural : `${resource.plural}.${resource.group}`;
 
-export const apiVersionOf = (resource: Resource): string =>
+export const formatResourceApiVersion = (resource: KubeResourceType): string =>
   resource.group === "" ? resource.version : `${resource.group}/${resource.version}`;
 
-export const pathOf = (resource: Resource, namespace: string | undefined, name?: string): string => {
+export const buildResourcePath = (resource: KubeResourceType, namespace: string | undefined, name?: string): string => {
   const base = resource.group === "" ? "/api/v1" : `/apis/${resource.group}/${resource.version}`;
   const scope = resource.isNamespaced && namespace !== undefined ? `/namespaces/${namespace}` : "";
   return `${base}${scope}/${resource.plural}${name === undefined ? "" : `/${name}`}`;

@@ -1,12 +1,12 @@
 /** Decodes a ClusterConfig against its schema, and is lenient exactly where the k0s decoder is. */
 import document from "./clusterconfig.schema.json";
 
-export interface Schema {
+export interface K0sConfigSchema {
   readonly $ref?: string;
   readonly type?: string | readonly string[];
-  readonly properties?: Readonly<Record<string, Schema>>;
-  readonly additionalProperties?: boolean | Schema;
-  readonly items?: Schema;
+  readonly properties?: Readonly<Record<string, K0sConfigSchema>>;
+  readonly additionalProperties?: boolean | K0sConfigSchema;
+  readonly items?: K0sConfigSchema;
   readonly enum?: readonly unknown[];
   readonly const?: unknown;
   readonly pattern?: string;
@@ -20,22 +20,22 @@ export interface Schema {
   readonly uniqueItems?: boolean;
   readonly required?: readonly string[];
   readonly dependentRequired?: Readonly<Record<string, readonly string[]>>;
-  readonly allOf?: readonly Schema[];
-  readonly anyOf?: readonly Schema[];
-  readonly not?: Schema;
-  readonly if?: Schema;
-  readonly then?: Schema;
+  readonly allOf?: readonly K0sConfigSchema[];
+  readonly anyOf?: readonly K0sConfigSchema[];
+  readonly not?: K0sConfigSchema;
+  readonly if?: K0sConfigSchema;
+  readonly then?: K0sConfigSchema;
   readonly "x-k0s-rejects-unknown"?: boolean;
 }
 
-const root = document as unknown as Schema & { readonly $defs: Readonly<Record<string, Schema>> };
+const root = document as unknown as K0sConfigSchema & { readonly $defs: Readonly<Record<string, K0sConfigSchema>> };
 
-export const clusterConfigSchema: Schema = root;
+export const clusterConfigSchema: K0sConfigSchema = root;
 
 export const isRecord = (value: unknown): value is Record<string, unknown> =>
   typeof value === "object" && value !== null && !Array.isArray(value);
 
-function resolve(schema: Schema): Schema {
+function resolve(schema: K0sConfigSchema): K0sConfigSchema {
   const name = schema.$ref?.replace("#/$defs/", "");
   return name === undefined ? schema : { ...root.$defs[name], ...schema };
 }
@@ -44,7 +44,7 @@ function resolve(schema: Schema): Schema {
  * Decodes a value as Go's JSON decoder does. Unknown keys are errors in strict structs and dropped elsewhere, keys
  * match case-insensitively, types are never converted, and `null` keeps the default.
  */
-export function decode(value: unknown, schemaOrRef: Schema, path: string, problems: string[]): unknown {
+export function decodeLikeGo(value: unknown, schemaOrRef: K0sConfigSchema, path: string, problems: string[]): unknown {
   const schema = resolve(schemaOrRef);
   if (value === null || value === undefined) return undefined;
   const type = typeOf(value);
@@ -61,7 +61,7 @@ export function decode(value: unknown, schemaOrRef: Schema, path: string, proble
   }
   if (Array.isArray(value)) {
     const items = schema.items;
-    return items === undefined ? value : value.map((each) => decode(each, items, path, problems));
+    return items === undefined ? value : value.map((each) => decodeLikeGo(each, items, path, problems));
   }
   if (!isRecord(value)) return value;
   const result: Record<string, unknown> = {};
@@ -71,9 +71,9 @@ export function decode(value: unknown, schemaOrRef: Schema, path: string, proble
     const name =
       names.find((known) => known === key) ?? names.find((known) => known.toLowerCase() === key.toLowerCase());
     const childPath = path === "" ? (name ?? key) : `${path}.${name ?? key}`;
-    if (name !== undefined) result[name] = decode(each, schema.properties?.[name] ?? {}, childPath, problems);
+    if (name !== undefined) result[name] = decodeLikeGo(each, schema.properties?.[name] ?? {}, childPath, problems);
     else if (isRecord(schema.additionalProperties))
-      result[key] = decode(each, schema.additionalProperties, path, problems);
+      result[key] = decodeLikeGo(each, schema.additionalProperties, path, problems);
     else if (schema.additionalProperties !== false) result[key] = each;
     else if (schema["x-k0s-rejects-unknown"] === true) problems.push(`json: unknown field "${key}"`);
   }

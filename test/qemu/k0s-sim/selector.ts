@@ -17,7 +17,7 @@ function matches(labels: Labels, part: string): boolean {
   return part.startsWith("!") ? !(part.slice(1) in labels) : part in labels;
 }
 
-export const matchesSelector = (labels: Labels | undefined, selector: string | null): boolean =>
+export const matchesSimLabelSelector = (labels: Labels | undefined, selector: string | null): boolean =>
   (selector ?? "")
     .split(/,(?![^(]*\))/)
     .map((part) => part.trim())

@@ -7,7 +7,7 @@ import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 export const SIM_VERSION = "v1.36.4+k0s.1-sim";
-export const BANNER = "k0s-sim: a stand-in for k0s in tests, this is not Kubernetes";
+export const SIM_BANNER = "k0s-sim: a stand-in for k0s in tests, this is not Kubernetes";
 
 /** An error that the simulator prints as `Error: …` before it exits with 1, as k0s does. */
 export class SimError extends Error {}
@@ -16,18 +16,19 @@ export class SimError extends Error {}
  * Returns the directory that replaces `/`, or an empty string. It lets unprivileged tests install and run the
  * simulator, and disables calls to systemd.
  */
-export const simRoot = (): string => process.env["K0S_SIM_ROOT"] ?? "";
+export const getSimRootDirectory = (): string => process.env["K0S_SIM_ROOT"] ?? "";
 
-export const rooted = (path: string): string => (simRoot() === "" ? path : join(simRoot(), path));
+export const resolveUnderSimRoot = (path: string): string =>
+  getSimRootDirectory() === "" ? path : join(getSimRootDirectory(), path);
 
 /** Returns the path that the systemd unit must execute, which is the launcher script and not the Bun runtime. */
-export const programPath = (): string => process.env["K0S_SIM_EXE"] ?? "/usr/bin/k0s";
+export const getSimLauncherPath = (): string => process.env["K0S_SIM_EXE"] ?? "/usr/bin/k0s";
 
-export type LogLevel = "info" | "warning" | "error" | "fatal";
+export type SimLogLevel = "info" | "warning" | "error" | "fatal";
 
 /** Logs to stderr in logrus text format, with fields sorted by name and quoted only where needed. */
-export function log(
-  level: LogLevel,
+export function writeSimLog(
+  level: SimLogLevel,
   message: string,
   component?: string,
   extraFields: Readonly<Record<string, string>> = {},
@@ -43,7 +44,7 @@ export function log(
  * The faults that a test can turn on by creating a file of that name in /etc/k0s/sim-faults. The file's content is the
  * fault's argument.
  */
-export type Fault =
+export type SimFaultName =
   /** The factor by which the simulator's waits are sped up (sim-clock.ts). */
   | "speed"
   /** `controller` and `worker` exit with 1 shortly after each start. */
@@ -86,13 +87,13 @@ export type Fault =
    */
   | "slow-kubectl";
 
-export function fault(name: Fault): string | undefined {
-  const path = rooted(`/etc/k0s/sim-faults/${name}`);
+export function readSimFault(name: SimFaultName): string | undefined {
+  const path = resolveUnderSimRoot(`/etc/k0s/sim-faults/${name}`);
   return existsSync(path) ? readFileSync(path, "utf8").trim() : undefined;
 }
 
 /** Appends the invocation to calls.log in the faults directory, if that exists, so that tests can count calls. */
-export function recordCall(argv: readonly string[]): void {
-  if (existsSync(rooted("/etc/k0s/sim-faults")))
-    appendFileSync(rooted("/etc/k0s/sim-faults/calls.log"), `${JSON.stringify(argv)}\n`);
+export function recordSimInvocation(argv: readonly string[]): void {
+  if (existsSync(resolveUnderSimRoot("/etc/k0s/sim-faults")))
+    appendFileSync(resolveUnderSimRoot("/etc/k0s/sim-faults/calls.log"), `${JSON.stringify(argv)}\n`);
 }

@@ -2,12 +2,12 @@
 import { existsSync, mkdirSync, rmSync } from "node:fs";
 import { createConnection } from "node:net";
 import { dirname } from "node:path";
-import { configYaml } from "./config.ts";
-import { STATUS_SOCKET } from "./flag-sets.ts";
-import { parseFlags, type FlagSpec } from "./flags.ts";
-import { fault, rooted, SimError } from "./stand-in.ts";
+import { renderSortedYaml } from "./config.ts";
+import { STATUS_SOCKET_FLAG } from "./flag-sets.ts";
+import { parsePflags, type PflagSpec } from "./flags.ts";
+import { readSimFault, resolveUnderSimRoot, SimError } from "./stand-in.ts";
 
-export interface Status {
+export interface SimK0sStatus {
   readonly Version: string;
   readonly Pid: number;
   readonly PPid: number;
@@ -23,8 +23,8 @@ export interface Status {
   readonly K0sVars: unknown;
 }
 
-const FLAGS: readonly FlagSpec[] = [
-  STATUS_SOCKET,
+const FLAGS: readonly PflagSpec[] = [
+  STATUS_SOCKET_FLAG,
   { name: "out", short: "o", type: "string", help: "sets type of output to json or yaml" },
 ];
 
@@ -35,8 +35,8 @@ const errnoText: Readonly<Record<string, string>> = {
 };
 
 /** Fetches a resource from the status socket. Throws with Go's error message if nothing is listening. */
-export async function askSocket(path: string, resource: string): Promise<unknown> {
-  const socket = rooted(path);
+export async function querySimStatusSocket(path: string, resource: string): Promise<unknown> {
+  const socket = resolveUnderSimRoot(path);
   const { promise, resolve } = Promise.withResolvers<string | undefined>();
   const probe = createConnection(socket);
   probe.once("connect", () => {
@@ -55,22 +55,22 @@ export async function askSocket(path: string, resource: string): Promise<unknown
   return await response.json();
 }
 
-export const isRunning = (path = "/run/k0s/status.sock"): Promise<boolean> =>
-  askSocket(path, "live").then(
+export const isSimK0sRunning = (path = "/run/k0s/status.sock"): Promise<boolean> =>
+  querySimStatusSocket(path, "live").then(
     () => true,
     () => false,
   );
 
-export async function statusCommand(argv: readonly string[]): Promise<string> {
+export async function runSimStatusCommand(argv: readonly string[]): Promise<string> {
   const components = argv[0] === "components";
-  const parsed = parseFlags(FLAGS, components ? argv.slice(1) : argv);
+  const parsed = parsePflags(FLAGS, components ? argv.slice(1) : argv);
   if (components) {
     process.stderr.write("!!! per component status is not yet finally ready, information here might be not full yet\n");
-    return `${configYaml(await askSocket(parsed.text("status-socket"), "components"))}\n`;
+    return `${renderSortedYaml(await querySimStatusSocket(parsed.text("status-socket"), "components"))}\n`;
   }
-  const status = (await askSocket(parsed.text("status-socket"), "status")) as Status;
+  const status = (await querySimStatusSocket(parsed.text("status-socket"), "status")) as SimK0sStatus;
   if (parsed.text("out") === "json") return `${JSON.stringify(status, null, 3)}\n`;
-  if (parsed.text("out") === "yaml") return `${configYaml(status)}\n`;
+  if (parsed.text("out") === "yaml") return `${renderSortedYaml(status)}\n`;
   const lines = [`Version: ${status.Version}`, `Process ID: ${status.Pid}`, `Role: ${status.Role}`];
   lines.push(`Workloads: ${status.Workloads}`, `SingleNode: ${status.SingleNode}`);
   if (status.Workloads)
@@ -85,12 +85,12 @@ export async function statusCommand(argv: readonly string[]): Promise<string> {
  * Serves the status socket. `status` can be slow, because k0s with workloads waits for the kubelet's kubeconfig.
  * `hasLeader` exists only in the simulator, for its `etcd` commands.
  */
-export function serveStatus(
+export function startSimStatusServer(
   path: string,
-  status: () => Promise<Status>,
+  status: () => Promise<SimK0sStatus>,
   hasLeader = (): boolean => true,
 ): { readonly stop: () => void } {
-  const socket = rooted(path);
+  const socket = resolveUnderSimRoot(path);
   mkdirSync(dirname(socket), { recursive: true });
   if (existsSync(socket)) rmSync(socket);
   const server = Bun.serve({
@@ -100,7 +100,7 @@ export function serveStatus(
       if (resource === "live") return Response.json({});
       if (resource === "k0s-sim/etcd") return Response.json({ hasLeader: hasLeader() });
       if (resource === "components") return Response.json({ events: {}, healthProbes: {} });
-      if (fault("hang-status") !== undefined) return new Promise<Response>(() => undefined);
+      if (readSimFault("hang-status") !== undefined) return new Promise<Response>(() => undefined);
       return Response.json(await status());
     },
   });

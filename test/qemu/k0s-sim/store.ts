@@ -2,32 +2,39 @@
 import { Database } from "bun:sqlite";
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { allResources, FOREGROUND, fullName, resourceOf, type KubeObject, type Resource } from "./resources.ts";
+import {
+  listResourceTypes,
+  FOREGROUND_DELETION_FINALIZER,
+  formatQualifiedResourceName,
+  findResourceTypeOfObject,
+  type SimKubeObject,
+  type KubeResourceType,
+} from "./resources.ts";
 
-export interface Store {
-  resources(): readonly Resource[];
-  get(resource: Resource, namespace: string | undefined, name: string): KubeObject | undefined;
-  list(resource: Resource, namespace?: string): readonly KubeObject[];
-  all(): readonly KubeObject[];
+export interface SimObjectStore {
+  resources(): readonly KubeResourceType[];
+  get(resource: KubeResourceType, namespace: string | undefined, name: string): SimKubeObject | undefined;
+  list(resource: KubeResourceType, namespace?: string): readonly SimKubeObject[];
+  all(): readonly SimKubeObject[];
   /** Creates or replaces an object, keeping its UID and creation time. Throws if the kind is unknown. */
-  put(object: KubeObject): KubeObject;
+  put(object: SimKubeObject): SimKubeObject;
   /**
    * Deletes an object. One with finalizers is only marked as being deleted. Foreground deletion adds the garbage
    * collector's finalizer (garbage.ts).
    */
-  remove(object: KubeObject, how?: { readonly isForeground?: boolean }): void;
+  remove(object: SimKubeObject, how?: { readonly isForeground?: boolean }): void;
   /** Returns a counter that grows with each change, so the store with the higher revision is newer. */
   revision(): number;
-  dump(): readonly KubeObject[];
-  load(objects: readonly KubeObject[], revision: number): void;
+  dump(): readonly SimKubeObject[];
+  load(objects: readonly SimKubeObject[], revision: number): void;
   close(): void;
 }
 
 /** The path of each datastore, relative to the data directory. */
-export const DATASTORES = { etcd: "etcd/member/snap/db", kine: "db/state.db" } as const;
+export const SIM_DATASTORE_PATHS = { etcd: "etcd/member/snap/db", kine: "db/state.db" } as const;
 
 /** Leaves SQLite's -wal and -shm files behind, as kine does when it exits. */
-export function leaveLog(path: string): void {
+export function leaveStaleWalFiles(path: string): void {
   for (const suffix of ["-wal", "-shm"]) writeFileSync(`${path}${suffix}`, "");
 }
 
@@ -35,10 +42,10 @@ export function leaveLog(path: string): void {
  * Simulates the corruption that another database's WAL file causes. The simulator writes a marker file, so that the
  * failure is deterministic.
  */
-export const spoil = (path: string): void => writeFileSync(`${path}.malformed`, "");
-export const isSpoilt = (path: string): boolean => existsSync(`${path}.malformed`);
+export const markDatastoreCorrupt = (path: string): void => writeFileSync(`${path}.malformed`, "");
+export const isDatastoreMarkedCorrupt = (path: string): boolean => existsSync(`${path}.malformed`);
 
-export function openStore(path: string): Store {
+export function openSimObjectStore(path: string): SimObjectStore {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   const db = new Database(path);
   db.run("PRAGMA journal_mode = WAL");
@@ -51,37 +58,39 @@ export function openStore(path: string): Store {
     INSERT INTO kine SELECT 1, 'compact_rev_key', 0 WHERE NOT EXISTS (SELECT * FROM kine);
     CREATE TRIGGER IF NOT EXISTS raise_revision AFTER UPDATE ON kine BEGIN UPDATE revision SET value = NEW.id; END`);
 
-  const keyOf = (resource: Resource, namespace: string | undefined, name: string): string =>
-    `${fullName(resource)}|${resource.isNamespaced ? (namespace ?? "default") : ""}|${name}`;
-  const query = (where: string, ...values: readonly string[]): readonly KubeObject[] =>
+  const keyOf = (resource: KubeResourceType, namespace: string | undefined, name: string): string =>
+    `${formatQualifiedResourceName(resource)}|${resource.isNamespaced ? (namespace ?? "default") : ""}|${name}`;
+  const query = (where: string, ...values: readonly string[]): readonly SimKubeObject[] =>
     db
       .query<{ object: string }, string[]>(`SELECT object FROM objects ${where} ORDER BY key`)
       .all(...values)
-      .map((row) => JSON.parse(row.object) as KubeObject);
+      .map((row) => JSON.parse(row.object) as SimKubeObject);
   const crds = "customresourcedefinitions.apiextensions.k8s.io||";
-  const resources = (): readonly Resource[] => allResources(query("WHERE key >= ? AND key < ?", crds, `${crds}~`));
+  const resources = (): readonly KubeResourceType[] =>
+    listResourceTypes(query("WHERE key >= ? AND key < ?", crds, `${crds}~`));
   const revision = (): number => db.query<{ value: number }, []>("SELECT value FROM revision").get()?.value ?? 0;
   const bump = (): void => {
     db.run("UPDATE revision SET value = value + 1");
   };
-  const find = (object: KubeObject): Resource => {
-    const resource = resourceOf(resources(), object);
+  const find = (object: SimKubeObject): KubeResourceType => {
+    const resource = findResourceTypeOfObject(resources(), object);
     if (resource === undefined)
       throw new Error(`no matches for kind "${object.kind}" in version "${object.apiVersion}"`);
     return resource;
   };
-  const get: Store["get"] = (resource, namespace, name) => query("WHERE key = ?", keyOf(resource, namespace, name))[0];
-  const write = (resource: Resource, object: KubeObject): void => {
+  const get: SimObjectStore["get"] = (resource, namespace, name) =>
+    query("WHERE key = ?", keyOf(resource, namespace, name))[0];
+  const write = (resource: KubeResourceType, object: SimKubeObject): void => {
     const key = keyOf(resource, object.metadata.namespace, object.metadata.name);
     db.run("INSERT OR REPLACE INTO objects VALUES (?, ?)", [key, JSON.stringify(object)]);
     bump();
   };
-  const drop = (resource: Resource, object: KubeObject): void => {
+  const drop = (resource: KubeResourceType, object: SimKubeObject): void => {
     db.run("DELETE FROM objects WHERE key = ?", [keyOf(resource, object.metadata.namespace, object.metadata.name)]);
     bump();
   };
   /** Deleting a namespace also deletes the objects in it. */
-  const dropWithContents = (resource: Resource, object: KubeObject): void => {
+  const dropWithContents = (resource: KubeResourceType, object: SimKubeObject): void => {
     drop(resource, object);
     if (resource.kind !== "Namespace") return;
     for (const inside of query("WHERE key LIKE ?", `%|${object.metadata.name}|%`)) drop(find(inside), inside);
@@ -90,7 +99,7 @@ export function openStore(path: string): Store {
     resources,
     get,
     list: (resource, namespace) => {
-      const prefix = `${fullName(resource)}|${namespace === undefined || !resource.isNamespaced ? "" : `${namespace}|`}`;
+      const prefix = `${formatQualifiedResourceName(resource)}|${namespace === undefined || !resource.isNamespaced ? "" : `${namespace}|`}`;
       return query("WHERE key >= ? AND key < ?", prefix, `${prefix}~`);
     },
     all: () => query(""),
@@ -119,7 +128,7 @@ export function openStore(path: string): Store {
       const resource = find(object);
       const old = get(resource, object.metadata.namespace, object.metadata.name);
       if (old === undefined) return;
-      const finalizers = [...(old.metadata.finalizers ?? []), ...(isForeground ? [FOREGROUND] : [])];
+      const finalizers = [...(old.metadata.finalizers ?? []), ...(isForeground ? [FOREGROUND_DELETION_FINALIZER] : [])];
       if (finalizers.length === 0) {
         dropWithContents(resource, old);
       } else if (old.metadata.deletionTimestamp === undefined) {
@@ -135,7 +144,7 @@ export function openStore(path: string): Store {
       db.transaction(() => {
         db.run("DELETE FROM objects");
         // CRDs are loaded first, because they define the kinds of other objects.
-        const order = (object: KubeObject): number => (object.kind === "CustomResourceDefinition" ? 0 : 1);
+        const order = (object: SimKubeObject): number => (object.kind === "CustomResourceDefinition" ? 0 : 1);
         for (const object of objects.toSorted((a, b) => order(a) - order(b))) write(find(object), object);
         db.run("UPDATE revision SET value = ?", [at]);
       })();

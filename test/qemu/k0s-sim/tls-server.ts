@@ -1,9 +1,9 @@
 /** An HTTPS server for the simulator that passes the client certificate's subject to its handler. */
 import { createServer as createHttpServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { type Certificate, createServer as createTlsServer, type TLSSocket } from "node:tls";
-import type { Pair } from "./certificates.ts";
+import type { PemCertKeyPair } from "./certificates.ts";
 
-export interface Call {
+export interface SimHttpRequest {
   readonly method: string;
   readonly path: string;
   readonly query: URLSearchParams;
@@ -16,13 +16,13 @@ export interface Call {
   readonly client?: { readonly commonName: string; readonly organization: string };
 }
 
-export interface Answer {
+export interface SimHttpResponse {
   readonly status: number;
   readonly json?: unknown;
   readonly text?: string;
 }
 
-export interface TlsListener {
+export interface SimTlsListener {
   stop(): void;
 }
 
@@ -32,10 +32,10 @@ async function readBody(request: IncomingMessage): Promise<string> {
   return Buffer.concat(parts).toString();
 }
 
-export async function listenTls(
-  options: { readonly port: number; readonly host?: string; readonly pair: Pair; readonly ca: string },
-  handle: (call: Call) => Promise<Answer>,
-): Promise<TlsListener> {
+export async function startSimTlsServer(
+  options: { readonly port: number; readonly host?: string; readonly pair: PemCertKeyPair; readonly ca: string },
+  handle: (call: SimHttpRequest) => Promise<SimHttpResponse>,
+): Promise<SimTlsListener> {
   /** Caches each connection's client subject, which is expensive to read. */
   const sockets = new Map<TLSSocket, Certificate | undefined>();
   async function serve(request: IncomingMessage, response: ServerResponse): Promise<void> {

@@ -1,23 +1,23 @@
 /** Simulates `k0s token`. A join token is a gzipped kubeconfig in base64. */
 import { gunzipSync, gzipSync } from "node:zlib";
 import { randomBytes } from "node:crypto";
-import { callApi, kubeConfigYaml, parseKubeConfig, type KubeConfig } from "./api-client.ts";
-import { loadConfig } from "./config.ts";
-import { at, listAt, textAt } from "./config-values.ts";
-import { parseFlags, type FlagSpec } from "./flags.ts";
-import { pathOf, type KubeObject } from "./resources.ts";
-import { adminConfig, apiUrl, controllerJoinUrl, readRuntime } from "./runtime.ts";
+import { callSimApi, renderSimKubeConfig, parseSimKubeConfig, type SimKubeConfig } from "./api-client.ts";
+import { loadSimConfig } from "./config.ts";
+import { valueAtPath, listAtPath, stringAtPath } from "./config-values.ts";
+import { parsePflags, type PflagSpec } from "./flags.ts";
+import { buildResourcePath, type SimKubeObject } from "./resources.ts";
+import { loadSimAdminKubeConfig, buildSimApiUrl, buildSimJoinApiUrl, readSimRuntimeConfig } from "./runtime.ts";
 import { SimError } from "./stand-in.ts";
-import { askSocket, type Status } from "./status.ts";
+import { querySimStatusSocket, type SimK0sStatus } from "./status.ts";
 
-export type JoinRole = "worker" | "controller";
+export type SimJoinRole = "worker" | "controller";
 
-export function encodeToken(config: KubeConfig): string {
-  return gzipSync(kubeConfigYaml(config)).toString("base64");
+export function encodeSimJoinToken(config: SimKubeConfig): string {
+  return gzipSync(renderSimKubeConfig(config)).toString("base64");
 }
 
 /** Decodes a join token. `errorPrefix` precedes the reason in errors; k0s uses a different one for each role. */
-export function decodeToken(token: string, errorPrefix: string): KubeConfig {
+export function decodeSimJoinToken(token: string, errorPrefix: string): SimKubeConfig {
   const text = token.trim();
   const invalidIndex = text.search(/[^A-Za-z0-9+/=]/);
   if (invalidIndex >= 0) throw new SimError(`${errorPrefix}: illegal base64 data at input byte ${invalidIndex}`);
@@ -30,13 +30,13 @@ export function decodeToken(token: string, errorPrefix: string): KubeConfig {
       `${errorPrefix}: ${code === "Z_BUF_ERROR" ? "unexpected EOF" : `gzip: invalid header (${message})`}`,
     );
   }
-  return parseKubeConfig(unpacked);
+  return parseSimKubeConfig(unpacked);
 }
 
-const ROLE: FlagSpec = { name: "role", type: "string", help: "Either worker or controller", fallback: "worker" };
+const ROLE: PflagSpec = { name: "role", type: "string", help: "Either worker or controller", fallback: "worker" };
 const SECRETS = { group: "", version: "v1", kind: "Secret", plural: "secrets", isNamespaced: true } as const;
 
-export async function tokenCommand(argv: readonly string[]): Promise<string> {
+export async function runSimTokenCommand(argv: readonly string[]): Promise<string> {
   const [verb, ...rest] = argv;
   if (verb === "create") return await create(rest);
   if (verb === "list") return await list(rest);
@@ -44,37 +44,37 @@ export async function tokenCommand(argv: readonly string[]): Promise<string> {
   throw new SimError(`unknown command "${verb ?? ""}" for "k0s token"`);
 }
 
-const checkRole = (role: string): JoinRole => {
+const checkRole = (role: string): SimJoinRole => {
   if (role === "worker" || role === "controller") return role;
   throw new SimError(`unsupported role ${JSON.stringify(role)}; supported roles are "controller" and "worker"`);
 };
 
 async function create(argv: readonly string[]): Promise<string> {
-  const flags: readonly FlagSpec[] = [
+  const flags: readonly PflagSpec[] = [
     ROLE,
     { name: "expiry", type: "duration", help: "Expiration time of the token", fallback: "0s" },
     { name: "wait", type: "bool", help: "wait for the API", fallback: "false" },
   ];
-  const parsed = parseFlags(flags, argv);
+  const parsed = parsePflags(flags, argv);
   const role = checkRole(parsed.text("role"));
-  const status = (await askSocket("/run/k0s/status.sock", "status")) as Status;
+  const status = (await querySimStatusSocket("/run/k0s/status.sock", "status")) as SimK0sStatus;
   if (status.SingleNode) throw new SimError("refusing to create token: cannot join into a single node cluster");
-  const runtime = readRuntime();
+  const runtime = readSimRuntimeConfig();
   // k0s reads the file as it is on disk now, not the configuration that the running process loaded.
-  const config = await loadConfig({ path: runtime.configPath });
+  const config = await loadSimConfig({ path: runtime.configPath });
   if (
     role === "controller" &&
-    textAt(config, "spec", "storage", "type") === "kine" &&
-    !isJoinable(textAt(config, "spec", "storage", "kine", "dataSource"))
+    stringAtPath(config, "spec", "storage", "type") === "kine" &&
+    !isJoinable(stringAtPath(config, "spec", "storage", "kine", "dataSource"))
   )
     throw new SimError("refusing to create token: cannot join controller into current storage");
-  const admin = adminConfig(runtime.dataDir);
+  const admin = loadSimAdminKubeConfig(runtime.dataDir);
   const token = { id: randomToken(6), secret: randomToken(16) };
-  const secret = tokenSecret(token, role, durationMs(parsed.text("expiry")));
-  const reply = await callApi(admin, "POST", pathOf(SECRETS, "kube-system"), secret);
+  const secret = tokenSecret(token, role, parseGoDurationMs(parsed.text("expiry")));
+  const reply = await callSimApi(admin, "POST", buildResourcePath(SECRETS, "kube-system"), secret);
   if (reply.status !== 201) throw new SimError(`failed to create token: ${JSON.stringify(reply.body)}`);
-  const server = role === "worker" ? apiUrl(config) : controllerJoinUrl(config);
-  return `${encodeToken({ server, ca: admin.ca, user: userOf(role), token: `${token.id}.${token.secret}` })}\n`;
+  const server = role === "worker" ? buildSimApiUrl(config) : buildSimJoinApiUrl(config);
+  return `${encodeSimJoinToken({ server, ca: admin.ca, user: userOf(role), token: `${token.id}.${token.secret}` })}\n`;
 }
 
 const isJoinable = (dataSource: string): boolean => !/^(?:sqlite|nats):/.test(dataSource) && dataSource !== "";
@@ -87,7 +87,7 @@ function randomToken(length: number): string {
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
 
 /** Converts a duration in Go's syntax to milliseconds. */
-export const durationMs = (text: string): number =>
+export const parseGoDurationMs = (text: string): number =>
   [...text.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h)/g)].reduce(
     (sum, part) => sum + Number(part[1]) * (UNIT_MS[part[2] ?? ""] ?? 0),
     0,
@@ -95,14 +95,14 @@ export const durationMs = (text: string): number =>
 
 async function list(argv: readonly string[]): Promise<string> {
   // As upstream, the empty default is refused, although the help says that it means all roles.
-  const role = checkRole(parseFlags([{ ...ROLE, fallback: "" }], argv).text("role"));
-  const admin = adminConfig(readRuntime().dataDir);
-  const reply = await callApi(admin, "GET", pathOf(SECRETS, "kube-system"));
-  const rows = listAt(reply.body, "items")
-    .filter((item) => textAt(item, "metadata", "name").startsWith("bootstrap-token-"))
-    .map((item) => at(item, "stringData"))
-    .filter((data) => textAt(data, "usage-controller-join") === String(role === "controller"))
-    .map((data) => [textAt(data, "token-id"), role, textAt(data, "expiration")]);
+  const role = checkRole(parsePflags([{ ...ROLE, fallback: "" }], argv).text("role"));
+  const admin = loadSimAdminKubeConfig(readSimRuntimeConfig().dataDir);
+  const reply = await callSimApi(admin, "GET", buildResourcePath(SECRETS, "kube-system"));
+  const rows = listAtPath(reply.body, "items")
+    .filter((item) => stringAtPath(item, "metadata", "name").startsWith("bootstrap-token-"))
+    .map((item) => valueAtPath(item, "stringData"))
+    .filter((data) => stringAtPath(data, "usage-controller-join") === String(role === "controller"))
+    .map((data) => [stringAtPath(data, "token-id"), role, stringAtPath(data, "expiration")]);
   if (rows.length === 0) return "No k0s join tokens found\n";
   const table = [["ID", "ROLE", "EXPIRES AT"], ...rows];
   const width = (column: number): number => Math.max(...table.map((row) => row[column]?.length ?? 0)) + 3;
@@ -113,22 +113,22 @@ async function list(argv: readonly string[]): Promise<string> {
 
 async function invalidate(ids: readonly string[]): Promise<string> {
   if (ids.length === 0) throw new SimError("requires at least one token ID to invalidate");
-  const admin = adminConfig(readRuntime().dataDir);
+  const admin = loadSimAdminKubeConfig(readSimRuntimeConfig().dataDir);
   let printed = "";
   for (const id of ids) {
-    await callApi(admin, "DELETE", pathOf(SECRETS, "kube-system", `bootstrap-token-${id}`));
+    await callSimApi(admin, "DELETE", buildResourcePath(SECRETS, "kube-system", `bootstrap-token-${id}`));
     printed += `token ${id} deleted successfully\n`;
   }
   return printed;
 }
 
-const userOf = (role: JoinRole): string => (role === "worker" ? "kubelet-bootstrap" : "controller-bootstrap");
+const userOf = (role: SimJoinRole): string => (role === "worker" ? "kubelet-bootstrap" : "controller-bootstrap");
 
 function tokenSecret(
   token: { readonly id: string; readonly secret: string },
-  role: JoinRole,
+  role: SimJoinRole,
   lifetimeMs: number,
-): KubeObject {
+): SimKubeObject {
   return {
     apiVersion: "v1",
     kind: "Secret",

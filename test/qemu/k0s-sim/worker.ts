@@ -1,28 +1,28 @@
 /** Simulates `k0s worker`, which runs until it receives a signal to stop. */
 import { existsSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { parseKubeConfig, type KubeConfig } from "./api-client.ts";
-import { guardStart, prepareDataDir, untilTold } from "./controller.ts";
-import { WORKER } from "./flag-sets.ts";
-import { parseFlags, type Parsed } from "./flags.ts";
-import { dropRuntime, writeRuntime } from "./runtime.ts";
-import { BANNER, log, rooted, SIM_VERSION, SimError } from "./stand-in.ts";
-import { serveStatus } from "./status.ts";
-import { preFlight } from "./pre-flight.ts";
-import { decodeToken } from "./token.ts";
-import { checkTokenSources, readToken } from "./token-source.ts";
-import { startWorkload } from "./workload.ts";
+import { parseSimKubeConfig, type SimKubeConfig } from "./api-client.ts";
+import { checkSimCanStart, prepareSimDataDir, waitForStopSignal } from "./controller.ts";
+import { K0S_WORKER_FLAGS } from "./flag-sets.ts";
+import { parsePflags, type ParsedPflags } from "./flags.ts";
+import { removeSimRuntimeConfig, writeSimRuntimeConfig } from "./runtime.ts";
+import { SIM_BANNER, writeSimLog, resolveUnderSimRoot, SIM_VERSION, SimError } from "./stand-in.ts";
+import { startSimStatusServer } from "./status.ts";
+import { runSimPreFlightChecks } from "./pre-flight.ts";
+import { decodeSimJoinToken } from "./token.ts";
+import { checkSingleTokenSource, readSimJoinToken } from "./token-source.ts";
+import { startSimKubelet } from "./workload.ts";
 
-export async function runWorker(argv: readonly string[]): Promise<void> {
-  const parsed = parseFlags(WORKER, argv);
-  checkTokenSources(parsed);
-  log("info", `${BANNER} (${SIM_VERSION})`);
-  await guardStart(parsed);
-  preFlight({ isWorker: true, isIgnored: parsed.isSet("ignore-pre-flight-checks") });
-  const dataDir = rooted(resolve(parsed.text("data-dir")));
-  prepareDataDir(dataDir);
-  writeRuntime({ dataDir: resolve(parsed.text("data-dir")), configPath: "", pid: process.pid });
-  const workload = await startWorkload({
+export async function runSimWorker(argv: readonly string[]): Promise<void> {
+  const parsed = parsePflags(K0S_WORKER_FLAGS, argv);
+  checkSingleTokenSource(parsed);
+  writeSimLog("info", `${SIM_BANNER} (${SIM_VERSION})`);
+  await checkSimCanStart(parsed);
+  runSimPreFlightChecks({ isWorker: true, isIgnored: parsed.isSet("ignore-pre-flight-checks") });
+  const dataDir = resolveUnderSimRoot(resolve(parsed.text("data-dir")));
+  prepareSimDataDir(dataDir);
+  writeSimRuntimeConfig({ dataDir: resolve(parsed.text("data-dir")), configPath: "", pid: process.pid });
+  const workload = await startSimKubelet({
     dataDir,
     parsed,
     kubeConfig: loadKubeletCredentials(parsed, dataDir),
@@ -32,14 +32,14 @@ export async function runWorker(argv: readonly string[]): Promise<void> {
     isDualStack: false,
     provider: "kuberouter",
   });
-  const stopSignal = untilTold();
+  const stopSignal = waitForStopSignal();
   const isStopped = await Promise.race([workload.bootstrapped.then(() => false), stopSignal.then(() => true)]);
   if (isStopped) {
     workload.stop();
-    dropRuntime();
+    removeSimRuntimeConfig();
     throw new SimError("failed to bootstrap kubelet client configuration: context canceled");
   }
-  const status = serveStatus(parsed.text("status-socket"), async () => {
+  const status = startSimStatusServer(parsed.text("status-socket"), async () => {
     await workload.ready;
     return {
       Version: SIM_VERSION,
@@ -58,23 +58,23 @@ export async function runWorker(argv: readonly string[]): Promise<void> {
     };
   });
   await stopSignal;
-  log("info", "shutting down");
+  writeSimLog("info", "shutting down");
   status.stop();
   workload.stop();
-  dropRuntime();
+  removeSimRuntimeConfig();
 }
 
 /** The join token is used only until kubelet.conf exists. After that it may be missing or expired. */
-function loadKubeletCredentials(parsed: Parsed, dataDir: string): KubeConfig {
+function loadKubeletCredentials(parsed: ParsedPflags, dataDir: string): SimKubeConfig {
   const kubelet = join(dataDir, "kubelet.conf");
-  if (existsSync(kubelet)) return parseKubeConfig(readFileSync(kubelet, "utf8"));
-  const token = readToken(parsed);
+  if (existsSync(kubelet)) return parseSimKubeConfig(readFileSync(kubelet, "utf8"));
+  const token = readSimJoinToken(parsed);
   if (token === undefined)
     throw new SimError(
       "normal kubelet kubeconfig does not exist and no join-token given. dunno how to make kubelet auth to api",
     );
   const errorPrefix = "failed to bootstrap kubelet client configuration: failed to get bootstrap kubeconfig";
-  const config = decodeToken(token, `${errorPrefix}: failed to decode join token`);
+  const config = decodeSimJoinToken(token, `${errorPrefix}: failed to decode join token`);
   if (config.user !== "kubelet-bootstrap")
     throw new SimError(`${errorPrefix}: wrong token type ${config.user}, expected type: kubelet-bootstrap`);
   return config;

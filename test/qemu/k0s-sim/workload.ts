@@ -5,23 +5,23 @@
 import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";
-import { callApi, kubeConfigYaml, type KubeConfig } from "./api-client.ts";
-import { firstPublicAddress } from "./config.ts";
-import { at } from "./config-values.ts";
-import type { Parsed } from "./flags.ts";
-import { bootstrapKubelet } from "./kubelet-bootstrap.ts";
-import { startAgent } from "./konnectivity/agent.ts";
-import { findResource, pathOf, type KubeObject, type Resource } from "./resources.ts";
+import { callSimApi, renderSimKubeConfig, type SimKubeConfig } from "./api-client.ts";
+import { findFirstPublicAddress } from "./config.ts";
+import { valueAtPath } from "./config-values.ts";
+import type { ParsedPflags } from "./flags.ts";
+import { bootstrapSimKubelet } from "./kubelet-bootstrap.ts";
+import { startSimKonnectivityAgent } from "./konnectivity/agent.ts";
+import { findResourceTypeByName, buildResourcePath, type SimKubeObject, type KubeResourceType } from "./resources.ts";
 import { isRecord } from "./schema.ts";
-import { BANNER, log, rooted, SimError } from "./stand-in.ts";
-import type { Store } from "./store.ts";
-import { writeWhole } from "./write-whole.ts";
+import { SIM_BANNER, writeSimLog, resolveUnderSimRoot, SimError } from "./stand-in.ts";
+import type { SimObjectStore } from "./store.ts";
+import { writeSimFileAtomically } from "./write-whole.ts";
 
-const NODES: Resource = { group: "", version: "v1", kind: "Node", plural: "nodes", isNamespaced: false };
+const NODES: KubeResourceType = { group: "", version: "v1", kind: "Node", plural: "nodes", isNamespaced: false };
 const HEARTBEAT_MS = 5000;
 const NODE_GRACE_PERIOD_MS = 40_000;
 
-export interface Workload {
+export interface SimKubelet {
   /** Resolves once the kubelet has its own certificate. */
   readonly bootstrapped: Promise<void>;
   /** Resolves once the kubelet's kubeconfig exists and the Node is registered. */
@@ -29,10 +29,10 @@ export interface Workload {
   stop(): void;
 }
 
-export interface WorkloadOptions {
+export interface SimKubeletOptions {
   readonly dataDir: string;
-  readonly parsed: Parsed;
-  readonly kubeConfig: KubeConfig;
+  readonly parsed: ParsedPflags;
+  readonly kubeConfig: SimKubeConfig;
   readonly isController: boolean;
   readonly isTainted: boolean;
   /** A dual-stack node needs an address of each family, which k0s cannot resolve from the node's name. */
@@ -47,12 +47,12 @@ export interface WorkloadOptions {
  * Returns the value of a flag such as `--node-ip` or `--hostname-override` inside `--kubelet-extra-args`. The text is
  * split on spaces, and the last occurrence wins.
  */
-export function kubeletArgument(parsed: Parsed, name: string): string | undefined {
+export function findKubeletExtraArg(parsed: ParsedPflags, name: string): string | undefined {
   const words = parsed.text("kubelet-extra-args").split(" ");
   return words.findLast((word) => word.startsWith(`--${name}=`))?.slice(name.length + 3);
 }
 
-function nodeObject(options: WorkloadOptions, name: string): KubeObject {
+function nodeObject(options: SimKubeletOptions, name: string): SimKubeObject {
   const { parsed } = options;
   const labels: Record<string, string> = { "kubernetes.io/hostname": name, "kubernetes.io/os": "linux" };
   if (options.isController) {
@@ -72,8 +72,8 @@ function nodeObject(options: WorkloadOptions, name: string): KubeObject {
   return { apiVersion: "v1", kind: "Node", metadata: { name, labels }, spec: taints.length === 0 ? {} : { taints } };
 }
 
-function status(options: WorkloadOptions, name: string): unknown {
-  const nodeIp = kubeletArgument(options.parsed, "node-ip") ?? firstPublicAddress() ?? "127.0.0.1";
+function status(options: SimKubeletOptions, name: string): unknown {
+  const nodeIp = findKubeletExtraArg(options.parsed, "node-ip") ?? findFirstPublicAddress() ?? "127.0.0.1";
   const problem = setUpCniFiles(options.provider);
   const now = new Date().toISOString();
   return {
@@ -83,7 +83,7 @@ function status(options: WorkloadOptions, name: string): unknown {
     ],
     nodeInfo: {
       kubeletVersion: "v1.36.4+k0s-sim",
-      osImage: BANNER,
+      osImage: SIM_BANNER,
       machineID: machineId(),
       bootID: readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim(),
       architecture: "amd64",
@@ -107,7 +107,7 @@ const canKubeletStart = (dataDir: string): boolean =>
   statSync(join(dataDir, "kubelet/pod-resources"), { throwIfNoEntry: false })?.isFile() !== true;
 
 function machineId(): string {
-  const path = rooted("/etc/machine-id");
+  const path = resolveUnderSimRoot("/etc/machine-id");
   return existsSync(path) ? readFileSync(path, "utf8").trim() : "";
 }
 
@@ -116,7 +116,7 @@ function machineId(): string {
  * detected. Returns why the network is not ready, if it is not.
  */
 function setUpCniFiles(provider: string): string | undefined {
-  const configuration = rooted("/etc/cni/net.d");
+  const configuration = resolveUnderSimRoot("/etc/cni/net.d");
   if (provider === "custom")
     return existsSync(join(configuration)) && [...new Bun.Glob("*.{conf,conflist}").scanSync(configuration)].length > 0
       ? undefined
@@ -125,12 +125,13 @@ function setUpCniFiles(provider: string): string | undefined {
     const programs =
       provider === "calico" ? ["calico", "calico-ipam"] : ["bridge", "host-local", "loopback", "portmap"];
     for (const [directory, names] of [
-      [rooted("/opt/cni/bin"), programs],
-      [rooted("/usr/libexec/k0s/kubelet-plugins/volume/exec"), ["k0s-sim"]],
+      [resolveUnderSimRoot("/opt/cni/bin"), programs],
+      [resolveUnderSimRoot("/usr/libexec/k0s/kubelet-plugins/volume/exec"), ["k0s-sim"]],
     ] as const) {
       mkdirSync(directory, { recursive: true });
       for (const name of names)
-        if (!existsSync(join(directory, name))) writeFileSync(join(directory, name), `# ${BANNER}\n`, { mode: 0o755 });
+        if (!existsSync(join(directory, name)))
+          writeFileSync(join(directory, name), `# ${SIM_BANNER}\n`, { mode: 0o755 });
     }
     mkdirSync(configuration, { recursive: true });
     const file = provider === "calico" ? "10-calico.conflist" : "10-kuberouter.conflist";
@@ -145,16 +146,16 @@ function setUpCniFiles(provider: string): string | undefined {
   }
 }
 
-export function startWorkload(options: WorkloadOptions): Promise<Workload> {
-  const name = (kubeletArgument(options.parsed, "hostname-override") ?? hostname()).toLowerCase();
-  if (options.isDualStack && kubeletArgument(options.parsed, "node-ip") === undefined)
+export function startSimKubelet(options: SimKubeletOptions): Promise<SimKubelet> {
+  const name = (findKubeletExtraArg(options.parsed, "hostname-override") ?? hostname()).toLowerCase();
+  if (options.isDualStack && findKubeletExtraArg(options.parsed, "node-ip") === undefined)
     throw new SimError(
       `failed to start worker components: failed to detect node IPs for "${name}": node name IP address lookup didn't return addresses for both families: IPv4: 127.0.1.1, IPv6: <nil>`,
     );
   const { promise: ready, resolve } = Promise.withResolvers<void>();
   const bootstrapped = Promise.withResolvers<void>();
   let shouldRun = true;
-  let agent: ReturnType<typeof startAgent> | undefined;
+  let agent: ReturnType<typeof startSimKonnectivityAgent> | undefined;
   async function run(): Promise<void> {
     const kubelet = join(options.dataDir, "kubelet.conf");
     let config = options.kubeConfig;
@@ -162,14 +163,19 @@ export function startWorkload(options: WorkloadOptions): Promise<Workload> {
     while (shouldRun) {
       try {
         if (config.token !== undefined) {
-          const credentials = await bootstrapKubelet(config, name, () => shouldRun);
+          const credentials = await bootstrapSimKubelet(config, name, () => shouldRun);
           if (credentials === undefined) return;
           config = credentials;
         }
         bootstrapped.resolve();
         if (options.hasAgent)
-          agent ??= startAgent(config, { node: name, isController: options.isController, dataDir: options.dataDir });
-        if (!existsSync(kubelet)) writeWhole(kubelet, kubeConfigYaml(config, "default-context"), 0o600);
+          agent ??= startSimKonnectivityAgent(config, {
+            node: name,
+            isController: options.isController,
+            dataDir: options.dataDir,
+          });
+        if (!existsSync(kubelet))
+          writeSimFileAtomically(kubelet, renderSimKubeConfig(config, "default-context"), 0o600);
         // k0s itself keeps running and responding while its kubelet is down.
         if (!canKubeletStart(options.dataDir)) {
           resolve();
@@ -179,14 +185,16 @@ export function startWorkload(options: WorkloadOptions): Promise<Workload> {
         if (!isRegistered) isRegistered = await register(config, options, name);
         // The kubelet of a controller talks to its own API server.
         const route = (options.isController ? undefined : agent?.balanced()) ?? config;
-        const reply = await callApi(route, "PATCH", pathOf(NODES, undefined, name), { status: status(options, name) });
+        const reply = await callSimApi(route, "PATCH", buildResourcePath(NODES, undefined, name), {
+          status: status(options, name),
+        });
         // Like the real kubelet, this registers only at startup and does not recreate a deleted Node.
         if (reply.status === 404)
-          log("error", `Error getting the current node from lister: node "${name}" not found`, "kubelet");
+          writeSimLog("error", `Error getting the current node from lister: node "${name}" not found`, "kubelet");
         else if (reply.status === 200) resolve();
         else throw new Error(`node status: ${reply.status}`);
       } catch (error) {
-        log("warning", `node ${name}: ${error instanceof Error ? error.message : String(error)}`, "kubelet");
+        writeSimLog("warning", `node ${name}: ${error instanceof Error ? error.message : String(error)}`, "kubelet");
       }
       await Bun.sleep(isRegistered ? HEARTBEAT_MS : 1000);
     }
@@ -203,10 +211,10 @@ export function startWorkload(options: WorkloadOptions): Promise<Workload> {
 }
 
 /** Registers the Node. Labels and taints apply only at creation, so an existing Node is left unchanged. */
-async function register(config: KubeConfig, options: WorkloadOptions, name: string): Promise<boolean> {
-  const reply = await callApi(config, "POST", pathOf(NODES, undefined), nodeObject(options, name));
+async function register(config: SimKubeConfig, options: SimKubeletOptions, name: string): Promise<boolean> {
+  const reply = await callSimApi(config, "POST", buildResourcePath(NODES, undefined), nodeObject(options, name));
   if (reply.status !== 201 && reply.status !== 409) throw new Error(`node registration: ${reply.status}`);
-  if (reply.status === 201) log("info", `registered node ${name}`, "kubelet");
+  if (reply.status === 201) writeSimLog("info", `registered node ${name}`, "kubelet");
   return true;
 }
 
@@ -215,13 +223,16 @@ async function register(config: KubeConfig, options: WorkloadOptions, name: stri
  * longer Ready. As in Kubernetes, that time is measured on the local clock. The heartbeat's timestamp comes from
  * another machine and is only compared with the previous one.
  */
-export function nodeController(store: Store, nowMs: () => number = () => performance.now()): () => void {
+export function createSimNodeController(
+  store: SimObjectStore,
+  nowMs: () => number = () => performance.now(),
+): () => void {
   const seen = new Map<string, { readonly heartbeat: string; readonly sinceMs: number }>();
   return () => {
-    const nodes = findResource(store.resources(), "nodes");
+    const nodes = findResourceTypeByName(store.resources(), "nodes");
     if (nodes === undefined) return;
     for (const node of store.list(nodes)) {
-      const conditions = at(node, "status", "conditions");
+      const conditions = valueAtPath(node, "status", "conditions");
       const condition: unknown = Array.isArray(conditions) ? conditions[0] : undefined;
       if (!isRecord(condition) || condition["status"] === "Unknown") continue;
       const heartbeat = String(condition["lastHeartbeatTime"]);

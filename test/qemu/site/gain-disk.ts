@@ -1,13 +1,13 @@
 /** A growth scenario in which a node gains data disks and keeps the data on its existing ones. */
 import { expect } from "bun:test";
-import type { Growth } from "../harness/cut-growth.ts";
-import { cutMoments } from "../harness/cut-moments.ts";
-import { layPod } from "../harness/pings.ts";
+import type { GrowthScenario } from "../harness/cut-growth.ts";
+import { choosePowerLossMoments } from "../harness/cut-moments.ts";
+import { renderFakePodScript } from "../harness/pings.ts";
 
 const SLOW_MS = 300_000;
 
 /** The disk serials: one for the first boot, one that is added undisturbed, and one for each power loss. */
-export const SERIALS = Array.from({ length: cutMoments().length + 2 }, (_, at) => `data${at}`);
+export const SERIALS = Array.from({ length: choosePowerLossMoments().length + 2 }, (_, at) => `data${at}`);
 const upTo = (number: number): readonly string[] => SERIALS.slice(0, number + 2);
 
 const documentWith = (names: readonly string[]): string => `role: single
@@ -17,11 +17,11 @@ disks:
 ${names.map((name) => `  - { name: ${name}, device: { serial: ${name} }, mountPoint: /srv/${name} }\n`).join("")}`;
 
 /** The scenario for `runGrowthWithPowerLosses`: each step runs `cctl disk add` for one more disk. */
-export const GROWTH: Growth = {
+export const GROWTH: GrowthScenario = {
   name: "disk",
   kind: "disk-add",
   document: documentWith(upTo(-1)),
-  layWorkload: (node) => node.shell.must(layPod(1), SLOW_MS).then(() => "10.0.2.15"),
+  layWorkload: (node) => node.shell.must(renderFakePodScript(1), SLOW_MS).then(() => "10.0.2.15"),
   async prepare(node, number) {
     const last = `/srv/${SERIALS[number]}`;
     await node.shell.must(`mountpoint ${last} && echo ${last} >${last}/precious && sync`, SLOW_MS);

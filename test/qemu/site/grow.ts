@@ -7,8 +7,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parse, stringify } from "yaml";
-import { createRaw } from "../harness/disk.ts";
-import type { OneNode } from "../harness/one-node.ts";
+import { createRawImage } from "../harness/disk.ts";
+import type { SingleVmNode } from "../harness/one-node.ts";
 
 const SLOW_MS = 300_000;
 const DIAGNOSTICS =
@@ -18,36 +18,36 @@ const directory = mkdtempSync(join(tmpdir(), "corium-grow-"));
 process.on("exit", () => rmSync(directory, { recursive: true, force: true }));
 /** Creates disks with their own image files, so that they survive a power loss. */
 const disksOf = (serials: readonly string[]) =>
-  serials.map((serial) => ({ serial, path: createRaw(join(directory, `${serial}.raw`), 128) }));
+  serials.map((serial) => ({ serial, path: createRawImage(join(directory, `${serial}.raw`), 128) }));
 
 /** The extra disks that these cases need on the shared VM. */
 export const MACHINE = { disks: disksOf(["grow-plain", "grow-a", "grow-b"]) };
 
-const run = (node: OneNode, script: string): Promise<string> =>
+const run = (node: SingleVmNode, script: string): Promise<string> =>
   node.shell.must(`(set -e; ${script}) || { ${DIAGNOSTICS}; false; }`, SLOW_MS);
 const plainDisk = (name: string) => ({ name, device: { serial: name }, mountPoint: `/srv/${name}` });
 
 /** Writes the node's document with these entries added, and returns its path. */
-async function writeExtendedDocument(node: OneNode, entries: Readonly<Record<string, object>>): Promise<string> {
+async function writeExtendedDocument(node: SingleVmNode, entries: Readonly<Record<string, object>>): Promise<string> {
   const document = parse(await run(node, "cat /etc/corium/config.yaml")) as Record<string, readonly object[]>;
   for (const [list, entry] of Object.entries(entries)) document[list] = [...(document[list] ?? []), entry];
   return node.file("grown.yaml", stringify(document));
 }
 
-const add = (node: OneNode, file: string) =>
+const add = (node: SingleVmNode, file: string) =>
   node.operator.cctl(["disk", "add", "node1", "--file", file, "--yes"], SLOW_MS);
 
-async function mustAdd(node: OneNode, file: string): Promise<string> {
+async function mustAdd(node: SingleVmNode, file: string): Promise<string> {
   const { exitCode, stdout, stderr } = await add(node, file);
   expect(exitCode, `${stdout}${stderr}${await run(node, DIAGNOSTICS)}`).toBe(0);
   return stdout;
 }
 
-const expectInSync = async (node: OneNode): Promise<void> =>
+const expectInSync = async (node: SingleVmNode): Promise<void> =>
   expect(await node.operator.must(["diff", "node1", "--output", "json"], SLOW_MS)).toContain("in-sync");
 
 /** The test cases by name, which site.vm.test.ts runs on its shared node. */
-export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
+export const CASES: Record<string, (node: SingleVmNode) => Promise<void>> = {
   async "a data disk and an encrypted mirror are added, and k0s runs on"(node) {
     const k0s = "systemctl show -p MainPID k0scontroller";
     const before = await run(node, k0s);

@@ -4,28 +4,28 @@
  */
 import { expect } from "bun:test";
 import { parse, stringify } from "yaml";
-import type { OneNode } from "../harness/one-node.ts";
+import type { SingleVmNode } from "../harness/one-node.ts";
 
 const SLOW_MS = 300_000;
 const DIAGNOSTICS =
   "journalctl -b -n 60 --no-pager -u corium-apid -u corium-ssh -u corium-log-upload -u collector -u 'modprobe@*'";
 /** An SSH public key for which no private key exists. */
-export const KEY = `ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${"B".repeat(43)}`;
+export const TEST_SSH_PUBLIC_KEY = `ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${"B".repeat(43)}`;
 /** The addresses of the host and the guest on QEMU's user network. */
 const [OPERATOR, NODE] = ["10.0.2.2", "10.0.2.15"];
 const K0S_ARGUMENTS = "tr '\\0' ' ' </proc/$(systemctl show --value -p MainPID k0scontroller)/cmdline";
-export const SSH_ANSWERS = "timeout 30 bash -c 'head -c 8 </dev/tcp/127.0.0.1/22' | grep SSH-2.0";
+export const CHECK_SSH_BANNER_SCRIPT = "timeout 30 bash -c 'head -c 8 </dev/tcp/127.0.0.1/22' | grep SSH-2.0";
 
 type Blocks = Readonly<Record<string, object>>;
 
-const run = (node: OneNode, script: string): Promise<string> =>
+const run = (node: SingleVmNode, script: string): Promise<string> =>
   node.shell.must(`(${script}) || { ${DIAGNOSTICS}; false; }`, SLOW_MS);
-const runUntilSuccess = (node: OneNode, script: string): Promise<string> =>
+const runUntilSuccess = (node: SingleVmNode, script: string): Promise<string> =>
   run(node, `for try in $(seq 60); do ${script} && exit; sleep 1; done; false`);
-const readDocument = (node: OneNode): Promise<string> => run(node, "cat /etc/corium/config.yaml");
+const readDocument = (node: SingleVmNode): Promise<string> => run(node, "cat /etc/corium/config.yaml");
 
 /** Applies the document, with `blocks` merged into its top-level blocks. */
-async function apply(node: OneNode, text: string, blocks: Blocks, within = "10m"): Promise<void> {
+async function apply(node: SingleVmNode, text: string, blocks: Blocks, within = "10m"): Promise<void> {
   const document = parse(text) as Record<string, object>;
   for (const [name, block] of Object.entries(blocks)) document[name] = { ...document[name], ...block };
   const file = node.file("host.yaml", stringify(document));
@@ -36,10 +36,10 @@ async function apply(node: OneNode, text: string, blocks: Blocks, within = "10m"
   expect(result.exitCode, `${result.stdout}${result.stderr}${await run(node, DIAGNOSTICS)}`).toBe(0);
 }
 
-const confirm = (node: OneNode): Promise<string> => node.operator.must(["confirm", "node1"], SLOW_MS);
+const confirm = (node: SingleVmNode): Promise<string> => node.operator.must(["confirm", "node1"], SLOW_MS);
 
 /** The test cases by name, which site.vm.test.ts runs on its shared node. */
-export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
+export const CASES: Record<string, (node: SingleVmNode) => Promise<void>> = {
   async "a module, kubelet limits, logs, an SSH key and API limits are added and removed"(node) {
     const before = await readDocument(node);
     const collector = "/usr/lib/systemd/systemd-journal-remote --listen-http=127.0.0.1:19532 --split-mode=none";
@@ -47,7 +47,7 @@ export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
     await apply(node, before, {
       node: { modules: ["dummy"], kubelet: { maxPods: 50, eviction: { disk: "5%" } } },
       logs: { maxSize: "128Mi", upload: "http://127.0.0.1:19532" },
-      access: { ssh: [KEY] },
+      access: { ssh: [TEST_SSH_PUBLIC_KEY] },
       api: { listen: [NODE], allowFrom: [OPERATOR] },
     });
     await confirm(node);
@@ -55,7 +55,7 @@ export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
     expect(await run(node, K0S_ARGUMENTS)).toMatch(/--max-pods=50 .*nodefs\.available<5%,/);
     await run(node, "journalctl -b -u systemd-journald | grep 'max 128'");
     await runUntilSuccess(node, "journalctl --file /var/tmp/collected.journal -n 1 -q | grep .");
-    await run(node, `${SSH_ANSWERS} && grep '^root:.*/bin/bash$' /etc/passwd`);
+    await run(node, `${CHECK_SSH_BANNER_SCRIPT} && grep '^root:.*/bin/bash$' /etc/passwd`);
     expect(await node.operator.must(["logs", "node1", "--unit", "corium-ssh"], SLOW_MS)).toContain("host key: SHA256:");
 
     await apply(node, before, {});
@@ -78,9 +78,9 @@ export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
 
 /** Settings for the first boot's document, and a check that they are in effect, also after a power loss. */
 export const KEPT = {
-  yaml: `logs: { maxSize: 192Mi }\naccess: { ssh: ["${KEY}"] }\n`,
-  async expectIn(node: OneNode): Promise<void> {
-    await runUntilSuccess(node, SSH_ANSWERS);
+  yaml: `logs: { maxSize: 192Mi }\naccess: { ssh: ["${TEST_SSH_PUBLIC_KEY}"] }\n`,
+  async expectIn(node: SingleVmNode): Promise<void> {
+    await runUntilSuccess(node, CHECK_SSH_BANNER_SCRIPT);
     await run(node, "journalctl -b -u systemd-journald | grep 'max 192'");
     // The SSH host key must be the same in all boots.
     await run(node, "test $(journalctl -u corium-ssh -o cat | grep '^host key' | sort -u | wc -l) = 1");

@@ -3,24 +3,25 @@
  * the files.
  */
 import { expect } from "bun:test";
-import { sampleBundle } from "../../support/fake-images.ts";
-import type { OneNode } from "../harness/one-node.ts";
+import { sampleImageBundle } from "../../support/fake-images.ts";
+import type { SingleVmNode } from "../harness/one-node.ts";
 
 const SLOW_MS = 300_000;
 const JOURNAL = "journalctl -b -n 60 --no-pager -u corium-apid -u iscsid -u multipathd -u systemd-udevd";
 
-const run = (node: OneNode, script: string): Promise<string> =>
+const run = (node: SingleVmNode, script: string): Promise<string> =>
   node.shell.must(`( set -e\n${script}\n); [ $? = 0 ] || { ${JOURNAL}; false; }`, SLOW_MS);
-const cctl = (node: OneNode, ...argv: string[]): Promise<string> => node.operator.must([...argv, "--yes"], SLOW_MS);
+const cctl = (node: SingleVmNode, ...argv: string[]): Promise<string> =>
+  node.operator.must([...argv, "--yes"], SLOW_MS);
 
-async function expectOwnInitiatorName(node: OneNode): Promise<void> {
+async function expectOwnInitiatorName(node: SingleVmNode): Promise<void> {
   expect(await run(node, "cat /etc/iscsi/initiatorname.iscsi")).toBe(
     `InitiatorName=iqn.1993-08.org.debian:01:${await run(node, "cat /var/lib/corium/etc/machine-id")}`,
   );
 }
 
 /** The test cases by name, which site.vm.test.ts runs on its shared node. */
-export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
+export const CASES: Record<string, (node: SingleVmNode) => Promise<void>> = {
   async "the programs for storage start, none of them runs or listens, and the initiator name is the node's"(node) {
     await run(node, "iscsiadm --version; mount.nfs -V; multipath -t >/dev/null; modprobe -n -a ceph rbd nbd nfsv4");
     expect(await run(node, "pgrep -l 'iscsid|multipathd|rpcbind|rpc[.]' || true")).toBe("");
@@ -41,8 +42,8 @@ for unit in iscsid multipathd; do timeout 150 sh -c "until systemctl -q is-activ
 
   async "a bundle is pushed, fetched from a URL in the document, and removed"(node) {
     const before = await run(node, "cat /etc/corium/config.yaml");
-    const pushed = sampleBundle("pushed", "x".repeat(5_000_000));
-    const served = sampleBundle("served");
+    const pushed = sampleImageBundle("pushed", "x".repeat(5_000_000));
+    const served = sampleImageBundle("served");
     const apply = (text: string) => cctl(node, "apply", "node1", "--file", node.file("images.yaml", `${text}\n`));
     await cctl(node, "images", "push", "node1", node.file("pushed.tar", pushed.content));
     const server = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: () => new Response(served.content) });

@@ -4,8 +4,8 @@
  */
 import { expect } from "bun:test";
 import { parse, stringify } from "yaml";
-import { synchronizeClock } from "../harness/inside.ts";
-import type { OneNode } from "../harness/one-node.ts";
+import { markClockSynchronized } from "../harness/inside.ts";
+import type { SingleVmNode } from "../harness/one-node.ts";
 
 const SLOW_MS = 300_000;
 const NIC_MACS = ["52:54:00:4c:00:01", "52:54:00:4c:00:02", "52:54:00:4c:00:03"] as const;
@@ -18,21 +18,21 @@ const DIAGNOSTICS =
 /** The extra network interfaces that these cases need on the shared VM. */
 export const MACHINE = { cards: NIC_MACS };
 
-const run = (node: OneNode, script: string): Promise<string> =>
+const run = (node: SingleVmNode, script: string): Promise<string> =>
   node.shell.must(`{ ${script}; } || { ${DIAGNOSTICS}; false; }`, SLOW_MS);
-const runUntilSuccess = (node: OneNode, script: string): Promise<string> =>
+const runUntilSuccess = (node: SingleVmNode, script: string): Promise<string> =>
   run(node, `timeout 90 sh -c 'until ${script}; do sleep 1; done'`);
-const findInterfaceName = (node: OneNode, mac: string): Promise<string> =>
+const findInterfaceName = (node: SingleVmNode, mac: string): Promise<string> =>
   run(node, `ip -o link | grep -E '(ether|permaddr) ${mac}' | cut -d: -f2 | tr -d ' ' | grep -m1 '^e'`);
-const readRunningDocument = async (node: OneNode): Promise<object> =>
+const readRunningDocument = async (node: SingleVmNode): Promise<object> =>
   parse(await run(node, "cat /etc/corium/config.yaml")) as object;
 
-function apply(node: OneNode, document: object, within: string): Promise<string> {
+function apply(node: SingleVmNode, document: object, within: string): Promise<string> {
   const file = node.file("links.yaml", stringify(document));
   return node.operator.must(["apply", "node1", "--file", file, "--yes", "--confirm-within", within], SLOW_MS);
 }
 
-async function applyAndConfirm(node: OneNode, document: object): Promise<void> {
+async function applyAndConfirm(node: SingleVmNode, document: object): Promise<void> {
   await apply(node, document, "1h");
   await node.operator.must(["confirm", "node1"], SLOW_MS);
 }
@@ -43,7 +43,7 @@ const bonded = (mode: string, id: number, addresses: readonly string[]): readonl
 ];
 
 /** The test cases by name, which site.vm.test.ts runs on its shared node. */
-export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
+export const CASES: Record<string, (node: SingleVmNode) => Promise<void>> = {
   "a VLAN on a bond has static IPv4 and IPv6, survives a link failure, and is changed and removed": async (node) => {
     const running = await readRunningDocument(node);
     const far = await findInterfaceName(node, FAR);
@@ -81,7 +81,7 @@ export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
     await applyAndConfirm(node, running);
     await run(node, "! ip link show bond0 && ! ip link show site && ip netns delete far");
     // timesyncd was restarted, which removed the harness's synchronization marker.
-    await synchronizeClock(node.shell);
+    await markClockSynchronized(node.shell);
   },
 
   "a wrong gateway is rolled back automatically, and changing the node's own address is refused": async (node) => {
@@ -115,7 +115,7 @@ export const KEPT = {
   - { name: kept, vlan: { link: "${FIRST}", id: 9 }, addresses: [192.168.209.2/24] }
 dns: { search: [kept.example.net] }
 `,
-  async expectIn(node: OneNode): Promise<void> {
+  async expectIn(node: SingleVmNode): Promise<void> {
     await runUntilSuccess(node, "ip address show kept | grep 192.168.209.2/24");
     await runUntilSuccess(node, "grep kept.example.net /run/systemd/resolve/resolv.conf");
   },

@@ -4,7 +4,7 @@
  */
 import { expect } from "bun:test";
 import { parse, stringify } from "yaml";
-import type { OneNode } from "../harness/one-node.ts";
+import type { SingleVmNode } from "../harness/one-node.ts";
 import { MACHINE } from "./links.ts";
 
 const SLOW_MS = 600_000;
@@ -12,10 +12,10 @@ const [FIRST, SECOND] = MACHINE.cards;
 const LEASED = "10.0.2.15";
 const DIAGNOSTICS = "ip address; systemctl list-jobs; journalctl -b -n 60 --no-pager -u corium-apid -u k0scontroller";
 
-const run = (node: OneNode, script: string): Promise<string> =>
+const run = (node: SingleVmNode, script: string): Promise<string> =>
   node.shell.must(`{ ${script}; } || { ${DIAGNOSTICS}; false; }`, SLOW_MS);
 
-async function moveTo(node: OneNode, document: object, address: string): Promise<void> {
+async function moveTo(node: SingleVmNode, document: object, address: string): Promise<void> {
   const file = node.file("move.yaml", stringify(document));
   // QEMU's forwarded port does not move, so `--to` keeps cctl on it.
   const flags = ["--file", file, "--address", address, "--to", `127.0.0.1:${node.port}`, "--yes"];
@@ -27,7 +27,7 @@ async function moveTo(node: OneNode, document: object, address: string): Promise
 }
 
 /** The test cases by name, which site.vm.test.ts runs on its shared node. */
-export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
+export const CASES: Record<string, (node: SingleVmNode) => Promise<void>> = {
   "the node moves to an address on another interface, to a third, and back": async (node) => {
     const running = parse(await run(node, "cat /etc/corium/config.yaml")) as object;
     await moveTo(node, { ...running, links: [{ match: FIRST, addresses: ["192.168.77.2/24"] }] }, "192.168.77.2");

@@ -3,8 +3,8 @@
  * simulator, and the files written for containerd.
  */
 import { expect } from "bun:test";
-import { AUTHORITY } from "../../fuzz/secrets.ts";
-import type { OneNode } from "../harness/one-node.ts";
+import { TEST_CA_PEM } from "../../fuzz/secrets.ts";
+import type { SingleVmNode } from "../harness/one-node.ts";
 
 const SLOW_MS = 300_000;
 const HOSTS = "/etc/k0s/registries/registry.invalid/hosts.toml";
@@ -16,25 +16,25 @@ const registries = (login: string): string => `registries: [{ host: registry.inv
  * No proxy listens at this address, and nothing is fetched through it. The test host's address is inside the node's own
  * network.
  */
-const TRUST_AND_PROXY = `trust: { certificates: [${JSON.stringify(AUTHORITY)}] }
+const TRUST_AND_PROXY = `trust: { certificates: [${JSON.stringify(TEST_CA_PEM)}] }
 proxy: { https: "http://127.0.0.1:3128", exceptions: [site.invalid], user: me, password: "p@ss $word" }
 `;
 
-const run = (node: OneNode, script: string): Promise<string> => node.shell.must(script, SLOW_MS);
-const journal = (node: OneNode): Promise<string> =>
+const run = (node: SingleVmNode, script: string): Promise<string> => node.shell.must(script, SLOW_MS);
+const journal = (node: SingleVmNode): Promise<string> =>
   run(node, "journalctl -b -n 40 --no-pager -u corium-apid -u k0scontroller");
-const apply = (node: OneNode, text: string, ...flags: readonly string[]): Promise<string> =>
+const apply = (node: SingleVmNode, text: string, ...flags: readonly string[]): Promise<string> =>
   node.operator.must(["apply", "node1", "--file", node.file("outbound.yaml", text), "--yes", ...flags], SLOW_MS);
 
 const PID = "systemctl show -p MainPID --value k0scontroller";
 
-async function expectLogin(node: OneNode, password: string): Promise<void> {
+async function expectLogin(node: SingleVmNode, password: string): Promise<void> {
   const found = await run(node, `stat -c %a ${HOSTS}; cat ${HOSTS}`);
   expect(found, await journal(node)).toStartWith("600");
   expect(found).toContain(`Basic ${Buffer.from(`me:${password}`).toString("base64")}"`);
 }
 
-async function expectTrustAndProxy(node: OneNode): Promise<void> {
+async function expectTrustAndProxy(node: SingleVmNode): Promise<void> {
   const environment = await run(node, `tr '\\0' '\\n' </proc/$(${PID})/environ`);
   const diagnostics = await journal(node);
   expect(environment, diagnostics).toContain("HTTPS_PROXY=http://me:p%40ss%20%24word@127.0.0.1:3128");
@@ -47,7 +47,7 @@ async function expectTrustAndProxy(node: OneNode): Promise<void> {
 }
 
 /** The test cases by name, which site.vm.test.ts runs on its shared node. */
-export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
+export const CASES: Record<string, (node: SingleVmNode) => Promise<void>> = {
   "k0s restarts with proxy and CAs; a registry's password rotates without a restart": async (node) => {
     const running = `${await run(node, "cat /etc/corium/config.yaml")}\n`;
     const next = running + TRUST_AND_PROXY + registries(`passwordFrom: { file: ${PASSWORD_FILE} }`);
@@ -70,7 +70,7 @@ export const CASES: Record<string, (node: OneNode) => Promise<void>> = {
 /** Settings for the first boot's document, and a check that they are in effect, also after a power loss. */
 export const KEPT = {
   yaml: TRUST_AND_PROXY + registries("password: kept-over-boots"),
-  async expectIn(node: OneNode): Promise<void> {
+  async expectIn(node: SingleVmNode): Promise<void> {
     await expectTrustAndProxy(node);
     await expectLogin(node, "kept-over-boots");
   },

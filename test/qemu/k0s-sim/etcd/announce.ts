@@ -3,13 +3,13 @@
  * (etcd_member_reconciler.go).
  */
 import { createHash } from "node:crypto";
-import { callApi, type KubeConfig } from "../api-client.ts";
-import type { Cluster } from "./cluster.ts";
-import { pathOf, type KubeObject, type Resource } from "../resources.ts";
-import { log } from "../stand-in.ts";
-import type { Store } from "../store.ts";
+import { callSimApi, type SimKubeConfig } from "../api-client.ts";
+import type { SimEtcdCluster } from "./cluster.ts";
+import { buildResourcePath, type SimKubeObject, type KubeResourceType } from "../resources.ts";
+import { writeSimLog } from "../stand-in.ts";
+import type { SimObjectStore } from "../store.ts";
 
-const MEMBERS: Resource = {
+const MEMBERS: KubeResourceType = {
   group: "etcd.k0sproject.io",
   version: "v1beta1",
   kind: "EtcdMember",
@@ -19,15 +19,15 @@ const MEMBERS: Resource = {
 
 const secondsNow = (): string => new Date().toISOString().replace(/\.\d+/, "");
 
-export function announceMember(options: {
+export function publishEtcdMemberObject(options: {
   readonly name: string;
   readonly peerAddress: string;
-  readonly store: Store;
-  readonly cluster: Cluster;
-  readonly admin: KubeConfig;
+  readonly store: SimObjectStore;
+  readonly cluster: SimEtcdCluster;
+  readonly admin: SimKubeConfig;
 }): { readonly stop: () => void } {
   const { name, peerAddress, store, cluster, admin } = options;
-  const object: KubeObject = {
+  const object: SimKubeObject = {
     apiVersion: "etcd.k0sproject.io/v1beta1",
     kind: "EtcdMember",
     metadata: { name, labels: { "k0s.k0sproject.io/controller-lease": `k0s-ctrl-${name}` } },
@@ -45,12 +45,12 @@ export function announceMember(options: {
     else if (!(await putOnLeader({ ...admin, server: leader.api }))) return;
     clearInterval(timer);
   };
-  const putOnLeader = async (config: KubeConfig): Promise<boolean> =>
-    (await callApi(config, "PUT", pathOf(MEMBERS, undefined, name), object)).status === 200;
+  const putOnLeader = async (config: SimKubeConfig): Promise<boolean> =>
+    (await callSimApi(config, "PUT", buildResourcePath(MEMBERS, undefined, name), object)).status === 200;
   let announcing: Promise<unknown> | undefined;
   const timer = setInterval(() => {
     announcing ??= announce()
-      .catch((error: unknown) => log("warning", String(error), "etcdMemberReconciler"))
+      .catch((error: unknown) => writeSimLog("warning", String(error), "etcdMemberReconciler"))
       .finally(() => (announcing = undefined));
   }, 1000);
   return {

@@ -5,31 +5,38 @@
  * last half second of writes.
  */
 import { join } from "node:path";
-import { callApi } from "../api-client.ts";
-import { readPair } from "../certificates.ts";
-import type { ClusterConfig } from "../config.ts";
-import { numberAt, textAt } from "../config-values.ts";
-import { pacedClock } from "../pace.ts";
-import { withSans } from "../pki.ts";
-import type { KubeObject } from "../resources.ts";
-import { log, SimError } from "../stand-in.ts";
-import type { Store } from "../store.ts";
-import { listenTls } from "../tls-server.ts";
-import { createPromotion } from "./learners.ts";
-import { memberName, peerConfig, peerUrl, readMembers, writeMembers, type Members } from "./members.ts";
+import { callSimApi } from "../api-client.ts";
+import { readCertKeyPair } from "../certificates.ts";
+import type { SimClusterConfig } from "../config.ts";
+import { numberAtPath, stringAtPath } from "../config-values.ts";
+import { createScaledClock } from "../pace.ts";
+import { ensureCertificateWithSans } from "../pki.ts";
+import type { SimKubeObject } from "../resources.ts";
+import { writeSimLog, SimError } from "../stand-in.ts";
+import type { SimObjectStore } from "../store.ts";
+import { startSimTlsServer } from "../tls-server.ts";
+import { createLearnerPromoter } from "./learners.ts";
+import {
+  resolveEtcdMemberName,
+  loadEtcdPeerCredentials,
+  formatSimPeerUrl,
+  readSimEtcdMembers,
+  writeSimEtcdMembers,
+  type SimEtcdMemberList,
+} from "./members.ts";
 
-export interface Leader {
+export interface SimEtcdLeader {
   /** The URL of the leader's API, or undefined if this node is the leader. */
   readonly api?: string;
 }
 
-export interface Cluster {
+export interface SimEtcdCluster {
   isLeader(): boolean;
   /**
    * Returns the leader. It is undefined without a quorum and on a learner; then nothing can be written and the API is
    * not ready.
    */
-  leader(): Leader | undefined;
+  leader(): SimEtcdLeader | undefined;
   /** Returns whether this member was removed from the cluster while running. */
   hasLeft(): boolean;
   /** Returns the API URLs of the other members that responded to the last poll. */
@@ -46,7 +53,7 @@ interface PeerState {
   readonly isLeader: boolean;
   readonly revision: number;
   readonly api: string;
-  readonly members: Members;
+  readonly members: SimEtcdMemberList;
 }
 type ReachablePeer = PeerState & { readonly url: string };
 
@@ -57,7 +64,7 @@ const REPLICATION_TIMEOUT_MS = 5000;
 const HEALTH_TIMEOUT_MS = 120_000;
 
 /** Replaces etcd on a node with its own SQLite database, which is always its own leader. */
-export const aloneCluster: Cluster = {
+export const singleNodeEtcdStub: SimEtcdCluster = {
   isLeader: () => true,
   leader: () => ({}),
   hasLeft: () => false,
@@ -66,45 +73,46 @@ export const aloneCluster: Cluster = {
   stop: () => Promise.resolve(),
 };
 
-export async function startCluster(options: {
+export async function startSimEtcd(options: {
   readonly dataDir: string;
-  readonly config: ClusterConfig;
-  readonly store: Store;
-}): Promise<Cluster> {
+  readonly config: SimClusterConfig;
+  readonly store: SimObjectStore;
+}): Promise<SimEtcdCluster> {
   const { dataDir, config, store } = options;
-  const name = memberName(config);
-  const address = textAt(config, "spec", "storage", "etcd", "peerAddress");
-  const listed = readMembers(dataDir);
+  const name = resolveEtcdMemberName(config);
+  const address = stringAtPath(config, "spec", "storage", "etcd", "peerAddress");
+  const listed = readSimEtcdMembers(dataDir);
   // A sole member must be this node, whatever address a restore has recorded for it.
-  const ownUrl = (listed.length === 1 ? listed[0]?.url : undefined) ?? peerUrl(address);
-  const ca = readPair(join(dataDir, "pki/etcd/ca"));
+  const ownUrl = (listed.length === 1 ? listed[0]?.url : undefined) ?? formatSimPeerUrl(address);
+  const ca = readCertKeyPair(join(dataDir, "pki/etcd/ca"));
   if (ca === undefined) throw new Error("pki/etcd/ca is not there");
   const sans = [address, "127.0.0.1", "localhost"];
-  const pair = await withSans(join(dataDir, "pki/etcd/peer"), ca, name, sans);
-  const api = `https://${textAt(config, "spec", "api", "address")}:${numberAt(config, 6443, "spec", "api", "port")}`;
-  if (listed.length === 0) writeMembers(dataDir, [{ name, url: ownUrl, isLearner: false }]);
+  const pair = await ensureCertificateWithSans(join(dataDir, "pki/etcd/peer"), ca, name, sans);
+  const api = `https://${stringAtPath(config, "spec", "api", "address")}:${numberAtPath(config, 6443, "spec", "api", "port")}`;
+  if (listed.length === 0) writeSimEtcdMembers(dataDir, [{ name, url: ownUrl, isLearner: false }]);
 
   let term = 0;
   let isLeader = false;
-  let leader: Leader | undefined;
+  let leader: SimEtcdLeader | undefined;
   let isRunning = true;
   let isRemoved = false;
   let others: readonly string[] = [];
-  const promotion = createPromotion(dataDir, ownUrl, pacedClock());
+  const promotion = createLearnerPromoter(dataDir, ownUrl, createScaledClock());
   const state = (): PeerState => ({
     name,
     term,
     isLeader,
     revision: store.revision(),
     api,
-    members: readMembers(dataDir),
+    members: readSimEtcdMembers(dataDir),
   });
 
-  const listener = await listenTls({ port: 2380, host: address, pair, ca: ca.cert }, (call) => {
+  const listener = await startSimTlsServer({ port: 2380, host: address, pair, ca: ca.cert }, (call) => {
     if (call.client === undefined) return Promise.resolve({ status: 401 });
-    if (call.path === "/members" && call.method === "POST") writeMembers(dataDir, JSON.parse(call.body) as Members);
+    if (call.path === "/members" && call.method === "POST")
+      writeSimEtcdMembers(dataDir, JSON.parse(call.body) as SimEtcdMemberList);
     if (call.path === "/members" && call.method === "GET") {
-      const json = readMembers(dataDir).map(({ url, ...member }) => Object.assign(member, { peerURLs: [url] }));
+      const json = readSimEtcdMembers(dataDir).map(({ url, ...member }) => Object.assign(member, { peerURLs: [url] }));
       return Promise.resolve({ status: 200, json });
     }
     const isDump = call.path === "/dump";
@@ -113,7 +121,7 @@ export async function startCluster(options: {
       json: isDump ? { objects: store.dump(), revision: store.revision() } : state(),
     });
   }).catch((error: unknown) => {
-    log("error", `peers can't reach this member: ${String(error)}`, "etcd");
+    writeSimLog("error", `peers can't reach this member: ${String(error)}`, "etcd");
     return undefined;
   });
 
@@ -121,12 +129,12 @@ export async function startCluster(options: {
    * Returns the state of each other member that responds. Slow members are waited for, because an emulated VM can stall
    * for seconds.
    */
-  async function queryPeers(members: Members): Promise<readonly ReachablePeer[]> {
+  async function queryPeers(members: SimEtcdMemberList): Promise<readonly ReachablePeer[]> {
     const states = await Promise.all(
       members
         .filter(({ url }) => url !== ownUrl)
         .map(({ url }) =>
-          callApi(peerConfig(dataDir, url), "GET", "/state").then(
+          callSimApi(loadEtcdPeerCredentials(dataDir, url), "GET", "/state").then(
             (reply) => (reply.status === 200 ? { ...(reply.body as PeerState), url } : undefined),
             () => undefined,
           ),
@@ -136,7 +144,7 @@ export async function startCluster(options: {
   }
 
   /** Returns whether `urls` include more than half of the voting members. */
-  const isMajority = (members: Members, urls: readonly string[]): boolean => {
+  const isMajority = (members: SimEtcdMemberList, urls: readonly string[]): boolean => {
     const voters = members.filter(({ isLearner }) => !isLearner);
     return voters.filter(({ url }) => urls.includes(url)).length * 2 > voters.length;
   };
@@ -145,7 +153,7 @@ export async function startCluster(options: {
   async function waitForReplication(): Promise<void> {
     const deadline = performance.now() + REPLICATION_TIMEOUT_MS;
     while (isLeader && performance.now() < deadline) {
-      const members = readMembers(dataDir);
+      const members = readSimEtcdMembers(dataDir);
       const alive = await queryPeers(members);
       const copied = alive.filter((each) => each.revision >= store.revision());
       if (alive.length === 0 || isMajority(members, [ownUrl, ...copied.map(({ url }) => url)])) return;
@@ -154,23 +162,23 @@ export async function startCluster(options: {
   }
 
   function leave(): void {
-    log("error", "the member has been permanently removed from the cluster", "etcd");
+    writeSimLog("error", "the member has been permanently removed from the cluster", "etcd");
     isRemoved = true;
     isRunning = isLeader = false;
     leader = undefined;
   }
 
-  async function follow(leadingPeer: ReachablePeer, members: Members): Promise<void> {
-    if (isLeader) log("warning", `stepping down for ${leadingPeer.name}`, "etcd");
+  async function follow(leadingPeer: ReachablePeer, members: SimEtcdMemberList): Promise<void> {
+    if (isLeader) writeSimLog("warning", `stepping down for ${leadingPeer.name}`, "etcd");
     isLeader = false;
     term = leadingPeer.term;
     const own = leadingPeer.members.find(({ url }) => url === ownUrl);
     if (own === undefined) return leave();
-    if (!Bun.deepEquals(leadingPeer.members, members)) writeMembers(dataDir, leadingPeer.members);
+    if (!Bun.deepEquals(leadingPeer.members, members)) writeSimEtcdMembers(dataDir, leadingPeer.members);
     if (leadingPeer.revision !== store.revision()) {
-      const dump = await callApi(peerConfig(dataDir, leadingPeer.url), "GET", "/dump");
+      const dump = await callSimApi(loadEtcdPeerCredentials(dataDir, leadingPeer.url), "GET", "/dump");
       const { objects, revision } = dump.body as {
-        readonly objects: readonly KubeObject[];
+        readonly objects: readonly SimKubeObject[];
         readonly revision: number;
       };
       store.load(objects, revision);
@@ -179,13 +187,13 @@ export async function startCluster(options: {
   }
 
   async function poll(): Promise<void> {
-    const members = readMembers(dataDir);
+    const members = readSimEtcdMembers(dataDir);
     const own = members.find(({ url }) => url === ownUrl);
     if (own === undefined) return leave();
     const alive = await queryPeers(members);
     others = alive.map((each) => each.api);
     if (!isMajority(members, [ownUrl, ...alive.map(({ url }) => url)])) {
-      if (leader !== undefined) log("error", "etcdserver: no leader", "etcd");
+      if (leader !== undefined) writeSimLog("error", "etcdserver: no leader", "etcd");
       isLeader = false;
       leader = undefined;
       return;
@@ -208,17 +216,17 @@ export async function startCluster(options: {
     term = Math.max(term, ...alive.map((each) => each.term)) + 1;
     isLeader = true;
     leader = {};
-    log("info", `${name} leads, term ${term}`, "etcd");
+    writeSimLog("info", `${name} leads, term ${term}`, "etcd");
   }
 
   await poll();
   void (async () => {
     while (isRunning) {
       await Bun.sleep(POLL_INTERVAL_MS);
-      if (isRunning) await poll().catch((error: unknown) => log("warning", String(error), "etcd"));
+      if (isRunning) await poll().catch((error: unknown) => writeSimLog("warning", String(error), "etcd"));
     }
   })();
-  const nowMs = pacedClock();
+  const nowMs = createScaledClock();
   while (leader === undefined) {
     if (nowMs() > HEALTH_TIMEOUT_MS)
       throw new SimError("failed to start controller node components: Etcd health-check timed out");

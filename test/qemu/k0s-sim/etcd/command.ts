@@ -1,12 +1,12 @@
 /** Simulates `k0s etcd member-list|leave`. Without a quorum, neither command ever returns. */
-import { loadConfig } from "../config.ts";
-import { textAt } from "../config-values.ts";
-import { parseFlags } from "../flags.ts";
-import { pause } from "../pace.ts";
-import { readRuntime } from "../runtime.ts";
-import { rooted, SimError } from "../stand-in.ts";
-import { askSocket } from "../status.ts";
-import { changeMembers, peerUrl, readMembers } from "./members.ts";
+import { loadSimConfig } from "../config.ts";
+import { stringAtPath } from "../config-values.ts";
+import { parsePflags } from "../flags.ts";
+import { sleepScaled } from "../pace.ts";
+import { readSimRuntimeConfig } from "../runtime.ts";
+import { resolveUnderSimRoot, SimError } from "../stand-in.ts";
+import { querySimStatusSocket } from "../status.ts";
+import { broadcastMemberList, formatSimPeerUrl, readSimEtcdMembers } from "./members.ts";
 
 /** The interval between two warnings of the etcd client. */
 const WARNING_INTERVAL_MS = 14_000;
@@ -24,19 +24,21 @@ const formatClientWarning = (): string =>
   })}\n`;
 
 async function waitForQuorum(): Promise<void> {
-  await askSocket("/run/k0s/status.sock", "live");
+  await querySimStatusSocket("/run/k0s/status.sock", "live");
   for (;;) {
-    const { hasLeader } = (await askSocket("/run/k0s/status.sock", "k0s-sim/etcd")) as { readonly hasLeader: boolean };
+    const { hasLeader } = (await querySimStatusSocket("/run/k0s/status.sock", "k0s-sim/etcd")) as {
+      readonly hasLeader: boolean;
+    };
     if (hasLeader) return;
-    await pause(WARNING_INTERVAL_MS);
+    await sleepScaled(WARNING_INTERVAL_MS);
     process.stderr.write(formatClientWarning());
   }
 }
 
-export async function etcdCommand(argv: readonly string[]): Promise<string> {
+export async function runSimEtcdCommand(argv: readonly string[]): Promise<string> {
   const [verb, ...rest] = argv;
   if (verb !== "member-list" && verb !== "leave") throw new SimError(`unknown command "${verb ?? ""}" for "k0s etcd"`);
-  const parsed = parseFlags(
+  const parsed = parsePflags(
     verb === "leave" ? [{ name: "peer-address", type: "string", help: "etcd peer address to remove" }] : [],
     rest,
   );
@@ -44,18 +46,24 @@ export async function etcdCommand(argv: readonly string[]): Promise<string> {
     process.stderr.write("Error: can't list etcd cluster members: context canceled\n");
     process.exit(1);
   });
-  const runtime = readRuntime();
-  const dataDir = rooted(runtime.dataDir);
+  const runtime = readSimRuntimeConfig();
+  const dataDir = resolveUnderSimRoot(runtime.dataDir);
   await waitForQuorum();
-  const members = readMembers(dataDir);
+  const members = readSimEtcdMembers(dataDir);
   if (verb === "member-list") {
     const byName = members.toSorted((a, b) => (a.name < b.name ? -1 : 1));
     return `${JSON.stringify({ members: Object.fromEntries(byName.map(({ name, url }) => [name, url])) })}\n`;
   }
-  const ownAddress = textAt(await loadConfig({ path: runtime.configPath }), "spec", "storage", "etcd", "peerAddress");
-  const url = peerUrl(parsed.text("peer-address") || ownAddress);
+  const ownAddress = stringAtPath(
+    await loadSimConfig({ path: runtime.configPath }),
+    "spec",
+    "storage",
+    "etcd",
+    "peerAddress",
+  );
+  const url = formatSimPeerUrl(parsed.text("peer-address") || ownAddress);
   const remaining = members.filter((member) => member.url !== url);
   if (remaining.length === members.length) throw new SimError(`peer not found: ${url}`);
-  await changeMembers(dataDir, peerUrl(ownAddress), remaining);
+  await broadcastMemberList(dataDir, formatSimPeerUrl(ownAddress), remaining);
   return "";
 }

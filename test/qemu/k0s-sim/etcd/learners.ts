@@ -1,19 +1,19 @@
 /**
  * Simulates etcd learners: a joining member is added, starts with the data, and becomes a voter a few seconds later.
  */
-import { log } from "../stand-in.ts";
-import { changeMembers, readMembers, type Member, type Members } from "./members.ts";
+import { writeSimLog } from "../stand-in.ts";
+import { broadcastMemberList, readSimEtcdMembers, type SimEtcdMember, type SimEtcdMemberList } from "./members.ts";
 
 /** The time from a learner's start until its promotion. */
 const PROMOTION_DELAY_MS = 5000;
 
-export interface Promotion {
+export interface LearnerPromoter {
   /** Records the names of members that have started responding. */
-  name(members: Members, alive: readonly Pick<Member, "name" | "url">[]): Promise<void>;
+  name(members: SimEtcdMemberList, alive: readonly Pick<SimEtcdMember, "name" | "url">[]): Promise<void>;
   promote(): void;
 }
 
-export function createPromotion(dataDir: string, ownUrl: string, nowMs: () => number): Promotion {
+export function createLearnerPromoter(dataDir: string, ownUrl: string, nowMs: () => number): LearnerPromoter {
   const startedMs = new Map<string, number>();
   return {
     name: async (members, alive) => {
@@ -22,18 +22,18 @@ export function createPromotion(dataDir: string, ownUrl: string, nowMs: () => nu
         if (name !== undefined && member.isLearner && !startedMs.has(member.url)) startedMs.set(member.url, nowMs());
         return member.name === "" && name !== undefined ? { ...member, name } : member;
       });
-      if (!Bun.deepEquals(named, members)) await changeMembers(dataDir, ownUrl, named);
+      if (!Bun.deepEquals(named, members)) await broadcastMemberList(dataDir, ownUrl, named);
     },
     promote: () => {
-      const members = readMembers(dataDir);
+      const members = readSimEtcdMembers(dataDir);
       const ready = members.find(
         ({ url, name, isLearner }) =>
           isLearner && name !== "" && nowMs() - (startedMs.get(url) ?? Number.POSITIVE_INFINITY) >= PROMOTION_DELAY_MS,
       );
       if (ready === undefined) return;
       startedMs.delete(ready.url);
-      log("info", `promoted learner ${ready.name}`, "etcd");
-      void changeMembers(
+      writeSimLog("info", `promoted learner ${ready.name}`, "etcd");
+      void broadcastMemberList(
         dataDir,
         ownUrl,
         members.map((member) => (member === ready ? { ...member, isLearner: false } : member)),

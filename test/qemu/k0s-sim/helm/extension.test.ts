@@ -3,18 +3,18 @@ import { afterEach, beforeEach, describe, expect, spyOn, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Chart, ClusterConfig } from "../config.ts";
-import { createCollector } from "../garbage.ts";
-import { findResource, type KubeObject } from "../resources.ts";
-import { openStore, type Store } from "../store.ts";
-import { createExtension, type Extension } from "./extension.ts";
-import { releasesOf } from "./records.ts";
-import { statusOf } from "./release.ts";
+import type { SimChartConfig, SimClusterConfig } from "../config.ts";
+import { createSimGarbageCollector } from "../garbage.ts";
+import { findResourceTypeByName, type SimKubeObject } from "../resources.ts";
+import { openSimObjectStore, type SimObjectStore } from "../store.ts";
+import { createSimHelmController, type SimHelmController } from "./extension.ts";
+import { listHelmRevisions } from "./records.ts";
+import { readSimChartStatus } from "./release.ts";
 
 let directory: string;
-let store: Store;
+let store: SimObjectStore;
 let nowMs: number;
-let extension: Extension;
+let extension: SimHelmController;
 let collect: () => void;
 let stderr: { mockRestore(): void };
 
@@ -23,7 +23,7 @@ beforeEach(() => {
   directory = mkdtempSync(join(tmpdir(), "helm-"));
   mkdirSync(join(directory, "etc/k0s/sim-faults"), { recursive: true });
   process.env["K0S_SIM_ROOT"] = directory;
-  store = openStore(join(directory, "db"));
+  store = openSimObjectStore(join(directory, "db"));
   nowMs = 0;
 });
 afterEach(() => {
@@ -35,7 +35,7 @@ afterEach(() => {
 
 const setFault = (name: string, content: string): void =>
   writeFileSync(join(directory, "etc/k0s/sim-faults", name), content);
-const chart = (name: string, overrides: Partial<Chart> = {}): Chart => ({
+const chart = (name: string, overrides: Partial<SimChartConfig> = {}): SimChartConfig => ({
   name,
   chartname: `r/${name}`,
   namespace: "apps",
@@ -44,11 +44,11 @@ const chart = (name: string, overrides: Partial<Chart> = {}): Chart => ({
 });
 
 /** Starts the simulated k0s with these add-ons in its configuration. */
-function start(...charts: readonly Chart[]): void {
-  const config = { spec: { extensions: { helm: { charts } } } } as unknown as ClusterConfig;
+function start(...charts: readonly SimChartConfig[]): void {
+  const config = { spec: { extensions: { helm: { charts } } } } as unknown as SimClusterConfig;
   const options = { store, leads: () => true, nowMs: () => nowMs };
-  extension = createExtension({ ...options, config });
-  collect = createCollector({ ...options, isSingle: true });
+  extension = createSimHelmController({ ...options, config });
+  collect = createSimGarbageCollector({ ...options, isSingle: true });
   advanceSeconds(2);
 }
 function advanceSeconds(seconds: number): void {
@@ -58,11 +58,11 @@ function advanceSeconds(seconds: number): void {
     nowMs += 250;
   }
 }
-function objectOf(name: string): KubeObject | undefined {
-  const charts = findResource(store.resources(), "charts");
+function objectOf(name: string): SimKubeObject | undefined {
+  const charts = findResourceTypeByName(store.resources(), "charts");
   return charts === undefined ? undefined : store.get(charts, "kube-system", `k0s-addon-chart-${name}`);
 }
-const status = (name: string) => statusOf(objectOf(name) ?? ({} as KubeObject));
+const status = (name: string) => readSimChartStatus(objectOf(name) ?? ({} as SimKubeObject));
 const revisions = (...names: readonly string[]): readonly unknown[] => names.map((name) => status(name).revision);
 
 describe("a version that YAML parses as a number", () => {
@@ -161,7 +161,7 @@ test("a removed add-on disappears after 15 seconds and one spurious error", () =
   advanceSeconds(10);
   expect(objectOf("web")?.metadata.deletionTimestamp).toBeString();
   advanceSeconds(5);
-  expect([objectOf("web"), releasesOf(store, "apps", "web")]).toEqual([undefined, []]);
+  expect([objectOf("web"), listHelmRevisions(store, "apps", "web")]).toEqual([undefined, []]);
 });
 
 describe("each start of k0s", () => {
@@ -210,7 +210,7 @@ describe("an upgrade that is interrupted", () => {
     setFault("chart-hangs", "web@1.2.4");
     start(chart("web", { version: "1.2.4" }));
   };
-  const record = (): unknown => releasesOf(store, "apps", "web")[0]?.status;
+  const record = (): unknown => listHelmRevisions(store, "apps", "web")[0]?.status;
 
   test.each([
     ["by a stop of k0s", true, "pending-rollback"],
@@ -223,7 +223,7 @@ describe("an upgrade that is interrupted", () => {
     advanceSeconds(600);
     expect(record()).toBe(pendingStatus);
     expect(status("web").error).toEndWith("another operation (install/upgrade/rollback) is in progress");
-    const secrets = findResource(store.resources(), "secrets");
+    const secrets = findResourceTypeByName(store.resources(), "secrets");
     for (const secret of secrets === undefined ? [] : store.list(secrets, "apps"))
       if (secret.metadata.labels?.["status"] === pendingStatus) store.remove(secret);
     advanceSeconds(1000);

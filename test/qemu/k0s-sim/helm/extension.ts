@@ -3,19 +3,19 @@
  * one stack, and starts Helm only after all have been accepted once. It then reconciles each Chart when it changes,
  * when k0s starts, and after a failure.
  */
-import { releaseDelayMs, STACK_TRIES, stackDelayMs } from "../backoff.ts";
-import { chartsOf, repositoriesOf, type ClusterConfig } from "../config.ts";
-import { hasHelmDirectory } from "../manifests/own-stacks.ts";
-import { applyStack } from "../manifests/stack.ts";
-import { findResource, type KubeObject } from "../resources.ts";
-import { log } from "../stand-in.ts";
-import type { Store } from "../store.ts";
-import { durationMs } from "../token.ts";
-import { wantedOf } from "./faults.ts";
-import { recordRelease, type Release } from "./records.ts";
-import { finish, reconcileChart, specOf } from "./release.ts";
-import { createDownloader } from "./repository.ts";
-import { renderChart } from "./template.ts";
+import { helmRetryDelayMs, MAX_STACK_ATTEMPTS, stackRetryDelayMs } from "../backoff.ts";
+import { listConfiguredCharts, listConfiguredRepositories, type SimClusterConfig } from "../config.ts";
+import { usesHelmStackDirectory } from "../manifests/own-stacks.ts";
+import { applySimStack } from "../manifests/stack.ts";
+import { findResourceTypeByName, type SimKubeObject } from "../resources.ts";
+import { writeSimLog } from "../stand-in.ts";
+import type { SimObjectStore } from "../store.ts";
+import { parseGoDurationMs } from "../token.ts";
+import { findChartFault } from "./faults.ts";
+import { saveHelmRevision, type SimHelmRelease } from "./records.ts";
+import { completeHelmRelease, reconcileChart, readChartSpec } from "./release.ts";
+import { createChartDownloader } from "./repository.ts";
+import { renderSimChartObject } from "./template.ts";
 
 const COMPONENT = "extensions_controller";
 /** The delay between two rounds of attempts, and after a chart that renders as invalid YAML. */
@@ -26,7 +26,7 @@ const CRD_WAIT_MS = 5000;
 const UNINSTALL_MS = 15_000;
 const TIMEOUT_MS = 600_000;
 
-export interface Extension {
+export interface SimHelmController {
   look(): void;
   /** Simulates a shutdown of k0s. Returns whether it interrupted an upgrade, which Helm then starts to roll back. */
   interrupt(): boolean;
@@ -37,39 +37,39 @@ interface ChartProgress {
   generation: number | undefined;
   failures: number;
   dueMs: number | undefined;
-  pending?: { readonly release: Release; readonly untilMs: number };
+  pending?: { readonly release: SimHelmRelease; readonly untilMs: number };
 }
 
-export function createExtension(options: {
-  readonly store: Store;
-  readonly config: ClusterConfig;
+export function createSimHelmController(options: {
+  readonly store: SimObjectStore;
+  readonly config: SimClusterConfig;
   readonly leads: () => boolean;
   readonly nowMs: () => number;
-}): Extension {
+}): SimHelmController {
   const { store, config, leads, nowMs } = options;
   let stack = { isAccepted: false, isFirst: true, tries: 0, dueMs: 0 };
   /** Once Helm has started, it keeps running. */
   let isHelmStarted = false;
   const entries = new Map<string, ChartProgress>();
-  const download = createDownloader();
+  const download = createChartDownloader();
 
   function applyCharts(): void {
-    const problem = hasHelmDirectory() ? undefined : tryCharts(store, config);
+    const problem = usesHelmStackDirectory() ? undefined : tryCharts(store, config);
     if (problem === undefined) {
       stack.isAccepted = isHelmStarted = true;
-      log("info", "Reconciled helm stack", COMPONENT);
+      writeSimLog("info", "Reconciled helm stack", COMPONENT);
       return;
     }
     stack.tries += 1;
-    const isRoundOver = problem.isText || stack.tries === STACK_TRIES;
-    const wait = stackDelayMs(stack.tries) + (stack.isFirst ? CRD_WAIT_MS : 0);
+    const isRoundOver = problem.isText || stack.tries === MAX_STACK_ATTEMPTS;
+    const wait = stackRetryDelayMs(stack.tries) + (stack.isFirst ? CRD_WAIT_MS : 0);
     stack.dueMs = nowMs() + (isRoundOver ? RETRY_ROUND_DELAY_MS : wait);
     if (!isRoundOver) return;
-    log("error", problem.message, COMPONENT, { error: problem.error });
+    writeSimLog("error", problem.message, COMPONENT, { error: problem.error });
     stack = { ...stack, isFirst: problem.isText && stack.isFirst, tries: 0 };
   }
 
-  function pollChart(chart: KubeObject): void {
+  function pollChart(chart: SimKubeObject): void {
     const { name, generation } = chart.metadata;
     const entry: ChartProgress = entries.get(name) ?? { generation: undefined, failures: 0, dueMs: undefined };
     entries.set(name, entry);
@@ -82,28 +82,28 @@ export function createExtension(options: {
     entry.dueMs = undefined;
     if (outcome.is === "done") entry.failures = 0;
     else if (outcome.is === "pending") {
-      const untilMs = nowMs() + (durationMs(specOf(chart).timeout ?? "") || TIMEOUT_MS);
+      const untilMs = nowMs() + (parseGoDurationMs(readChartSpec(chart).timeout ?? "") || TIMEOUT_MS);
       entry.pending = { release: outcome.release, untilMs };
     } else {
       entry.failures += 1;
       const isLate = outcome.is === "uninstalling";
-      entry.dueMs = nowMs() + (isLate ? UNINSTALL_MS : releaseDelayMs(entry.failures));
-      log("error", "Reconciler error", COMPONENT, { controller: "chart", error: outcome.error, name });
+      entry.dueMs = nowMs() + (isLate ? UNINSTALL_MS : helmRetryDelayMs(entry.failures));
+      writeSimLog("error", "Reconciler error", COMPONENT, { controller: "chart", error: outcome.error, name });
     }
   }
 
   /** Returns whether Helm has finished waiting for the release, through readiness or timeout. */
   function pollPendingRelease(
-    chart: KubeObject,
+    chart: SimKubeObject,
     entry: ChartProgress,
     pending: NonNullable<ChartProgress["pending"]>,
   ): boolean {
     const { release, untilMs } = pending;
-    const isReady = wantedOf("chart-hangs", release.name, release.version) === undefined;
+    const isReady = findChartFault("chart-hangs", release.name, release.version) === undefined;
     if (!isReady && nowMs() < untilMs) return false;
     delete entry.pending;
-    if (isReady) finish(store, chart, release);
-    else recordRelease(store, { ...release, status: "failed" });
+    if (isReady) completeHelmRelease(store, chart, release);
+    else saveHelmRevision(store, { ...release, status: "failed" });
     return true;
   }
 
@@ -115,7 +115,7 @@ export function createExtension(options: {
         return;
       }
       if (!stack.isAccepted && nowMs() >= stack.dueMs) applyCharts();
-      const charts = findResource(store.resources(), "charts.helm.k0sproject.io");
+      const charts = findResourceTypeByName(store.resources(), "charts.helm.k0sproject.io");
       if (!isHelmStarted || charts === undefined) return;
       const found = store.list(charts, "kube-system");
       for (const chart of found) pollChart(chart);
@@ -126,7 +126,7 @@ export function createExtension(options: {
       const upgrades = [...entries.values()].flatMap(({ pending }) =>
         pending?.release.status === "pending-upgrade" ? [pending.release] : [],
       );
-      for (const release of upgrades) recordRelease(store, { ...release, status: "pending-rollback" });
+      for (const release of upgrades) saveHelmRevision(store, { ...release, status: "pending-rollback" });
       return upgrades.length > 0;
     },
   };
@@ -139,16 +139,16 @@ interface StackProblem {
   readonly isText: boolean;
 }
 
-function tryCharts(store: Store, config: ClusterConfig): StackProblem | undefined {
-  const objects: KubeObject[] = [];
-  for (const chart of chartsOf(config)) {
-    const repository = repositoriesOf(config).find(({ name }) => name === chart.chartname.split("/")[0]);
-    const rendered = renderChart(chart, repository);
+function tryCharts(store: SimObjectStore, config: SimClusterConfig): StackProblem | undefined {
+  const objects: SimKubeObject[] = [];
+  for (const chart of listConfiguredCharts(config)) {
+    const repository = listConfiguredRepositories(config).find(({ name }) => name === chart.chartname.split("/")[0]);
+    const rendered = renderSimChartObject(chart, repository);
     if (!rendered.isRead)
       return { message: `Failed to render Helm chart manifest ${chart.name}`, error: rendered.problem, isText: true };
     objects.push(rendered.object);
   }
-  const failures = applyStack(store, "helm", objects);
+  const failures = applySimStack(store, "helm", objects);
   if (failures.length === 0) return undefined;
   return { message: "Failed to apply helm stack", error: failures.join("\n"), isText: false };
 }

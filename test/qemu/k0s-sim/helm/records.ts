@@ -1,17 +1,17 @@
 /** Simulates Helm's release storage: one Secret per revision, in the release's namespace. */
 import { gunzipSync, gzipSync } from "node:zlib";
-import { at, textAt } from "../config-values.ts";
-import { findResource, type KubeObject } from "../resources.ts";
-import type { Store } from "../store.ts";
+import { valueAtPath, stringAtPath } from "../config-values.ts";
+import { findResourceTypeByName, type SimKubeObject } from "../resources.ts";
+import type { SimObjectStore } from "../store.ts";
 
-export type ReleaseStatus =
+export type SimHelmReleaseStatus =
   "deployed" | "failed" | "superseded" | "pending-install" | "pending-upgrade" | "pending-rollback";
 
-export interface Release {
+export interface SimHelmRelease {
   readonly name: string;
   readonly namespace: string;
   readonly revision: number;
-  readonly status: ReleaseStatus;
+  readonly status: SimHelmReleaseStatus;
   /** The chart's version. */
   readonly version: string;
 }
@@ -19,27 +19,27 @@ export interface Release {
 /** Older revisions are deleted, as `helm history` shows only ten. */
 const MAX_HISTORY = 10;
 
-const encode = (release: Release): string => {
+const encode = (release: SimHelmRelease): string => {
   const { name, namespace, revision, status, version } = release;
   const metadata = { name, version, appVersion: version };
   const json = JSON.stringify({ name, namespace, version: revision, info: { status }, chart: { metadata } });
   return Buffer.from(gzipSync(json).toString("base64")).toString("base64");
 };
 
-function decode(secret: KubeObject): Release {
-  const text = Buffer.from(textAt(secret, "data", "release"), "base64").toString();
+function decode(secret: SimKubeObject): SimHelmRelease {
+  const text = Buffer.from(stringAtPath(secret, "data", "release"), "base64").toString();
   const value: unknown = JSON.parse(gunzipSync(Buffer.from(text, "base64")).toString());
   return {
-    name: textAt(value, "name"),
-    namespace: textAt(value, "namespace"),
-    revision: Number(at(value, "version")),
-    status: textAt(value, "info", "status") as ReleaseStatus,
-    version: textAt(value, "chart", "metadata", "version"),
+    name: stringAtPath(value, "name"),
+    namespace: stringAtPath(value, "namespace"),
+    revision: Number(valueAtPath(value, "version")),
+    status: stringAtPath(value, "info", "status") as SimHelmReleaseStatus,
+    version: stringAtPath(value, "chart", "metadata", "version"),
   };
 }
 
-function listReleaseSecrets(store: Store, namespace: string, name: string): readonly KubeObject[] {
-  const secrets = findResource(store.resources(), "secrets");
+function listReleaseSecrets(store: SimObjectStore, namespace: string, name: string): readonly SimKubeObject[] {
+  const secrets = findResourceTypeByName(store.resources(), "secrets");
   return secrets === undefined
     ? []
     : store
@@ -47,12 +47,12 @@ function listReleaseSecrets(store: Store, namespace: string, name: string): read
         .filter(({ metadata: { labels } }) => labels?.["owner"] === "helm" && labels["name"] === name);
 }
 
-export const releasesOf = (store: Store, namespace: string, name: string): readonly Release[] =>
+export const listHelmRevisions = (store: SimObjectStore, namespace: string, name: string): readonly SimHelmRelease[] =>
   listReleaseSecrets(store, namespace, name)
     .map(decode)
     .toSorted((a, b) => b.revision - a.revision);
 
-export function recordRelease(store: Store, release: Release): void {
+export function saveHelmRevision(store: SimObjectStore, release: SimHelmRelease): void {
   const { name, namespace, revision, status } = release;
   store.put({
     apiVersion: "v1",
@@ -65,14 +65,14 @@ export function recordRelease(store: Store, release: Release): void {
     },
     data: { release: encode(release) },
   });
-  for (const old of releasesOf(store, namespace, name).slice(MAX_HISTORY)) deleteRevision(store, old);
+  for (const old of listHelmRevisions(store, namespace, name).slice(MAX_HISTORY)) deleteRevision(store, old);
 }
 
-function deleteRevision(store: Store, { name, namespace, revision }: Release): void {
+function deleteRevision(store: SimObjectStore, { name, namespace, revision }: SimHelmRelease): void {
   for (const secret of listReleaseSecrets(store, namespace, name))
     if (secret.metadata.labels?.["version"] === String(revision)) store.remove(secret);
 }
 
-export function forgetReleases(store: Store, namespace: string, name: string): void {
+export function deleteHelmHistory(store: SimObjectStore, namespace: string, name: string): void {
   for (const secret of listReleaseSecrets(store, namespace, name)) store.remove(secret);
 }

@@ -1,15 +1,15 @@
 /** Reconciles one Chart object as k0s does: it runs the simulated Helm action and writes the object's status. */
 import { createHash } from "node:crypto";
 import { existsSync } from "node:fs";
-import { findResource, type KubeObject } from "../resources.ts";
+import { findResourceTypeByName, type SimKubeObject } from "../resources.ts";
 import { isRecord } from "../schema.ts";
-import { log, rooted } from "../stand-in.ts";
-import type { Store } from "../store.ts";
-import { wantedOf } from "./faults.ts";
-import { forgetReleases, recordRelease, releasesOf, type Release } from "./records.ts";
-import type { Downloader } from "./repository.ts";
-import { FINALIZER } from "./template.ts";
-import { publishedVersion } from "./versions.ts";
+import { writeSimLog, resolveUnderSimRoot } from "../stand-in.ts";
+import type { SimObjectStore } from "../store.ts";
+import { findChartFault } from "./faults.ts";
+import { deleteHelmHistory, saveHelmRevision, listHelmRevisions, type SimHelmRelease } from "./records.ts";
+import type { ChartDownloader } from "./repository.ts";
+import { HELM_UNINSTALL_FINALIZER } from "./template.ts";
+import { resolveSimChartVersion } from "./versions.ts";
 
 interface ChartSpec {
   readonly chartName: string;
@@ -33,27 +33,28 @@ interface ChartStatus {
   readonly error?: string;
 }
 
-export type Outcome =
+export type ChartReconcileOutcome =
   | { readonly is: "done" }
   | { readonly is: "failed"; readonly error: string }
   /** Helm has not started yet, and nothing is recorded. */
   | { readonly is: "waiting" }
   /** Helm has started and is waiting for readiness. The release is recorded as pending. */
-  | { readonly is: "pending"; readonly release: Release }
+  | { readonly is: "pending"; readonly release: SimHelmRelease }
   /** The release is uninstalled, but Helm timed out before it noticed. */
   | { readonly is: "uninstalling"; readonly error: string };
 
 const RELEASE_LABEL = "k0s-sim/release";
-const DONE: Outcome = { is: "done" };
+const DONE: ChartReconcileOutcome = { is: "done" };
 
-export const specOf = (chart: KubeObject): ChartSpec => chart["spec"] as ChartSpec;
-export const statusOf = (chart: KubeObject): ChartStatus =>
+export const readChartSpec = (chart: SimKubeObject): ChartSpec => chart["spec"] as ChartSpec;
+export const readSimChartStatus = (chart: SimKubeObject): ChartStatus =>
   isRecord(chart["status"]) ? (chart["status"] as ChartStatus) : {};
-export const releaseNameOf = (chart: KubeObject): string => specOf(chart).releaseName || chart.metadata.name;
+export const resolveHelmReleaseName = (chart: SimKubeObject): string =>
+  readChartSpec(chart).releaseName || chart.metadata.name;
 
-const hashOf = (chart: KubeObject): string =>
+const hashOf = (chart: SimKubeObject): string =>
   createHash("sha256")
-    .update(releaseNameOf(chart) + (specOf(chart).values ?? ""))
+    .update(resolveHelmReleaseName(chart) + (readChartSpec(chart).values ?? ""))
     .digest("hex");
 
 /** Formats the current time as Go prints it, which ISO 8601 parsers cannot read. */
@@ -64,12 +65,12 @@ const goTime = (): string =>
  * Updates the Chart's status. If `isInstalled` is false, Helm created a release but the status does not get its name.
  */
 function writeStatus(
-  store: Store,
-  chart: KubeObject,
-  update: { readonly release?: Release; readonly isInstalled?: boolean; readonly error?: string },
+  store: SimObjectStore,
+  chart: SimKubeObject,
+  update: { readonly release?: SimHelmRelease; readonly isInstalled?: boolean; readonly error?: string },
 ): void {
   const { release, isInstalled = true, error } = update;
-  const { error: _old, ...before } = statusOf(chart);
+  const { error: _old, ...before } = readSimChartStatus(chart);
   const status: ChartStatus = {
     ...before,
     ...(release === undefined
@@ -88,39 +89,52 @@ function writeStatus(
   store.put({ ...chart, status });
 }
 
-export function reconcileChart(store: Store, chart: KubeObject, download: Downloader): Outcome {
+export function reconcileChart(
+  store: SimObjectStore,
+  chart: SimKubeObject,
+  download: ChartDownloader,
+): ChartReconcileOutcome {
   if (chart.metadata.deletionTimestamp !== undefined) return uninstall(store, chart);
   const outcome = installOrUpgrade(store, chart, download);
   if (outcome.is !== "failed") return outcome;
   return { is: "failed", error: `can't update or install chart: ${outcome.error}` };
 }
 
-function uninstall(store: Store, chart: KubeObject): Outcome {
-  const { releaseName = "", namespace = "" } = statusOf(chart);
+function uninstall(store: SimObjectStore, chart: SimKubeObject): ChartReconcileOutcome {
+  const { releaseName = "", namespace = "" } = readSimChartStatus(chart);
   const cannot = `can't uninstall chart: can't uninstall release \`${namespace}/${releaseName}\``;
   if (releaseName === "") return { is: "failed", error: `${cannot}: uninstall: Release name is invalid: ` };
-  if (releasesOf(store, namespace, releaseName).length === 0) {
-    const finalizers = (chart.metadata.finalizers ?? []).filter((each) => each !== FINALIZER);
+  if (listHelmRevisions(store, namespace, releaseName).length === 0) {
+    const finalizers = (chart.metadata.finalizers ?? []).filter((each) => each !== HELM_UNINSTALL_FINALIZER);
     store.put({ ...chart, metadata: { ...chart.metadata, finalizers } });
     return DONE;
   }
   removeObjects(store, namespace, releaseName);
-  forgetReleases(store, namespace, releaseName);
-  log("info", `uninstalled release ${namespace}/${releaseName}`, "helm");
+  deleteHelmHistory(store, namespace, releaseName);
+  writeSimLog("info", `uninstalled release ${namespace}/${releaseName}`, "helm");
   return {
     is: "uninstalling",
     error: `${cannot}: uninstallation completed with 1 error(s): context deadline exceeded`,
   };
 }
 
-function installOrUpgrade(store: Store, chart: KubeObject, download: Downloader): Outcome {
-  const { releaseName } = statusOf(chart);
-  const version = publishedVersion(specOf(chart).version ?? "");
-  if (wantedOf("chart-waits", releaseNameOf(chart), version) !== undefined) return { is: "waiting" };
+function installOrUpgrade(
+  store: SimObjectStore,
+  chart: SimKubeObject,
+  download: ChartDownloader,
+): ChartReconcileOutcome {
+  const { releaseName } = readSimChartStatus(chart);
+  const version = resolveSimChartVersion(readChartSpec(chart).version ?? "");
+  if (findChartFault("chart-waits", resolveHelmReleaseName(chart), version) !== undefined) return { is: "waiting" };
   if (releaseName !== undefined && !needsUpgrade(chart)) return DONE;
-  const { chartName, repository } = specOf(chart);
+  const { chartName, repository } = readChartSpec(chart);
   const name = chartName.split("/").at(-1) ?? "";
-  const downloaded = download({ release: releaseNameOf(chart), url: repository?.url ?? "", chart: name, version });
+  const downloaded = download({
+    release: resolveHelmReleaseName(chart),
+    url: repository?.url ?? "",
+    chart: name,
+    version,
+  });
   if (downloaded.is === "running") return { is: "waiting" };
   if (downloaded.is === "failed") {
     writeStatus(store, chart, { error: downloaded.error });
@@ -129,57 +143,61 @@ function installOrUpgrade(store: Store, chart: KubeObject, download: Downloader)
   return releaseName === undefined ? install(store, chart, version) : upgrade(store, chart, version);
 }
 
-function needsUpgrade(chart: KubeObject): boolean {
-  const [spec, status] = [specOf(chart), statusOf(chart)];
+function needsUpgrade(chart: SimKubeObject): boolean {
+  const [spec, status] = [readChartSpec(chart), readSimChartStatus(chart)];
   return (
     status.namespace !== spec.namespace ||
-    status.releaseName !== releaseNameOf(chart) ||
+    status.releaseName !== resolveHelmReleaseName(chart) ||
     status.version !== (spec.version ?? "") ||
     status.error !== undefined ||
     status.valuesHash !== hashOf(chart)
   );
 }
 
-function install(store: Store, chart: KubeObject, version: string): Outcome {
-  const { namespace } = specOf(chart);
-  const name = releaseNameOf(chart);
-  const [found] = releasesOf(store, namespace, name);
+function install(store: SimObjectStore, chart: SimKubeObject, version: string): ChartReconcileOutcome {
+  const { namespace } = readChartSpec(chart);
+  const name = resolveHelmReleaseName(chart);
+  const [found] = listHelmRevisions(store, namespace, name);
   if (found?.status === "pending-install" || found?.status === "failed") {
     removeObjects(store, namespace, name);
-    forgetReleases(store, namespace, name);
-    log("info", `Uninstalled release ${name} before reinstall due to status ${found.status}`, "extensions_controller");
+    deleteHelmHistory(store, namespace, name);
+    writeSimLog(
+      "info",
+      `Uninstalled release ${name} before reinstall due to status ${found.status}`,
+      "extensions_controller",
+    );
   } else if (found !== undefined) {
     const error = `unsupported status ${found.status} in release version ${found.revision}`;
     writeStatus(store, chart, { release: found, error });
     return { is: "failed", error };
   }
   const failure = findInjectedFailure(chart, name, version);
-  const release: Release = { name, namespace, revision: 1, status: "deployed", version };
+  const release: SimHelmRelease = { name, namespace, revision: 1, status: "deployed", version };
   if (failure?.isMade !== false) makeNamespace(store, namespace);
   if (failure !== undefined) {
     const error = `can't reconcile installation for ${JSON.stringify(chart.metadata.name)}: ${failure.error}`;
     writeStatus(store, chart, { ...(failure.isMade ? { release } : {}), isInstalled: false, error });
     return { is: "failed", error };
   }
-  if (wantedOf("chart-hangs", name, version) !== undefined)
+  if (findChartFault("chart-hangs", name, version) !== undefined)
     return recordPendingRelease(store, release, "pending-install");
-  return finish(store, chart, release);
+  return completeHelmRelease(store, chart, release);
 }
 
-function makeNamespace(store: Store, name: string): void {
-  const namespaces = findResource(store.resources(), "namespaces");
+function makeNamespace(store: SimObjectStore, name: string): void {
+  const namespaces = findResourceTypeByName(store.resources(), "namespaces");
   if (namespaces !== undefined && store.get(namespaces, undefined, name) === undefined)
     store.put({ apiVersion: "v1", kind: "Namespace", metadata: { name }, status: { phase: "Active" } });
 }
 
-function upgrade(store: Store, chart: KubeObject, version: string): Outcome {
+function upgrade(store: SimObjectStore, chart: SimKubeObject, version: string): ChartReconcileOutcome {
   // The release stays in the namespace where it was installed, even if the Chart's namespace has changed.
-  const { releaseName: name = "", namespace = "" } = statusOf(chart);
-  const [found] = releasesOf(store, namespace, name);
+  const { releaseName: name = "", namespace = "" } = readSimChartStatus(chart);
+  const [found] = listHelmRevisions(store, namespace, name);
   const revision = (found?.revision ?? 0) + 1;
-  const release: Release = { name, namespace, revision, status: "deployed", version };
-  const fail = (why: string): Outcome => {
-    const loaded = `can't upgrade loadedChart \`${specOf(chart).chartName.split("/").at(-1)}\``;
+  const release: SimHelmRelease = { name, namespace, revision, status: "deployed", version };
+  const fail = (why: string): ChartReconcileOutcome => {
+    const loaded = `can't upgrade loadedChart \`${readChartSpec(chart).chartName.split("/").at(-1)}\``;
     const error = `can't reconcile upgrade for ${JSON.stringify(chart.metadata.name)}: ${loaded}: ${why}`;
     writeStatus(store, chart, { error });
     return { is: "failed", error };
@@ -187,11 +205,12 @@ function upgrade(store: Store, chart: KubeObject, version: string): Outcome {
   if (found?.status.startsWith("pending-") === true)
     return fail("another operation (install/upgrade/rollback) is in progress");
   const failure = findInjectedFailure(chart, name, version);
-  const isImmutable = wantedOf("chart-volume", name, version) !== undefined && specOf(chart).forceUpgrade !== false;
+  const isImmutable =
+    findChartFault("chart-volume", name, version) !== undefined && readChartSpec(chart).forceUpgrade !== false;
   if (failure !== undefined || isImmutable) {
     // Records two revisions: the failed attempt and its rollback.
-    recordRelease(store, { ...release, status: "failed" });
-    recordRelease(store, { ...release, revision: revision + 1, version: found?.version ?? version });
+    saveHelmRevision(store, { ...release, status: "failed" });
+    saveHelmRevision(store, { ...release, revision: revision + 1, version: found?.version ?? version });
     const claim = `failed to replace object: PersistentVolumeClaim "${name}-data" is invalid: spec: Forbidden: spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims`;
     return fail(
       failure === undefined
@@ -199,22 +218,30 @@ function upgrade(store: Store, chart: KubeObject, version: string): Outcome {
         : `release ${name} failed, and has been rolled back due to atomic being set: ${failure.original}`,
     );
   }
-  if (wantedOf("chart-hangs", name, version) !== undefined)
+  if (findChartFault("chart-hangs", name, version) !== undefined)
     return recordPendingRelease(store, release, "pending-upgrade");
-  if (found !== undefined) recordRelease(store, { ...found, status: "superseded" });
-  return finish(store, chart, release);
+  if (found !== undefined) saveHelmRevision(store, { ...found, status: "superseded" });
+  return completeHelmRelease(store, chart, release);
 }
 
-function recordPendingRelease(store: Store, release: Release, status: Release["status"]): Outcome {
+function recordPendingRelease(
+  store: SimObjectStore,
+  release: SimHelmRelease,
+  status: SimHelmRelease["status"],
+): ChartReconcileOutcome {
   const pending = { ...release, status };
-  recordRelease(store, pending);
+  saveHelmRevision(store, pending);
   return { is: "pending", release: pending };
 }
 
 /** Creates the release's objects and records it as deployed. */
-export function finish(store: Store, chart: KubeObject, release: Release): Outcome {
+export function completeHelmRelease(
+  store: SimObjectStore,
+  chart: SimKubeObject,
+  release: SimHelmRelease,
+): ChartReconcileOutcome {
   const { name, namespace, revision, version } = release;
-  const { chartName, values = "" } = specOf(chart);
+  const { chartName, values = "" } = readChartSpec(chart);
   const labels = { [RELEASE_LABEL]: `${namespace}.${name}`, "app.kubernetes.io/managed-by": "Helm" };
   store.put({
     apiVersion: "v1",
@@ -222,18 +249,18 @@ export function finish(store: Store, chart: KubeObject, release: Release): Outco
     metadata: { name: `${name}-release`, namespace, labels },
     data: { chart: chartName, version, values },
   });
-  if (wantedOf("chart-volume", name, version) !== undefined) {
+  if (findChartFault("chart-volume", name, version) !== undefined) {
     const metadata = { name: `${name}-data`, namespace, labels };
     store.put({ apiVersion: "v1", kind: "PersistentVolumeClaim", metadata, status: { phase: "Bound" } });
   }
-  const deployed: Release = { ...release, status: "deployed" };
-  recordRelease(store, deployed);
-  log("info", `released ${namespace}/${name}, revision ${revision}`, "helm");
+  const deployed: SimHelmRelease = { ...release, status: "deployed" };
+  saveHelmRevision(store, deployed);
+  writeSimLog("info", `released ${namespace}/${name}, revision ${revision}`, "helm");
   writeStatus(store, chart, { release: deployed });
   return DONE;
 }
 
-function removeObjects(store: Store, namespace: string, name: string): void {
+function removeObjects(store: SimObjectStore, namespace: string, name: string): void {
   for (const object of store.all())
     if (object.metadata.labels?.[RELEASE_LABEL] === `${namespace}.${name}`) store.remove(object);
 }
@@ -246,13 +273,13 @@ interface Failure {
   readonly isMade: boolean;
 }
 
-function findInjectedFailure(chart: KubeObject, name: string, version: string): Failure | undefined {
-  const { chartName } = specOf(chart);
-  if (chartName.startsWith("/") && !existsSync(rooted(chartName))) {
+function findInjectedFailure(chart: SimKubeObject, name: string, version: string): Failure | undefined {
+  const { chartName } = readChartSpec(chart);
+  if (chartName.startsWith("/") && !existsSync(resolveUnderSimRoot(chartName))) {
     const original = `can't locate chart: path not found: ${chartName}`;
     return { error: notLoaded(name, original), original, isMade: false };
   }
-  const injected = wantedOf("chart-fails", name, version);
+  const injected = findChartFault("chart-fails", name, version);
   if (injected === undefined) return undefined;
   if (injected.how === "unknown-kind") {
     const kind = 'no matches for kind "Widget" in version "widgets.example.org/v1"';

@@ -8,9 +8,10 @@ import { parse } from "yaml";
 const TEST_SERVER_URL = /^http:\/\/(?:127\.0\.0\.1|10\.0\.2\.2):\d+(?:\/|$)/;
 const TIMEOUT_MS = 60_000;
 
-export type Download = { readonly is: "running" | "done" } | { readonly is: "failed"; readonly error: string };
+export type ChartDownloadState =
+  { readonly is: "running" | "done" } | { readonly is: "failed"; readonly error: string };
 
-export interface WantedChart {
+export interface ChartDownloadRequest {
   readonly release: string;
   readonly url: string;
   readonly chart: string;
@@ -21,7 +22,7 @@ export interface WantedChart {
  * A function to poll: the first call starts a download, a later call returns its result, and the next call starts it
  * again.
  */
-export type Downloader = (request: WantedChart) => Download;
+export type ChartDownloader = (request: ChartDownloadRequest) => ChartDownloadState;
 
 interface Index {
   readonly entries?: Readonly<
@@ -35,7 +36,7 @@ async function get(url: URL): Promise<string> {
   return await response.text();
 }
 
-async function download({ url, chart, version }: WantedChart): Promise<void> {
+async function download({ url, chart, version }: ChartDownloadRequest): Promise<void> {
   const base = url.replace(/\/?$/, "/");
   const index = parse(await get(new URL("index.yaml", base))) as Index | null;
   const archive = index?.entries?.[chart]?.find((entry) => entry.version === version)?.urls[0];
@@ -43,8 +44,8 @@ async function download({ url, chart, version }: WantedChart): Promise<void> {
   await get(new URL(archive, base));
 }
 
-export function createDownloader(): Downloader {
-  const downloads = new Map<string, Download>();
+export function createChartDownloader(): ChartDownloader {
+  const downloads = new Map<string, ChartDownloadState>();
   return (request) => {
     if (!TEST_SERVER_URL.test(request.url)) return { is: "done" };
     const key = JSON.stringify(request);

@@ -3,18 +3,18 @@
  * as YAML 1.1. A string in k0s.yaml can therefore become a number, a boolean or null.
  */
 import { parseDocument, type Tags } from "yaml";
-import type { Chart, Repository } from "../config.ts";
-import type { KubeObject } from "../resources.ts";
+import type { SimChartConfig, SimHelmRepository } from "../config.ts";
+import type { SimKubeObject } from "../resources.ts";
 
-export const FINALIZER = "helm.k0sproject.io/uninstall-helm-release";
+export const HELM_UNINSTALL_FINALIZER = "helm.k0sproject.io/uninstall-helm-release";
 
-export type Rendered =
-  { readonly isRead: true; readonly object: KubeObject } | { readonly isRead: false; readonly problem: string };
+export type ChartRenderResult =
+  { readonly isRead: true; readonly object: SimKubeObject } | { readonly isRead: false; readonly problem: string };
 
 const line = (name: string, value: string | boolean | undefined): string =>
   value === undefined || value === "" ? "" : `    ${name}: ${value}\n`;
 
-function repositoryText(repository: Repository | undefined): string {
+function repositoryText(repository: SimHelmRepository | undefined): string {
   if (repository === undefined) return "";
   const { url, username, password, caFile, certFile, keyfile, insecure } = repository;
   const credentials = line("username", username) + line("password", password);
@@ -22,7 +22,7 @@ function repositoryText(repository: Repository | undefined): string {
   return `  repository:\n${line("url", url)}${credentials}${files}${line("insecure", insecure)}`;
 }
 
-function chartText(chart: Chart, repository: Repository | undefined): string {
+function chartText(chart: SimChartConfig, repository: SimHelmRepository | undefined): string {
   const values = `\n${chart.values ?? ""}`.replaceAll("\n", "\n    ");
   const force = chart.forceUpgrade === undefined ? "" : `  forceUpgrade: ${chart.forceUpgrade}\n`;
   return `
@@ -33,7 +33,7 @@ metadata:
   name: k0s-addon-chart-${chart.name}
   namespace: kube-system
   finalizers:
-    - ${FINALIZER}
+    - ${HELM_UNINSTALL_FINALIZER}
 spec:
   chartName: ${chart.chartname}
   releaseName: ${chart.name}
@@ -58,7 +58,7 @@ function formatYamlError(text: string, at: number, message: string): string {
   return `line ${row}: ${message.split("\n")[0] ?? ""}`;
 }
 
-export function renderChart(chart: Chart, repository?: Repository): Rendered {
+export function renderSimChartObject(chart: SimChartConfig, repository?: SimHelmRepository): ChartRenderResult {
   const text = chartText(chart, repository);
   const document = parseDocument(text, { version: "1.1", customTags });
   const error = document.errors[0];
@@ -66,5 +66,5 @@ export function renderChart(chart: Chart, repository?: Repository): Rendered {
     const problem = formatYamlError(text, error.pos[0], error.message);
     return { isRead: false, problem: `error converting YAML to JSON: yaml: ${problem}` };
   }
-  return { isRead: true, object: document.toJS() as KubeObject };
+  return { isRead: true, object: document.toJS() as SimKubeObject };
 }

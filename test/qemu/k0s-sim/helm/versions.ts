@@ -3,7 +3,7 @@
 const EXACT = /^v?\d+\.\d+\.\d+(?:[-+][\w.+-]+)?$/;
 
 /** Returns the version to install. For anything but an exact version, the result never equals the constraint. */
-export function publishedVersion(constraint: string): string {
+export function resolveSimChartVersion(constraint: string): string {
   if (EXACT.test(constraint)) return constraint;
   const [major = "1", minor = "0", patch = "0"] = constraint.match(/\d+/g) ?? [];
   return `${major}.${minor}.${patch}`;

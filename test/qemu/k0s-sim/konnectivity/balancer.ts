@@ -7,27 +7,31 @@ import { mkdirSync, rmSync } from "node:fs";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { dirname, join } from "node:path";
 import { stringify } from "yaml";
-import { callApi, type KubeConfig, kubeConfigYaml } from "../api-client.ts";
-import { at, textAt } from "../config-values.ts";
-import { pause } from "../pace.ts";
-import { rooted } from "../stand-in.ts";
-import { writeWhole } from "../write-whole.ts";
-import { WORKER_CONFIG } from "./settings.ts";
+import { callSimApi, type SimKubeConfig, renderSimKubeConfig } from "../api-client.ts";
+import { valueAtPath, stringAtPath } from "../config-values.ts";
+import { sleepScaled } from "../pace.ts";
+import { resolveUnderSimRoot } from "../stand-in.ts";
+import { writeSimFileAtomically } from "../write-whole.ts";
+import { WORKER_CONFIG_MAP_NAME } from "./settings.ts";
 
 const KUBECONFIG = "/run/k0s/nllb/kubeconfig.yaml";
 const REFRESH_MS = 5000;
 const CONNECT_MS = 1000;
 
-export interface Balancer {
+export interface SimNodeLoadBalancer {
   /** The node's credentials, with the balancer as their server. */
-  readonly config: KubeConfig;
+  readonly config: SimKubeConfig;
   stop(): void;
 }
 
-async function readProfile(config: KubeConfig): Promise<unknown> {
-  const { status, body } = await callApi(config, "GET", `/api/v1/namespaces/kube-system/configmaps/${WORKER_CONFIG}`);
-  if (status !== 200) throw new Error(`${WORKER_CONFIG}: ${status}`);
-  return at(body, "data");
+async function readProfile(config: SimKubeConfig): Promise<unknown> {
+  const { status, body } = await callSimApi(
+    config,
+    "GET",
+    `/api/v1/namespaces/kube-system/configmaps/${WORKER_CONFIG_MAP_NAME}`,
+  );
+  if (status !== 200) throw new Error(`${WORKER_CONFIG_MAP_NAME}: ${status}`);
+  return valueAtPath(body, "data");
 }
 
 function dial(address: string): Promise<Socket> {
@@ -58,17 +62,20 @@ async function forward(client: Socket, targets: readonly string[]): Promise<void
  * Starts the balancer, or returns undefined if the cluster has none enabled. It listens on a free port because several
  * nodes may share a host.
  */
-export async function startBalancer(direct: KubeConfig, dataDir: string): Promise<Balancer | undefined> {
-  const file = rooted(KUBECONFIG);
+export async function startSimNodeLoadBalancer(
+  direct: SimKubeConfig,
+  dataDir: string,
+): Promise<SimNodeLoadBalancer | undefined> {
+  const file = resolveUnderSimRoot(KUBECONFIG);
   rmSync(file, { force: true });
   const first = await readProfile(direct);
-  if (at(JSON.parse(textAt(first, "nodeLocalLoadBalancing")), "enabled") !== true) return undefined;
+  if (valueAtPath(JSON.parse(stringAtPath(first, "nodeLocalLoadBalancing")), "enabled") !== true) return undefined;
   let targets: readonly string[] = [];
   const adopt = (data: unknown): void => {
-    const addresses = JSON.parse(textAt(data, "apiServerAddresses") || "[]") as readonly string[];
+    const addresses = JSON.parse(stringAtPath(data, "apiServerAddresses") || "[]") as readonly string[];
     if (Bun.deepEquals(addresses, targets)) return;
     targets = addresses;
-    writeWhole(join(dataDir, "worker-profile.yaml"), stringify({ data, name: "default" }), 0o644);
+    writeSimFileAtomically(join(dataDir, "worker-profile.yaml"), stringify({ data, name: "default" }), 0o644);
   };
   adopt(first);
   const directAddress = new URL(direct.server).host;
@@ -76,11 +83,11 @@ export async function startBalancer(direct: KubeConfig, dataDir: string): Promis
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const config = { ...direct, server: `https://127.0.0.1:${(server.address() as AddressInfo).port}` };
   mkdirSync(dirname(file), { recursive: true });
-  writeWhole(file, kubeConfigYaml(config), 0o600);
+  writeSimFileAtomically(file, renderSimKubeConfig(config), 0o600);
   void (async () => {
     while (server.listening) {
       await readProfile(config).then(adopt, () => undefined);
-      await pause(REFRESH_MS);
+      await sleepScaled(REFRESH_MS);
     }
   })();
   return {

@@ -3,13 +3,13 @@ import { afterEach, beforeEach, describe, expect, spyOn, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createCollector } from "../garbage.ts";
-import { findResource, type KubeObject } from "../resources.ts";
-import { openStore, type Store } from "../store.ts";
-import { createDeployer } from "./deployer.ts";
+import { createSimGarbageCollector } from "../garbage.ts";
+import { findResourceTypeByName, type SimKubeObject } from "../resources.ts";
+import { openSimObjectStore, type SimObjectStore } from "../store.ts";
+import { createSimManifestDeployer } from "./deployer.ts";
 
 let directory: string;
-let store: Store;
+let store: SimObjectStore;
 let nowMs: number;
 let poll: () => void;
 let logLines: string[];
@@ -17,7 +17,7 @@ let stderr: { mockRestore(): void };
 
 beforeEach(() => {
   directory = mkdtempSync(join(tmpdir(), "manifests-"));
-  store = openStore(join(directory, "db"));
+  store = openSimObjectStore(join(directory, "db"));
   nowMs = 0;
   logLines = [];
   stderr = spyOn(process.stderr, "write").mockImplementation((text) => {
@@ -34,8 +34,8 @@ afterEach(() => {
 
 function start(): void {
   const options = { store, leads: () => true, nowMs: () => nowMs };
-  const deploy = createDeployer({ ...options, root: join(directory, "stacks") });
-  const collect = createCollector({ ...options, isSingle: false });
+  const deploy = createSimManifestDeployer({ ...options, root: join(directory, "stacks") });
+  const collect = createSimGarbageCollector({ ...options, isSingle: false });
   poll = () => {
     deploy();
     collect();
@@ -65,8 +65,8 @@ spec:
   names: {kind: Widget, plural: widgets}
   versions: [{name: v1, storage: true}]
 `;
-const findObject = (kind: string, name: string): KubeObject | undefined => {
-  const resource = findResource(store.resources(), kind);
+const findObject = (kind: string, name: string): SimKubeObject | undefined => {
+  const resource = findResourceTypeByName(store.resources(), kind);
   return resource === undefined ? undefined : store.get(resource, "default", name);
 };
 

@@ -5,12 +5,12 @@
  */
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { STACK_TRIES, stackDelayMs } from "../backoff.ts";
-import { log } from "../stand-in.ts";
-import type { Store } from "../store.ts";
-import { hasHelmDirectory } from "./own-stacks.ts";
-import { readStack } from "./read.ts";
-import { applyStack, prune } from "./stack.ts";
+import { MAX_STACK_ATTEMPTS, stackRetryDelayMs } from "../backoff.ts";
+import { writeSimLog } from "../stand-in.ts";
+import type { SimObjectStore } from "../store.ts";
+import { usesHelmStackDirectory } from "./own-stacks.ts";
+import { parseStackFiles } from "./read.ts";
+import { applySimStack, pruneSimStack } from "./stack.ts";
 
 /** k0s manages these stacks itself. It leaves a note in their directories and applies nothing from them. */
 const RESERVED = new Set(["helm", "api-config", "autopilot", "etcd-member", "bootstraprbac", "windows"]);
@@ -45,11 +45,11 @@ function signatureOf(directory: string): string {
 const stacksIn = (root: string): readonly string[] =>
   existsSync(root) ? readdirSync(root).filter((name) => statSync(join(root, name)).isDirectory()) : [];
 
-function applyDirectory(store: Store, stack: string, directory: string): string | undefined {
+function applyDirectory(store: SimObjectStore, stack: string, directory: string): string | undefined {
   const files = manifestsIn(directory).map((name) => ({ name, text: readFileSync(join(directory, name), "utf8") }));
-  const content = readStack(files);
+  const content = parseStackFiles(files);
   if (!content.isRead) return content.problem;
-  const failures = applyStack(store, stack, content.objects);
+  const failures = applySimStack(store, stack, content.objects);
   return failures.length === 0 ? undefined : failures.join("\n");
 }
 
@@ -57,8 +57,8 @@ function applyDirectory(store: Store, stack: string, directory: string): string 
  * Returns a function that polls the stacks once. A directory that is moved away counts as removed; upstream may keep
  * its objects, but nothing should rely on that.
  */
-export function createDeployer(options: {
-  readonly store: Store;
+export function createSimManifestDeployer(options: {
+  readonly store: SimObjectStore;
   readonly root: string;
   readonly leads: () => boolean;
   readonly nowMs: () => number;
@@ -76,7 +76,7 @@ export function createDeployer(options: {
     // A change during a round of retries starts a new round only after the ten attempts. Each attempt rereads the
     // files.
     if (stack.dueMs === undefined && stack.settledMs !== undefined && nowMs() >= stack.settledMs) {
-      log("info", "Applying manifests", `applier-${name}`);
+      writeSimLog("info", "Applying manifests", `applier-${name}`);
       Object.assign(stack, { settledMs: undefined, tries: 0, dueMs: nowMs() });
     }
     if (stack.dueMs === undefined || nowMs() < stack.dueMs) return;
@@ -85,9 +85,9 @@ export function createDeployer(options: {
     if (error === undefined) return;
     stack.tries += 1;
     const message = `Failed to apply manifests in attempt #${stack.tries}, retrying after backoff`;
-    log("warning", message, `applier-${name}`, { error });
-    if (stack.tries < STACK_TRIES) stack.dueMs = nowMs() + stackDelayMs(stack.tries);
-    else log("error", "Failed to apply manifests", `applier-${name}`, { error });
+    writeSimLog("warning", message, `applier-${name}`, { error });
+    if (stack.tries < MAX_STACK_ATTEMPTS) stack.dueMs = nowMs() + stackRetryDelayMs(stack.tries);
+    else writeSimLog("error", "Failed to apply manifests", `applier-${name}`, { error });
   }
 
   return () => {
@@ -96,14 +96,14 @@ export function createDeployer(options: {
       return;
     }
     for (const name of stacksIn(root)) {
-      if (!RESERVED.has(name) || (name === "helm" && hasHelmDirectory())) pollStack(name);
+      if (!RESERVED.has(name) || (name === "helm" && usesHelmStackDirectory())) pollStack(name);
       else if (!existsSync(join(root, name, "ignored.txt")))
         writeFileSync(join(root, name, "ignored.txt"), `The contents of ${name} are ignored by k0s.\n`);
     }
     for (const name of stacks.keys())
       if (!existsSync(join(root, name))) {
         stacks.delete(name);
-        prune(store, name, new Set());
+        pruneSimStack(store, name, new Set());
       }
   };
 }

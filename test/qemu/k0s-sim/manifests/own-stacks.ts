@@ -4,11 +4,11 @@
  */
 import { mkdirSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { chartsOf, type ClusterConfig, repositoriesOf } from "../config.ts";
-import { textAt } from "../config-values.ts";
-import { renderChart } from "../helm/template.ts";
-import { fault } from "../stand-in.ts";
-import { writeWhole } from "../write-whole.ts";
+import { listConfiguredCharts, type SimClusterConfig, listConfiguredRepositories } from "../config.ts";
+import { stringAtPath } from "../config-values.ts";
+import { renderSimChartObject } from "../helm/template.ts";
+import { readSimFault } from "../stand-in.ts";
+import { writeSimFileAtomically } from "../write-whole.ts";
 
 const FILL_DELAY_MS = 4000;
 const CNI_FILES: Readonly<Record<string, readonly (readonly [string, string])[]>> = {
@@ -17,19 +17,19 @@ const CNI_FILES: Readonly<Record<string, readonly (readonly [string, string])[]>
 };
 
 /** k0s 1.35 applies its Chart objects from the directory `helm`; 1.36 applies them from memory. */
-export const hasHelmDirectory = (): boolean => fault("helm-directory") !== undefined;
+export const usesHelmStackDirectory = (): boolean => readSimFault("helm-directory") !== undefined;
 
-function chartFiles(config: ClusterConfig): readonly (readonly [string, unknown])[] {
-  return chartsOf(config).flatMap((chart) => {
-    const repository = repositoriesOf(config).find(({ name }) => name === chart.chartname.split("/")[0]);
-    const rendered = renderChart(chart, repository);
+function chartFiles(config: SimClusterConfig): readonly (readonly [string, unknown])[] {
+  return listConfiguredCharts(config).flatMap((chart) => {
+    const repository = listConfiguredRepositories(config).find(({ name }) => name === chart.chartname.split("/")[0]);
+    const rendered = renderSimChartObject(chart, repository);
     return rendered.isRead ? [[`helm/0_helm_extension_${chart.name}.yaml`, rendered.object] as const] : [];
   });
 }
 
 /** Creates the directories, and returns the function that fills them once it is time. */
-export function createOwnStacks(root: string, config: ClusterConfig, nowMs: () => number): () => void {
-  const helm = hasHelmDirectory() ? ["helm"] : [];
+export function createBuiltInStacks(root: string, config: SimClusterConfig, nowMs: () => number): () => void {
+  const helm = usesHelmStackDirectory() ? ["helm"] : [];
   for (const name of ["calico", "calico_init", "coredns", "kubeproxy", "kuberouter", ...helm])
     mkdirSync(join(root, name), { recursive: true });
   let dueMs: number | undefined = nowMs() + FILL_DELAY_MS;
@@ -39,13 +39,13 @@ export function createOwnStacks(root: string, config: ClusterConfig, nowMs: () =
     const accounts = [
       ["coredns/coredns.yaml", "coredns"] as const,
       ["kubeproxy/kube-proxy.yaml", "kube-proxy"] as const,
-      ...(CNI_FILES[textAt(config, "spec", "network", "provider")] ?? []),
+      ...(CNI_FILES[stringAtPath(config, "spec", "network", "provider")] ?? []),
     ].map(
       ([file, name]) =>
         [file, { apiVersion: "v1", kind: "ServiceAccount", metadata: { name, namespace: "kube-system" } }] as const,
     );
     for (const name of helm.flatMap((each) => readdirSync(join(root, each)))) rmSync(join(root, "helm", name));
     for (const [file, object] of [...accounts, ...(helm.length > 0 ? chartFiles(config) : [])])
-      writeWhole(join(root, file), `${JSON.stringify(object)}\n`, 0o644);
+      writeSimFileAtomically(join(root, file), `${JSON.stringify(object)}\n`, 0o644);
   };
 }
