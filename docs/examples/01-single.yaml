@@ -1,7 +1,8 @@
-# A shop with one box under the counter: a cluster of one node.
-# All else has a default: Kubernetes' data in a file store, pods in 10.244.0.0/16, no upgrades by themselves.
-# It goes to work at once, and can be claimed with the code on its screen until it has become a node. To make it wait
-# for that: api: {enabled: true}.
+# This document sets up a single-node cluster, such as one machine in a shop.
+# Everything else has a default: Kubernetes keeps its data in a file-based store, pods use 10.244.0.0/16, and automatic
+# upgrades are off.
+# Provisioning starts immediately. Until it finishes, you can claim the machine with the code on its screen. To make the
+# machine wait for the claim, set api: {enabled: true}.
 role: single
 node:
-  name: shop-7 # without it the node is called after its machine-id
+  name: shop-7 # Without a name, the node is named after its machine ID.

@@ -1,22 +1,22 @@
 #cloud-config
-# A hypervisor that hands out cloud-config as user-data: only what is below corium: is ours.
-# This image runs no cloud-init, so keys beside corium: (hostname, users, runcmd …) are carried out by nobody, and
-# validate warns of each. What the node is to do stands below; notes and YAML anchors may go into x-….
+# This document is cloud-config user data from a hypervisor, of which Corium reads only the corium: block.
+# The image does not run cloud-init, so other top-level keys (hostname, users, runcmd …) have no effect, and validation
+# warns about each. You can put notes and YAML anchors in keys that start with x-.
 x-site: &site north
 corium:
   role: single
   node:
-    name: till-2 # instead of cloud-init's hostname:
+    name: till-2 # This field replaces the hostname key of cloud-init.
     labels:
       example.com/site: *site
   addons:
     - name: cert-manager
-      chart: jetstack/cert-manager # repository/chart; the repository is declared once, for all add-ons
-      version: v1.16.2 # without it every reinstallation may get another one
+      chart: jetstack/cert-manager # The format is repository/chart. You declare a repository once for all add-ons.
+      version: v1.16.2 # Without a version, each reinstallation may get a different one.
       namespace: cert-manager
       repository:
         name: jetstack
         url: https://charts.example.com/jetstack
       values:
         crds:
-          enabled: true # not "true": to a chart's `if` every quoted text is true, also "false"
+          enabled: true # Do not quote booleans: a chart's `if` treats any quoted text as true, even "false".

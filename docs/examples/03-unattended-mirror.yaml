@@ -1,18 +1,20 @@
-# Unattended from a stick: the live system installs itself to two disks and keeps data on a third.
-# Put this file as config.yaml at the top of the stick. Serial numbers are on the disks' labels and in `cctl disks`.
+# This document installs Corium unattended from a USB drive onto two mirrored disks and keeps data on a third.
+# Save it as config.yaml in the top directory of the drive. You find serial numbers on the disk labels and in the output
+# of `cctl disks`.
 role: single
 install:
-  # A selector must match exactly one disk. The type beside the serial number guards against a slip of the pen.
+  # A selector must match exactly one disk. Giving the type as well guards against a typo in the serial number.
   disk: { type: nvme, serial: EXAMPLE0001 }
-  mirror: { type: nvme, serial: EXAMPLE0002 } # either one boots when the other is gone
-  # wipe: true would overwrite data on them. Without it a disk that holds anything is refused, by name.
+  mirror: { type: nvme, serial: EXAMPLE0002 } # Either disk can boot if the other one fails.
+  # The installer refuses a disk that holds any data, and names it. Set wipe: true to overwrite the data.
 disks:
   - name: data
-    device: /dev/disk/by-id/ata-EXAMPLE_0003 # /dev/sdc may be another disk at the next boot
+    device: /dev/disk/by-id/ata-EXAMPLE_0003 # A name like /dev/sdc may refer to another disk after a reboot.
     filesystem: xfs
     mountPoint: /srv/data
 backup:
   enabled: true
   recipients:
-    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a # yours instead: cctl backup key
-  path: /srv/data/backups # off the disks that the backup is for
+    # Replace this with your own key from `cctl backup key`.
+    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a
+  path: /srv/data/backups # This path keeps the backups off the disks that they protect.

@@ -1,5 +1,6 @@
-# The second controller of 04-first-controller: the same cluster, with a token to join it.
-# What is cluster-wide (cluster, network, ha, add-ons) must be the same on all controllers: copy it, don't retype it.
+# This document joins a second controller to the cluster of 04-first-controller with a token.
+# The cluster-wide settings (cluster, network, ha, add-ons) must be identical on all controllers, so copy them instead
+# of retyping them.
 role: controller+worker
 cluster:
   name: harbour
@@ -16,7 +17,7 @@ ha:
     file: /etc/corium/secrets/vrrp
 join:
   tokenFrom:
-    # What `cctl join-token harbour-1 --role controller` prints; one for workers is refused. Given with the claim, or
-    # later: cctl apply harbour-2 --secret join-token=FILE
+    # This file holds the output of `cctl join-token harbour-1 --role controller`. A worker token is refused. You supply
+    # it with the claim, or later with `cctl apply harbour-2 --secret join-token=FILE`.
     file: /etc/corium/secrets/join-token
-    waitFor: 30m # the first controller may still be coming up
+    waitFor: 30m # The first controller may still be starting.

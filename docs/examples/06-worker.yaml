@@ -1,34 +1,35 @@
-# A worker for one purpose that fetches its token: the controllers may come up later.
+# This document sets up a dedicated worker that downloads its join token, so the controllers can start later.
 role: worker
 cluster:
   name: harbour
-  endpoint: 192.0.2.100 # a token that leads elsewhere is then a warning
+  endpoint: 192.0.2.100 # The node warns if the token points to a different endpoint.
 node:
   name: press-3
   labels:
-    pool: press # pods with nodeSelector {pool: press} come here …
-    example.com/line: "3" # quoted: 3 would be a number, and labels are text
+    pool: press # Pods with nodeSelector {pool: press} are scheduled here.
+    example.com/line: "3" # Labels are strings, and 3 without quotes would be a number.
   taints:
-    - { key: dedicated, value: press, effect: NoSchedule } # … and all others stay away
+    - { key: dedicated, value: press, effect: NoSchedule } # This taint keeps all other pods away.
   sysctls:
-    vm.max_map_count: 262144 # may be changed in service, with --confirm-within
-  modules: [nbd] # loaded at once, and at each boot
-  kubelet: # a change restarts k0s; the pods go on
+    vm.max_map_count: 262144 # You can change this on a running node with --confirm-within.
+  modules: [nbd] # The node loads these modules immediately and at every boot.
+  kubelet: # A change restarts k0s, but the pods keep running.
     maxPods: 60
     reserved: { cpu: 500m, memory: 1Gi }
     eviction: { memory: 500Mi, disk: 5% }
 logs:
   maxSize: 1Gi
-  upload: https://logs.example.net:19532 # systemd-journal-remote, or whatever speaks its protocol
+  upload: https://logs.example.net:19532 # The collector must speak the protocol of systemd-journal-remote.
 access:
-  ssh: # as root; without a key no daemon runs
+  ssh: # These keys log in as root. Without a key, the SSH daemon does not run.
     - ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAVbNilBQ9DMtUmPx0C+MQnOHeVy7wBcFsSZBRjRI0WX ann@example.net
 join:
   tokenFrom:
-    url: https://seed.example.net/tokens/press-3 # https only; asked again until it answers
-    authFile: /etc/corium/secrets/seed.token # sent as bearer token, so that the address alone opens nothing
+    url: https://seed.example.net/tokens/press-3 # The URL must use HTTPS. The node retries until it responds.
+    authFile: /etc/corium/secrets/seed.token # The node sends this as a bearer token, so the URL alone grants no access.
     waitFor: 30m
 api:
-  allowFrom: [192.0.2.0/24] # everybody else is refused, whatever certificate they have
+  allowFrom: [192.0.2.0/24] # The API refuses all other addresses, whatever certificate they present.
   operatorCAFrom:
-    file: /etc/corium/secrets/operator-ca.pem # from secrets/ on its stick: nobody types a code
+    # This file comes from secrets/ on the USB drive, so you do not need a claim code.
+    file: /etc/corium/secrets/operator-ca.pem

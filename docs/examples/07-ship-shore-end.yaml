@@ -1,18 +1,20 @@
-# A ship and its office, one cluster over WireGuard: the end ashore, which has a fixed address.
-# 08-ship-sea-end is the other one. Their keys are made on the nodes and stay there; status shows the public ones.
+# This document sets up the office end, with a fixed address, of a cluster that reaches a ship over WireGuard.
+# 08-ship-sea-end describes the other end. Each node generates its own private key, which never leaves it. The node's
+# status shows the public key.
 role: controller
 cluster:
   name: fleet
-  endpoint: 10.9.0.1 # an address in the tunnel: the API server is reached through it only
+  endpoint: 10.9.0.1 # This address is inside the tunnel, so the API server is reached only through the tunnel.
 node:
   name: office
 wireguard:
   - name: wg0
-    address: 10.9.0.1/24 # outside of the pod and service ranges, and of every network that a harbour's router hands out
-    listenPort: 51820 # open in the office's firewall, UDP
-    nodeAddress: true # Kubernetes talks to this address, not to that of the office's network
+    # This range must not overlap the pod and service ranges or any network that a harbor's router assigns.
+    address: 10.9.0.1/24
+    listenPort: 51820 # The office firewall must allow this UDP port.
+    nodeAddress: true # Kubernetes uses this address instead of the one on the office network.
     generateKey: true
     peers:
-      - publicKey: aVJ0qmtkFBo4tQPAZLTkWcFqFBVc1LHdvAWqxGnYWT0= # the ship's
-        allowedIPs: [10.9.0.2/32] # /32: the ship's own address and nothing else
-        # No endpoint: the ship's address changes from port to port, so the ship calls.
+      - publicKey: aVJ0qmtkFBo4tQPAZLTkWcFqFBVc1LHdvAWqxGnYWT0= # This is the ship's public key.
+        allowedIPs: [10.9.0.2/32] # The /32 prefix allows only the ship's own address.
+        # This peer has no endpoint: the ship's address changes in every harbor, so the ship opens the connection.

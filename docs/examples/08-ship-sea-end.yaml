@@ -1,4 +1,4 @@
-# The ship of 07-ship-shore-end: behind the router of whatever port it lies in, so it is the one that calls.
+# This document sets up the ship of 07-ship-shore-end, which opens the connection from behind each harbor's router.
 role: worker
 cluster:
   name: fleet
@@ -6,18 +6,18 @@ cluster:
 node:
   name: vessel-1
   taints:
-    - { key: example.com/at-sea, effect: NoSchedule } # only what can live with hours without a link
+    - { key: example.com/at-sea, effect: NoSchedule } # Only pods that can tolerate hours offline should run here.
 wireguard:
   - name: wg0
     address: 10.9.0.2/24
-    mtu: 1380 # satellite links carry less than 1500; too large a packet is lost without a word
+    mtu: 1380 # Satellite links have an MTU below 1500 and silently drop packets that are too large.
     nodeAddress: true
     generateKey: true
     peers:
-      - publicKey: oaz/T6GntS+g8BFaovEUO64kxo89I2d5WO77wRV9RH4= # the office's
-        endpoint: office.example.net:51820 # looked up again when it moves
+      - publicKey: oaz/T6GntS+g8BFaovEUO64kxo89I2d5WO77wRV9RH4= # This is the office's public key.
+        endpoint: office.example.net:51820 # The node resolves this name again when its address changes.
         allowedIPs: [10.9.0.1/32]
-        persistentKeepalive: 25 # keeps the router's mapping open, or the office could not answer after a silence
+        persistentKeepalive: 25 # Keepalives hold the router's NAT mapping open, so the office can reach an idle ship.
 join:
   tokenFrom:
-    file: /etc/corium/secrets/join-token # given with the claim (--secret), or carried aboard in secrets/ on a stick
+    file: /etc/corium/secrets/join-token # You supply this file with the claim (--secret) or in secrets/ on a USB drive.

@@ -1,17 +1,17 @@
-# A pod network of one's own, installed once from a manifest and then left to GitOps.
+# This document installs a custom CNI once from a manifest and then hands it over to GitOps.
 role: controller
 network:
-  podCIDR: 172.20.0.0/16 # 10.x is taken at this site; cluster ranges can't be changed later
+  podCIDR: 172.20.0.0/16 # This site already uses 10.x. You cannot change the cluster ranges later.
   serviceCIDR: 172.21.0.0/16
-  cni: custom # k0s installs none
+  cni: custom # k0s installs no CNI.
   handover:
-    mode: automatic # when the Application below is healthy, the stack is let go of, and Argo CD owns the CNI
+    mode: automatic # Once the Application below is healthy, Corium releases the stack and Argo CD owns the CNI.
     stack: site-cni
     application: { name: cni, namespace: argocd }
 manifests:
-  - name: site-cni # not "calico" or "kuberouter": k0s has stacks of these names and would remove ours
+  - name: site-cni # Do not use "calico" or "kuberouter": k0s has stacks with those names and would remove this one.
     files:
-      - name: namespace.yaml # .yaml: k0s reads no .yml, and says nothing about it
+      - name: namespace.yaml # The name must end in .yaml, because k0s silently ignores .yml files.
         content: |
           apiVersion: v1
           kind: Namespace

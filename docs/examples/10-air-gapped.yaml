@@ -1,4 +1,4 @@
-# A site without a way out: images and charts come from a registry on its own network.
+# This document sets up an air-gapped site that pulls images and charts from a registry on its own network.
 role: single
 cluster:
   name: vault-site
@@ -6,10 +6,10 @@ node:
   name: vault-1
 addons:
   - name: whoami
-    chart: oci://registry.vault.example.net/charts/whoami # oci:// needs no repository
-    version: 1.10.0 # the whole one, as the chart has it: with 1.10 each start of k0s would be an upgrade
+    chart: oci://registry.vault.example.net/charts/whoami # An oci:// chart needs no repository.
+    version: 1.10.0 # Give the chart's full version. With 1.10, every start of k0s would upgrade the release.
 manifests:
-  - name: registry-access # what would be a chart elsewhere can stand here, and needs no download
+  - name: registry-access # A manifest can replace a chart and needs no download.
     files:
       - name: namespace.yaml
         content: |
@@ -18,10 +18,10 @@ manifests:
           metadata:
             name: whoami
 k0s:
-  patch: # merged last into k0s.yaml; a key that k0s does not know is a warning
+  patch: # The patch is merged into k0s.yaml last. A key that k0s does not know causes a warning.
     spec:
       images:
-        repository: registry.vault.example.net/k0s # takes the place of the host of every image of k0s
-        # `k0s airgap list-images --all` names them. With ha it is one more, and without it no worker reaches the
-        # cluster: quay.io/k0sproject/envoy-distroless:v1.39.0
+        repository: registry.vault.example.net/k0s # This value replaces the registry host of every k0s image.
+        # `k0s airgap list-images --all` lists the images. With ha, you need one more, without which no worker can reach
+        # the cluster: quay.io/k0sproject/envoy-distroless:v1.39.0
         default_pull_policy: IfNotPresent

@@ -1,18 +1,19 @@
-# A machine full of disks, each named by what it is: by wwn, by model, by size.
-# Names like /dev/sdb are given in the order of discovery, and change when a disk is added.
+# This document selects several data disks by their properties, such as WWN, model and size.
+# The kernel assigns names like /dev/sdb in the order of discovery, so they can change when you add a disk.
 role: single
 disks:
   - name: scratch
-    device: { wwn: "0x5000c500a0b1c2d3" } # quoted: unquoted it would be a number
+    device: { wwn: "0x5000c500a0b1c2d3" } # Without quotes, this value would be a number.
     filesystem: xfs
     mountPoint: /srv/scratch
   - name: archive
-    device: { model: "EXAMPLE HDD 18*", type: hdd } # a glob; two such disks, and the node refuses and lists both
-    mountPoint: /srv/archive # ext4 unless said otherwise
+    # The model is a glob. If two disks match, the node refuses the entry and lists both.
+    device: { model: "EXAMPLE HDD 18*", type: hdd }
+    mountPoint: /srv/archive # The default filesystem is ext4.
   - name: cache
-    device: { bus: nvme, minSize: 900GB, maxSize: 1.1TB } # a unit is required; makers' sizes differ a little
+    device: { bus: nvme, minSize: 900GB, maxSize: 1.1TB } # Sizes need a unit. Exact sizes vary by vendor.
     mountPoint: /srv/cache
-    wipe: true # this one held something else: may be overwritten, at first boot only and this disk only
+    wipe: true # This disk has old data. The setting allows overwriting only this disk, and only at first boot.
   - name: raw
     device: { serial: EXAMPLE0009 }
-    filesystem: none # left to a storage system of the cluster; nothing to mount
+    filesystem: none # The disk is left to a storage system in the cluster, so nothing is mounted.

@@ -1,16 +1,17 @@
-# Kubernetes' data on a mirror with a spare: one disk may die at night.
+# This document puts the Kubernetes data on a mirror with a spare, so the node survives a disk failure unattended.
 role: single
 raid:
   - name: k0s
     level: 1
-    devices: # their order means nothing; all must be as large, or the rest of the larger one is lost
+    devices: # The order does not matter. Use disks of equal size, because the extra space of a larger one is unused.
       - /dev/disk/by-id/ata-EXAMPLE_0001
       - /dev/disk/by-id/ata-EXAMPLE_0002
     spares:
-      - /dev/disk/by-id/ata-EXAMPLE_0003 # takes over by itself; events and status say so
-    mountPoint: /var/lib/k0s # k0s waits for it, and does not start on an empty folder instead
+      - /dev/disk/by-id/ata-EXAMPLE_0003 # The spare takes over automatically, and events and status report it.
+    mountPoint: /var/lib/k0s # k0s waits for this mount instead of starting on an empty directory.
 backup:
-  enabled: true # a mirror is no backup: it deletes on both disks
+  enabled: true # A mirror is not a backup, because a deletion affects both disks.
   recipients:
-    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a # yours instead: cctl backup key
+    # Replace this with your own key from `cctl backup key`.
+    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a
   keep: 14

@@ -1,14 +1,17 @@
-# Data that must not leave with a stolen disk: encrypted, opened by the TPM at boot.
-# It protects a disk that leaves, not a machine that leaves: whoever takes the whole box boots it.
+# This document encrypts a data volume, which the TPM unlocks at boot.
+# The encryption protects a stolen disk but not a stolen machine, because anyone who takes the whole machine can boot
+# it.
 role: single
 raid:
   - name: data
     level: 1
     devices: [{ serial: EXAMPLE0001 }, { serial: EXAMPLE0002 }]
-    filesystem: none # the encrypted volume lies on the array; two filesystems on one device would be refused
+    filesystem: none # The encrypted volume uses the array, and a second filesystem on it would be refused.
 luks:
   - name: vault
     device: /dev/md/data
-    unlock: tpm2 # needs Secure Boot; once it runs: cctl luks recovery NODE vault, or new firmware locks it for good
+    # TPM unlocking needs Secure Boot. Once the node is up, run `cctl luks recovery NODE vault`. Without a recovery key,
+    # a firmware update can lock the volume permanently.
+    unlock: tpm2
     filesystem: xfs
     mountPoint: /srv/vault

@@ -1,11 +1,11 @@
-# A rack that is set up by a script: each node knows from the start whose operators it obeys.
-# The certificate is operator-ca.pem of `cctl pki init`: public. The CA's key in its place is refused, and must then be
-# taken for stolen: documents travel.
+# This document includes the operator CA, so that a script can set up a rack of nodes that are already claimed.
+# The certificate is the public operator-ca.pem from `cctl pki init`. If you paste the CA's private key instead, the
+# document is refused. Treat the key as compromised in that case, because documents get copied around.
 role: single
 node:
   name: rack-1
 api:
-  # A CA given here claims the node for good: no code, no waiting. Only a reset makes it anybody else's.
+  # A CA given here claims the node permanently, without a code or a wait. Only a reset lets someone else claim it.
   operatorCA: |
     -----BEGIN CERTIFICATE-----
     MIIBVTCB/KADAgECAggBAgMEBQYHCDAKBggqhkjOPQQDAjAcMRowGAYDVQQDExFl

@@ -1,12 +1,13 @@
-# A kiosk that nobody administers: no daemon, no port, no way in over the network.
-# It can't be asked, changed or upgraded from afar; what it is stands here, and another document means a reset.
-role: single # required: with the API off nobody could tell it later
+# This document sets up an unmanaged kiosk with no API daemon, no API port and no remote administration.
+# You cannot query, change or upgrade the node remotely. To use a different document, you must reset the node.
+role: single # The role is required, because you cannot supply it later with the API disabled.
 node:
   name: kiosk-12
 api:
-  enabled: false # goes with no other field of the block
+  enabled: false # You cannot combine this value with any other field of the block.
 backup:
   enabled: true
   recipients:
-    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a # yours instead: cctl backup key
-  schedule: "*-*-* 03:30:00" # quoted: text that starts with * is an alias to YAML
+    # Replace this with your own key from `cctl backup key`.
+    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a
+  schedule: "*-*-* 03:30:00" # Without quotes, YAML would read a value that starts with * as an alias.

@@ -1,25 +1,28 @@
-# A branch office that looks after itself at night: backups daily, upgrades on Sunday.
+# This document schedules nightly backups and automatic Sunday upgrades for a branch office.
 role: single
 upgrades:
-  automatic: apply # download: fetched and checked, but started by a person
-  schedule: Sun 04:00 # OnCalendar, as systemd has it; cron's "0 4 * * 0" is refused with this as the cure
+  automatic: apply # With the value download, the node fetches and verifies an upgrade but leaves it to you to start.
+  # Schedules use systemd's OnCalendar syntax. The cron form "0 4 * * 0" is refused with this value as a hint.
+  schedule: Sun 04:00
   source:
-    url: https://releases.example.net/corium # the bundles, and the index.json that `./dev publish` signs
+    # This URL serves the bundles and the index.json that `./dev publish` signs.
+    url: https://releases.example.net/corium
 backup:
   enabled: true
   recipients:
-    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a # yours instead: cctl backup key
-  schedule: "*-*-* 01:30:00" # before the upgrade, not at the same time
+    # Replace this with your own key from `cctl backup key`.
+    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a
+  schedule: "*-*-* 01:30:00" # The backup runs before the upgrade, not at the same time.
   path: /var/corium/backups
-  s3: # a copy that outlives the machine
+  s3: # This copy survives the loss of the machine.
     endpoint: https://s3.example.net
     bucket: branch-backups
     accessKeyId: branch-office
     secretAccessKeyFrom: { file: /etc/corium/secrets/s3 }
-  receiver: # and one at the next branch, whose backupStore names this node
+  receiver: # Another copy goes to the next branch, whose backupStore lists this node.
     address: harbour.example.net
-    fingerprint: SHA256:mVq0c3J1Zk8yTn5uR7dXw4LhB9sEaP6oGtYiKf2zQjU # cctl pki show lists it
+    fingerprint: SHA256:mVq0c3J1Zk8yTn5uR7dXw4LhB9sEaP6oGtYiKf2zQjU # `cctl pki show` lists it.
   keep: 14
-backupStore: # the same favour in return; this node can open none of them
+backupStore: # This node stores the other branch's backups in return, and cannot decrypt them.
   senders:
     - { name: harbour, fingerprint: "SHA256:mVq0c3J1Zk8yTn5uR7dXw4LhB9sEaP6oGtYiKf2zQjU" }

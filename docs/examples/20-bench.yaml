@@ -1,10 +1,10 @@
-# A bench where machines are set up all day: whoever comes first owns the node, without a code.
-# Never on a network with strangers: the first to call commands the machine for good.
+# This document is for a test bench, where the first client to connect claims the node without a code.
+# Never use it on an untrusted network, because that client gets permanent control of the machine.
 role: single
 api:
-  enabled: true # spelled out: the default would do for anything harmless
+  enabled: true # The insecure mode requires you to enable the API explicitly.
   insecure: true
 k0s:
   patch:
     spec:
-      telemetry: { enabled: false } # what it is anyway: a patch that only repeats a default changes nothing
+      telemetry: { enabled: false } # This value is already the default, so the patch changes nothing.

@@ -1,5 +1,5 @@
-# A whole site: the first of three controllers, linked to the others over an overlay, with mirrored and encrypted disks.
-# Everything at once, to show how the blocks go together; a real site needs a few of them.
+# This document sets up the first of three controllers that are linked by an overlay, with mirrored and encrypted disks.
+# It uses many blocks at once to show how they fit together. A real site needs only a few of them.
 role: controller+worker
 cluster:
   name: harbour
@@ -11,17 +11,17 @@ network:
 node:
   name: harbour-1
   labels:
-    topology.kubernetes.io/zone: quay-north # one of the few kubernetes.io labels that a node may give itself
-install: # each disk has one purpose in the whole document
+    topology.kubernetes.io/zone: quay-north # This is one of the few kubernetes.io labels that a node may set on itself.
+install: # A disk can have only one purpose in the whole document.
   disk: { type: nvme, serial: EXAMPLE0001 }
   mirror: { type: nvme, serial: EXAMPLE0002 }
 raid:
   - name: k0s
     level: 1
     devices: [/dev/disk/by-id/ata-EXAMPLE_0003, /dev/disk/by-id/ata-EXAMPLE_0004]
-    mountPoint: /var/lib/k0s # etcd wants disks that answer fast
+    mountPoint: /var/lib/k0s # etcd needs low-latency disks.
   - name: data
-    level: 10 # 5 and 6 can lose what is being written at a power cut
+    level: 10 # RAID 5 and 6 can lose data that is being written during a power loss.
     devices:
       - /dev/disk/by-id/ata-EXAMPLE_0005
       - /dev/disk/by-id/ata-EXAMPLE_0006
@@ -38,44 +38,45 @@ wireguard:
   - name: wg0
     address: 10.9.0.1/24
     listenPort: 51820
-    nodeAddress: true # the controllers talk through the tunnel; only the shared address is outside of it
+    nodeAddress: true # The controllers communicate through the tunnel. Only the virtual IP is outside it.
     privateKeyFrom:
-      file: /etc/corium/secrets/wg0.key # a key that exists already, so that the peers need not be told a new one
+      file: /etc/corium/secrets/wg0.key # Reusing an existing key means that the peers need no new public key.
     peers:
       - publicKey: oaz/T6GntS+g8BFaovEUO64kxo89I2d5WO77wRV9RH4=
         endpoint: harbour-2.example.net:51820
         allowedIPs: [10.9.0.2/32]
         persistentKeepalive: 25
       - publicKey: aVJ0qmtkFBo4tQPAZLTkWcFqFBVc1LHdvAWqxGnYWT0=
-        endpoint: "[2001:db8::3]:51820" # an IPv6 address stands in brackets, and brackets in quotes
-        allowedIPs: [10.9.0.3/32] # the same range on two peers would be refused: one of them would get nothing
+        endpoint: "[2001:db8::3]:51820" # An IPv6 address needs brackets, and the brackets need quotes.
+        allowedIPs: [10.9.0.3/32] # The same range on two peers is refused, because one of them would get no traffic.
         persistentKeepalive: 25
 ha:
   enabled: true
-  virtualIP: 192.0.2.100/24 # in none of the ranges above
-  interface: eno1 # the network of the clients, not the overlay
+  virtualIP: 192.0.2.100/24 # The virtual IP must be outside all of the ranges above.
+  interface: eno1 # This interface is on the clients' network, not on the overlay.
   virtualRouterID: 120
-  unicastPeers: [192.0.2.12, 192.0.2.13] # this site's switches drop multicast
+  unicastPeers: [192.0.2.12, 192.0.2.13] # This site's switches drop multicast.
   authPassFrom:
     file: /etc/corium/secrets/vrrp
-addons: # the same on all three controllers
+addons: # The add-ons must be identical on all three controllers.
   - name: metallb
     chart: metallb/metallb
     version: 0.14.9
     namespace: metallb-system
     repository: { name: metallb, url: https://charts.example.com/metallb }
   - name: metallb-extra
-    chart: metallb/frr # declared above, once
+    chart: metallb/frr # The repository is already declared above.
     version: 0.14.9
     namespace: metallb-system
 backup:
   enabled: true
   recipients:
-    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a # yours instead: cctl backup key
+    # Replace this with your own key from `cctl backup key`.
+    - age1qkh42vlm0hd64flr2zx0qn4eryykaa9dumztg7cmyqlh6jw6n5cqykd49a
   schedule: "*-*-* 01:30:00"
   path: /srv/vault/backups
 upgrades:
-  automatic: download # a controller is upgraded by a person, one after the other
+  automatic: download # An operator upgrades the controllers one at a time.
   schedule: Sat 04:00
   source: { url: https://releases.example.net/corium }
 api:
@@ -86,4 +87,4 @@ k0s:
     spec:
       controllerManager:
         extraArgs:
-          node-monitor-grace-period: 60s # links over the quay are slow at times
+          node-monitor-grace-period: 60s # The links across this site are sometimes slow.

@@ -1,4 +1,5 @@
-# A server room without DHCP: two cards as one, VLANs for the node and for storage, its own name and time servers.
+# This document sets up a network without DHCP: a bond, VLANs for the node and for storage, and local DNS and NTP
+# servers.
 role: single
 links:
   - name: bond0
@@ -13,7 +14,7 @@ links:
     vlan: { link: bond0, id: 8 }
     addresses: [198.51.100.11/24]
     routes: [{ to: 203.0.113.0/24, via: 198.51.100.1 }]
-  # For a laptop, when somebody stands at the rack.
+  # This interface lets you connect a laptop at the rack.
   - { match: "52:54:00:12:34:58", addresses: [192.168.77.1/24], optional: true }
 dns:
   servers: [192.0.2.53, 192.0.2.54]

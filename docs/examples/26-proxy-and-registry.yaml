@@ -1,4 +1,4 @@
-# A plant whose only way out is a proxy, and whose images come from its own registry, under its own CA.
+# This document sets up a plant that reaches the internet only through a proxy and has its own registry and CA.
 role: single
 trust:
   certificates:
@@ -17,13 +17,13 @@ trust:
 proxy:
   http: http://proxy.example.net:3128
   https: http://proxy.example.net:3128
-  exceptions: [example.net] # the cluster's ranges and the node's own networks are excepted anyway
+  exceptions: [example.net] # The cluster's ranges and the node's own networks always bypass the proxy.
   user: plant
   passwordFrom: { file: /etc/corium/secrets/proxy }
 registries:
   - host: registry.example.net
-    ca: *site # trusted above already; here alone it would count for this registry only
+    ca: *site # This CA is already trusted above. Listed only here, it would apply only to this registry.
     user: robot$plant
     passwordFrom: { file: /etc/corium/secrets/registry }
   - host: docker.io
-    mirrors: [https://registry.example.net/v2/hub] # with the user of the entry above
+    mirrors: [https://registry.example.net/v2/hub] # The mirror uses the credentials of the entry above.

@@ -1,12 +1,13 @@
 #!/bin/sh
-# The first process of a container node. It does what the kernel and the initramfs do on a machine, and then starts systemd.
-# /run/container holds this file, the initramfs's boot script, the list of kept files and the node's settings.
+# This script is the first process of a container node. It does what the kernel and the initramfs do on a machine, and
+# then starts systemd. /run/container holds this file, the boot script of the initramfs, the list of persistent files
+# and the node's settings.
 set -e
 PATH=/usr/sbin:/usr/bin
-# shellcheck disable=SC1091 # sets address, mac, gateway, dns and installation
+# shellcheck disable=SC1091 # This file sets address, mac, gateway, dns and installation.
 . /run/container/settings
 
-# replace_file PATH TEXT: shows the node another value without changing the host's.
+# replace_file PATH TEXT shows the node a different value without changing the value on the host.
 replace_file() {
   [ -e "$1" ] || return 0
   file=$(mktemp /run/replaced.XXXXXX)
@@ -32,11 +33,11 @@ satisfy_kubelet() {
   ln -sf null /dev/kmsg
 }
 
-# On a cgroup v1 host systemd-nspawn mounts the controllers read-only, and systemd has to be told to accept them.
+# On a cgroup v1 host, systemd-nspawn mounts the controllers read-only, and systemd needs flags to accept them.
 use_cgroup_v1() {
   mount -o remount,rw /sys/fs/cgroup
   for hierarchy in /sys/fs/cgroup/*/; do mount -o remount,bind,rw "$hierarchy"; done
-  # Corium and the simulator refuse a kernel without this file of cgroup v2.
+  # Corium and the simulator refuse to run on a kernel that lacks this cgroup v2 file.
   (cd /sys/fs/cgroup && echo *) >/sys/fs/cgroup/cgroup.controllers
   mount -o remount,ro /sys/fs/cgroup
   replace_file /proc/cgroups "$(awk '$2 != 0' /proc/cgroups)"
@@ -51,7 +52,7 @@ configure_network() {
 }
 
 # The boot script expects to run without `set -e`, with busybox's tools, and with disks of its own to flush.
-# shellcheck disable=SC1091,SC2034,SC2317 # the boot script reads these variables and calls these functions
+# shellcheck disable=SC1091,SC2034,SC2317 # The boot script reads these variables and calls these functions.
 run_boot_script() (
   set +e
   . /run/container/boot-script
@@ -76,7 +77,7 @@ satisfy_kubelet
 configure_network
 run_boot_script
 
-# The node shares the host's clock, and has neither disks to look after nor a watchdog.
+# The node shares the host's clock and has no disks to monitor and no watchdog.
 mkdir -p /run/systemd/timesync /run/systemd/system
 touch /run/systemd/timesync/synchronized
 for unit in corium-disk-care.timer corium-softdog.service; do ln -s /dev/null "/run/systemd/system/$unit"; done
@@ -87,5 +88,5 @@ if [ -e /run/images.tar ]; then
 fi
 
 mount --make-rshared /
-# shellcheck disable=SC2086 # a list of arguments
+# shellcheck disable=SC2086 # The list of arguments is split into words on purpose.
 exec /usr/lib/systemd/systemd $systemd_arguments

@@ -1,6 +1,7 @@
 #!/bin/sh
-# run-node.sh NODE_DIRECTORY [NSPAWN_OPTION…]: runs one container node until it powers off, and starts it again when it reboots.
-# Runs in the network namespace of the bridge. Killing the process in NODE_DIRECTORY/boot.pid cuts the node's power.
+# run-node.sh NODE_DIRECTORY [NSPAWN_OPTION…] runs one container node until it powers off, and restarts it when it
+# reboots. The script runs in the network namespace of the bridge. Killing the process in NODE_DIRECTORY/boot.pid
+# simulates a power loss.
 set -eu
 node=$1
 shift
@@ -12,7 +13,7 @@ if is_cgroup_v2 && [ -d /run/systemd/system ] && [ -z "${CORIUM_IN_SCOPE:-}" ]; 
   CORIUM_IN_SCOPE=1 exec systemd-run --quiet --scope --collect --property Delegate=yes "$0" "$node" "$@"
 fi
 
-# Prints the directories below which the node gets a cgroup, one for each hierarchy.
+# parent_cgroups prints the directories under which the node gets a cgroup, one for each hierarchy.
 parent_cgroups() {
   if [ -n "${CORIUM_IN_SCOPE:-}" ]; then
     echo "/sys/fs/cgroup$(sed -n 's/^0:://p' /proc/self/cgroup)"
@@ -28,7 +29,7 @@ parent_cgroups() {
 }
 parents=$(parent_cgroups)
 
-# Removes this node's cgroups, and those left by a launcher that was killed.
+# remove_cgroups removes this node's cgroups and those left behind by a launcher that was killed.
 remove_cgroups() {
   for parent in $parents; do
     for cgroup in "$parent"/corium-node-*; do
@@ -48,7 +49,7 @@ create_cgroups() {
     cgroups="$cgroups $cgroup"
     # With the default weight, a whole node would get no more CPU time than one busy process of the host.
     [ ! -e "$cgroup/cpu.shares" ] || echo 4096 >"$cgroup/cpu.shares"
-    # A new cgroup v1 cpuset has no CPUs, and so takes no process.
+    # A new cgroup v1 cpuset has no CPUs, so it accepts no processes.
     if [ -e "$cgroup/cpuset.memory_migrate" ]; then
       cat "$parent/cpuset.cpus" >"$cgroup/cpuset.cpus"
       cat "$parent/cpuset.mems" >"$cgroup/cpuset.mems"
@@ -66,7 +67,7 @@ if is_cgroup_v2; then
   sed 's/[^ ][^ ]*/+&/g' "$parents/cgroup.controllers" >"$parents/cgroup.subtree_control"
 fi
 
-# Open sockets keep a network namespace alive after its processes have ended, and the kernel goes on answering ARP in it.
+# Open sockets keep a network namespace alive after its processes exit, and the kernel keeps answering ARP in it.
 unplug() { ip link delete "vb-$(cat "$node/machine")" 2>/dev/null || true; }
 
 # systemd-nspawn exits with this status when the container reboots.
@@ -76,10 +77,10 @@ while [ "$status" = "$reboot_status" ]; do
   remove_cgroups
   create_cgroups
   unplug
-  # The time namespace starts the node's uptime at zero. The PID namespace ends everything together with this one process.
-  # The private /run keeps systemd-nspawn's own state off the host.
+  # The time namespace starts the node's uptime at zero. The PID namespace makes every process of the node exit with
+  # this one process. The private /run keeps the state of systemd-nspawn off the host.
   uptime=$(cut -d. -f1 /proc/uptime)
-  # shellcheck disable=SC2016 # expanded by the inner shell
+  # shellcheck disable=SC2016 # The inner shell expands these variables.
   CGROUPS=$cgroups setpriv --pdeathsig KILL \
     unshare --mount --pid --mount-proc --kill-child --time --boottime "-$uptime" \
     sh -ec 'for cgroup in $CGROUPS; do echo 0 >"$cgroup/cgroup.procs"; done

@@ -1,5 +1,6 @@
 #!/bin/sh
-# Stands as k0s before a real API server and its etcd: the same questions, answered by kubectl and etcdctl.
+# This script replaces k0s in front of a real API server and its etcd. It accepts the same commands as k0s and runs them
+# with kubectl and etcdctl.
 set -eu
 command=$1
 shift
@@ -12,7 +13,7 @@ case $command in
     ;;
 esac
 
-# id, status, name, peer's URL, …
+# Each line of output starts with the member's ID, status, name and peer URL.
 members() { etcdctl member list --write-out simple; }
 
 case "$1 ${2:-} ${3:-}" in

@@ -1,6 +1,7 @@
 #!/bin/sh
-# A CNI plugin for tests of `network.cni: custom`. It connects each pod to its own node only. The addresses are outside the pod
-# CIDR, so kube-proxy masquerades what pods send to Services. Installed as `loopback`, it only brings up the pod's lo.
+# This CNI plugin serves the tests of `network.cni: custom`. It connects each pod only to its own node. The addresses
+# are outside the pod CIDR, so kube-proxy masquerades traffic from pods to Services. When the plugin is installed as
+# `loopback`, it only brings up the pod's lo interface.
 set -e
 cat >/dev/null
 case $CNI_COMMAND in
