@@ -5,7 +5,7 @@ import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import { renderNode } from "../provision/parts/render.ts";
 import type { Baseline } from "../state/model.ts";
 import type { NodeStateStore } from "../state/open.ts";
-import { createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/gate-service.ts";
+import { createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/apply-test-node.ts";
 import { RENDER_VERSION } from "./render-version.ts";
 import { handleApplyRequest } from "./service/serve.ts";
 import type { ApplyDependencies } from "./service/model.ts";

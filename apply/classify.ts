@@ -4,7 +4,7 @@
  */
 import type { FieldChange, FieldClass, Removal } from "../api/wire.ts";
 import type { Document } from "../config/document.ts";
-import { normalizeReplacedDisks } from "../config/replaced.ts";
+import { normalizeReplacedDisks } from "../config/replaced-disks.ts";
 import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import type { ReplacedDisk } from "../lib/core/disk.ts";
 import type { ChartPresence } from "../k0s/charts/parse.ts";

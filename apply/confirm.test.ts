@@ -7,7 +7,7 @@ import { realRandom } from "../lib/host/random.ts";
 import { createOperatorCa } from "../lib/pki/issue.ts";
 import { fingerprintOfPem } from "../lib/pki/fingerprint.ts";
 import { fakeK0s } from "../test/support/fake-k0s.ts";
-import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/gate-service.ts";
+import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/apply-test-node.ts";
 import { recoverInterruptedApplies } from "./recover.ts";
 import { handleApplyRequest } from "./service/serve.ts";
 import type { ApplyDependencies, ApplyOutcome, ApplyRequest } from "./service/model.ts";

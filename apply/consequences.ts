@@ -2,7 +2,7 @@
  * Describes an apply plan in sentences: the effects that an operator would notice, and what a rollback would revert.
  */
 import type { Addon, Document } from "../config/document.ts";
-import { getAutoUpgradeAction } from "../config/upgrade-duty.ts";
+import { getAutoUpgradeAction } from "../config/auto-upgrade-action.ts";
 import { usableAgeRecipients } from "../config/age-key.ts";
 import type { DocumentDiff } from "./classify.ts";
 import { isSameJson } from "./canonical.ts";

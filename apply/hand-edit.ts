@@ -6,7 +6,7 @@ import { parse, parseAllDocuments } from "yaml";
 import { K0S_CONFIG, K0S_MANIFESTS } from "../k0s/paths.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
 import { fingerprintSecret } from "./fingerprint.ts";
-import { formatMaskedDiff } from "./show.ts";
+import { formatMaskedDiff } from "./diff.ts";
 
 export interface HandEditDiffInput {
   /** The file as rendered, with each secret shown as `<secret:FIELD>`. */

@@ -3,7 +3,7 @@ import { afterEach, expect, test } from "bun:test";
 import { RELEASE_METADATA_FILE } from "../lib/bundle/model.ts";
 import { beginOperation } from "../state/runner.ts";
 import { createConfigStatusReader } from "../supervisor/status/config-status.ts";
-import { createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/gate-service.ts";
+import { createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/apply-test-node.ts";
 import { sampleReleaseIndex, sampleListedRelease } from "../test/support/releases.ts";
 import { recordChangedK0sVersion } from "./rerender/follow-k0s.ts";
 import { handleApplyRequest } from "./service/serve.ts";

@@ -3,7 +3,7 @@ import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
 import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import { RESOLVED_CONFIG_FILE, TIMESYNCD_CONFIG_FILE, timeSyncDropInPath } from "../provision/network/render.ts";
 import { FAKE_INTERFACE_MACS, fakeNetwork } from "../test/support/fake-network.ts";
-import { createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/gate-service.ts";
+import { createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/apply-test-node.ts";
 import { recoverInterruptedApplies } from "./recover.ts";
 import type { ApplyOutcome } from "./service/model.ts";
 import { handleApplyRequest } from "./service/serve.ts";

@@ -4,7 +4,7 @@ import type { RecordedAddresses } from "../lib/core/addresses.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { readNetwork } from "../provision/network/read.ts";
 import { lintOverlayAllowedIps } from "../provision/first-boot/lint.ts";
-import { predictNetworkState } from "../provision/network/foresee.ts";
+import { predictNetworkState } from "../provision/network/predict.ts";
 import { lintNetworkInterfaces, lintNodeAddressesKept } from "../provision/network/lint.ts";
 import { isSameJson } from "./canonical.ts";
 import { type ApplyRefusal, applyRefusal } from "./service/model.ts";

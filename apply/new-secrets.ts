@@ -6,7 +6,7 @@
 import type { Document } from "../config/document.ts";
 import { secretNameFromPath, NODE_SECRETS_DIRECTORY } from "../config/secret-files.ts";
 import { checkResolvedSecret, type SecretField, listSecretFields } from "../config/secrets.ts";
-import { readControlPlane } from "../k0s/cluster/ask.ts";
+import { readControlPlane } from "../k0s/cluster/query.ts";
 import { buildClusterConfig } from "../k0s/cluster-config.ts";
 import { K0S_CONFIG } from "../k0s/paths.ts";
 import { type AppError, fail } from "../lib/core/app-error.ts";
@@ -14,7 +14,7 @@ import type { Finding } from "../lib/core/finding.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
-import { resolveSecrets } from "../provision/first-boot/gather.ts";
+import { resolveSecrets } from "../provision/first-boot/read-inputs.ts";
 import { passwordFileForField, isOutboundPasswordField } from "../provision/outbound/passwords.ts";
 import { readStoredPassword } from "../provision/outbound/read.ts";
 import type { Baseline } from "../state/model.ts";

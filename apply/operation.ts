@@ -7,7 +7,7 @@ import type { Document } from "../config/document.ts";
 import { type AppError, appError, formatError } from "../lib/core/app-error.ts";
 import type { Result } from "../lib/core/result.ts";
 import type { Secret } from "../lib/core/secret.ts";
-import { waitForEtcdMembers } from "../k0s/cluster/ask.ts";
+import { waitForEtcdMembers } from "../k0s/cluster/query.ts";
 import { beginOperation, type OperationHandle, takeOverOperation } from "../state/runner.ts";
 import {
   isAwaitingConfirmation,
@@ -20,7 +20,7 @@ import { applyDocument, type ApplyDocumentResult, type ApplyPorts, concludeApply
 import { ensureFingerprintKey } from "./fingerprint-key.ts";
 import { type ApplyHold, CANCELLED_BY_OPERATOR_CODE, type ApplyWaitOptions } from "./hold.ts";
 import { hashRenderInputs, computeSecretFingerprints } from "./input-hash.ts";
-import { recordAddressMove, updateEtcdPeerUrl, waitForNewNodeAddress } from "./move/arrive.ts";
+import { recordAddressMove, updateEtcdPeerUrl, waitForNewNodeAddress } from "./move/complete.ts";
 import { recoverInterruptedApplies } from "./recover.ts";
 import {
   type ApplyDependencies,

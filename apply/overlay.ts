@@ -6,7 +6,7 @@ import type { Finding } from "../lib/core/finding.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
-import { resolveSecrets } from "../provision/first-boot/gather.ts";
+import { resolveSecrets } from "../provision/first-boot/read-inputs.ts";
 import { readNetwork } from "../provision/network/read.ts";
 import { lintOverlayAllowedIps } from "../provision/first-boot/lint.ts";
 import { probeNetwork } from "../provision/first-boot/probe-network.ts";

@@ -5,7 +5,7 @@ import type { AppError } from "../lib/core/app-error.ts";
 import type { Host } from "../lib/core/ports.ts";
 import { ok, type Result } from "../lib/core/result.ts";
 import type { Secret } from "../lib/core/secret.ts";
-import { resolveSecrets } from "../provision/first-boot/gather.ts";
+import { resolveSecrets } from "../provision/first-boot/read-inputs.ts";
 import { changesPassword, listOutboundPasswordFields } from "../provision/outbound/passwords.ts";
 import { readStoredPassword } from "../provision/outbound/read.ts";
 

@@ -1,6 +1,6 @@
 /** Plans an apply on the node itself, using its recorded state and the cluster's view of any dropped charts. */
 import type { Host } from "../lib/core/ports.ts";
-import { readChartPresences } from "../k0s/objects/ask.ts";
+import { readChartPresences } from "../k0s/objects/query.ts";
 import type { Baseline } from "../state/model.ts";
 import type { NodeStateStore } from "../state/open.ts";
 import type { Paths } from "../lib/core/paths.ts";

@@ -19,7 +19,7 @@ import { diffDocuments, type DocumentDiff } from "./classify.ts";
 import { describeApplyEffects, describeLockoutRisks, describeRollback } from "./consequences.ts";
 import { addressMoveToFieldChange, describeAddressMove, type AddressMove } from "./move/plan.ts";
 import { isEquivalentK0sConfig } from "./overrides.ts";
-import { formatMaskedDiff } from "./show.ts";
+import { formatMaskedDiff } from "./diff.ts";
 import { listPartsForFiles } from "../provision/parts/table.ts";
 import { listSecretFields } from "../config/secrets.ts";
 import { overlayKeyFieldOf } from "../wireguard/render.ts";

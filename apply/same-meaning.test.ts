@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from "bun:test";
-import { createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/gate-service.ts";
+import { createApplyTestNode, cleanUpApplyTestNodes } from "../test/support/apply-test-node.ts";
 import { handleApplyRequest } from "./service/serve.ts";
 
 afterEach(cleanUpApplyTestNodes);

@@ -81,7 +81,7 @@ export function encodeBootEnv(env: BootEnv): Uint8Array {
 export function decodeBootEnv(bytes: Uint8Array): Result<BootEnv, AppError> {
   const invalid = (reason: string) =>
     fail("boot-environment", `the boot environment is unusable: ${reason}`, {
-      hint: "the node still boots its last good slot; a renewal from the medium repairs it (docs/renew.md)",
+      hint: "the node still boots its last good slot; a renewal from the medium repairs it (docs/guides/renew.md)",
     });
   if (bytes.length !== BOOT_ENV_BYTES) return invalid(`${bytes.length} bytes instead of ${BOOT_ENV_BYTES}`);
   const text = new TextDecoder("latin1").decode(bytes);

@@ -1,5 +1,5 @@
 /** Warns about cloud-init settings on the kernel command line or in the firmware, which Corium ignores. */
-import { redactUrl } from "../lib/core/shown-url.ts";
+import { redactUrl } from "../lib/core/redact-url.ts";
 import type { KernelArgument } from "./cmdline.ts";
 
 /** The SMBIOS serial number file. A hypervisor that cannot set kernel arguments passes `ds=nocloud;s=…` here. */

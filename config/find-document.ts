@@ -12,7 +12,7 @@ import { ok } from "../lib/core/result.ts";
 import { Secret } from "../lib/core/secret.ts";
 import { SMBIOS_SERIAL_PATH, listIgnoredCloudInitSettings } from "./cloud-init.ts";
 import { findKernelArgumentValue, parseCmdline, warningsForUnknownKernelArguments } from "./cmdline.ts";
-import { describeMissingDocument } from "./looked.ts";
+import { describeMissingDocument } from "./search-hints.ts";
 import {
   SECRETS_SUBDIRECTORY_NAME,
   isSecretName,
@@ -38,7 +38,7 @@ import {
   warnAboutSecretsOverHttp,
 } from "./source.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
-import { redactUrl } from "../lib/core/shown-url.ts";
+import { redactUrl } from "../lib/core/redact-url.ts";
 
 /** The result of reading a source. The value is `null` if the source does not exist. */
 type ReadResult = Result<Uint8Array | null, AppError & { readonly retryable?: boolean }>;

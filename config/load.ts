@@ -1,19 +1,19 @@
 import type { Finding } from "../lib/core/finding.ts";
-import { limitFindings } from "./cap.ts";
+import { limitFindings } from "./limit-findings.ts";
 import { applyDefaults } from "./defaults.ts";
 import type { Document } from "./document.ts";
 import { collectSecretValues, maskKnownSecrets } from "./known-secrets.ts";
-import { reinterpretFreeFormMaps } from "./free-maps.ts";
+import { reinterpretFreeFormMaps } from "./free-form-maps.ts";
 import { FINDING_CODES } from "./messages/codes.ts";
 import { decodeMessages } from "./messages/decode.ts";
-import { hasCommentBelow, addPasteArtifactHints } from "./pasted.ts";
+import { hasCommentBelow, addPasteArtifactHints } from "./paste-artifacts.ts";
 import { formatDocumentPath, getValueAtPath, type DocumentPath } from "./path.ts";
 import { VALIDATION_RULES } from "./rules/all.ts";
 import type { RuleContext } from "./rules/rule.ts";
 import { documentSchema, type DocumentDraft, type DocumentInput } from "./schema/root.ts";
-import { findKeysWithoutValue } from "./schema/valueless.ts";
+import { findKeysWithoutValue } from "./schema/empty-keys.ts";
 import { validateAgainstSchema } from "./shape.ts";
-import { maskSecretKeysInPath } from "./shown-key.ts";
+import { maskSecretKeysInPath } from "./displayed-keys.ts";
 import { decodeYamlDocument, type DecodedYaml, type ProblemAtPath, type TextPosition } from "./yaml.ts";
 
 export interface ParseDocumentOptions {

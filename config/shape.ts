@@ -6,7 +6,7 @@ import { decodeMessages } from "./messages/decode.ts";
 import { valueTypeHints, valueTypeNames } from "./messages/kinds.ts";
 import { findClosestWord } from "./names.ts";
 import { formatDocumentPath, getValueAtPath, isSecretPath, type DocumentPath } from "./path.ts";
-import { isKeySafeToPrint } from "./shown-key.ts";
+import { isKeySafeToPrint } from "./displayed-keys.ts";
 import { dropNulls, selectUnionBranch, findShapeAtPath, getSchemaShape, type SchemaShape } from "./schema/walk.ts";
 import type { YamlValueLocation, ProblemAtPath } from "./yaml.ts";
 

@@ -11,7 +11,7 @@ import { appError } from "../lib/core/app-error.ts";
 import { parseDocument } from "./load.ts";
 import { redactRawDocument } from "./redact.ts";
 import { sha256Of } from "../lib/core/sha256.ts";
-import { redactUrl } from "../lib/core/shown-url.ts";
+import { redactUrl } from "../lib/core/redact-url.ts";
 
 export interface DocumentSearchContext {
   readonly paths: Paths;

@@ -8,7 +8,7 @@ import type { AppError } from "../lib/core/app-error.ts";
 import { fail } from "../lib/core/app-error.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
-import { parseEditableYaml } from "./edited-text.ts";
+import { parseEditableYaml } from "./editable-yaml.ts";
 
 /** These blocks are the same on every controller. An omitted one is removed from the document. */
 const CLUSTER_WIDE_BLOCKS = ["addons", "manifests", "k0s"] as const;

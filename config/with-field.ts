@@ -1,7 +1,7 @@
 /** Edits one field of a document's text, preserving comments and everything else. This module does no I/O. */
 import { type AppError, fail } from "../lib/core/app-error.ts";
 import { ok, type Result } from "../lib/core/result.ts";
-import { parseEditableYaml, toEditableYamlValue } from "./edited-text.ts";
+import { parseEditableYaml, toEditableYamlValue } from "./editable-yaml.ts";
 import { formatDocumentPath, type DocumentPath } from "./path.ts";
 
 /** Returns the validated document `text` with one field set. A value of `undefined` removes the field or list entry. */

@@ -5,7 +5,7 @@ import { fail } from "../lib/core/app-error.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
 import type { DeviceRef } from "./document.ts";
-import { parseEditableYaml, toEditableYamlValue } from "./edited-text.ts";
+import { parseEditableYaml, toEditableYamlValue } from "./editable-yaml.ts";
 
 export interface InstallBlock {
   readonly disk: DeviceRef;

@@ -4,7 +4,7 @@ import type { AppError } from "../lib/core/app-error.ts";
 import { fail } from "../lib/core/app-error.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
-import { isNullYamlNode, parseEditableYaml, toEditableYamlValue } from "./edited-text.ts";
+import { isNullYamlNode, parseEditableYaml, toEditableYamlValue } from "./editable-yaml.ts";
 
 const notEditable = (): Result<never, AppError> =>
   fail(

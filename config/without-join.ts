@@ -3,7 +3,7 @@
  * I/O.
  */
 import { isMap } from "yaml";
-import { parseEditableYaml } from "./edited-text.ts";
+import { parseEditableYaml } from "./editable-yaml.ts";
 
 /**
  * Removes the `join` block, preserving comments and all other blocks. Returns the text unchanged if the block cannot be

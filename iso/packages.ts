@@ -1,5 +1,5 @@
 /**
- * Lists the Debian packages in the image. docs/image.md gives the size of each part, and
+ * Lists the Debian packages in the image. docs/development/image.md gives the size of each part, and
  * docs/adr/0201-image-contents.md explains what is left out.
  */
 

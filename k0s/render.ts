@@ -4,7 +4,7 @@ import type { Finding } from "../lib/core/finding.ts";
 import type { RenderedFile } from "../lib/core/rendered.ts";
 import { k0sInstallArgv, joinsExistingCluster } from "./argv.ts";
 import { buildClusterConfig } from "./cluster-config.ts";
-import { renderAddressWaitDropIn } from "./hold.ts";
+import { renderAddressWaitDropIn } from "./address-wait.ts";
 import { lintHelmCharts, lintHelmRepositories } from "./lint-charts.ts";
 import { lintClusterConfig, lintControllerLoadBalancing } from "./lint.ts";
 import { K0S_CONFIG, K0S_JOIN_TOKEN, K0S_MANIFESTS } from "./paths.ts";

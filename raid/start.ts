@@ -2,8 +2,8 @@
  * Determines whether a stopped RAID 5 or 6 array can be started, from which members, and at what risk. The code is
  * pure.
  */
-import type { MemberSuperblockState } from "./returned.ts";
-import { parseMemberSuperblockState } from "./returned.ts";
+import type { MemberSuperblockState } from "./rejoin.ts";
+import { parseMemberSuperblockState } from "./rejoin.ts";
 
 /** The superblock of a RAID 5 or 6 member, as reported by `mdadm --examine`. */
 export interface ParitySuperblock extends MemberSuperblockState {

@@ -3,7 +3,7 @@
  * pure.
  */
 import { type ArrayMember, type ArrayReport, formatMemberCount } from "./report.ts";
-import type { RejoinVerdict } from "./returned.ts";
+import type { RejoinVerdict } from "./rejoin.ts";
 
 /** One of the node's own arrays, as found in a snapshot. */
 export interface WatchedArray extends ArrayReport {

@@ -15,7 +15,7 @@ export type MetaKey =
    */
   | "re-keyed"
   /**
-   * A one-time consent to erase data that Corium created, with who gave it and when (supervisor/node/own-consent.ts).
+   * A one-time consent to erase data that Corium created, with who gave it and when (supervisor/node/wipe-own-consent.ts).
    */
   | "wipe-own"
   /** The random key for secret fingerprints. It is never shown. */
@@ -42,7 +42,7 @@ export type MetaKey =
   | "smart"
   /** The storage that is being added to the running node (supervisor/operations/disk-add/model.ts). */
   | "disk-add"
-  /** The node's new address after a move, until etcd has been updated with it (apply/move/arrive.ts). */
+  /** The node's new address after a move, until etcd has been updated with it (apply/move/complete.ts). */
   | "peer-address-due"
   /**
    * The releases in the slots and those that failed, and the trial boot in progress (supervisor/upgrade/records.ts).

@@ -5,7 +5,7 @@
  * 1. Only one operation runs at a time, across processes. `beginOperation` returns the conflicting one and never
  *    queues.
  * 2. The start of an operation, and of each step, is durable before any work is done. Only if the disk is unwritable
- *    does the daemon continue and record the steps later (supervisor/node/steady-state.ts).
+ *    does the daemon continue and record the steps later (supervisor/node/buffered-state.ts).
  * 3. An operation finishes once, and its event is recorded afterwards.
  * 4. An exception leaves the operation open, just as a power loss does.
  * 5. `INTERRUPTION_POLICIES` defines what happens to an operation whose process is gone.

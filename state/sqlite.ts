@@ -7,7 +7,7 @@ import { dirname } from "node:path";
 
 import type SqliteDatabase from "better-sqlite3";
 
-import { memoizeForCurrentTick } from "../lib/core/last.ts";
+import { memoizeForCurrentTick } from "../lib/core/memoize.ts";
 
 export type Database = SqliteDatabase.Database;
 

@@ -1,5 +1,5 @@
 /**
- * Tests access to the compiled `corium serve`: with curl as docs/monitoring.md describes, and by a user whose
+ * Tests access to the compiled `corium serve`: with curl as docs/guides/monitoring.md describes, and by a user whose
  * certificate is revoked.
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
@@ -49,7 +49,7 @@ async function withCertificate(mint: typeof createLegacyServerCertificate, nowMs
   return stateDir;
 }
 
-const page = await readGuideCodeBlocks("docs/monitoring.md");
+const page = await readGuideCodeBlocks("docs/guides/monitoring.md");
 const findCodeBlock = (start: string): string =>
   page.find(({ text }) => text.startsWith(start))?.text ?? "no such block";
 const NEXT_YEAR_MS = Date.now() + 365 * 86_400_000;

@@ -183,7 +183,7 @@ function findDirectK0sCalls(sources: Sources): string[] {
 /** Finds files that bypass the runner to write operations or to look for interrupted ones. */
 function findDirectOperationWrites(sources: Sources): string[] {
   // The second file wraps the repository below the runner, to handle an unwritable disk.
-  const allowed = ["state/runner.ts", "supervisor/node/steady-state.ts"];
+  const allowed = ["state/runner.ts", "supervisor/node/buffered-state.ts"];
   const directAccess =
     /\boperations\s*\??\.(begin|plan|step|message|phase|end|adopt|abandoned)\b|\} = [\w.?]*\boperations;/;
   return [...sources]

@@ -5,7 +5,7 @@
 import { join } from "node:path";
 import { stringify } from "yaml";
 import { API_PORT } from "../api/wire.ts";
-import { CLAIM_ATTEMPTS_BEFORE_THROTTLING, THROTTLED_CLAIM_INTERVAL_MS } from "../supervisor/server/enrolment.ts";
+import { CLAIM_ATTEMPTS_BEFORE_THROTTLING, THROTTLED_CLAIM_INTERVAL_MS } from "../supervisor/server/enrollment.ts";
 import { DEFAULT_LISTENER_LIMITS } from "../supervisor/server/listener.ts";
 import { MAX_DOCUMENT_BODY_BYTES, MAX_SMALL_BODY_BYTES } from "../supervisor/server/route.ts";
 import { ALL_ROUTES } from "../supervisor/server/routes/all.ts";
@@ -172,8 +172,8 @@ function apiPage(): string {
   return `# The API
 
 HTTPS with TLS 1.3 on port ${API_PORT}, and the same routes on the root-only socket \`/run/corium/api.sock\`. A role includes
-the ones before it: readonly, operator, admin. A \`sender\` is [another node](../backup.md#another-node), and has its own routes alone.
-\`GET /v1/openapi.json\` says the same for programs, with the types of all answers: [using the API](../api.md).
+the ones before it: readonly, operator, admin. A \`sender\` is [another node](../guides/backup.md#another-node), and has its own routes alone.
+\`GET /v1/openapi.json\` says the same for programs, with the types of all answers: [using the API](../guides/use-the-api.md).
 ${GENERATED_NOTICE}
 
 An unclaimed node answers \`POST /v1/enroll\` (code, operator CA, perhaps a document) and 409 "claim first" to all else.

@@ -1,4 +1,4 @@
-/** The test runner behind `./dev test`; docs/testing.md describes it. */
+/** The test runner behind `./dev test`; docs/development/testing.md describes it. */
 import { dirname, join } from "node:path";
 import { buildContainerImage } from "../sandbox/container/image.ts";
 import { chooseTestK0s, toK0sEnvironment, type TestK0s } from "../sandbox/container/k0s.ts";

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { fakeHost } from "../test/support/fake-host.ts";
 import { nextEndpointAddress, parseAhosts, splitEndpoint } from "./endpoints.ts";
 import type { OverlayWatchState } from "./watch.ts";
-import { readWireguardInterfaces, refreshPeerEndpoints } from "./ask-peers.ts";
+import { readWireguardInterfaces, refreshPeerEndpoints } from "./probe-peers.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);

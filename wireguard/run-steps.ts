@@ -17,7 +17,7 @@ import { WIREGUARD_KEY_DIRECTORY, WIREGUARD_KEY_MODE, NETWORKD_FILE_OWNER, overl
 import type { OverlayReport } from "./report.ts";
 import { isLinkUpWithAddresses, buildOverlayReport } from "./report.ts";
 import type { OverlayWatchState, WatchedOverlay } from "./watch.ts";
-import { readWireguardInterfaces } from "./ask-peers.ts";
+import { readWireguardInterfaces } from "./probe-peers.ts";
 import { checkFilesUpToDate, findOutdatedFiles, writeFiles } from "../lib/files/write.ts";
 
 const upTimeoutMs = 30_000;

@@ -2,9 +2,14 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../../test/support/fake-k0s.ts";
-import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/gate-service.ts";
+import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import { startHandover, recoverHandover } from "./hand-over.ts";
-import { type HandoverDependencies, refreshHandoverCondition, type HandoverPlanResult, planHandover } from "./look.ts";
+import {
+  type HandoverDependencies,
+  refreshHandoverCondition,
+  type HandoverPlanResult,
+  planHandover,
+} from "./inspect.ts";
 
 const CNI = `manifests: [{name: cni, files: [{name: a.yaml, content: "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"}]}]
 `;

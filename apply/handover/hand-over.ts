@@ -7,9 +7,9 @@
 import { type AppError, appError, fail, formatError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { listMountPoints } from "../../config/mount-points.ts";
-import { waitForEtcdMembers } from "../../k0s/cluster/ask.ts";
+import { waitForEtcdMembers } from "../../k0s/cluster/query.ts";
 import { publishHandoverRecord } from "../../k0s/cluster/handover-record.ts";
-import { waitForHelmIdle } from "../../k0s/charts/ask.ts";
+import { waitForHelmIdle } from "../../k0s/charts/query.ts";
 import { isUnitActiveOrStarting, k0sServiceName, waitUntilK0sReady } from "../../k0s/service/control.ts";
 import type { Requester } from "../../state/model.ts";
 import {
@@ -23,7 +23,7 @@ import {
 import { findMissingMount, NOT_MOUNTED_CODE } from "../undo/undo.ts";
 import { runStateTransaction } from "../transaction.ts";
 import { baselineAfterHandover } from "./baseline.ts";
-import { type HandoverDependencies, type HandoverPlan, readRecordedNode, findStackLocation } from "./look.ts";
+import { type HandoverDependencies, type HandoverPlan, readRecordedNode, findStackLocation } from "./inspect.ts";
 import { handedOverStackDirectory, stackDirectory } from "./model.ts";
 
 const UNIT = "k0scontroller";

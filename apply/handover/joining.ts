@@ -6,7 +6,7 @@ import { ok } from "../../lib/core/result.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { NodeStepDependencies } from "../../provision/first-boot/steps.ts";
 import type { NodeStateStore } from "../../state/open.ts";
-import { findStackLocation } from "./look.ts";
+import { findStackLocation } from "./inspect.ts";
 import { handedOverStackDirectory, stackDirectory } from "./model.ts";
 
 export function createJoinHandoverPorts(

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { K0S_CONFIG } from "../../k0s/paths.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
-import { createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/gate-service.ts";
+import { createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import {
   linksYamlForAddress,
   prepareAddressChange,

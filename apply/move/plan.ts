@@ -21,7 +21,7 @@ import {
   type NetworkState,
   listUplinks,
 } from "../../provision/machine/facts.ts";
-import { predictNetworkState } from "../../provision/network/foresee.ts";
+import { predictNetworkState } from "../../provision/network/predict.ts";
 import { findAddressChosenByK0s } from "../../provision/network/lint.ts";
 import { isSameJson } from "../canonical.ts";
 import { canHaveMultipleControllers } from "../cluster-content.ts";

@@ -6,7 +6,7 @@ import { isSameUnitCommand, unitCommandFromInstallArgv } from "../../k0s/unit.ts
 import type { Baseline } from "../../state/model.ts";
 import type { FakeHost } from "../../test/support/fake-host.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
-import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/gate-service.ts";
+import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import { recoverInterruptedApplies } from "../recover.ts";
 import { RENDER_VERSION } from "../render-version.ts";
 import { rerenderIfNeeded } from "./rerender.ts";

@@ -46,7 +46,7 @@ import {
   wasLastAppliedByOtherRelease,
 } from "./model.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import type { FileChangeContext, FileChangeReason } from "../../lib/core/notice.ts";
+import type { FileChangeContext, FileChangeReason } from "../../lib/core/change-hooks.ts";
 import { applyPartFiles, fillSecretPlaceholders } from "../../provision/parts/change.ts";
 import { findSecretPlaceholderField } from "../../lib/core/rendered.ts";
 import { withStoredPasswords } from "../passwords.ts";

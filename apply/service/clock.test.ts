@@ -4,7 +4,7 @@ import { realRandom } from "../../lib/host/random.ts";
 import { createOperatorCa } from "../../lib/pki/issue.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
-import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/gate-service.ts";
+import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import { recoverInterruptedApplies } from "../recover.ts";
 import { handleApplyRequest } from "./serve.ts";
 import type { ApplyOutcome, ApplyRequest } from "./model.ts";

@@ -5,7 +5,7 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../../test/support/fake-k0s.ts";
-import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/gate-service.ts";
+import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import { recoverInterruptedApplies } from "../recover.ts";
 import { confirmOrCancelApply } from "../waiting.ts";
 import { handleApplyRequest } from "./serve.ts";

@@ -1,6 +1,6 @@
 /** Tests documents that an earlier release accepted and this release would refuse. */
 import { afterEach, expect, test } from "bun:test";
-import { createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/gate-service.ts";
+import { createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import { handleApplyRequest } from "./serve.ts";
 
 afterEach(cleanUpApplyTestNodes);

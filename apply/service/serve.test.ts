@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { type FakeK0s, fakeK0s } from "../../test/support/fake-k0s.ts";
-import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/gate-service.ts";
+import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
 import type { Operation } from "../../state/model.ts";
 import { findHandEdits, saveHandEdits } from "../keep-hand-edits.ts";

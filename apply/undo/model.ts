@@ -3,7 +3,7 @@
  * ones.
  */
 import type { ChartState } from "../../k0s/charts/parse.ts";
-import type { KubernetesObjectId } from "../../k0s/objects/wanted.ts";
+import type { KubernetesObjectId } from "../../k0s/objects/batch.ts";
 import type { K0sUnit } from "../../k0s/paths.ts";
 import type { Baseline, NodeClaim, Requester } from "../../state/model.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";

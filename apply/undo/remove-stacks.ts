@@ -3,7 +3,7 @@
  * and a stopped k0s does so after its next start. The empty directory therefore stays until the objects are gone.
  */
 import type { Host } from "../../lib/core/ports.ts";
-import { findClusterObjects } from "../../k0s/objects/ask.ts";
+import { findClusterObjects } from "../../k0s/objects/query.ts";
 import { readUndoRecords } from "./undo.ts";
 
 /**

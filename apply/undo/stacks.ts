@@ -2,7 +2,7 @@
  * Identifies the manifest stacks that an apply adds, because rolling them back involves cluster objects as well as
  * files.
  */
-import { parseManifestObjects } from "../../k0s/objects/wanted.ts";
+import { parseManifestObjects } from "../../k0s/objects/batch.ts";
 import { K0S_MANIFESTS } from "../../k0s/paths.ts";
 import type { FileChange } from "../plan.ts";
 import type { UndoRecord } from "./model.ts";

@@ -22,7 +22,7 @@ import {
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { isStackDirectory, describeNewStacks } from "./stacks.ts";
 import type { DesiredFile } from "../../lib/files/write.ts";
-import type { FileChangeContext } from "../../lib/core/notice.ts";
+import type { FileChangeContext } from "../../lib/core/change-hooks.ts";
 import { applyPartFiles } from "../../provision/parts/change.ts";
 import { listTimerUnits } from "../../provision/parts/timers.ts";
 

@@ -25,7 +25,7 @@ export interface CctlContext {
   readonly paint: Colorizer;
 }
 
-/** The exit codes of cctl. Scripts depend on them; see docs/cctl.md. */
+/** The exit codes of cctl. Scripts depend on them; see docs/guides/use-cctl.md. */
 export const exitStatus = {
   done: 0,
   failed: 1,

@@ -17,7 +17,7 @@ import { streamResponse } from "../../lib/client/stream-response.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlCharsInJson, escapeControlChars } from "../output/printable.ts";
 import { createRevocationSyncHook } from "./send-revocations.ts";
-import { insertNodeNameInResponse, insertNodeNameInJsonLine } from "./own-name.ts";
+import { insertNodeNameInResponse, insertNodeNameInJsonLine } from "./insert-node-name.ts";
 import { formatNodeLabel, unknownNodeError, nodeNameOrAddress } from "../store/pins.ts";
 
 export const connectTimeoutMs = 10_000;

@@ -4,7 +4,7 @@ import { createApi } from "../../supervisor/server/app.ts";
 import { createLocalCaller } from "../../supervisor/server/caller.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
-import { createRequestHead } from "../../test/support/asked.ts";
+import { createRequestHead } from "../../test/support/request-head.ts";
 import { fakeApi } from "../../test/support/fake-api.ts";
 import { fakeJournal } from "../../test/support/fake-journal.ts";
 import type { NodeClient } from "./client.ts";

@@ -5,7 +5,7 @@
 import type { ConfigAnswer, NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
-import { confirmWithOperator } from "../client/agree.ts";
+import { confirmWithOperator } from "../client/confirmation-prompt.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { refuseIfChangePending } from "../client/confirm.ts";
 import type { CctlContext } from "../cli/context.ts";

@@ -11,7 +11,7 @@ import { wireguardPrivateKeyFromBytes, deriveWireguardPublicKey } from "../../wi
 import type { ParsedArguments } from "../cli/arguments.ts";
 import type { CctlCommand, CctlContext } from "../cli/context.ts";
 import { selectOverlayFromFlags, peerNotFoundError, overlayFlag } from "./overlay-peers.ts";
-import { createFileFlag, readNewSecretFromFileFlag, buildSecretRotationStep } from "./shared.ts";
+import { createFileFlag, readNewSecretFromFileFlag, buildSecretRotationStep } from "./controller-settings.ts";
 import {
   type RolloutHooks,
   type RolloutNode,
@@ -19,7 +19,7 @@ import {
   runRollout,
   type RolloutStep,
   ROLLOUT_FLAGS,
-} from "./turns.ts";
+} from "./rollout.ts";
 
 export const overlayKeyCommands: readonly CctlCommand[] = [
   {

@@ -8,7 +8,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
 import type { CctlCommand, CctlContext } from "../cli/context.ts";
-import { type RolloutNode, loadRolloutNodes, runRollout, type RolloutStep, ROLLOUT_FLAGS } from "./turns.ts";
+import { type RolloutNode, loadRolloutNodes, runRollout, type RolloutStep, ROLLOUT_FLAGS } from "./rollout.ts";
 
 export const overlayFlag: FlagSpec = { name: "overlay", value: "NAME", help: "which one, where a node has several" };
 const keyFlag: FlagSpec = { name: "key", value: "KEY", help: "the peer's public key" };

@@ -5,8 +5,8 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import type { ParsedArguments } from "../cli/arguments.ts";
 import type { CctlCommand, CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import { createFileFlag, readNewSecretFromFileFlag, buildSecretRotationStep } from "./shared.ts";
-import { type RolloutNode, loadRolloutNodes, runRollout, type RolloutStep, ROLLOUT_FLAGS } from "./turns.ts";
+import { createFileFlag, readNewSecretFromFileFlag, buildSecretRotationStep } from "./controller-settings.ts";
+import { type RolloutNode, loadRolloutNodes, runRollout, type RolloutStep, ROLLOUT_FLAGS } from "./rollout.ts";
 
 export const registryPasswordCommand: CctlCommand = {
   words: ["cluster", "registry-password"],

@@ -8,8 +8,8 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { isSameAddress } from "../../provision/machine/addresses.ts";
 import { isOperationFinished } from "../../state/model.ts";
-import { confirmWithOperator } from "../client/agree.ts";
-import { printJsonOrYaml } from "../client/answers.ts";
+import { confirmWithOperator } from "../client/confirmation-prompt.ts";
+import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../cli/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
@@ -20,8 +20,8 @@ import { escapeControlChars } from "../output/printable.ts";
 import { readSecretFlags, secretFlag, type SecretsByName } from "../client/secrets.ts";
 import { checkControllerRoles } from "./controllers.ts";
 import { loadClusterControllers } from "./restarts.ts";
-import { createFileFlag, rollOutUnicastPeers } from "./shared.ts";
-import { type RolloutNode, loadRolloutNodes, ROLLOUT_FLAGS } from "./turns.ts";
+import { createFileFlag, rollOutUnicastPeers } from "./controller-settings.ts";
+import { type RolloutNode, loadRolloutNodes, ROLLOUT_FLAGS } from "./rollout.ts";
 
 export const clusterReplaceCommand: CctlCommand = {
   words: ["cluster", "replace"],

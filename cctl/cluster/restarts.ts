@@ -7,7 +7,7 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { checkAllControllersListed, checkControllerRoles } from "./controllers.ts";
-import { type RolloutHooks, type RolloutNode, loadRolloutNodes, dryRunRolloutStep } from "./turns.ts";
+import { type RolloutHooks, type RolloutNode, loadRolloutNodes, dryRunRolloutStep } from "./rollout.ts";
 
 const ANNOUNCE_EVERY_MS = 1_000;
 

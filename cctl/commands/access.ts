@@ -11,7 +11,7 @@ import { type Finding, formatFinding, hasErrors } from "../../lib/core/finding.t
 import { type Result, ok } from "../../lib/core/result.ts";
 import { checkDocumentOffline } from "../../supervisor/offline/check-document.ts";
 import type { ConfigAnswer, JoinTokenAnswer, JoinTokenBody, KubeconfigAnswer } from "../../api/wire.ts";
-import { printResponse } from "../client/answers.ts";
+import { printResponse } from "../client/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
 import { type ApiResponse, type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";

@@ -1,6 +1,6 @@
 /** Implements `cctl addon remove`, which uninstalls an add-on after showing what happens to its volumes. */
 import type { RemoveAddonAnswer } from "../../api/cluster.ts";
-import { confirmedPlanFlags, confirmAndRunPlan } from "../client/agreed-plan.ts";
+import { confirmedPlanFlags, confirmAndRunPlan } from "../client/confirmed-plan.ts";
 import type { CctlCommand } from "../cli/context.ts";
 
 export const addonRemoveCommand: CctlCommand = {

@@ -5,8 +5,8 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { ApplyAnswer, ApplyBody, ConfigStatusAnswer, PreviousAnswer } from "../../api/wire.ts";
-import { confirmWithOperator } from "../client/agree.ts";
-import { printResponse, printJsonOrYaml } from "../client/answers.ts";
+import { confirmWithOperator } from "../client/confirmation-prompt.ts";
+import { printResponse, printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
 import { type ApiResponse, type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";

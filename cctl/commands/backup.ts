@@ -14,13 +14,13 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import { readUnverifiedRole } from "../../lib/pki/verify.ts";
-import { printResponse, printJsonOrYaml } from "../client/answers.ts";
+import { printResponse, printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../cli/arguments.ts";
 import { readOrCreateBackupKey, readBackupKey } from "../cli/backup-key.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { followOperation } from "../client/follow.ts";
-import { requireParentDirectory } from "../cli/new-file.ts";
+import { requireParentDirectory } from "../cli/output-file.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatBackupList, formatBackupManifest } from "../output/backup.ts";
 

@@ -6,7 +6,7 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { AdoptAnswer, AdoptBaselineBody } from "../../api/wire.ts";
-import { printResponse } from "../client/answers.ts";
+import { printResponse } from "../client/print-response.ts";
 import type { ParsedArguments } from "../cli/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";

@@ -9,7 +9,7 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import type { Operation } from "../../state/model.ts";
 import { signCaRotationProof } from "../../lib/pki/proof.ts";
 import type { ParsedArguments } from "../cli/arguments.ts";
-import { printJsonOrYaml } from "../client/answers.ts";
+import { printJsonOrYaml } from "../client/print-response.ts";
 import { type ApiResponse, type NodeClient, createNodeClient } from "../client/client.ts";
 import { refuseIfChangePending } from "../client/confirm.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";

@@ -4,7 +4,7 @@
  */
 import type { AddStorageAnswer } from "../../api/arrays.ts";
 import { fail } from "../../lib/core/app-error.ts";
-import { confirmedPlanFlags, confirmAndRunPlan } from "../client/agreed-plan.ts";
+import { confirmedPlanFlags, confirmAndRunPlan } from "../client/confirmed-plan.ts";
 import type { CctlCommand } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
 

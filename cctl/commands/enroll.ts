@@ -11,7 +11,7 @@ import { type ApiResponse, responseTimeoutMs, connectTimeoutMs, errorFromRespons
 import { type NodeHttpResponse, openNodeConnection } from "../../lib/client/connection.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";
-import { printResponse } from "../client/answers.ts";
+import { printResponse } from "../client/print-response.ts";
 import { isYesReply, obtainVerifiedFingerprint } from "../client/fingerprint.ts";
 import { pinAndNameNode } from "../client/naming.ts";
 import { nodeNameOrAddress } from "../store/pins.ts";

@@ -1,13 +1,13 @@
 /**
  * Implements `cctl pki export`, which writes a node's certificate to a file so that tools without fingerprint pinning
- * can verify the node. See docs/monitoring.md.
+ * can verify the node. See docs/guides/monitoring.md.
  */
 import { X509Certificate } from "node:crypto";
 import { stringify } from "yaml";
 import { openNodeConnection } from "../../lib/client/connection.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { printJsonOrYaml } from "../client/answers.ts";
+import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../cli/arguments.ts";
 import { connectTimeoutMs } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";

@@ -6,12 +6,12 @@ import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { type ImageBundle, hasTarMagic, MAX_IMAGE_BUNDLE_BYTES, notTarError } from "../../provision/images/model.ts";
-import { confirmWithOperator } from "../client/agree.ts";
-import { printResponse, printJsonOrYaml } from "../client/answers.ts";
+import { confirmWithOperator } from "../client/confirmation-prompt.ts";
+import { printResponse, printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../cli/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
-import { uploadWithResume, type UploadProgressCallback } from "../client/keep-sending.ts";
+import { uploadWithResume, type UploadProgressCallback } from "../client/resumable-upload.ts";
 import { formatAlignedTable } from "../output/printable.ts";
 import { UPLOAD_SLICE_BYTES } from "../upgrade/slices.ts";
 

@@ -1,9 +1,9 @@
 /** Implements the commands that stream a node's records line by line: `cctl events`, `cctl audit` and `cctl logs`. */
-import { LOG_LEVELS, parseLogLevel } from "../../k0s/fold-line.ts";
+import { LOG_LEVELS, parseLogLevel } from "../../k0s/log-line.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { AuditLine, EventsLine, LogLine } from "../../api/wire.ts";
-import { printNdjsonLine } from "../client/answers.ts";
+import { printNdjsonLine } from "../client/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";

@@ -9,8 +9,8 @@ import { formatNodeAddress, type NodeAddress, parseNodeAddress } from "../../lib
 import { ok, type Result } from "../../lib/core/result.ts";
 import { isSameAddress } from "../../provision/machine/addresses.ts";
 import { isOperationFinished, type Operation } from "../../state/model.ts";
-import { confirmWithOperator } from "../client/agree.ts";
-import { printJsonOrYaml } from "../client/answers.ts";
+import { confirmWithOperator } from "../client/confirmation-prompt.ts";
+import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../cli/arguments.ts";
 import { type ApiResponse, type NodeClient, createNodeClient } from "../client/client.ts";
 import { refuseIfChangePending } from "../client/confirm.ts";

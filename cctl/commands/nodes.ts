@@ -1,7 +1,7 @@
 /** Commands that list, rename and forget the nodes in the local cctl store. They never change a node. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import { printJsonOrYaml } from "../client/answers.ts";
+import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../cli/arguments.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import {
@@ -14,7 +14,7 @@ import {
   unknownNodeError,
 } from "../store/pins.ts";
 import { escapeControlChars, formatAlignedTable } from "../output/printable.ts";
-import { type NodeStatusResult, queryNodeStatuses } from "../client/survey.ts";
+import { type NodeStatusResult, queryNodeStatuses } from "../client/query-nodes.ts";
 
 const STATUS_TIMEOUT_MS = 5_000;
 

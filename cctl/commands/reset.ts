@@ -10,7 +10,7 @@ import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { followOperationUntilGone } from "../client/follow.ts";
 import { escapeControlCharsInJson, escapeControlChars } from "../output/printable.ts";
-import { formatPlanSection } from "../output/listed.ts";
+import { formatPlanSection } from "../output/plan-section.ts";
 
 export const resetCommand: CctlCommand = {
   words: ["reset"],

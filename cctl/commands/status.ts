@@ -2,12 +2,12 @@
 import type { NodeAnswer } from "../../api/wire.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import { printResponse } from "../client/answers.ts";
+import { printResponse } from "../client/print-response.ts";
 import type { ParsedArguments } from "../cli/arguments.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { NO_KNOWN_NODES_ERROR } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
-import { type NodeStatusResult, queryNodeStatuses } from "../client/survey.ts";
+import { type NodeStatusResult, queryNodeStatuses } from "../client/query-nodes.ts";
 import {
   formatStatusUnavailable,
   describeControllerMismatches,

@@ -4,12 +4,12 @@ import { streamErrorToResult } from "../../lib/core/byte-stream.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { printJsonOrYaml } from "../client/answers.ts";
+import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments } from "../cli/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { createProgressLine } from "../client/follow.ts";
-import { requireParentDirectory } from "../cli/new-file.ts";
+import { requireParentDirectory } from "../cli/output-file.ts";
 import { escapeControlChars } from "../output/printable.ts";
 
 /** The download limit: twice the maximum that a node puts into the archive before compression. */

@@ -1,6 +1,6 @@
 /** Formats a journal line as text. All values come from a node, so they must be escaped. */
 import type { LogLine } from "../../api/wire.ts";
-import { unwrapLogLine } from "../../k0s/fold-line.ts";
+import { unwrapLogLine } from "../../k0s/log-line.ts";
 import { type Colorizer, escapeControlChars } from "./printable.ts";
 
 /**

@@ -1,4 +1,4 @@
-/** Implements `./dev package`, which builds cctl in every form that docs/install.md lists. */
+/** Implements `./dev package`, which builds cctl in every form that docs/guides/install-cctl.md lists. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join, resolve } from "node:path";

@@ -9,11 +9,17 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import { readUnverifiedRole } from "../../lib/pki/verify.ts";
 import { createNodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { createUiChangeHandlers } from "./changing.ts";
+import { createUiChangeHandlers } from "./changes.ts";
 import type { NodeStatusCache } from "./fleet.ts";
 import { type UiCalls, type LogFeedLine, NODE_VIEW_NAMES } from "./model.ts";
-import { type NodeCallContext, streamNodeFeed, fetchNodeDocument, readLogUnitNames, readNodeView } from "./reading.ts";
-import { createSilentContext } from "./unattended.ts";
+import {
+  type NodeCallContext,
+  streamNodeFeed,
+  fetchNodeDocument,
+  readLogUnitNames,
+  readNodeView,
+} from "./read-node.ts";
+import { createSilentContext } from "./silent-context.ts";
 import { buildOverview } from "./views/overview.ts";
 
 type AsyncResult<T> = Promise<Result<T, AppError>>;

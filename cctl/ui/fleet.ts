@@ -9,9 +9,9 @@ import { isOperationFinished } from "../../state/model.ts";
 import { createNodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { NO_KNOWN_NODES_ERROR, type PinnedNode, listCurrentPins } from "../store/pins.ts";
-import { pollNode } from "./look-at.ts";
-import { createSilentContext } from "./unattended.ts";
-import type { NodePollResult, CachedNodeStatus } from "./views/look.ts";
+import { pollNode } from "./poll-node.ts";
+import { createSilentContext } from "./silent-context.ts";
+import type { NodePollResult, CachedNodeStatus } from "./views/snapshot.ts";
 
 export const UI_POLL_INTERVALS_MS = { atRest: 15_000, busy: 3_000, urgent: 1_000 } as const;
 /**

@@ -12,7 +12,7 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import type { ParsedArguments } from "../cli/arguments.ts";
 import { type CctlContext, exitStatus } from "../cli/context.ts";
 import { createUiBackend } from "./calls.ts";
-import { type UiServerContext, handleUiRequest, sendJsonResponse } from "./exchange.ts";
+import { type UiServerContext, handleUiRequest, sendJsonResponse } from "./handle-request.ts";
 import { createNodeStatusCache } from "./fleet.ts";
 import { UI_LOOPBACK_ADDRESS, createUiAccessGuards } from "./guards.ts";
 

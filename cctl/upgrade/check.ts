@@ -1,5 +1,5 @@
 /** Runs every check on which a node could refuse an upgrade, before any slot is written. */
-import { totalChunkBytes } from "../../lib/bundle/pieces.ts";
+import { totalChunkBytes } from "../../lib/bundle/chunks.ts";
 import type { UpgradeAnswer, UpgradeBegun, UpgradePlan } from "../../api/upgrade.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
 import { formatSize } from "../../disks/describe.ts";
@@ -50,7 +50,7 @@ export async function fetchUpgradeStatus(client: NodeClient): Promise<Result<Upg
   if (response.ok) return ok(response.value.json as UpgradeAnswer);
   if (response.error.code !== "http-404") return response;
   return fail("too-old", `${client.label} runs a release that can't upgrade itself`, {
-    hint: "renew it once from the ISO of the new release, which keeps its claim, state and data: docs/renew.md",
+    hint: "renew it once from the ISO of the new release, which keeps its claim, state and data: docs/guides/renew.md",
   });
 }
 

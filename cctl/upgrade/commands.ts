@@ -3,7 +3,7 @@ import { parseDuration } from "../../config/duration.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { TRIAL_SETTLE_SECONDS } from "../../supervisor/upgrade/model.ts";
-import { printJsonOrYaml } from "../client/answers.ts";
+import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus, globalFlags } from "../cli/context.ts";

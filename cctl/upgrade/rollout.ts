@@ -4,8 +4,8 @@
  */
 import { type AppError, appError, formatError } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import { confirmWithOperator } from "../client/agree.ts";
-import { printJsonOrYaml } from "../client/answers.ts";
+import { confirmWithOperator } from "../client/confirmation-prompt.ts";
+import { printJsonOrYaml } from "../client/print-response.ts";
 import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { formatUpgradeRolloutPlan } from "./output.ts";
@@ -42,7 +42,7 @@ import {
   isControllerNode,
   isWorkerNode,
 } from "./plan.ts";
-import { upgradeOutcomeFromError, upgradeOneNode } from "./turn.ts";
+import { upgradeOutcomeFromError, upgradeOneNode } from "./upgrade-node.ts";
 import { type UpgradeBundleFile, readBundleFile } from "./upload.ts";
 
 /** The rollout's state so far. A node that is missing from `outcomes` is untouched. */

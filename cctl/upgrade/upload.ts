@@ -2,15 +2,15 @@
  * Uploads an upgrade bundle to a node. Only the chunks that the node is missing are sent, so an interrupted upload
  * resumes.
  */
-import { MAX_BUNDLE_BYTES, type Chunk, totalChunkBytes } from "../../lib/bundle/pieces.ts";
-import { readChunks } from "../../lib/bundle/read-pieces.ts";
+import { MAX_BUNDLE_BYTES, type Chunk, totalChunkBytes } from "../../lib/bundle/chunks.ts";
+import { readChunks } from "../../lib/bundle/read-chunks.ts";
 import type { OfferAnswer } from "../../api/upgrade.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { NodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { uploadWithResume, type UploadProgressCallback } from "../client/keep-sending.ts";
+import { uploadWithResume, type UploadProgressCallback } from "../client/resumable-upload.ts";
 import { planUploadSlices } from "./slices.ts";
 
 export interface UpgradeBundleFile {

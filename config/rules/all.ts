@@ -15,7 +15,7 @@ import { checkLuks } from "./luks.ts";
 import { checkManifests } from "./manifests.ts";
 import { checkMountPoints } from "./mounts.ts";
 import { checkNodeLabels, checkNodeTaints } from "./node.ts";
-import { checkUnimplementedFields } from "./not-yet.ts";
+import { checkUnimplementedFields } from "./not-implemented.ts";
 import { checkProxy, checkRegistries } from "./outbound.ts";
 import { checkRaid } from "./raid.ts";
 import { checkIpRangeOverlaps, checkVirtualIp } from "./ranges.ts";

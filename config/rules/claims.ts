@@ -1,7 +1,7 @@
 import { deviceComparisonKey, formatDeviceRef, isUnstableDeviceName, parseSize } from "../device.ts";
 import type { DeviceRef } from "../document.ts";
 import { ruleMessages } from "../messages/rules.ts";
-import { hasTemplatePlaceholder } from "../pasted.ts";
+import { hasTemplatePlaceholder } from "../paste-artifacts.ts";
 import { formatDocumentPath, type DocumentPath } from "../path.ts";
 import { definedEntriesWithIndex, type RuleContext } from "./rule.ts";
 

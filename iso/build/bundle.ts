@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { raucSlotLinkPath } from "../../boot/slot-links.ts";
 import { BUNDLE_KEYRING_FILE, type ImageRelease, type Release, RELEASE_METADATA_FILE } from "../../lib/bundle/model.ts";
 import { encodeBundleManifest } from "../../lib/bundle/parse.ts";
-import { splitIntoChunks } from "../../lib/bundle/pieces.ts";
+import { splitIntoChunks } from "../../lib/bundle/chunks.ts";
 import { minimalDocumentJsonSchema } from "../../config/json-schema.ts";
 import { GRUB_COMPATIBLE_EXT4_OPTIONS } from "../../boot/layout.ts";
 import type { RootImage } from "./image.ts";

@@ -14,11 +14,11 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
-import { buildChunkListTrailer } from "../../lib/bundle/pieces.ts";
+import { buildChunkListTrailer } from "../../lib/bundle/chunks.ts";
 import type { K0sArtifact } from "./k0s.ts";
 import { runCachedStage, hashTrees, computeCacheKey, runBuildTool, sha256File } from "./run.ts";
 import type { Rootfs } from "./rootfs.ts";
-import { DEV_SHELL_FILES } from "./test-files.ts";
+import { DEV_SHELL_FILES } from "./dev-shell-files.ts";
 
 export interface RootImage {
   readonly key: string;
@@ -114,7 +114,7 @@ export function buildRootImage(rootfs: Rootfs, options: RootImageOptions): RootI
     epoch: options.epoch,
     shell: options.hasDevShell && DEV_SHELL_FILES,
     level: options.zstdLevel,
-    recipe: hashTrees([import.meta.path, join(import.meta.dir, "../../lib/bundle/pieces.ts")]),
+    recipe: hashTrees([import.meta.path, join(import.meta.dir, "../../lib/bundle/chunks.ts")]),
   });
   const directory = runCachedStage(
     options.cache,

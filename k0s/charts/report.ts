@@ -2,7 +2,7 @@
 import { type ChartState, isChartDeletionStuck } from "./parse.ts";
 import { isBlockedByHelmOperation } from "./pending.ts";
 import type { ConfiguredChartSpec } from "./progress.ts";
-import { type ChartRejection, formatChartRejection } from "./refused.ts";
+import { type ChartRejection, formatChartRejection } from "./rejection.ts";
 
 /**
  * `pending`: k0s or helm is not through with it. `failing`: helm can't, and k0s tries again. `refused`: k0s can't even begin,

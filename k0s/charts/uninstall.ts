@@ -4,8 +4,8 @@ import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { callK0s } from "../call.ts";
 import { describeK0sFailure, waitForCondition, type WaitContext } from "../service/control.ts";
-import { HELM_WAIT_TIMEOUT_MS, readChartStates } from "./ask.ts";
-import { unblockChartDeletion } from "./mend.ts";
+import { HELM_WAIT_TIMEOUT_MS, readChartStates } from "./query.ts";
+import { unblockChartDeletion } from "./repair.ts";
 import { chartObjectRef, isChartDeletionStuck, type HelmRelease } from "./parse.ts";
 import { parseKubectlListItems, type ReleaseVolume, findReleaseVolumes } from "./volumes.ts";
 

@@ -5,7 +5,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { callK0s } from "../call.ts";
 import { readClusterNodes } from "../nodes/drain.ts";
 import { describeK0sFailure } from "../service/control.ts";
-import { readNodeLeasesJson, readEtcdMembers } from "./ask.ts";
+import { readNodeLeasesJson, readEtcdMembers } from "./query.ts";
 import { type EtcdMember, hostOfPeerUrl } from "./members.ts";
 import { parseControllerHeartbeats } from "./parse.ts";
 

@@ -9,7 +9,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { requestWithKubeconfig } from "../membership/ask.ts";
+import { requestWithKubeconfig } from "../membership/query.ts";
 import { valueAt } from "../merge.ts";
 import { MAX_NODE_LIST_BYTES } from "../nodes/drain.ts";
 import { CORDONED_BY_ANNOTATION, isNodeReady } from "../nodes/parse.ts";

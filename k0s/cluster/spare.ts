@@ -6,7 +6,7 @@
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { readNodeLeasesJson, readEtcdMembers } from "./ask.ts";
+import { readNodeLeasesJson, readEtcdMembers } from "./query.ts";
 import { formatEtcdLeaveCommand } from "./members.ts";
 import { parseControllerHeartbeats } from "./parse.ts";
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { parseManifestObjects } from "../objects/wanted.ts";
+import { parseManifestObjects } from "../objects/batch.ts";
 import {
   isTransientRejection,
   parseManifestRejection,

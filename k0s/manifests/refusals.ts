@@ -6,7 +6,7 @@ import { parseJson } from "../../lib/core/json.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import { redactKnownSecrets } from "../fill.ts";
 import { valueAt } from "../merge.ts";
-import { apiKindKey, parseUnknownKinds, formatObjectName, type ManifestObject } from "../objects/wanted.ts";
+import { apiKindKey, parseUnknownKinds, formatObjectName, type ManifestObject } from "../objects/batch.ts";
 import { findSecretLikeValues } from "../secret-like.ts";
 
 export interface ManifestRejection {

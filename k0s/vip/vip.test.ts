@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { captureVrrpAdvertisements, isAddressAssignedHere, probeAddressOwners } from "./ask.ts";
+import { captureVrrpAdvertisements, isAddressAssignedHere, probeAddressOwners } from "./probe.ts";
 import {
   isAddressInKernelTable,
   parseVrrpAdvertisement,

@@ -4,7 +4,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { requestWithKubeconfig } from "../membership/ask.ts";
+import { requestWithKubeconfig } from "../membership/query.ts";
 import { ADMIN_KUBECONFIG } from "../paths.ts";
 import {
   type ClusterSnapshot,

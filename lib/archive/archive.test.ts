@@ -23,7 +23,7 @@ import {
   type AgeDecryptionKey,
   deriveAgeRecipients,
 } from "./age.ts";
-import type { RestoringRelease } from "./judge.ts";
+import type { RestoringRelease } from "./compatibility.ts";
 import { collectStream, rechunkStream, streamFromChunks } from "./stream.ts";
 import { type InMemoryTarFile, packTar, unpackTar } from "./tar.ts";
 

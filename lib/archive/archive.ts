@@ -17,7 +17,7 @@ import { parseJson } from "../core/json.ts";
 import { err, ok, type Result } from "../core/result.ts";
 import { sha256Of } from "../core/sha256.ts";
 import { decryptAgeStream, encryptAgeStream, type AgeDecryptionKey } from "./age.ts";
-import { checkBackupFormatVersion, checkBackupReleaseCompatibility, type RestoringRelease } from "./judge.ts";
+import { checkBackupFormatVersion, checkBackupReleaseCompatibility, type RestoringRelease } from "./compatibility.ts";
 import { inspectK0sArchive } from "./k0s-archive.ts";
 import {
   type ValidatedBackup,

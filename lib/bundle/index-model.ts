@@ -1,6 +1,6 @@
 /**
  * The release index: the releases that an upgrade source offers, and the period for which that list is valid
- * (docs/automatic-upgrades.md).
+ * (docs/guides/automatic-upgrades.md).
  */
 import * as z from "zod";
 import { parseJson } from "../core/json.ts";

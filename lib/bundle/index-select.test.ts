@@ -25,7 +25,7 @@ const nodeState = fc.record({
 });
 type NodeState = typeof nodeState extends fc.Arbitrary<infer T> ? T : never;
 
-/** Restates the rules from docs/automatic-upgrades.md independently of the code under test. */
+/** Restates the rules from docs/guides/automatic-upgrades.md independently of the code under test. */
 const isEligible = (one: IndexedRelease, { running, failed }: NodeState): boolean =>
   one.architecture === "amd64" &&
   one.compatible === "corium-amd64" &&

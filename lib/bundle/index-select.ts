@@ -1,7 +1,7 @@
 /** Selects the release from an index that a node upgrades to automatically. */
 import { compareBuild, gt, valid } from "semver";
 import type { IndexedRelease } from "./index-model.ts";
-import { checkUpgradeAllowed } from "./judge.ts";
+import { checkUpgradeAllowed } from "./upgrade-rules.ts";
 import type { InstalledRelease } from "./model.ts";
 
 export interface NodeReleaseState {

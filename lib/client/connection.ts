@@ -1,7 +1,7 @@
 /**
  * Opens a TLS connection to a node. The node's certificate is compared with the pinned fingerprint before any request
  * data is written, and the request uses that same socket. Hostnames, dates and certificate chains are not checked,
- * because the fingerprint is the node's identity (docs/cctl.md).
+ * because the fingerprint is the node's identity (docs/guides/use-cctl.md).
  */
 import { type ClientRequest, type IncomingMessage, request } from "node:http";
 import { isIP } from "node:net";

@@ -2,7 +2,7 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { evaluateClock, ntpSyncWaitMs } from "./clock.ts";
-import { waitForClock } from "./gather.ts";
+import { waitForClock } from "./read-inputs.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);

@@ -4,7 +4,7 @@
  */
 import type { RecordedAddresses } from "../../lib/core/addresses.ts";
 import type { StepBase } from "../../lib/core/step.ts";
-import type { JoiningNodeIdentity } from "./join/judge.ts";
+import type { JoiningNodeIdentity } from "./join/check.ts";
 import type { PartStep } from "../parts/model.ts";
 
 /** A step that waits until the system clock can be trusted. */

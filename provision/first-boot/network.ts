@@ -4,7 +4,7 @@
  */
 import type { Document } from "../../config/document.ts";
 import { findOutdatedFiles } from "../../lib/files/write.ts";
-import { probeAddressOwners } from "../../k0s/vip/ask.ts";
+import { probeAddressOwners } from "../../k0s/vip/probe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { formatFinding } from "../../lib/core/finding.ts";
 import type { Paths } from "../../lib/core/paths.ts";
@@ -17,7 +17,7 @@ import { findDefaultRoute, listGlobalAddresses, isPhysicalNic, type NetworkLink 
 import { readNetwork } from "../network/read.ts";
 import { applyPartFiles } from "../parts/change.ts";
 import { lintNetworkInterfaces } from "../network/lint.ts";
-import { readUnmetLinkConditions, waitForNetworkConditions } from "../network/notices.ts";
+import { readUnmetLinkConditions, waitForNetworkConditions } from "../network/hooks.ts";
 import { findLinkById, parseDesiredLinkState, type DesiredLinkState } from "../network/parse.ts";
 import {
   RESOLVED_CONFIG_FILE,

@@ -16,7 +16,7 @@ import type { NetworkProbeResults } from "./lint.ts";
 import type { FirstBootNodeStep } from "./model.ts";
 import type { InstalledMountUnit } from "../storage/mount-plan.ts";
 import type { RenderedNode } from "../parts/render.ts";
-import type { LuksVolumeFacts } from "../storage/part-plan.ts";
+import type { LuksVolumeFacts } from "../storage/entry-plan.ts";
 import type { StorageStep } from "../storage/plan.ts";
 import type { WireguardStep } from "../../wireguard/model.ts";
 import { parseJoinToken } from "../../config/token.ts";

@@ -5,7 +5,7 @@
 import type { Document } from "../../config/document.ts";
 import { listSecretFields } from "../../config/secrets.ts";
 import type { Host } from "../../lib/core/ports.ts";
-import { captureVrrpAdvertisements, probeAddressOwners } from "../../k0s/vip/ask.ts";
+import { captureVrrpAdvertisements, probeAddressOwners } from "../../k0s/vip/probe.ts";
 import { splitEndpoint } from "../../wireguard/endpoints.ts";
 import { findOwnAddressOnLink, getVirtualIp, findVrrpLink } from "../machine/addresses.ts";
 import type { NetworkState } from "../machine/facts.ts";

@@ -3,7 +3,7 @@ import type { Document } from "../../config/document.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { err, ok, type Result } from "../../lib/core/result.ts";
-import { resolveSecrets } from "./gather.ts";
+import { resolveSecrets } from "./read-inputs.ts";
 
 /** Returns the operator CA as unvalidated PEM, or undefined if the document has none. */
 export async function readOperatorCa(

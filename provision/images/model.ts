@@ -1,5 +1,5 @@
 /**
- * Types and paths for image bundles (docs/images.md). A bundle's file name contains its hash, and a file gets its final
+ * Types and paths for image bundles (docs/guides/offline-images.md). A bundle's file name contains its hash, and a file gets its final
  * name only after that hash is verified.
  */
 import type { Document } from "../../config/document.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { K0S_IMAGES } from "../../k0s/paths.ts";
-import type { FileChangeReason } from "../../lib/core/notice.ts";
+import type { FileChangeReason } from "../../lib/core/change-hooks.ts";
 import { PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
 import { type FakeHost, fakeHost, MachineDied } from "../../test/support/fake-host.ts";
 import { fakeImageBundlePrograms, sampleImageBundle } from "../../test/support/fake-images.ts";

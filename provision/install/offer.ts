@@ -8,7 +8,7 @@ import { describeDiskContent, describeDisk, diskHoldsData } from "../../disks/de
 import { resolveDiskRef } from "../../disks/select.ts";
 import type { InstallInput } from "./plan.ts";
 import { planInstall } from "./plan.ts";
-import { getDiskInstallState } from "./standing.ts";
+import { getDiskInstallState } from "./ownership.ts";
 import type { InstallOffer, InstallOffersAnswer } from "../../api/wire.ts";
 
 export type InstallOfferInput = Pick<

@@ -9,7 +9,7 @@ import { minimumDiskSizeBytes, SYSTEM_PARTITIONS, getPartitionByRole } from "../
 import type { DiskLayout } from "../../boot/layout.ts";
 import { formatHexAsGuid, derivePartitionUuids, deriveMirrorTwinId } from "../../boot/uuids.ts";
 import { selectPersistentKernelArguments, planInstall } from "./plan.ts";
-import { getDiskInstallState } from "./standing.ts";
+import { getDiskInstallState } from "./ownership.ts";
 import {
   INSTALLING_PARTITION_NAME,
   renderInstallingSfdiskScript,

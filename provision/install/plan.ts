@@ -42,11 +42,11 @@ import { hasErrors } from "../../lib/core/finding.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import { arrayDevicePath } from "../../raid/argv.ts";
 import { listBundlesToImport } from "../images/model.ts";
-import { hasPartialGpt } from "./mark.ts";
-import type { DataStorageSections } from "./purpose-lint.ts";
-import { lintSystemDiskNotUsedForData } from "./purpose-lint.ts";
-import type { DiskInstallState } from "./standing.ts";
-import { findPendingInstallationId, getDiskInstallationId, getDiskInstallState } from "./standing.ts";
+import { hasPartialGpt } from "./marker.ts";
+import type { DataStorageSections } from "./data-disk-lint.ts";
+import { lintSystemDiskNotUsedForData } from "./data-disk-lint.ts";
+import type { DiskInstallState } from "./ownership.ts";
+import { findPendingInstallationId, getDiskInstallationId, getDiskInstallState } from "./ownership.ts";
 
 export interface InstallInput {
   readonly document: Pick<Document, "install" | "role" | "images"> & DataStorageSections;

@@ -10,11 +10,11 @@ import type { DiskWipeStep } from "../../disks/model.ts";
 import type { InstallDocumentStep, InstallStep } from "./model.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
-import { createCopyImagesExecutor } from "./carry-images.ts";
-import { systemArraysExecutor } from "./make-arrays.ts";
+import { createCopyImagesExecutor } from "./copy-images.ts";
+import { systemArraysExecutor } from "./create-arrays.ts";
 import { createBootloaderInstallExecutor } from "./write-loader.ts";
 import { writeSlotExecutor } from "./write-slot.ts";
-import { systemFilesystemsExecutor } from "./make-filesystems.ts";
+import { systemFilesystemsExecutor } from "./create-filesystems.ts";
 import { makeBootableExecutor, writePartitionTableExecutor } from "./write-table.ts";
 
 export const bootloaderFilesDirectory = "/usr/share/corium/boot";

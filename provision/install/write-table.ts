@@ -10,7 +10,7 @@ import { BOOT_ENV_PATH, decodeBootEnv, createInitialBootEnv } from "../../boot/b
 import { writeEspBootEnv } from "../../boot/esp.ts";
 import { ok } from "../../lib/core/result.ts";
 import { ddFromStdinArgv, partitionPathByUuid, flushAndSettleDevice, checkMountedFilesystem } from "./block-tools.ts";
-import { renderInstallMarker } from "./mark.ts";
+import { renderInstallMarker } from "./marker.ts";
 import {
   renderInstallingSfdiskScript,
   matchesDiskLayout,

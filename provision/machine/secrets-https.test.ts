@@ -6,7 +6,7 @@ import { formatError } from "../../lib/core/app-error.ts";
 import { createLegacyServerCertificate } from "../../test/support/mint-server.ts";
 import type { KeyPair } from "../../lib/pki/model.ts";
 import { type FakeHost, fakeHost } from "../../test/support/fake-host.ts";
-import { resolveSecrets } from "../first-boot/gather.ts";
+import { resolveSecrets } from "../first-boot/read-inputs.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);

@@ -3,7 +3,7 @@ import { appError, formatError } from "../../lib/core/app-error.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import { makeDocument } from "../../test/support/document-fixture.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { resolveSecrets } from "../first-boot/gather.ts";
+import { resolveSecrets } from "../first-boot/read-inputs.ts";
 import {
   secretRetryBackoffMs,
   isBehindOverlay,

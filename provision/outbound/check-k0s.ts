@@ -1,7 +1,7 @@
 /** k0s before 1.36 ships containerd 1, whose registry configuration format makes k0s 1.36 refuse to start. */
 import { readK0sVersion } from "../../k0s/service/control.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import type { ChangedFile, FileChangeHooks } from "../../lib/core/notice.ts";
+import type { ChangedFile, FileChangeHooks } from "../../lib/core/change-hooks.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { k0sSupportsRegistries } from "./render-registries.ts";

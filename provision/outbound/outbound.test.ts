@@ -15,7 +15,7 @@ import { runBootstrap } from "../../supervisor/first-boot/bootstrap.ts";
 import { TEST_CA_PEM, TEST_WORKER_JOIN_TOKEN } from "../../test/fuzz/secrets.ts";
 import { type FakeHost, MachineDied } from "../../test/support/fake-host.ts";
 import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/support/first-boot.ts";
-import { createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/gate-service.ts";
+import { createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import { SAMPLE_WIREGUARD_KEY } from "../../test/support/rule-cases.ts";
 import { registryHostsFilePath, PROXY_ENV_FILE } from "./passwords.ts";
 import { readOutboundSettings, readStoredPassword } from "./read.ts";

@@ -18,7 +18,7 @@ import { runBootstrap } from "../../supervisor/first-boot/bootstrap.ts";
 import { type FakeHost, MachineDied } from "../../test/support/fake-host.ts";
 import type { FakeUnit } from "../../test/support/fake-host-model.ts";
 import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/support/first-boot.ts";
-import { createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/gate-service.ts";
+import { createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import {
   JOURNALD_CONFIG_FILE,
   parseConfigLines,

@@ -1,6 +1,6 @@
 /** Loads kernel modules on a running node. None is ever unloaded, because a disk or link may depend on it. */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import type { FileChangeHooks } from "../../lib/core/notice.ts";
+import type { FileChangeHooks } from "../../lib/core/change-hooks.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { parseConfigLines } from "./host-files.ts";

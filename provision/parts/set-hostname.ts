@@ -1,6 +1,6 @@
 /** Sets the kernel's hostname, because systemd reads /etc/hostname only at boot. */
 import { fail } from "../../lib/core/app-error.ts";
-import type { FileChangeHooks } from "../../lib/core/notice.ts";
+import type { FileChangeHooks } from "../../lib/core/change-hooks.ts";
 import { ok } from "../../lib/core/result.ts";
 
 export const hostnameHooks: FileChangeHooks = {

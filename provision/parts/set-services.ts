@@ -3,7 +3,7 @@
  * the file exists.
  */
 import type { AppError } from "../../lib/core/app-error.ts";
-import type { ChangedFile, FileChangeHooks, FileChangeContext } from "../../lib/core/notice.ts";
+import type { ChangedFile, FileChangeHooks, FileChangeContext } from "../../lib/core/change-hooks.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { JOURNALD_CONFIG_FILE, parseConfigLines } from "./host-files.ts";
 

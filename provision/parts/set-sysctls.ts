@@ -4,7 +4,7 @@
  */
 import { sysctlWithCounterpart } from "../../config/schema/sysctls.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
-import type { FileChangeHooks, FileChangeContext } from "../../lib/core/notice.ts";
+import type { FileChangeHooks, FileChangeContext } from "../../lib/core/change-hooks.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { parseSysctls, sysctlPath } from "./sysctls.ts";

@@ -1,6 +1,6 @@
 /** Starts, restarts and stops systemd timers when their unit files change. */
 import type { AppError } from "../../lib/core/app-error.ts";
-import type { FileChangeHooks, FileChangeContext } from "../../lib/core/notice.ts";
+import type { FileChangeHooks, FileChangeContext } from "../../lib/core/change-hooks.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { listTimerUnits } from "./timers.ts";
 

@@ -9,7 +9,7 @@ import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
 import { runBootstrap } from "../../supervisor/first-boot/bootstrap.ts";
 import { type FakeHost, MachineDied } from "../../test/support/fake-host.ts";
 import { createFakeBootstrapServices, createFirstBootMachine } from "../../test/support/first-boot.ts";
-import { createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/gate-service.ts";
+import { createApplyTestNode, cleanUpApplyTestNodes } from "../../test/support/apply-test-node.ts";
 import { parseSysctls, sysctlPath } from "./sysctls.ts";
 
 afterEach(cleanUpApplyTestNodes);

@@ -1,6 +1,6 @@
 import type { Document } from "../../config/document.ts";
 import { DEFAULT_UPGRADE_SCHEDULE } from "../../config/schema/upgrades.ts";
-import { getAutoUpgradeAction } from "../../config/upgrade-duty.ts";
+import { getAutoUpgradeAction } from "../../config/auto-upgrade-action.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import { renderUnitFile } from "../../lib/core/unit-file.ts";
 

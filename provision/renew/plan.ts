@@ -10,7 +10,7 @@ import { encodeSlotEnv, FIRST_BOOT_ENV_GENERATION, findNewestBootEnv, otherSlot 
 import { PARTITION_ALIGNMENT_BYTES, SLOT_PARTITION_ROLES } from "../../boot/layout.ts";
 import type { MirroredRole } from "../../boot/uuids.ts";
 import { getSystemArrayName, deriveSystemArrayUuid, derivePartitionUuids } from "../../boot/uuids.ts";
-import { isOlderVersion } from "../../lib/bundle/judge.ts";
+import { isOlderVersion } from "../../lib/bundle/upgrade-rules.ts";
 import { k0sMinorDistance } from "../../lib/bundle/model.ts";
 import { describeDisk } from "../../disks/describe.ts";
 import { toStepDevice } from "../../disks/plan.ts";
@@ -21,7 +21,7 @@ import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import { arrayDevicePath } from "../../raid/argv.ts";
 import type { InstallImageSource, InstallBootloaderStep, InstallSlotStep } from "../install/model.ts";
-import { checkRenewalRelease } from "./judge.ts";
+import { checkRenewalRelease } from "./check-release.ts";
 import type {
   WriteBootEnvStep,
   BootMediaRelease,

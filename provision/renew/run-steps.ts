@@ -10,7 +10,7 @@ import type { StepExecutorsByKind, StepContext, StepState } from "../../lib/core
 import { ONE_MINUTE_MS, runCommand } from "../../disks/tool.ts";
 import { arrayDevicePath } from "../../raid/argv.ts";
 import { partitionPathByUuid, flushAndSettleDevice } from "../install/block-tools.ts";
-import { assembleSystemArrayArgv } from "../install/make-arrays.ts";
+import { assembleSystemArrayArgv } from "../install/create-arrays.ts";
 import type { SystemArray } from "../install/model.ts";
 import { bootloaderFilesDirectory } from "../install/run-steps.ts";
 import { formatEspArgv, createBootloaderUpdateExecutor } from "../install/write-loader.ts";

@@ -12,7 +12,7 @@ import { fail } from "../../lib/core/app-error.ts";
 import type { Disk, DiskInventory, Partition } from "../../lib/core/disk.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
-import { getDiskInstallationId, getDiskInstallState } from "../install/standing.ts";
+import { getDiskInstallationId, getDiskInstallState } from "../install/ownership.ts";
 import type { DiskWithMembers, InstalledSystemDisks } from "./model.ts";
 
 const findPartition = (disk: Disk, role: PartitionRole): Partition | undefined => {

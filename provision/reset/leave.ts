@@ -5,7 +5,7 @@
 import type { Role } from "../../config/document.ts";
 import { callK0s } from "../../k0s/call.ts";
 import { k0sArgvForDisplay, k0sUnitFilePath } from "../../k0s/paths.ts";
-import { readEtcdMembers } from "../../k0s/cluster/ask.ts";
+import { readEtcdMembers } from "../../k0s/cluster/query.ts";
 import { findOwnEtcdMember } from "../../k0s/cluster/members.ts";
 import { drainNode, readClusterNodes, setNodeCordon } from "../../k0s/nodes/drain.ts";
 import { describeK0sFailure } from "../../k0s/service/control.ts";

@@ -15,7 +15,7 @@ import { arrayDevicePath } from "../../raid/argv.ts";
 import type { ResetEraseStep, ClusterExitStep, ResetScrubStep, ClusterMembership } from "./model.ts";
 import type { DocumentMountUnit } from "./mounts.ts";
 import { K0S_MOUNT_DIRECTORIES } from "./mounts.ts";
-import { checkDisksWipeable } from "./wipeable.ts";
+import { checkDisksWipeable } from "./check-wipe.ts";
 
 export interface ResetInput {
   readonly hostname: string;

@@ -4,7 +4,7 @@
  * with a timeout, so hung media block that program and never this process.
  */
 import type { SeedFile, SeedScanResult } from "../../config/source.ts";
-import { formatMisnamedFileHint, type SkippedMedia, describeWrongMediaLabel } from "../../config/looked.ts";
+import { formatMisnamedFileHint, type SkippedMedia, describeWrongMediaLabel } from "../../config/search-hints.ts";
 import { IGNORED_NOCLOUD_FILES, formatIgnoredSeedFileNote } from "../../config/source.ts";
 import { readBlockDeviceTree } from "../../disks/read-inventory.ts";
 import { describeExecFailure } from "../../disks/probe.ts";

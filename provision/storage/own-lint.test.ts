@@ -5,7 +5,7 @@ import { describe, expect, test } from "bun:test";
 import type { LuksSpec } from "../../config/document.ts";
 import type { DiskInventory } from "../../lib/core/disk.ts";
 import type { StepIntent } from "../../state/model.ts";
-import { simulateStorageStep } from "../../test/machines/after.ts";
+import { simulateStorageStep } from "../../test/machines/simulate-step.ts";
 import type { StorageDocument } from "../../test/machines/generated.ts";
 import { createPrefixedUuidGenerator } from "../../test/machines/cases.ts";
 import {

@@ -12,7 +12,7 @@ import { toMdadmUuid } from "../../raid/argv.ts";
 import { listNonMemberDisks, findArrayByUuid, findAdoptableArray } from "../../raid/plan.ts";
 import type { StepIntent } from "../../state/model.ts";
 import { formatDiskIdentity, areSameDisks } from "../machine/disk-identity.ts";
-import { getDiskInstallState } from "../install/standing.ts";
+import { getDiskInstallState } from "../install/ownership.ts";
 import { lintOwnedArrayMatchesSpec, lintOwnedFilesystemType } from "./own-lint.ts";
 
 export interface StorageOwnership {

@@ -3,7 +3,7 @@
  * order in which disks were discovered does not affect it. If any finding is an error no steps are planned, so a
  * document is never half applied.
  */
-import { findReplacementDisk } from "../../config/replaced.ts";
+import { findReplacementDisk } from "../../config/replaced-disks.ts";
 import type { DeviceRef, DiskSpec, RaidSpec } from "../../config/document.ts";
 import { describeDisk, describeDiskIdentity } from "../../disks/describe.ts";
 import { buildFilesystemLabel } from "../../disks/label.ts";
@@ -25,9 +25,9 @@ import {
   planUnmountSteps,
   inventoryAfterUnmounting,
 } from "./mount-plan.ts";
-import type { StorageEntryPlan, StoragePlanInput, StorageStep } from "./part-plan.ts";
+import type { StorageEntryPlan, StoragePlanInput, StorageStep } from "./entry-plan.ts";
 import { maxArrayCapacityBytes, lintFilesystemCapacity } from "./capacity-lint.ts";
-import { buildDiskClaims, emptyStorageEntryPlan, resolveDeviceRefs, planWipeIfNeeded } from "./part-plan.ts";
+import { buildDiskClaims, emptyStorageEntryPlan, resolveDeviceRefs, planWipeIfNeeded } from "./entry-plan.ts";
 import {
   determineArrayOwnership,
   findJournalledCreation,

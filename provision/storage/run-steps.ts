@@ -15,7 +15,7 @@ import type { ProbedLuksVolume } from "../../luks/model.ts";
 import { luksStepExecutors } from "../../luks/run-steps.ts";
 import { raidExecutors } from "../../raid/run-steps.ts";
 import { toMdadmUuid } from "../../raid/argv.ts";
-import type { LuksVolumeFacts } from "./part-plan.ts";
+import type { LuksVolumeFacts } from "./entry-plan.ts";
 import { raidReplaceExecutors } from "../../raid/replace-disk.ts";
 import { systemDiskReplacementExecutors } from "./mirror/replace-disk.ts";
 import type { InstalledMountUnit } from "./mount-plan.ts";

@@ -10,7 +10,7 @@ import type { Finding } from "../../lib/core/finding.ts";
 import type { ProbedLuksVolume } from "../../luks/model.ts";
 import { toMdadmUuid } from "../../raid/argv.ts";
 import { areSameDisks } from "../machine/disk-identity.ts";
-import type { PlannedArray, StoragePlanInput } from "./part-plan.ts";
+import type { PlannedArray, StoragePlanInput } from "./entry-plan.ts";
 import type { JournalledCreation } from "./ownership.ts";
 import { lintOwnedFilesystemType, lintOwnedVolumeUnlock } from "./own-lint.ts";
 import {

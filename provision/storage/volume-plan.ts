@@ -22,8 +22,8 @@ import { arrayDevicePath } from "../../raid/argv.ts";
 import { findArrayByContent } from "../../raid/plan.ts";
 import { planMountStep } from "./mount-plan.ts";
 import { LUKS_HEADER_BYTES, lintFilesystemCapacity } from "./capacity-lint.ts";
-import type { StorageEntryPlan, PlannedArray, StoragePlanInput, StorageStep } from "./part-plan.ts";
-import { buildDiskClaims, emptyStorageEntryPlan, resolveDeviceRefs, planWipeIfNeeded } from "./part-plan.ts";
+import type { StorageEntryPlan, PlannedArray, StoragePlanInput, StorageStep } from "./entry-plan.ts";
+import { buildDiskClaims, emptyStorageEntryPlan, resolveDeviceRefs, planWipeIfNeeded } from "./entry-plan.ts";
 import { WIPE_OWN_HINT } from "./ownership.ts";
 import type { LuksVolumeLocation, LuksVolumeOwnership } from "./volume-ownership.ts";
 import {

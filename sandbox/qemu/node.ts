@@ -8,7 +8,7 @@ import type { Vm } from "./vm.ts";
 const repository = join(import.meta.dir, "../..");
 export const cctlPath = join(repository, "out/cctl");
 
-/** cctl exits with this code when the node is unreachable (docs/cctl.md). */
+/** cctl exits with this code when the node is unreachable (docs/guides/use-cctl.md). */
 const EXIT_UNREACHABLE = 3;
 const MAX_POLL_PAUSE_MS = 10_000;
 

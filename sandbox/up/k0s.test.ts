@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { prepareK0sArtifact } from "../../iso/build/k0s.ts";
 import { computeCacheKey } from "../../iso/build/run.ts";
 import { k0sLock } from "../../k0s/lock.ts";
-import { formatDevUpSummary } from "./closing.ts";
+import { formatDevUpSummary } from "./summary.ts";
 import { chooseK0s, REAL_K0S_MEMORY_MIB, type ChooseK0sOptions } from "./k0s.ts";
 
 setDefaultTimeout(120_000);

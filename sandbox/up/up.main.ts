@@ -10,8 +10,8 @@ import { areContainersRunning, MAX_CONTAINER_NODES, startContainers, stopContain
 import { chooseQemuAccelerator } from "../qemu/accel.ts";
 import { CLAIM_LINE_PATTERN } from "../qemu/node.ts";
 import { EmulatorFaultError, retryOnEmulatorFault, type QemuProcess } from "../qemu/qemu.ts";
-import { startNtpServer, NTP_SERVER_KERNEL_ARGUMENT } from "../qemu/time-server.ts";
-import { formatDevUpSummary } from "./closing.ts";
+import { startNtpServer, NTP_SERVER_KERNEL_ARGUMENT } from "../qemu/ntp-server.ts";
+import { formatDevUpSummary } from "./summary.ts";
 import { followFirstBoot } from "./in-service.ts";
 import { type ChosenK0s, chooseK0s } from "./k0s.ts";
 import { DEV_UP_KUBECONFIG, fetchNodeTable } from "./kubernetes.ts";

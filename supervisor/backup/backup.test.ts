@@ -17,12 +17,12 @@ import {
 import { TEST_S3_CREDENTIALS, type FakeS3Server, startFakeS3Server } from "../../test/support/s3-server.ts";
 import { decryptSampleBackup, generateBackupKeyPair } from "../../test/support/sample-backup.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
-import { createCurrentDocumentReader } from "../node/known-document.ts";
-import { removeStaleStagingFiles } from "./leftovers.ts";
-import { createBackupWithinOperation } from "./make.ts";
+import { createCurrentDocumentReader } from "../node/current-document.ts";
+import { removeStaleStagingFiles } from "./staging-cleanup.ts";
+import { createBackupWithinOperation } from "./create.ts";
 import { ON_DEMAND_BACKUP_DIR } from "./model.ts";
 import { SCHEDULED_BACKUP_MAX_WAIT_MS, runScheduledBackup } from "./operation.ts";
-import { createBackupStatusReader } from "./standing.ts";
+import { createBackupStatusReader } from "./status.ts";
 
 const ann = await generateBackupKeyPair();
 const BACKUP_DIR = "/srv/data/backups";

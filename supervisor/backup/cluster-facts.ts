@@ -3,7 +3,7 @@
  * respond.
  */
 import type { BackupManifest } from "../../lib/archive/model.ts";
-import { readChartStates } from "../../k0s/charts/ask.ts";
+import { readChartStates } from "../../k0s/charts/query.ts";
 import { findMissingWorkloads, missingWorkloadKey } from "../../k0s/workload/missing.ts";
 import { readClusterSnapshot } from "../../k0s/workload/snapshot.ts";
 import type { Host } from "../../lib/core/ports.ts";

@@ -4,7 +4,7 @@ import { inspectK0sArchive } from "../../lib/archive/k0s-archive.ts";
 import type { BackupContent, BackupMetadata, BackedUpNodeFile } from "../../lib/archive/model.ts";
 import { drainStream, tapStream } from "../../lib/archive/stream.ts";
 import { takeK0sBackup } from "../../k0s/backup.ts";
-import { readEtcdMembers } from "../../k0s/cluster/ask.ts";
+import { readEtcdMembers } from "../../k0s/cluster/query.ts";
 import { findOwnEtcdMember, hostOfPeerUrl } from "../../k0s/cluster/members.ts";
 import { readClusterNodes } from "../../k0s/nodes/drain.ts";
 import { readK0sVersion } from "../../k0s/service/control.ts";

@@ -11,8 +11,8 @@ import {
   listInterruptedOperations,
   getOperationHandle,
 } from "../../state/runner.ts";
-import { removeStaleStagingFiles } from "./leftovers.ts";
-import { type BackupPlan, executeBackupPlan, planBackup, listBackupSteps } from "./make.ts";
+import { removeStaleStagingFiles } from "./staging-cleanup.ts";
+import { type BackupPlan, executeBackupPlan, planBackup, listBackupSteps } from "./create.ts";
 import type { BackupPorts } from "./model.ts";
 import { recordBackupFailure } from "./records.ts";
 

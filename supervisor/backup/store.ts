@@ -8,7 +8,7 @@ import type { SizedStream } from "../../lib/core/byte-stream.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { openBackupDownload } from "./download.ts";
 import type { BackupPorts, BackupDestination } from "./model.ts";
-import { createDirectoryBackupDestination, listBackupDirectory, writeBackupToDirectory } from "./places.ts";
+import { createDirectoryBackupDestination, listBackupDirectory, writeBackupToDirectory } from "./destinations.ts";
 
 export type DocumentWithBackupStore = Document & Required<Pick<Document, "backupStore">>;
 

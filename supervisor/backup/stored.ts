@@ -8,7 +8,7 @@ import type { SizedStream } from "../../lib/core/byte-stream.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { openBackupDownload } from "./download.ts";
 import type { BackupPorts, BackupDestination } from "./model.ts";
-import { createOnDemandBackupDestination, createScheduledBackupDestinations } from "./places.ts";
+import { createOnDemandBackupDestination, createScheduledBackupDestinations } from "./destinations.ts";
 import { hasBackupStore, createSenderBackupDestination, listSenderBackupDestinations } from "./store.ts";
 
 /** Returns the node's own destinations, nearest first, or only the given sender's directory. */

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { PowerOrRetryDialogueStep } from "./action-dialogue.ts";
 import { startPowerDialogue, startRetryDialogue, advancePowerOrRetryDialogue } from "./action-dialogue.ts";
 import type { DialogueInput } from "./dialogue.ts";
-import { parseTypedLine } from "./typed.ts";
+import { parseTypedLine } from "./typed-line.ts";
 
 function playDialogue(
   first: PowerOrRetryDialogueStep,

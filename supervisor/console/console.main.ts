@@ -8,9 +8,9 @@ import { nodePaths } from "../../lib/core/paths.ts";
 import { version } from "../../lib/core/version.ts";
 import { startPowerDialogue, startRetryDialogue, advancePowerOrRetryDialogue } from "./action-dialogue.ts";
 import { startArrayDialogue, advanceArrayDialogue } from "./array-dialogue.ts";
-import { startMovedOrCloneDialogue, advanceMovedOrCloneDialogue } from "./board-dialogue.ts";
-import { createMovedOrCloneExecutor } from "./board-request.ts";
-import { runDialogue } from "./converse.ts";
+import { startMovedOrCloneDialogue, advanceMovedOrCloneDialogue } from "./moved-or-clone-dialogue.ts";
+import { createMovedOrCloneExecutor } from "./moved-or-clone-request.ts";
+import { runDialogue } from "./run-dialogue.ts";
 import {
   fillInLastNodeStatus,
   hasLockedVolume,
@@ -33,7 +33,7 @@ import {
 import { startPreviousDocumentDialogue, advancePreviousDocumentDialogue } from "./previous-dialogue.ts";
 import { type QueuedTerminal, createQueuedTerminal } from "./terminal.ts";
 import { runWithTty, type Tty } from "./tty.ts";
-import { parseTypedLine } from "./typed.ts";
+import { parseTypedLine } from "./typed-line.ts";
 import { startSetTimeDialogue, advanceSetTimeDialogue } from "./time-dialogue.ts";
 import { startUnlockDialogue, advanceUnlockDialogue } from "./unlock-dialogue.ts";
 import { loadDetailView } from "./views.ts";

@@ -3,7 +3,7 @@
  * change is a request, which is sent only after the operator has typed a name shown on the screen.
  */
 import { toPrintableAscii, wrapConsoleLine, TERMINAL_COLUMNS } from "./frame.ts";
-import type { TypedLine } from "./typed.ts";
+import type { TypedLine } from "./typed-line.ts";
 
 export type DialogueResponse =
   | { readonly ok: true; readonly json: unknown }

@@ -5,7 +5,7 @@
 import type { NodeAnswer } from "../../api/wire.ts";
 import { SYSTEM_ARRAY_NAME } from "../../boot/mirror/report.ts";
 import { WRONG_CLOCK_MESSAGE_PREFIX } from "../../provision/first-boot/clock.ts";
-import { formatMachineChangeHold, MACHINE_CHANGE_HINT } from "../node/board-hold.ts";
+import { formatMachineChangeHold, MACHINE_CHANGE_HINT } from "../node/machine-change-hold.ts";
 import type { ConsoleView } from "./model.ts";
 import { formatWarningLine } from "../node/bootstrap-status.ts";
 import { formatReleaseLines } from "../status/upgrade-lines.ts";

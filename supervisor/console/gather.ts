@@ -10,7 +10,7 @@ import type { DialogueResponse } from "./dialogue.ts";
 import type { ConsoleView, EnrollmentDetails } from "./model.ts";
 import type { ConsoleApiRequest } from "./request.ts";
 import { listGlobalAddresses, parseIpLinks } from "../../provision/machine/facts.ts";
-import { readMachineChange } from "../node/board.ts";
+import { readMachineChange } from "../node/machine-change.ts";
 import { bootstrapStatusPath, parseBootstrapStatus } from "../node/bootstrap-status.ts";
 import { parseJson } from "../../lib/core/json.ts";
 

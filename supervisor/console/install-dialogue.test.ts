@@ -6,7 +6,7 @@ import { TERMINAL_COLUMNS } from "./frame.ts";
 import type { InstallDialogueStep } from "./install-dialogue.ts";
 import { startInstallDialogue, advanceInstallDialogue } from "./install-dialogue.ts";
 import type { ConsoleApiRequest } from "./request.ts";
-import { parseTypedLine } from "./typed.ts";
+import { parseTypedLine } from "./typed-line.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);

@@ -2,7 +2,7 @@
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import type { EventRecord } from "../../state/model.ts";
-import type { MachineChange } from "../node/board-hold.ts";
+import type { MachineChange } from "../node/machine-change-hold.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 
 export interface ConsoleView {

@@ -4,7 +4,7 @@ import type { DialogueInput } from "./dialogue.ts";
 import type { PreviousDocumentDialogueStep } from "./previous-dialogue.ts";
 import { startPreviousDocumentDialogue, advancePreviousDocumentDialogue } from "./previous-dialogue.ts";
 import type { ConsoleApiRequest } from "./request.ts";
-import { parseTypedLine } from "./typed.ts";
+import { parseTypedLine } from "./typed-line.ts";
 
 const previous: PreviousAnswer = {
   document: "role: single\n",

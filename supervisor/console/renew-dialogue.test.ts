@@ -4,7 +4,7 @@ import { ok } from "../../lib/core/result.ts";
 import type { RenewalCandidate } from "../first-boot/renew-system.ts";
 import type { DialogueInput } from "./dialogue.ts";
 import { startRenewDialogue, type RenewDialogueRequest, advanceRenewDialogue } from "./renew-dialogue.ts";
-import { parseTypedLine } from "./typed.ts";
+import { parseTypedLine } from "./typed-line.ts";
 
 const offer = (node: string): RenewalCandidate => ({
   disks: `the disk of ${node}`,

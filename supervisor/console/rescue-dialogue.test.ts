@@ -4,7 +4,7 @@ import type { RescueFilesystem, InstalledSystem, RescueInspection } from "../ope
 import type { DialogueInput } from "./dialogue.ts";
 import type { RescueMenuRequest, RescueMenuStep } from "./rescue-dialogue.ts";
 import { startRescueMenu, advanceRescueMenu } from "./rescue-dialogue.ts";
-import { parseTypedLine } from "./typed.ts";
+import { parseTypedLine } from "./typed-line.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);

@@ -20,7 +20,7 @@ import { listRenewalCandidates, renewInstallation, type RenewalPorts } from "../
 import type { RescueService } from "../operations/rescue.ts";
 import { createRescueService } from "../operations/rescue.ts";
 import { createEncryptedVolumeService } from "../node/volumes.ts";
-import { runDialogue } from "./converse.ts";
+import { runDialogue } from "./run-dialogue.ts";
 import { type DialogueResponse, formatForTerminal } from "./dialogue.ts";
 import { startRenewDialogue, type RenewDialogueRequest, advanceRenewDialogue } from "./renew-dialogue.ts";
 import type { RescueMenuRequest } from "./rescue-dialogue.ts";

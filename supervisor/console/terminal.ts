@@ -1,6 +1,6 @@
 /** Queues the lines typed on a terminal until they are read. */
 import type { Host } from "../../lib/core/ports.ts";
-import type { DialogueTerminal } from "./converse.ts";
+import type { DialogueTerminal } from "./run-dialogue.ts";
 import type { Tty } from "./tty.ts";
 
 /** The limit keeps a flooded serial port from filling the memory. */

@@ -3,7 +3,7 @@ import type { DialogueInput } from "./dialogue.ts";
 import { renderKeyHelpLine } from "./frame.ts";
 import type { SetTimeDialogueStep } from "./time-dialogue.ts";
 import { startSetTimeDialogue, advanceSetTimeDialogue } from "./time-dialogue.ts";
-import { parseTypedLine } from "./typed.ts";
+import { parseTypedLine } from "./typed-line.ts";
 
 function playDialogue(inputs: readonly (string | DialogueInput)[]): readonly SetTimeDialogueStep[] {
   const turns = [startSetTimeDialogue("n1")];

@@ -5,7 +5,7 @@ import { until } from "../../sandbox/until.ts";
 
 const ECHO_SCRIPT = `
 import { onTty } from ${JSON.stringify(join(import.meta.dir, "tty.ts"))};
-import { readTyped } from ${JSON.stringify(join(import.meta.dir, "typed.ts"))};
+import { readTyped } from ${JSON.stringify(join(import.meta.dir, "typed-line.ts"))};
 process.exit(await onTty(process.env.PORT, { env: {}, err: console.error }, async (tty) => {
   tty.onLine((line) => tty.write(JSON.stringify(readTyped(line))));
   await tty.write("ready");

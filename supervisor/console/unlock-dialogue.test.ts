@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { DialogueResponse, DialogueInput } from "./dialogue.ts";
-import { runDialogue, type DialogueTerminal } from "./converse.ts";
-import { parseTypedLine } from "./typed.ts";
+import { runDialogue, type DialogueTerminal } from "./run-dialogue.ts";
+import { parseTypedLine } from "./typed-line.ts";
 import type { UnlockDialogueStep } from "./unlock-dialogue.ts";
 import { startUnlockDialogue, advanceUnlockDialogue } from "./unlock-dialogue.ts";
 

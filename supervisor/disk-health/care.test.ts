@@ -12,7 +12,7 @@ import {
   createStatusTestHost,
   emptyStatusCollectors,
   createTestStatusService,
-} from "../../test/support/status-of.ts";
+} from "../../test/support/status-fixture.ts";
 import { readDiskHealthRecords } from "./records.ts";
 import { readDiskHealthReport } from "./report.ts";
 import { runDiskHealthChecks } from "./run.ts";

@@ -1,7 +1,7 @@
 /**
  * Stores scrub, trim and SMART results in the state database. `corium disk-care` writes them and the API reads them.
  */
-import type { ScrubAnswer, SmartAnswer, TrimAnswer } from "../../api/care.ts";
+import type { ScrubAnswer, SmartAnswer, TrimAnswer } from "../../api/disk-health.ts";
 import type { DiskIdentity } from "../../lib/core/disk.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { Host } from "../../lib/core/ports.ts";

@@ -1,8 +1,8 @@
 /** Builds the disk health part of the node status from stored records, without querying any disk's SMART data. */
-import type { CareAnswer, SmartAnswer } from "../../api/care.ts";
+import type { CareAnswer, SmartAnswer } from "../../api/disk-health.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { DiskIdentityReader } from "../node/disk-identities.ts";
-import type { HealthProblem } from "../node/trouble.ts";
+import type { HealthProblem } from "../node/health-problem.ts";
 import { readDiskHealthRecords } from "./records.ts";
 import { formatSmartDiskName, findSmartRecord, formatPredictedDiskFailure } from "./smart.ts";
 

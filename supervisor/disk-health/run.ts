@@ -6,7 +6,7 @@ import { listMountPoints } from "../../config/mount-points.ts";
 import { SYSTEM_ARRAY_NAME, listExpectedSystemArrays } from "../../boot/mirror/report.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import type { DiskIdentityReader } from "../node/disk-identities.ts";
-import { createCurrentDocumentReader } from "../node/known-document.ts";
+import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { listActiveOwnedStorage } from "../node/storage-in-use.ts";
 import type { DiskHealthContext } from "./records.ts";
 import { type ScrubTarget, advanceRaidScrubs } from "./scrub.ts";

@@ -1,5 +1,5 @@
 /** Scrubs the node's own RAID arrays one md device at a time, and pauses whenever a rebuild runs. */
-import type { ScrubResult } from "../../api/care.ts";
+import type { ScrubResult } from "../../api/disk-health.ts";
 import { readArraySyncStates, startArrayCheck, stopArrayCheck } from "../../raid/scrub/control.ts";
 import {
   advanceScrubProgress,

@@ -1,5 +1,5 @@
 /** Reads the SMART health of every disk and reports each warning sign once per disk. */
-import type { SmartAnswer } from "../../api/care.ts";
+import type { SmartAnswer } from "../../api/disk-health.ts";
 import { readSmartHealth } from "../../disks/smart/read.ts";
 import { type DiskIdentity, isSameDisk } from "../../lib/core/disk.ts";
 import {

@@ -13,7 +13,7 @@ import { MachineDied } from "../../test/support/fake-host.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
 import { getRecordedInventory } from "../../test/machines/machines.ts";
 import { runBootstrap, inspectAndPlanBootstrap } from "./bootstrap.ts";
-import { readWipeOwnConsent, recordWipeOwnConsent } from "../node/own-consent.ts";
+import { readWipeOwnConsent, recordWipeOwnConsent } from "../node/wipe-own-consent.ts";
 import {
   firstBootPaths,
   RAID_NODE_DOCUMENT,

@@ -9,7 +9,7 @@ import type { BootstrapPlan, SecretReference } from "../../provision/first-boot/
 import type { RecordBaselineStep } from "../../provision/first-boot/model.ts";
 import type { NodeStepDependencies } from "../../provision/first-boot/steps.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
-import type { ValidatedBootstrapDocument } from "./obtain-document.ts";
+import type { ValidatedBootstrapDocument } from "./load-document.ts";
 import { checkResolvedSecret, listSecretFields } from "../../config/secrets.ts";
 import { ensureFingerprintKey } from "../../apply/fingerprint-key.ts";
 import { buildBaseline } from "../../apply/new-baseline.ts";
@@ -18,9 +18,9 @@ import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { ok } from "../../lib/core/result.ts";
 import { luksPassphrasePath } from "../../luks/argv.ts";
 import { K0S_JOIN_TOKEN } from "../../k0s/paths.ts";
-import type { SecretSourceField } from "../../provision/first-boot/gather.ts";
+import type { SecretSourceField } from "../../provision/first-boot/read-inputs.ts";
 import type { Secret } from "../../lib/core/secret.ts";
-import { readMachineFacts, readImageBuildTimeMs, resolveSecrets } from "../../provision/first-boot/gather.ts";
+import { readMachineFacts, readImageBuildTimeMs, resolveSecrets } from "../../provision/first-boot/read-inputs.ts";
 import { probeNetwork } from "../../provision/first-boot/probe-network.ts";
 import {
   readMountPointContents,
@@ -46,14 +46,14 @@ import {
   findAndValidateDocument,
   waitUntilProvisioningAllowed,
   planFindingsToError,
-} from "./obtain-document.ts";
+} from "./load-document.ts";
 import { removeUnverifiedLinks, verifyLinksKeptByReset } from "../../provision/first-boot/network.ts";
-import { predictNetworkState } from "../../provision/network/foresee.ts";
+import { predictNetworkState } from "../../provision/network/predict.ts";
 import { hasNetworkSettings } from "../../provision/network/render.ts";
 import { installFromLive } from "./install.ts";
 import { renewFromLive } from "./renew.ts";
 import { parseCmdline } from "../../config/cmdline.ts";
-import { readNodeWideWipeConsentTimeMs, consumeWipeOwnConsent } from "../node/own-consent.ts";
+import { readNodeWideWipeConsentTimeMs, consumeWipeOwnConsent } from "../node/wipe-own-consent.ts";
 import { createEncryptedVolumeService, warnAboutMissingRecoveryKeys } from "../node/volumes.ts";
 import {
   startOrResumeBootstrapOperation,

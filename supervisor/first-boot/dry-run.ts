@@ -7,7 +7,7 @@ import type { Finding } from "../../lib/core/finding.ts";
 import type { StepBase } from "../../lib/core/step.ts";
 import type { RenderedFile } from "../../lib/core/rendered.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
-import type { ValidatedBootstrapDocument } from "./obtain-document.ts";
+import type { ValidatedBootstrapDocument } from "./load-document.ts";
 import { listSecretFields } from "../../config/secrets.ts";
 import { formatError } from "../../lib/core/app-error.ts";
 import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
@@ -17,7 +17,7 @@ import { formatPlanSteps } from "../../provision/first-boot/plan.ts";
 import { restoreExecutors } from "../restore/datastore/first-boot.ts";
 import { inspectAndPlanBootstrap } from "./bootstrap.ts";
 import { inspectAndPlanInstall } from "./install.ts";
-import { findProvisioningBlocker, validateFoundDocument } from "./obtain-document.ts";
+import { findProvisioningBlocker, validateFoundDocument } from "./load-document.ts";
 import { formatWarningLine } from "../node/bootstrap-status.ts";
 
 export async function printBootstrapDryRun(services: BootstrapServices, io: CommandIo): Promise<number> {

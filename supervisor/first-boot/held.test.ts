@@ -12,7 +12,7 @@ import {
 } from "../../test/support/first-boot.ts";
 import { runBootstrap } from "./bootstrap.ts";
 import { createStatusCollectors } from "../status/collectors.ts";
-import { RESET_HOLD_MESSAGE } from "./obtain-document.ts";
+import { RESET_HOLD_MESSAGE } from "./load-document.ts";
 import { listActiveOwnedStorage } from "../node/storage-in-use.ts";
 
 const wiping = RAID_NODE_DOCUMENT.replace("level: 1,", "level: 1, wipe: true,");

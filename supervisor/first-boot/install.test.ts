@@ -18,7 +18,7 @@ import { fakeHost } from "../../test/support/fake-host.ts";
 import { type FakeMedium, fakeMediaHostFiles, fakeMediaPrograms } from "../../test/support/fake-media.ts";
 import { runBootstrap } from "./bootstrap.ts";
 import { parseBootstrapStatus } from "../node/bootstrap-status.ts";
-import { readWipeOwnConsent, recordWipeOwnConsent } from "../node/own-consent.ts";
+import { readWipeOwnConsent, recordWipeOwnConsent } from "../node/wipe-own-consent.ts";
 import { createBootstrapReporter } from "./reporter.ts";
 
 const paths = nodePaths();

@@ -8,20 +8,20 @@ import type { Result } from "../../lib/core/result.ts";
 import type { InstallImageSource } from "../../provision/install/model.ts";
 import type { InstallPlan } from "../../provision/install/plan.ts";
 import type { BootstrapServices } from "./bootstrap-services.ts";
-import type { ValidatedBootstrapDocument } from "./obtain-document.ts";
+import type { ValidatedBootstrapDocument } from "./load-document.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { readKernelArgumentCa } from "../../config/find-document.ts";
 import { formatFinding, hasErrors } from "../../lib/core/finding.ts";
 import { SITE_CA_PATH } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
 import { selectPersistentKernelArguments, type FirmwareType, planInstall } from "../../provision/install/plan.ts";
-import { verifySeedBundles } from "../../provision/install/carry-images.ts";
-import { readInstallMarkers, unmountInstallLeftovers } from "../../provision/install/clear-remains.ts";
+import { verifySeedBundles } from "../../provision/install/copy-images.ts";
+import { readInstallMarkers, unmountInstallLeftovers } from "../../provision/install/interrupted-install.ts";
 import type { BootMediaRelease } from "../../provision/renew/model.ts";
 import { createK0sVersionReader } from "../node/machine.ts";
 import { createLiveStateCopier } from "./carry-over.ts";
-import { findAndValidateDocument, planFindingsToError } from "./obtain-document.ts";
-import { readWipeOwnConsent, createWipeConsentPredicate, consumeWipeOwnConsent } from "../node/own-consent.ts";
+import { findAndValidateDocument, planFindingsToError } from "./load-document.ts";
+import { readWipeOwnConsent, createWipeConsentPredicate, consumeWipeOwnConsent } from "../node/wipe-own-consent.ts";
 import {
   startOrResumeBootstrapOperation,
   bootstrapFailure,

@@ -13,7 +13,7 @@ import { ok } from "../../lib/core/result.ts";
 import { resolveDiskRef } from "../../disks/select.ts";
 import { getRequiredWipeConsent, listInstallOffers } from "../../provision/install/offer.ts";
 import { selectPersistentKernelArguments, planInstall } from "../../provision/install/plan.ts";
-import { readInstallMarkers } from "../../provision/install/clear-remains.ts";
+import { readInstallMarkers } from "../../provision/install/interrupted-install.ts";
 import { detectFirmwareType, readLiveImage } from "./install.ts";
 
 export interface InstallValidation {

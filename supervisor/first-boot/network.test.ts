@@ -12,7 +12,7 @@ import {
   createFirstBootMachine,
 } from "../../test/support/first-boot.ts";
 import { runBootstrap, inspectAndPlanBootstrap } from "./bootstrap.ts";
-import { RESET_HOLD_MESSAGE } from "./obtain-document.ts";
+import { RESET_HOLD_MESSAGE } from "./load-document.ts";
 
 setDefaultTimeout(120_000);
 

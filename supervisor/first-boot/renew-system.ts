@@ -1,5 +1,5 @@
 /**
- * Rewrites the OS of an installed node from a live system (docs/renew.md). The rescue menu and `corium.renew=` both use
+ * Rewrites the OS of an installed node from a live system (docs/guides/renew.md). The rescue menu and `corium.renew=` both use
  * it.
  */
 import type { AppError } from "../../lib/core/app-error.ts";
@@ -9,8 +9,8 @@ import type { Result } from "../../lib/core/result.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import type { StepExecutorsByKind } from "../../lib/core/step.ts";
 import { executeSteps } from "../../provision/machine/execute.ts";
-import { unmountInstallLeftovers } from "../../provision/install/clear-remains.ts";
-import { inspectInstallation } from "../../provision/renew/look.ts";
+import { unmountInstallLeftovers } from "../../provision/install/interrupted-install.ts";
+import { inspectInstallation } from "../../provision/renew/inspect.ts";
 import type { InstalledSystemDisks, BootMediaRelease, RenewalPlan, RenewStep } from "../../provision/renew/model.ts";
 import { planRenewal } from "../../provision/renew/plan.ts";
 import { stopSystemArrays } from "../../provision/renew/run-steps.ts";
@@ -29,7 +29,7 @@ import {
   type OperationHandle,
   takeOverOperation,
 } from "../../state/runner.ts";
-import { type OfflineNodeReadPorts, readOfflineNodeState } from "./read-node.ts";
+import { type OfflineNodeReadPorts, readOfflineNodeState } from "./read-offline-node.ts";
 
 export interface RenewalPorts extends OfflineNodeReadPorts {
   /**

@@ -1,6 +1,6 @@
 /** Parses the output of `journalctl --output=json` into log lines. */
 import type { LogLine } from "../../api/wire.ts";
-import { unwrapLogLine, type LogLineLevel } from "../../k0s/fold-line.ts";
+import { unwrapLogLine, type LogLineLevel } from "../../k0s/log-line.ts";
 import { parseJson } from "../../lib/core/json.ts";
 
 export const JOURNAL_FIELDS = ["MESSAGE", "PRIORITY", "UNIT", "SYSLOG_IDENTIFIER", "_SYSTEMD_UNIT", "_TRANSPORT"];

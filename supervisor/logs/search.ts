@@ -2,7 +2,7 @@
  * Searches the journal for the last N matching lines or for all lines after a position, and can then follow new lines.
  */
 import type { AppError } from "../../lib/core/app-error.ts";
-import type { LogBatch } from "../../lib/core/found.ts";
+import type { LogBatch } from "../../lib/core/log-batch.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { type JournalSource, type JournalPageRequest, journalPositionAtTime } from "./argv.ts";

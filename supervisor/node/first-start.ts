@@ -3,7 +3,7 @@
  * be reported as a failure. The furthest stage reached is stored permanently.
  */
 import type { Role } from "../../config/document.ts";
-import { queryNodePods, queryNodeReadiness } from "../../k0s/membership/ask.ts";
+import { queryNodePods, queryNodeReadiness } from "../../k0s/membership/query.ts";
 import type { KubernetesNodeReadiness } from "../../k0s/membership/parse.ts";
 import { describeWaitingPods } from "../../k0s/membership/pods.ts";
 import type { Host } from "../../lib/core/ports.ts";

@@ -9,7 +9,7 @@ import type { Disk, DiskInventory } from "../../lib/core/disk.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
-import { getDiskInstallState } from "../../provision/install/standing.ts";
+import { getDiskInstallState } from "../../provision/install/ownership.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 
 export interface OtherInstallationCheckPorts {

@@ -13,7 +13,7 @@ import { createLuksRecoveryKey, unlockLuksVolume, createLuksStatusReader } from 
 import type { RecordedLuksVolume } from "../../luks/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { escapeSystemdPath } from "../../lib/core/unit-escape.ts";
-import { createCurrentDocumentReader } from "./known-document.ts";
+import { createCurrentDocumentReader } from "./current-document.ts";
 
 export interface VolumeUnlockResult {
   /** True if the volume was bound to the TPM again, so it unlocks automatically from the next boot. */

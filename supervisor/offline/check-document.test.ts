@@ -7,7 +7,7 @@ import { k0sLock, listedK0sVersions } from "../../k0s/lock.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { checkDocumentOffline } from "./check-document.ts";
-import { validateFoundDocument } from "../first-boot/obtain-document.ts";
+import { validateFoundDocument } from "../first-boot/load-document.ts";
 import { validateCommand } from "./offline.main.ts";
 import { renderCommand } from "./render.main.ts";
 

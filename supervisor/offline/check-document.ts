@@ -1,5 +1,5 @@
 /** Runs every check that needs no node: the parser's checks, and whether k0s would accept the document's patch. */
-import { limitFindings } from "../../config/cap.ts";
+import { limitFindings } from "../../config/limit-findings.ts";
 import { parseDocument, type ParsedDocument } from "../../config/load.ts";
 import { listedK0sVersions } from "../../k0s/lock.ts";
 import { addressesToRecord } from "../../k0s/addresses.ts";

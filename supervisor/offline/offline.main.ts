@@ -3,7 +3,7 @@ import { open } from "node:fs/promises";
 import type { Command, CommandIo } from "../../lib/core/command.ts";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { ParsedDocument } from "../../config/load.ts";
-import { MAX_REPORTED_FINDINGS } from "../../config/cap.ts";
+import { MAX_REPORTED_FINDINGS } from "../../config/limit-findings.ts";
 import { decodeMessages } from "../../config/messages/decode.ts";
 import { formatFinding, escapeControlCharacters } from "../../lib/core/finding.ts";
 import { checkDocumentOffline } from "./check-document.ts";

@@ -3,7 +3,7 @@
  * add-on from the document.
  */
 import type { RemoveAddonAnswer } from "../../api/cluster.ts";
-import { readChartStates } from "../../k0s/charts/ask.ts";
+import { readChartStates } from "../../k0s/charts/query.ts";
 import type { HelmRelease } from "../../k0s/charts/parse.ts";
 import { deleteChart, readReleaseVolumes, waitForAddonUninstalled } from "../../k0s/charts/uninstall.ts";
 import { describeVolumeAfterUninstall } from "../../k0s/charts/volumes.ts";

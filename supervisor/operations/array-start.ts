@@ -26,7 +26,7 @@ import { escapeSystemdPath } from "../../lib/core/unit-escape.ts";
 import type { StoppedArray } from "../node/array-stopped.ts";
 import { examineStoppedArray, isRaidAssemblyRunning, isArrayStopped } from "../node/array-stopped.ts";
 import type { DiskReplacePorts } from "./disk-replace.ts";
-import { createCurrentDocumentReader } from "../node/known-document.ts";
+import { createCurrentDocumentReader } from "../node/current-document.ts";
 
 export interface ArrayStartService {
   /** Lists the stopped arrays without changing anything. */

@@ -16,9 +16,9 @@ import { formatEtcdLeaveCommand } from "../../k0s/cluster/members.ts";
 import type { Secret } from "../../lib/core/secret.ts";
 import type { unlockLuksVolume } from "../../luks/volumes.ts";
 import { listGlobalAddresses, parseIpLinks } from "../../provision/machine/facts.ts";
-import { getDiskInstallState } from "../../provision/install/standing.ts";
+import { getDiskInstallState } from "../../provision/install/ownership.ts";
 import type { NodeStateStore } from "../../state/open.ts";
-import { readMachineChange } from "../node/board.ts";
+import { readMachineChange } from "../node/machine-change.ts";
 import { markResetErasing, writeResetIntent } from "../node/reset-files.ts";
 import type { EncryptedVolumeService } from "../node/volumes.ts";
 

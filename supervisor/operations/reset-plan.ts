@@ -11,7 +11,7 @@ import type { ClusterMembership } from "../../provision/reset/model.ts";
 import type { ResetPlan } from "../../provision/reset/plan.ts";
 import { planReset } from "../../provision/reset/plan.ts";
 import type { NodeStateStore } from "../../state/open.ts";
-import { createCurrentDocumentReader } from "../node/known-document.ts";
+import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { readMachineInfo } from "../node/machine.ts";
 
 export interface ResetInspectionPorts {

@@ -10,7 +10,7 @@ import { getRecordedInventory } from "../../test/machines/machines.ts";
 import type { FakeHost, FakeProgram } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
-import { peerControllersFilePath, fenceFilePath } from "../restore/stand-down.ts";
+import { peerControllersFilePath, fenceFilePath } from "../restore/fence.ts";
 import { executeReset } from "./reset.ts";
 import { isResetInProgress, readResetIntent, writeResetIntent } from "../node/reset-files.ts";
 

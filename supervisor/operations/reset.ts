@@ -16,11 +16,11 @@ import { executeSteps } from "../../provision/machine/execute.ts";
 import { createResetEraseExecutors } from "../../provision/reset/run-steps.ts";
 import { createLeaveClusterExecutors } from "../../provision/reset/leave.ts";
 import type { ResetIntent, ResetDependencies, ClusterMembership } from "../../provision/reset/model.ts";
-import { checkMayLeaveCluster } from "../../provision/reset/standing.ts";
+import { checkMayLeaveCluster } from "../../provision/reset/check-leave.ts";
 import type { ErasableState } from "../../state/erase.ts";
 import { isOperationFinished } from "../../state/model.ts";
 import { beginOperation, type OperationHandle, takeOverOperation } from "../../state/runner.ts";
-import { readMachineChange } from "../node/board.ts";
+import { readMachineChange } from "../node/machine-change.ts";
 import {
   isResetErasing,
   markResetErasing,

@@ -8,7 +8,7 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { findPartForPath } from "../../provision/parts/table.ts";
 import { stagedArchiveInfoPath } from "./datastore/first-boot.ts";
-import { runInSequence } from "./datastore/in-turn.ts";
+import { runInSequence } from "./datastore/run-in-sequence.ts";
 import { restoreRuntimeDirectory } from "./datastore/swap.ts";
 import { writeRestoreRecord } from "../../state/restored.ts";
 import {

@@ -9,9 +9,9 @@ import { getVirtualIp } from "../../provision/machine/addresses.ts";
 import { isK0sDataOnDataDisk } from "../../provision/first-boot/restore-plan.ts";
 import { stopK0sController } from "./datastore/swap.ts";
 import { readRestoreRecord } from "../../state/restored.ts";
-import { type RestorePeerChecker, createRestorePeerChecker } from "./greet.ts";
-import { type FencePorts, formatFenceReason, unfenceController, readFenceOrder } from "./stand-down.ts";
-import type { HealthProblem } from "../node/trouble.ts";
+import { type RestorePeerChecker, createRestorePeerChecker } from "./peer-check.ts";
+import { type FencePorts, formatFenceReason, unfenceController, readFenceOrder } from "./fence.ts";
+import type { HealthProblem } from "../node/health-problem.ts";
 import { type Watcher, createWatcher, type WatchPorts } from "../node/watch-loop.ts";
 
 /** This interval is usually shorter than the time k0s needs from its start to a quorum. */

@@ -7,7 +7,7 @@ import { formatError } from "../../lib/core/app-error.ts";
 import type { Command } from "../../lib/core/command.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { openState } from "../../state/open.ts";
-import { checkPeersForRestore } from "./greet.ts";
+import { checkPeersForRestore } from "./peer-check.ts";
 
 export const greetCommand: Command = async (argv, io) => {
   if (argv.length > 0) {

@@ -11,8 +11,8 @@ import { type AppError, appError, fail, formatError } from "../../lib/core/app-e
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { buildK0sRestoreArchive } from "./datastore/archive.ts";
-import { deleteStaleControllerObjects } from "./datastore/former.ts";
-import { runInSequence } from "./datastore/in-turn.ts";
+import { deleteStaleControllerObjects } from "./datastore/stale-controllers.ts";
+import { runInSequence } from "./datastore/run-in-sequence.ts";
 import {
   K0S_PATHS_REPLACED_BY_RESTORE,
   RESTORE_CLEANUP_STEP,
@@ -43,10 +43,10 @@ import {
   type OperationHandle,
   takeOverOperation,
 } from "../../state/runner.ts";
-import { createCurrentDocumentReader } from "../node/known-document.ts";
+import { createCurrentDocumentReader } from "../node/current-document.ts";
 import { emitWatchEvents } from "../node/watch-loop.ts";
 import type { PlannedRestore } from "./model.ts";
-import { deleteSetAsideFenceFile, restoreFenceFile, setFenceFileAside } from "./stand-down.ts";
+import { deleteSetAsideFenceFile, restoreFenceFile, setFenceFileAside } from "./fence.ts";
 
 const STEPS = {
   aside: { id: "restore:aside", title: `stop ${RESTORE_K0S_UNIT} and set its data aside` },

@@ -4,7 +4,7 @@
  */
 import { createHash, type Hash } from "node:crypto";
 import { validateDecryptedBackup } from "../../lib/archive/archive.ts";
-import type { RestoringRelease } from "../../lib/archive/judge.ts";
+import type { RestoringRelease } from "../../lib/archive/compatibility.ts";
 import { type ValidatedBackup, MAX_BACKUP_BYTES } from "../../lib/archive/model.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";

@@ -12,7 +12,7 @@ import {
   readRestoreProgress,
   RESTORE_WORKLOAD_TIMEOUT_MS,
 } from "./progress.ts";
-import type { HealthProblem } from "../node/trouble.ts";
+import type { HealthProblem } from "../node/health-problem.ts";
 import { emitWatchEvents, type Watcher, createWatcher, type WatchPorts } from "../node/watch-loop.ts";
 
 export interface RestoredWorkloadWatchPorts extends Omit<WatchPorts<"meta" | "baseline">, "memoryPath"> {

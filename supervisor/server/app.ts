@@ -1,8 +1,8 @@
 import { roleSatisfies } from "../../lib/core/operator-role.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
-import { machineChangeError } from "../node/board-hold.ts";
-import { RESTORE_PEER_CHECK_PATH } from "../restore/greeting.ts";
-import type { RequestHead } from "./asked.ts";
+import { machineChangeError } from "../node/machine-change-hold.ts";
+import { RESTORE_PEER_CHECK_PATH } from "../restore/peer-message.ts";
+import type { RequestHead } from "./request-head.ts";
 import { validateBody, readJsonBody } from "./body.ts";
 import type { Caller } from "./caller.ts";
 import { BACKUP_STORE_ROUTE } from "../../api/backup.ts";
@@ -10,12 +10,12 @@ import { checkDryRun, readDryRun, refuseDryRunInBody } from "./dry-run.ts";
 import { notModifiedIfCached } from "./etag.ts";
 import { createRouteFinder } from "./find-route.ts";
 import { type RequestHandler, logUnexpectedError, type RequestContext } from "./http-server.ts";
-import type { HttpResponse } from "./outgoing.ts";
+import type { HttpResponse } from "./response.ts";
 import { Problem, problem, formatErrorForResponse } from "./problem.ts";
 import type { Route, BackupSenderRoute } from "./route.ts";
 import { ALREADY_CLAIMED_PROBLEM, ENROLL_PATH, handleEnroll } from "./routes/enroll.ts";
 import { ALL_ROUTES } from "./routes/all.ts";
-import { handlePeerGreeting } from "./routes/former.ts";
+import { handlePeerGreeting } from "./routes/fencing.ts";
 import { isRouteAllowedOnOtherMachine } from "./routes/moved.ts";
 import type { ApiServices } from "./services.ts";
 

@@ -3,7 +3,7 @@ import type { ZodType } from "zod";
 import type { Finding } from "../../lib/core/finding.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { err, ok } from "../../lib/core/result.ts";
-import type { RequestHead } from "./asked.ts";
+import type { RequestHead } from "./request-head.ts";
 import type { BodyReadError, RequestContext } from "./http-server.ts";
 import { problem, type Problem } from "./problem.ts";
 

@@ -1,7 +1,7 @@
 /** Identifies the caller of each request from the connection's certificate and the CA that is pinned at that moment. */
 import type { AppError } from "../../lib/core/app-error.ts";
 import { appError } from "../../lib/core/app-error.ts";
-import { createLastValueCache } from "../../lib/core/last.ts";
+import { createLastValueCache } from "../../lib/core/memoize.ts";
 import type { OperatorRole } from "../../lib/core/operator-role.ts";
 import type { Clock } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
@@ -14,7 +14,7 @@ import { checkExpiryAndRevocation, verifyClientCertificate } from "../../lib/pki
 import type { Requester } from "../../state/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
-import { createCurrentDocumentReader } from "../node/known-document.ts";
+import { createCurrentDocumentReader } from "../node/current-document.ts";
 
 export type Caller =
   /** The caller is root, on the Unix socket. */

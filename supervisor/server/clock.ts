@@ -4,7 +4,7 @@ import { fail } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import { setSystemClock } from "../../provision/machine/set-clock.ts";
-import { isClockSynced, readImageBuildTimeMs } from "../../provision/first-boot/gather.ts";
+import { isClockSynced, readImageBuildTimeMs } from "../../provision/first-boot/read-inputs.ts";
 import type { ApiServices } from "./services.ts";
 
 /**

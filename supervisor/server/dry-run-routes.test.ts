@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { DOCUMENTED_ROUTES, type DocumentedRoute } from "../../test/openapi/page.ts";
+import { DOCUMENTED_ROUTES, type DocumentedRoute } from "../../test/openapi/openapi-document.ts";
 import { type FakeApiCallOptions, fakeApi } from "../../test/support/fake-api.ts";
 import { hasDryRun } from "./dry-run.ts";
 

@@ -1,6 +1,6 @@
 /** Decides for every route whether a request is a dry run. A request that asks for one never acts, however it asks. */
 import { err, ok, type Result } from "../../lib/core/result.ts";
-import type { QueryParameters } from "./asked.ts";
+import type { QueryParameters } from "./request-head.ts";
 import { bodyErrorResponse } from "./body.ts";
 import type { RequestContext } from "./http-server.ts";
 import { problem, type Problem } from "./problem.ts";

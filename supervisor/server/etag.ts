@@ -1,7 +1,7 @@
 /** Implements conditional requests (RFC 9110, section 13). */
 import { sha256Of } from "../../lib/core/sha256.ts";
-import type { RequestHead } from "./asked.ts";
-import type { SuccessResponse, HttpResponse } from "./outgoing.ts";
+import type { RequestHead } from "./request-head.ts";
+import type { SuccessResponse, HttpResponse } from "./response.ts";
 import { jsonResponse } from "./problem.ts";
 
 /** Returns a JSON response whose ETag is a hash of the body, for bodies that have no version of their own. */

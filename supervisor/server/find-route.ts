@@ -1,7 +1,7 @@
 /** Matches a request to a route. */
 import { TrieRouter } from "hono/router/trie-router";
 import { tryDecode } from "hono/utils/url";
-import type { RequestHead } from "./asked.ts";
+import type { RequestHead } from "./request-head.ts";
 import { problem, type Problem } from "./problem.ts";
 
 export interface FoundRoute<R> {

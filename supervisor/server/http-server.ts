@@ -6,10 +6,10 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 
 import type { Result } from "../../lib/core/result.ts";
 import { err, ok } from "../../lib/core/result.ts";
-import { type RequestHead, parseRequestHead } from "./asked.ts";
+import { type RequestHead, parseRequestHead } from "./request-head.ts";
 import type { Caller } from "./caller.ts";
 import { startClientTimeout } from "./deadline.ts";
-import type { HttpResponse } from "./outgoing.ts";
+import type { HttpResponse } from "./response.ts";
 import { type Problem, problem } from "./problem.ts";
 import { sendResponse } from "./send.ts";
 

@@ -13,8 +13,8 @@ import { networkInterfaces } from "node:os";
 import { createServer as createTlsServer } from "node:tls";
 import type { TLSSocket } from "node:tls";
 
-import { createLastValueCache } from "../../lib/core/last.ts";
-import { handleMalformedRequests } from "./odd-requests.ts";
+import { createLastValueCache } from "../../lib/core/memoize.ts";
+import { handleMalformedRequests } from "./malformed-requests.ts";
 import type { ConnectionCredentials, Authenticator } from "./caller.ts";
 import type { ConnectionRegistry } from "./connections.ts";
 import { createConnectionRegistry } from "./connections.ts";

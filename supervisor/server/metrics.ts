@@ -1,7 +1,7 @@
 /** Formats the node's status as Prometheus metrics (text format 0.0.4). Unknown values are omitted. */
-import type { AutomaticAnswer } from "../../api/automatic.ts";
+import type { AutomaticAnswer } from "../../api/auto-upgrade.ts";
 import type { BackupStanding } from "../../api/backup.ts";
-import type { CareAnswer } from "../../api/care.ts";
+import type { CareAnswer } from "../../api/disk-health.ts";
 import type { EtcdAnswer } from "../../api/etcd.ts";
 import type { UsageAnswer } from "../../api/usage.ts";
 import type { NodeAnswer } from "../../api/wire.ts";

@@ -1,6 +1,6 @@
 import type { StreamMark } from "../../api/wire.ts";
-import type { LogBatch } from "../../lib/core/found.ts";
-import type { SuccessResponse } from "./outgoing.ts";
+import type { LogBatch } from "../../lib/core/log-batch.ts";
+import type { SuccessResponse } from "./response.ts";
 import { isQueryFlagSet } from "./paging.ts";
 import type { QueryParameter, RouteContext } from "./route.ts";
 

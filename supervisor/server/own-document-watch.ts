@@ -1,6 +1,6 @@
 import { formatError } from "../../lib/core/app-error.ts";
-import { isClockSynced } from "../../provision/first-boot/gather.ts";
-import { createCurrentDocumentReader } from "../node/known-document.ts";
+import { isClockSynced } from "../../provision/first-boot/read-inputs.ts";
+import { createCurrentDocumentReader } from "../node/current-document.ts";
 import type { ApiMode } from "../node/own-document.ts";
 import { readApiMode } from "../node/own-document.ts";
 import { isAwaitingClaimAfterReKey } from "../node/re-key.ts";

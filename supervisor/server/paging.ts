@@ -1,6 +1,6 @@
 /** Parses the query parameters that the list routes share. On failure the error is the response to send. */
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import type { QueryParameters } from "./asked.ts";
+import type { QueryParameters } from "./request-head.ts";
 import { problem, type Problem } from "./problem.ts";
 
 export const invalidQueryError = (message: string): Result<never, Problem> =>

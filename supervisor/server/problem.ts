@@ -1,6 +1,6 @@
 import { type AppError, stripTrailingPeriod } from "../../lib/core/app-error.ts";
 import type { ErrorBody } from "../../api/wire.ts";
-import type { SuccessResponse, HttpResponse } from "./outgoing.ts";
+import type { SuccessResponse, HttpResponse } from "./response.ts";
 
 export type HttpErrorStatus = 400 | 401 | 403 | 404 | 405 | 408 | 409 | 412 | 413 | 414 | 415 | 429 | 431 | 500 | 503;
 

@@ -13,15 +13,15 @@ import { nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
 import { issueClientCertificate, createOperatorCa } from "../../lib/pki/issue.ts";
 import { openState, type NodeStateStore } from "../../state/open.ts";
-import { createWriteBufferedState } from "../node/steady-state.ts";
-import { RECENT_SNAPSHOT_MAX_AGE_MS } from "../status/shared-look.ts";
+import { createWriteBufferedState } from "../node/buffered-state.ts";
+import { RECENT_SNAPSHOT_MAX_AGE_MS } from "../status/snapshot-cache.ts";
 import { type FakeApiCallOptions, fakeApi, operatorCaller } from "../../test/support/fake-api.ts";
 import {
   markBootstrapped,
   createStatusTestHost,
   emptyStatusCollectors,
   createTestStatusService,
-} from "../../test/support/status-of.ts";
+} from "../../test/support/status-fixture.ts";
 import { createAuthenticator, createLocalCaller } from "./caller.ts";
 import { readSmallFileSync } from "./listener.ts";
 

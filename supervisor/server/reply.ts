@@ -1,6 +1,6 @@
-/** The return types of routes, which let the compiler check each route against api/answers.ts. */
-import type { ResponsesByOperation, OperationId } from "../../api/answers.ts";
-import type { SuccessResponse } from "./outgoing.ts";
+/** The return types of routes, which let the compiler check each route against api/responses.ts. */
+import type { ResponsesByOperation, OperationId } from "../../api/responses.ts";
+import type { SuccessResponse } from "./response.ts";
 import type { Problem } from "./problem.ts";
 
 export type OperationResponse<I extends OperationId> = {
@@ -9,5 +9,5 @@ export type OperationResponse<I extends OperationId> = {
   }[keyof ResponsesByOperation[Each]];
 }[I];
 
-/** One of the responses that api/answers.ts lists for the operation, or an error. */
+/** One of the responses that api/responses.ts lists for the operation, or an error. */
 export type RouteResult<I extends OperationId> = OperationResponse<I> | Problem;

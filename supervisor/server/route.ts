@@ -4,10 +4,10 @@
  */
 import type { ZodType, z } from "zod";
 
-import type { OperationId } from "../../api/answers.ts";
+import type { OperationId } from "../../api/responses.ts";
 import type { OperatorRole } from "../../lib/core/operator-role.ts";
 import type { Requester } from "../../state/model.ts";
-import type { RequestHead, QueryParameters } from "./asked.ts";
+import type { RequestHead, QueryParameters } from "./request-head.ts";
 import type { RequestContext } from "./http-server.ts";
 import type { HttpErrorStatus, Problem } from "./problem.ts";
 import type { RouteResult } from "./reply.ts";
@@ -39,7 +39,7 @@ export interface QueryParameter {
 
 /** The parts of a route's declaration other than its role and its handler. */
 export interface RouteDefinition<I extends OperationId = OperationId> {
-  /** The operation's key in api/answers.ts, which lists the responses that `run` may return. */
+  /** The operation's key in api/responses.ts, which lists the responses that `run` may return. */
   readonly id: I;
   readonly method: "GET" | "POST" | "DELETE" | "PUT";
   /** For example `/v1/operations/:id`. */

@@ -10,7 +10,7 @@ import {
   operatorCaller,
 } from "../../test/support/fake-api.ts";
 import { recordBaseline } from "../../test/support/in-service.ts";
-import { createApplyTestNode } from "../../test/support/gate-service.ts";
+import { createApplyTestNode } from "../../test/support/apply-test-node.ts";
 import { handleApplyRequest } from "../../apply/service/serve.ts";
 
 const NOW = Date.UTC(2026, 0, 1);

@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 
 import { version } from "../../lib/core/version.ts";
 import { startClientTimeout } from "./deadline.ts";
-import type { HttpResponse } from "./outgoing.ts";
+import type { HttpResponse } from "./response.ts";
 import { streamInChunks } from "./problem.ts";
 
 export interface SendResponseOptions {

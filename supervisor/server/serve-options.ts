@@ -8,7 +8,7 @@ import { API_PORT } from "../../api/wire.ts";
  */
 const FORBIDDEN_ENVIRONMENT = /^(NODE_TLS_REJECT_UNAUTHORIZED|NODE_OPTIONS|NODE_EXTRA_CA_CERTS|SSLKEYLOGFILE|BUN_.*)$/;
 /**
- * The first only selects between the JIT compiler and the interpreter. Test images set it (iso/build/test-files.ts).
+ * The first only selects between the JIT compiler and the interpreter. Test images set it (iso/build/dev-shell-files.ts).
  */
 const ALLOWED_ENVIRONMENT = ["BUN_JSC_useBaselineJIT", ...Object.keys(DAEMON_GC_ENVIRONMENT)];
 

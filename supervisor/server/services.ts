@@ -13,9 +13,9 @@ import type { RecordedLuksVolume } from "../../luks/model.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { BackupPorts } from "../backup/model.ts";
 import type { Installer } from "../first-boot/installer.ts";
-import type { RaidArrayService } from "../watches/array-duty.ts";
-import type { MachineChange } from "../node/board-hold.ts";
-import type { UnfinishedJoinWatcher } from "../watches/half-members.ts";
+import type { RaidArrayService } from "../watches/array-service.ts";
+import type { MachineChange } from "../node/machine-change-hold.ts";
+import type { UnfinishedJoinWatcher } from "../watches/unfinished-join-watch.ts";
 import type { FenceWatcher } from "../restore/fence-watch.ts";
 import type { ResetService } from "../operations/reset-service.ts";
 import type { RestoreService } from "../restore/model.ts";
@@ -23,7 +23,7 @@ import type { ConfigStatusAnswer, DiskAnswer, HealthAnswer, NodeAnswer } from ".
 import type { UpgradeService } from "../upgrade/model.ts";
 import type { CaChallenge } from "./ca-challenge.ts";
 import type { ConnectionRegistry } from "./connections.ts";
-import type { Enrollment } from "./enrolment.ts";
+import type { Enrollment } from "./enrollment.ts";
 
 export interface ApiServices {
   readonly host: Host;

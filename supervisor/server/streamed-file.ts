@@ -1,6 +1,6 @@
 /** A response whose body is read from its source no faster than the client takes it. */
 import type { SizedStream } from "../../lib/core/byte-stream.ts";
-import type { SuccessResponse } from "./outgoing.ts";
+import type { SuccessResponse } from "./response.ts";
 import { fileResponseHeaders, RESPONSE_CHUNK_BYTES } from "./problem.ts";
 
 export function streamedFileResponse({ sizeBytes, chunks }: SizedStream): SuccessResponse<"bytes", string> {

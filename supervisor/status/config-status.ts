@@ -22,7 +22,7 @@ import {
 import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
 import { listSecretFields } from "../../config/secrets.ts";
-import { createLastValueCache } from "../../lib/core/last.ts";
+import { createLastValueCache } from "../../lib/core/memoize.ts";
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { findMissingAddresses } from "../../provision/machine/addresses.ts";

@@ -6,7 +6,7 @@ import {
   createStatusTestHost,
   statusTestPaths,
   createTestStatusService,
-} from "../../test/support/status-of.ts";
+} from "../../test/support/status-fixture.ts";
 
 test("reports unhealthy when k0s is down or the state disk is full", async () => {
   const state = createInMemoryState();

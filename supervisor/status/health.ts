@@ -1,11 +1,11 @@
 /** Derives a health check for each part of the node, and an overall verdict, from facts that are already collected. */
 import type { NodeAnswer } from "../../api/wire.ts";
 import { formatArrayStartHint } from "../../raid/start.ts";
-import { formatMachineChangeHold, type MachineChange, MACHINE_CHANGE_HINT } from "../node/board-hold.ts";
+import { formatMachineChangeHold, type MachineChange, MACHINE_CHANGE_HINT } from "../node/machine-change-hold.ts";
 import type { BootstrapStatus } from "../node/bootstrap-status.ts";
 import { formatMemberCount } from "../../raid/report.ts";
 import { ETCD_QUORUM_CHECK_NAME } from "./etcd-health.ts";
-import type { HealthProblem } from "../node/trouble.ts";
+import type { HealthProblem } from "../node/health-problem.ts";
 
 type Check = NodeAnswer["health"]["checks"][number];
 

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { K0sStanding } from "../../k0s/standing.ts";
+import type { K0sStanding } from "../../k0s/status.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import type { FakeUnit } from "../../test/support/fake-host.ts";

@@ -2,13 +2,13 @@
 import type { Document } from "../../config/document.ts";
 import { readK0sExitReason } from "../../k0s/service/control.ts";
 import { isAwaitingAutoRestart } from "../../k0s/service/exits.ts";
-import type { K0sStanding } from "../../k0s/standing.ts";
+import type { K0sStanding } from "../../k0s/status.ts";
 import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import type { NodeReadiness } from "../node/first-start.ts";
 import { readK0sHoldReason } from "../node/k0s-hold.ts";
-import { awaitStatusPart } from "./part.ts";
+import { awaitStatusPart } from "./status-timeout.ts";
 
 export interface KubernetesStatusSources {
   readonly host: Host;

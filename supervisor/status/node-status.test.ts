@@ -16,7 +16,7 @@ import {
   statusTestPaths,
   createTestStatusService,
   STATUS_TEST_K0S_VERSION,
-} from "../../test/support/status-of.ts";
+} from "../../test/support/status-fixture.ts";
 import { createBootstrapControl } from "../node/bootstrap-control.ts";
 import { findNodeDocument, readApiMode } from "../node/own-document.ts";
 import type { StatusCollectors, NodeStatusDependencies } from "./status.ts";

@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { realHost } from "../../lib/host/real.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { createStatusTestHost, statusTestPaths, createTestStatusService } from "../../test/support/status-of.ts";
+import { createStatusTestHost, statusTestPaths, createTestStatusService } from "../../test/support/status-fixture.ts";
 import { createUsageReader } from "./usage.ts";
 
 const stat = (user: number, idle: number): string =>

@@ -1,7 +1,7 @@
 /** Builds the virtual IP's part of the node status. */
 import type { Document } from "../../config/document.ts";
 import type { NodeAnswer } from "../../api/wire.ts";
-import { isAddressAssignedHere } from "../../k0s/vip/ask.ts";
+import { isAddressAssignedHere } from "../../k0s/vip/probe.ts";
 import type { VipWatchState } from "../../k0s/vip/watch.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { getVirtualIp } from "../../provision/machine/addresses.ts";

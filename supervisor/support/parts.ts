@@ -12,7 +12,7 @@ import {
   type SupportArchivePart,
   type SupportArchiveDependencies,
 } from "./model.ts";
-import { redactDocumentForSupport, redactK0sConfigForSupport } from "./shown.ts";
+import { redactDocumentForSupport, redactK0sConfigForSupport } from "./redact.ts";
 
 const TOOL_TIMEOUT_MS = 10_000;
 const JOURNAL_LINES = 10_000;

@@ -3,15 +3,15 @@
  * boots the other slot once.
  */
 import { runBootStateRequest } from "../../boot/run-bootstate.ts";
-import { checkUpgradeAllowed } from "../../lib/bundle/judge.ts";
+import { checkUpgradeAllowed } from "../../lib/bundle/upgrade-rules.ts";
 import type { TrialBootBody } from "../../api/upgrade.ts";
-import { waitForHelmIdle } from "../../k0s/charts/ask.ts";
+import { waitForHelmIdle } from "../../k0s/charts/query.ts";
 import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { runCommand } from "../../disks/tool.ts";
 import { beginOperation, type OperationHandle } from "../../state/runner.ts";
-import { createPreUpgradeBackup, checkPreUpgradeBackupPossible } from "./backup-first.ts";
-import { readPreStartHealth, captureKubernetesHealth } from "./look.ts";
+import { createPreUpgradeBackup, checkPreUpgradeBackupPossible } from "./pre-upgrade-backup.ts";
+import { readPreStartHealth, captureKubernetesHealth } from "./inspect.ts";
 import {
   type UpgradeRequestOptions,
   TRIAL_SETTLE_SECONDS,
@@ -22,9 +22,9 @@ import { findDatastoreToConvert, planUpgrade } from "./plan.ts";
 import { type ReleaseInSlot, type TrialRecord, trialFlagPath, writeTrialRecord } from "./records.ts";
 import { verifySlotHoldsRelease } from "./slots.ts";
 import { takePreUpgradeSnapshot } from "./snapshot.ts";
-import { upgradeBusyFailure, findDatastoreK0sVersion, type NodeSlotState, readNodeSlotState } from "./standing.ts";
+import { upgradeBusyFailure, findDatastoreK0sVersion, type NodeSlotState, readNodeSlotState } from "./status.ts";
 import { UPGRADE_STEPS_WITHOUT_BACKUP, UPGRADE_STEPS } from "./steps.ts";
-import { rollBackTrial } from "./way-back.ts";
+import { rollBackTrial } from "./rollback.ts";
 
 /** The reboot is delayed this long so that the API response reaches the client first. */
 const RESPONSE_GRACE_MS = 1_000;

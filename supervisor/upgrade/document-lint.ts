@@ -3,7 +3,7 @@ import { z } from "zod";
 import { minimalDocumentJsonSchema } from "../../config/json-schema.ts";
 import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
 import { formatDocumentPath, type DocumentPath } from "../../config/path.ts";
-import { maskSecretKeysInPath } from "../../config/shown-key.ts";
+import { maskSecretKeysInPath } from "../../config/displayed-keys.ts";
 
 type JsonSchema = Readonly<Record<string, unknown>>;
 

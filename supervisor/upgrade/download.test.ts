@@ -3,7 +3,7 @@ import { afterEach, expect, setDefaultTimeout, test } from "bun:test";
 import { createHash } from "node:crypto";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
-import { splitIntoChunks } from "../../lib/bundle/pieces.ts";
+import { splitIntoChunks } from "../../lib/bundle/chunks.ts";
 import { realHttp } from "../../lib/host/http.ts";
 import { buildFakeUpgradeBundle } from "../../test/support/two-slots-tools.ts";
 import { LOCAL_UPGRADE_REQUEST, NEW_RELEASE, OLD_RELEASE, TwoSlotMachine } from "../../test/support/two-slots.ts";

@@ -2,26 +2,26 @@
  * Downloads a bundle into the inbox. If a chunk list exists at `URL.pieces`, only the chunks that the node lacks are
  * fetched.
  */
-import { totalRangeLength, type BundleByteRange } from "../../lib/bundle/fill.ts";
+import { totalRangeLength, type BundleByteRange } from "../../lib/bundle/assemble.ts";
 import {
   MAX_BUNDLE_BYTES,
   MAX_CHUNK_LIST_BYTES,
   type Chunk,
   chunkListSchema,
   totalChunkBytes,
-} from "../../lib/bundle/pieces.ts";
-import { readChunks } from "../../lib/bundle/read-pieces.ts";
+} from "../../lib/bundle/chunks.ts";
+import { readChunks } from "../../lib/bundle/read-chunks.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import type { HttpRequest } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { redactUrl } from "../../lib/core/shown-url.ts";
+import { redactUrl } from "../../lib/core/redact-url.ts";
 import {
   downloadByteRange,
   DOWNLOAD_IDLE_TIMEOUT_MS,
   type WriteAtOffset,
-} from "../../provision/machine/fetch-stretch.ts";
+} from "../../provision/machine/download-range.ts";
 import { appendToBundleInbox, clearBundleInbox, BUNDLE_INBOX_PATH, prepareBundleInbox } from "./inbox.ts";
 import type { UpgradePorts } from "./model.ts";
 import { readOutboundSettings } from "../../provision/outbound/read.ts";

@@ -5,17 +5,17 @@
  */
 import { describe, expect, test } from "bun:test";
 import type { Document } from "../../config/document.ts";
-import { queryNodeReadiness } from "../../k0s/membership/ask.ts";
+import { queryNodeReadiness } from "../../k0s/membership/query.ts";
 import k0sStatus from "../../k0s/testdata/status-controller.json";
 import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { beginOperation } from "../../state/runner.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { markBootstrapped } from "../../test/support/status-of.ts";
+import { markBootstrapped } from "../../test/support/status-fixture.ts";
 import { FAKE_KUBELET_KUBECONFIG, parseDocumentCached } from "../../test/support/two-slots-node.ts";
 import { waitForKubernetesHealthGate } from "./gates.ts";
-import type { RecordedKubernetesHealth } from "./judge.ts";
-import { readPreStartHealth, captureKubernetesHealth } from "./look.ts";
+import type { RecordedKubernetesHealth } from "./regressions.ts";
+import { readPreStartHealth, captureKubernetesHealth } from "./inspect.ts";
 import before from "./testdata/before.json";
 import brokenNetwork from "./testdata/broken-network.json";
 import deadKubelet from "./testdata/dead-kubelet.json";

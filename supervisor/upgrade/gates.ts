@@ -4,19 +4,19 @@
  */
 import type { Document } from "../../config/document.ts";
 import { k0sUnitNameOf } from "../../k0s/argv.ts";
-import { queryNodeReadiness } from "../../k0s/membership/ask.ts";
+import { queryNodeReadiness } from "../../k0s/membership/query.ts";
 import { readK0sExitReason, readK0sStatus, k0sServiceName } from "../../k0s/service/control.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import type { OperationHandle } from "../../state/runner.ts";
 import { findKubeletIdentity } from "../node/first-start.ts";
-import { findKubernetesRegressions, findPreStartRegressions } from "./judge.ts";
+import { findKubernetesRegressions, findPreStartRegressions } from "./regressions.ts";
 import {
   computeBootTimeMs,
   type HealthInspectionPorts,
   readNodeKubernetesSnapshot,
   readPreStartHealth,
-} from "./look.ts";
+} from "./inspect.ts";
 import type { TrialRecord } from "./records.ts";
 import { inferPodExpectations } from "./workload.ts";
 

@@ -1,6 +1,6 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { createHash } from "node:crypto";
-import { splitIntoChunks, buildChunkListTrailer, MAX_CHUNK_BYTES } from "../../lib/bundle/pieces.ts";
+import { splitIntoChunks, buildChunkListTrailer, MAX_CHUNK_BYTES } from "../../lib/bundle/chunks.ts";
 import type { LargeFiles } from "../../lib/core/ports.ts";
 import { buildFakeUpgradeBundle } from "../../test/support/two-slots-tools.ts";
 import { LOCAL_UPGRADE_REQUEST, NEW_RELEASE, OLD_RELEASE, TwoSlotMachine } from "../../test/support/two-slots.ts";

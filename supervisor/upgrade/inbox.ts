@@ -2,7 +2,12 @@
  * Manages the inbox, the single file that holds the upgrade bundle being transferred to this node. Its content is
  * untrusted until staging has verified it.
  */
-import { totalRangeLength, planBundleAssembly, type ChunkSource, type BundleByteRange } from "../../lib/bundle/fill.ts";
+import {
+  totalRangeLength,
+  planBundleAssembly,
+  type ChunkSource,
+  type BundleByteRange,
+} from "../../lib/bundle/assemble.ts";
 import type { BundleInfo } from "../../lib/bundle/parse.ts";
 import {
   splitIntoChunks,
@@ -10,9 +15,9 @@ import {
   MAX_CHUNK_BYTES,
   type Chunk,
   totalChunkBytes,
-} from "../../lib/bundle/pieces.ts";
+} from "../../lib/bundle/chunks.ts";
 import { verifyBundle } from "../../lib/bundle/rauc.ts";
-import { readStoredChunkList, readChunks } from "../../lib/bundle/read-pieces.ts";
+import { readStoredChunkList, readChunks } from "../../lib/bundle/read-chunks.ts";
 import { findKernelArgumentValue, parseCmdline } from "../../config/cmdline.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { withTemporaryMount } from "../../disks/with-mount.ts";

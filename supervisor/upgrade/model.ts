@@ -1,7 +1,7 @@
 /** Defines the upgrade operations of a node, which the API and the `upgrades.automatic` timer both use. */
 import type { ApplyDependencies } from "../../apply/service/model.ts";
 import type { BootFacts, Paths } from "../../lib/core/paths.ts";
-import type { Chunk } from "../../lib/bundle/pieces.ts";
+import type { Chunk } from "../../lib/bundle/chunks.ts";
 import type { Range, StageUpgradeBody, TrialBootBody, UpgradeAnswer, UpgradeBegun } from "../../api/upgrade.ts";
 import type { AppError } from "../../lib/core/app-error.ts";
 import type { Result } from "../../lib/core/result.ts";

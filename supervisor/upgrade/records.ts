@@ -6,7 +6,7 @@ import type { Slot } from "../../boot/bootenv.ts";
 import type { InstalledRelease } from "../../lib/bundle/model.ts";
 import type { BootFacts } from "../../lib/core/paths.ts";
 import type { NodeStateStore } from "../../state/open.ts";
-import type { PreUpgradeHealth } from "./judge.ts";
+import type { PreUpgradeHealth } from "./regressions.ts";
 
 export interface FailedRelease {
   readonly release: InstalledRelease;

@@ -13,7 +13,7 @@ import type { UpgradeRefusal, UpgradePorts, UpgradeService } from "./model.ts";
 import { readUpgradeStatus } from "./report.ts";
 import { readBootedRelease } from "./slots.ts";
 import { stageBundle } from "./stage.ts";
-import { checkNoOperationRunning } from "./standing.ts";
+import { checkNoOperationRunning } from "./status.ts";
 
 export function createUpgradeService(basePorts: UpgradePorts): UpgradeService {
   const ports = withCachedBundleCheck(basePorts);

@@ -15,7 +15,7 @@ import { withTemporaryMount } from "../../disks/with-mount.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { parseJson } from "../../lib/core/json.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
-import { readCarriedKernelArguments } from "./look.ts";
+import { readCarriedKernelArguments } from "./inspect.ts";
 import type { UpgradePorts } from "./model.ts";
 import type { ReleaseInSlot } from "./records.ts";
 

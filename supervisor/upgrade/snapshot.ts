@@ -18,7 +18,7 @@ import type { Baseline } from "../../state/model.ts";
 import { isSqliteError } from "../../state/sqlite.ts";
 import type { UpgradeNodePorts, UpgradePorts } from "./model.ts";
 import { type TrialRecord, writeSlotReleases } from "./records.ts";
-import type { InServiceConfig, NodeSlotState } from "./standing.ts";
+import type { InServiceConfig, NodeSlotState } from "./status.ts";
 
 const MAX_SNAPSHOTS = 3;
 /** This much space on the state partition stays free for the database. */

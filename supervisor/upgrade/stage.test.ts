@@ -1,5 +1,5 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { splitIntoChunks } from "../../lib/bundle/pieces.ts";
+import { splitIntoChunks } from "../../lib/bundle/chunks.ts";
 import { beginOperation } from "../../state/runner.ts";
 import { buildFakeUpgradeBundle, FAKE_SLOT_BYTES } from "../../test/support/two-slots-tools.ts";
 import {

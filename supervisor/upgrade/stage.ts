@@ -3,7 +3,7 @@
  * before the first byte, and it is recorded as staged after the last, so an interruption leaves a slot that is never
  * booted.
  */
-import { checkUpgradeAllowed } from "../../lib/bundle/judge.ts";
+import { checkUpgradeAllowed } from "../../lib/bundle/upgrade-rules.ts";
 import type { Release } from "../../lib/bundle/model.ts";
 import { installBundle, verifyWrittenRoot } from "../../lib/bundle/rauc.ts";
 import type { Slot } from "../../boot/bootenv.ts";
@@ -25,7 +25,7 @@ import {
   type SlotDevices,
   writeSlotEnv,
 } from "./slots.ts";
-import { upgradeBusyFailure, findDatastoreK0sVersion, type NodeSlotState, readNodeSlotState } from "./standing.ts";
+import { upgradeBusyFailure, findDatastoreK0sVersion, type NodeSlotState, readNodeSlotState } from "./status.ts";
 
 const STEPS = {
   download: { id: "stage:download", title: "download the bundle" },

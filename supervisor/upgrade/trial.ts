@@ -14,8 +14,8 @@ import { EXTERNAL_FAILURE_CODE, waitForPreStartHealthGate, waitForKubernetesHeal
 import type { UpgradeNodePorts } from "./model.ts";
 import { readTrialRecord, isBootedRelease, type TrialRecord, trialFlagPath, writeTrialRecord } from "./records.ts";
 import { readBootEnv } from "./slots.ts";
-import { type InServiceConfig, readInServiceConfig } from "./standing.ts";
-import { finishKeptTrial } from "./stay.ts";
+import { type InServiceConfig, readInServiceConfig } from "./status.ts";
+import { finishKeptTrial } from "./keep-release.ts";
 import { UPGRADE_STEPS } from "./steps.ts";
 
 export interface TrialPorts extends UpgradeNodePorts {

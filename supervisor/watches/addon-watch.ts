@@ -2,8 +2,8 @@
  * Watches the cluster's add-ons from a controller. The watch reports their problems and repairs the states that k0s
  * cannot recover from by itself (docs/adr/0409-add-ons.md).
  */
-import { pollChartStates, readConfiguredCharts, readChartRejection } from "../../k0s/charts/ask.ts";
-import { clearAbandonedHelmOperation, unblockChartDeletion } from "../../k0s/charts/mend.ts";
+import { pollChartStates, readConfiguredCharts, readChartRejection } from "../../k0s/charts/query.ts";
+import { clearAbandonedHelmOperation, unblockChartDeletion } from "../../k0s/charts/repair.ts";
 import { type ChartState, isChartDeletionStuck } from "../../k0s/charts/parse.ts";
 import { isBlockedByHelmOperation } from "../../k0s/charts/pending.ts";
 import { type AddonReport, buildAddonReports } from "../../k0s/charts/report.ts";

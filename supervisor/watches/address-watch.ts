@@ -2,7 +2,7 @@
  * Reports when an address that the node was bootstrapped with disappears or returns. The watch reads /proc and runs no
  * programs.
  */
-import { isAddressAssignedHere } from "../../k0s/vip/ask.ts";
+import { isAddressAssignedHere } from "../../k0s/vip/probe.ts";
 import type { RecordedAddresses } from "../../lib/core/addresses.ts";
 import {
   createWatchMemory,

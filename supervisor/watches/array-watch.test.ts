@@ -3,7 +3,7 @@ import type { OwnedStorage } from "../../lib/core/disk.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import type { FakeHost } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { readArrayChangeFingerprint } from "../../raid/tend.ts";
+import { readArrayChangeFingerprint } from "../../raid/maintain.ts";
 import type { ArrayWatchState } from "../../raid/watch.ts";
 import { createArrayWatcher, inspectAndRepairArrays } from "./array-watch.ts";
 import { createWatchMemory } from "../node/watch-loop.ts";

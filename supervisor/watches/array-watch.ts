@@ -9,7 +9,7 @@ import type { ExpectedArray } from "../../raid/report.ts";
 import { formatArrayStartHint } from "../../raid/start.ts";
 import type { ArrayAction, ArrayWatchState } from "../../raid/watch.ts";
 import { planArrayMaintenance } from "../../raid/watch.ts";
-import { executeArrayAction, readArrayChangeFingerprint, inspectArrays } from "../../raid/tend.ts";
+import { executeArrayAction, readArrayChangeFingerprint, inspectArrays } from "../../raid/maintain.ts";
 import { addManualStartInfo } from "../node/array-stopped.ts";
 import type { DiskIdentityReader } from "../node/disk-identities.ts";
 import { listActiveOwnedStorage } from "../node/storage-in-use.ts";

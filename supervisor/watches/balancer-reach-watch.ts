@@ -3,11 +3,11 @@
  * so it is stranded when all controllers it knows are gone, as after a restore onto a new machine. On startup k0s also
  * queries the cluster's endpoint, so the watch restarts k0s once the endpoint lists a new controller that responds.
  */
-import { probeNodeBalancer, readBalancerTargets, readPublishedControllers } from "../../k0s/ask-balancer.ts";
+import { probeNodeBalancer, readBalancerTargets, readPublishedControllers } from "../../k0s/balancer.ts";
 import type { K0sUnit } from "../../k0s/paths.ts";
 import { k0sServiceName } from "../../k0s/service/control.ts";
 import { isEndpointResponding } from "../../provision/first-boot/probe-network.ts";
-import type { HealthProblem } from "../node/trouble.ts";
+import type { HealthProblem } from "../node/health-problem.ts";
 import {
   createWatchMemory,
   emitWatchEvents,

@@ -3,9 +3,9 @@
  * node has none until k0s restarts. The watch checks once a minute and reports this, but never restarts k0s:
  * docs/adr/0408-node-local-balancer.md.
  */
-import { isNodeBalancerMissing } from "../../k0s/ask-balancer.ts";
+import { isNodeBalancerMissing } from "../../k0s/balancer.ts";
 import type { K0sUnit } from "../../k0s/paths.ts";
-import type { HealthProblem } from "../node/trouble.ts";
+import type { HealthProblem } from "../node/health-problem.ts";
 import {
   createWatchMemory,
   emitWatchEvents,

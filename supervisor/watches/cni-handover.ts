@@ -10,7 +10,7 @@ import {
   refreshHandoverCondition,
   readRecordedNode,
   planHandover,
-} from "../../apply/handover/look.ts";
+} from "../../apply/handover/inspect.ts";
 import { publishHandoverRecord } from "../../k0s/cluster/handover-record.ts";
 import { type Watcher, createWatcher } from "../node/watch-loop.ts";
 

@@ -6,7 +6,7 @@ import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { beginOperation } from "../../state/runner.ts";
 import { createSimAuthority, issueSimCertificate } from "../../test/qemu/k0s-sim/certificates.ts";
-import { markBootstrapped, createStatusTestHost, createTestStatusService } from "../../test/support/status-of.ts";
+import { markBootstrapped, createStatusTestHost, createTestStatusService } from "../../test/support/status-fixture.ts";
 import { createEtcdWatcher } from "./etcd-watch.ts";
 
 const member = (number: number) => ({ name: `n${number}`, peerURLs: [`https://192.0.2.${number}:2380`] });

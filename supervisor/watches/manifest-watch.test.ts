@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { parseManifestObjects } from "../../k0s/objects/wanted.ts";
+import { parseManifestObjects } from "../../k0s/objects/batch.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { fakeStacks } from "../../test/support/fake-stacks.ts";

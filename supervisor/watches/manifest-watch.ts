@@ -9,17 +9,17 @@ import {
   readStackObjects,
   readStackModifiedMs,
   triggerStackRetry,
-} from "../../k0s/manifests/ask.ts";
+} from "../../k0s/manifests/query.ts";
 import { formatManifestRejection } from "../../k0s/manifests/refusals.ts";
 import {
   isStackRetryDue,
   nextRejectedStackAction,
   withLatestRejection,
   type RejectedStackState,
-} from "../../k0s/manifests/standing.ts";
-import { findClusterObjects } from "../../k0s/objects/ask.ts";
-import { findLiveObject, parseUnknownKinds } from "../../k0s/objects/wanted.ts";
-import type { HealthProblem } from "../node/trouble.ts";
+} from "../../k0s/manifests/retry.ts";
+import { findClusterObjects } from "../../k0s/objects/query.ts";
+import { findLiveObject, parseUnknownKinds } from "../../k0s/objects/batch.ts";
+import type { HealthProblem } from "../node/health-problem.ts";
 import {
   createWatchMemory,
   emitWatchEvents,

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { stringify } from "yaml";
-import { queryClusterMembership, queryNodeReadiness } from "../../k0s/membership/ask.ts";
+import { queryClusterMembership, queryNodeReadiness } from "../../k0s/membership/query.ts";
 import { appError } from "../../lib/core/app-error.ts";
 import type { HttpRequest } from "../../lib/core/ports.ts";
 import { err, ok } from "../../lib/core/result.ts";

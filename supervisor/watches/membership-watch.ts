@@ -2,7 +2,7 @@
  * Checks once a minute that the cluster still knows this node. A deleted Node is not recreated while the kubelet runs,
  * and a kubelet with an invalid certificate fails forever in a log that nobody reads.
  */
-import { queryClusterMembership } from "../../k0s/membership/ask.ts";
+import { queryClusterMembership } from "../../k0s/membership/query.ts";
 import type { ClusterMembership } from "../../k0s/membership/parse.ts";
 import {
   type findKubeletIdentity,

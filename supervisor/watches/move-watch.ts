@@ -1,5 +1,5 @@
 /** Updates this controller's peer address in etcd after a move whose operation failed to do so or was interrupted. */
-import { updateEtcdPeerUrl } from "../../apply/move/arrive.ts";
+import { updateEtcdPeerUrl } from "../../apply/move/complete.ts";
 import { emitWatchEvents, type Watcher, createWatcher, type WatchPorts } from "../node/watch-loop.ts";
 
 const POLL_MS = 30_000;

@@ -5,7 +5,7 @@
  */
 import type { OverlayWatchState, WatchedOverlay } from "../../wireguard/watch.ts";
 import { updateOverlayWatch, withProbeResult } from "../../wireguard/watch.ts";
-import { runPeerProbe, readWireguardInterfaces, refreshPeerEndpoints } from "../../wireguard/ask-peers.ts";
+import { runPeerProbe, readWireguardInterfaces, refreshPeerEndpoints } from "../../wireguard/probe-peers.ts";
 import {
   createWatchMemory,
   emitWatchEvents,

@@ -3,7 +3,7 @@
  * Once a minute, and soon after a change, it probes the link for other holders (docs/adr/0307-virtual-address.md).
  */
 import type { Document } from "../../config/document.ts";
-import { sendGratuitousArp, isAddressAssignedHere, probeAddressOwners } from "../../k0s/vip/ask.ts";
+import { sendGratuitousArp, isAddressAssignedHere, probeAddressOwners } from "../../k0s/vip/probe.ts";
 import type { VipWatchUpdate, VipWatchState } from "../../k0s/vip/watch.ts";
 import { nextVipProbeDelayMs, updateVipFromProbe, updateVipHolding } from "../../k0s/vip/watch.ts";
 import type { Host } from "../../lib/core/ports.ts";

@@ -8,7 +8,7 @@ import { type ContainerLab, openContainerLab } from "../../sandbox/container/lab
 export async function withRealK0s(
   measure: (lab: ContainerLab) => Promise<readonly string[]>,
 ): Promise<readonly string[]> {
-  if (!chooseTestK0s().isReal) return ["not measured: this needs a real k0s; see docs/containers.md"];
+  if (!chooseTestK0s().isReal) return ["not measured: this needs a real k0s; see docs/development/containers.md"];
   const lab = await openContainerLab();
   try {
     return await measure(lab);

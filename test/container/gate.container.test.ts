@@ -6,7 +6,7 @@
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
-import type { RecordedKubernetesHealth } from "../../supervisor/upgrade/judge.ts";
+import type { RecordedKubernetesHealth } from "../../supervisor/upgrade/regressions.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { until } from "../../sandbox/until.ts";
 import { bootContainerCluster, IN_SERVICE_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";

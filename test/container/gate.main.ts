@@ -11,11 +11,11 @@ import { nodePaths } from "../../lib/core/paths.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { openState } from "../../state/open.ts";
 import { beginOperation } from "../../state/runner.ts";
-import { createCurrentDocumentReader } from "../../supervisor/node/known-document.ts";
+import { createCurrentDocumentReader } from "../../supervisor/node/current-document.ts";
 import { tryReadBootFacts } from "../../supervisor/node/machine.ts";
 import { waitForKubernetesHealthGate } from "../../supervisor/upgrade/gates.ts";
-import type { RecordedKubernetesHealth } from "../../supervisor/upgrade/judge.ts";
-import { readPreStartHealth, captureKubernetesHealth } from "../../supervisor/upgrade/look.ts";
+import type { RecordedKubernetesHealth } from "../../supervisor/upgrade/regressions.ts";
+import { readPreStartHealth, captureKubernetesHealth } from "../../supervisor/upgrade/inspect.ts";
 import type { TrialRecord } from "../../supervisor/upgrade/records.ts";
 
 const RECORD = "/var/gate/record.json";

@@ -5,7 +5,7 @@ import { createTestSequence } from "../support/sequence.ts";
 import * as clusterWide from "./ha-cluster/cluster-wide.ts";
 import * as commands from "./ha-cluster/commands.ts";
 import { type HaFleet, openHaFleet } from "./ha-cluster/fleet.ts";
-import * as founding from "./ha-cluster/founding.ts";
+import * as founding from "./ha-cluster/formation.ts";
 import * as membership from "./ha-cluster/membership.ts";
 import * as virtualIp from "./ha-cluster/virtual-ip.ts";
 import { IN_SERVICE_TIMEOUT_MS } from "../../sandbox/container/cluster.ts";

@@ -7,8 +7,8 @@ import { afterEach, beforeEach, describe, expect, setDefaultTimeout } from "bun:
 import { stringify } from "yaml";
 import { handleApplyRequest } from "../../apply/service/serve.ts";
 import type { ApplyOutcome } from "../../apply/service/model.ts";
-import { readChartStates } from "../../k0s/charts/ask.ts";
-import { readPendingHelmOperations } from "../../k0s/charts/mend.ts";
+import { readChartStates } from "../../k0s/charts/query.ts";
+import { readPendingHelmOperations } from "../../k0s/charts/repair.ts";
 import type { ChartState } from "../../k0s/charts/parse.ts";
 import { startAddonRemoval, planAddonRemoval } from "../../supervisor/operations/addon-remove.ts";
 import { createAddonWatcher } from "../../supervisor/watches/addon-watch.ts";

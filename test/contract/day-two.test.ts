@@ -8,13 +8,13 @@ import { stringify } from "yaml";
 import { startHandover } from "../../apply/handover/hand-over.ts";
 import { handleApplyRequest } from "../../apply/service/serve.ts";
 import { removeRolledBackStacks } from "../../apply/undo/remove-stacks.ts";
-import { refreshHandoverCondition, planHandover } from "../../apply/handover/look.ts";
+import { refreshHandoverCondition, planHandover } from "../../apply/handover/inspect.ts";
 import {
   areMissingKindsAvailable,
   readManifestRejections,
   readStackObjects,
   triggerStackRetry,
-} from "../../k0s/manifests/ask.ts";
+} from "../../k0s/manifests/query.ts";
 import { findFreePort } from "../../sandbox/qemu/vm.ts";
 import { testNeeding } from "../runner/needs.ts";
 import { ARGO_APPLICATION_CRD, argoApplicationJson } from "../support/argo-cd.ts";

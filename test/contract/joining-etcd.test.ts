@@ -3,7 +3,7 @@
 import { afterEach, describe, expect } from "bun:test";
 import { rmSync } from "node:fs";
 import { realHost } from "../../lib/host/real.ts";
-import { removeJoiningEtcdPeer, readEtcdMembers, readJoiningEtcdPeers } from "../../k0s/cluster/ask.ts";
+import { removeJoiningEtcdPeer, readEtcdMembers, readJoiningEtcdPeers } from "../../k0s/cluster/query.ts";
 import { probeEtcdPeers, readOwnEtcdPeerAddress } from "../../k0s/cluster/etcd-peers.ts";
 import { findJoinProblem } from "../../k0s/join-problem.ts";
 import type { ExecRequest } from "../../lib/core/ports.ts";

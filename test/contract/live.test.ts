@@ -5,7 +5,7 @@ import { parseDocument } from "../../config/load.ts";
 import { canHaveMultipleControllers } from "../../apply/cluster-content.ts";
 import { recordBaseline } from "../support/in-service.ts";
 import { getPinnedK0sVersion, readDiffCases, parseDryRunVerdict, expectedDiffVerdict } from "../support/diff-cases.ts";
-import { type LiveDaemon, startLiveDaemon } from "../support/live-program.ts";
+import { type LiveDaemon, startLiveDaemon } from "../support/live-daemon.ts";
 
 // The daemon may have to start on a loaded machine.
 setDefaultTimeout(120_000);

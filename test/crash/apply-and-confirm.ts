@@ -2,7 +2,7 @@ import type { ApplyRequest } from "../../apply/service/model.ts";
 import { handleApplyRequest } from "../../apply/service/serve.ts";
 import { confirmOrCancelApply } from "../../apply/waiting.ts";
 import { MachineDied } from "../support/fake-host.ts";
-import type { ApplyTestNode } from "../support/gate-service.ts";
+import type { ApplyTestNode } from "../support/apply-test-node.ts";
 
 /**
  * Runs an apply that needs confirmation and confirms it over a later connection. Returns false if the simulated machine

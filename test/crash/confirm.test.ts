@@ -15,7 +15,7 @@ import { createOperatorCa } from "../../lib/pki/issue.ts";
 import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import { MachineDied } from "../support/fake-host.ts";
 import { fakeK0s } from "../support/fake-k0s.ts";
-import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../support/gate-service.ts";
+import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../support/apply-test-node.ts";
 
 const TIMEOUT_MS = 250_000;
 const requester = { kind: "local" } as const;

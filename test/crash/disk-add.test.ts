@@ -6,17 +6,22 @@ import { handleApplyRequest } from "../../apply/service/serve.ts";
 import type { AddStorageAnswer } from "../../api/arrays.ts";
 import { readDiskInventory } from "../../disks/read-inventory.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
-import { startDiskAddition, resumeDiskAddition } from "../../supervisor/operations/disk-add/carry-out.ts";
-import { previewDiskAddition } from "../../supervisor/operations/disk-add/look.ts";
+import { startDiskAddition, resumeDiskAddition } from "../../supervisor/operations/disk-add/execute.ts";
+import { previewDiskAddition } from "../../supervisor/operations/disk-add/inspect.ts";
 import type { DiskAddPorts } from "../../supervisor/operations/disk-add/model.ts";
 import { fakeApi, operatorCaller } from "../support/fake-api.ts";
 import { fakeHost, type FakeProgram, MachineDied } from "../support/fake-host.ts";
-import { addStorageAndWait, DOCUMENT_WITHOUT_STORAGE, createDiskAddTestNode } from "../support/growing-node.ts";
+import { addStorageAndWait, DOCUMENT_WITHOUT_STORAGE, createDiskAddTestNode } from "../support/disk-add-node.ts";
 import { SimulatedBlockLayer, readFakeSuperblock } from "./block-machine.ts";
 import { POWER_LOSS_MODES, type CrashTestSubject, runAtEveryCrashPoint } from "./crash-points.ts";
 import { createFakeDiskTools } from "./disk-tools.ts";
 import { createFakeRaidTools } from "./raid-tools.ts";
-import { createSampleDataDisks, normalizeStorageIds, startFakeMountUnit, bootWithFakeStorage } from "./storage-rig.ts";
+import {
+  createSampleDataDisks,
+  normalizeStorageIds,
+  startFakeMountUnit,
+  bootWithFakeStorage,
+} from "./storage-fixture.ts";
 
 setDefaultTimeout(600_000);
 

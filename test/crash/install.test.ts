@@ -10,7 +10,7 @@ import { executeSteps } from "../../provision/machine/execute.ts";
 import type { InstallStateCopier } from "../../provision/install/run-steps.ts";
 import { createInstallExecutors } from "../../provision/install/run-steps.ts";
 import { finishInterruptedInstall } from "../../provision/install/write-table.ts";
-import { readInstallMarkers, unmountInstallLeftovers } from "../../provision/install/clear-remains.ts";
+import { readInstallMarkers, unmountInstallLeftovers } from "../../provision/install/interrupted-install.ts";
 import { planInstall } from "../../provision/install/plan.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { createInMemoryState } from "../../state/open.ts";

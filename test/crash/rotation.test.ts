@@ -5,7 +5,7 @@
 import { afterAll, expect, test } from "bun:test";
 import { recoverInterruptedApplies } from "../../apply/recover.ts";
 import { fakeK0s } from "../support/fake-k0s.ts";
-import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../support/gate-service.ts";
+import { type ApplyTestNode, createApplyTestNode, cleanUpApplyTestNodes } from "../support/apply-test-node.ts";
 import { applyAndConfirm } from "./apply-and-confirm.ts";
 
 const [SOURCE, CONFIG] = ["/etc/corium/secrets/vrrp", "/etc/k0s/k0s.yaml"];

@@ -20,7 +20,12 @@ import type { CrashTestSubject } from "./crash-points.ts";
 import { POWER_LOSS_MODES, runAtEveryCrashPoint } from "./crash-points.ts";
 import { createFakeDiskTools } from "./disk-tools.ts";
 import { createFakeRaidTools } from "./raid-tools.ts";
-import { createSampleDataDisks, normalizeStorageIds, startFakeMountUnit, bootWithFakeStorage } from "./storage-rig.ts";
+import {
+  createSampleDataDisks,
+  normalizeStorageIds,
+  startFakeMountUnit,
+  bootWithFakeStorage,
+} from "./storage-fixture.ts";
 
 const document = makeStorageDocument({
   disks: [

@@ -1,15 +1,15 @@
-/** Checks docs/faults.md against the product: each fault is reproduced, and each command is parsed by cctl. */
+/** Checks docs/guides/troubleshooting.md against the product: each fault is reproduced, and each command is parsed by cctl. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseCctlCommandLine } from "../../cctl/command-table.ts";
 import { parseCodeBlocks, parseBlockCommands, repositoryRoot } from "../support/guides.ts";
-import { FAULT_SCENARIOS } from "./provoke.ts";
+import { FAULT_SCENARIOS } from "./scenarios.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const PAGE = "docs/faults.md";
+const PAGE = "docs/guides/troubleshooting.md";
 const page = readFileSync(join(repositoryRoot, PAGE), "utf8");
 
 const faults = page
@@ -66,7 +66,7 @@ test("every command on the page is a valid cctl command", () => {
   expect(refused).toEqual([]);
 });
 
-test.each([PAGE, "docs/api.md"])("each link in %s points to an existing page and heading", (from) => {
+test.each([PAGE, "docs/guides/use-the-api.md"])("each link in %s points to an existing page and heading", (from) => {
   const anchorOf = (heading: string): string =>
     heading
       .toLowerCase()

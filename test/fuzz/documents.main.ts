@@ -11,7 +11,7 @@ import { mutateText } from "./mutations.ts";
 import { readCaseTable } from "../support/cases.ts";
 import { checkDocumentProperties, FUZZ_NOW_MS } from "./properties.ts";
 import { pickRandom, type DrawRandomInt } from "./secrets.ts";
-import { generateDocumentWithMistakes, type FuzzDocument } from "./slips.ts";
+import { generateDocumentWithMistakes, type FuzzDocument } from "./mistakes.ts";
 
 const MAX_DOCUMENT_MS = 1000;
 const repository = join(import.meta.dir, "../..");

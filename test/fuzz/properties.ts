@@ -1,7 +1,7 @@
 /** Checks the properties that must hold for any input text. Each check throws an Error that describes the violation. */
 import { stringify } from "yaml";
 import { diffDocuments } from "../../apply/classify.ts";
-import { formatMaskedDiff } from "../../apply/show.ts";
+import { formatMaskedDiff } from "../../apply/diff.ts";
 import { writeConfigFile } from "../../apply/apply-document.ts";
 import type { DeviceRef, Document } from "../../config/document.ts";
 import { findDocument } from "../../config/find-document.ts";
@@ -23,7 +23,7 @@ import { renderedNodeToJson, formatRenderedNode } from "../../supervisor/offline
 import { getRecordedInventory, recordedMachineNames } from "../machines/machines.ts";
 import { fakeHost } from "../support/fake-host.ts";
 import { findLeakedSecretFragment } from "./secrets.ts";
-import type { FuzzDocument } from "./slips.ts";
+import type { FuzzDocument } from "./mistakes.ts";
 
 export const FUZZ_NOW_MS = Date.UTC(2027, 0, 1);
 

@@ -70,7 +70,9 @@ testNeeding(
   [NODE_22_PREREQUISITE, "git"],
   "installing from a git URL leaves a cctl that works after the clone is deleted",
   async () => {
-    const line = linesOf(await readGuideCodeBlocks("docs/install.md")).find((text) => text.includes("git+")) ?? "false";
+    const line =
+      linesOf(await readGuideCodeBlocks("docs/guides/install-cctl.md")).find((text) => text.includes("git+")) ??
+      "false";
     const clone = machine.clone();
     await outputOfSuccessfulRun(machine.install(line.replace(/git\+\S+/, `git+file://${clone}`)));
     await outputOfSuccessfulRun(machine.type(`rm -rf ${clone}`));

@@ -4,11 +4,15 @@
  * batch queries for manifest objects, and failed queries.
  */
 import { afterAll, beforeAll, describe, expect } from "bun:test";
-import { readChartStates } from "../../k0s/charts/ask.ts";
-import { clearAbandonedHelmOperation, unblockChartDeletion, readPendingHelmOperations } from "../../k0s/charts/mend.ts";
+import { readChartStates } from "../../k0s/charts/query.ts";
+import {
+  clearAbandonedHelmOperation,
+  unblockChartDeletion,
+  readPendingHelmOperations,
+} from "../../k0s/charts/repair.ts";
 import { type ChartState, isChartDeletionStuck } from "../../k0s/charts/parse.ts";
-import { findClusterObjects, readChartPresences, readClusterObject } from "../../k0s/objects/ask.ts";
-import { findLiveObject, parseManifestObjects, formatObjectName } from "../../k0s/objects/wanted.ts";
+import { findClusterObjects, readChartPresences, readClusterObject } from "../../k0s/objects/query.ts";
+import { findLiveObject, parseManifestObjects, formatObjectName } from "../../k0s/objects/batch.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { findFreePort } from "../../sandbox/qemu/vm.ts";
 import { isPrerequisiteMet, testNeeding } from "../runner/needs.ts";

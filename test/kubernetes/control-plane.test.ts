@@ -2,8 +2,8 @@
 /** Tests a node's queries against a real control plane: etcd members, its own membership, and joining. */
 import { afterAll, beforeAll, describe, expect } from "bun:test";
 import { gzipSync } from "node:zlib";
-import { isNodeBalancerMissing } from "../../k0s/ask-balancer.ts";
-import { readChartStates } from "../../k0s/charts/ask.ts";
+import { isNodeBalancerMissing } from "../../k0s/balancer.ts";
+import { readChartStates } from "../../k0s/charts/query.ts";
 import { replaceKubeconfigServer } from "../../k0s/access/server.ts";
 import { replaceJoinTokenServer } from "../../k0s/access/token.ts";
 import {
@@ -11,8 +11,8 @@ import {
   readControlPlane,
   readEtcdMembers,
   readJoiningEtcdPeers,
-} from "../../k0s/cluster/ask.ts";
-import { queryClusterMembership, queryNodePods, queryNodeReadiness } from "../../k0s/membership/ask.ts";
+} from "../../k0s/cluster/query.ts";
+import { queryClusterMembership, queryNodePods, queryNodeReadiness } from "../../k0s/membership/query.ts";
 import { describeWaitingPods } from "../../k0s/membership/pods.ts";
 import { readClusterNodes } from "../../k0s/nodes/drain.ts";
 import { K0S_DATA } from "../../k0s/paths.ts";
@@ -20,7 +20,7 @@ import { formatError } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { Secret } from "../../lib/core/secret.ts";
 import { issueTemporaryClusterClient } from "../../lib/pki/issue-joining.ts";
-import { checkClusterAcceptsNode } from "../../provision/first-boot/join/ask.ts";
+import { checkClusterAcceptsNode } from "../../provision/first-boot/join/query.ts";
 import { isKubernetesApiResponding } from "../../provision/first-boot/probe-network.ts";
 import { createSimAuthority, issueSimCertificate } from "../qemu/k0s-sim/certificates.ts";
 import { findFreePort } from "../../sandbox/qemu/vm.ts";

@@ -5,7 +5,7 @@
 import { spawnSync } from "node:child_process";
 import { closeSync, fsyncSync, openSync, writeSync } from "node:fs";
 import { buildMdSuperblock, mdSuperblockOffset } from "../qemu/harness/md-superblock.ts";
-import type { SignatureBytes } from "./imprint.ts";
+import type { SignatureBytes } from "./signatures.ts";
 import {
   ataRaidSignatures,
   bcacheSignature,
@@ -18,7 +18,7 @@ import {
   md090Signature,
   ntfsSignature,
   zfsLabelSignatures,
-} from "./imprint.ts";
+} from "./signatures.ts";
 import type { LoopDevice } from "./loop-device.ts";
 import { runOrThrow } from "./loop-device.ts";
 

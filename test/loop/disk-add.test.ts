@@ -8,9 +8,9 @@ import { join } from "node:path";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok } from "../../lib/core/result.ts";
 import { parseInstalledMountUnit } from "../../provision/storage/mount-plan.ts";
-import { resumeDiskAddition } from "../../supervisor/operations/disk-add/carry-out.ts";
+import { resumeDiskAddition } from "../../supervisor/operations/disk-add/execute.ts";
 import { fakeHost } from "../support/fake-host.ts";
-import { addStorageAndWait, DOCUMENT_WITHOUT_STORAGE, createDiskAddTestNode } from "../support/growing-node.ts";
+import { addStorageAndWait, DOCUMENT_WITHOUT_STORAGE, createDiskAddTestNode } from "../support/disk-add-node.ts";
 import {
   removeFakeBootMedia,
   createLoopHost,

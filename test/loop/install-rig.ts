@@ -19,7 +19,7 @@ import { executeSteps } from "../../provision/machine/execute.ts";
 import { createInstallExecutors } from "../../provision/install/run-steps.ts";
 import type { InstallPlan } from "../../provision/install/plan.ts";
 import { planInstall } from "../../provision/install/plan.ts";
-import { readInstallMarkers } from "../../provision/install/clear-remains.ts";
+import { readInstallMarkers } from "../../provision/install/interrupted-install.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { createLiveStateCopier } from "../../supervisor/first-boot/carry-over.ts";

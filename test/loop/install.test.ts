@@ -11,7 +11,7 @@ import { readEspBootEnv, withMountedEsp, writeEspBootEnv } from "../../boot/esp.
 import { syncBootloader, isBootloaderInSync } from "../../boot/mirror/loader.ts";
 import type { MirrorDisk } from "../../boot/mirror/model.ts";
 import { deriveMirrorTwinId } from "../../boot/uuids.ts";
-import { getDiskInstallState } from "../../provision/install/standing.ts";
+import { getDiskInstallState } from "../../provision/install/ownership.ts";
 import { openState } from "../../state/open.ts";
 import {
   attachBlankInstallDisk,

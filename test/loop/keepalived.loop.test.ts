@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createVipAnnounceHook } from "../../cctl/cluster/restarts.ts";
 import { realHost } from "../../lib/host/real.ts";
-import { sendGratuitousArp } from "../../k0s/vip/ask.ts";
+import { sendGratuitousArp } from "../../k0s/vip/probe.ts";
 import { renderSimKeepalivedConfig } from "../qemu/k0s-sim/keepalived.ts";
 import { isPrerequisiteMet, testNeeding } from "../runner/needs.ts";
 

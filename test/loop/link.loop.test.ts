@@ -13,7 +13,7 @@ import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { createVipWatcher } from "../../supervisor/watches/vip-watch.ts";
 import { makeDocument } from "../support/document-fixture.ts";
-import { captureVrrpAdvertisements, probeAddressOwners } from "../../k0s/vip/ask.ts";
+import { captureVrrpAdvertisements, probeAddressOwners } from "../../k0s/vip/probe.ts";
 import { isPrerequisiteMet, testNeeding } from "../runner/needs.ts";
 
 setDefaultTimeout(120_000);

@@ -16,7 +16,7 @@ import type { Exec } from "../../lib/core/ports.ts";
 import { wireguardPrivateKeyFromBytes, deriveWireguardPublicKey } from "../../wireguard/key.ts";
 import { WIREGUARD_KEY_DIRECTORY, overlayNetdevPath, overlayPrivateKeyPath } from "../../wireguard/render.ts";
 import { isPrerequisiteMet, testNeeding } from "../runner/needs.ts";
-import { createApplyTestNode, cleanUpApplyTestNodes } from "../support/gate-service.ts";
+import { createApplyTestNode, cleanUpApplyTestNodes } from "../support/apply-test-node.ts";
 import { seededBytes } from "../support/seed.ts";
 
 setDefaultTimeout(300_000);

@@ -8,8 +8,8 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { getDiskInstallState } from "../../provision/install/standing.ts";
-import { checkInterruptedInstall, readFinishedInstallDisk } from "../qemu/harness/cut-install.ts";
+import { getDiskInstallState } from "../../provision/install/ownership.ts";
+import { checkInterruptedInstall, readFinishedInstallDisk } from "../qemu/harness/power-loss-install.ts";
 import { choosePowerLossPoints, createGptWritePredicate, ReplayedImage } from "../qemu/harness/replayed-image.ts";
 import { readWriteLog, type WriteLog } from "../qemu/harness/write-log.ts";
 import { testSeed } from "../support/seed.ts";

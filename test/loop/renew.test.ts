@@ -12,7 +12,7 @@ import { k0sMinorOf } from "../../lib/bundle/model.ts";
 import { realHost } from "../../lib/host/real.ts";
 import type { BootMediaRelease } from "../../provision/renew/model.ts";
 import { listRenewalCandidates, renewInstallation } from "../../supervisor/first-boot/renew-system.ts";
-import { readFinishedInstallDisk } from "../qemu/harness/cut-install.ts";
+import { readFinishedInstallDisk } from "../qemu/harness/power-loss-install.ts";
 import { readImageBytes } from "../qemu/harness/disk.ts";
 import { ReplayedImage } from "../qemu/harness/replayed-image.ts";
 import { readWriteLog } from "../qemu/harness/write-log.ts";

@@ -8,7 +8,7 @@ import type { StepBase } from "../../lib/core/step.ts";
 import type { StoragePlanInput, StoragePlan } from "../../provision/storage/plan.ts";
 import { planStorage } from "../../provision/storage/plan.ts";
 import type { StepIntent } from "../../state/model.ts";
-import { simulateStorageStep } from "./after.ts";
+import { simulateStorageStep } from "./simulate-step.ts";
 import type { EarlierRunState } from "./consent.ts";
 import type { RandomValueGenerator, StorageDocument } from "./generated.ts";
 import { generateStorageDocument } from "./generated.ts";

@@ -6,7 +6,7 @@ import { describe, expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { resolveDiskRef } from "../../disks/select.ts";
-import { planDataDiskOn, planInstallOn, renderPlanningReport, listSampleSelectors } from "./judged.ts";
+import { planDataDiskOn, planInstallOn, renderPlanningReport, listSampleSelectors } from "./plan-report.ts";
 import { getRecordedInventory, recordedMachineNames, getMachineRecording } from "./machines.ts";
 
 const expected = join(import.meta.dir, "expected");

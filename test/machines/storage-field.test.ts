@@ -6,9 +6,9 @@ import { diskExecutors } from "../../disks/run-steps.ts";
 import type { Disk } from "../../lib/core/disk.ts";
 import type { StepContext } from "../../lib/core/step.ts";
 import { lintAgainstInstalledSystem } from "../../provision/storage/installed-lint.ts";
-import { getDiskInstallState } from "../../provision/install/standing.ts";
+import { getDiskInstallState } from "../../provision/install/ownership.ts";
 import { planStorage } from "../../provision/storage/plan.ts";
-import { planDataDiskOn, planInstallOn } from "./judged.ts";
+import { planDataDiskOn, planInstallOn } from "./plan-report.ts";
 import {
   createSequentialUuidGenerator,
   getRecordedInventory,

@@ -11,7 +11,7 @@ import type { StepBase } from "../../lib/core/step.ts";
 import type { StoragePlanInput, StoragePlan, StorageStep } from "../../provision/storage/plan.ts";
 import { planStorage } from "../../provision/storage/plan.ts";
 import type { StepIntent } from "../../state/model.ts";
-import { simulateStorageStep } from "./after.ts";
+import { simulateStorageStep } from "./simulate-step.ts";
 import {
   generatePlanningCase,
   createPrefixedUuidGenerator,
@@ -21,7 +21,7 @@ import {
 } from "./cases.ts";
 import type { StorageDocument } from "./generated.ts";
 import { isLuksSupported, generateDeviceRef } from "./generated.ts";
-import { planInstallOn } from "./judged.ts";
+import { planInstallOn } from "./plan-report.ts";
 import { getRecordedInventory, recordedMachineNames, getMachineRecording, makeStorageDocument } from "./machines.ts";
 import { replayInventory } from "./recorded.ts";
 import { findConsentViolations } from "./storage-rules.ts";

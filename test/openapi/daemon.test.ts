@@ -1,6 +1,6 @@
 /**
  * Tests the compiled `corium serve` as a third-party client sees it: its responses against its OpenAPI document, and
- * the example client in docs/api.md.
+ * the example client in docs/guides/use-the-api.md.
  */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { symlinkSync } from "node:fs";
@@ -12,7 +12,7 @@ import { type TestDaemon, createDaemonHarness, writeBootstrappedState } from "..
 import { fakeHost } from "../support/fake-host.ts";
 import { readGuideCodeBlocks, repositoryRoot } from "../support/guides.ts";
 import { runCctl } from "../support/run-cctl.ts";
-import { type RecordedHttpResponse, findOpenApiViolations } from "./breaches.ts";
+import { type RecordedHttpResponse, findOpenApiViolations } from "./validate-response.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -98,8 +98,8 @@ async function bun(...argv: readonly string[]): Promise<{ readonly status: numbe
   return { status, said: out + err };
 }
 
-test("the client of docs/api.md is generated, compiles, and reads the status over TLS", async () => {
-  const [steps, client] = await readGuideCodeBlocks("docs/api.md");
+test("the client of docs/guides/use-the-api.md is generated, compiles, and reads the status over TLS", async () => {
+  const [steps, client] = await readGuideCodeBlocks("docs/guides/use-the-api.md");
   const guideCommands = (start: string): readonly string[] =>
     (steps?.text.split("\n") ?? []).filter((line) => line.startsWith(start)).map((line) => line.slice(start.length));
   for (const line of guideCommands("cctl ")) await cctl(line);

@@ -1,6 +1,6 @@
 /** `bun test/openapi/generate.ts [--check]` writes api/openapi.json, or checks that it is up to date. */
 import { join } from "node:path";
-import { DOCUMENTED_ROUTES, buildOpenApiDocument } from "./page.ts";
+import { DOCUMENTED_ROUTES, buildOpenApiDocument } from "./openapi-document.ts";
 import { generateApiJsonSchemas } from "./types.ts";
 
 const path = join(import.meta.dir, "../../api/openapi.json");

@@ -37,7 +37,7 @@ function createTypeScriptProgram(): ts.Program {
     if (file === join(root, "config/document.ts")) return stubs.join("\n");
     return /\/node_modules\/(?!typescript\/)/.test(file) ? undefined : ts.sys.readFile(file);
   };
-  return ts.createProgram([join(root, "api/answers.ts")], options, host);
+  return ts.createProgram([join(root, "api/responses.ts")], options, host);
 }
 
 export function generateApiJsonSchemas(): ApiJsonSchemas {

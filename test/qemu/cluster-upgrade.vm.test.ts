@@ -11,7 +11,7 @@ import { getTestImage } from "./harness/image.ts";
 import { openTestOperator } from "../../sandbox/qemu/node.ts";
 import { buildTestRelease, type TestReleaseBundle, NEXT_RELEASE_EDITS } from "./harness/releases.ts";
 import { findFreePort } from "../../sandbox/qemu/vm.ts";
-import { openArpMonitor } from "./harness/wire.ts";
+import { openArpMonitor } from "./harness/arp-monitor.ts";
 
 const NETWORK = "192.168.77";
 const VIP = `${NETWORK}.100`;

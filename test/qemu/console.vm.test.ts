@@ -20,7 +20,7 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 /** This timeout only catches hangs; a boot can take minutes next to other VMs. */
 const BOOT_MS = 600_000;
-/** The exit code of cctl for a refused certificate (docs/cctl.md). */
+/** The exit code of cctl for a refused certificate (docs/guides/use-cctl.md). */
 const EXIT_UNAUTHORISED = 4;
 
 async function install(vm: Vm): Promise<void> {

@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { NodeAnswer } from "../../api/wire.ts";
 import type { EventRecord } from "../../state/model.ts";
-import { RECENT_SNAPSHOT_MAX_AGE_MS } from "../../supervisor/status/shared-look.ts";
+import { RECENT_SNAPSHOT_MAX_AGE_MS } from "../../supervisor/status/snapshot-cache.ts";
 import { diskDeviceId } from "../../sandbox/qemu/argv.ts";
 import { createRawImage } from "./harness/disk.ts";
 import { getTestImage } from "./harness/image.ts";

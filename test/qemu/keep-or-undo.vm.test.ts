@@ -24,7 +24,7 @@ api: { enabled: true }
 const withAddon = `${base}${HELLO_ADDON_YAML}`;
 const withTimer = `${base}upgrades: { automatic: download, schedule: weekly }\n`;
 const SLOW_MS = 600_000;
-/** The exit code of `cctl health` for an unhealthy node (docs/cctl.md). */
+/** The exit code of `cctl health` for an unhealthy node (docs/guides/use-cctl.md). */
 const EXIT_NOT_HEALTHY = 5;
 
 const node = await openSingleVmNode(await getTestImage(), { name: "keep" });

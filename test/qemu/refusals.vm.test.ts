@@ -11,7 +11,7 @@ import { join } from "node:path";
 import type { NodeAnswer, OperationsAnswer } from "../../api/wire.ts";
 import { SYSTEM_PARTITIONS } from "../../boot/layout.ts";
 import type { Operation } from "../../state/model.ts";
-import type { SignatureBytes } from "../loop/imprint.ts";
+import type { SignatureBytes } from "../loop/signatures.ts";
 import {
   ataRaidSignatures,
   bcacheSignature,
@@ -24,7 +24,7 @@ import {
   md090Signature,
   ntfsSignature,
   zfsLabelSignatures,
-} from "../loop/imprint.ts";
+} from "../loop/signatures.ts";
 import { diskDeviceId } from "../../sandbox/qemu/argv.ts";
 import {
   createRawImage,

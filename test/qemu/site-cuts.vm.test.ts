@@ -4,7 +4,7 @@ import { afterAll, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { runGrowthWithPowerLosses } from "./harness/cut-growth.ts";
+import { runGrowthWithPowerLosses } from "./harness/power-loss-growth.ts";
 import { createRawImage } from "./harness/disk.ts";
 import { getTestImage } from "./harness/image.ts";
 import { openSingleVmNode } from "./harness/one-node.ts";

@@ -14,7 +14,7 @@ import { prepareDirectLiveBoot, getTestImage } from "./harness/image.ts";
 import { markClockSynchronized } from "./harness/inside.ts";
 import type { VmDiskOptions } from "../../sandbox/qemu/options.ts";
 import { findFreePort, withVm } from "../../sandbox/qemu/vm.ts";
-import { openArpMonitor } from "./harness/wire.ts";
+import { openArpMonitor } from "./harness/arp-monitor.ts";
 
 const LONG_MS = 900_000;
 const DOCUMENT = `role: single

@@ -9,7 +9,7 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { RECENT_SNAPSHOT_MAX_AGE_MS } from "../../supervisor/status/shared-look.ts";
+import { RECENT_SNAPSHOT_MAX_AGE_MS } from "../../supervisor/status/snapshot-cache.ts";
 import { prepareVmClusterMember, type VmClusterMember, type VmClusterLan } from "./harness/cluster.ts";
 import { createTestCa, startTestHttpServer } from "./harness/http.ts";
 import { getTestImage } from "./harness/image.ts";

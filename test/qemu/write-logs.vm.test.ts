@@ -10,15 +10,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseDocument } from "../../config/load.ts";
 import { testSeed } from "../support/seed.ts";
-import { bootInterruptedInstall } from "./harness/boot-cut.ts";
+import { bootInterruptedInstall } from "./harness/boot-interrupted-install.ts";
 import { recordFirstBootWrites } from "./harness/logged-first-boot.ts";
 import {
   checkInterruptedInstall,
   extractInstalledBootEnv,
   readFinishedInstallDisk,
   hasGrubSignature,
-} from "./harness/cut-install.ts";
-import { checkInterruptedProvision } from "./harness/cut-provision.ts";
+} from "./harness/power-loss-install.ts";
+import { checkInterruptedProvision } from "./harness/power-loss-provision.ts";
 import { MIRRORED_NODE_DOCUMENT } from "./harness/documents.ts";
 import { getTestImage } from "./harness/image.ts";
 import { getInstallationWriteLogs } from "./harness/installed.ts";

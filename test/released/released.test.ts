@@ -9,7 +9,7 @@ import { takeUndoSnapshot } from "../../apply/undo/undo.ts";
 import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import { type ConfigStatus, createConfigStatusReader } from "../../supervisor/status/config-status.ts";
-import { recoverInterruptedChanges } from "../../supervisor/operations/cut-apply.ts";
+import { recoverInterruptedChanges } from "../../supervisor/operations/startup-recovery.ts";
 import { type ReleasedNode, openReleasedNode } from "./node.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */

@@ -49,7 +49,7 @@ async function corium(argv: readonly string[]): Promise<{ status: number; all: s
 /** Returns the replies that a reader would give to a command's prompts. */
 const answersTo = (word: string | undefined): readonly string[] => (word === "enroll" ? ["yes", node.code()] : ["yes"]);
 
-/** Enrolls the node for a guide that states it starts with an enrolled node, as after first-node.md. */
+/** Enrolls the node for a guide that states it starts with an enrolled node, as after docs/getting-started.md. */
 async function enrollNode(): Promise<void> {
   const code = node.code();
   await runCctl(operator, ["pki", "init"]);

@@ -14,7 +14,7 @@ import {
   advancePreviousDocumentDialogue,
 } from "../../supervisor/console/previous-dialogue.ts";
 import type { ConsoleApiRequest } from "../../supervisor/console/request.ts";
-import { parseTypedLine } from "../../supervisor/console/typed.ts";
+import { parseTypedLine } from "../../supervisor/console/typed-line.ts";
 import { type FakeHost, fakeHost } from "../support/fake-host.ts";
 import { type CctlResult, type CctlRunOptions, runCctl } from "../support/run-cctl.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";

@@ -5,9 +5,12 @@
 import { expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { startMovedOrCloneDialogue, advanceMovedOrCloneDialogue } from "../../supervisor/console/board-dialogue.ts";
-import { createMovedOrCloneExecutor } from "../../supervisor/console/board-request.ts";
-import { runDialogue } from "../../supervisor/console/converse.ts";
+import {
+  startMovedOrCloneDialogue,
+  advanceMovedOrCloneDialogue,
+} from "../../supervisor/console/moved-or-clone-dialogue.ts";
+import { createMovedOrCloneExecutor } from "../../supervisor/console/moved-or-clone-request.ts";
+import { runDialogue } from "../../supervisor/console/run-dialogue.ts";
 import type { DialogueResponse } from "../../supervisor/console/dialogue.ts";
 import { renderStatusScreen } from "../../supervisor/console/frame.ts";
 import { collectConsoleView } from "../../supervisor/console/gather.ts";
@@ -16,9 +19,9 @@ import { realHost } from "../../lib/host/real.ts";
 import { nodePaths } from "../../lib/core/paths.ts";
 import { ok } from "../../lib/core/result.ts";
 import { createInMemoryState } from "../../state/open.ts";
-import { readMachineChange } from "../../supervisor/node/board.ts";
+import { readMachineChange } from "../../supervisor/node/machine-change.ts";
 import { createLiveStateCopier } from "../../supervisor/first-boot/carry-over.ts";
-import { postponeInterruptedChangeRecovery } from "../../supervisor/operations/cut-apply.ts";
+import { postponeInterruptedChangeRecovery } from "../../supervisor/operations/startup-recovery.ts";
 import { createResetService } from "../../supervisor/operations/reset-service.ts";
 import { getRecordedInventory } from "../machines/machines.ts";
 import { fakeApi } from "../support/fake-api.ts";
@@ -27,7 +30,7 @@ import {
   createStatusTestHost,
   statusTestPaths,
   createTestStatusService,
-} from "../support/status-of.ts";
+} from "../support/status-fixture.ts";
 
 const FOUND = "27e9a4b0-c813-4f5d-96aa-3cecef70d148";
 const HOLD = `recorded=8f3c21d7-5b6e-4a90-b1c4-0cc47a19e2f5\nfound=${FOUND}\n`;

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { ok } from "../../lib/core/result.ts";
 import { registryHostsFilePath, parseStoredPassword } from "../../provision/outbound/passwords.ts";
-import { startVipTestCluster, type VipTestCluster } from "./sharing-controllers.ts";
+import { startVipTestCluster, type VipTestCluster } from "./vip-controllers.ts";
 
 setDefaultTimeout(60_000);
 

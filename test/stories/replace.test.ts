@@ -4,7 +4,7 @@
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { ok } from "../../lib/core/result.ts";
-import { vipControllerDocument, startVipTestCluster, type VipTestCluster } from "./sharing-controllers.ts";
+import { vipControllerDocument, startVipTestCluster, type VipTestCluster } from "./vip-controllers.ts";
 
 setDefaultTimeout(60_000);
 

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { hashChunk, totalChunkBytes } from "../../lib/bundle/pieces.ts";
+import { hashChunk, totalChunkBytes } from "../../lib/bundle/chunks.ts";
 import type { Range, ReleaseAnswer, TrialBootBody, UpgradeAnswer, UpgradePlan } from "../../api/upgrade.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import type { ExecResult } from "../../lib/core/ports.ts";

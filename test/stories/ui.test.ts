@@ -1,6 +1,6 @@
 /**
  * Tests `cctl ui` in headless Chromium against the fake nodes of ui-site.ts. Each test continues from the state of the
- * previous one. `CORIUM_PICTURES=write bun test ./test/stories/ui.test.ts` regenerates the screenshots in docs/ui.md.
+ * previous one. `CORIUM_PICTURES=write bun test ./test/stories/ui.test.ts` regenerates the screenshots in docs/guides/web-ui.md.
  */
 import { afterAll, afterEach, beforeAll, expect, setDefaultTimeout } from "bun:test";
 import { join } from "node:path";

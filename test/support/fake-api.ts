@@ -6,8 +6,8 @@ import type { Caller } from "../../supervisor/server/caller.ts";
 import { createLocalCaller } from "../../supervisor/server/caller.ts";
 import { createCaChallenge } from "../../supervisor/server/ca-challenge.ts";
 import { createApi } from "../../supervisor/server/app.ts";
-import type { Enrollment } from "../../supervisor/server/enrolment.ts";
-import { openEnrollment } from "../../supervisor/server/enrolment.ts";
+import type { Enrollment } from "../../supervisor/server/enrollment.ts";
+import { openEnrollment } from "../../supervisor/server/enrollment.ts";
 import type { ApiServices, NodeDocumentLookup } from "../../supervisor/server/services.ts";
 import type { ApplyOutcome, ApplyRequest } from "../../apply/service/model.ts";
 import { parseDocument } from "../../config/load.ts";
@@ -17,9 +17,9 @@ import type { OperatorRole } from "../../lib/core/operator-role.ts";
 import { err, ok } from "../../lib/core/result.ts";
 import type { NodeStateStore } from "../../state/open.ts";
 import { createInMemoryState } from "../../state/open.ts";
-import { findOpenApiViolations } from "../openapi/breaches.ts";
+import { findOpenApiViolations } from "../openapi/validate-response.ts";
 import type { FakeHost, FakeHostOptions } from "./fake-host.ts";
-import { createRequestHead } from "./asked.ts";
+import { createRequestHead } from "./request-head.ts";
 import { fakeHost } from "./fake-host.ts";
 
 export interface FakeApi {

@@ -5,7 +5,7 @@
 import { parse } from "yaml";
 import type { ExecResult } from "../../lib/core/ports.ts";
 import { type FakeCharts, fakeCharts } from "./fake-charts.ts";
-import { parseManifestObjects, formatObjectName } from "../../k0s/objects/wanted.ts";
+import { parseManifestObjects, formatObjectName } from "../../k0s/objects/batch.ts";
 import type { FakeHost, FakeProgram } from "./fake-host.ts";
 
 export interface FakeK0s {

@@ -9,7 +9,7 @@ import {
   type KubernetesObjectId,
   formatObjectName,
   type ManifestObject,
-} from "../../k0s/objects/wanted.ts";
+} from "../../k0s/objects/batch.ts";
 import type { FakeHost, FakeProgram } from "./fake-host.ts";
 
 const SECOND = 1_000;

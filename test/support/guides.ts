@@ -6,19 +6,19 @@ export const repositoryRoot = join(import.meta.dir, "../..");
 /** The user-facing guides. architecture.md and the generated pages have their own tests. */
 export const guidePaths = [
   "README.md",
-  "docs/first-node.md",
-  "docs/cctl.md",
-  "docs/changing.md",
-  "docs/access.md",
-  "docs/logs.md",
+  "docs/getting-started.md",
+  "docs/guides/use-cctl.md",
+  "docs/guides/apply-changes.md",
+  "docs/guides/access.md",
+  "docs/guides/logs.md",
 ] as const;
 
 /** The guides, plus the pages that have no commands to follow. */
 export const checkedDocPaths = [
   ...guidePaths,
-  "docs/overlay-and-ha.md",
-  "docs/handover.md",
-  "docs/monitoring.md",
+  "docs/guides/overlay-and-ha.md",
+  "docs/guides/cni-handover.md",
+  "docs/guides/monitoring.md",
 ] as const;
 
 export interface GuideCodeBlock {

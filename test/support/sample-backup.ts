@@ -7,7 +7,7 @@ import {
   deriveAgeRecipients,
 } from "../../lib/archive/age.ts";
 import { decryptAndValidateBackup, payloadFromBytes, createEncryptedBackup } from "../../lib/archive/archive.ts";
-import type { RestoringRelease } from "../../lib/archive/judge.ts";
+import type { RestoringRelease } from "../../lib/archive/compatibility.ts";
 import type { BackupContent, BackupMetadata, BackupManifest } from "../../lib/archive/model.ts";
 import { collectStream, streamFromChunks } from "../../lib/archive/stream.ts";
 import { packTar } from "../../lib/archive/tar.ts";

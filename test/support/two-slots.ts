@@ -7,7 +7,7 @@ import { RENDER_VERSION } from "../../apply/render-version.ts";
 import { rerenderIfNeeded } from "../../apply/rerender/rerender.ts";
 import { type BootEnv, findNewestBootEnv, type Slot } from "../../boot/bootenv.ts";
 import { k0sMinorOf, type Release, RELEASE_METADATA_FILE } from "../../lib/bundle/model.ts";
-import { splitIntoChunks } from "../../lib/bundle/pieces.ts";
+import { splitIntoChunks } from "../../lib/bundle/chunks.ts";
 import type { StageUpgradeBody, TrialBootBody } from "../../api/upgrade.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { type BootFacts, nodePaths } from "../../lib/core/paths.ts";
@@ -20,8 +20,8 @@ import { createOperationRepository } from "../../state/operations.ts";
 import { openDatabase } from "../../state/sqlite.ts";
 import type { BackupPorts } from "../../supervisor/backup/model.ts";
 import { k0sHoldFilePath } from "../../supervisor/node/k0s-hold.ts";
-import { recoverInterruptedChanges } from "../../supervisor/operations/cut-apply.ts";
-import { computeBootTimeMs } from "../../supervisor/upgrade/look.ts";
+import { recoverInterruptedChanges } from "../../supervisor/operations/startup-recovery.ts";
+import { computeBootTimeMs } from "../../supervisor/upgrade/inspect.ts";
 import type {
   UpgradeRefusal,
   UpgradeStartResult,

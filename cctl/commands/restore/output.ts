@@ -1,7 +1,7 @@
 /** Formats the plan that `cctl restore` shows before it prompts, and the remaining steps that it prints afterwards. */
 import type { RestoreAnswer } from "../../../api/restore.ts";
 import { formatShortDuration, escapeControlChars } from "../../output/printable.ts";
-import { formatPlanSection } from "../../output/listed.ts";
+import { formatPlanSection } from "../../output/plan-section.ts";
 
 const formatAge = (ms: number): string =>
   ms < 0 ? "ahead of this machine's clock" : `${formatShortDuration(ms / 1000)} ago`;

@@ -2,8 +2,8 @@
 import type { RevokeAnswer } from "../../../api/revocation.ts";
 import { type AppError, fail, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
-import { confirmWithOperator } from "../../client/agree.ts";
-import { printJsonOrYaml } from "../../client/answers.ts";
+import { confirmWithOperator } from "../../client/confirmation-prompt.ts";
+import { printJsonOrYaml } from "../../client/print-response.ts";
 import type { ParsedArguments } from "../../cli/arguments.ts";
 import { createNodeClient } from "../../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus, type CompletionValues } from "../../cli/context.ts";
@@ -23,7 +23,7 @@ import {
   type RevocationClientFactory,
   sendRevocations,
 } from "../../client/send-revocations.ts";
-import { selectCertificatesToRevoke, type RevocationContext } from "./choose.ts";
+import { selectCertificatesToRevoke, type RevocationContext } from "./choose-certificates.ts";
 import {
   readOwnCertificateEntry,
   readCertificateLedger,

@@ -6,7 +6,7 @@ import type { ApplyAnswer, ApplyBody, ConfigAnswer } from "../../../api/wire.ts"
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { SSH_KEYS_FILE } from "../../../provision/parts/host-files.ts";
-import { printJsonOrYaml } from "../../client/answers.ts";
+import { printJsonOrYaml } from "../../client/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../cli/arguments.ts";
 import { type NodeClient, createNodeClient } from "../../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../../cli/context.ts";

@@ -1,6 +1,6 @@
 /** Converts log entries and events to lines of the page's live feed. */
 import type { EventsLine, LogLine } from "../../../api/wire.ts";
-import { unwrapLogLine } from "../../../k0s/fold-line.ts";
+import { unwrapLogLine } from "../../../k0s/log-line.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import type { LogFeedLine } from "../model.ts";

@@ -7,7 +7,7 @@ import { formatSize } from "../../../disks/describe.ts";
 import { isBenignPeerState } from "../../output/status.ts";
 import type { StyledLine, PageSection } from "../model.ts";
 import { styledLine } from "./lines.ts";
-import type { CachedNodeStatus } from "./look.ts";
+import type { CachedNodeStatus } from "./snapshot.ts";
 import { selectStatusFacts, tableSection } from "./sections.ts";
 
 export function buildNetworkSections(node: NodeAnswer, all: readonly CachedNodeStatus[]): readonly PageSection[] {

@@ -4,7 +4,7 @@ import { fail } from "../../../lib/core/app-error.ts";
 import { ok } from "../../../lib/core/result.ts";
 import type { Operation } from "../../../state/model.ts";
 import type { StyledLine } from "../model.ts";
-import type { NodePollResult, CachedNodeStatus, ObservedOperation } from "./look.ts";
+import type { NodePollResult, CachedNodeStatus, ObservedOperation } from "./snapshot.ts";
 import { buildOverview } from "./overview.ts";
 
 const healthyNode: NodeAnswer = {

@@ -9,7 +9,7 @@ import { describeControllerMismatches, isHealthyAndInSync } from "../../output/s
 import type { FaultWithHint, OverviewNodeRow, UiOverview, StatusBadge } from "../model.ts";
 import { faultFromFailedOperation, faultFromError, listNodeFaults } from "./faults.ts";
 import { styledLine } from "./lines.ts";
-import { type CachedNodeStatus, isFailedOrRolledBack } from "./look.ts";
+import { type CachedNodeStatus, isFailedOrRolledBack } from "./snapshot.ts";
 import { describeRunningOperation } from "./running.ts";
 
 const LOADING_BADGE: StatusBadge = { word: "asking…", tone: "quiet" };

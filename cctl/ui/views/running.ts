@@ -2,7 +2,7 @@
 import { isOperationFinished } from "../../../state/model.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import type { RunningOperationInfo } from "../model.ts";
-import type { CachedNodeStatus } from "./look.ts";
+import type { CachedNodeStatus } from "./snapshot.ts";
 
 export function describeRunningOperation(
   { look, ageMs }: CachedNodeStatus,

@@ -14,7 +14,7 @@ import { formatConfigStatus } from "../../output/plan.ts";
 import { buildStatusRows } from "../../output/status.ts";
 import type { LabeledLines, StyledLine, PageSection, TextTone } from "../model.ts";
 import { styledLine, ansiToStyledLines } from "./lines.ts";
-import { isFailedOrRolledBack } from "./look.ts";
+import { isFailedOrRolledBack } from "./snapshot.ts";
 
 /** The `cctl status` row labels that belong on the Storage tab. */
 const STORAGE_LABELS = ["volume", "mount", "scrub", "trim", "disk"];

@@ -7,8 +7,8 @@ import type { KeyPair } from "../../../lib/pki/model.ts";
 import { type FakeCluster, fakeCluster } from "../../../test/support/fake-cluster.ts";
 import { fakeHost } from "../../../test/support/fake-host.ts";
 import { createFakeJoinToken } from "../../../test/support/first-boot.ts";
-import { checkClusterAcceptsNode } from "./ask.ts";
-import { type JoiningNodeIdentity, checkEtcdMemberConflict, checkNodeNameConflict } from "./judge.ts";
+import { checkClusterAcceptsNode } from "./query.ts";
+import { type JoiningNodeIdentity, checkEtcdMemberConflict, checkNodeNameConflict } from "./check.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);

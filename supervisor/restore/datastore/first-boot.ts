@@ -4,7 +4,7 @@ import { K0S_CONFIG, k0sArgvForDisplay } from "../../../k0s/paths.ts";
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { parseJson } from "../../../lib/core/json.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
-import { runInSequence } from "./in-turn.ts";
+import { runInSequence } from "./run-in-sequence.ts";
 import type { StepExecutorsByKind } from "../../../lib/core/step.ts";
 import type { NodeStateStore } from "../../../state/open.ts";
 import { recordRestoreTime, readRestoreRecord, writeRestoreRecord } from "../../../state/restored.ts";
@@ -13,7 +13,7 @@ import {
   deleteStaleControllerObjects,
   refuseIfStaleControllersReachable,
   findReachableStaleControllers,
-} from "./former.ts";
+} from "./stale-controllers.ts";
 import type { RestoreStep } from "../../../provision/first-boot/restore-plan.ts";
 import { createRestoreEntryFilter, removeManifestStacksExcept } from "./stacks.ts";
 import { RESTORE_ACCEPTED_PATH, readStagedBackupRange, stagedBackupRangeSchema } from "./staged.ts";

@@ -5,7 +5,7 @@
 import type { Document } from "../../../config/document.ts";
 import { buildClusterConfig } from "../../../k0s/cluster-config.ts";
 import { valueAt } from "../../../k0s/merge.ts";
-import { parseManifestObjects, formatObjectName } from "../../../k0s/objects/wanted.ts";
+import { parseManifestObjects, formatObjectName } from "../../../k0s/objects/batch.ts";
 import type { Finding } from "../../../lib/core/finding.ts";
 
 export interface RestoreDocumentComparison {

@@ -9,7 +9,7 @@ import { K0S_MANIFESTS } from "../../../k0s/paths.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { Files } from "../../../lib/core/ports.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
-import { runInSequence } from "./in-turn.ts";
+import { runInSequence } from "./run-in-sequence.ts";
 
 /**
  * Returns true for an entry of the k0s archive that should be restored. The name has no leading `./` and no trailing

@@ -21,7 +21,7 @@ import { type ByteStream, streamErrorToResult } from "../../../lib/core/byte-str
 import type { Paths } from "../../../lib/core/paths.ts";
 import type { Host } from "../../../lib/core/ports.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
-import { runInSequence } from "./in-turn.ts";
+import { runInSequence } from "./run-in-sequence.ts";
 import { K0S_PATHS_REPLACED_BY_RESTORE } from "../../../provision/first-boot/restore-plan.ts";
 import { restoreHoldFilePath } from "../../node/k0s-hold.ts";
 

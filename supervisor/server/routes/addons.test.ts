@@ -1,6 +1,6 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { callK0s } from "../../../k0s/call.ts";
-import { readChartPresences } from "../../../k0s/objects/ask.ts";
+import { readChartPresences } from "../../../k0s/objects/query.ts";
 import { isOperationFinished } from "../../../state/model.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import type { FakeProgram } from "../../../test/support/fake-host.ts";

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { startAddonRemoval, planAddonRemoval } from "../../operations/addon-remove.ts";
-import { startIfPlanConfirmed } from "../agreed-plan.ts";
+import { startIfPlanConfirmed } from "../confirmed-plan.ts";
 import { requireController } from "../controller.ts";
 import { jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";

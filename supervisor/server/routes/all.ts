@@ -11,7 +11,7 @@ import { CONFIG_ROUTES } from "./config.ts";
 import { CORDON_ROUTES } from "./cordon.ts";
 import { DISK_ROUTES } from "./disks.ts";
 import { EVENT_ROUTES } from "./events.ts";
-import { UNFENCE_CONTROLLER_ROUTES } from "./former.ts";
+import { UNFENCE_CONTROLLER_ROUTES } from "./fencing.ts";
 import { HANDOVER_ROUTES } from "./handover.ts";
 import { IMAGE_BUNDLE_ROUTES } from "./images.ts";
 import { INSTALL_ROUTES } from "./install.ts";

@@ -13,7 +13,7 @@ import {
 } from "../../backup/store.ts";
 import type { ActiveBackupTransfers, BackupStoreRequestContext } from "../../backup/store.ts";
 import type { RequestContext } from "../http-server.ts";
-import type { SuccessResponse } from "../outgoing.ts";
+import type { SuccessResponse } from "../response.ts";
 import { type HttpErrorStatus, jsonResponse, problem, type Problem, formatErrorForResponse } from "../problem.ts";
 import type { BackupSenderContext, BackupSenderRoute } from "../route.ts";
 import { readRunningDocument } from "../controller.ts";

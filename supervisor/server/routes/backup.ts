@@ -4,7 +4,7 @@ import { isAgeRecipient, MAX_AGE_RECIPIENTS } from "../../../config/age-key.ts";
 import type { Document } from "../../../config/document.ts";
 import type { BackupBegun, BackupBody } from "../../../api/backup.ts";
 import { err, ok, type Result } from "../../../lib/core/result.ts";
-import { planBackup } from "../../backup/make.ts";
+import { planBackup } from "../../backup/create.ts";
 import type { BackupPorts } from "../../backup/model.ts";
 import { startBackupOperation } from "../../backup/operation.ts";
 import { hasBackupStore } from "../../backup/store.ts";

@@ -2,12 +2,12 @@ import { z } from "zod";
 
 import { hasErrors } from "../../../lib/core/finding.ts";
 import { formatOperationBusyMessage } from "../../../state/model.ts";
-import { startIfPlanConfirmed } from "../agreed-plan.ts";
+import { startIfPlanConfirmed } from "../confirmed-plan.ts";
 import { jsonResponse, problem, problemFromRefusal, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { MAX_DOCUMENT_BODY_BYTES, MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
-import { toAddStorageResponse } from "../../operations/disk-add/look.ts";
+import { toAddStorageResponse } from "../../operations/disk-add/inspect.ts";
 import type { ReplaceAnswer } from "../../../api/wire.ts";
 
 const replaceSchema = z.strictObject({

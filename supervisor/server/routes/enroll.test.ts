@@ -5,9 +5,9 @@ import { issueClientCertificate, createOperatorCa } from "../../../lib/pki/issue
 import { fingerprintOfPem } from "../../../lib/pki/fingerprint.ts";
 import type { FakeApi, FakeApiResponse } from "../../../test/support/fake-api.ts";
 import { fakeApi, readFakeClaimCode } from "../../../test/support/fake-api.ts";
-import { readWipeOwnConsent } from "../../node/own-consent.ts";
+import { readWipeOwnConsent } from "../../node/wipe-own-consent.ts";
 import { isAwaitingClaimAfterReKey, unpinOperatorCa } from "../../node/re-key.ts";
-import { openEnrollment } from "../enrolment.ts";
+import { openEnrollment } from "../enrollment.ts";
 
 const NOW = Date.UTC(2026, 0, 1);
 let operatorCA = "";

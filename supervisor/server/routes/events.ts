@@ -1,9 +1,9 @@
 import type { StreamMark } from "../../../api/wire.ts";
-import type { LogBatch } from "../../../lib/core/found.ts";
+import type { LogBatch } from "../../../lib/core/log-batch.ts";
 import { type Result, ok } from "../../../lib/core/result.ts";
 import type { AuditRecord, EventRecord } from "../../../state/model.ts";
 import { HEARTBEAT_QUERY_PARAMETER, ndjsonResponse } from "../ndjson.ts";
-import type { SuccessResponse } from "../outgoing.ts";
+import type { SuccessResponse } from "../response.ts";
 import { isQueryFlagSet, invalidQueryError, readCountParameter } from "../paging.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { parseSinceParameter } from "../since.ts";

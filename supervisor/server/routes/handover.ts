@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { startHandover, HANDOVER_STEPS } from "../../../apply/handover/hand-over.ts";
-import { planHandover } from "../../../apply/handover/look.ts";
+import { planHandover } from "../../../apply/handover/inspect.ts";
 import type { HandoverAnswer } from "../../../api/wire.ts";
 import { requireController } from "../controller.ts";
 import { jsonResponse, problem } from "../problem.ts";

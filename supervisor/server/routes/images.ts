@@ -1,5 +1,5 @@
 /**
- * Routes that list, upload and remove image bundles (docs/images.md). Only admins may upload, because k0s may run an
+ * Routes that list, upload and remove image bundles (docs/guides/offline-images.md). Only admins may upload, because k0s may run an
  * image as root.
  */
 import { z } from "zod";

@@ -6,7 +6,7 @@ import { SYSTEM_PARTITIONS } from "../../../boot/layout.ts";
 import { derivePartitionUuids } from "../../../boot/uuids.ts";
 import { createInMemoryState } from "../../../state/open.ts";
 import { createInstaller } from "../../first-boot/installer.ts";
-import { readWipeOwnConsent } from "../../node/own-consent.ts";
+import { readWipeOwnConsent } from "../../node/wipe-own-consent.ts";
 import { getRecordedInventory } from "../../../test/machines/machines.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { fakeHost } from "../../../test/support/fake-host.ts";

@@ -8,7 +8,7 @@ import { hasErrors } from "../../../lib/core/finding.ts";
 import type { Result } from "../../../lib/core/result.ts";
 import { err, ok } from "../../../lib/core/result.ts";
 import { describeRequester } from "../../../state/requester.ts";
-import { recordWipeOwnConsent } from "../../node/own-consent.ts";
+import { recordWipeOwnConsent } from "../../node/wipe-own-consent.ts";
 import { acceptFirstBootDocument } from "../accept-document.ts";
 import type { InstallAnswer, InstallOffersAnswer } from "../../../api/wire.ts";
 import { serializeChange } from "../one-at-a-time.ts";

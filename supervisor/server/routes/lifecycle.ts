@@ -1,6 +1,6 @@
 import { formatOperationBusyMessage, type OperationKind } from "../../../state/model.ts";
 import { beginOperation, type OperationHandle } from "../../../state/runner.ts";
-import type { SuccessResponse } from "../outgoing.ts";
+import type { SuccessResponse } from "../response.ts";
 import { jsonResponse, problem, type Problem } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";
 

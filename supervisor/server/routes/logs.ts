@@ -1,6 +1,6 @@
-import { unwrapLogLine, isLogLevelAtLeast, LOG_LEVELS, parseLogLevel } from "../../../k0s/fold-line.ts";
+import { unwrapLogLine, isLogLevelAtLeast, LOG_LEVELS, parseLogLevel } from "../../../k0s/log-line.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
-import type { LogBatch } from "../../../lib/core/found.ts";
+import type { LogBatch } from "../../../lib/core/log-batch.ts";
 import { roleSatisfies } from "../../../lib/core/operator-role.ts";
 import { type Result, err, ok } from "../../../lib/core/result.ts";
 import { SSH_UNIT, LOG_UPLOAD_UNIT } from "../../../provision/parts/set-services.ts";
@@ -11,7 +11,7 @@ import { createNodeSecretMasker } from "../../logs/node-secrets.ts";
 import { type JournalLine, KERNEL_LOG_SOURCE } from "../../logs/parse.ts";
 import { compileLogPattern, MAX_LOG_PATTERN_LENGTH } from "../../logs/pattern.ts";
 import { type JournalSearch, searchJournal } from "../../logs/search.ts";
-import type { QueryParameters } from "../asked.ts";
+import type { QueryParameters } from "../request-head.ts";
 import { HEARTBEAT_QUERY_PARAMETER, ndjsonResponse } from "../ndjson.ts";
 import { invalidQueryError, isQueryFlagSet, readCountParameter } from "../paging.ts";
 import { problem, type Problem, formatErrorForResponse } from "../problem.ts";

@@ -1,5 +1,5 @@
 import { describeRequester } from "../../../state/requester.ts";
-import { recordMoveToNewMachine, rebootAfterMove } from "../../node/board.ts";
+import { recordMoveToNewMachine, rebootAfterMove } from "../../node/machine-change.ts";
 import { jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
 import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";

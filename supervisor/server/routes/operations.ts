@@ -1,11 +1,11 @@
 import { CANCELLED_BY_OPERATOR_CODE, type ApplyDecision } from "../../../apply/hold.ts";
 import { withConfirmationDeadline } from "../../../apply/waiting.ts";
-import type { LogBatch } from "../../../lib/core/found.ts";
+import type { LogBatch } from "../../../lib/core/log-batch.ts";
 import { isOperationFinished } from "../../../state/model.ts";
 import type { Operation } from "../../../state/model.ts";
 import { DEFAULT_OPERATION_LIST_LIMIT } from "../../../state/operations.ts";
 import { describeRequester } from "../../../state/requester.ts";
-import { recordWipeOwnConsent } from "../../node/own-consent.ts";
+import { recordWipeOwnConsent } from "../../node/wipe-own-consent.ts";
 import type { CancelAnswer, OperationsAnswer } from "../../../api/wire.ts";
 import { HEARTBEAT_QUERY_PARAMETER, ndjsonResponse } from "../ndjson.ts";
 import { isQueryFlagSet, readCountParameter } from "../paging.ts";

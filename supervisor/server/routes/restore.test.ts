@@ -14,7 +14,7 @@ import { beginOperation } from "../../../state/runner.ts";
 import { runBootstrap } from "../../first-boot/bootstrap.ts";
 import { recoverInterruptedRestore } from "../../restore/in-service.ts";
 import type { RestorePorts } from "../../restore/model.ts";
-import { fenceFilePath } from "../../restore/stand-down.ts";
+import { fenceFilePath } from "../../restore/fence.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { MachineDied } from "../../../test/support/fake-host.ts";
 import {

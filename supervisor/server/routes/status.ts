@@ -1,6 +1,6 @@
 import type { DisksAnswer, NodeAnswer } from "../../../api/wire.ts";
-import { createLastValueCache } from "../../../lib/core/last.ts";
-import type { SuccessResponse } from "../outgoing.ts";
+import { createLastValueCache } from "../../../lib/core/memoize.ts";
+import type { SuccessResponse } from "../response.ts";
 import { isQueryFlagSet } from "../paging.ts";
 import { jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
 import type { Route, RouteContext } from "../route.ts";

@@ -1,6 +1,6 @@
 import { z } from "zod";
 
-import { isClockSynced } from "../../../provision/first-boot/gather.ts";
+import { isClockSynced } from "../../../provision/first-boot/read-inputs.ts";
 import { describeRequester } from "../../../state/requester.ts";
 import { recordConfirmedTime, refuseTimeBeforeImageBuild, formatIsoMinute, setClockAndRecord } from "../clock.ts";
 import type { TimeAnswer } from "../../../api/wire.ts";

@@ -5,7 +5,7 @@
 import { z } from "zod";
 import { canHaveMultipleControllers, controllerIdentityOf } from "../../../apply/cluster-content.ts";
 import type { LeaseAnswer, UpgradeClusterAnswer } from "../../../api/upgrade-cluster.ts";
-import { readControlPlane } from "../../../k0s/cluster/ask.ts";
+import { readControlPlane } from "../../../k0s/cluster/query.ts";
 import { readUpgradeLease, releaseUpgradeLease, acquireUpgradeLease } from "../../../k0s/cluster/lease.ts";
 import type { UpgradeLease } from "../../../k0s/cluster/model.ts";
 import { checkOtherControllersAlive } from "../../../k0s/cluster/spare.ts";

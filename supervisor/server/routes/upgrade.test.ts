@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { MAX_BUNDLE_BYTES } from "../../../lib/bundle/pieces.ts";
+import { MAX_BUNDLE_BYTES } from "../../../lib/bundle/chunks.ts";
 import { BUNDLE_INBOX_PATH } from "../../upgrade/inbox.ts";
 import { fakeApi, operatorCaller } from "../../../test/support/fake-api.ts";
 import { buildFakeUpgradeBundle } from "../../../test/support/two-slots-tools.ts";

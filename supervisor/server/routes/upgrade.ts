@@ -1,6 +1,6 @@
-/** Upgrade routes: receive a bundle, stage it, and start a trial boot (docs/upgrade.md). */
+/** Upgrade routes: receive a bundle, stage it, and start a trial boot (docs/guides/upgrade-a-node.md). */
 import { z } from "zod";
-import { MAX_BUNDLE_BYTES, MAX_CHUNK_LIST_BYTES, chunkListSchema } from "../../../lib/bundle/pieces.ts";
+import { MAX_BUNDLE_BYTES, MAX_CHUNK_LIST_BYTES, chunkListSchema } from "../../../lib/bundle/chunks.ts";
 import type { OfferAnswer, StageUpgradeBody } from "../../../api/upgrade.ts";
 import { roleSatisfies } from "../../../lib/core/operator-role.ts";
 import {

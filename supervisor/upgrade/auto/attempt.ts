@@ -5,15 +5,15 @@
 import { type IndexedRelease, sourceFileUrl } from "../../../lib/bundle/index-model.ts";
 import { selectRelease } from "../../../lib/bundle/index-select.ts";
 import type { Document } from "../../../config/document.ts";
-import { getAutoUpgradeAction } from "../../../config/upgrade-duty.ts";
-import type { PostponedFor } from "../../../api/automatic.ts";
+import { getAutoUpgradeAction } from "../../../config/auto-upgrade-action.ts";
+import type { PostponedFor } from "../../../api/auto-upgrade.ts";
 import type { UpgradeAnswer } from "../../../api/upgrade.ts";
 import { type AppError, appError } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { formatOperationBusyMessage } from "../../../state/model.ts";
 import type { UpgradeStartResult } from "../model.ts";
-import { requestWorkerUpgradeLock } from "./ask-for-turn.ts";
-import { fetchReleaseIndex } from "./look.ts";
+import { requestWorkerUpgradeLock } from "./request-lock.ts";
+import { fetchReleaseIndex } from "./fetch-index.ts";
 import {
   type AutoUpgradePorts,
   type UpgradePostponementCause,
@@ -22,8 +22,8 @@ import {
 } from "./model.ts";
 import { updateAutoUpgradeRecord, readAutoUpgradeRecord } from "./records.ts";
 import { NO_UPGRADE_SOURCE_ERROR } from "./report.ts";
-import { emitReleaseChoiceEvents } from "./tell.ts";
-import { scheduleUpgradeLockRelease, acquireControllerUpgradeLock } from "./turn.ts";
+import { emitReleaseChoiceEvents } from "./events.ts";
+import { scheduleUpgradeLockRelease, acquireControllerUpgradeLock } from "./upgrade-lock.ts";
 
 export interface AutoUpgradeAttemptResult {
   /**

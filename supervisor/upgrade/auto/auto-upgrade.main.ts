@@ -18,7 +18,7 @@ import { readBootedRelease } from "../slots.ts";
 import { processWorkerUpgradeRequests } from "./grant.ts";
 import { readAutoUpgradeRecord } from "./records.ts";
 import { cleanUpAfterAutoUpgrade, runAutoUpgrade } from "./run.ts";
-import { releaseUpgradeLockAfterTrial } from "./turn.ts";
+import { releaseUpgradeLockAfterTrial } from "./upgrade-lock.ts";
 
 const VERBS = ["", "stopped", "finish", "grant"] as const;
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { postUpgradeLockRequest } from "../../../k0s/cluster/requests.ts";
-import { createAutoUpgradeNode } from "../../../test/support/timer-node.ts";
+import { createAutoUpgradeNode } from "../../../test/support/auto-upgrade-node.ts";
 import { UPGRADE_GRANT_UNIT, createUpgradeRequestWatcher } from "./grant-watch.ts";
 
 test("an idle controller makes one request per poll and starts the grant unit only when a worker asks", async () => {

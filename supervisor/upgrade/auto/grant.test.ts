@@ -12,11 +12,11 @@ import {
   fakeControllers,
   type AutoUpgradeNode,
   createAutoUpgradeNode,
-} from "../../../test/support/timer-node.ts";
+} from "../../../test/support/auto-upgrade-node.ts";
 import { UPGRADE_GRANT_TIMER } from "./grant-watch.ts";
 import { processWorkerUpgradeRequests } from "./grant.ts";
 import { runAutoUpgrade } from "./run.ts";
-import { UPGRADE_FINISH_UNIT, releaseUpgradeLockAfterTrial } from "./turn.ts";
+import { UPGRADE_FINISH_UNIT, releaseUpgradeLockAfterTrial } from "./upgrade-lock.ts";
 
 /** This timeout only catches hangs. Simulating a power loss at every call takes seconds. */
 setDefaultTimeout(120_000);

@@ -3,7 +3,7 @@
  * the workers' upgrade requests until none is left.
  */
 import { canHaveMultipleControllers } from "../../../apply/cluster-content.ts";
-import { readEtcdMembers } from "../../../k0s/cluster/ask.ts";
+import { readEtcdMembers } from "../../../k0s/cluster/query.ts";
 import {
   readUpgradeLease,
   readUpgradeLeaseRecord,
@@ -15,11 +15,11 @@ import { updateUpgradeRequestingNode, listUpgradeRequestingNodes } from "../../.
 import { type AppError, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { finishInterruptedOperations } from "../../../state/runner.ts";
-import { createCurrentDocumentReader } from "../../node/known-document.ts";
+import { createCurrentDocumentReader } from "../../node/current-document.ts";
 import { UPGRADE_GRANT_TIMER } from "./grant-watch.ts";
 import { type AutoUpgradePorts, UPGRADE_TIMER_REQUESTER } from "./model.ts";
 import { type UpgradeGrantStep, planNextGrantStep, createUpgradeLockRefusal, WORKER_UPGRADE_LEASE_MS } from "./plan.ts";
-import { cordonAndDrainForUpgrade } from "./turn.ts";
+import { cordonAndDrainForUpgrade } from "./upgrade-lock.ts";
 
 type GrantPorts = Omit<AutoUpgradePorts, "upgrades">;
 

@@ -1,5 +1,5 @@
 import type { InstalledRelease } from "../../../lib/bundle/model.ts";
-import type { PostponedFor } from "../../../api/automatic.ts";
+import type { PostponedFor } from "../../../api/auto-upgrade.ts";
 import type { AppError } from "../../../lib/core/app-error.ts";
 import type { Paths } from "../../../lib/core/paths.ts";
 import type { Host } from "../../../lib/core/ports.ts";

@@ -7,7 +7,7 @@ import {
   parseCachedReleaseIndex,
   sourceFileUrl,
 } from "../../../lib/bundle/index-model.ts";
-import type { UpgradePostponement } from "../../../api/automatic.ts";
+import type { UpgradePostponement } from "../../../api/auto-upgrade.ts";
 import { parseJson } from "../../../lib/core/json.ts";
 import type { NodeStateStore } from "../../../state/open.ts";
 

@@ -5,8 +5,8 @@
 import { sourceFileUrl } from "../../../lib/bundle/index-model.ts";
 import { selectRelease, type NodeReleaseState } from "../../../lib/bundle/index-select.ts";
 import type { Document } from "../../../config/document.ts";
-import { getAutoUpgradeAction } from "../../../config/upgrade-duty.ts";
-import type { AutomaticAnswer } from "../../../api/automatic.ts";
+import { getAutoUpgradeAction } from "../../../config/auto-upgrade-action.ts";
+import type { AutomaticAnswer } from "../../../api/auto-upgrade.ts";
 import { type AppError, formatErrorOnOneLine } from "../../../lib/core/app-error.ts";
 import type { NodeStateStore } from "../../../state/open.ts";
 import { toReleaseSummary } from "../plan.ts";

@@ -9,7 +9,7 @@ import {
   TEST_RELEASE_SOURCE_URL,
   createAutoUpgradeNode,
   onUpgradeRetryWait,
-} from "../../../test/support/timer-node.ts";
+} from "../../../test/support/auto-upgrade-node.ts";
 import { cleanUpAfterAutoUpgrade, runAutoUpgrade, AUTO_UPGRADE_WINDOW_MS } from "./run.ts";
 
 const APPLY = autoUpgradeDocument("automatic: apply");

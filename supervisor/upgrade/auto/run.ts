@@ -2,15 +2,15 @@
  * Implements one run of the upgrade timer. It retries until an attempt succeeds or the window after the scheduled time
  * has passed.
  */
-import { getAutoUpgradeAction } from "../../../config/upgrade-duty.ts";
-import type { PostponedFor } from "../../../api/automatic.ts";
+import { getAutoUpgradeAction } from "../../../config/auto-upgrade-action.ts";
+import type { PostponedFor } from "../../../api/auto-upgrade.ts";
 import { finishInterruptedOperations } from "../../../state/runner.ts";
-import { createCurrentDocumentReader } from "../../node/known-document.ts";
+import { createCurrentDocumentReader } from "../../node/current-document.ts";
 import { attemptAutoUpgrade } from "./attempt.ts";
 import { type AutoUpgradePorts, UPGRADE_TIMER_REQUESTER, type UpgradeTimerPorts } from "./model.ts";
 import { updateAutoUpgradeRecord } from "./records.ts";
-import { recordUpgradePostponement } from "./tell.ts";
-import { scheduleUpgradeLockRelease } from "./turn.ts";
+import { recordUpgradePostponement } from "./events.ts";
+import { scheduleUpgradeLockRelease } from "./upgrade-lock.ts";
 
 const MINUTE_MS = 60_000;
 /**

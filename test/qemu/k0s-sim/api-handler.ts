@@ -14,7 +14,7 @@ import { callSimApi, forwardSimRequest, type SimKubeConfig } from "./api-client.
 import { issueSimCertificate } from "./certificates.ts";
 import type { SimClusterConfig } from "./config.ts";
 import type { SimEtcdCluster } from "./etcd/cluster.ts";
-import { handlePodLogsOrExec, findWebhookFailure } from "./konnectivity/answers.ts";
+import { handlePodLogsOrExec, findWebhookFailure } from "./konnectivity/tunneled-requests.ts";
 import { listConfiguredVirtualIps, type SimKonnectivityTunnel } from "./konnectivity/server.ts";
 import type { SimClusterPki } from "./pki.ts";
 import { buildResourcePath, findResourceTypeOfObject, type SimKubeObject } from "./resources.ts";

@@ -9,7 +9,7 @@ import {
 } from "./resources.ts";
 import { matchesSimLabelSelector } from "./selector.ts";
 import type { SimObjectStore } from "./store.ts";
-import { readSimFault, SIM_VERSION } from "./stand-in.ts";
+import { readSimFault, SIM_VERSION } from "./simulator.ts";
 import type { SimHttpResponse, SimHttpRequest } from "./tls-server.ts";
 
 export interface SimCallerIdentity {

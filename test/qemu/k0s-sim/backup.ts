@@ -18,7 +18,7 @@ import { resolveEtcdMemberName, formatSimPeerUrl, writeSimEtcdMembers } from "./
 import { DATA_DIR_FLAG, K0S_DEBUG_FLAGS } from "./flag-sets.ts";
 import { parsePflags } from "./flags.ts";
 import { readSimRuntimeConfig } from "./runtime.ts";
-import { readSimFault, writeSimLog, resolveUnderSimRoot, SimError } from "./stand-in.ts";
+import { readSimFault, writeSimLog, resolveUnderSimRoot, SimError } from "./simulator.ts";
 import { querySimStatusSocket, isSimK0sRunning, type SimK0sStatus } from "./status.ts";
 import { SIM_DATASTORE_PATHS, markDatastoreCorrupt } from "./store.ts";
 

@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { webcrypto } from "node:crypto";
 import { isIP } from "node:net";
 import { dirname } from "node:path";
-import { writeSimFileAtomically } from "./write-whole.ts";
+import { writeSimFileAtomically } from "./write-atomic.ts";
 
 x509.cryptoProvider.set(webcrypto as unknown as Crypto);
 

@@ -6,7 +6,7 @@ import { validateSimClusterSpec } from "./config-rules.ts";
 import { valueAtPath, listAtPath, stringAtPath } from "./config-values.ts";
 import { GO_DURATION_PATTERN } from "./flags.ts";
 import { clusterConfigSchema, decodeLikeGo, isRecord } from "./schema.ts";
-import { resolveUnderSimRoot, SimError } from "./stand-in.ts";
+import { resolveUnderSimRoot, SimError } from "./simulator.ts";
 
 export type SimJsonObject = Record<string, unknown>;
 

@@ -9,7 +9,7 @@ import { singleNodeEtcdStub, startSimEtcd } from "./etcd/cluster.ts";
 import { K0S_COMPONENT_NAMES, K0S_CONTROLLER_FLAGS } from "./flag-sets.ts";
 import { parsePflags, type ParsedPflags } from "./flags.ts";
 import { publishEtcdMemberObject } from "./etcd/announce.ts";
-import { controllerShutdownMs } from "./ending.ts";
+import { controllerShutdownMs } from "./shutdown-time.ts";
 import { createSimGarbageCollector } from "./garbage.ts";
 import { createSimHelmController } from "./helm/extension.ts";
 import { joinSimControlPlane, startSimJoinApi } from "./join.ts";
@@ -17,10 +17,10 @@ import { listSimListenAddresses, alwaysConnectedTunnel, startSimKonnectivityServ
 import { createKonnectivitySettingsWriter } from "./konnectivity/settings.ts";
 import { startSimControllerLeases } from "./leases.ts";
 import { createSimManifestDeployer } from "./manifests/deployer.ts";
-import { createBuiltInStacks } from "./manifests/own-stacks.ts";
+import { createBuiltInStacks } from "./manifests/built-in-stacks.ts";
 import { resolveEtcdMemberName } from "./etcd/members.ts";
 import { startSimKeepalived } from "./keepalived.ts";
-import { createScaledClock, sleepScaled, startSimPollLoop } from "./pace.ts";
+import { createScaledClock, sleepScaled, startSimPollLoop } from "./sim-clock.ts";
 import { prepareSimPki } from "./pki.ts";
 import { runSimPreFlightChecks } from "./pre-flight.ts";
 import {
@@ -30,7 +30,7 @@ import {
   readSimRuntimeConfig,
   writeSimRuntimeConfig,
 } from "./runtime.ts";
-import { SIM_BANNER, readSimFault, writeSimLog, resolveUnderSimRoot, SIM_VERSION, SimError } from "./stand-in.ts";
+import { SIM_BANNER, readSimFault, writeSimLog, resolveUnderSimRoot, SIM_VERSION, SimError } from "./simulator.ts";
 import { isSimK0sRunning, startSimStatusServer, type SimK0sStatus } from "./status.ts";
 import {
   SIM_DATASTORE_PATHS,
@@ -42,7 +42,7 @@ import {
 import { decodeSimJoinToken } from "./token.ts";
 import { checkSingleTokenSource, readSimJoinToken } from "./token-source.ts";
 import { startSimTlsServer, type SimTlsListener } from "./tls-server.ts";
-import { createSimNodeController, startSimKubelet, type SimKubelet } from "./workload.ts";
+import { createSimNodeController, startSimKubelet, type SimKubelet } from "./kubelet.ts";
 
 /** How often each component polls for work. */
 const POLL_INTERVAL_MS = 1000;

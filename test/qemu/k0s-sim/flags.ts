@@ -1,5 +1,5 @@
 /** Parses flags as spf13/pflag does, with the same error messages. */
-import { SimError } from "./stand-in.ts";
+import { SimError } from "./simulator.ts";
 
 export interface PflagSpec {
   readonly name: string;

@@ -6,7 +6,7 @@ import { stringAtPath } from "./config-values.ts";
 import { K0S_CONTROLLER_FLAGS, K0S_INSTALL_FLAGS, K0S_WORKER_FLAGS } from "./flag-sets.ts";
 import { parsePflags, type ParsedPflags } from "./flags.ts";
 import { runSimProgram } from "./programs.ts";
-import { writeSimLog, getSimLauncherPath, resolveUnderSimRoot, getSimRootDirectory, SimError } from "./stand-in.ts";
+import { writeSimLog, getSimLauncherPath, resolveUnderSimRoot, getSimRootDirectory, SimError } from "./simulator.ts";
 
 export type SimInstallRole = "controller" | "worker";
 

@@ -18,13 +18,13 @@ import {
   writeSimEtcdMembers,
   type SimEtcdMemberList,
 } from "./etcd/members.ts";
-import { sleepScaled } from "./pace.ts";
+import { sleepScaled } from "./sim-clock.ts";
 import type { SimClusterPki } from "./pki.ts";
-import { readSimFault, writeSimLog, SimError } from "./stand-in.ts";
+import { readSimFault, writeSimLog, SimError } from "./simulator.ts";
 import type { SimKubeObject } from "./resources.ts";
 import { SIM_DATASTORE_PATHS, openSimObjectStore, type SimObjectStore } from "./store.ts";
 import { startSimTlsServer, type SimTlsListener } from "./tls-server.ts";
-import { writeSimFileAtomically } from "./write-whole.ts";
+import { writeSimFileAtomically } from "./write-atomic.ts";
 
 /** The PKI files that a joining controller copies from the cluster. */
 const SHARED_PKI_FILES = ["ca.crt", "ca.key", "sa.key", "sa.pub", "etcd/ca.crt", "etcd/ca.key"] as const;

@@ -11,7 +11,7 @@ import {
   numberAtPath,
   stringAtPath,
 } from "./config-values.ts";
-import { writeSimLog, resolveUnderSimRoot, getSimRootDirectory } from "./stand-in.ts";
+import { writeSimLog, resolveUnderSimRoot, getSimRootDirectory } from "./simulator.ts";
 
 export function renderSimKeepalivedConfig(config: SimClusterConfig): string {
   const cplb = valueAtPath(config, "spec", "network", "controlPlaneLoadBalancing", "keepalived");

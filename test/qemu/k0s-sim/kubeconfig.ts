@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { loadSimConfig } from "./config.ts";
 import { loadSimAdminKubeConfig, buildSimApiUrl, readSimRuntimeConfig } from "./runtime.ts";
-import { resolveUnderSimRoot, SimError } from "./stand-in.ts";
+import { resolveUnderSimRoot, SimError } from "./simulator.ts";
 
 export async function runSimKubeconfigCommand(argv: readonly string[]): Promise<string> {
   const [verb = ""] = argv;

@@ -15,7 +15,7 @@ import {
   type KubeResourceType,
 } from "./resources.ts";
 import { loadSimAdminKubeConfig, readSimRuntimeConfig } from "./runtime.ts";
-import { readSimFault, SimError } from "./stand-in.ts";
+import { readSimFault, SimError } from "./simulator.ts";
 
 const FLAGS: readonly PflagSpec[] = [
   { name: "namespace", short: "n", type: "string", help: "namespace", fallback: "default" },

@@ -3,7 +3,7 @@
  * retried forever.
  */
 import type { SimKubeConfig } from "./api-client.ts";
-import { createScaledClock, sleepScaled } from "./pace.ts";
+import { createScaledClock, sleepScaled } from "./sim-clock.ts";
 
 const RETRY_MS = 2000;
 const TIMEOUT_LOG_INTERVAL_MS = 60_000;

@@ -7,9 +7,9 @@ import { randomBytes } from "node:crypto";
 import { callSimApi, type SimKubeConfig } from "./api-client.ts";
 import type { SimEtcdCluster } from "./etcd/cluster.ts";
 import { stringAtPath } from "./config-values.ts";
-import { createScaledClock, startSimPollLoop } from "./pace.ts";
+import { createScaledClock, startSimPollLoop } from "./sim-clock.ts";
 import { findResourceTypeByName, buildResourcePath, type SimKubeObject } from "./resources.ts";
-import { writeSimLog } from "./stand-in.ts";
+import { writeSimLog } from "./simulator.ts";
 import type { SimObjectStore } from "./store.ts";
 
 const NAMESPACE = "kube-node-lease";

@@ -11,7 +11,7 @@ import {
 } from "./flag-sets.ts";
 import { renderPflagHelp, parsePflags } from "./flags.ts";
 import { runSimInstallCommand } from "./install.ts";
-import { SIM_BANNER, recordSimInvocation, resolveUnderSimRoot, SIM_VERSION, SimError } from "./stand-in.ts";
+import { SIM_BANNER, recordSimInvocation, resolveUnderSimRoot, SIM_VERSION, SimError } from "./simulator.ts";
 import { runSimStatusCommand } from "./status.ts";
 import { existsSync } from "node:fs";
 

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { valueAtPath } from "./config-values.ts";
 import { findResourceTypeByName } from "./resources.ts";
 import { openSimObjectStore } from "./store.ts";
-import { createSimNodeController } from "./workload.ts";
+import { createSimNodeController } from "./kubelet.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "nodes-"));
 const store = openSimObjectStore(join(directory, "db"));

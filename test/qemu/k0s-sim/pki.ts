@@ -15,7 +15,7 @@ import {
 } from "./certificates.ts";
 import type { SimClusterConfig } from "./config.ts";
 import { listAtPath, numberAtPath, stringAtPath, stripPortFromAddress } from "./config-values.ts";
-import { writeSimFileAtomically } from "./write-whole.ts";
+import { writeSimFileAtomically } from "./write-atomic.ts";
 
 export interface SimClusterPki {
   readonly ca: PemCertKeyPair;

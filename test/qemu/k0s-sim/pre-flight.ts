@@ -1,6 +1,6 @@
 /** Simulates the pre-flight checks of the host that make k0s refuse to start. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { writeSimLog, resolveUnderSimRoot, SimError } from "./stand-in.ts";
+import { writeSimLog, resolveUnderSimRoot, SimError } from "./simulator.ts";
 
 interface Rejection {
   readonly probe: string;

@@ -6,7 +6,7 @@ import { CONFIG_FILE_FLAG, DATA_DIR_FLAG, K0S_DEBUG_FLAGS } from "./flag-sets.ts
 import { parsePflags } from "./flags.ts";
 import { removeSimK0sUnit, simK0sUnitPath } from "./install.ts";
 import { doesPidExist, readSimRuntimeConfig } from "./runtime.ts";
-import { readSimFault, writeSimLog, resolveUnderSimRoot, getSimRootDirectory, SimError } from "./stand-in.ts";
+import { readSimFault, writeSimLog, resolveUnderSimRoot, getSimRootDirectory, SimError } from "./simulator.ts";
 import { isSimK0sRunning } from "./status.ts";
 
 export async function runSimResetCommand(argv: readonly string[]): Promise<void> {

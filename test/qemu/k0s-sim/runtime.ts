@@ -5,7 +5,7 @@ import { dirname, join } from "node:path";
 import { parseSimKubeConfig, type SimKubeConfig } from "./api-client.ts";
 import type { SimClusterConfig } from "./config.ts";
 import { numberAtPath, stringAtPath } from "./config-values.ts";
-import { resolveUnderSimRoot, SimError } from "./stand-in.ts";
+import { resolveUnderSimRoot, SimError } from "./simulator.ts";
 
 export interface SimRuntimeConfig {
   readonly dataDir: string;

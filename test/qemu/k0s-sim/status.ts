@@ -5,7 +5,7 @@ import { dirname } from "node:path";
 import { renderSortedYaml } from "./config.ts";
 import { STATUS_SOCKET_FLAG } from "./flag-sets.ts";
 import { parsePflags, type PflagSpec } from "./flags.ts";
-import { readSimFault, resolveUnderSimRoot, SimError } from "./stand-in.ts";
+import { readSimFault, resolveUnderSimRoot, SimError } from "./simulator.ts";
 
 export interface SimK0sStatus {
   readonly Version: string;

@@ -1,7 +1,7 @@
 /** Throws if more than one join token source is given: an argument, a file or the environment. */
 import { existsSync, readFileSync } from "node:fs";
 import type { ParsedPflags } from "./flags.ts";
-import { resolveUnderSimRoot, SimError } from "./stand-in.ts";
+import { resolveUnderSimRoot, SimError } from "./simulator.ts";
 
 export function checkSingleTokenSource(parsed: ParsedPflags): void {
   const sources = [parsed.positional[0], parsed.text("token-file"), process.env["K0S_TOKEN"]];

@@ -7,7 +7,7 @@ import { valueAtPath, listAtPath, stringAtPath } from "./config-values.ts";
 import { parsePflags, type PflagSpec } from "./flags.ts";
 import { buildResourcePath, type SimKubeObject } from "./resources.ts";
 import { loadSimAdminKubeConfig, buildSimApiUrl, buildSimJoinApiUrl, readSimRuntimeConfig } from "./runtime.ts";
-import { SimError } from "./stand-in.ts";
+import { SimError } from "./simulator.ts";
 import { querySimStatusSocket, type SimK0sStatus } from "./status.ts";
 
 export type SimJoinRole = "worker" | "controller";

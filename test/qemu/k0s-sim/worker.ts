@@ -6,12 +6,12 @@ import { checkSimCanStart, prepareSimDataDir, waitForStopSignal } from "./contro
 import { K0S_WORKER_FLAGS } from "./flag-sets.ts";
 import { parsePflags, type ParsedPflags } from "./flags.ts";
 import { removeSimRuntimeConfig, writeSimRuntimeConfig } from "./runtime.ts";
-import { SIM_BANNER, writeSimLog, resolveUnderSimRoot, SIM_VERSION, SimError } from "./stand-in.ts";
+import { SIM_BANNER, writeSimLog, resolveUnderSimRoot, SIM_VERSION, SimError } from "./simulator.ts";
 import { startSimStatusServer } from "./status.ts";
 import { runSimPreFlightChecks } from "./pre-flight.ts";
 import { decodeSimJoinToken } from "./token.ts";
 import { checkSingleTokenSource, readSimJoinToken } from "./token-source.ts";
-import { startSimKubelet } from "./workload.ts";
+import { startSimKubelet } from "./kubelet.ts";
 
 export async function runSimWorker(argv: readonly string[]): Promise<void> {
   const parsed = parsePflags(K0S_WORKER_FLAGS, argv);

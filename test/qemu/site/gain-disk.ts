@@ -1,7 +1,7 @@
 /** A growth scenario in which a node gains data disks and keeps the data on its existing ones. */
 import { expect } from "bun:test";
-import type { GrowthScenario } from "../harness/cut-growth.ts";
-import { choosePowerLossMoments } from "../harness/cut-moments.ts";
+import type { GrowthScenario } from "../harness/power-loss-growth.ts";
+import { choosePowerLossMoments } from "../harness/power-loss-moments.ts";
 import { renderFakePodScript } from "../harness/pings.ts";
 
 const SLOW_MS = 300_000;

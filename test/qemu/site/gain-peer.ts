@@ -1,5 +1,5 @@
 /** A growth scenario in which a WireGuard hub gains peers. */
-import type { GrowthScenario } from "../harness/cut-growth.ts";
+import type { GrowthScenario } from "../harness/power-loss-growth.ts";
 import {
   renderHubDocument,
   expectHubPeers,

@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import { callSimApi, type SimKubeConfig } from "../api-client.ts";
 import type { SimEtcdCluster } from "./cluster.ts";
 import { buildResourcePath, type SimKubeObject, type KubeResourceType } from "../resources.ts";
-import { writeSimLog } from "../stand-in.ts";
+import { writeSimLog } from "../simulator.ts";
 import type { SimObjectStore } from "../store.ts";
 
 const MEMBERS: KubeResourceType = {

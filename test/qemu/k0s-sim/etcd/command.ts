@@ -2,9 +2,9 @@
 import { loadSimConfig } from "../config.ts";
 import { stringAtPath } from "../config-values.ts";
 import { parsePflags } from "../flags.ts";
-import { sleepScaled } from "../pace.ts";
+import { sleepScaled } from "../sim-clock.ts";
 import { readSimRuntimeConfig } from "../runtime.ts";
-import { resolveUnderSimRoot, SimError } from "../stand-in.ts";
+import { resolveUnderSimRoot, SimError } from "../simulator.ts";
 import { querySimStatusSocket } from "../status.ts";
 import { broadcastMemberList, formatSimPeerUrl, readSimEtcdMembers } from "./members.ts";
 

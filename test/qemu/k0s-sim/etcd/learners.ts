@@ -1,7 +1,7 @@
 /**
  * Simulates etcd learners: a joining member is added, starts with the data, and becomes a voter a few seconds later.
  */
-import { writeSimLog } from "../stand-in.ts";
+import { writeSimLog } from "../simulator.ts";
 import { broadcastMemberList, readSimEtcdMembers, type SimEtcdMember, type SimEtcdMemberList } from "./members.ts";
 
 /** The time from a learner's start until its promotion. */

@@ -6,7 +6,7 @@ import { callSimApi, type SimKubeConfig } from "../api-client.ts";
 import { readCertKeyPair } from "../certificates.ts";
 import type { SimClusterConfig } from "../config.ts";
 import { stringAtPath } from "../config-values.ts";
-import { writeSimFileAtomically } from "../write-whole.ts";
+import { writeSimFileAtomically } from "../write-atomic.ts";
 
 export interface SimEtcdMember {
   /** The name is empty until the member has started for the first time. */

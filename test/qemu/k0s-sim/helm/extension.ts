@@ -5,10 +5,10 @@
  */
 import { helmRetryDelayMs, MAX_STACK_ATTEMPTS, stackRetryDelayMs } from "../backoff.ts";
 import { listConfiguredCharts, listConfiguredRepositories, type SimClusterConfig } from "../config.ts";
-import { usesHelmStackDirectory } from "../manifests/own-stacks.ts";
+import { usesHelmStackDirectory } from "../manifests/built-in-stacks.ts";
 import { applySimStack } from "../manifests/stack.ts";
 import { findResourceTypeByName, type SimKubeObject } from "../resources.ts";
-import { writeSimLog } from "../stand-in.ts";
+import { writeSimLog } from "../simulator.ts";
 import type { SimObjectStore } from "../store.ts";
 import { parseGoDurationMs } from "../token.ts";
 import { findChartFault } from "./faults.ts";

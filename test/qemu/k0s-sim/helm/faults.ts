@@ -2,7 +2,7 @@
  * Looks up simulator faults for individual add-ons. Each line of a fault's file is `NAME` or `NAME@VERSION`, optionally
  * followed by a word.
  */
-import { readSimFault, type SimFaultName } from "../stand-in.ts";
+import { readSimFault, type SimFaultName } from "../simulator.ts";
 
 export interface ChartFault {
   /** The word after the name, or an empty string. */

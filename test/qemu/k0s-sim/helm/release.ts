@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { existsSync } from "node:fs";
 import { findResourceTypeByName, type SimKubeObject } from "../resources.ts";
 import { isRecord } from "../schema.ts";
-import { writeSimLog, resolveUnderSimRoot } from "../stand-in.ts";
+import { writeSimLog, resolveUnderSimRoot } from "../simulator.ts";
 import type { SimObjectStore } from "../store.ts";
 import { findChartFault } from "./faults.ts";
 import { deleteHelmHistory, saveHelmRevision, listHelmRevisions, type SimHelmRelease } from "./records.ts";

@@ -1,8 +1,8 @@
 /** Simulates the konnectivity agent on a node, which keeps a tunnel open to each controller that it can reach. */
 import { callSimApi, type SimKubeConfig } from "../api-client.ts";
 import { listAtPath, stringAtPath } from "../config-values.ts";
-import { sleepScaled } from "../pace.ts";
-import { writeSimLog } from "../stand-in.ts";
+import { sleepScaled } from "../sim-clock.ts";
+import { writeSimLog } from "../simulator.ts";
 import { type SimNodeLoadBalancer, startSimNodeLoadBalancer } from "./balancer.ts";
 import { KONNECTIVITY_AGENT_NAME, NODE_LOAD_BALANCER_HOST } from "./settings.ts";
 

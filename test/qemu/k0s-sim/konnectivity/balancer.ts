@@ -9,9 +9,9 @@ import { dirname, join } from "node:path";
 import { stringify } from "yaml";
 import { callSimApi, type SimKubeConfig, renderSimKubeConfig } from "../api-client.ts";
 import { valueAtPath, stringAtPath } from "../config-values.ts";
-import { sleepScaled } from "../pace.ts";
-import { resolveUnderSimRoot } from "../stand-in.ts";
-import { writeSimFileAtomically } from "../write-whole.ts";
+import { sleepScaled } from "../sim-clock.ts";
+import { resolveUnderSimRoot } from "../simulator.ts";
+import { writeSimFileAtomically } from "../write-atomic.ts";
 import { WORKER_CONFIG_MAP_NAME } from "./settings.ts";
 
 const KUBECONFIG = "/run/k0s/nllb/kubeconfig.yaml";

@@ -5,7 +5,7 @@
 import { listAtPath, numberAtPath, stringAtPath } from "../config-values.ts";
 import type { SimClusterConfig } from "../config.ts";
 import type { SimClusterPki } from "../pki.ts";
-import { readSimFault, writeSimLog, getSimRootDirectory } from "../stand-in.ts";
+import { readSimFault, writeSimLog, getSimRootDirectory } from "../simulator.ts";
 import { startSimTlsServer, type SimTlsListener } from "../tls-server.ts";
 
 /**

@@ -5,7 +5,7 @@
 import { valueAtPath, numberAtPath, stringAtPath, stripPortFromAddress } from "../config-values.ts";
 import type { SimClusterConfig } from "../config.ts";
 import { findResourceTypeByName, type SimKubeObject } from "../resources.ts";
-import { SIM_VERSION } from "../stand-in.ts";
+import { SIM_VERSION } from "../simulator.ts";
 import type { SimObjectStore } from "../store.ts";
 
 const NAMESPACE = "kube-system";

@@ -6,9 +6,9 @@
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { MAX_STACK_ATTEMPTS, stackRetryDelayMs } from "../backoff.ts";
-import { writeSimLog } from "../stand-in.ts";
+import { writeSimLog } from "../simulator.ts";
 import type { SimObjectStore } from "../store.ts";
-import { usesHelmStackDirectory } from "./own-stacks.ts";
+import { usesHelmStackDirectory } from "./built-in-stacks.ts";
 import { parseStackFiles } from "./read.ts";
 import { applySimStack, pruneSimStack } from "./stack.ts";
 

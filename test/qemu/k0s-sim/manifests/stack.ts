@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { findAdmissionError } from "../admission.ts";
 import { findResourceTypeOfObject, type SimKubeObject } from "../resources.ts";
-import { writeSimLog } from "../stand-in.ts";
+import { writeSimLog } from "../simulator.ts";
 import type { SimObjectStore } from "../store.ts";
 
 export const K0S_STACK_LABEL = "k0s.k0sproject.io/stack";

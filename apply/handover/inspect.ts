@@ -1,0 +1,196 @@
+/** Inspects the state of the CNI handover on this node, and plans the handover. */
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import type { Document } from "../../config/document.ts";
+import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
+import { readControlPlane } from "../../k0s/cluster/query.ts";
+import type { ControlPlane } from "../../k0s/cluster/model.ts";
+import { readClusterObject } from "../../k0s/objects/query.ts";
+import type { Baseline, CompletedHandover } from "../../state/model.ts";
+import { canHaveMultipleControllers, controllerIdentityOf } from "../cluster-content.ts";
+import type { ApplyDependencies } from "../service/model.ts";
+import {
+  evaluateArgoApplication,
+  handedOverStackDirectory,
+  handoverConditionForMode,
+  stackDirectory,
+  type HandoverConditionState,
+  type HandoverSettings,
+  handoverSettingsOf,
+} from "./model.ts";
+
+export type HandoverDependencies = Pick<ApplyDependencies, "host" | "state" | "version" | "parse" | "timeoutMs">;
+
+/** A cluster that is still starting may respond slowly. Nothing else blocks on this query. */
+const QUERY_TIMEOUT_MS = 20_000;
+
+/** The node's baseline, its parsed document and the document's handover settings. */
+export interface RecordedNode {
+  readonly baseline: Baseline;
+  readonly document: Document;
+  readonly wish: HandoverSettings | undefined;
+}
+
+export function readRecordedNode({
+  state,
+  parse,
+}: Pick<HandoverDependencies, "state" | "parse">): RecordedNode | undefined {
+  const baseline = state.baseline.get();
+  const document = baseline && parse(baseline.document.text, ALREADY_APPLIED_TIME).document;
+  return baseline === undefined || document === undefined
+    ? undefined
+    : { baseline, document, wish: handoverSettingsOf(document) };
+}
+
+/**
+ * Evaluates and stores the handover condition. Only automatic mode queries the cluster. Returns undefined if this node
+ * has nothing to hand over.
+ */
+export async function refreshHandoverCondition(
+  dependencies: HandoverDependencies,
+): Promise<HandoverConditionState | undefined> {
+  const { host, state } = dependencies;
+  const node = readRecordedNode(dependencies);
+  if (node?.wish === undefined || state.handover.done() !== undefined) return state.handover.condition();
+  const condition = await readCondition(host, node, node.wish);
+  const before = state.handover.condition();
+  // A handover or another apply may have happened while the cluster was being queried.
+  if (state.handover.done() !== undefined) return before;
+  // A failed query says nothing new about the Application, so a True condition stays.
+  if (condition.reason === "NoAnswer" && before?.status === "True") return before;
+  const atMs = host.clock.nowMs();
+  state.handover.set({ ...condition, atMs });
+  if (before?.status !== condition.status || condition.reason === "WillNeverSync") {
+    const severity = condition.reason === "WillNeverSync" ? "warning" : "info";
+    if (before?.message !== condition.message) {
+      state.events.add({ atMs, kind: "handover", severity, message: condition.message });
+    }
+  }
+  return condition;
+}
+
+/**
+ * Returns true if an automatic handover has failed. It is not retried automatically, because each attempt stops k0s.
+ */
+export const hasAutomaticHandoverFailed = (dependencies: HandoverDependencies): boolean =>
+  dependencies.state.handover.condition()?.reason === "Failed" &&
+  readRecordedNode(dependencies)?.wish?.mode === "automatic";
+
+async function readCondition(
+  host: Host,
+  { baseline, document }: RecordedNode,
+  settings: HandoverSettings,
+): Promise<HandoverConditionState> {
+  if (settings.mode !== "automatic") return handoverConditionForMode(settings.mode);
+  const condition = evaluateArgoApplication(
+    settings.application,
+    await readClusterObject(host, settings.application, QUERY_TIMEOUT_MS),
+  );
+  if (condition.status !== "True" || !canHaveMultipleControllers(document)) return condition;
+  const controlPlaneResult = await readControlPlane(host, controllerIdentityOf(baseline));
+  if (!controlPlaneResult.ok) return { status: "False", reason: "NoAnswer", message: controlPlaneResult.error.message };
+  const { members } = controlPlaneResult.value;
+  if (members.length < 2) return condition;
+  const command = `\`cctl handover ${members.join(" ")}\``;
+  return {
+    ...condition,
+    message: `${condition.message}: ${command} hands the CNI over, one controller after the other`,
+  };
+}
+
+export interface HandoverPlan {
+  /** The ID of the document that the node ran when the plan was made. */
+  readonly document: number;
+  readonly stack: string;
+  readonly from: string;
+  readonly to: string;
+  /** The cluster's controllers. Set only if the cluster can have more than one. */
+  readonly controlPlane?: ControlPlane;
+}
+
+export type HandoverPlanResult =
+  | { readonly kind: "planned"; readonly plan: HandoverPlan }
+  | { readonly kind: "done"; readonly done: CompletedHandover; readonly controlPlane?: ControlPlane }
+  | { readonly kind: "refused"; readonly status: 409 | 503; readonly reason: string; readonly error: string };
+
+const refused = (status: 409 | 503, reason: string, error: string): HandoverPlanResult => ({
+  kind: "refused",
+  status,
+  reason,
+  error,
+});
+
+/**
+ * Plans a handover or explains why it is refused, without changing anything. `knownCondition` is a condition that the
+ * caller has just read, which saves a query.
+ */
+export async function planHandover(
+  dependencies: HandoverDependencies,
+  knownCondition?: HandoverConditionState,
+): Promise<HandoverPlanResult> {
+  const { host, state } = dependencies;
+  const node = readRecordedNode(dependencies);
+  if (node === undefined) return refused(409, "not-in-service", "this node is in no cluster yet");
+  const controlPlaneResult = canHaveMultipleControllers(node.document)
+    ? await readControlPlane(host, controllerIdentityOf(node.baseline))
+    : undefined;
+  const controlPlane = controlPlaneResult?.ok === true ? { controlPlane: controlPlaneResult.value } : {};
+  const done = state.handover.done();
+  if (done !== undefined) return { kind: "done", done, ...controlPlane };
+  const { wish } = node;
+  if (wish === undefined) {
+    return refused(
+      409,
+      "no-handover",
+      "the document of this node has no network.handover, so there is nothing to hand over",
+    );
+  }
+  if (wish.mode === "disabled") {
+    return refused(
+      409,
+      "handover-disabled",
+      "network.handover.mode is disabled; apply a document with manual or automatic first",
+    );
+  }
+  if (controlPlaneResult?.ok === false) {
+    return refused(
+      503,
+      controlPlaneResult.error.code,
+      `who else is a controller can't be asked, and they go one at a time: ${controlPlaneResult.error.message}; ask again when k0s answers`,
+    );
+  }
+  if (wish.mode === "automatic") {
+    const { status, message } = knownCondition ?? (await readCondition(host, node, wish));
+    if (status !== "True") {
+      return refused(409, "not-synced", `${message}; with network.handover.mode manual it is yours to decide`);
+    }
+  }
+  const [from, to] = [stackDirectory(wish.stack), handedOverStackDirectory(wish.stack)];
+  const location = await findStackLocation(host, from, to);
+  if (!location.ok) return refused(503, location.error.code, location.error.message);
+  if (location.value === "both") {
+    const error = `${to} is there already, and the files of ${wish.stack} would be kept there: move it away`;
+    return refused(409, "kept-before", error);
+  }
+  const plan = { document: node.baseline.document.id, stack: wish.stack, from, to, ...controlPlane };
+  return { kind: "planned", plan };
+}
+
+/**
+ * Where a stack's directory exists: "in" k0s's manifests directory, moved "out" of it, in both places or in neither.
+ */
+export type StackLocation = "in" | "out" | "both" | "neither";
+
+export async function findStackLocation(
+  host: Host,
+  from: string,
+  to: string,
+): Promise<Result<StackLocation, AppError>> {
+  const inside = await host.files.stat(from);
+  if (!inside.ok) return inside;
+  const outside = await host.files.stat(to);
+  if (!outside.ok) return outside;
+  if (inside.value !== null) return ok(outside.value === null ? "in" : "both");
+  return ok(outside.value === null ? "neither" : "out");
+}

@@ -1,0 +1,131 @@
+/** Checks the node, its link and its cluster before an address change modifies anything. */
+import type { Document } from "../../config/document.ts";
+import { kubeletNodeIps } from "../../k0s/addresses.ts";
+import { joinsExistingCluster, k0sUnitNameOf } from "../../k0s/argv.ts";
+import { readEtcdMembers } from "../../k0s/cluster/query.ts";
+import { readOwnEtcdMember } from "../../k0s/cluster/peer-url.ts";
+import { readClusterNodes } from "../../k0s/nodes/drain.ts";
+import { parseK0sUnitCommand } from "../../k0s/parse.ts";
+import { k0sUnitFilePath } from "../../k0s/paths.ts";
+import { replaceUnitCommand, withKubeletNodeIps } from "../../k0s/unit.ts";
+import { probeAddressOwners } from "../../k0s/vip/probe.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { isSameAddress } from "../../provision/machine/addresses.ts";
+import type { NetworkState } from "../../provision/machine/facts.ts";
+import { readNetwork } from "../../provision/network/read.ts";
+import { predictNetworkState } from "../../provision/network/predict.ts";
+import type { Baseline } from "../../state/model.ts";
+import { canHaveMultipleControllers } from "../cluster-content.ts";
+import {
+  MOVE_BY_REJOIN_HINT,
+  MOVE_BY_RESTORE_HINT,
+  CANNOT_MOVE_CODE,
+  controllerEndpointOf,
+  hasLocalAddress,
+  type AddressMove,
+  type AddressMoveInput,
+  planAddressMove,
+} from "./plan.ts";
+
+/**
+ * Plans an address change and checks it against the live node and cluster. Returns undefined if the node already has
+ * the target address.
+ */
+export async function prepareAddressMove(
+  host: Host,
+  { hostname, addresses: recorded }: Baseline,
+  request: Pick<AddressMoveInput, "running" | "proposal" | "address">,
+): Promise<Result<AddressMove | undefined, AppError>> {
+  const { running, proposal } = request;
+  const network = await readNetwork(host);
+  if (!network.ok) return network;
+  const planned = planAddressMove({ ...request, recorded, network: network.value });
+  if (!planned.ok || planned.value === undefined) return planned;
+  const move = planned.value;
+  const refusal =
+    (await checkEtcdAllowsMove(host, running, move)) ??
+    (await checkWorkersAllowMove(host, running, move, hostname)) ??
+    (await checkAddressIsFree(host, proposal, move, network.value));
+  if (refusal !== undefined) return refusal;
+  const path = k0sUnitFilePath(k0sUnitNameOf(running));
+  const text = await host.files.readText(path);
+  if (!text.ok) return text;
+  const command = parseK0sUnitCommand(text.value);
+  if (!command.ok) return command;
+  const content = replaceUnitCommand(
+    text.value,
+    withKubeletNodeIps(command.value, kubeletNodeIps(running, move.addresses)),
+  );
+  return ok({ ...move, unit: { old: text.value, file: { path, mode: 0o644, content } } });
+}
+
+type MoveCheckResult = Promise<Result<never, AppError> | undefined>;
+
+export const failWithOtherControllers = (what: string): Result<never, AppError> =>
+  fail(CANNOT_MOVE_CODE, `${what}, and the others would go on calling the old address`, { hint: MOVE_BY_REJOIN_HINT });
+
+/**
+ * etcd cannot be queried while k0s is waiting for a missing address. On the cluster's first controller, the check is
+ * then made at the new address, before the change can be confirmed.
+ */
+async function checkEtcdAllowsMove(host: Host, document: Document, { isHeld }: AddressMove): MoveCheckResult {
+  if (!canHaveMultipleControllers(document)) return undefined;
+  const members = await readEtcdMembers(host);
+  if (!members.ok) {
+    if (isHeld)
+      return joinsExistingCluster(document) ? failWithOtherControllers("this controller has joined others") : undefined;
+    return fail("etcd", "whether there are other controllers is not known", { cause: members.error });
+  }
+  if (members.value.length > 1) {
+    return failWithOtherControllers(
+      `this is one of the controllers ${members.value.map(({ name }) => name).join(", ")}`,
+    );
+  }
+  const own = await readOwnEtcdMember(host);
+  if (own.ok) return undefined;
+  return fail(CANNOT_MOVE_CODE, "etcd could not be told the new address", {
+    cause: own.error,
+    hint: MOVE_BY_RESTORE_HINT,
+  });
+}
+
+/**
+ * Workers always connect to the address in their join token. If that address is already gone, the move does them no
+ * further harm.
+ */
+async function checkWorkersAllowMove(
+  host: Host,
+  document: Document,
+  move: AddressMove,
+  hostname: string,
+): MoveCheckResult {
+  const { from, to, isHeld } = move;
+  if (document.role === "worker" || document.role === "single" || controllerEndpointOf(document) !== undefined)
+    return undefined;
+  if (isHeld || from === undefined || isSameAddress(from, to)) return undefined;
+  const nodes = await readClusterNodes(host);
+  if (!nodes.ok) return fail("kubernetes", "whether there are workers is not known", { cause: nodes.error });
+  const others = nodes.value.map(({ name }) => name).filter((name) => name !== hostname.toLowerCase());
+  if (others.length === 0) return undefined;
+  return fail(CANNOT_MOVE_CODE, `workers know this controller by ${from} alone: ${others.join(", ")}`, {
+    hint: "reset them, which keeps their data disks, delete their Nodes, move it, and let them join again",
+  });
+}
+
+/** Checks that no other machine uses the new address. A bond or VLAN that does not exist yet cannot be probed. */
+async function checkAddressIsFree(
+  host: Host,
+  proposal: Document,
+  { to }: AddressMove,
+  network: NetworkState,
+): MoveCheckResult {
+  if (hasLocalAddress(network, to)) return undefined;
+  const link = predictNetworkState(proposal, network).links.find((one) =>
+    hasLocalAddress({ links: [one], routes: [] }, to),
+  );
+  const [other] = (link && (await probeAddressOwners(host, { device: link.name, address: to }))) ?? [];
+  if (other === undefined) return undefined;
+  return fail(CANNOT_MOVE_CODE, `the machine ${other} answers for ${to} already`, { hint: "choose another address" });
+}

@@ -1,0 +1,77 @@
+/**
+ * The steps of an address change beyond writing files: waiting until the cluster sees the new address, and updating
+ * etcd.
+ */
+import { readOwnEtcdMember, setEtcdPeerAddress } from "../../k0s/cluster/peer-url.ts";
+import { queryNodeAddresses } from "../../k0s/membership/query.ts";
+import { waitForCondition, type WaitContext } from "../../k0s/service/control.ts";
+import type { Document } from "../../config/document.ts";
+import type { RecordedAddresses } from "../../lib/core/addresses.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { isSameAddress } from "../../provision/machine/addresses.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { canHaveMultipleControllers } from "../cluster-content.ts";
+import type { UnrecordedChange } from "../undo/model.ts";
+import { failWithOtherControllers } from "./check.ts";
+
+const NEW_ADDRESS_TIMEOUT_MS = 5 * 60_000;
+
+/**
+ * Checks that etcd has no other members and waits until the Node object has the new address. Runs after the restart and
+ * before the change can be confirmed.
+ */
+export async function waitForNewNodeAddress(
+  context: WaitContext,
+  { document, hostname, to }: { readonly document: Document; readonly hostname: string; readonly to: string },
+): Promise<Result<void, AppError>> {
+  const { host } = context;
+  if (canHaveMultipleControllers(document)) {
+    const own = await readOwnEtcdMember(host);
+    if (!own.ok) return own;
+    if (own.value.count > 1) return failWithOtherControllers(`etcd has ${own.value.count} members`);
+  }
+  if (document.role === "controller") return ok(undefined);
+  return waitForCondition(context, {
+    what: `its Node to have ${to}`,
+    timeoutMs: NEW_ADDRESS_TIMEOUT_MS,
+    probe: async () => {
+      const found = await queryNodeAddresses(host, hostname.toLowerCase());
+      if (!found.ok) return ok(found.error.message);
+      const hasNewAddress = found.value.some((address) => isSameAddress(address, to));
+      return ok(hasNewAddress ? undefined : `it has ${found.value.join(", ") || "no address"}`);
+    },
+  });
+}
+
+/**
+ * Records the address change's event and any pending etcd update. Call this inside the transaction that records the new
+ * baseline.
+ */
+export function recordAddressMove(
+  { meta, events }: Pick<NodeStateStore, "meta" | "events">,
+  before: RecordedAddresses,
+  { addresses: { nodeIp, peerAddress }, hasPeerAddress }: NonNullable<UnrecordedChange["moved"]>,
+  atMs: number,
+): void {
+  if (hasPeerAddress && peerAddress !== undefined) meta.set("peer-address-due", peerAddress);
+  const message = `the cluster knows this node by ${nodeIp} now, in the place of ${before.nodeIp ?? "k0s's own choice"}`;
+  events.add({ atMs, kind: "moved", severity: "info", message });
+}
+
+/**
+ * Sets etcd's peer URL to the address that a recorded move left pending. etcd is updated only after the move is
+ * recorded, so a rollback never has to touch it. The operation calls this, and a watch retries if that failed or was
+ * interrupted.
+ */
+export async function updateEtcdPeerUrl(
+  host: Host,
+  { meta }: Pick<NodeStateStore, "meta">,
+): Promise<Result<void, AppError>> {
+  const address = meta.get("peer-address-due");
+  if (address === undefined) return ok(undefined);
+  const updated = await setEtcdPeerAddress(host, address);
+  if (updated.ok && meta.get("peer-address-due") === address) meta.remove("peer-address-due");
+  return updated;
+}

@@ -1,0 +1,64 @@
+/**
+ * Runs a destructive operation. The operator sees and confirms its plan, and the node executes exactly that plan or
+ * nothing.
+ */
+import type { AppError } from "../../lib/core/app-error.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { confirmWithOperator } from "./confirmation-prompt.ts";
+import { printResponse } from "./print-response.ts";
+import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
+import { createNodeClient } from "./client.ts";
+import { type CctlContext, exitStatus } from "../cli/context.ts";
+import { followOperation } from "./follow.ts";
+import { escapeControlChars } from "../output/printable.ts";
+
+interface Plan {
+  readonly steps: readonly { readonly title: string }[];
+  readonly consequences: readonly string[];
+  readonly confirmation: string;
+  readonly operation?: string;
+}
+
+interface PlanRequest<P> {
+  readonly path: string;
+  readonly body: object;
+  /** The confirmation question. The node's name is appended to it. */
+  readonly question: string;
+  /** Returns the lines printed above the plan's steps. */
+  readonly head: (plan: P) => readonly string[];
+}
+
+export const confirmedPlanFlags: readonly FlagSpec[] = [
+  { name: "dry-run", help: "show the plan and stop" },
+  { name: "plan", value: "ID", help: "only if the plan still is the one that a dry run showed with this id" },
+];
+
+export async function confirmAndRunPlan<P extends Plan>(
+  context: CctlContext,
+  { positionals, flags }: ParsedArguments,
+  { path, body, question, head }: PlanRequest<P>,
+): Promise<Result<number, AppError>> {
+  const formatPlan = (plan: P): string =>
+    [...head(plan), ...plan.steps.map(({ title }) => `- ${title}`), ...plan.consequences, `plan ${plan.confirmation}`]
+      .map((line) => `${escapeControlChars(line)}\n`)
+      .join("");
+  const client = await createNodeClient(context, positionals[0] ?? "");
+  if (!client.ok) return client;
+  const planned = await client.value.post(`${path}?dryRun=true`, body);
+  if (!planned.ok) return planned;
+  if (flags.has("dry-run")) {
+    printResponse(context, planned.value, formatPlan);
+    return ok(exitStatus.done);
+  }
+  const plan = planned.value.json as P;
+  (context.output === "text" ? context.io.out : context.io.err)(formatPlan(plan));
+  const agreed = await confirmWithOperator(context, `${question} ${client.value.label}`);
+  if (!agreed.ok) return agreed;
+  const started = await client.value.post(path, { ...body, confirmation: flags.get("plan") ?? plan.confirmation });
+  if (!started.ok) return started;
+  printResponse(context, started.value, () => "");
+  const followed = await followOperation(context, client.value, (started.value.json as P).operation ?? "");
+  if (!followed.ok) return followed;
+  if (context.output === "text") context.io.out("done\n");
+  return ok(exitStatus.done);
+}

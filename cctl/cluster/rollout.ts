@@ -1,0 +1,290 @@
+/**
+ * Rolls out one change to several nodes, one at a time. Each node applies it pending confirmation, and none is
+ * confirmed until all have it. So all nodes roll back if one fails, and they do so on their own if cctl dies.
+ */
+import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import type { Document } from "../../config/document.ts";
+import type { ApplyAnswer, ApplyBody, ConfigAnswer, NodeAnswer } from "../../api/wire.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { confirmWithOperator } from "../client/confirmation-prompt.ts";
+import { pendingChangeFromOutcome } from "../client/confirm.ts";
+import { printJsonOrYaml } from "../client/print-response.ts";
+import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
+import { type NodeClient, createNodeClient } from "../client/client.ts";
+import { refuseIfChangePending, waitUntilPendingOrFinished } from "../client/confirm.ts";
+import { type CctlContext, exitStatus } from "../cli/context.ts";
+import { listOperations, sendConfirmWithProgress, sendWriteWithProgress } from "../client/follow.ts";
+import { stripNodeNameFromError } from "../store/pins.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { formatApplyPlan } from "../output/plan.ts";
+
+export const ROLLOUT_FLAGS: readonly FlagSpec[] = [
+  { name: "dry-run", help: "show the plan and stop" },
+  {
+    name: "confirm-within",
+    value: "DURATION",
+    help: "up to 1h, default 30m: a node goes back by itself unless all have it in that time",
+  },
+];
+
+export interface RolloutNode {
+  readonly client: NodeClient;
+  readonly label: string;
+  readonly node: NodeAnswer;
+  readonly text: string;
+  readonly document: Document;
+  readonly etag: string;
+}
+
+export interface RolloutStep {
+  readonly member: RolloutNode;
+  readonly body: Pick<ApplyBody, "document" | "rotate">;
+  /**
+   * Builds the request body at the time of the step, if it depends on the results of earlier steps. `body` is then used
+   * only for the dry run.
+   */
+  readonly lateBody?: () => Promise<Result<RolloutStep["body"], AppError>>;
+}
+
+/** Hooks that customize a rollout for one kind of change. They apply both when rolling out and when rolling back. */
+export interface RolloutHooks {
+  /** Notes that are printed with the plan. */
+  readonly notes: readonly string[];
+  /** Chooses the next node. The default is the first remaining one. */
+  readonly next?: (remaining: readonly RolloutNode[]) => Promise<RolloutNode | undefined>;
+  /** Runs before each node is changed, but not during a rollback. An error prevents that node's change. */
+  readonly before?: (member: RolloutNode) => Promise<Result<unknown, AppError>>;
+  /** Wraps the change or rollback of one node. `remaining` lists the nodes that are still to come. */
+  readonly during?: <T>(member: RolloutNode, remaining: readonly RolloutNode[], work: () => Promise<T>) => Promise<T>;
+  /** Verifies the change once all nodes have it. An error rolls the change back. */
+  readonly prove?: () => Promise<Result<unknown, AppError>>;
+}
+
+/** Fetches each node's current status and running document. */
+export async function loadRolloutNodes(
+  context: CctlContext,
+  addresses: readonly string[],
+): Promise<Result<readonly RolloutNode[], AppError>> {
+  const members: RolloutNode[] = [];
+  for (const address of addresses) {
+    const opened = await createNodeClient(context, address);
+    if (!opened.ok) return opened;
+    const client = opened.value;
+    const { label } = client;
+    const [status, config] = [await client.get("/v1/node"), await client.get("/v1/config")];
+    if (!status.ok) return nothingChangedError(label, "can't be asked", status.error);
+    if (!config.ok) return nothingChangedError(label, "can't be asked", config.error);
+    const node = status.value.json as NodeAnswer;
+    if (members.some((other) => other.node.hostname === node.hostname)) return fail("usage", `${label} is named twice`);
+    if (!node.bootstrapped) return fail("not-in-service", `${label} is not in service yet`);
+    const noPendingChange = await refuseIfChangePending(client);
+    if (!noPendingChange.ok) return noPendingChange;
+    const { document: text, etag } = config.value.json as ConfigAnswer;
+    const { document } = parseDocument(text, { nowMs: ALREADY_APPLIED_TIME });
+    if (document === undefined) {
+      return fail("document", `the document of ${label} can't be read here; nothing was changed on any node`, {
+        hint: "this takes the role admin, and a client of a release no older than the node",
+      });
+    }
+    members.push({ client, label, node, text, document, etag });
+  }
+  return ok(members);
+}
+
+const nothingChangedError = (label: string, what: string, cause: AppError): Result<never, AppError> =>
+  fail(cause.code, `${label} ${what}; nothing was changed on any node`, {
+    cause: stripNodeNameFromError(label, cause),
+  });
+
+export async function dryRunRolloutStep(
+  { member, body }: RolloutStep,
+  confirmWithin?: string,
+): Promise<Result<ApplyAnswer, AppError>> {
+  const request = { ...body, inTurn: true, ...(confirmWithin === undefined ? {} : { confirmWithin }) };
+  const response = await member.client.post("/v1/config?dryRun=true", request);
+  return response.ok
+    ? ok(response.value.json as ApplyAnswer)
+    : nothingChangedError(member.label, "does not take it", response.error);
+}
+
+interface PlannedStep extends RolloutStep {
+  readonly plan: ApplyAnswer;
+}
+
+interface PendingStep {
+  readonly member: RolloutNode;
+  readonly id: string;
+}
+
+/** Plans a rollout, prompts for confirmation and executes it. A node that already has the change is skipped. */
+export async function runRollout(
+  context: CctlContext,
+  { flags }: Pick<ParsedArguments, "flags">,
+  steps: readonly RolloutStep[],
+  hooks: RolloutHooks,
+): Promise<Result<number, AppError>> {
+  const within = flags.get("confirm-within") ?? "30m";
+  const all: PlannedStep[] = [];
+  for (const step of steps) {
+    const plan = await dryRunRolloutStep(step, within);
+    if (!plan.ok) return plan;
+    all.push({ ...step, plan: plan.value });
+  }
+  const changed = all.filter(({ plan }) => plan.status !== "unchanged");
+  const notes = [...hooks.notes, `one after another; unless all have it within ${within}, all go back`];
+  const text = [
+    ...all.map(({ member, plan }) => formatApplyPlan(plan, member.label, context.paint)),
+    ...(changed.length === 0 ? [] : notes.map((note) => `${escapeControlChars(note)}\n`)),
+  ].join("");
+  const shouldExecute = !flags.has("dry-run") && changed.length > 0;
+  if (context.output === "text") context.io.out(text);
+  else if (shouldExecute && context.io.ask !== undefined && !context.isAgreed) context.io.err(text);
+  if (shouldExecute) {
+    const agreed = await confirmWithOperator(
+      context,
+      `Change ${changed.map(({ member }) => member.node.hostname).join(", ")}`,
+    );
+    const result = agreed.ok ? await executeRollout(context, changed, hooks, within) : agreed;
+    if (!result.ok) return result;
+    if (context.output === "text") {
+      context.io.out("all have it; change your own copies of their documents and secrets alike\n");
+    }
+  }
+  if (context.output !== "text") {
+    const answers = all.map(({ member, plan }) => ({
+      node: member.label,
+      answer: shouldExecute && plan.status === "planned" ? { ...plan, status: "reconciled" } : plan,
+    }));
+    printJsonOrYaml(context, answers);
+  }
+  return ok(exitStatus.done);
+}
+
+/** Runs `work` for one node at a time, in the order that the hooks choose, until it returns false. */
+async function forEachInHookOrder<T extends { readonly member: RolloutNode }>(
+  all: readonly T[],
+  { next, during = (_member, _left, work) => work() }: RolloutHooks,
+  work: (one: T) => Promise<boolean>,
+): Promise<void> {
+  let remaining = all;
+  for (;;) {
+    const chosen = await next?.(remaining.map(({ member }) => member));
+    const one = remaining.find(({ member }) => member === chosen) ?? remaining[0];
+    if (one === undefined) return;
+    remaining = remaining.filter((other) => other !== one);
+    const others = remaining.map(({ member }) => member);
+    if (!(await during(one.member, others, () => work(one)))) return;
+  }
+}
+
+async function executeRollout(
+  context: CctlContext,
+  steps: readonly PlannedStep[],
+  hooks: RolloutHooks,
+  within: string,
+): Promise<Result<void, AppError>> {
+  const pending: PendingStep[] = [];
+  let failed: { readonly member?: RolloutNode; readonly error: AppError } | undefined;
+  await forEachInHookOrder(steps, hooks, async (step) => {
+    const { member } = step;
+    const ready = (await hooks.before?.(member)) ?? ok(undefined);
+    const id = ready.ok ? await applyStep(context, step, within) : ready;
+    if (id.ok) pending.push({ member, id: id.value });
+    else failed = { member, error: id.error };
+    return id.ok;
+  });
+  if (failed === undefined) {
+    const verified = (await hooks.prove?.()) ?? ok(undefined);
+    failed = verified.ok ? await findRolledBackNode(pending) : { error: verified.error };
+  }
+  if (failed === undefined) return confirmAll(context, pending);
+  const { member, error } = failed;
+  const states = new Map(steps.map((step) => [step.member, "as before"]));
+  if (member !== undefined && ["unreachable", "interrupted", "stuck"].includes(error.code)) {
+    states.set(member, `not known; it goes back by itself within ${within}, or at its next start`);
+  }
+  const others = pending.filter((one) => one.member !== member);
+  await forEachInHookOrder(others, hooks, async (one) => {
+    reportProgress(context, one.member, "goes back");
+    const rolledBack = await one.member.client.post(pathOf(one, "cancel"), {});
+    states.set(
+      one.member,
+      rolledBack.ok
+        ? "as before again"
+        : `goes back by itself within ${within} (${stripNodeNameFromError(one.member.label, rolledBack.error).message})`,
+    );
+    return true;
+  });
+  return fail(error.code, `${member === undefined ? "it does not work" : `${member.label} failed`}, so none keeps it`, {
+    cause: member === undefined ? error : stripNodeNameFromError(member.label, error),
+    details: [...states].map(([{ label }, state]) => `${label}: ${state}`),
+  });
+}
+
+const pathOf = ({ id }: PendingStep, verb: "confirm" | "cancel"): string =>
+  `/v1/operations/${encodeURIComponent(id)}/${verb}`;
+
+function reportProgress({ io, output }: CctlContext, { label }: RolloutNode, what: string): void {
+  if (output === "text") io.err(`${escapeControlChars(label)}: ${what}\n`);
+}
+
+/** Applies a step on its node, and returns the ID of the operation that now awaits confirmation. */
+async function applyStep(
+  context: CctlContext,
+  step: PlannedStep,
+  confirmWithin: string,
+): Promise<Result<string, AppError>> {
+  const { member, plan } = step;
+  const { client } = member;
+  const body = (await step.lateBody?.()) ?? ok(step.body);
+  if (!body.ok) return body;
+  reportProgress(context, member, plan.restarted.length === 0 ? "changes" : "k0s restarts");
+  const write = () =>
+    client.post("/v1/config", { ...body.value, inTurn: true, confirmWithin }, { "If-Match": member.etag });
+  const result = await sendWriteWithProgress(context, client, {
+    kind: "apply",
+    write,
+    follow: waitUntilPendingOrFinished,
+  });
+  if (!result.ok) return result;
+  const id = pendingChangeFromOutcome(result.value, plan)?.id;
+  return id === undefined ? fail("protocol", "it does not wait to be confirmed") : ok(id);
+}
+
+/**
+ * Finds a node that has already rolled back, because it lost power after its step or its confirmation timeout expired.
+ */
+async function findRolledBackNode(
+  pending: readonly PendingStep[],
+): Promise<{ member: RolloutNode; error: AppError } | undefined> {
+  for (const { member, id } of pending) {
+    const listed = await listOperations(member.client);
+    if (!listed.ok) return { member, error: listed.error };
+    const operation = listed.value.find((one) => one.id === id);
+    if (operation?.phase === "awaiting-confirmation") continue;
+    const reason = operation?.failureReason ?? "it waits no longer";
+    return { member, error: { code: "rolled-back", message: `it has gone back meanwhile: ${reason}` } };
+  }
+  return undefined;
+}
+
+/**
+ * Confirms the change on all nodes. After the first confirmation a rollback is impossible, so one failure does not stop
+ * the rest.
+ */
+async function confirmAll(context: CctlContext, pending: readonly PendingStep[]): Promise<Result<void, AppError>> {
+  const details: string[] = [];
+  for (const one of pending) {
+    const { client, label } = one.member;
+    const confirmed = await sendConfirmWithProgress(context, client, one.id, () =>
+      client.post(pathOf(one, "confirm"), {}),
+    );
+    if (!confirmed.ok) details.push(`${label}: ${stripNodeNameFromError(label, confirmed.error).message}`);
+  }
+  if (details.length === 0) return ok(undefined);
+  return fail("not-all", "these could not be confirmed and go back, while the others keep it", {
+    details,
+    hint: "`cctl confirm` one that still waits; else give the same command again",
+  });
+}

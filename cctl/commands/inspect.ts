@@ -1,0 +1,70 @@
+/** The simple read-only commands: `cctl health`, `cctl services` and `cctl disks`. */
+import type { AppError } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import type { DiskAnswer, HealthAnswer, ServiceAnswer } from "../../api/wire.ts";
+import { printResponse } from "../client/print-response.ts";
+import type { ParsedArguments } from "../cli/arguments.ts";
+import { createNodeClient } from "../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { formatDiskTable, formatServiceTable } from "../output/lists.ts";
+
+export const inspectionCommands: readonly CctlCommand[] = [
+  {
+    words: ["health"],
+    operands: "ADDR",
+    summary: "one word: exit 5 unless it is healthy, with what is wrong on standard error",
+    flags: [],
+    run: health,
+  },
+  {
+    words: ["services"],
+    operands: "ADDR",
+    summary: "the units that matter",
+    flags: [],
+    run: (context, args) =>
+      fetchAndPrint<{ readonly services: readonly ServiceAnswer[] }>(context, args, "/v1/services", ({ services }) =>
+        formatServiceTable(services),
+      ),
+  },
+  {
+    words: ["disks"],
+    operands: "ADDR",
+    summary: "every disk, and why it could or couldn't be used",
+    flags: [],
+    run: (context, args) =>
+      fetchAndPrint<{ readonly disks: readonly DiskAnswer[] }>(context, args, "/v1/disks", ({ disks }) =>
+        formatDiskTable(disks),
+      ),
+  },
+];
+
+async function fetchAndPrint<T>(
+  context: CctlContext,
+  args: ParsedArguments,
+  path: string,
+  toText: (body: T) => string,
+): Promise<Result<number, AppError>> {
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
+  if (!client.ok) return client;
+  const response = await client.value.get(path);
+  if (!response.ok) return response;
+  printResponse(context, response.value, toText);
+  return ok(exitStatus.done);
+}
+
+/** Shows the node's verdict, or its status where its release has no verdict. */
+async function health(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
+  if (!client.ok) return client;
+  const response = await client.value.get("/v1/health?verdict=true");
+  if (!response.ok) return response;
+  const { status: apiStatus, verdict = "healthy", problems = [] } = response.value.json as HealthAnswer;
+  printResponse<HealthAnswer>(
+    context,
+    response.value,
+    () => `${escapeControlChars(verdict === "healthy" ? apiStatus : verdict)}\n`,
+  );
+  if (context.output === "text") for (const problem of problems) context.io.err(`${escapeControlChars(problem)}\n`);
+  return ok(verdict === "healthy" && apiStatus !== "degraded" ? exitStatus.done : exitStatus.notWished);
+}

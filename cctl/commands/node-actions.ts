@@ -1,0 +1,276 @@
+/** Commands that trigger one action on a node, such as restart, reboot, cordon, drain or retry. */
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { type Result, err, ok } from "../../lib/core/result.ts";
+import type { CordonAnswer, FreeMemberAnswer, OperationsAnswer, ReplaceAnswer } from "../../api/wire.ts";
+import { confirmWithOperator } from "../client/confirmation-prompt.ts";
+import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
+import { printResponse } from "../client/print-response.ts";
+import { type NodeClient, createNodeClient } from "../client/client.ts";
+import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
+import { followOperation } from "../client/follow.ts";
+import { escapeControlCharsInJson, escapeControlChars } from "../output/printable.ts";
+import { checkUnitRestartable, K0S_UNITS } from "../client/units.ts";
+
+const nodeFlag: FlagSpec = {
+  name: "node",
+  value: "NAME",
+  help: "as Kubernetes calls it; default the controller itself, where it takes pods",
+};
+
+export const nodeActionCommands: readonly CctlCommand[] = [
+  {
+    words: ["restart"],
+    operands: "ADDR [UNIT]",
+    summary: "restart k0scontroller or k0sworker",
+    flags: [{ name: "unit", short: "u", value: "UNIT", help: "in place of the operand, as logs takes it" }],
+    values: () => ({ UNIT: K0S_UNITS }),
+    run: restart,
+  },
+  {
+    words: ["reboot"],
+    operands: "ADDR",
+    summary: "reboot the node",
+    flags: [],
+    run: (context, args) => runAction(context, args, "/v1/lifecycle/reboot", "reboot"),
+  },
+  {
+    words: ["shutdown"],
+    operands: "ADDR",
+    summary: "switch the node off",
+    flags: [],
+    run: (context, args) => runAction(context, args, "/v1/lifecycle/shutdown", "shut down"),
+  },
+  {
+    words: ["cordon"],
+    operands: "ADDR",
+    summary: "let no new pods come to a node, through a controller",
+    flags: [{ name: "undo", help: "let them come again, as uncordon does" }, nodeFlag],
+    run: (context, args) => cordon(context, args, args.flags.has("undo")),
+  },
+  {
+    words: ["uncordon"],
+    operands: "ADDR",
+    summary: "let new pods come again to a node that was cordoned so",
+    flags: [nodeFlag],
+    run: (context, args) => cordon(context, args, true),
+  },
+  {
+    words: ["drain"],
+    operands: "ADDR",
+    summary: "cordon a node and have its pods go elsewhere; nothing is forced",
+    flags: [nodeFlag],
+    run: drain,
+  },
+  {
+    words: ["free-member"],
+    operands: "ADDR",
+    summary: "through a controller in service: let go of another one whose join was cut off",
+    flags: [],
+    run: freeMember,
+  },
+  {
+    words: ["disk", "replace"],
+    operands: "ADDR ARRAY",
+    summary: "put a new disk in the place of one of an array's, or of a mirrored system's: ARRAY `system`",
+    flags: [
+      { name: "old", value: "SERIAL", help: "of the disk that goes; also its WWN or path" },
+      { name: "new", value: "SERIAL|PATH", help: "of the disk that comes" },
+      { name: "wipe", help: "destroy what is on the new disk" },
+      { name: "dry-run", help: "show what would be done" },
+    ],
+    run: replaceDisk,
+  },
+  {
+    words: ["retry"],
+    operands: "ADDR [ID]",
+    summary: "go on with a failed installation or bootstrap: the newest, or operation ID",
+    flags: [{ name: "wipe-own", help: "what this node itself made may be lost, once, where its document says wipe" }],
+    run: retry,
+  },
+];
+
+async function restart(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const [node = "", operand] = args.positionals;
+  const unit = args.flags.get("unit") ?? operand ?? "";
+  if (unit === "") {
+    const hint = `cctl restart ${node} k0scontroller, or k0sworker; the whole machine: cctl reboot ${node}`;
+    return fail("usage", "restart needs a UNIT", { hint });
+  }
+  if (operand !== undefined && operand !== unit)
+    return fail("usage", `restart takes one UNIT, got ${operand} and ${unit}`);
+  const client = await createNodeClient(context, node);
+  if (!client.ok) return client;
+  // Check the unit first, so the operator is not prompted for a restart that would be refused. A script gets the node's
+  // own refusal.
+  const willPrompt = !context.isAgreed && context.io.ask !== undefined;
+  const restartable = willPrompt ? await checkUnitRestartable(client.value, unit) : ok(undefined);
+  if (!restartable.ok) return restartable;
+  const path = `/v1/services/${encodeURIComponent(unit)}/restart`;
+  const result = await confirmAndPost(context, client.value, path, `restart ${unit} on`);
+  if (result.ok || context.output !== "text" || !["unknown-unit", "not-authorised"].includes(result.error.code))
+    return result;
+  const check = await checkUnitRestartable(client.value, unit);
+  return check.ok || check.error.hint === undefined ? result : err({ hint: check.error.hint, ...result.error });
+}
+
+const nodeBody = (args: ParsedArguments): object => {
+  const node = args.flags.get("node");
+  return node === undefined ? {} : { node };
+};
+
+/** Cordons or uncordons a node without a prompt, because this disrupts no running workload. */
+async function cordon(context: CctlContext, args: ParsedArguments, isUndo: boolean): Promise<Result<number, AppError>> {
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
+  if (!client.ok) return client;
+  const response = await client.value.post(`/v1/lifecycle/cordon${isUndo ? "?undo=true" : ""}`, nodeBody(args));
+  if (!response.ok) return response;
+  printResponse<CordonAnswer>(context, response.value, ({ node, cordoned, changed }) => {
+    const stateText = cordoned ? "cordoned" : "open to new pods";
+    return `${escapeControlChars(node)} is ${stateText}${changed ? "" : ", as it was"}\n`;
+  });
+  return ok(exitStatus.done);
+}
+
+/** Removes half-joined etcd members without a prompt, because a working member is never removed. */
+async function freeMember(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
+  if (!client.ok) return client;
+  const response = await client.value.post("/v1/lifecycle/free-member", {});
+  if (!response.ok) return response;
+  printResponse<FreeMemberAnswer>(context, response.value, ({ freed }) =>
+    freed.length === 0
+      ? "etcd has no member that is not through with joining\n"
+      : `etcd has let go of ${escapeControlChars(freed.join(", "))}, which joins anew by itself\n`,
+  );
+  return ok(exitStatus.done);
+}
+
+async function drain(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
+  if (!client.ok) return client;
+  const agreed = await confirmWithOperator(
+    context,
+    `drain ${args.flags.get("node") ?? "the node itself"} through ${client.value.label}`,
+  );
+  if (!agreed.ok) return agreed;
+  const response = await client.value.post("/v1/lifecycle/drain", nodeBody(args));
+  if (!response.ok) return response;
+  if (context.output === "json") context.io.out(`${escapeControlCharsInJson(response.value.body.trimEnd())}\n`);
+  const operation = operationIdOf(response.value.json);
+  return operation === undefined
+    ? printOutcome(context, "asked for")
+    : followToCompletion(context, client.value, operation);
+}
+
+async function retry(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const node = args.positionals[0] ?? "";
+  const id = args.positionals[1] ?? (await findNewestFailedOperation(context, node));
+  if (typeof id !== "string") return id;
+  const shouldWipeOwn = args.flags.has("wipe-own");
+  const path = `/v1/operations/${encodeURIComponent(id)}/retry${shouldWipeOwn ? "?wipeOwn=true" : ""}`;
+  return runAction(
+    context,
+    args,
+    path,
+    `retry operation ${id}${shouldWipeOwn ? ", losing what it made before," : ""} of`,
+  );
+}
+
+async function findNewestFailedOperation(
+  context: CctlContext,
+  node: string,
+): Promise<string | Result<number, AppError>> {
+  const client = await createNodeClient(context, node);
+  if (!client.ok) return client;
+  const response = await client.value.get("/v1/operations");
+  if (!response.ok) return response;
+  const { operations } = response.value.json as OperationsAnswer;
+  const failed = operations.find(({ kind }) => kind === "bootstrap" || kind === "install");
+  if (failed?.phase === "failed") return failed.id;
+  return fail("nothing-failed", `${client.value.label} has no failed installation or bootstrap`, {
+    hint: `cctl operations ${node}`,
+  });
+}
+
+/**
+ * Replaces a disk of an array. The plan is shown first, because it lists the data that would be lost on the new disk.
+ */
+async function replaceDisk(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
+  const [node = "", array] = args.positionals;
+  const { flags } = args;
+  const [old, replacement] = [flags.get("old"), flags.get("new")];
+  if (old === undefined || replacement === undefined) {
+    return fail("usage", "disk replace needs --old and --new", { hint: "cctl disk replace --help" });
+  }
+  const client = await createNodeClient(context, node);
+  if (!client.ok) return client;
+  const body = { array, old, new: replacement, ...(flags.has("wipe") ? { wipe: true } : {}) };
+  const planned = await client.value.post("/v1/disks/replace?dryRun=true", body);
+  if (!planned.ok) return planned;
+  const { steps, warnings } = planned.value.json as ReplaceAnswer;
+  const isText = context.output === "text";
+  if (isText) {
+    for (const { message } of warnings) context.io.out(`warning: ${escapeControlChars(message)}\n`);
+    for (const { title } of steps) context.io.out(`- ${escapeControlChars(title)}\n`);
+  }
+  if (flags.has("dry-run")) {
+    if (!isText) context.io.out(`${escapeControlCharsInJson(planned.value.body.trimEnd())}\n`);
+    return ok(exitStatus.done);
+  }
+  const agreed = await confirmWithOperator(context, `replace the disk on ${client.value.label}`);
+  if (!agreed.ok) return agreed;
+  const response = await client.value.post("/v1/disks/replace", body);
+  if (!response.ok) return response;
+  if (!isText) context.io.out(`${escapeControlCharsInJson(response.value.body.trimEnd())}\n`);
+  const operation = operationIdOf(response.value.json);
+  return operation === undefined
+    ? printOutcome(context, "asked for")
+    : followToCompletion(context, client.value, operation);
+}
+
+async function runAction(
+  context: CctlContext,
+  args: ParsedArguments,
+  path: string,
+  question: string,
+): Promise<Result<number, AppError>> {
+  const client = await createNodeClient(context, args.positionals[0] ?? "");
+  return client.ok ? confirmAndPost(context, client.value, path, question) : client;
+}
+
+async function confirmAndPost(
+  context: CctlContext,
+  client: NodeClient,
+  path: string,
+  question: string,
+): Promise<Result<number, AppError>> {
+  const agreed = await confirmWithOperator(context, `${question} ${client.label}`);
+  if (!agreed.ok) return agreed;
+  const response = await client.post(path, {});
+  if (!response.ok) return response;
+  if (context.output === "json" && response.value.body !== "")
+    context.io.out(`${escapeControlCharsInJson(response.value.body.trimEnd())}\n`);
+  const operation = operationIdOf(response.value.json);
+  return operation === undefined || path.startsWith("/v1/lifecycle/")
+    ? printOutcome(context, "asked for")
+    : followToCompletion(context, client, operation);
+}
+
+async function followToCompletion(
+  context: CctlContext,
+  client: NodeClient,
+  id: string,
+): Promise<Result<number, AppError>> {
+  const followed = await followOperation(context, client, id);
+  return followed.ok ? printOutcome(context, "done") : followed;
+}
+
+function printOutcome(context: CctlContext, word: string): Result<number, AppError> {
+  if (context.output === "text") context.io.out(`${word}\n`);
+  return ok(exitStatus.done);
+}
+
+function operationIdOf(json: unknown): string | undefined {
+  if (typeof json !== "object" || json === null || !("operation" in json)) return undefined;
+  return typeof json.operation === "string" ? json.operation : undefined;
+}

@@ -1,0 +1,51 @@
+/** Tests the path from an automatic-upgrade timer run to the status text and the Prometheus metrics. */
+import { expect, test } from "bun:test";
+import { formatPrometheusMetrics } from "../../supervisor/server/metrics.ts";
+import { RELEASE_METADATA_FILE } from "../../lib/bundle/model.ts";
+import { runAutoUpgrade } from "../../supervisor/upgrade/auto/run.ts";
+import { sampleListedRelease } from "../../test/support/releases.ts";
+import { createStatusTestHost, createTestStatusService } from "../../test/support/status-fixture.ts";
+import {
+  autoUpgradeDocument,
+  createAutoUpgradeNode,
+  onUpgradeRetryWait,
+} from "../../test/support/auto-upgrade-node.ts";
+import { noColor } from "./printable.ts";
+import { formatNodeStatus } from "./status.ts";
+
+test("the status shows the last index, the available and withheld releases, and why the upgrade is postponed", async () => {
+  const releases = [sampleListedRelease("1.1.0"), sampleListedRelease("2.0.0", { minFrom: "1.1.0" })];
+  const node = createAutoUpgradeNode(autoUpgradeDocument("automatic: download"), releases);
+  const { running, upgrades } = node.automatic;
+  const host = createStatusTestHost({ files: { [RELEASE_METADATA_FILE]: JSON.stringify(running) } });
+  const status = createTestStatusService(node.state, {
+    host,
+    upgrades,
+    boot: { mode: "disk", slot: "A", rootHash: running.digest },
+  });
+  expect(formatNodeStatus(await status.node(), noColor)).toContain(
+    "upgrades     staged by itself, no index seen yet\n",
+  );
+
+  node.slots.bundles.clear();
+  const stopping = new AbortController();
+  onUpgradeRetryWait(node, () => stopping.abort());
+  await runAutoUpgrade({ ...node.automatic, signal: stopping.signal });
+  const answer = await status.node();
+  const url = "https://releases.example.net/corium/corium-1.1.0-amd64.raucb";
+  expect(formatNodeStatus(answer, noColor)).toContain(
+    [
+      "upgrades     staged by itself, index fetched 2026-01-01T00:00:00Z, good until 2026-01-31T00:00:00Z",
+      `available: 1.1.0, k0s v1.36.3+k0s.2, ${url}`,
+      "not by itself: release 2.0.0 upgrades from 1.1.0 on, and 1.0.0 runs",
+      `postponed since 2026-01-01T00:00:00Z, next try 2026-01-01T01:00:33Z: ${url} answers 404\n`,
+    ].join(`\n${" ".repeat(13)}`),
+  );
+  expect(formatPrometheusMetrics(answer).match(/^corium_upgrade_(?:index|available|withheld|postponed).*/gm)).toEqual([
+    "corium_upgrade_index_timestamp_seconds 1767225600",
+    "corium_upgrade_index_end_timestamp_seconds 1769817600",
+    'corium_upgrade_available{version="1.1.0",k0s_version="v1.36.3+k0s.2"} 1',
+    'corium_upgrade_withheld{version="2.0.0"} 1',
+    'corium_upgrade_postponed{reason="stage"} 1',
+  ]);
+});

@@ -1,0 +1,134 @@
+/**
+ * Handles the changes that the `cctl ui` page can make: planning, applying a shown plan, and confirming or rolling back
+ * a pending change.
+ */
+import { ALREADY_APPLIED_TIME } from "../../config/load.ts";
+import type { ApplyAnswer, ApplyBody } from "../../api/wire.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { hasErrors } from "../../lib/core/finding.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { checkDocumentOffline } from "../../supervisor/offline/check-document.ts";
+import { pendingChangeFromOutcome } from "../client/confirm.ts";
+import {
+  confirmPendingChange,
+  refuseIfChangePending,
+  waitUntilPendingOrFinished,
+  rollBackPendingChange,
+} from "../client/confirm.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { followOperation, sendWriteWithProgress } from "../client/follow.ts";
+import { ansiColor } from "../output/printable.ts";
+import { formatApplyResult, listGuardedFieldPaths, formatApplyPlan } from "../output/plan.ts";
+import type { UiApplyResult, UiCalls, UiApplyPlan } from "./model.ts";
+import type { NodeCallContext } from "./read-node.ts";
+import { attachSourceLines } from "./views/findings.ts";
+import { ansiToStyledLines } from "./views/lines.ts";
+
+type ChangeHandlers = {
+  readonly [Name in "plan" | "apply" | "keep" | "undo"]: (
+    visit: NodeCallContext,
+    request: UiCalls[Name]["asks"],
+  ) => Promise<Result<UiCalls[Name]["gets"], AppError>>;
+};
+
+/** A plan that the page has shown. The page refers to it only by ID, so it cannot apply anything else. */
+interface ShownPlan {
+  readonly id: string;
+  readonly body: ApplyBody;
+  readonly answer: ApplyAnswer;
+}
+
+export function createUiChangeHandlers(): ChangeHandlers {
+  /** The most recent plan for each node, keyed by address. */
+  const shown = new Map<string, ShownPlan>();
+  return {
+    async plan({ context, client, seen }, { document, confirmWithin, ownsPatch }) {
+      shown.delete(seen.address);
+      const checked = checkDocumentOffline(document, { file: "document", nowMs: ALREADY_APPLIED_TIME });
+      const findings = attachSourceLines(checked.findings, document);
+      if (checked.document === undefined || hasErrors(checked.findings))
+        return ok({ findings, listing: [], obstacle: "The document is not valid; nothing was sent." });
+      const body = {
+        document,
+        ...(confirmWithin !== "" && { confirmWithin }),
+        ...(ownsPatch && { acknowledge: true }),
+      };
+      const planned = await client.post("/v1/config?dryRun=true", body);
+      if (!planned.ok) return planned;
+      const answer = planned.value.json as ApplyAnswer;
+      // Drop the node's warnings that were also found locally, because those are shown above the plan with their source
+      // lines.
+      const warnings = answer.warnings.filter(
+        ({ code, path }) => !checked.findings.some((own) => own.code === code && own.path === path),
+      );
+      const plan: UiApplyPlan = {
+        findings,
+        listing: ansiToStyledLines(formatApplyPlan({ ...answer, warnings }, client.label, ansiColor)),
+      };
+      if (answer.status === "unchanged") {
+        const noPendingChange = await refuseIfChangePending(client);
+        return noPendingChange.ok ? ok(plan) : noPendingChange;
+      }
+      const guarded = listGuardedFieldPaths(answer);
+      if (guarded.length > 0 && confirmWithin === "")
+        return ok({ ...plan, obstacle: `A change of ${guarded.join(", ")} could lock you out: ${CHOOSE_TIME}.` });
+      const id = context.random.uuid();
+      shown.set(seen.address, { id, body, answer });
+      return ok({ ...plan, id });
+    },
+    async apply(visit, { plan: id, typed }) {
+      const plan = shown.get(visit.seen.address);
+      if (plan?.id !== id) return fail("no-plan", "this plan was used or replaced; nothing was changed: plan again");
+      const confirmed = checkTypedNodeName(visit, typed);
+      if (!confirmed.ok) return confirmed;
+      shown.delete(visit.seen.address);
+      return applyShownPlan(visit, plan);
+    },
+    async keep(visit, { operation: id, typed }) {
+      const confirmed = checkTypedNodeName(visit, typed);
+      return confirmed.ok
+        ? captureOutput(visit.context, (context) => confirmPendingChange(context, { client: visit.client, id }))
+        : confirmed;
+    },
+    undo: ({ context, client }, { operation: id }) =>
+      captureOutput(context, (own) => rollBackPendingChange(own, { client, id })),
+  };
+}
+
+const CHOOSE_TIME = "choose a time to confirm within, and plan again";
+
+function checkTypedNodeName({ seen: { name } }: NodeCallContext, typed: string): Result<void, AppError> {
+  if (typed.trim().toLowerCase() === name.toLowerCase()) return ok(undefined);
+  return fail("declined", `that is not the node's name, ${name}; nothing was changed`);
+}
+
+async function applyShownPlan(
+  { context, client }: NodeCallContext,
+  { body, answer }: ShownPlan,
+): Promise<Result<UiApplyResult, AppError>> {
+  const write = () => client.post("/v1/config", body, answer.etag === undefined ? {} : { "If-Match": answer.etag });
+  const follow = body.confirmWithin === undefined ? followOperation : waitUntilPendingOrFinished;
+  const written = await sendWriteWithProgress(context, client, { kind: "apply", write, follow });
+  if (!written.ok) {
+    return written.error.code === "needs-confirmation"
+      ? fail(written.error.code, written.error.message, { hint: CHOOSE_TIME })
+      : written;
+  }
+  const waits = pendingChangeFromOutcome(written.value, answer)?.id;
+  if (waits !== undefined) return ok({ said: "made: the node takes it back unless it is kept in time", waits });
+  if (written.value.kind === "operation") return ok({ said: "the answer was lost; the operation has succeeded" });
+  const applied = written.value.answer.json as ApplyAnswer;
+  const outcome =
+    applied.operation === undefined ? ok(undefined) : await followOperation(context, client, applied.operation);
+  return outcome.ok ? ok({ said: formatApplyResult(applied).trimEnd() }) : outcome;
+}
+
+/** Runs a command and returns what it printed to standard output. */
+async function captureOutput(
+  context: CctlContext,
+  run: (context: CctlContext) => Promise<Result<number, AppError>>,
+): Promise<Result<string, AppError>> {
+  let output = "";
+  const result = await run({ ...context, io: { ...context.io, out: (text) => void (output += text) } });
+  return result.ok ? ok(output.trimEnd()) : result;
+}

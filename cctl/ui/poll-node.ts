@@ -1,0 +1,79 @@
+/** Polls one node for its status and its current or most recent operation. */
+import { parseAwaitingConfirmation } from "../../apply/confirmation.ts";
+import type { OperationAnswer, TimeAnswer } from "../../api/wire.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import { ok } from "../../lib/core/result.ts";
+import { type Operation, isOperationFinished } from "../../state/model.ts";
+import { type NodeClient, createNodeClient } from "../client/client.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { formatOperationProgress } from "../client/follow.ts";
+import { queryNodeStatuses } from "../client/query-nodes.ts";
+import { createSilentContext } from "./silent-context.ts";
+import type { NodePollResult, ObservedOperation } from "./views/snapshot.ts";
+
+/** A node that takes longer than this counts as unreachable. */
+const POLL_TIMEOUT_MS = 30_000;
+/** How long a finished operation stays visible on the page. */
+const FINISHED_OPERATION_RETENTION_MS = 600_000;
+
+/**
+ * Polls a node and never rejects. `onWarning` receives the warning that cctl would have printed on a terminal, or
+ * undefined if there is none.
+ */
+export async function pollNode(
+  context: CctlContext,
+  address: string,
+  previous: NodePollResult | undefined,
+  onWarning: (text: string | undefined) => void,
+): Promise<NodePollResult> {
+  const now = () => ({ atMs: context.clock.nowMs(), monotonicMs: context.clock.monotonicMs() });
+  try {
+    let warning: string | undefined;
+    const options = { names: [address], withinMs: POLL_TIMEOUT_MS, onWarning: (text: string) => (warning = text) };
+    const results = await queryNodeStatuses(createSilentContext(context), options);
+    onWarning(warning);
+    const status = results.ok ? (results.value[0]?.status ?? fail("store", "it is not known any more")) : results;
+    if (!status.ok) return { status, watched: previous?.watched, ...now() };
+    const { node } = status.value;
+    const last = previous?.watched;
+    const isUnfinished = last !== undefined && !isOperationFinished(last.operation.phase);
+    const id = node.operation?.id ?? (isUnfinished ? last.operation.id : undefined);
+    const read = id === undefined ? undefined : await readOperation(context, address, id);
+    const isKept =
+      last !== undefined &&
+      (isUnfinished ? node.operation !== undefined : now().atMs - last.atMs < FINISHED_OPERATION_RETENTION_MS);
+    return { status: ok(node), watched: read ?? (isKept ? last : undefined), ...now() };
+  } catch {
+    return { status: fail("protocol", "its status is not understood"), ...now() };
+  }
+}
+
+async function readOperation(
+  context: CctlContext,
+  address: string,
+  id: string,
+): Promise<ObservedOperation | undefined> {
+  const client = await createNodeClient(createSilentContext(context, AbortSignal.timeout(POLL_TIMEOUT_MS)), address);
+  if (!client.ok) return undefined;
+  const response = await client.value.get(`/v1/operations/${encodeURIComponent(id)}`);
+  if (!response.ok) return undefined;
+  const operation = response.value.json as OperationAnswer;
+  const confirmation = operation.confirmation ?? (await confirmationFromOlderNode(context, client.value, operation));
+  return { operation, doing: formatOperationProgress(operation), atMs: context.clock.nowMs(), confirmation };
+}
+
+/**
+ * Works out the confirmation deadline for an older node, which states it only in its message and by its own clock. That
+ * clock may differ from this machine's.
+ */
+async function confirmationFromOlderNode(
+  context: CctlContext,
+  client: NodeClient,
+  { phase, message = "" }: Operation,
+): Promise<ObservedOperation["confirmation"]> {
+  const waiting = phase === "awaiting-confirmation" ? parseAwaitingConfirmation(message) : undefined;
+  if (waiting === undefined) return undefined;
+  const time = await client.get("/v1/time");
+  const nowMs = time.ok ? Date.parse((time.value.json as TimeAnswer).now) : context.clock.nowMs();
+  return { leftMs: waiting.untilMs - nowMs, needsNewCa: waiting.needsNewCa };
+}

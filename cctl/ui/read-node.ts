@@ -1,0 +1,117 @@
+/** Reads one node's data for the `cctl ui` page. */
+import type {
+  ConfigAnswer,
+  ConfigStatusAnswer,
+  DisksAnswer,
+  EventsLine,
+  LogLine,
+  OperationsAnswer,
+  ServicesAnswer,
+} from "../../api/wire.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { type Result, ok } from "../../lib/core/result.ts";
+import { KERNEL_LOG_SOURCE } from "../../supervisor/logs/parse.ts";
+import type { NodeClient } from "../client/client.ts";
+import type { CctlContext } from "../cli/context.ts";
+import { escapeControlChars } from "../output/printable.ts";
+import { readResumableStream } from "../client/read-stream.ts";
+import type { LogFeedLine, LogFeedRequest, PageSection, NodeViewName } from "./model.ts";
+import { feedLineForConnectionChange, feedLineFromEvent, feedLineFromLog } from "./views/feed.ts";
+import { styledLine } from "./views/lines.ts";
+import type { CachedNodeStatus } from "./views/snapshot.ts";
+import { buildNetworkSections } from "./views/network.ts";
+import {
+  buildConfigurationSections,
+  buildDiskSections,
+  buildOperationSections,
+  buildStatusSections,
+  buildStorageSections,
+} from "./views/sections.ts";
+
+/** The context of a page call that targets one node: its client and its cached status. */
+export interface NodeCallContext {
+  readonly context: CctlContext;
+  readonly client: NodeClient;
+  readonly seen: CachedNodeStatus;
+  /** All nodes on the page, including this one. */
+  readonly all: readonly CachedNodeStatus[];
+}
+
+async function fetchAndMap<Answer, T>(
+  client: NodeClient,
+  path: string,
+  map: (response: Answer) => T,
+): Promise<Result<T, AppError>> {
+  const response = await client.get(path);
+  return response.ok ? ok(map(response.value.json as Answer)) : response;
+}
+
+/**
+ * Builds the sections of a node's tab. The node is queried only for data that its cached status lacks, and, except for
+ * its disks, not at all while it has no status.
+ */
+export async function readNodeView(
+  { client, seen, all }: NodeCallContext,
+  view: NodeViewName,
+): Promise<Result<readonly PageSection[], AppError>> {
+  if (view === "disks") return fetchAndMap(client, "/v1/disks", ({ disks }: DisksAnswer) => buildDiskSections(disks));
+  const status = seen.look?.status;
+  if (status?.ok !== true) return ok([{ title: "No status", note: styledLine("The node has given none.", "quiet") }]);
+  switch (view) {
+    case "status":
+      return ok(buildStatusSections(status.value, seen.name));
+    case "storage":
+      return ok(buildStorageSections(status.value));
+    case "network":
+      return ok(buildNetworkSections(status.value, all));
+    case "configuration":
+      if (status.value.config.state === "in-sync")
+        return ok(buildConfigurationSections({ state: "in-sync", reasons: [] }));
+      return fetchAndMap(client, "/v1/config/status", (response: ConfigStatusAnswer) =>
+        buildConfigurationSections(response),
+      );
+    case "operations":
+      return fetchAndMap(client, "/v1/operations", ({ operations }: OperationsAnswer) =>
+        buildOperationSections(operations),
+      );
+  }
+}
+
+export const readLogUnitNames = ({ client }: NodeCallContext): Promise<Result<readonly string[], AppError>> =>
+  fetchAndMap(client, "/v1/services", ({ services }: ServicesAnswer) => [
+    ...services.map(({ unit }) => escapeControlChars(unit)),
+    KERNEL_LOG_SOURCE,
+  ]);
+
+export const fetchNodeDocument = (
+  { client }: NodeCallContext,
+  which: "running" | "previous",
+): Promise<Result<string, AppError>> =>
+  fetchAndMap(
+    client,
+    which === "running" ? "/v1/config" : "/v1/config/previous",
+    ({ document }: ConfigAnswer) => document,
+  );
+
+/** Streams a node's logs or events until the page disconnects, across node restarts. */
+export function streamNodeFeed(
+  { context: { clock, io }, client }: NodeCallContext,
+  { of, unit }: LogFeedRequest,
+  onLine: (line: LogFeedLine) => void,
+): Promise<Result<void, AppError>> {
+  return readResumableStream(
+    { client, clock, signal: io.signal },
+    {
+      path: `/v1/${of}`,
+      query: of === "logs" && unit !== "" ? { unit } : {},
+      isFollowing: true,
+      onLine: (text) =>
+        onLine(
+          of === "logs"
+            ? feedLineFromLog(JSON.parse(text) as LogLine)
+            : feedLineFromEvent(JSON.parse(text) as EventsLine),
+        ),
+      onContact: (lost) => onLine(feedLineForConnectionChange(lost, clock.nowMs())),
+    },
+  );
+}

@@ -1,0 +1,79 @@
+/**
+ * Inspects the node-local load balancer that k0s runs in front of the controllers on each node with pods. k0s reads
+ * whether to run it only at startup, so the ConfigMap that it reads may have changed since.
+ */
+import { parse } from "yaml";
+import { getValueAtPath } from "../config/path.ts";
+import type { AppError } from "../lib/core/app-error.ts";
+import { parseJson } from "../lib/core/json.ts";
+import type { Host } from "../lib/core/ports.ts";
+import { ok, type Result } from "../lib/core/result.ts";
+import { requestWithKubeconfig, requestAsKubelet } from "./membership/query.ts";
+import { K0S_DATA } from "./paths.ts";
+
+const TIMEOUT_MS = 10_000;
+const PROBE_TIMEOUT_MS = 5_000;
+
+/** This file exists while k0s runs a node-local load balancer of any type. */
+const BALANCER_KUBECONFIG = "/run/k0s/nllb/kubeconfig.yaml";
+/** k0s's cached copy of the worker ConfigMap. The balancer forwards to the controllers listed in it. */
+const CACHED_PROFILE = `${K0S_DATA}/worker-profile.yaml`;
+
+/**
+ * Returns true if the cluster enables node-local load balancing but this node runs no balancer, or undefined if that
+ * cannot be determined. `k0sVersion` is this node's version, such as `v1.36.3+k0s.2`.
+ */
+export async function isNodeBalancerMissing(host: Host, k0sVersion: string): Promise<boolean | undefined> {
+  const kubeconfig = await host.files.stat(BALANCER_KUBECONFIG);
+  if (!kubeconfig.ok) return undefined;
+  if (kubeconfig.value !== null) return false;
+  const profile = await readWorkerProfile(host, k0sVersion);
+  return profile === undefined
+    ? undefined
+    : getValueAtPath(settingOf(profile, "nodeLocalLoadBalancing"), ["enabled"]) === true;
+}
+
+/** Sends a request through the balancer. Returns undefined on a node that has none. */
+export async function probeNodeBalancer(host: Host): Promise<Result<void, AppError> | undefined> {
+  const response = await requestWithKubeconfig(host, BALANCER_KUBECONFIG, "/version", { timeoutMs: PROBE_TIMEOUT_MS });
+  return response?.ok === true ? ok(undefined) : response;
+}
+
+/** Returns the controllers that the balancer forwards to, as `HOST:PORT`. */
+export async function readBalancerTargets(host: Host): Promise<readonly string[]> {
+  const text = await host.files.readText(CACHED_PROFILE);
+  try {
+    return text.ok ? controllersIn(parse(text.value)) : [];
+  } catch {
+    return [];
+  }
+}
+
+/**
+ * Returns the controllers that the balancer would get if k0s started now. The query goes to the address that the node
+ * joined with.
+ */
+export const readPublishedControllers = async (host: Host, k0sVersion: string): Promise<readonly string[]> =>
+  controllersIn(await readWorkerProfile(host, k0sVersion));
+
+function settingOf(profile: unknown, key: string): unknown {
+  const setting = getValueAtPath(profile, ["data", key]);
+  return typeof setting === "string" ? parseJson(setting) : undefined;
+}
+
+function controllersIn(profile: unknown): readonly string[] {
+  const addresses = settingOf(profile, "apiServerAddresses");
+  return Array.isArray(addresses) ? addresses.filter((each) => typeof each === "string") : [];
+}
+
+/** Fetches k0s's worker ConfigMap, or returns undefined if the cluster does not return it. */
+async function readWorkerProfile(host: Host, k0sVersion: string): Promise<unknown> {
+  const minor = /^v(\d+\.\d+)\./.exec(k0sVersion)?.[1];
+  if (minor === undefined) return undefined;
+  const path = `/api/v1/namespaces/kube-system/configmaps/worker-config-default-${minor}`;
+  const response = await requestAsKubelet(host, path, TIMEOUT_MS);
+  if (response?.ok !== true || response.value.status !== 200) return undefined;
+  const profile = parseJson(new TextDecoder().decode(response.value.body));
+  const data = getValueAtPath(profile, ["data"]);
+  return typeof data === "object" && data !== null ? profile : undefined;
+}

@@ -1,0 +1,169 @@
+/** Reads Helm releases from k0s's Chart objects, and waits for them after a change and before a restart. */
+import { parse } from "yaml";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { callK0s } from "../call.ts";
+import { requestWithKubeconfig } from "../membership/query.ts";
+import { ADMIN_KUBECONFIG, K0S_CONFIG } from "../paths.ts";
+import { describeK0sFailure, k0sServiceName, waitForCondition, type WaitContext } from "../service/control.ts";
+import { clearAbandonedHelmOperation, unblockChartDeletion, readPendingHelmOperations } from "./repair.ts";
+import { type ChartState, chartObjectRef, isChartDeletionStuck, parseChartStates } from "./parse.ts";
+import { isBlockedByHelmOperation, isHelmOperationOfChart } from "./pending.ts";
+import { type ConfiguredChartSpec, parseConfiguredCharts, evaluateChartProgress } from "./progress.ts";
+import { findChartRejection, type ChartRejection, formatChartRejection } from "./rejection.ts";
+
+/** How long to wait for Helm. Its own timeout is ten minutes, and it may need a second attempt. */
+export const HELM_WAIT_TIMEOUT_MS = 12 * 60_000;
+/**
+ * How long a chart may keep failing before the wait fails. A repository may be briefly unreachable, and k0s retries by
+ * itself.
+ */
+const CHART_ERROR_GRACE_MS = 60_000;
+/** The interval between checks for problems that block a release. */
+const REPAIR_INTERVAL_MS = 10_000;
+/** k0s logs a rejected chart once a minute, among the output of all its components. */
+const JOURNAL_LINES = 1_000;
+/** How long a restart waits for Helm. An upgrade that takes longer may never finish. */
+const PRE_RESTART_WAIT_MS = 2 * 60_000;
+
+/** Reads the state of every add-on's Chart object by name. The map is empty while the API has no charts yet. */
+export async function readChartStates(host: Host): Promise<Result<ReadonlyMap<string, ChartState>, AppError>> {
+  const { resource, namespace } = chartObjectRef("");
+  const result = await callK0s(host, ["kubectl", "get", resource, "-n", namespace, "-o", "json"]);
+  if (result.exitCode !== 0) return fail("charts", `k0s kubectl get charts: ${describeK0sFailure(result)}`);
+  const charts = parseChartStates(result.stdout);
+  return charts === undefined ? fail("charts", "k0s kubectl get charts printed something else") : ok(charts);
+}
+
+/**
+ * Does the same as `readChartStates` at lower cost, for a watch: it uses one HTTPS request and starts kubectl only if
+ * that fails.
+ */
+export async function pollChartStates(host: Host): ReturnType<typeof readChartStates> {
+  const path = `/apis/helm.k0sproject.io/v1beta1/namespaces/${chartObjectRef("").namespace}/charts`;
+  const response = await requestWithKubeconfig(host, ADMIN_KUBECONFIG, path, {
+    timeoutMs: 10_000,
+    maxBytes: 8 * 1024 * 1024,
+  });
+  const isListed = response?.ok === true && response.value.status === 200;
+  const charts = isListed ? parseChartStates(new TextDecoder().decode(response.value.body)) : undefined;
+  return charts === undefined ? readChartStates(host) : ok(charts);
+}
+
+/** Searches the k0s journal for a rejected chart, which stops k0s from processing any add-on. */
+export async function readChartRejection(host: Host): Promise<ChartRejection | undefined> {
+  const journal = await host.systemd.journalTail(k0sServiceName("k0scontroller"), JOURNAL_LINES);
+  return journal.ok ? findChartRejection(journal.value) : undefined;
+}
+
+/** Reads the charts that the node's k0s.yaml configures, by name. */
+export async function readConfiguredCharts(host: Host): Promise<ReadonlyMap<string, ConfiguredChartSpec>> {
+  const text = await host.files.readText(K0S_CONFIG);
+  if (!text.ok) return new Map();
+  try {
+    return parseConfiguredCharts(parse(text.value, { uniqueKeys: false }));
+  } catch {
+    return new Map();
+  }
+}
+
+interface WantedCharts {
+  readonly names: readonly string[];
+  readonly before: ReadonlyMap<string, ChartState>;
+}
+
+/** Waits until Helm has released each chart. Fails with Helm's error for the first chart that keeps failing. */
+export async function waitForCharts(context: WaitContext, wanted: WantedCharts): Promise<Result<void, AppError>> {
+  const { host } = context;
+  const checkChart = createChartChecker(host, wanted.before, await readConfiguredCharts(host));
+  let repairedAtMs = Number.NEGATIVE_INFINITY;
+  return waitForCondition(context, {
+    what: `helm to release ${wanted.names.join(", ")}`,
+    timeoutMs: HELM_WAIT_TIMEOUT_MS,
+    probe: async () => {
+      const nowMs = host.clock.monotonicMs();
+      const shouldRepair = nowMs - repairedAtMs >= REPAIR_INTERVAL_MS;
+      if (shouldRepair) {
+        repairedAtMs = nowMs;
+        const refused = await readChartRejection(host);
+        if (refused !== undefined)
+          return fail("chart-failed", formatChartRejection(refused), { hint: CHART_FAILED_HINT });
+      }
+      const charts = await readChartStates(host);
+      if (!charts.ok) return ok(charts.error.message);
+      const unfinished: string[] = [];
+      for (const name of wanted.names) {
+        const checked = await checkChart(name, charts.value.get(name), shouldRepair);
+        if (!checked.ok) return checked;
+        if (checked.value !== undefined) unfinished.push(checked.value);
+      }
+      return ok(unfinished.length === 0 ? undefined : unfinished.join(", "));
+    },
+  });
+}
+
+/** Creates a check that is called on each poll. It returns why a chart is not released yet, or undefined once it is. */
+function createChartChecker(
+  host: Host,
+  before: WantedCharts["before"],
+  configured: ReadonlyMap<string, ConfiguredChartSpec>,
+) {
+  const failingSince = new Map<string, number>();
+  return async (
+    name: string,
+    now: ChartState | undefined,
+    shouldRepair: boolean,
+  ): Promise<Result<string | undefined, AppError>> => {
+    const progress = evaluateChartProgress(before.get(name), now, configured.get(name));
+    const isBlocked = now !== undefined && isBlockedByHelmOperation(now);
+    if (progress.is !== "failing" || isBlocked) failingSince.delete(name);
+    if (progress.is === "released") return ok(undefined);
+    if (isBlocked) {
+      if (shouldRepair) await clearAbandonedHelmOperation(host, name, now);
+      return ok(`${name} waits for an earlier upgrade of it, which is cleared away if it was cut off`);
+    }
+    if (progress.is !== "failing") return ok(`${name} is pending`);
+    const nowMs = host.clock.monotonicMs();
+    const since = failingSince.get(name) ?? nowMs;
+    failingSince.set(name, since);
+    if (nowMs - since < CHART_ERROR_GRACE_MS) return ok(`${name} fails (${progress.error})`);
+    return fail("chart-failed", `chart ${name} fails: ${progress.error}`, { hint: CHART_FAILED_HINT });
+  };
+}
+
+const CHART_FAILED_HINT = "the document is applied and nothing was undone; correct the add-on and apply again";
+
+/**
+ * Waits up to two minutes for Helm to finish before k0s restarts. A restart would interrupt an upgrade, which blocks
+ * all later ones, and a chart that is still being uninstalled when k0s starts is not installed again.
+ */
+export async function waitForHelmIdle(context: WaitContext): Promise<void> {
+  const { host } = context;
+  let busy: readonly string[] = [];
+  const repaired = new Set<string>();
+  const waited = await waitForCondition(context, {
+    what: "helm before k0s restarts, two minutes at most",
+    timeoutMs: PRE_RESTART_WAIT_MS,
+    probe: async () => {
+      busy = [];
+      const charts = await readChartStates(host);
+      if (!charts.ok || charts.value.size === 0) return ok(undefined);
+      const pending = await readPendingHelmOperations(host);
+      const records = pending.ok ? pending.value : [];
+      for (const [name, state] of charts.value) {
+        if (!isChartDeletionStuck(state) || repaired.has(name)) continue;
+        repaired.add(name);
+        await unblockChartDeletion(host, name, state);
+      }
+      busy = [...charts.value].flatMap(([name, state]) => {
+        if (state.leavingSinceMs !== undefined) return [`uninstalls ${name}`];
+        return !isBlockedByHelmOperation(state) && records.some((record) => isHelmOperationOfChart(record, state))
+          ? [`upgrades ${name}`]
+          : [];
+      });
+      return ok(busy.length === 0 ? undefined : `it ${busy.join(", ")}`);
+    },
+  });
+  if (!waited.ok) context.report(`helm still ${busy.join(", ")}; k0s restarts all the same`);
+}

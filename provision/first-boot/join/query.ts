@@ -1,0 +1,260 @@
+/**
+ * Uses only the join token to check whether the cluster will accept this node under its name. Worker and controller
+ * tokens permit different queries (docs/adr/0407-joining.md). Nothing on this machine is changed.
+ */
+import { getValueAtPath } from "../../../config/path.ts";
+import { type JoinToken, parseJoinToken } from "../../../config/token.ts";
+import { HANDOVER_RECORD_PATH, parseHandoverRecord } from "../../../k0s/cluster/handover-record.ts";
+import { JOIN_VERSION_HINT, JOIN_TOKEN_REFUSED_MESSAGE, JOIN_TOKEN_REFUSED_HINT } from "../../../k0s/join-problem.ts";
+import type { AppError } from "../../../lib/core/app-error.ts";
+import { fail } from "../../../lib/core/app-error.ts";
+import { parseJson } from "../../../lib/core/json.ts";
+import type { Host, HttpRequest } from "../../../lib/core/ports.ts";
+import type { Result } from "../../../lib/core/result.ts";
+import { ok } from "../../../lib/core/result.ts";
+import { Secret } from "../../../lib/core/secret.ts";
+import { issueTemporaryClusterClient, createKubeletCsr } from "../../../lib/pki/issue-joining.ts";
+import {
+  type JoiningNodeIdentity,
+  checkEtcdMemberConflict,
+  checkNodeNameConflict,
+  findMinorVersionMismatch,
+} from "./check.ts";
+
+/**
+ * The wait is long because the first controller may still be booting. Nothing has changed on this node yet, so retrying
+ * is safe.
+ */
+const MAX_WAIT_MS = 30 * 60_000;
+const POLL_MS = 5_000;
+const REQUEST_TIMEOUT_MS = 10_000;
+/** The cluster normally approves a kubelet's certificate request within a second or two. */
+const SIGNING_POLLS = 15;
+const API_SERVER_PORT = 6443;
+
+/** A temporary failure: the cluster is unreachable or cannot respond yet. */
+interface RetryLater {
+  readonly kind: "later";
+  readonly why: string;
+}
+/** The cluster responded, but the check could not be completed. `why` gives the reason. */
+interface Inconclusive {
+  readonly kind: "unknown";
+  readonly why: string;
+}
+type CheckOutcome = RetryLater | Inconclusive | { readonly kind: "told"; readonly verdict: Result<void, AppError> };
+
+interface ClusterResponse {
+  readonly status: number;
+  readonly text: string;
+}
+
+type ClusterClient = (path: string, options?: Partial<HttpRequest>) => Promise<ClusterResponse | CheckOutcome>;
+
+const conclusive = (verdict: Result<void, AppError>): CheckOutcome => ({ kind: "told", verdict });
+const isOutcome = (value: ClusterResponse | CheckOutcome): value is CheckOutcome => "kind" in value;
+
+interface JoinRequest {
+  readonly token: Secret;
+  readonly joining: JoiningNodeIdentity;
+  /** On a joining controller, this is called if the cluster has handed a manifest stack over to GitOps. */
+  readonly onHandedOver?: (stack: string) => void;
+}
+
+/**
+ * Checks with the cluster that this node may join under its name. Resolves to undefined if the name is free, or to a
+ * warning if that cannot be determined.
+ */
+export async function checkClusterAcceptsNode(
+  host: Host,
+  request: JoinRequest,
+  report: (message: string) => void,
+): Promise<Result<string | undefined, AppError>> {
+  const { joining } = request;
+  const token = parseJoinToken(request.token.reveal());
+  if (token === undefined) return fail("secret-form", "the join token can't be read");
+  const deadlineMs = host.clock.monotonicMs() + MAX_WAIT_MS;
+  for (;;) {
+    const outcome = await (token.role === "worker"
+      ? checkAsWorker(host, token, joining)
+      : checkAsController(host, token, request));
+    if (outcome.kind === "told") return outcome.verdict.ok ? ok(undefined) : outcome.verdict;
+    if (outcome.kind === "unknown") {
+      return ok(`whether the cluster has a node '${joining.node}' already could not be asked: ${outcome.why}`);
+    }
+    if (host.clock.monotonicMs() >= deadlineMs) {
+      return fail("join-silent", `waited 30 min for the cluster to answer: ${outcome.why}`, {
+        hint: "nothing was changed: `cctl retry` once it is there, or give this node a token of another controller",
+      });
+    }
+    report(`waiting for the cluster to answer: ${outcome.why}`);
+    await host.clock.sleep(POLL_MS);
+  }
+}
+
+/**
+ * Uses the worker token to get a kubelet certificate signed, then uses that certificate to read the Node with this
+ * name.
+ */
+async function checkAsWorker(host: Host, token: JoinToken, joining: JoiningNodeIdentity): Promise<CheckOutcome> {
+  const send = createClusterClient(host, token, token.server);
+  const { request, privateKey } = await createKubeletCsr(joining.node);
+  const path = "/apis/certificates.k8s.io/v1/certificatesigningrequests";
+  const response = await send(path, { bearer: token.bearer, post: JSON.stringify(signingRequest(request)) });
+  if (isOutcome(response)) return response;
+  const name = getJsonString(response.text, "metadata", "name");
+  if (response.status !== 201 || name === undefined) return unexpectedStatus(response, path);
+  const certificate = await waitForCertificate(host, () => send(`${path}/${name}`, { bearer: token.bearer }));
+  if (typeof certificate !== "string") return certificate;
+  const identity = { certificate, privateKey: new Secret("a kubelet's key", privateKey) };
+  const asNode = (apiPath: string): Promise<ClusterResponse | CheckOutcome> => send(apiPath, { identity });
+  return (await checkWorkerVersion(asNode, joining)) ?? checkNodeName(asNode, joining);
+}
+
+/**
+ * A worker's k0s needs the ConfigMap that the controllers keep for workers of its minor version. An older worker may
+ * still find one. Without it k0s would exit and restart forever.
+ */
+async function checkWorkerVersion(
+  send: (path: string) => Promise<ClusterResponse | CheckOutcome>,
+  joining: JoiningNodeIdentity,
+): Promise<CheckOutcome | undefined> {
+  if (joining.k0sVersion === undefined) return undefined;
+  const version = await send("/version");
+  const minors =
+    isOutcome(version) || version.status !== 200 ? undefined : findMinorVersionMismatch(version.text, joining);
+  if (minors === undefined) return undefined;
+  const [nodeMinor, clusterMinor] = minors;
+  const workerConfig = await send(`/api/v1/namespaces/kube-system/configmaps/worker-config-default-${nodeMinor}`);
+  if (isOutcome(workerConfig) || (workerConfig.status !== 403 && workerConfig.status !== 404)) return undefined;
+  const message = `the cluster's controllers run Kubernetes ${clusterMinor} and have nothing for workers of ${nodeMinor}, which this node is (${joining.k0sVersion})`;
+  return conclusive(fail("join-version", message, { hint: JOIN_VERSION_HINT }));
+}
+
+const signingRequest = (request: string): object => ({
+  apiVersion: "certificates.k8s.io/v1",
+  kind: "CertificateSigningRequest",
+  metadata: { generateName: "corium-join-" },
+  spec: {
+    request: Buffer.from(request).toString("base64"),
+    signerName: "kubernetes.io/kube-apiserver-client-kubelet",
+    // The automatic approver requires exactly these usages.
+    usages: ["digital signature", "client auth"],
+    expirationSeconds: 3600,
+  },
+});
+
+async function waitForCertificate(
+  host: Host,
+  send: () => Promise<ClusterResponse | CheckOutcome>,
+): Promise<string | CheckOutcome> {
+  for (let poll = 0; poll < SIGNING_POLLS; poll += 1) {
+    const response = await send();
+    if (isOutcome(response) && response.kind !== "later") return response;
+    const certificate = isOutcome(response) ? undefined : getJsonString(response.text, "status", "certificate");
+    if (certificate !== undefined) return Buffer.from(certificate, "base64").toString("utf8");
+    await host.clock.sleep(2_000);
+  }
+  return { kind: "unknown", why: "it does not sign what a kubelet asks for" };
+}
+
+/**
+ * Uses the controller token to fetch the cluster's CA, as k0s will do shortly afterwards. A certificate signed by that
+ * CA can read everything.
+ */
+async function checkAsController(
+  host: Host,
+  token: JoinToken,
+  { joining, onHandedOver }: JoinRequest,
+): Promise<CheckOutcome> {
+  const path = "/v1beta1/ca";
+  const caResponse = await createClusterClient(host, token, token.server)(path, { bearer: token.bearer });
+  if (isOutcome(caResponse)) return caResponse;
+  const [certificate, privateKey] = [getJsonString(caResponse.text, "cert"), getJsonString(caResponse.text, "key")].map(
+    (base64) => Buffer.from(base64 ?? "", "base64").toString("utf8"),
+  );
+  if (caResponse.status !== 200 || !certificate || !privateKey) return unexpectedStatus(caResponse, path);
+  const { clock, random } = host;
+  const name = `corium:joining:${joining.node}`;
+  const reader = await issueTemporaryClusterClient({
+    authority: { certificate, privateKey },
+    name,
+    nowMs: clock.nowMs(),
+    random,
+  });
+  const identity = { certificate: reader.certificate, privateKey: new Secret("a reader's key", reader.privateKey) };
+  const server = new URL(token.server);
+  server.port = String(API_SERVER_PORT);
+  const send = createClusterClient(host, token, server.origin);
+  const node = await checkNodeName((apiPath) => send(apiPath, { identity }), joining);
+  if (node.kind !== "told" || !node.verdict.ok) return node.kind === "later" ? { ...node, kind: "unknown" } : node;
+  if (onHandedOver !== undefined) {
+    const record = await send(HANDOVER_RECORD_PATH, { identity });
+    if (isOutcome(record)) return record;
+    const stack = record.status === 200 ? parseHandoverRecord(record.text) : undefined;
+    if (stack !== undefined) onHandedOver(stack);
+  }
+  const membersPath = "/apis/etcd.k0sproject.io/v1beta1/etcdmembers";
+  const listed = await send(membersPath, { identity });
+  if (isOutcome(listed)) return listed;
+  // This k0s does not keep EtcdMember resources.
+  if (listed.status === 404) return conclusive(ok(undefined));
+  const verdict = listed.status === 200 ? checkEtcdMemberConflict(listed.text, joining) : undefined;
+  return verdict === undefined ? unexpectedStatus(listed, membersPath) : conclusive(verdict);
+}
+
+async function checkNodeName(
+  send: (path: string) => Promise<ClusterResponse | CheckOutcome>,
+  joining: JoiningNodeIdentity,
+): Promise<CheckOutcome> {
+  const path = `/api/v1/nodes/${joining.node}`;
+  const response = await send(path);
+  if (isOutcome(response)) return response;
+  if (response.status === 404) return conclusive(ok(undefined));
+  const verdict = response.status === 200 ? checkNodeNameConflict(response.text, joining) : undefined;
+  return verdict === undefined ? unexpectedStatus(response, path) : conclusive(verdict);
+}
+
+/** Creates a client that sends the token's secret only to a server that proves to belong to the token's cluster. */
+const createClusterClient =
+  (host: Host, token: JoinToken, server: string): ClusterClient =>
+  async (path, options = {}) => {
+    const response = await host.http({
+      url: `${server}${path}`,
+      timeoutMs: REQUEST_TIMEOUT_MS,
+      maxBytes: 4 * 1024 * 1024,
+      trust: token.certificateAuthority ?? "",
+      isTrustAlone: true,
+      ...options,
+    });
+    if (!response.ok) {
+      if (response.error.code === "tls-expired")
+        return conclusive(fail("join-expired", response.error.message, { hint: EXPIRED_HINT }));
+      if (response.error.code !== "tls") return { kind: "later", why: response.error.message };
+      return conclusive(
+        fail("join-untrusted", `who answers at ${server} can't prove to be of the cluster that the join token is for`, {
+          cause: response.error,
+          hint: "make a new token on a controller of this cluster; check where cluster.endpoint leads",
+        }),
+      );
+    }
+    const { status, body } = response.value;
+    if (status === 401)
+      return conclusive(fail("join-refused", JOIN_TOKEN_REFUSED_MESSAGE, { hint: JOIN_TOKEN_REFUSED_HINT }));
+    if (status === 429 || status >= 500) return { kind: "later", why: `${server} answered with status ${status}` };
+    return { status, text: new TextDecoder().decode(body) };
+  };
+
+const EXPIRED_HINT =
+  "check this machine's clock; if it is right, restart k0s on that controller (`cctl restart CONTROLLER k0scontroller`), which renews its certificates, and `cctl retry` here";
+
+const unexpectedStatus = ({ status }: ClusterResponse, path: string): Inconclusive => ({
+  kind: "unknown",
+  why: `${path} was answered with status ${status}`,
+});
+
+/** Returns the string at a key path in a JSON response, or undefined if there is no string there. */
+function getJsonString(json: string, ...path: readonly string[]): string | undefined {
+  const found = getValueAtPath(parseJson(json), path);
+  return typeof found === "string" ? found : undefined;
+}

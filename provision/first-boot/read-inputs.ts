@@ -1,0 +1,241 @@
+/**
+ * Reads the machine facts that first-boot planning needs, and waits for the clock and for secrets. Nothing here changes
+ * the machine.
+ */
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Document, SecretSource } from "../../config/document.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
+import type { SecretFetchAttempt } from "../machine/secrets.ts";
+import type { ClockFloor } from "./clock.ts";
+import type { MachineFacts } from "../machine/facts.ts";
+import { callK0s } from "../../k0s/call.ts";
+import { appError, fail } from "../../lib/core/app-error.ts";
+import { err, ok } from "../../lib/core/result.ts";
+import { Secret } from "../../lib/core/secret.ts";
+import { redactUrl } from "../../lib/core/redact-url.ts";
+import { parseDuration } from "../../config/duration.ts";
+import { evaluateClock } from "./clock.ts";
+import { parseMemTotalBytes, parseNameservers } from "../machine/facts.ts";
+import {
+  secretRetryBackoffMs,
+  classifySecretFileError,
+  classifySecretHttpError,
+  classifySecretResponse,
+  classifySecretText,
+} from "../machine/secrets.ts";
+import { resolveOutboundSettings, readOutboundSettings } from "../outbound/read.ts";
+import { readNetwork } from "../network/read.ts";
+
+/** The poll interval is long enough for a slow console and short enough to feel responsive. */
+const pollMs = 1_000;
+
+export async function readMachineFacts(host: Host): Promise<Result<MachineFacts, AppError>> {
+  const network = await readNetwork(host);
+  if (!network.ok) return network;
+  const cgroups = await host.files.stat("/sys/fs/cgroup/cgroup.controllers");
+  const k0sVersion = await readK0sVersion(host);
+  const systemUuid = (await readTextOrEmpty(host, "/sys/class/dmi/id/product_uuid")).trim();
+  return ok({
+    hostname: (await readTextOrEmpty(host, "/proc/sys/kernel/hostname")).trim(),
+    machineId: (await readTextOrEmpty(host, "/etc/machine-id")).trim(),
+    ...(systemUuid === "" ? {} : { systemUuid }),
+    ...network.value,
+    nameservers: await readNameservers(host),
+    memoryBytes: parseMemTotalBytes(await readTextOrEmpty(host, "/proc/meminfo")),
+    kernel: (await readTextOrEmpty(host, "/proc/sys/kernel/osrelease")).trim(),
+    hasCgroup2: cgroups.ok && cgroups.value !== null,
+    oldK0s: await findOldK0sData(host),
+    ...(k0sVersion === undefined ? {} : { k0sVersion }),
+  });
+}
+
+const readTextOrEmpty = async (host: Host, path: string): Promise<string> => {
+  const text = await host.files.readText(path, { maxBytes: 65_536 });
+  return text.ok ? text.value : "";
+};
+
+/** Reads the upstream DNS servers. Behind systemd-resolved's stub they are listed in resolved's own resolv.conf. */
+export async function readNameservers(host: Host): Promise<readonly string[]> {
+  const upstream = parseNameservers(await readTextOrEmpty(host, "/run/systemd/resolve/resolv.conf"));
+  return upstream.length > 0 ? upstream : parseNameservers(await readTextOrEmpty(host, "/etc/resolv.conf"));
+}
+
+async function findOldK0sData(host: Host): Promise<readonly string[]> {
+  const found: string[] = [];
+  for (const name of ["pki", "etcd", "db", "kubelet.conf", "kubelet"]) {
+    const stat = await host.files.stat(`/var/lib/k0s/${name}`);
+    if (!stat.ok || stat.value === null) continue;
+    // Empty directories do not count, because the image (tmpfiles) and mount points create them.
+    const entries = stat.value.kind === "directory" ? await host.files.list(`/var/lib/k0s/${name}`) : undefined;
+    if (entries?.ok !== true || entries.value.length > 0) found.push(name);
+  }
+  return found;
+}
+
+async function readK0sVersion(host: Host): Promise<string | undefined> {
+  const result = await callK0s(host, ["version"]);
+  return result.exitCode === 0 ? /v\d\S*/.exec(result.stdout)?.[0] : undefined;
+}
+
+/**
+ * Returns the image's build time, a lower bound for the clock. systemd stores it as a file's mtime
+ * (systemd-timesyncd(8), "clock-epoch").
+ */
+export async function readImageBuildTimeMs(host: Host): Promise<number> {
+  for (const path of ["/usr/lib/clock-epoch", "/usr/lib/os-release"]) {
+    const stat = await host.files.stat(path);
+    if (stat.ok && stat.value !== null) return stat.value.mtimeMs;
+  }
+  return 0;
+}
+
+export async function isClockSynced(host: Host): Promise<boolean> {
+  const flag = await host.files.stat("/run/systemd/timesync/synchronized");
+  if (flag.ok && flag.value !== null) return true;
+  const result = await host.exec({
+    argv: ["timedatectl", "show", "-p", "NTPSynchronized", "--value"],
+    timeoutMs: 10_000,
+  });
+  return result.stdout.trim() === "yes";
+}
+
+export interface WaitOptions {
+  /** This callback receives progress messages. It is called only when the message changes. */
+  readonly report: (message: string) => void;
+  readonly signal?: AbortSignal;
+}
+
+/**
+ * Waits until the clock can be trusted. Resolves to a warning if the clock was accepted unconfirmed, and fails only if
+ * aborted. `floor` is read again on every poll, because an operator may correct it in the meantime.
+ */
+export async function waitForClock(
+  host: Host,
+  floor: ClockFloor | (() => Promise<ClockFloor>),
+  { report, signal }: WaitOptions,
+  shouldRestartWait = false,
+): Promise<Result<string | undefined, AppError>> {
+  // The wait normally counts from boot, because NTP has been trying since then. A retry therefore does not wait again.
+  const sinceMs = shouldRestartWait ? host.clock.monotonicMs() : 0;
+  let lastMessage = "";
+  for (;;) {
+    const verdict = evaluateClock({
+      nowMs: host.clock.nowMs(),
+      floor: typeof floor === "function" ? await floor() : floor,
+      isSynced: await isClockSynced(host),
+      waitedMs: host.clock.monotonicMs() - sinceMs,
+    });
+    if (verdict.kind === "ok") return ok(undefined);
+    if (verdict.kind === "warn") return ok(verdict.message);
+    if (verdict.message !== lastMessage) report(verdict.message);
+    lastMessage = verdict.message;
+    await host.clock.sleep(pollMs, signal);
+    if (signal?.aborted === true) return fail("stopped", "stopped while waiting for the right time");
+  }
+}
+
+export interface SecretSourceField {
+  /** The field's path in the document, which is also the key of the resolved secret. */
+  readonly path: string;
+  readonly source: SecretSource;
+  /**
+   * The file where an earlier attempt stored the secret, because a source may provide it only once. The source is tried
+   * once before this file is used.
+   */
+  readonly fallbackFile?: string;
+  /** Checks that the stored value came from this source. If the check is absent, any stored value is accepted. */
+  readonly isFromSource?: (stored: string) => boolean;
+}
+
+export interface SecretFetchOptions extends WaitOptions {
+  /** The document whose CAs and proxy to use. If it is absent, the node's current settings are used. */
+  readonly document?: Document;
+}
+
+/**
+ * Resolves all secrets concurrently, so that their waits overlap. The error lists every failure, not only the first.
+ */
+export async function resolveSecrets(
+  host: Host,
+  fields: readonly SecretSourceField[],
+  options: SecretFetchOptions,
+): Promise<Result<ReadonlyMap<string, Secret>, AppError>> {
+  const outcomes = await Promise.all(
+    fields.map(async (field) => ({ field, got: await resolveSecret(host, field, options) })),
+  );
+  const failures = outcomes.flatMap(({ field, got }) => (got.ok ? [] : [{ field, error: got.error }]));
+  const [first, ...otherFailures] = failures;
+  if (first !== undefined) {
+    return err(
+      appError("secret", `no value for ${first.field.path}`, {
+        cause: first.error,
+        details: otherFailures.map(({ field, error }) => {
+          const hint = error.hint === undefined ? "" : `; ${error.hint}`;
+          return `no value for ${field.path}: ${error.message}${hint}`;
+        }),
+      }),
+    );
+  }
+  return ok(new Map(outcomes.flatMap(({ field, got }) => (got.ok ? [[field.path, got.value] as const] : []))));
+}
+
+async function resolveSecret(
+  host: Host,
+  field: SecretSourceField,
+  { report, signal, document }: SecretFetchOptions,
+): Promise<Result<Secret, AppError>> {
+  const { source } = field;
+  const stored = field.fallbackFile === undefined ? undefined : await host.files.readText(field.fallbackFile);
+  const text = stored?.ok === true ? stored.value.trim() : "";
+  const fallback = field.isFromSource?.(text) === false ? "" : text;
+  const startMs = host.clock.monotonicMs();
+  const limitMs = fallback !== "" || source.waitFor === undefined ? 0 : (parseDuration(source.waitFor) ?? 0);
+  for (let attempt = 0; ; attempt++) {
+    const outcome = await attemptSecret(host, field, document);
+    if (outcome.kind === "value") return ok(new Secret(field.path, outcome.text));
+    const leftMs = limitMs - (host.clock.monotonicMs() - startMs);
+    if (outcome.kind === "never" || leftMs <= 0) {
+      return fallback === "" ? err(outcome.error) : ok(new Secret(field.path, fallback));
+    }
+    const reason = outcome.error.cause?.message ?? outcome.error.message;
+    const hint = outcome.error.hint === undefined ? "" : `; ${outcome.error.hint}`;
+    report(`waiting up to ${source.waitFor ?? ""} for ${field.path}: ${reason}${hint}`);
+    await host.clock.sleep(Math.min(secretRetryBackoffMs(attempt), leftMs), signal);
+    if (signal?.aborted === true) return fail("stopped", `stopped while waiting for ${field.path}`);
+  }
+}
+
+async function attemptSecret(
+  host: Host,
+  { path, source }: SecretSourceField,
+  document?: Document,
+): Promise<SecretFetchAttempt> {
+  if (source.file !== undefined) {
+    const text = await host.files.readText(source.file, { maxBytes: 1_048_576 });
+    return text.ok ? classifySecretText(text.value, source.file) : classifySecretFileError(text.error, source.file);
+  }
+  let bearer: Secret | undefined;
+  if (source.authFile !== undefined) {
+    const text = await host.files.readText(source.authFile, { maxBytes: 65_536 });
+    const auth = text.ok
+      ? classifySecretText(text.value, source.authFile)
+      : classifySecretFileError(text.error, source.authFile);
+    if (auth.kind !== "value") return auth;
+    bearer = new Secret(`${path}.authFile`, auth.text);
+  }
+  const url = source.url ?? "";
+  const outbound =
+    document === undefined ? ok(await readOutboundSettings(host)) : await resolveOutboundSettings(host, document);
+  // Retry later, because the operator may supply the proxy password during the wait.
+  if (!outbound.ok) return { kind: "later", error: outbound.error };
+  const response = await host.http({
+    url,
+    timeoutMs: 30_000,
+    maxBytes: 1_048_576,
+    ...(bearer === undefined ? {} : { bearer }),
+    ...outbound.value,
+  });
+  if (!response.ok) return classifySecretHttpError(response.error, redactUrl(url), await isClockSynced(host));
+  return classifySecretResponse(response.value.status, new TextDecoder().decode(response.value.body), redactUrl(url));
+}

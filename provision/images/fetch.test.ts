@@ -1,0 +1,156 @@
+import { expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { K0S_IMAGES } from "../../k0s/paths.ts";
+import { fail, formatError } from "../../lib/core/app-error.ts";
+import type { FileChangeReason } from "../../lib/core/change-hooks.ts";
+import { PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
+import type { Http } from "../../lib/core/ports.ts";
+import { ok } from "../../lib/core/result.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
+import { fakeHost, type FakeHostOptions, MachineDied } from "../../test/support/fake-host.ts";
+import { fakeImageBundlePrograms, sampleImageBundle } from "../../test/support/fake-images.ts";
+import { fakeMediaHostFiles, fakeMediaPrograms } from "../../test/support/fake-media.ts";
+import { verifySeedBundles, createCopyImagesExecutor } from "../install/copy-images.ts";
+import { applyPartFiles } from "../parts/change.ts";
+import { INCOMING_IMAGES_DIRECTORY, type DeclaredImageBundle, imageBundlePath } from "./model.ts";
+import { IMAGE_BUNDLE_LIST_PATH } from "./render.ts";
+
+const lsblk = readFileSync(join(import.meta.dir, "../seed/testdata/lsblk-json-b-O-stick-disc-virtio.txt"), "utf8");
+const [k0s, shop] = [sampleImageBundle("k0s"), sampleImageBundle("shop")];
+const SEEDED = { name: "k0s", sha256: k0s.sha256, seed: "k0s.tar" };
+const SERVED = { name: "shop", sha256: shop.sha256, url: "http://depot.lan/shop.tar?key=hidden" };
+
+/** Serves content but drops each connection after 100 bytes. */
+const flakyServer =
+  (content: string): Http =>
+  async ({ url, range, take }) => {
+    const rest = Buffer.from(content).subarray(range?.offset);
+    if (rest.length === 0) return ok({ status: 416, body: rest, url });
+    const isWanted = await take?.(rest.subarray(0, 100), { status: 206, before: 0 });
+    return isWanted === true && rest.length > 100
+      ? fail("protocol", "the connection broke")
+      : ok({ status: 206, body: rest, url });
+  };
+
+function createMachine(
+  options: FakeHostOptions = {},
+  usbFiles: Readonly<Record<string, string>> = { "K0S.TAR": k0s.content },
+) {
+  const media = new Map([["/dev/sdb1", { filesystem: "vfat", label: "CORIUM", files: usbFiles }]]);
+  const host = fakeHost({
+    http: flakyServer(shop.content),
+    ...options,
+    files: { ...fakeMediaHostFiles, ...options.files },
+    programs: { ...fakeMediaPrograms(() => lsblk, media), ...fakeImageBundlePrograms },
+  });
+  const change = async (
+    bundles: readonly DeclaredImageBundle[],
+    reason: FileChangeReason = "apply",
+  ): Promise<string> => {
+    const file = { path: IMAGE_BUNDLE_LIST_PATH, mode: 0o600, content: JSON.stringify(bundles) };
+    const result = await applyPartFiles({ host, reason, warn: () => {} }, [file]);
+    return result.ok ? "done" : formatError(result.error);
+  };
+  const filesIn = (directory: string) =>
+    host.paths(`${directory}/`).filter((path) => /\.(tar|fetch)$/.test(path) && host.node(path)?.kind === "file");
+  return { host, media, change, filesIn, asked: () => host.calls.filter((call) => call.startsWith("http")) };
+}
+
+test("takes a bundle from the USB drive without the network, and does not need the drive again", async () => {
+  const { host, media, change, asked } = createMachine();
+  expect(await change([SEEDED])).toBe("done");
+  expect([host.text(k0s.path), asked()]).toEqual([k0s.content, []]);
+  expect(host.text("/proc/self/mounts")).not.toContain("sdb1");
+  media.clear();
+  host.boot();
+  expect(await change([SEEDED])).toBe("done");
+});
+
+test("resumes a download where the connection broke", async () => {
+  const { host, change } = createMachine();
+  expect([await change([SERVED]), host.text(shop.path)]).toEqual(["done", shop.content]);
+});
+
+const gzipped = "\u001f\u008b".padEnd(600, "z");
+
+test.each([
+  ["wrong hash", { http: flakyServer(`${shop.content}!`) }, SERVED, `wanted ${shop.sha256}`],
+  ["not a tar file", { http: flakyServer(gzipped) }, { ...SERVED, sha256: sha256Of(gzipped) }, "no plain tar"],
+  [
+    "file not found on the server",
+    { http: async ({ url }) => ok({ status: 404, body: Buffer.of(), url }) },
+    SERVED,
+    "answers 404",
+  ],
+  [
+    "file not on the seed media",
+    {},
+    { ...SEEDED, name: "shop", seed: "shop.tar" },
+    "no seed medium has a file shop.tar",
+  ],
+  ["bundle not pushed", {}, { name: "shop", sha256: shop.sha256 }, "cctl images push NODE FILE --name shop"],
+] satisfies [string, FakeHostOptions, DeclaredImageBundle, string][])(
+  "%s: reports the error and does not install the valid bundle either",
+  async (_, options, bad, expectedMessage) => {
+    const { change, filesIn } = createMachine(options);
+    const error = await change([SEEDED, bad]);
+    expect(error).toContain(expectedMessage);
+    expect(error).not.toContain("hidden");
+    expect(filesIn("/var/lib/k0s")).toEqual([]);
+  },
+);
+
+test.each([[SEEDED], [SERVED]])("refuses a bundle if there is no space for its unpacked images", async (bundle) => {
+  const { change, filesIn } = createMachine({ freeBytes: () => 256 * 1024 * 1024 + 500 });
+  expect(await change([bundle])).toContain("with its images unpacked");
+  expect(filesIn("/var/lib/k0s")).toEqual([]);
+});
+
+test("fetches nothing on undo or boot, and keeps a bundle that the document no longer lists", async () => {
+  const { change, filesIn, asked } = createMachine();
+  await change([SEEDED]);
+  for (const reason of ["undo", "recovery", "re-render"] as const) expect(await change([SERVED], reason)).toBe("done");
+  expect([await change([]), asked(), filesIn(K0S_IMAGES)]).toEqual(["done", [], [k0s.path]]);
+});
+
+test("after a power loss at any call, k0s sees only complete bundles and the first boot installs all of them", async () => {
+  const carried = sampleImageBundle("carried");
+  const wanted = [SEEDED, SERVED, { name: "carried", sha256: carried.sha256, seed: "gone.tar" }];
+  const contents = new Map([k0s, shop, carried].map(({ path, content }) => [path, content]));
+  let powerLosses = 0;
+  for (let wasInterrupted = true; wasInterrupted; powerLosses += 1) {
+    const { host, change, filesIn } = createMachine();
+    host.put(imageBundlePath(PENDING_IMAGES_DIRECTORY, carried), carried.content);
+    host.sync();
+    host.dieAt(1 + Math.floor(powerLosses / 2), powerLosses % 2 === 0 ? "before" : "after");
+    wasInterrupted = await change(wanted, "first-boot").then(
+      () => false,
+      (thrown: unknown) => thrown instanceof MachineDied || Promise.reject(thrown),
+    );
+    host.boot();
+    host.dieAt(Number.MAX_SAFE_INTEGER);
+    for (const path of filesIn(K0S_IMAGES)) expect(host.text(path)).toBe(contents.get(path));
+    expect(await change(wanted, "first-boot")).toBe("done");
+    expect(new Map(filesIn(K0S_IMAGES).map((path) => [path, host.text(path)]))).toEqual(contents);
+    expect([...filesIn(INCOMING_IMAGES_DIRECTORY), ...filesIn(PENDING_IMAGES_DIRECTORY)]).toEqual([]);
+  }
+  expect(powerLosses).toBeGreaterThan(50);
+}, 120_000);
+
+test("an installation copies a bundle from the boot media, and detects a wrong hash before writing", async () => {
+  const boot = { mode: "live", medium: { device: "/dev/sr0", mountPoint: "/run/corium/medium" } } as const;
+  const { host } = createMachine({ files: { "/run/corium/medium/corium/k0s.tar": k0s.content } }, {});
+  const step = { kind: "install:images", id: "i", title: "", dataPath: "/dev/data", bundles: [SEEDED] } as const;
+  const wrong = await verifySeedBundles(host, { ...step, bundles: [{ ...SEEDED, sha256: shop.sha256 }] }, boot);
+  expect(wrong.ok ? "" : formatError(wrong.error)).toContain(`has the SHA-256 ${k0s.sha256}`);
+  expect(await verifySeedBundles(host, step, boot)).toEqual(ok(undefined));
+
+  for (const name of ["mkdir", "mount", "umount", "blockdev"]) host.programs.set(name, () => "");
+  const context = { host, secrets: new Map(), report: () => {} };
+  const executor = createCopyImagesExecutor(boot);
+  expect(await executor.check(step, context)).toEqual(ok("todo"));
+  expect(await executor.run(step, context)).toEqual(ok(undefined));
+  expect(await executor.check(step, context)).toEqual(ok("done"));
+  expect(host.text(imageBundlePath("/run/corium/install/data/corium/waiting-images", k0s))).toBe(k0s.content);
+});

@@ -1,0 +1,150 @@
+/**
+ * Fetches the image bundles that a document lists into the directory that k0s imports from. Either all of them are
+ * installed or none.
+ */
+import { K0S_IMAGES } from "../../k0s/paths.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { FileChangeHooks } from "../../lib/core/change-hooks.ts";
+import { type BootFacts, PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { downloadByteRange, DOWNLOAD_IDLE_TIMEOUT_MS } from "../machine/download-range.ts";
+import { readOutboundSettings } from "../outbound/read.ts";
+import { withSeedFile } from "../seed/read.ts";
+import {
+  type ImageBundle,
+  INCOMING_IMAGES_DIRECTORY,
+  isSameBundle,
+  MAX_IMAGE_BUNDLE_BYTES,
+  type DeclaredImageBundle,
+  imageBundlePath,
+} from "./model.ts";
+import { installImageBundle, prioritizeImageBundle } from "./order.ts";
+import { parseImageBundleList } from "./render.ts";
+import {
+  copyImageBundle,
+  ensureSpaceForBundle,
+  removeImageBundles,
+  verifyAndSyncBundle,
+  readFileSizeBytes,
+} from "./store.ts";
+
+const SEED_MOUNT = "/run/corium/seed/images";
+
+/**
+ * These hooks never remove an installed bundle, so an undo needs neither the USB drive nor the server, and a boot waits
+ * for neither.
+ */
+export const imageBundleHooks: FileChangeHooks = {
+  async after([file], { host, reason, warn }) {
+    const removePartialFetches = () =>
+      removeImageBundles(host, INCOMING_IMAGES_DIRECTORY, ({ ending }) => ending === "fetch");
+    const dropped = await removePartialFetches();
+    const [before, wanted] = [parseImageBundleList(file?.old), parseImageBundleList(file?.next)];
+    if (reason !== "apply" && reason !== "first-boot") {
+      const preferred = await preferReaddedBundles(host, before, wanted);
+      if (!preferred.ok) warn(preferred.error.message);
+      return ok(undefined);
+    }
+    const placed = dropped.ok ? await installAllBundles(host, wanted) : dropped;
+    if (!placed.ok) {
+      await removePartialFetches();
+      return placed;
+    }
+    const preferred = await preferReaddedBundles(host, before, wanted);
+    if (!preferred.ok) return preferred;
+    return removeImageBundles(host, PENDING_IMAGES_DIRECTORY, (bundle) =>
+      wanted.some((each) => isSameBundle(each, bundle)),
+    );
+  },
+};
+
+/** If a document returns to a bundle that is still installed, makes that bundle's images take precedence again. */
+async function preferReaddedBundles(
+  host: Host,
+  before: readonly ImageBundle[],
+  wanted: readonly ImageBundle[],
+): Promise<Result<void, AppError>> {
+  const without = (all: readonly ImageBundle[], others: readonly ImageBundle[]): readonly ImageBundle[] =>
+    all.filter((bundle) => !others.some((other) => isSameBundle(other, bundle)));
+  for (const bundle of without(wanted, before)) {
+    const preferred = await prioritizeImageBundle(host, bundle, without(before, wanted));
+    if (!preferred.ok) return preferred;
+  }
+  return ok(undefined);
+}
+
+async function installAllBundles(host: Host, wanted: readonly DeclaredImageBundle[]): Promise<Result<void, AppError>> {
+  const fetched: DeclaredImageBundle[] = [];
+  for (const bundle of wanted) {
+    if ((await readFileSizeBytes(host, imageBundlePath(K0S_IMAGES, bundle))) !== undefined) continue;
+    const path = imageBundlePath(INCOMING_IMAGES_DIRECTORY, bundle, "fetch");
+    const result = await fetchBundle(host, bundle, path);
+    const sealed = result.ok ? await verifyAndSyncBundle(host, path, bundle) : result;
+    if (!sealed.ok) return bundleUnavailableError(bundle, sealed.error);
+    fetched.push(bundle);
+  }
+  for (const bundle of fetched) {
+    const moved = await installImageBundle(host, imageBundlePath(INCOMING_IMAGES_DIRECTORY, bundle, "fetch"), bundle);
+    if (!moved.ok) return bundleUnavailableError(bundle, moved.error);
+  }
+  return ok(undefined);
+}
+
+export const bundleUnavailableError = ({ name }: DeclaredImageBundle, { hint, ...cause }: AppError) =>
+  fail("images", `images: the bundle ${name} can't be had`, { cause, ...(hint !== undefined && { hint }) });
+
+async function fetchBundle(host: Host, bundle: DeclaredImageBundle, path: string): Promise<Result<void, AppError>> {
+  const waiting = imageBundlePath(PENDING_IMAGES_DIRECTORY, bundle);
+  const waitingBytes = await readFileSizeBytes(host, waiting);
+  if (waitingBytes !== undefined) return copyImageBundle(host, waiting, path, waitingBytes);
+  if (bundle.url !== undefined) return download(host, bundle.url, path);
+  if (bundle.seed !== undefined)
+    return withSeedBundleFile(host, bundle.seed, (from, sizeBytes) => copyImageBundle(host, from, path, sizeBytes));
+  return fail("not-pushed", "it has neither seed nor url, and none with this name and hash was sent", {
+    hint: `cctl images push NODE FILE --name ${bundle.name}`,
+  });
+}
+
+/**
+ * Runs `use` on a file from the seed media, and fails if none has it. Pass `boot` on a live system to search its boot
+ * media too.
+ */
+export async function withSeedBundleFile(
+  host: Host,
+  file: string,
+  use: (path: string, sizeBytes: number) => Promise<Result<void, AppError>>,
+  boot?: BootFacts,
+): Promise<Result<void, AppError>> {
+  const found = await withSeedFile(host, { folder: SEED_MOUNT, ...(boot !== undefined && { boot }) }, file, use);
+  if (!found.ok) return found;
+  if (found.value) return ok(undefined);
+  return fail("no-seed", `no seed medium has a file ${file}`, {
+    hint: "plug in a stick that is labelled CORIUM and has it at its top",
+  });
+}
+
+/**
+ * Downloads a bundle. Its hash is verified afterwards, so neither the URL scheme nor the server's certificate matters.
+ * The size is known only at the end.
+ */
+async function download(host: Host, url: string, path: string): Promise<Result<void, AppError>> {
+  const outbound = await readOutboundSettings(host);
+  const request = {
+    url,
+    timeoutMs: DOWNLOAD_IDLE_TIMEOUT_MS,
+    maxBytes: MAX_IMAGE_BUNDLE_BYTES,
+    isPinned: true,
+    ...outbound,
+  };
+  const result = await downloadByteRange(
+    host,
+    request,
+    { offset: 0, length: MAX_IMAGE_BUNDLE_BYTES },
+    async (offset, bytes) => {
+      const space = await ensureSpaceForBundle(host, INCOMING_IMAGES_DIRECTORY, offset + bytes.length, offset);
+      return space.ok ? host.large.writeAt(path, offset, bytes) : space;
+    },
+  );
+  return result.ok ? ok(undefined) : result;
+}

@@ -1,0 +1,61 @@
+/**
+ * Copies image bundles from the seed media to the data partition, because the media is gone when the node first boots.
+ */
+import { withTemporaryMount } from "../../disks/with-mount.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { type BootFacts, PENDING_IMAGES_DIRECTORY } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import type { StepExecutor } from "../../lib/core/step.ts";
+import { imageBundlePath } from "../images/model.ts";
+import { withSeedBundleFile, bundleUnavailableError } from "../images/fetch.ts";
+import { verifyImageBundle, copyImageBundle, verifyAndSyncBundle, readFileSizeBytes } from "../images/store.ts";
+import type { InstallImagesStep } from "./model.ts";
+
+/** `root` is the mount point of the partition that will become /var. */
+const waitingDirectoryUnder = (root: string): string => PENDING_IMAGES_DIRECTORY.replace("/var", root);
+
+/** Checks that every bundle is on the seed media and has the document's hash. This runs before any disk is written. */
+export async function verifySeedBundles(
+  host: Host,
+  { bundles }: InstallImagesStep,
+  boot: BootFacts,
+): Promise<Result<void, AppError>> {
+  for (const bundle of bundles) {
+    const checked = await withSeedBundleFile(host, bundle.seed, (path) => verifyImageBundle(host, path, bundle), boot);
+    if (!checked.ok) return bundleUnavailableError(bundle, checked.error);
+  }
+  return ok(undefined);
+}
+
+export const createCopyImagesExecutor = (boot?: BootFacts): StepExecutor<InstallImagesStep> => ({
+  argv: () => [],
+  check: ({ dataPath, bundles }, { host }) =>
+    withTemporaryMount(host, dataPath, "ext4", "ro", async (root) => {
+      const sizes = await Promise.all(
+        bundles.map((bundle) => readFileSizeBytes(host, imageBundlePath(waitingDirectoryUnder(root), bundle))),
+      );
+      return ok(sizes.includes(undefined) ? ("todo" as const) : ("done" as const));
+    }),
+  run: ({ dataPath, bundles }, { host, report }) =>
+    withTemporaryMount(host, dataPath, "ext4", "rw", async (root) => {
+      for (const bundle of bundles) {
+        const [path, finalPath] = [
+          imageBundlePath(waitingDirectoryUnder(root), bundle, "fetch"),
+          imageBundlePath(waitingDirectoryUnder(root), bundle),
+        ];
+        if ((await readFileSizeBytes(host, finalPath)) !== undefined) continue;
+        report(`copying ${bundle.seed}`);
+        const copied = await withSeedBundleFile(
+          host,
+          bundle.seed,
+          (from, sizeBytes) => copyImageBundle(host, from, path, sizeBytes),
+          boot,
+        );
+        const sealed = copied.ok ? await verifyAndSyncBundle(host, path, bundle) : copied;
+        const moved = sealed.ok ? await host.files.rename(path, finalPath) : sealed;
+        if (!moved.ok) return bundleUnavailableError(bundle, moved.error);
+      }
+      return ok(undefined);
+    }),
+});

@@ -1,0 +1,53 @@
+/** Downloads files that are too large for memory, and resumes after a broken connection. */
+import type { BundleByteRange } from "../../lib/bundle/assemble.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Host, HttpRequest } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { redactUrl } from "../../lib/core/redact-url.ts";
+
+/** A request fails if the server sends nothing for this long. */
+export const DOWNLOAD_IDLE_TIMEOUT_MS = 60_000;
+/** The download fails after this many consecutive attempts that receive no data. */
+const MAX_ATTEMPTS_WITHOUT_PROGRESS = 5;
+const RETRY_DELAY_MS = 10_000;
+
+export type WriteAtOffset = (offset: number, bytes: Uint8Array) => Promise<Result<void, AppError>>;
+
+/**
+ * Downloads a byte range, resuming after broken connections. Returns `part` when the range is complete, `whole` if the
+ * server ignored the range and sent the entire file, and `short` if the file ends before the range does.
+ */
+export async function downloadByteRange(
+  host: Pick<Host, "http" | "clock">,
+  request: HttpRequest,
+  { offset, length }: BundleByteRange,
+  write: WriteAtOffset,
+): Promise<Result<"part" | "whole" | "short", AppError>> {
+  for (let [reached, attemptsWithoutProgress] = [offset, 0]; ;) {
+    const from = reached;
+    let written: Result<void, AppError> = ok(undefined);
+    const response = await host.http({
+      ...request,
+      range: { offset: from, length: offset + length - from },
+      async take(bytes, { status, before }) {
+        const position = (status === 206 ? from : 0) + before;
+        written = await write(position, bytes);
+        if (status === 206) reached = position + bytes.length;
+        return written.ok;
+      },
+    });
+    if (!written.ok) return written;
+    if (response.ok && response.value.status === 200) return ok("whole");
+    if (reached >= offset + length) return ok("part");
+    if (response.ok && response.value.status === 416) return ok("short");
+    // A server may send fewer bytes than were requested.
+    if (response.ok && reached > from) continue;
+    if (response.ok && response.value.status < 500) return statusError(request.url, response.value.status);
+    attemptsWithoutProgress = reached > from ? 0 : attemptsWithoutProgress + 1;
+    if (attemptsWithoutProgress === MAX_ATTEMPTS_WITHOUT_PROGRESS)
+      return response.ok ? statusError(request.url, response.value.status) : response;
+    await host.clock.sleep(RETRY_DELAY_MS);
+  }
+}
+
+const statusError = (url: string, status: number) => fail("download", `${redactUrl(url)} answers ${status}`);

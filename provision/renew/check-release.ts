@@ -1,0 +1,35 @@
+/** Checks whether the release on the boot media may replace the one that a node ran. */
+import { checkK0sVersionSkew, checkNotDowngrade } from "../../lib/bundle/upgrade-rules.ts";
+import { k0sMinorOf } from "../../lib/bundle/model.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import { formatFinding } from "../../lib/core/finding.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { ok } from "../../lib/core/result.ts";
+import type { BootMediaRelease, InstalledNodeRecord } from "./model.ts";
+
+/**
+ * Checks the boot media's release version, k0s version and document support against the node. `installedVersion` is the
+ * node's release, if known.
+ */
+export function checkRenewalRelease(
+  medium: BootMediaRelease,
+  installedVersion: string | undefined,
+  { name, runs }: InstalledNodeRecord,
+): Result<void, AppError> {
+  const { version, k0sVersion } = medium;
+  const versionOrder = checkNotDowngrade(version, installedVersion, `take a medium of ${installedVersion} or later`);
+  if (!versionOrder.ok || runs === undefined) return versionOrder;
+  if (k0sMinorOf(k0sVersion) === undefined) {
+    return fail("k0s-missing", `this medium has no k0s that answers, and ${name} ran ${runs.k0sVersion}`);
+  }
+  const k0sCompatibility = checkK0sVersionSkew(medium, runs, { what: `the data of ${name}`, by: runs.k0sVersion });
+  if (!k0sCompatibility.ok) return k0sCompatibility;
+  const { document, findings } = parseDocument(runs.document, { nowMs: ALREADY_APPLIED_TIME });
+  if (document !== undefined) return ok(undefined);
+  return fail("document", `release ${version} can't open the document that ${name} runs`, {
+    details: findings.filter(({ severity }) => severity === "error").flatMap((each) => formatFinding(each).split("\n")),
+    hint: "renew with a medium of the node's own release, apply a corrected document, and come back",
+  });
+}

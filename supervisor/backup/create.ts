@@ -1,0 +1,249 @@
+/**
+ * Creates one backup: collects and encrypts the content, then writes it to each destination and reads it back to verify
+ * it. Older backups are deleted only after that.
+ */
+import { createHash } from "node:crypto";
+import type { AgeDecryptionKey } from "../../lib/archive/age.ts";
+import { computeClusterId, createEncryptedBackup, verifyStoredBackup } from "../../lib/archive/archive.ts";
+import type { BackupContent, BackupMetadata } from "../../lib/archive/model.ts";
+import { formatBackupFileName, findExpiredBackups } from "../../lib/archive/names.ts";
+import { tapStream } from "../../lib/archive/stream.ts";
+import { usableAgeRecipients } from "../../config/age-key.ts";
+import { listMountPoints } from "../../config/mount-points.ts";
+import {
+  type Datastore,
+  K0S_ARCHIVE_NAME,
+  readDatastoreBytes,
+  removeK0sBackupStaging,
+  k0sBackupStagingDirectory,
+} from "../../k0s/backup.ts";
+import { K0S_DATA } from "../../k0s/paths.ts";
+import { type AppError, appError, fail, formatErrorOnOneLine } from "../../lib/core/app-error.ts";
+import type { RereadablePayload } from "../../lib/core/byte-stream.ts";
+import { err, ok, type Result } from "../../lib/core/result.ts";
+import type { OperationHandle } from "../../state/runner.ts";
+import { createCurrentDocumentReader } from "../node/current-document.ts";
+import { collectBackupContent, type BackupSourceInfo } from "./gather.ts";
+import { checkStagingFreeSpace } from "./check-space.ts";
+import {
+  ON_DEMAND_BACKUP_DIR,
+  ON_DEMAND_BACKUPS_TO_KEEP,
+  type BackupOptions,
+  type BackupPorts,
+  NO_BACKUP_RECIPIENTS_PROBLEM,
+  type BackupDestination,
+} from "./model.ts";
+import { createOnDemandBackupDestination, createScheduledBackupDestinations } from "./destinations.ts";
+import { recordBackupFailure, recordBackupSuccess } from "./records.ts";
+
+export interface BackupPlan {
+  readonly name: string;
+  readonly maker: BackupSourceInfo;
+  readonly recipients: readonly string[];
+  readonly places: readonly BackupDestination[];
+  readonly datastore: Datastore;
+  /** The directory that holds plaintext while the backup is being created. */
+  readonly staging: string;
+  readonly keep: number;
+  readonly isScheduled: boolean;
+}
+
+export interface CreatedBackup {
+  readonly name: string;
+  readonly sizeBytes: number;
+  readonly places: readonly string[];
+}
+
+const COLLECT_STEP = { id: "backup:gather", title: "save k0s's datastore and the node's state" };
+const ENCRYPT_STEP = { id: "backup:seal", title: "encrypt it" };
+const storeStep = ({ name }: BackupDestination) => ({
+  id: `backup:store:${name}`,
+  title: `put it into ${name}, and read it back`,
+});
+
+export const listBackupSteps = ({ places }: BackupPlan) => [COLLECT_STEP, ENCRYPT_STEP, ...places.map(storeStep)];
+
+/**
+ * Creates a backup as part of an operation that the caller has started, such as an upgrade. It adds its steps to that
+ * operation and does not finish it. An error code from `planBackup` means that no backup was attempted.
+ */
+export async function createBackupWithinOperation(
+  ports: BackupPorts,
+  run: Pick<OperationHandle, "step">,
+  options: BackupOptions,
+): Promise<Result<CreatedBackup, AppError>> {
+  const plan = await planBackup(ports, options);
+  return plan.ok ? executeBackupPlan(ports, run, plan.value) : plan;
+}
+
+/**
+ * Plans a backup without changing anything. `error.code` is `not-in-service`, `not-a-controller`, `not-scheduled`,
+ * `no-recipients`, or the code of a file error.
+ */
+export async function planBackup(ports: BackupPorts, options: BackupOptions): Promise<Result<BackupPlan, AppError>> {
+  const { host, state } = ports;
+  const { isScheduled } = options;
+  const [baseline, document] = [state.baseline.get(), createCurrentDocumentReader(state)()?.document];
+  if (baseline === undefined || document?.role === undefined) {
+    return fail("not-in-service", "this node is in no cluster yet");
+  }
+  const { role, backup } = document;
+  if (role === "worker") return fail("not-a-controller", "a worker has nothing to back up: ask a controller");
+  if (isScheduled && backup === undefined) {
+    return fail("not-scheduled", "the document schedules no backups", { hint: "set backup.enabled: true" });
+  }
+  const recipients = usableAgeRecipients([...(backup?.recipients ?? []), ...(options.recipients ?? [])]);
+  if (recipients.length === 0) return err({ code: "no-recipients", ...NO_BACKUP_RECIPIENTS_PROBLEM });
+  const caCertificate = await host.files.readText(`${K0S_DATA}/pki/ca.crt`, { maxBytes: 64 * 1024 });
+  if (!caCertificate.ok) return caCertificate;
+  const cluster = { name: document.cluster.name, id: computeClusterId(caCertificate.value) };
+  const datastore = document.storage.type;
+  const at = new Date(host.clock.nowMs()).toISOString();
+  return ok({
+    name: formatBackupFileName(baseline.hostname, cluster.id, at),
+    maker: { at, role, cluster, baseline },
+    recipients,
+    datastore,
+    staging: k0sBackupStagingDirectory(datastore, listMountPoints(document)),
+    places: isScheduled
+      ? createScheduledBackupDestinations(ports, document)
+      : [createOnDemandBackupDestination(ports, document)],
+    keep:
+      backup !== undefined && (isScheduled || backup.path === ON_DEMAND_BACKUP_DIR)
+        ? backup.keep
+        : ON_DEMAND_BACKUPS_TO_KEEP,
+    isScheduled,
+  });
+}
+
+export async function executeBackupPlan(
+  ports: BackupPorts,
+  run: Pick<OperationHandle, "step">,
+  plan: BackupPlan,
+): Promise<Result<CreatedBackup, AppError>> {
+  const created = await createAndCleanUp(ports, run, plan);
+  if (!plan.isScheduled) return created;
+  if (created.ok)
+    recordBackupSuccess(ports.state, { name: plan.name, at: plan.maker.at, sizeBytes: created.value.sizeBytes });
+  else recordBackupFailure(ports.state, ports.host.clock.nowMs(), formatErrorOnOneLine(created.error));
+  return created;
+}
+
+async function createAndCleanUp(
+  ports: BackupPorts,
+  run: Pick<OperationHandle, "step">,
+  plan: BackupPlan,
+): Promise<Result<CreatedBackup, AppError>> {
+  const created = await encryptAndStore(ports, run, plan).catch(async (thrown: unknown) => {
+    await removeK0sBackupStaging(ports.host, plan.staging);
+    throw thrown;
+  });
+  const removed = await removeK0sBackupStaging(ports.host, plan.staging);
+  if (removed.ok || !created.ok) return created;
+  return fail("backup-folder", `failed to remove ${plan.staging}, which holds the cluster's keys`, {
+    cause: removed.error,
+  });
+}
+
+/** Removes files left by an interrupted backup and checks the free space. */
+async function prepareStaging(
+  { host }: BackupPorts,
+  { staging, datastore }: BackupPlan,
+): Promise<Result<void, AppError>> {
+  const removed = await removeK0sBackupStaging(host, staging);
+  const datastoreBytes = removed.ok ? await readDatastoreBytes(host, datastore) : removed;
+  if (!datastoreBytes.ok) return datastoreBytes;
+  const parent = staging.slice(0, staging.lastIndexOf("/"));
+  const [size, free] = [await host.large.sizeBytes(parent), await host.large.freeBytes(parent)];
+  if (!size.ok) return size;
+  if (!free.ok) return free;
+  return checkStagingFreeSpace(parent, datastoreBytes.value, { sizeBytes: size.value, freeBytes: free.value });
+}
+
+type EncryptedFile = RereadablePayload & { readonly opener: AgeDecryptionKey };
+
+/**
+ * Encrypts the backup once, into a file that is then copied to every destination. The k0s archive is deleted afterwards
+ * to free its space.
+ */
+async function encryptToFile(
+  { host: { files } }: BackupPorts,
+  { staging, recipients }: BackupPlan,
+  { facts, content }: { readonly facts: BackupMetadata; readonly content: BackupContent },
+): Promise<Result<EncryptedFile, AppError>> {
+  const encrypted = await createEncryptedBackup(facts, content, recipients);
+  if (!encrypted.ok) return encrypted;
+  const { sizeBytes, chunks, opener } = encrypted.value;
+  const [path, hash] = [`${staging}/backup.tar.age`, createHash("sha256")];
+  const written = await files.write(
+    path,
+    tapStream(chunks, (chunk) => hash.update(chunk)),
+    { mode: 0o600 },
+  );
+  const removed = written.ok ? await files.remove(`${staging}/${K0S_ARCHIVE_NAME}`) : written;
+  return removed.ok
+    ? ok({ sizeBytes, opener, sha256: hash.digest("hex"), read: () => files.readChunks(path) })
+    : removed;
+}
+
+async function encryptAndStore(
+  ports: BackupPorts,
+  run: Pick<OperationHandle, "step">,
+  plan: BackupPlan,
+): Promise<Result<CreatedBackup, AppError>> {
+  const collected = await run.step(COLLECT_STEP, async () => {
+    const prepared = await prepareStaging(ports, plan);
+    return prepared.ok ? collectBackupContent(ports, plan.maker, plan.staging) : prepared;
+  });
+  if (!collected.ok) return collected;
+  const encrypted = await run.step(ENCRYPT_STEP, () => encryptToFile(ports, plan, collected.value));
+  if (!encrypted.ok) return encrypted;
+  // A failure at one destination does not stop the backup from being written to the others.
+  const failures: AppError[] = [];
+  for (const destination of plan.places) {
+    const stored = await run.step(storeStep(destination), () => storeAndVerify(destination, plan, encrypted.value));
+    if (!stored.ok) failures.push(appError(stored.error.code, destination.name, { cause: stored.error }));
+  }
+  const [first, ...more] = failures;
+  if (first !== undefined) return err({ ...first, details: more.map(formatErrorOnOneLine) });
+  return ok({ name: plan.name, sizeBytes: encrypted.value.sizeBytes, places: plan.places.map(({ name }) => name) });
+}
+
+/** These error codes mean that the stored backup is corrupt. Any other code means that it could not be read. */
+const CORRUPTION_CODES = ["backup-foreign", "backup-cut", "backup-changed", "backup-key", "backup-too-large"];
+
+async function storeAndVerify(
+  destination: BackupDestination,
+  { name, keep }: BackupPlan,
+  encrypted: EncryptedFile,
+): Promise<Result<void, AppError>> {
+  const put = await destination.put(name, encrypted);
+  if (!put.ok) return put;
+  const chunks = destination.get(name, encrypted.sizeBytes);
+  const verified = await verifyStoredBackup({ name: "what was read back", chunks }, encrypted.opener);
+  if (!verified.ok) {
+    if (!CORRUPTION_CODES.includes(verified.error.code)) {
+      return fail("backup-unread", "it was written, and can't be read back", { cause: verified.error });
+    }
+    // Delete the corrupt copy, or retention would count it and drop a good backup instead.
+    await destination.remove(name);
+    return fail(verified.error.code, verified.error.message);
+  }
+  const pruned = await deleteExpiredBackups(destination, name, keep);
+  return pruned.ok ? pruned : fail("backup-retention", "it is good, but older ones stay", { cause: pruned.error });
+}
+
+async function deleteExpiredBackups(
+  destination: BackupDestination,
+  verifiedName: string,
+  keep: number,
+): Promise<Result<void, AppError>> {
+  const listed = await destination.list();
+  if (!listed.ok) return listed;
+  const names = listed.value.map(({ name }) => name);
+  for (const name of findExpiredBackups(names, verifiedName, keep)) {
+    const removed = await destination.remove(name);
+    if (!removed.ok) return removed;
+  }
+  return ok(undefined);
+}

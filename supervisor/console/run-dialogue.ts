@@ -1,0 +1,56 @@
+/** Runs a dialogue on a terminal: displays each step, executes its request, and waits for a line of input. */
+import type { DialogueResponse, DialogueInput, DialogueStep } from "./dialogue.ts";
+import { DIALOGUE_INPUT_TIMEOUT_MS } from "./dialogue.ts";
+import { parseTypedLine } from "./typed-line.ts";
+import { renderSerialOutput, renderFullRepaint } from "./writer.ts";
+
+export interface DialogueHandlers<S, R> {
+  readonly step: (state: S, input: DialogueInput) => DialogueStep<S, R>;
+  readonly perform: (request: R) => Promise<DialogueResponse>;
+  readonly signal?: AbortSignal;
+}
+
+export interface DialogueTerminal {
+  readonly isScreen: boolean;
+  readonly write: (text: string) => Promise<void>;
+  /** Returns the next typed line, or undefined on timeout or when the program is shutting down. */
+  readonly nextLine: (timeoutMs: number) => Promise<string | undefined>;
+  /** Discards lines that were typed but not yet read. */
+  readonly forget: () => void;
+  /** Turns the echo of typed characters on or off. Returns false if the terminal cannot be configured. */
+  readonly setEcho: (isOn: boolean) => Promise<boolean>;
+}
+
+const ROWS = 23;
+
+export async function runDialogue<S, R>(
+  terminal: DialogueTerminal,
+  first: DialogueStep<S, R>,
+  { step, perform, signal }: DialogueHandlers<S, R>,
+): Promise<void> {
+  let current = first;
+  while (signal?.aborted !== true) {
+    const isOver = current.state === undefined;
+    // On a screen, the final message would be overwritten immediately, so the dialogue waits for Enter.
+    const lines = isOver && terminal.isScreen ? [...current.lines, "", "Enter goes back"] : current.lines;
+    if (lines.length > 0) {
+      await terminal.write(terminal.isScreen ? renderFullRepaint(lines.slice(-ROWS)) : renderSerialOutput(lines));
+    }
+    const { state, request } = current;
+    if (state === undefined) {
+      terminal.forget();
+      if (terminal.isScreen) await terminal.nextLine(DIALOGUE_INPUT_TIMEOUT_MS);
+      return;
+    }
+    if (request !== undefined) {
+      current = step(state, { kind: "answer", answer: await perform(request) });
+      continue;
+    }
+    // Input that was typed or pasted before the prompt appeared must not count as the reply.
+    terminal.forget();
+    const canPrompt = current.isHidden !== true || (await terminal.setEcho(false));
+    const line = canPrompt ? await terminal.nextLine(DIALOGUE_INPUT_TIMEOUT_MS) : undefined;
+    if (current.isHidden === true) await terminal.setEcho(true);
+    current = step(state, line === undefined ? { kind: "timeout" } : parseTypedLine(line));
+  }
+}

@@ -1,0 +1,257 @@
+/**
+ * Finds and validates the node's document, then waits until the node is allowed to apply it. Every console shows what
+ * the node is waiting for. Only the network is configured during the wait, because at a site without DHCP nobody could
+ * reach the node to claim it otherwise.
+ */
+import type { Document } from "../../config/document.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Result } from "../../lib/core/result.ts";
+import type { BootstrapServices, FoundDocument } from "./bootstrap-services.ts";
+import { CLOUD_INIT_MERGED_CONFIG_PATH } from "../../config/find-document.ts";
+import { parseDocument } from "../../config/load.ts";
+import { listedK0sVersions } from "../../k0s/lock.ts";
+import { appError, fail } from "../../lib/core/app-error.ts";
+import { formatFinding } from "../../lib/core/finding.ts";
+import { err, ok } from "../../lib/core/result.ts";
+import { validateNewOperatorCa } from "../../lib/pki/authority.ts";
+import { isClockSynced, resolveSecrets } from "../../provision/first-boot/read-inputs.ts";
+import { type FirstBootNetworkDependencies, applyFirstBootNetwork } from "../../provision/first-boot/network.ts";
+import { hasNetworkSettings } from "../../provision/network/render.ts";
+import { importSeedSecrets } from "../../provision/machine/store-secrets.ts";
+import { isAwaitingClaimAfterReKey } from "../node/re-key.ts";
+
+export interface ValidatedBootstrapDocument {
+  readonly document: Document;
+  readonly found: FoundDocument;
+}
+
+/** The result when no source has a document. `looked` lists the locations that were searched. */
+export interface DocumentNotFound {
+  readonly document?: undefined;
+  readonly looked: readonly string[];
+}
+
+const pollMs = 1_000;
+const retryMs = 10_000;
+
+export const RESET_HOLD_MESSAGE = "waiting for a claim together with a document: this node was reset";
+
+/**
+ * Returns true if the node was reset and has not been given a new document. Document sources 2 to 4 are not even
+ * searched then, because they describe the node as it was before the reset.
+ */
+export async function isAwaitingDocumentAfterReset({
+  host,
+  state,
+  paths,
+}: Pick<BootstrapServices, "host" | "state" | "paths">): Promise<boolean> {
+  if (state.meta.get("held") === undefined) return false;
+  const configStat = await host.files.stat(paths.config);
+  return configStat.ok && configStat.value === null;
+}
+
+export async function findAndValidateDocument(
+  services: BootstrapServices,
+): Promise<Result<ValidatedBootstrapDocument | DocumentNotFound, AppError>> {
+  const { host, reporter, signal } = services;
+  for (;;) {
+    const source = await services.findDocument();
+    // Report the notes even if no document was found, because a misspelled kernel argument may be the reason.
+    for (const note of source.notes) reporter.warn(note);
+    if (source.kind === "none") return ok({ looked: source.looked ?? [] });
+    if (source.kind === "found") {
+      const taken = await importSeedSecrets(host, source.secrets);
+      return taken.ok ? validateFoundDocument(services, source) : taken;
+    }
+    if (!source.retryable) return err(source.error);
+    reporter.say({ state: "waiting", message: `waiting for the document: ${formatErrorChain(source.error)}` });
+    await host.clock.sleep(retryMs, signal);
+    if (signal?.aborted === true) return fail("stopped", "stopped while waiting for the document");
+  }
+}
+
+export function validateFoundDocument(
+  services: Pick<BootstrapServices, "host" | "reporter">,
+  found: FoundDocument,
+): Result<ValidatedBootstrapDocument, AppError> {
+  const { findings, document } = parseDocument(found.text, {
+    file: found.origin,
+    nowMs: services.host.clock.nowMs(),
+    k0sVersions: listedK0sVersions,
+  });
+  const isHandledByCloudInit = found.origin === CLOUD_INIT_MERGED_CONFIG_PATH;
+  for (const finding of findings) {
+    if (finding.severity !== "warning" || (finding.code === "foreign-keys" && isHandledByCloudInit)) continue;
+    services.reporter.warn(formatFinding(finding));
+  }
+  if (document !== undefined) return ok({ document, found });
+  const problems = findings.filter((finding) => finding.severity === "error");
+  return fail("invalid-document", `the document from ${found.origin} is refused, nothing was changed`, {
+    details: problems.flatMap((finding) => formatFinding(finding).split("\n")),
+    hint: "correct it, then 'cctl apply' it or start the node again",
+  });
+}
+
+/**
+ * Waits until nothing blocks provisioning. The claim or document may already be there, or may arrive through the API at
+ * any time. After a wait the document is read again, and an unreadable one is an error rather than a reason to use the
+ * older one.
+ */
+export async function waitUntilProvisioningAllowed(
+  services: BootstrapServices,
+  first: ValidatedBootstrapDocument,
+): Promise<Result<ValidatedBootstrapDocument, AppError>> {
+  const { host, paths, reporter, signal } = services;
+  let current = first;
+  const readConfigText = async (): Promise<string> => {
+    const text = await host.files.readText(paths.config, { maxBytes: 2_097_152 });
+    return text.ok ? text.value : "";
+  };
+  let lastText = await readConfigText();
+  let hasWaited = false;
+  let networkAppliedFor: ValidatedBootstrapDocument | undefined;
+  for (;;) {
+    const networkApplied =
+      networkAppliedFor === current
+        ? ok(undefined)
+        : await applyFirstBootNetwork(createBootstrapNetworkPorts(services), current.document);
+    if (!networkApplied.ok) return networkApplied;
+    networkAppliedFor = current;
+    const claimed = await claimByDocument(services, current.document);
+    if (!claimed.ok) return claimed;
+    const blocker = findProvisioningBlocker(services, current) ?? (await findTimeSyncBlocker(services, current));
+    if (blocker === undefined) return hasWaited ? reloadDocument(services, current) : ok(current);
+    hasWaited = true;
+    reporter.say({ state: "waiting", message: blocker });
+    await host.clock.sleep(pollMs, signal);
+    if (signal?.aborted === true) return fail("stopped", "stopped while waiting for claim or document");
+    const currentText = await readConfigText();
+    if (currentText === lastText) continue;
+    lastText = currentText;
+    const next = await reloadDocument(services, current);
+    if (!next.ok) return next;
+    current = next.value;
+  }
+}
+
+/** Reads the document again, because the claim may have come with a new one. */
+async function reloadDocument(
+  services: BootstrapServices,
+  current: ValidatedBootstrapDocument,
+): Promise<Result<ValidatedBootstrapDocument, AppError>> {
+  const reloaded = await findAndValidateDocument(services);
+  if (!reloaded.ok) return reloaded;
+  if (reloaded.value.document === undefined)
+    return fail("document-gone", `the document from ${current.found.origin} is gone`);
+  // An unchanged document has already passed the checks. A different one may have to wait for its own reasons.
+  if (reloaded.value.found.sha256 === current.found.sha256) return ok(reloaded.value);
+  const isNetworkSet = [current, reloaded.value].some(({ document }) => hasNetworkSettings(document));
+  const canProceed = findProvisioningBlocker(services, reloaded.value) === undefined && !isNetworkSet;
+  return canProceed ? ok(reloaded.value) : waitUntilProvisioningAllowed(services, reloaded.value);
+}
+
+/**
+ * The wait for NTP happens here rather than in the clock step, because at this point a document with a wrong NTP server
+ * can still be replaced.
+ */
+async function findTimeSyncBlocker(
+  { host }: BootstrapServices,
+  { document }: ValidatedBootstrapDocument,
+): Promise<string | undefined> {
+  if (document.time?.wait !== true || (await isClockSynced(host))) return undefined;
+  return "waiting until a time server answers, for the document says time.wait";
+}
+
+export const createBootstrapNetworkPorts = ({
+  host,
+  paths,
+  state,
+  reporter,
+}: BootstrapServices): FirstBootNetworkDependencies => ({
+  host,
+  paths,
+  report: (message) => reporter.say({ state: "running", message }),
+  warn: (message) => {
+    reporter.warn(message);
+    state.events.add({ atMs: host.clock.nowMs(), kind: "bootstrap", severity: "warning", message });
+  },
+});
+
+/**
+ * Returns a message that says what the node must wait for before it applies this document, or undefined if it can
+ * proceed.
+ */
+export function findProvisioningBlocker(
+  services: Pick<BootstrapServices, "state" | "paths">,
+  { document, found }: ValidatedBootstrapDocument,
+): string | undefined {
+  const { state, paths } = services;
+  const isClaimed = state.claim.get() !== undefined;
+  const isFromApi = state.documents
+    .list()
+    .some(({ sha256, requester }) => sha256 === found.sha256 && requester.kind !== "document");
+  if (state.meta.get("held") !== undefined && !(isClaimed && found.origin.includes(paths.config)))
+    return RESET_HOLD_MESSAGE;
+  const { api } = document;
+  const isMaintenance = api?.enabled === true && api.operatorCA === undefined && api.operatorCAFrom === undefined;
+  if (isMaintenance && !isClaimed) return "waiting to be claimed";
+  if (document.role === undefined) return "waiting for a document with a role";
+  if (api?.awaitConfig === true && !isFromApi) return "waiting for a document through the API";
+  return undefined;
+}
+
+/** Claims the node for the operator CA in the document. An existing claim is never replaced. */
+async function claimByDocument(services: BootstrapServices, document: Document): Promise<Result<void, AppError>> {
+  const { host, state, reporter } = services;
+  // A node that was reset cannot be claimed by its own document. An operator must claim it with the claim code.
+  const isHeldBack = state.meta.get("held") !== undefined;
+  if (state.claim.get() !== undefined || isAwaitingClaimAfterReKey(state) || isHeldBack) return ok(undefined);
+  let pem = document.api?.operatorCA;
+  const source = document.api?.operatorCAFrom;
+  if (pem === undefined && source !== undefined) {
+    const report = (message: string): void => reporter.say({ state: "waiting", message });
+    const field = { path: "api.operatorCAFrom", source };
+    const resolved = await resolveSecrets(host, [field], {
+      report,
+      document,
+      ...(services.signal && { signal: services.signal }),
+    });
+    if (!resolved.ok) return resolved;
+    pem = resolved.value.get(field.path)?.reveal();
+  }
+  if (pem === undefined) return ok(undefined);
+  const atMs = host.clock.nowMs();
+  const authority = validateNewOperatorCa(pem, atMs);
+  if (!authority.ok) return authority;
+  const { fingerprint } = authority.value;
+  const recorded = state.claim.record({ operatorCA: pem, fingerprint, atMs, by: "document" });
+  // An enrollment won the race. The node now has an owner, which is all that this function needs.
+  if (!recorded.ok) return ok(undefined);
+  state.events.add({
+    atMs,
+    kind: "claimed",
+    severity: "info",
+    message: `claimed by the document: operator CA ${fingerprint}`,
+  });
+  return ok(undefined);
+}
+
+function formatErrorChain(error: AppError): string {
+  return error.cause === undefined ? error.message : `${error.message}: ${formatErrorChain(error.cause)}`;
+}
+
+/** Combines all error findings of a plan into a single error. */
+export const planFindingsToError = (
+  findings: readonly Parameters<typeof formatFinding>[0][],
+  isNetworkSet = false,
+): AppError =>
+  appError(
+    "refused",
+    `this machine can't be made what the document says, nothing ${isNetworkSet ? "but its network " : ""}was changed`,
+    {
+      details: findings
+        .filter((finding) => finding.severity === "error")
+        .flatMap((finding) => formatFinding(finding).split("\n")),
+      hint: "correct the document or the machine, then 'cctl retry'",
+    },
+  );

@@ -1,0 +1,108 @@
+/**
+ * Reads the state partition of an installed node that is not running. It works on a copy in memory, so the journal is
+ * replayed and the database is opened as at the next boot without changing the partition.
+ */
+import { isOlderVersion } from "../../lib/bundle/upgrade-rules.ts";
+import { type InstalledRelease, k0sMinorDistance } from "../../lib/bundle/model.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import { fail } from "../../lib/core/app-error.ts";
+import { parseJson } from "../../lib/core/json.ts";
+import type { Paths } from "../../lib/core/paths.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { ok } from "../../lib/core/result.ts";
+import { ONE_MINUTE_MS, runCommand } from "../../disks/tool.ts";
+import type { InstalledNodeRecord } from "../../provision/renew/model.ts";
+import type { Baseline } from "../../state/model.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import type { SlotReleasesRecord } from "../upgrade/records.ts";
+
+export interface OfflineNodeReadPorts {
+  readonly host: Host;
+  /** The live system's paths. */
+  readonly paths: Pick<Paths, "tmpDir">;
+  readonly openState: (paths: Pick<Paths, "database" | "marker">) => Promise<Result<NodeStateStore, AppError>>;
+}
+
+export async function readOfflineNodeState(
+  ports: OfflineNodeReadPorts,
+  device: string,
+): Promise<Result<InstalledNodeRecord, AppError>> {
+  const { host, paths } = ports;
+  const directory = `${paths.tmpDir}/node-${host.random.uuid()}`;
+  const created = await host.files.mkdir(directory, { mode: 0o700 });
+  if (!created.ok) return created;
+  try {
+    const copied = await extractStateFiles(host, device, directory);
+    const node = copied.ok ? await readCopy(ports, directory) : copied;
+    if (node.ok) return node;
+    const { code, message } = node.error;
+    return fail("state-unreadable", `the state on ${device} does not say what the node ran`, {
+      cause: { code, message },
+      hint: "check and repair it at the rescue menu; a node whose state is lost has to be installed anew",
+    });
+  } finally {
+    await host.files.remove(directory, { recursive: true });
+  }
+}
+
+async function extractStateFiles(host: Host, device: string, directory: string): Promise<Result<void, AppError>> {
+  const image = `${directory}/state.img`;
+  const timeoutMs = 30 * ONE_MINUTE_MS;
+  // e2image skips free blocks, which is safe only after the journal has been replayed. Before that, the free-block map
+  // is unreliable.
+  const isReplayed = !(await host.exec({ argv: ["dumpe2fs", "-h", device] })).stdout.includes("needs_recovery");
+  const copy = isReplayed ? ["e2image", "-ra", device, image] : ["cp", "--sparse=always", device, image];
+  const copied = await runCommand(host, copy, { timeoutMs });
+  if (!copied.ok) return copied;
+  // Run e2fsck and ignore its result, as the initramfs does.
+  await host.exec({ argv: ["e2fsck", "-p", image], timeoutMs });
+  const names = ["corium.db", "corium.db-wal", "bootstrapped"];
+  const stdin = names.map((name) => `dump /${name} "${directory}/${name}"\n`).join("");
+  return runCommand(host, ["debugfs", "-f", "-", image], { stdin, timeoutMs });
+}
+
+async function readCopy(
+  { host, openState }: OfflineNodeReadPorts,
+  directory: string,
+): Promise<Result<InstalledNodeRecord, AppError>> {
+  const copy = nodePaths(directory);
+  // Opening a missing database would create an empty one, which would pass every release compatibility check.
+  const databaseStat = await host.files.stat(copy.database);
+  if (!databaseStat.ok || databaseStat.value === null) return fail("no-state", "there is no database");
+  const opened = await openState(copy);
+  if (!opened.ok) return opened;
+  const state = opened.value;
+  try {
+    const baseline = state.baseline.get();
+    const installation = state.meta.get("installation");
+    const upgradedTo = readGoodRelease(state);
+    const lastOperationVersion = state.operations.list(1)[0]?.version;
+    const version = isOlderVersion(lastOperationVersion, upgradedTo?.version)
+      ? upgradedTo?.version
+      : lastOperationVersion;
+    return ok({
+      name: baseline?.hostname ?? "corium",
+      ...(installation !== undefined && { installation }),
+      ...(version !== undefined && { version }),
+      ...(baseline !== undefined && {
+        runs: { k0sVersion: newerK0s(baseline, upgradedTo), document: baseline.document.text },
+      }),
+    });
+  } finally {
+    state.close();
+  }
+}
+
+/**
+ * Returns the release in the known-good slot. The baseline may be older, because an upgrade that re-renders no files
+ * does not update it.
+ */
+function readGoodRelease({ meta }: NodeStateStore): InstalledRelease | undefined {
+  const releases = parseJson(meta.get("releases") ?? "") as SlotReleasesRecord | undefined;
+  return releases?.slots[releases.good];
+}
+
+const newerK0s = (baseline: Baseline, upgradedTo: InstalledRelease | undefined): string =>
+  upgradedTo !== undefined && k0sMinorDistance(baseline, upgradedTo) >= 0 ? upgradedTo.k0sVersion : baseline.k0sVersion;

@@ -1,0 +1,47 @@
+/**
+ * Handles a node whose disk was booted in a different machine. The initramfs (`corium_board`) detects this and holds
+ * back k0s. This file reads that hold and releases it for a node that was moved. A clone releases it with a reset. See
+ * docs/adr/0420-board-identity.md.
+ */
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import type { Paths } from "../../lib/core/paths.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { NO_MACHINE_CHANGE_ERROR, type MachineChange } from "./machine-change-hold.ts";
+import { isResetInProgress } from "./reset-files.ts";
+
+type Files = Pick<Host, "files">;
+
+const UNKNOWN = "unknown";
+
+/**
+ * Returns undefined if the node is not on hold. As for the systemd units, only the existence of the file matters, not
+ * its content.
+ */
+export async function readMachineChange({ files }: Files, paths: Paths): Promise<MachineChange | undefined> {
+  const stat = await files.stat(paths.otherBoard);
+  if (!stat.ok || stat.value === null) return undefined;
+  const text = await files.readText(paths.otherBoard, { maxBytes: 4096 });
+  const [recorded = UNKNOWN, found = UNKNOWN] = (text.ok ? text.value : "").match(/[0-9a-f-]{36}/g) ?? [];
+  return { recorded, found };
+}
+
+/**
+ * Records the move in one atomic write. The next boot adds the serial numbers, and the hold stays in place until then.
+ */
+export async function recordMoveToNewMachine(host: Files, paths: Paths): Promise<Result<MachineChange, AppError>> {
+  const change = await readMachineChange(host, paths);
+  if (change === undefined) return { ok: false, error: NO_MACHINE_CHANGE_ERROR };
+  if (await isResetInProgress(host, paths))
+    return fail("resetting", "a reset of this machine has begun", { hint: "wait for it; a restart goes on with it" });
+  const written = await host.files.write(paths.board, `uuid=${change.found}\nstanding=moved\n`, { mode: 0o600 });
+  return written.ok ? ok(change) : written;
+}
+
+export async function rebootAfterMove({ exec }: Pick<Host, "exec">): Promise<Result<void, AppError>> {
+  const result = await exec({ argv: ["systemctl", "--no-block", "reboot"], timeoutMs: 30_000 });
+  if (result.exitCode === 0) return ok(undefined);
+  return fail("reboot", "the move is recorded, but systemctl could not restart the machine", {
+    hint: "switch it off and on",
+  });
+}

@@ -1,0 +1,84 @@
+/**
+ * Fences a controller whose cluster was restored on another node. The fence is a single file, which
+ * /usr/lib/corium/may-start checks before k0s starts.
+ */
+import { z } from "zod";
+import { type AppError, fail, formatError } from "../../lib/core/app-error.ts";
+import { parseJson } from "../../lib/core/json.ts";
+import type { Result } from "../../lib/core/result.ts";
+import { runInSequence } from "./datastore/run-in-sequence.ts";
+import { renameIfExists, startK0sController, type DatastoreSwapPorts } from "./datastore/swap.ts";
+import type { NodeStateStore } from "../../state/open.ts";
+import { recordUnfenceTime } from "../../state/restored.ts";
+import { emitWatchEvents } from "../node/watch-loop.ts";
+
+export interface FencePorts extends DatastoreSwapPorts {
+  readonly state: Pick<NodeStateStore, "meta" | "baseline" | "operations" | "events">;
+}
+
+const fenceOrderSchema = z.object({ by: z.string(), restoredAtMs: z.number() });
+type FenceOrder = z.infer<typeof fenceOrderSchema>;
+type StepResult = Promise<Result<void, AppError>>;
+
+export const fenceFilePath = ({ stateDir }: DatastoreSwapPorts["paths"]): string => `${stateDir}/state/stood-down`;
+/**
+ * This file lists the controllers to contact before k0s starts, one address per line. If it is empty or missing, none
+ * are contacted.
+ */
+export const peerControllersFilePath = ({ stateDir }: DatastoreSwapPorts["paths"]): string =>
+  `${stateDir}/state/controllers`;
+const asidePath = (paths: DatastoreSwapPorts["paths"]): string => `${fenceFilePath(paths)}-aside`;
+
+/**
+ * Returns undefined if this controller is not fenced. As for the k0s unit, only the existence of the file matters, not
+ * its content.
+ */
+export async function readFenceOrder({ host, paths }: DatastoreSwapPorts): Promise<FenceOrder | undefined> {
+  const text = await host.files.readText(fenceFilePath(paths));
+  if (!text.ok) return undefined;
+  return fenceOrderSchema.safeParse(parseJson(text.value)).data ?? { by: "another node", restoredAtMs: 0 };
+}
+
+export const formatFenceReason = ({ by, restoredAtMs }: FenceOrder): string =>
+  `the cluster was restored on ${by} at ${new Date(restoredAtMs).toISOString()}, so k0s is held back here, with its data untouched`;
+
+/**
+ * Writes the fence file. The fence watch then stops a running k0s. If the file cannot be written, the restored node
+ * repeats its order.
+ */
+export async function fenceController(node: FencePorts, order: FenceOrder): Promise<void> {
+  if ((await readFenceOrder(node)) !== undefined) return;
+  const held = await node.host.files.write(fenceFilePath(node.paths), JSON.stringify(order), { mode: 0o644 });
+  if (!held.ok) throw new Error(`this former controller can't stand down: ${formatError(held.error)}`);
+  emitWatchEvents(node, { kind: "stood-down", severity: "error", message: formatFenceReason(order) });
+}
+
+/**
+ * Lifts the fence and starts k0s on its old data. The data then counts as newer than the restore, so the node is not
+ * fenced again.
+ */
+export async function unfenceController(node: FencePorts, requesterName: string): StepResult {
+  const { host, paths, state } = node;
+  const order = await readFenceOrder(node);
+  if (order === undefined) return fail("not-stood-down", "this node has not stood down, so nothing was changed");
+  recordUnfenceTime(state.meta, Math.max(host.clock.nowMs(), order.restoredAtMs));
+  const released = await host.files.remove(fenceFilePath(paths));
+  if (!released.ok) return released;
+  const message = `${requesterName} overrules the restore on ${order.by}: k0s goes on with the data that it had`;
+  emitWatchEvents(node, { kind: "overruled", severity: "warning", message });
+  return startK0sController(host);
+}
+
+/**
+ * A restore onto a fenced node sets the fence file aside with the old data, and later restores or deletes it together
+ * with that data.
+ */
+export const setFenceFileAside = ({ host, paths }: DatastoreSwapPorts): StepResult =>
+  runInSequence([
+    () => deleteSetAsideFenceFile({ host, paths }),
+    () => renameIfExists(host, fenceFilePath(paths), asidePath(paths)),
+  ]);
+export const restoreFenceFile = ({ host, paths }: DatastoreSwapPorts): StepResult =>
+  renameIfExists(host, asidePath(paths), fenceFilePath(paths));
+export const deleteSetAsideFenceFile = ({ host, paths }: DatastoreSwapPorts): StepResult =>
+  host.files.remove(asidePath(paths));

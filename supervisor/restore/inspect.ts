@@ -1,0 +1,239 @@
+/** Checks whether a backup can be restored onto this node and what the result would be. This file changes nothing. */
+import { isIP } from "node:net";
+import { computeClusterId, prefixErrorWithFileName } from "../../lib/archive/archive.ts";
+import type { ValidatedBackup, BackupManifest } from "../../lib/archive/model.ts";
+import { collectStream } from "../../lib/archive/stream.ts";
+import type { Document } from "../../config/document.ts";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { listSecretFields } from "../../config/secrets.ts";
+import { withoutJoinBlock } from "../../config/without-join.ts";
+import { readEtcdMembers } from "../../k0s/cluster/query.ts";
+import { hostOfPeerUrl } from "../../k0s/cluster/members.ts";
+import { readClusterNodes } from "../../k0s/nodes/drain.ts";
+import { K0S_DATA } from "../../k0s/paths.ts";
+import { readK0sVersion } from "../../k0s/service/control.ts";
+import type { RecordedAddresses } from "../../lib/core/addresses.ts";
+import { type AppError, fail } from "../../lib/core/app-error.ts";
+import { streamErrorToResult } from "../../lib/core/byte-stream.ts";
+import { type Finding, formatFinding, hasErrors } from "../../lib/core/finding.ts";
+import type { Host } from "../../lib/core/ports.ts";
+import { err, ok, type Result } from "../../lib/core/result.ts";
+import { sha256Of } from "../../lib/core/sha256.ts";
+import { isSameAddress } from "../../provision/machine/addresses.ts";
+import { readNetwork } from "../../provision/network/read.ts";
+import { findReachableStaleControllers } from "./datastore/stale-controllers.ts";
+import { isK0sDataOnDataDisk, lintRestore } from "../../provision/first-boot/restore-plan.ts";
+import { lintRestoreCniChange, listRestoreRemovals } from "./datastore/removals.ts";
+import { listUnknownManifestStacks } from "./datastore/stacks.ts";
+import { readHandoverFromDatabaseImage } from "../../state/backup-database.ts";
+import { MIGRATIONS } from "../../state/migrations/list.ts";
+import type { Baseline } from "../../state/model.ts";
+import { readRestoreRecord, type RestoreRecord } from "../../state/restored.ts";
+import { inspectAndPlanBootstrap } from "../first-boot/bootstrap.ts";
+import { createCurrentDocumentReader } from "../node/current-document.ts";
+import { readMachineInfo } from "../node/machine.ts";
+import { checkK0sDataMounted } from "./in-service.ts";
+import type { PlannedRestore, RestorePorts } from "./model.ts";
+import type { UploadedBackup } from "./upload.ts";
+
+type StaleControllers = RestoreRecord["former"];
+type InspectionResult = Promise<Result<Omit<PlannedRestore, "backup" | "answering">, AppError>>;
+
+/**
+ * `uploaded` is the archive that was decrypted with the operator's key. `documentText` optionally replaces the document
+ * in the backup.
+ */
+export async function inspectAndPlanRestore(
+  ports: RestorePorts,
+  uploaded: UploadedBackup,
+  documentText: string | undefined,
+): Promise<Result<PlannedRestore, AppError>> {
+  const { host, state, version } = ports;
+  const k0sVersion = await readK0sVersion(host);
+  if (!k0sVersion.ok) return k0sVersion;
+  const reader = { release: version, k0sVersion: k0sVersion.value, stateSchema: MIGRATIONS.at(-1)?.number ?? 0 };
+  const opened = await uploaded.unpack(reader);
+  if (!opened.ok) return err(prefixErrorWithFileName("the backup", opened.error));
+  const backup = opened.value;
+  const baseline = state.baseline.get();
+  if (baseline !== undefined && documentText !== undefined) {
+    return fail("in-service", "a node in service keeps its document when it is restored", {
+      hint: "leave --config out, and `cctl apply` it afterwards",
+    });
+  }
+  const inspection = await (baseline === undefined
+    ? inspectBeforeFirstBoot(ports, backup, uploaded, documentText ?? backup.document)
+    : inspectInService(ports, backup, baseline));
+  if (!inspection.ok) return inspection;
+  // Before a first boot, a data disk for k0s is not mounted yet.
+  const isMeasurable = baseline !== undefined || !isK0sDataOnDataDisk(inspection.value.document);
+  const spaceCheck = isMeasurable ? await checkFreeSpace(ports, backup) : ok(undefined);
+  if (!spaceCheck.ok) return spaceCheck;
+  const k0s = { key: uploaded.key, offset: backup.k0s.offset, sizeBytes: backup.k0s.sizeBytes };
+  return ok({
+    ...inspection.value,
+    backup: { ...backup, k0s },
+    answering: await findReachableStaleControllers(host, inspection.value.restored),
+  });
+}
+
+async function inspectInService(ports: RestorePorts, backup: ValidatedBackup, baseline: Baseline): InspectionResult {
+  const { host, state } = ports;
+  const { manifest } = backup;
+  const document = createCurrentDocumentReader(state)()?.document;
+  if (document === undefined) return fail("state", "the recorded document of this node can't be read by this release");
+  const before = parseBackupDocument(backup);
+  const findings = [...lintRestore(document, manifest), ...lintRestoreCniChange(before, document)];
+  if (hasErrors(findings)) return unfitFailure(findings, "restore it onto another machine");
+  const mounted = await checkK0sDataMounted(host, document);
+  if (!mounted.ok) return mounted;
+  const ca = await host.files.readText(`${K0S_DATA}/pki/ca.crt`);
+  // If the node has lost its certificates, only the cluster name can be compared.
+  if (ca.ok ? computeClusterId(ca.value) !== manifest.cluster.id : document.cluster.name !== manifest.cluster.name) {
+    const backupCluster = `${manifest.cluster.name} of ${manifest.hostname}`;
+    return fail(
+      "other-cluster",
+      `the backup is of another cluster (${backupCluster}) than this node's, with other keys`,
+      {
+        hint: "if this one is to go: `cctl reset` the node, `cctl enroll` it without a document, and restore onto that",
+      },
+    );
+  }
+  // Both queries fail if the cluster is down, which is expected during a restore.
+  const [members, nodes] = await Promise.all([
+    manifest.datastore === "etcd" ? readEtcdMembers(host) : ok([]),
+    readClusterNodes(host),
+  ]);
+  const present = members.ok ? members.value.map(({ name, url }) => ({ name, address: hostOfPeerUrl(url) })) : [];
+  const former = await listStaleControllers(host, manifest, baseline, [
+    ...present,
+    ...(readRestoreRecord(state.meta)?.former ?? []),
+  ]);
+  if (!former.ok) return former;
+  const strayStacks = await listUnknownManifestStacks(
+    host.files,
+    document.manifests.map(({ name }) => name),
+  );
+  if (!strayStacks.ok) return strayStacks;
+  return ok({
+    removals: listRestoreRemovals({
+      before,
+      after: document,
+      addons: manifest.addons ?? [],
+      handedOver: state.handover.done()?.stack,
+      strayStacks: strayStacks.value,
+    }),
+    restored: { ...createRestoreRecord(host, manifest), former: former.value },
+    hostname: baseline.hostname,
+    text: baseline.document.text,
+    document,
+    nodes: nodes.ok ? nodes.value.map(({ name }) => name) : [],
+    findings,
+  });
+}
+
+async function inspectBeforeFirstBoot(
+  ports: RestorePorts,
+  backup: ValidatedBackup,
+  uploaded: UploadedBackup,
+  documentText: string,
+): InspectionResult {
+  const { manifest, database } = backup;
+  const text = withoutJoinBlock(documentText);
+  const hint = "give it another document with --config";
+  const { document, findings } = ports.parse(text, ports.host.clock.nowMs());
+  if (document === undefined || hasErrors(findings)) return unfitFailure(findings, hint);
+  const before = parseBackupDocument(backup);
+  const otherCni = lintRestoreCniChange(before, document);
+  if (hasErrors(otherCni)) return unfitFailure(otherCni, hint);
+  const image = await collectStream(uploaded.read(database)).then(ok, streamErrorToResult);
+  const handedOver = image.ok ? readHandoverFromDatabaseImage(image.value) : image;
+  if (!handedOver.ok) return handedOver;
+  const firstBoot = { isUnpacked: false, ...(handedOver.value === undefined ? {} : { handedOver: handedOver.value }) };
+  const restored = { ...createRestoreRecord(ports.host, manifest), former: [], firstBoot };
+  const planned = await inspectAndPlanBootstrap(ports, document, sha256Of(text), listSecretFields(document), {
+    isDry: true,
+    restored,
+  });
+  if (!planned.ok) return planned;
+  const { plan } = planned.value;
+  if (hasErrors(plan.findings))
+    return unfitFailure(plan.findings, `switch off what is left of the cluster, or ${hint}`);
+  const { machineId } = await readMachineInfo(ports.host);
+  const former = await listStaleControllers(ports.host, manifest, { machineId, addresses: plan.addresses });
+  if (!former.ok) return former;
+  return ok({
+    removals: listRestoreRemovals({
+      before,
+      after: document,
+      addons: manifest.addons ?? [],
+      handedOver: handedOver.value?.stack,
+      strayStacks: [],
+    }),
+    restored: { ...restored, former: former.value },
+    hostname: plan.rendered.hostname,
+    text,
+    document,
+    nodes: [],
+    findings: [...findings, ...plan.findings],
+  });
+}
+
+const parseBackupDocument = ({ document }: ValidatedBackup): Document | undefined =>
+  parseDocument(document, { nowMs: ALREADY_APPLIED_TIME }).document;
+
+const createRestoreRecord = (
+  { clock }: Host,
+  { datastore, controllers, at, notRunning = [] }: BackupManifest,
+): Omit<RestoreRecord, "former"> => ({
+  datastore,
+  backupAtMs: Date.parse(at),
+  controllers: controllers.map(({ name }) => name),
+  workload: { sinceMs: Math.max(clock.nowMs(), Date.parse(at)), notRunning, state: "waiting" },
+});
+
+/**
+ * Returns the backup's controllers plus `additional`, without duplicates. This machine is excluded under any of its
+ * current or former addresses.
+ */
+async function listStaleControllers(
+  host: Host,
+  { controllers, machineId }: BackupManifest,
+  own: { readonly machineId: string; readonly addresses: RecordedAddresses },
+  additional: StaleControllers = [],
+): Promise<Result<StaleControllers, AppError>> {
+  const network = await readNetwork(host);
+  if (!network.ok) return network;
+  // Both sources are needed: no address is recorded if k0s chooses it, and an overlay address is on no interface before
+  // first boot.
+  const onLinks = network.value.links.flatMap(({ addresses }) => addresses.map(({ address }) => address));
+  const addresses = [...onLinks, ...Object.values(own.addresses)];
+  const listed = controllers.flatMap(({ name, address, isSelf }) =>
+    address === undefined || (isSelf && machineId === own.machineId) ? [] : [{ name, address }],
+  );
+  const all = new Map([...additional, ...listed].map((one) => [`${one.name} ${one.address}`, one]));
+  return ok(
+    [...all.values()].filter(
+      ({ address }) => isIP(address) !== 0 && !addresses.some((each) => isSameAddress(each, address)),
+    ),
+  );
+}
+
+const unfitFailure = (findings: readonly Finding[], hint: string): Result<never, AppError> =>
+  fail("restore-unfit", "this node can't take the backup", {
+    details: findings.filter(({ severity }) => severity === "error").flatMap((each) => formatFinding(each).split("\n")),
+    hint,
+  });
+
+/**
+ * Requires free space for twice the datastore, because k0s unpacks a copy next to its data and builds the new data from
+ * that copy.
+ */
+async function checkFreeSpace({ freeBytes }: RestorePorts, { k0s }: ValidatedBackup): Promise<Result<void, AppError>> {
+  const free = await freeBytes(K0S_DATA);
+  if (!free.ok) return free;
+  const neededBytes = 2 * k0s.unpackedBytes;
+  if (free.value >= neededBytes) return ok(undefined);
+  const mib = (bytes: number): string => `${Math.ceil(bytes / 2 ** 20)} MiB`;
+  return fail("no-room", `it takes ${mib(neededBytes)} in ${K0S_DATA}, which has ${mib(free.value)} free`);
+}

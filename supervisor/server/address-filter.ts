@@ -1,0 +1,96 @@
+/**
+ * Enforces `api.listen` and `api.allowFrom`. Each request is checked against the rendered file, and the port is never
+ * reopened. A change or its rollback therefore takes effect as soon as the file is written, and binding an address
+ * cannot fail.
+ */
+import type { Document } from "../../config/document.ts";
+import { cidrContains, parseCidr, parseIp } from "../../config/ip.ts";
+import { memoizeForCurrentTick, createLastValueCache } from "../../lib/core/memoize.ts";
+import { isSameAddress } from "../../provision/machine/addresses.ts";
+import { parseConfigLines, API_ACCESS_FILE } from "../../provision/parts/host-files.ts";
+import { RESTORE_PEER_CHECK_PATH } from "../restore/peer-message.ts";
+import type { RequestHandler, RequestContext } from "./http-server.ts";
+import { problem, type Problem } from "./problem.ts";
+
+/** An upgrade's health check calls the daemon on this address. */
+const LOOPBACK = "127.0.0.1";
+
+/** An empty list of ranges allows every address. */
+function isAllowed(ranges: readonly string[], address: string): boolean {
+  const ip = parseIp(address.replace(/%.*/, ""));
+  const has = (range: string): boolean => {
+    const cidr = parseCidr(range);
+    return ip !== undefined && cidr !== undefined && cidrContains(cidr, ip);
+  };
+  return ranges.length === 0 || ranges.some(has);
+}
+
+const addressRefused = (message: string): Problem => problem(403, message, { reason: "not-in-reach" });
+
+export interface AddressFilterPorts {
+  /** Returns the file's current text: empty if it does not exist, undefined if it cannot be read. */
+  readonly readNow: (path: string) => string | undefined;
+  readonly ownAddresses: () => readonly string[];
+  /**
+   * Access was reset at the console. The filter is then suspended until an operator connects from an address that it
+   * allows.
+   */
+  readonly wasReKeyed: boolean;
+}
+
+function parseRules(text: string) {
+  const lines = parseConfigLines(text).map((line) => line.split(" "));
+  const valuesOf = (key: string): readonly string[] =>
+    lines.flatMap(([name, value = ""]) => (name === key ? value : []));
+  const [listen, allowFrom] = [valuesOf("listen"), valuesOf("allowFrom")];
+  const isListed = (address: string): boolean => listen.some((one) => isSameAddress(one, address));
+  // The result is cached, because parsing addresses costs more than the rest of a request.
+  const cachedCheck = createLastValueCache<Readonly<Record<"isRightCaller" | "isRightAddress", boolean>>>();
+  return {
+    isListed,
+    judge: ({ address, calledAt }: RequestContext) =>
+      cachedCheck(`${address} ${calledAt ?? ""}`, () => ({
+        isRightCaller: isAllowed(allowFrom, address),
+        isRightAddress: listen.length === 0 || (calledAt !== undefined && isListed(calledAt)),
+      })),
+  };
+}
+
+/** Applies the filter to the TLS port. The local socket is always served. */
+export function withAddressFilter(
+  handle: RequestHandler,
+  { readNow, ownAddresses, wasReKeyed }: AddressFilterPorts,
+): RequestHandler {
+  let isSuspended = wasReKeyed;
+  const lastRules = createLastValueCache<ReturnType<typeof parseRules>>();
+  const readRules = memoizeForCurrentTick(() => readNow(API_ACCESS_FILE));
+  return (request, context) => {
+    const text = readRules();
+    if (text === undefined) return problem(503, `${API_ACCESS_FILE} can't be read; try again`);
+    const { isListed, judge } = lastRules(text, () => parseRules(text));
+    const { isRightCaller, isRightAddress } = judge(context);
+    if (isRightCaller && isRightAddress) {
+      if (context.caller.kind === "operator") isSuspended = false;
+      return handle(request, { ...context, isInReach: true });
+    }
+    // Other nodes authenticate with their own keys, and the address of a restored controller is not known in advance.
+    const isNode = context.caller.kind === "sender" || request.path === RESTORE_PEER_CHECK_PATH;
+    if (isNode || isSuspended || context.address === LOOPBACK) return handle(request, context);
+    if (!isRightCaller)
+      return addressRefused(`api.allowFrom does not have ${context.address}, which this call comes from`);
+    // A node that has lost all of the listed addresses must keep its API.
+    if (!ownAddresses().some(isListed)) return handle(request, context);
+    return addressRefused("api.listen does not have the address that was called; call the node at one that it has");
+  };
+}
+
+/** A first boot cannot be rolled back, so its document must allow the address that it is sent from. */
+export function refuseIfCallerLockedOut(
+  document: Document | undefined,
+  { address }: RequestContext,
+  hint = "add it",
+): Problem | undefined {
+  if (address === "" || address === LOOPBACK || isAllowed(document?.api?.allowFrom ?? [], address)) return undefined;
+  const error = `api.allowFrom does not have ${address}, which this call comes from, so the node would lock you out; ${hint}, and take it out with an apply once the node is in service`;
+  return problem(409, error, { reason: "not-in-reach" });
+}

@@ -1,0 +1,49 @@
+/**
+ * Routes for controllers whose data predates a restore: the peer message that fences them, and the operator's request
+ * to unfence one.
+ */
+import { describeRequester } from "../../../state/requester.ts";
+import { MAX_PEER_MESSAGE_BYTES } from "../../restore/peer-message.ts";
+import type { RequestHead } from "../request-head.ts";
+import { readJsonBody } from "../body.ts";
+import type { RequestContext } from "../http-server.ts";
+import { jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
+import type { RouteResult } from "../reply.ts";
+import type { Route, RouteContext } from "../route.ts";
+import type { ApiServices } from "../services.ts";
+
+export const UNFENCE_CONTROLLER_ROUTES: readonly Route[] = [
+  {
+    id: "overruleRestore",
+    method: "POST",
+    path: "/v1/restore/overrule",
+    role: "admin",
+    summary: "on a controller that stood down for a restore elsewhere: start k0s with its old data after all",
+    run: handleUnfence,
+  },
+];
+
+/**
+ * Handles a restore check from another node, which has no operator certificate. Every failure gets the same response,
+ * so that an unknown caller learns nothing.
+ */
+export async function handlePeerGreeting(
+  { standDown }: ApiServices,
+  request: RequestHead,
+  wire: RequestContext,
+): Promise<RouteResult<"greet">> {
+  const body = await readJsonBody(request, wire, MAX_PEER_MESSAGE_BYTES);
+  if (!body.ok) return body.error;
+  const reply = await standDown?.answer(body.value);
+  return reply === undefined ? problem(401, "not authorised", { reason: "not-greeted" }) : jsonResponse(200, reply);
+}
+
+async function handleUnfence({ services, requester }: RouteContext): Promise<RouteResult<"overruleRestore">> {
+  if (services.standDown === undefined) return problem(409, "this is no node in service", { reason: "not-stood-down" });
+  const result = await services.standDown.overrule(describeRequester(requester));
+  if (result.ok) return jsonResponse(202, { starting: true });
+  const reason = result.error.code;
+  return problem(["not-stood-down", "busy"].includes(reason) ? 409 : 503, formatErrorForResponse(result.error), {
+    reason,
+  });
+}

@@ -1,0 +1,116 @@
+/**
+ * Tests fetching the release index from a directory signed by `./dev publish` and served over real HTTPS on loopback.
+ */
+import { afterAll, beforeEach, expect, test } from "bun:test";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { MAX_INDEX_BYTES } from "../../../lib/bundle/index-model.ts";
+import { BUNDLE_KEYRING_FILE } from "../../../lib/bundle/model.ts";
+import { realHttp } from "../../../lib/host/http.ts";
+import { realRandom } from "../../../lib/host/random.ts";
+import { publishReleaseIndex } from "../../../iso/publish.ts";
+import { formatError } from "../../../lib/core/app-error.ts";
+import { SITE_CA_PATH } from "../../../lib/core/paths.ts";
+import { createLegacyServerCertificate } from "../../../test/support/mint-server.ts";
+import { createInMemoryState } from "../../../state/open.ts";
+import { fakeHost } from "../../../test/support/fake-host.ts";
+import { DAY_MS, sampleListedRelease, createReleaseSigningKey } from "../../../test/support/releases.ts";
+import { fetchReleaseIndex } from "./fetch-index.ts";
+import { readCachedReleaseIndex } from "./records.ts";
+
+const NOW_MS = Date.UTC(2026, 5, 1);
+const directory = mkdtempSync(join(tmpdir(), "corium-index-"));
+const INDEX = join(directory, "index.json");
+const [trustedSigner, untrustedSigner] = [await createReleaseSigningKey(), await createReleaseSigningKey()];
+const site = await createLegacyServerCertificate({ hostname: "localhost", nowMs: Date.now(), random: realRandom });
+const server = Bun.serve({
+  port: 0,
+  hostname: "127.0.0.1",
+  tls: { cert: site.certificate, key: site.privateKey },
+  fetch: ({ url }) =>
+    /^\/(corium|mirror)\/index\.json$/.test(new URL(url).pathname)
+      ? new Response(readFileSync(INDEX))
+      : new Response("no", { status: 404 }),
+});
+const origin = `https://localhost:${server.port}`;
+const SOURCE = `${origin}/corium`;
+
+for (const { file, ...release } of ["0.9.0", "1.1.0"].map((version) => sampleListedRelease(version))) {
+  writeFileSync(join(directory, file), "");
+  writeFileSync(join(directory, `${file}.json`), JSON.stringify(release));
+}
+
+function sign(atMs = NOW_MS, { privateKey, certificate } = trustedSigner): void {
+  const [key, cert] = [join(directory, "key.pem"), join(directory, "cert.pem")];
+  writeFileSync(key, privateKey);
+  writeFileSync(cert, certificate);
+  publishReleaseIndex([directory, "--signing-key", key, "--signing-cert", cert], atMs);
+}
+const edit = (change: (text: string) => string): void => writeFileSync(INDEX, change(readFileSync(INDEX, "utf8")));
+
+beforeEach(() => sign());
+afterAll(async () => {
+  await server.stop(true);
+  rmSync(directory, { recursive: true });
+});
+
+function open() {
+  const files = {
+    [BUNDLE_KEYRING_FILE]: `${site.certificate}\n${trustedSigner.certificate}`,
+    [SITE_CA_PATH]: site.certificate,
+  };
+  const node = { host: fakeHost({ files, http: realHttp, nowMs: NOW_MS }), state: createInMemoryState() };
+  const look = async (source = SOURCE): Promise<string> => {
+    const index = await fetchReleaseIndex(node, source, sampleListedRelease("1.0.0"));
+    return index.ok
+      ? index.value.releases.map(({ file }) => file).join()
+      : `${index.error.code}: ${formatError(index.error)}`;
+  };
+  return { ...node, look };
+}
+
+test("stores the newer releases of a valid index, with or without a trailing slash in the source URL", async () => {
+  const { look, state } = open();
+  expect(await look()).toBe("corium-1.1.0-amd64.raucb");
+  expect(await look(`${SOURCE}/`)).toBe("corium-1.1.0-amd64.raucb");
+  expect(readCachedReleaseIndex(state, SOURCE)?.expiresAt).toBe("2026-07-01T00:00:00.000Z");
+});
+
+test.each<[string, () => void, RegExp]>([
+  ["unsigned", () => edit((text) => text.replace(/"signature": ".*"/, '"signature": ""')), /^index: .*no signed index/],
+  ["no JSON", () => edit(() => "<html>"), /^index: .*no signed index/],
+  ["signed by a stranger", () => sign(NOW_MS, untrustedSigner), /^index: .*does not trust/],
+  ["given a later end", () => edit((text) => text.replace("2026-07-01", "2036-07-01")), /^index: .*it was changed/],
+  ["expired", () => sign(NOW_MS - 30 * DAY_MS), /^index: .*it ended at 2026-06-01/],
+  ["older than the last", () => sign(NOW_MS - 1), /^index: .*this node has seen one of 2026-06-01/],
+  ["from the future", () => sign(NOW_MS + 2 * DAY_MS), /^index: .*yet to come/],
+  ["too large", () => edit((text) => text.padEnd(MAX_INDEX_BYTES + 1)), /^source: .*larger than 1048576 bytes/],
+])("refuses an index that is %s and keeps the last valid one", async (_, corrupt, expectedError) => {
+  const { look, state } = open();
+  await look();
+  const before = readCachedReleaseIndex(state, SOURCE);
+  corrupt();
+  expect(await look()).toMatch(expectedError);
+  expect(readCachedReleaseIndex(state, SOURCE)).toEqual(before);
+});
+
+test("does not accept an expired index after the clock was set back", async () => {
+  const { look, state } = open();
+  state.meta.raiseTimeFloor(NOW_MS + 31 * DAY_MS);
+  expect(await look()).toContain("it ended");
+});
+
+test("compares index issue dates separately for each source", async () => {
+  const { look } = open();
+  await look();
+  sign(NOW_MS - DAY_MS);
+  expect(await look(`${origin}/mirror`)).toBe("corium-1.1.0-amd64.raucb");
+});
+
+test("reports a missing index and a server that the site CA does not trust", async () => {
+  const { look, host } = open();
+  expect(await look(`${origin}/nothing`)).toMatch(/^source: .*\/nothing\/index.json answers 404/);
+  host.drop(SITE_CA_PATH);
+  expect(await look()).toMatch(/^source: .*is not trusted/);
+});

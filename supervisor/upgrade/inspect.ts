@@ -1,0 +1,112 @@
+/** Inspects the node's health for the gates of a trial boot: once before the reboot and repeatedly after it. */
+import type { Document } from "../../config/document.ts";
+import { listMountPoints } from "../../config/mount-points.ts";
+import { API_PORT } from "../../api/wire.ts";
+import { readMountReports } from "../../disks/read-inventory.ts";
+import { queryNodePods, queryNodeReadiness } from "../../k0s/membership/query.ts";
+import { describeWaitingPods } from "../../k0s/membership/pods.ts";
+import { explainK0sNotReady } from "../../k0s/service/control.ts";
+import type { AppError } from "../../lib/core/app-error.ts";
+import type { Clock } from "../../lib/core/ports.ts";
+import { ok, type Result } from "../../lib/core/result.ts";
+import { findMissingAddresses } from "../../provision/machine/addresses.ts";
+import {
+  findDefaultRoute,
+  listGlobalAddresses,
+  isPhysicalNic,
+  type NetworkLink,
+} from "../../provision/machine/facts.ts";
+import { readNameservers } from "../../provision/first-boot/read-inputs.ts";
+import { readNetwork } from "../../provision/network/read.ts";
+import { selectPersistentKernelArguments } from "../../provision/install/plan.ts";
+import { findKubeletIdentity } from "../node/first-start.ts";
+import { readMachineInfo } from "../node/machine.ts";
+import type { RecordedKubernetesHealth, NodeKubernetesSnapshot, PreStartHealth } from "./regressions.ts";
+import type { UpgradePorts } from "./model.ts";
+import { recordPodExpectations } from "./workload.ts";
+
+export type HealthInspectionPorts = Pick<UpgradePorts, "host" | "state" | "boot">;
+
+const API_TIMEOUT_MS = 20_000;
+
+/** Any HTTP response shows that the daemon is up, including the rejection of this unauthenticated request. */
+async function hasDaemon({ host }: HealthInspectionPorts): Promise<boolean> {
+  const url = `https://127.0.0.1:${API_PORT}/v1/health`;
+  return (await host.http({ url, isPinned: true, timeoutMs: API_TIMEOUT_MS, maxBytes: 65_536 })).ok;
+}
+
+export async function readCarriedKernelArguments({
+  host,
+}: Pick<HealthInspectionPorts, "host">): Promise<Result<string, AppError>> {
+  const cmdline = await host.files.readText("/proc/cmdline");
+  return cmdline.ok ? ok(selectPersistentKernelArguments(cmdline.value)) : cmdline;
+}
+
+export async function readPreStartHealth(
+  ports: HealthInspectionPorts,
+  document: Document,
+): Promise<Result<PreStartHealth, AppError>> {
+  const { host, state, boot } = ports;
+  const network = await readNetwork(host);
+  if (!network.ok) return network;
+  const carried = await readCarriedKernelArguments(ports);
+  if (!carried.ok) return carried;
+  const isOurs = (link: NetworkLink): boolean =>
+    isPhysicalNic(link) ||
+    link.kind === "bond" ||
+    link.kind === "vlan" ||
+    document.wireguard.some(({ name }) => name === link.name);
+  const links = network.value.links.filter((link) => isOurs(link) && link.isUp && listGlobalAddresses(link).length > 0);
+  const present = links.flatMap((link) => listGlobalAddresses(link).map(({ address }) => address));
+  const recorded = state.baseline.get()?.addresses ?? {};
+  const missing = findMissingAddresses(recorded, present);
+  const mounts = await readMountReports(host, listMountPoints(document));
+  return ok({
+    hasDaemon: await hasDaemon(ports),
+    hostname: (await readMachineInfo(host)).hostname,
+    links: links.map(({ name }) => name),
+    addresses: findMissingAddresses(recorded, []).filter((address) => !missing.includes(address)),
+    hasDefaultRoute: findDefaultRoute(network.value.routes) !== undefined,
+    hasNameServer: (await readNameservers(host)).length > 0,
+    mounts: mounts.filter(({ mounted }) => mounted).map(({ path }) => path),
+    arguments: carried.value.split(" ").filter((argument) => argument !== ""),
+    problems: boot.problems ?? [],
+  });
+}
+
+export async function readNodeKubernetesSnapshot(
+  { host, state }: HealthInspectionPorts,
+  { role }: Document,
+): Promise<NodeKubernetesSnapshot> {
+  const silence = await explainK0sNotReady(host);
+  if (silence !== undefined) return { silence };
+  const node = findKubeletIdentity(state, role)?.name;
+  if (node === undefined) return { pods: [] };
+  const report = await queryNodeReadiness(host, node, state.bootId);
+  const pods = await queryNodePods(host, node);
+  return {
+    ...(pods && { pods }),
+    ...(report?.postedAtMs !== undefined && { isKubeletReporting: true }),
+    ...(report?.isReady === true ? {} : { notReady: report?.why ?? "its kubelet has not joined" }),
+  };
+}
+
+/** Returns the time of this boot by the wall clock as it is set now. */
+export const computeBootTimeMs = (clock: Clock): number => clock.nowMs() - clock.monotonicMs();
+
+/** Captures the Kubernetes health that gate B expects to see again after the reboot. */
+export async function captureKubernetesHealth(
+  ports: HealthInspectionPorts,
+  document: Document,
+): Promise<RecordedKubernetesHealth> {
+  const { clock } = ports.host;
+  const { pods, ...health } = await readNodeKubernetesSnapshot(ports, document);
+  if (pods === undefined) return health;
+  // If the kubelet is not reporting, its pods' statuses are stale and are not recorded.
+  const current = health.notReady === undefined || health.isKubeletReporting === true ? pods : [];
+  return {
+    ...health,
+    waitingPods: describeWaitingPods(pods),
+    pods: recordPodExpectations(current, clock.nowMs(), computeBootTimeMs(clock)),
+  };
+}

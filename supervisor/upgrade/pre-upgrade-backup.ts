@@ -1,0 +1,59 @@
+/**
+ * Creates a backup before a controller tries a different k0s minor version. Once that release is kept, the backup is
+ * the only way to go back.
+ */
+import type { TrialBootBody } from "../../api/upgrade.ts";
+import { type AppError, appError, fail } from "../../lib/core/app-error.ts";
+import { err, ok, type Result } from "../../lib/core/result.ts";
+import type { OperationHandle } from "../../state/runner.ts";
+import { createBackupWithinOperation, planBackup } from "../backup/create.ts";
+import { ON_DEMAND_BACKUP_DIR, type BackupOptions } from "../backup/model.ts";
+import type { UpgradePorts } from "./model.ts";
+import { type SlotReleasesRecord, writeSlotReleases } from "./records.ts";
+import type { NodeSlotState } from "./status.ts";
+
+const toBackupOptions = ({ backupRecipients = [] }: TrialBootBody): BackupOptions => ({
+  isScheduled: false,
+  recipients: backupRecipients,
+});
+
+const BACKUPS_UNAVAILABLE = appError("no-backups", "only the API makes one");
+
+const backupFailure = (cause: AppError) =>
+  fail("backup", "nothing was started, since no backup could be made before another minor version of k0s", {
+    cause,
+    hint: "mend that and ask again, or go without this way back: --no-backup",
+  });
+
+/** Fails if the backup is already known to be impossible, for example because there is no encryption key. */
+export async function checkPreUpgradeBackupPossible(
+  { backups }: UpgradePorts,
+  request: TrialBootBody,
+): Promise<Result<void, AppError>> {
+  const plan = backups === undefined ? err(BACKUPS_UNAVAILABLE) : await planBackup(backups, toBackupOptions(request));
+  return plan.ok ? ok(undefined) : backupFailure(plan.error);
+}
+
+/** Creates the backup and returns the releases record, which now refers to it. */
+export async function createPreUpgradeBackup(
+  { backups, host, state }: UpgradePorts,
+  node: NodeSlotState,
+  request: TrialBootBody,
+  { report }: OperationHandle,
+): Promise<Result<SlotReleasesRecord, AppError>> {
+  // The backup's steps are reported as messages, so the upgrade operation shows it as a single step.
+  const step: OperationHandle["step"] = ({ title }, work) => (report(`backup: ${title}`), work());
+  const created =
+    backups === undefined
+      ? err(BACKUPS_UNAVAILABLE)
+      : await createBackupWithinOperation(backups, { step }, toBackupOptions(request));
+  report(undefined);
+  if (!created.ok) return backupFailure(created.error);
+  const { version } = node.booted.release;
+  const backup = { path: `${ON_DEMAND_BACKUP_DIR}/${created.value.name}`, atMs: host.clock.nowMs(), version };
+  const releases = { ...node.releases, backup };
+  writeSlotReleases(state, releases);
+  const message = `the way back to release ${version} is the backup ${backup.path}`;
+  state.events.add({ atMs: backup.atMs, kind: "upgrade-backup", severity: "info", message });
+  return ok(releases);
+}

@@ -1,0 +1,21 @@
+import { expect, test } from "bun:test";
+import { ALREADY_APPLIED_TIME, parseDocument } from "../../config/load.ts";
+import { nodePaths } from "../../lib/core/paths.ts";
+import { fakeHost } from "../../test/support/fake-host.ts";
+import { servePeerPort } from "../../test/support/fake-peer-port.ts";
+import { peerControllersFilePath } from "../restore/fence.ts";
+import { createControllerAddressWatcher } from "./controller-addresses-watch.ts";
+
+test("k0s is started for the first list of controllers, and afterwards only when the members change", async () => {
+  const members = new Map([2, 1].map((number) => [`n${number}`, `https://192.0.2.${number}:2380`]));
+  const host = fakeHost({ programs: { k0s: () => JSON.stringify({ members: Object.fromEntries(members) }) } });
+  servePeerPort(host, () => members);
+  const paths = nodePaths();
+  const { document } = parseDocument("role: controller\n", { nowMs: ALREADY_APPLIED_TIME });
+  const watch = createControllerAddressWatcher({ host, paths, say: () => {}, document: () => document });
+  for (let round = 0; round < 3; round++) await watch.round();
+  expect(host.calls.filter((call) => call.includes("member-list"))).toHaveLength(1);
+  members.set("n3", "https://192.0.2.3:2380");
+  await watch.round();
+  expect(host.text(peerControllersFilePath(paths))).toBe("192.0.2.1\n192.0.2.2\n192.0.2.3\n");
+});

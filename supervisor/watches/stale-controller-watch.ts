@@ -1,0 +1,111 @@
+/**
+ * Reports a controller from before a restore that is still running and not fenced, because its API is off, its release
+ * is older, or an admin unfenced it. Controllers that have rejoined are no longer probed.
+ */
+import { readEtcdMembers, readJoiningEtcdPeers } from "../../k0s/cluster/query.ts";
+import { hostOfPeerUrl } from "../../k0s/cluster/members.ts";
+import { K0S_DATA } from "../../k0s/paths.ts";
+import { Secret } from "../../lib/core/secret.ts";
+import { isSameAddress } from "../../provision/machine/addresses.ts";
+import { formatControllerProbeAddress } from "../restore/datastore/stale-controllers.ts";
+import type { DatastoreSwapPorts } from "../restore/datastore/swap.ts";
+import { readRestoreRecord, writeRestoreRecord, type RestoreRecord } from "../../state/restored.ts";
+import { readFenceOrder } from "../restore/fence.ts";
+import type { HealthProblem } from "../node/health-problem.ts";
+import {
+  createWatchMemory,
+  emitWatchEvents,
+  type Watcher,
+  createWatcher,
+  type WatchPorts,
+} from "../node/watch-loop.ts";
+
+type StaleControllers = RestoreRecord["former"];
+
+const POLL_MS = 30_000;
+/**
+ * The files under k0s's pki directory used to probe a stale controller: the CA that verifies it, and the client
+ * certificate and key that it accepts.
+ */
+const PROBE_CERTIFICATE_FILES = {
+  etcd: ["etcd/ca.crt", "etcd/peer.crt", "etcd/peer.key"],
+  sqlite: ["ca.crt", "admin.crt", "admin.key"],
+} as const;
+
+const describeStaleController = ({ name, address }: StaleControllers[number]): string =>
+  `${name} (${address}) is running with the cluster's data from before the restore, and may go on as a second cluster: \`cctl reset ${address} --destroy-cluster\` it, or switch it off`;
+
+export function createStaleControllerWatcher(
+  watch: WatchPorts<"meta" | "operations"> & Pick<DatastoreSwapPorts, "paths">,
+): Watcher & { readonly troubles: () => readonly HealthProblem[] } {
+  const { host, state } = watch;
+  const memory = createWatchMemory<StaleControllers>(watch, []);
+
+  /** Only a server with this cluster's keys counts, because the address may now belong to another machine. */
+  async function findRespondingWithOurKeys({ datastore, former }: RestoreRecord): Promise<StaleControllers> {
+    const [trust, certificate, key] = await Promise.all(
+      PROBE_CERTIFICATE_FILES[datastore].map((name) => host.files.readText(`${K0S_DATA}/pki/${name}`)),
+    );
+    if (!trust?.ok || !certificate?.ok || !key?.ok) return [];
+    const identity = { certificate: certificate.value, privateKey: new Secret("k0s's key", key.value) };
+    const requestOptions = {
+      trust: trust.value,
+      isTrustAlone: true,
+      identity,
+      timeoutMs: 5_000,
+      maxBytes: 65_536,
+    } as const;
+    const responses = await Promise.all(
+      former.map(({ address }) =>
+        host.http({ ...requestOptions, url: `https://${formatControllerProbeAddress(address, datastore)}/version` }),
+      ),
+    );
+    return former.filter((_, at) => responses[at]?.ok === true);
+  }
+
+  /** Returns the controllers that are neither etcd members nor joining, or undefined if etcd does not respond. */
+  async function excludeEtcdMembers(responding: StaleControllers): Promise<StaleControllers | undefined> {
+    const [joining, members] = [await readJoiningEtcdPeers(host), await readEtcdMembers(host)];
+    if (!joining.ok || !members.ok) return undefined;
+    const addresses = members.value.map(({ url }) => hostOfPeerUrl(url));
+    const isOutside = (memberAddresses: readonly string[]) => (controller: StaleControllers[number]) =>
+      !memberAddresses.some((each) => isSameAddress(each, controller.address));
+    const restored = readRestoreRecord(state.meta);
+    if (restored !== undefined)
+      writeRestoreRecord(state.meta, { ...restored, former: restored.former.filter(isOutside(addresses)) });
+    return responding.filter(isOutside([...addresses, ...joining.value]));
+  }
+
+  async function poll(): Promise<void> {
+    const restored = readRestoreRecord(state.meta);
+    if (restored === undefined || state.operations.running() !== undefined) return;
+    // After a later restore this node is itself stale, and must not advise resetting the others.
+    const shouldProbe = restored.former.length > 0 && (await readFenceOrder(watch)) === undefined;
+    const responding = shouldProbe ? await findRespondingWithOurKeys(restored) : [];
+    const found =
+      responding.length > 0 && restored.datastore === "etcd" ? await excludeEtcdMembers(responding) : responding;
+    if (found === undefined) return;
+    for (const controller of found.filter(
+      ({ address }) => !memory.value.some((reported) => reported.address === address),
+    )) {
+      emitWatchEvents(watch, {
+        kind: "former-controller",
+        severity: "error",
+        message: describeStaleController(controller),
+      });
+    }
+    memory.value = found;
+  }
+
+  return {
+    troubles: () =>
+      memory.value.map((controller) => ({ name: "former controller", message: describeStaleController(controller) })),
+    ...createWatcher(watch, {
+      look: poll,
+      memory,
+      pollMs: POLL_MS,
+      isSlow: true,
+      failure: "former controllers could not be watched",
+    }),
+  };
+}

@@ -1,0 +1,242 @@
+/**
+ * Reproduces each fault of docs/guides/troubleshooting.md, keyed by its heading, on an in-memory machine and returns Corium's output.
+ * The disks, links, k0s and cluster are fakes; the first boot, health gates, status, API, TLS and cctl are real.
+ */
+import { realRandom } from "../../lib/host/random.ts";
+import { formatError } from "../../lib/core/app-error.ts";
+import { formatFinding } from "../../lib/core/finding.ts";
+import { ok } from "../../lib/core/result.ts";
+import { createOperatorCa } from "../../lib/pki/issue.ts";
+import { planInstall } from "../../provision/install/plan.ts";
+import type { ArrayReport } from "../../raid/report.ts";
+import { runBootstrap } from "../../supervisor/first-boot/bootstrap.ts";
+import type { BootstrapServices } from "../../supervisor/first-boot/bootstrap-services.ts";
+import type { StatusCollectors } from "../../supervisor/status/status.ts";
+import { getRecordedInventory } from "../machines/machines.ts";
+import { type StoryNode, startStoryNode } from "../stories/story-node.ts";
+import { type FakeCluster, fakeCluster } from "../support/fake-cluster.ts";
+import { fakeHost } from "../support/fake-host.ts";
+import { fakeNetwork } from "../support/fake-network.ts";
+import {
+  createFakeJoinToken,
+  RAID_NODE_DOCUMENT,
+  createFakeBootstrapServices,
+  readFakeBootstrapStatus,
+  type FirstBootMachine,
+  createFirstBootMachine,
+} from "../support/first-boot.ts";
+import { runCctl } from "../support/run-cctl.ts";
+import { NEW_RELEASE, OLD_RELEASE, TwoSlotMachine } from "../support/two-slots.ts";
+
+const SINGLE = "role: single\ncluster: { name: shop }\nnode: { name: node1 }\n";
+const WITH_ADDON = `${SINGLE}addons: [{ name: web, chart: "oci://r.example.com/web", version: 1.0.0, namespace: web }]\n`;
+const DAY_MS = 86_400_000;
+
+/** Runs a first boot and returns the error that the console shows. */
+async function runFirstBoot(fixture: FirstBootMachine, changes: Partial<BootstrapServices> = {}): Promise<string> {
+  await runBootstrap(createFakeBootstrapServices(fixture, changes));
+  return readFakeBootstrapStatus(fixture)?.error?.join("\n") ?? "";
+}
+
+function bootWithLinks(links: string): Promise<string> {
+  const fixture = createFirstBootMachine(`role: single\nlinks: [${links}]\n`);
+  fakeNetwork(fixture.host);
+  return runFirstBoot(fixture);
+}
+
+async function bootJoiningWorker(change: (cluster: FakeCluster) => void, user = "kubelet-bootstrap"): Promise<string> {
+  const fixture = createFirstBootMachine(
+    "role: worker\nnode: { name: w1 }\njoin: { tokenFrom: { file: /var/lib/corium/token } }\n",
+  );
+  const ca = await createOperatorCa({ commonName: "cluster", nowMs: fixture.host.clock.nowMs(), random: realRandom });
+  const cluster = fakeCluster(ca);
+  change(cluster);
+  fixture.host.setHttp(cluster.http);
+  fixture.host.put("/var/lib/corium/token", createFakeJoinToken(user, ca.certificate));
+  return runFirstBoot(fixture);
+}
+
+interface OperatorSession {
+  readonly node: StoryNode;
+  /** Runs a cctl command line, after writing `document` to node.yaml. */
+  readonly cctl: (line: string, document?: string) => Promise<string>;
+}
+
+async function withUnclaimedNode(
+  act: (session: OperatorSession) => Promise<string>,
+  collectors: Partial<StatusCollectors> = {},
+): Promise<string> {
+  const node = await startStoryNode(collectors);
+  const operator = fakeHost({ nowMs: Date.now() });
+  const cctl: OperatorSession["cctl"] = async (line, document = "") => {
+    operator.put("node.yaml", document);
+    const result = await runCctl(operator, line.split(" "));
+    return `${result.all}[exit ${result.status}]`;
+  };
+  await cctl("pki init");
+  try {
+    return await act({ node, cctl });
+  } finally {
+    await node.close();
+  }
+}
+
+const claim = ({ address, fingerprint }: StoryNode, code: string): string =>
+  `enroll ${address} --code ${code} --fingerprint ${fingerprint} --name node1`;
+
+const withNodeInService = (
+  act: (session: OperatorSession) => Promise<string>,
+  collectors: Partial<StatusCollectors> = {},
+): Promise<string> =>
+  withUnclaimedNode(
+    async (session) => {
+      await session.cctl(claim(session.node, session.node.code()));
+      session.node.bootstrap(SINGLE, { addresses: { nodeIp: "192.0.2.10" } });
+      return act(session);
+    },
+    { addresses: async () => ["192.0.2.10"], ...collectors },
+  );
+
+const status = (collectors: Partial<StatusCollectors>): Promise<string> =>
+  withNodeInService(({ cctl }) => cctl("status node1"), collectors);
+
+const array = (
+  overrides: Partial<Awaited<ReturnType<StatusCollectors["arrays"]>>[number]>,
+): Partial<StatusCollectors> => {
+  const members: ArrayReport["members"] = [
+    { device: "/dev/sda", serial: "A", role: 0, state: "active" },
+    { serial: "B", state: "missing" },
+  ];
+  return {
+    arrays: async () => [
+      { name: "data", level: "raid1", state: "degraded", active: 1, expected: 2, members, ...overrides },
+    ],
+  };
+};
+
+async function runAll(...scenarios: readonly (() => Promise<string>)[]): Promise<string> {
+  const output: string[] = [];
+  for (const scenario of scenarios) output.push(await scenario());
+  return output.join("\n");
+}
+
+export const FAULT_SCENARIOS: Readonly<Record<string, () => Promise<string>>> = {
+  "The document is refused": () =>
+    runAll(
+      () => runFirstBoot(createFirstBootMachine("role: single\ncluster:\n  nmae: shop\n")),
+      () => runFirstBoot(createFirstBootMachine("role: single\nnode:\n\tname: a\n")),
+    ),
+  "No disk fits": async () =>
+    planInstall({
+      document: { install: { disk: { serial: "S5Y1NX0" }, wipe: false } },
+      documentSha256: "0",
+      inventory: getRecordedInventory("blank-pair"),
+      image: { directory: "/medium", rootBytes: 2 ** 28, rootHash: "a".repeat(64), hashOffsetBytes: 2 ** 27 },
+      version: "0.1.0",
+      args: "",
+      uuid: () => "11111111-2222-4333-8444-555555555555",
+      intents: [],
+    })
+      .findings.map((finding) => formatFinding(finding))
+      .join("\n"),
+  "A disk holds data": () =>
+    runFirstBoot(createFirstBootMachine(RAID_NODE_DOCUMENT), {
+      readInventory: async () => ok(getRecordedInventory("old-ext4-on-a-member")),
+    }),
+  "The claim code is not taken": () =>
+    withUnclaimedNode(({ node, cctl }) =>
+      runAll(...Array.from({ length: 7 }, () => () => cctl(claim(node, "0000-0000")))),
+    ),
+  "The node can't be reached": () =>
+    withNodeInService(async ({ node, cctl }) => {
+      await node.machine.systemd.stop("corium-apid.service");
+      return cctl("status node1");
+    }),
+  "The node shows another fingerprint": () =>
+    withUnclaimedNode(({ node, cctl }) =>
+      cctl(claim({ ...node, fingerprint: `SHA256:${"A".repeat(43)}` }, node.code())),
+    ),
+  "The node refuses your certificate": () =>
+    withNodeInService(async ({ node, cctl }) => {
+      await cctl("pki init --dir /other");
+      await cctl(`trust ${node.address} --fingerprint ${node.fingerprint} --dir /other`);
+      const stranger = await cctl(`status ${node.address} --dir /other`);
+      node.machine.setNow(Date.now() + 100 * DAY_MS);
+      return `${stranger}${await cctl("status node1")}`;
+    }),
+  "The links of the document don't work": () =>
+    runAll(
+      () => bootWithLinks("{ match: eth0, dhcp4: true }"),
+      () => bootWithLinks("{ match: eno1, addresses: [192.0.2.10/24], gateway: 192.0.2.99 }"),
+    ),
+  "The node has lost its address": () => status({ addresses: async () => ["192.0.2.99"] }),
+  "The shared address has two holders, or none": () =>
+    runAll(
+      () =>
+        status({
+          ha: async () => ({ vip: "192.0.2.5", holder: true, others: ["52:54:00:00:00:02"], state: "contested" }),
+        }),
+      () => status({ ha: async () => ({ vip: "192.0.2.5", holder: false, others: [], state: "unheld" }) }),
+    ),
+  "The clock is wrong": () =>
+    runAll(
+      async () => {
+        const fixture = createFirstBootMachine(RAID_NODE_DOCUMENT);
+        const correctTimeMs = fixture.host.clock.nowMs() + DAY_MS;
+        fixture.host.drop("/run/systemd/timesync/synchronized");
+        fixture.host.setNow(0);
+        const booting = runFirstBoot(fixture);
+        while (readFakeBootstrapStatus(fixture)?.message?.includes("time") !== true) await fixture.host.clock.sleep(0);
+        const output = readFakeBootstrapStatus(fixture)?.message ?? "";
+        fixture.host.setNow(correctTimeMs);
+        fixture.host.put("/run/systemd/timesync/synchronized", "");
+        await booting;
+        return output;
+      },
+      () =>
+        withNodeInService(({ node, cctl }) => {
+          node.state.meta.raiseTimeFloor(Date.now() + DAY_MS);
+          return cctl("status node1");
+        }),
+    ),
+  "An array is degraded": () => status(array({})),
+  "An array waits to be started": () =>
+    status(array({ level: "raid6", state: "inactive", active: 3, expected: 4, awaitsStart: "at-risk" })),
+  "An encrypted volume stays locked": () =>
+    status({ volumes: async () => [{ name: "vault", unlock: "tpm2", state: "locked" }] }),
+  "The join token is refused": () =>
+    runAll(
+      () => bootJoiningWorker((cluster) => (cluster.isTokenRefused = true)),
+      () => bootJoiningWorker(() => undefined, "controller-bootstrap"),
+    ),
+  "The cluster has a node of this name": () =>
+    bootJoiningWorker(({ nodes }) => {
+      const nodeInfo = { machineID: "other", systemUUID: "u" };
+      nodes.set("w1", { status: { nodeInfo, conditions: [{ type: "Ready", status: "True" }] } });
+    }),
+  "An add-on is not installed": () =>
+    withNodeInService(({ node, cctl }) => {
+      node.k0s.charts.fails = () => "no matches for kind";
+      return cctl("apply node1 --file node.yaml --yes", WITH_ADDON);
+    }),
+  "An apply is refused": () =>
+    withNodeInService(({ cctl }) =>
+      runAll(
+        () => cctl("apply node1 --file node.yaml --yes", SINGLE.replace("shop", "store")),
+        () => cctl("apply node1 --file node.yaml --yes", WITH_ADDON),
+        () => cctl("apply node1 --file node.yaml --yes", SINGLE),
+      ),
+    ),
+  "An apply is taken back": () =>
+    withNodeInService(({ node, cctl }) => {
+      node.k0s.poison = "r.example.com";
+      return cctl("apply node1 --file node.yaml --yes", WITH_ADDON);
+    }),
+  "An upgrade does not stay": async () => {
+    const node = new TwoSlotMachine({ leastSleepMs: 60_000 });
+    node.ails = (release) => (release === OLD_RELEASE ? {} : { hasRoute: false });
+    await node.upgrade(NEW_RELEASE);
+    const again = await node.stage(NEW_RELEASE);
+    return `${node.last()?.failureReason}\n${again === undefined ? "" : formatError(again)}`;
+  },
+};

@@ -1,0 +1,230 @@
+/**
+ * Builds the OpenAPI document from the route table and the response types, so that it describes exactly what the server
+ * enforces.
+ */
+import { z } from "zod";
+import { hasDryRun } from "../../supervisor/server/dry-run.ts";
+import { DEFAULT_LISTENER_LIMITS } from "../../supervisor/server/listener.ts";
+import { METRICS_CONTENT_TYPE } from "../../supervisor/server/metrics.ts";
+import {
+  MAX_DOCUMENT_BODY_BYTES,
+  type Route,
+  type RouteDefinition,
+  type BackupSenderRoute,
+} from "../../supervisor/server/route.ts";
+import { ALL_ROUTES } from "../../supervisor/server/routes/all.ts";
+import { ENROLL_PATH, enrollSchema } from "../../supervisor/server/routes/enroll.ts";
+import { API_PORT } from "../../api/wire.ts";
+import {
+  MAX_PEER_MESSAGE_BYTES,
+  RESTORE_PEER_CHECK_PATH,
+  signedPeerMessageSchema,
+} from "../../supervisor/restore/peer-message.ts";
+import type { JsonSchemaNode, ApiJsonSchemas } from "./types.ts";
+
+/** A route as the OpenAPI document describes it. A route without a role needs no client certificate. */
+export type DocumentedRoute = RouteDefinition & { readonly role?: (Route | BackupSenderRoute)["role"] };
+
+export const DOCUMENTED_ROUTES: readonly DocumentedRoute[] = [
+  ...ALL_ROUTES,
+  {
+    id: "enroll",
+    method: "POST",
+    path: ENROLL_PATH,
+    summary: "claim an unowned node; it needs no certificate, and is open only until the node is claimed",
+    body: { schema: enrollSchema, limitBytes: MAX_DOCUMENT_BODY_BYTES },
+    refuses: { 401: "the code is missing or wrong", 429: "too many wrong codes" },
+  },
+  {
+    id: "greet",
+    method: "POST",
+    path: RESTORE_PEER_CHECK_PATH,
+    summary: "between controllers, about a restore; the key of their cluster's CA stands for a certificate",
+    body: { schema: signedPeerMessageSchema, limitBytes: MAX_PEER_MESSAGE_BYTES },
+    refuses: { 401: "it is not sealed with the key of this node's cluster" },
+  },
+];
+
+const ERROR_RESPONSES = {
+  400: ["BadRequest", "a parameter, a header or the body is wrong; nothing was changed"],
+  401: ["Unauthorized", "no certificate, or one that is of another CA, has ended or is revoked"],
+  403: ["Forbidden", "the role is too low, or api.allowFrom or api.listen keeps the caller out"],
+  405: ["MethodNotAllowed", "the path takes other methods"],
+  408: ["RequestTimeout", "the body did not arrive in time"],
+  409: ["Conflict", "not now, or never on this node; an unclaimed one has the reason claim-first"],
+  413: ["ContentTooLarge", "the body is larger than this route takes"],
+  414: ["UriTooLong", "the path and its query are too long"],
+  415: ["UnsupportedMediaType", "the body is not application/json"],
+  429: ["TooManyRequests", "too many requests of this client at once"],
+  431: ["HeadersTooLarge", `the head of the request has more than ${DEFAULT_LISTENER_LIMITS.headBytes} bytes`],
+  500: ["InternalError", "something unexpected; the journal of corium-apid says what"],
+  503: ["Unavailable", "the state database, systemd or k0s does not answer, and may later"],
+} as const;
+
+function commonErrorStatuses({ method, body }: DocumentedRoute): readonly (keyof typeof ERROR_RESPONSES)[] {
+  const bodyErrors = body !== undefined ? ([408, 413, 415] as const) : method === "GET" ? [] : ([408, 413] as const);
+  return [400, 401, 403, 405, 409, 414, 429, 431, 500, 503, ...bodyErrors];
+}
+
+const TEXT = { type: "string" };
+const BYTES = { type: "string", format: "binary" };
+
+const HEADERS = {
+  "Corium-Version": { description: "the release that answers", required: true, schema: TEXT },
+  ETag: { description: "for If-None-Match; that of the document also for If-Match", schema: TEXT },
+  Allow: { description: "the methods that the path takes", required: true, schema: TEXT },
+  "Retry-After": { description: "seconds to wait", schema: { type: "integer" } },
+};
+
+const PARAMETERS = {
+  "If-Match": "ETags or `*`: go on only if the node's document is one of these",
+  "If-None-Match": "ETags or `*`: if one is the present one, a GET is answered 304 and any other 412",
+  "Corium-Time": "the time on the claimer's clock, ISO 8601, for a node whose own is wrong",
+};
+
+const ref = (kind: string, name: string): object => ({ $ref: `#/components/${kind}/${name}` });
+
+const headers = (...more: readonly (keyof typeof HEADERS)[]): object =>
+  Object.fromEntries(["Corium-Version", ...more].map((name) => [name, ref("headers", name)]));
+
+const errorResponse = (status: string, description: string): object => ({
+  description,
+  headers: status === "405" ? headers("Allow") : status === "429" ? headers("Retry-After") : headers(),
+  content: { "application/json": { schema: ref("schemas", "ErrorBody") } },
+});
+
+export function buildOpenApiDocument(routes: readonly DocumentedRoute[], { answers, schemas }: ApiJsonSchemas): object {
+  const paths: Record<string, Record<string, object>> = {};
+  const ids = new Set<string>();
+  for (const route of routes) {
+    const responseSchema = answers[route.id];
+    if (responseSchema === undefined)
+      throw new Error(`${route.method} ${route.path}: its id is no row of api/responses.ts`);
+    if (ids.has(route.id)) throw new Error(`${route.method} ${route.path}: another route has the id ${route.id}`);
+    ids.add(route.id);
+    (paths[route.path.replaceAll(/:(\w+)/g, "{$1}")] ??= {})[route.method.toLowerCase()] = buildOperation(
+      route,
+      responseSchema,
+    );
+  }
+  const unused = Object.keys(answers).filter((id) => !ids.has(id));
+  if (unused.length > 0) throw new Error(`api/responses.ts: no route has the id ${unused.join(", ")}`);
+  return {
+    openapi: "3.1.0",
+    info: {
+      title: "Corium",
+      // A node replaces this with its own release version.
+      version: "v1",
+      description: `TLS 1.3 on port ${API_PORT} with client certificates of the operator CA, or the root-only socket /run/corium/api.sock. Answers gain fields and values from release to release, and lose none. A request with dryRun=true never acts: an operation whose x-corium-dry-run is false refuses it with 400. Times are ISO 8601 in UTC; a field that ends in Ms counts milliseconds.`,
+      license: { name: "MIT", identifier: "MIT" },
+    },
+    servers: [{ url: `https://{node}:${API_PORT}`, variables: { node: { default: "localhost" } } }],
+    security: [{ operator: [] }],
+    paths,
+    components: {
+      securitySchemes: {
+        operator: {
+          type: "mutualTLS",
+          description: "role in Subject O: corium:readonly, corium:operator, corium:admin",
+        },
+        sender: {
+          type: "mutualTLS",
+          description: "the certificate of another node's API, whose fingerprint is in backupStore.senders",
+        },
+      },
+      headers: HEADERS,
+      parameters: Object.fromEntries(
+        Object.entries(PARAMETERS).map(([name, description]) => [
+          name,
+          { name, in: "header", description, schema: TEXT },
+        ]),
+      ),
+      responses: Object.fromEntries(
+        Object.entries(ERROR_RESPONSES).map(([status, [name, description]]) => [
+          name,
+          errorResponse(status, description),
+        ]),
+      ),
+      schemas,
+    },
+  };
+}
+
+function buildOperation(route: DocumentedRoute, responseSchema: JsonSchemaNode): object {
+  const parameters = buildParameters(route);
+  return {
+    operationId: route.id,
+    summary: route.summary,
+    description: responseSchema.description,
+    "x-corium-role": route.role,
+    "x-corium-dry-run": route.method === "GET" ? undefined : hasDryRun(route),
+    security: route.role === undefined ? [] : route.role === "sender" ? [{ sender: [] }] : undefined,
+    parameters: parameters.length === 0 ? undefined : parameters,
+    requestBody: buildRequestBody(route),
+    responses: {
+      ...buildSuccessResponses(route, responseSchema),
+      ...Object.fromEntries(
+        commonErrorStatuses(route).map((status) => [status, ref("responses", ERROR_RESPONSES[status][0])]),
+      ),
+      ...Object.fromEntries(
+        Object.entries(route.refuses ?? {}).map(([status, what]) => [status, errorResponse(status, what)]),
+      ),
+    },
+  };
+}
+
+function buildParameters({ id, method, path, query = [], hasEtag }: DocumentedRoute): readonly object[] {
+  const conditions = method === "GET" ? ["If-None-Match"] : ["If-Match", "If-None-Match"];
+  return [
+    ...[...path.matchAll(/:(\w+)/g)].map(([, name]) => ({ name, in: "path", required: true, schema: TEXT })),
+    ...query.map(({ name, type, isRequired, description }) => ({
+      name,
+      in: "query",
+      required: isRequired,
+      description,
+      schema: { type },
+    })),
+    ...(hasEtag === true ? conditions : []).map((name) => ref("parameters", name)),
+    ...(id === "enroll" ? [ref("parameters", "Corium-Time")] : []),
+  ];
+}
+
+function buildRequestBody({ body, bytes }: DocumentedRoute): object | undefined {
+  if (bytes !== undefined) {
+    return { required: true, description: bytes, content: { "application/octet-stream": { schema: BYTES } } };
+  }
+  if (body === undefined) return undefined;
+  const { $schema: _dialect, ...schema } = z.toJSONSchema(body.schema, { io: "input" });
+  return {
+    required: true,
+    description: `at most ${body.limitBytes} bytes`,
+    content: { "application/json": { schema } },
+  };
+}
+
+/** Maps the keys in `ResponsesByOperation` that are not status codes to their media type. */
+const MEDIA_TYPES: Readonly<Record<string, string>> = {
+  lines: "application/x-ndjson",
+  bytes: "application/octet-stream",
+  text: METRICS_CONTENT_TYPE,
+};
+
+function buildSuccessResponses(
+  { method, hasEtag }: DocumentedRoute,
+  { properties: forms = {} }: JsonSchemaNode,
+): object {
+  const responses: Record<string, { description: string; headers: object; content?: object }> = {};
+  const sent = hasEtag === true ? headers("ETag") : headers();
+  for (const [form, schema] of Object.entries(forms)) {
+    const status = form in MEDIA_TYPES ? "200" : form;
+    const done = "lines" in forms ? "done; as application/x-ndjson each line is one value of the schema" : "done";
+    const content = { [MEDIA_TYPES[form] ?? "application/json"]: { schema: form === "bytes" ? BYTES : schema } };
+    responses[status] = {
+      description: status === "202" ? "begun; it goes on after the answer" : done,
+      headers: sent,
+      content: { ...responses[status]?.content, ...content },
+    };
+  }
+  if (hasEtag === true && method === "GET") responses[304] = { description: "as the client holds it", headers: sent };
+  return responses;
+}
