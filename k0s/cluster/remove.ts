@@ -8,6 +8,7 @@ import { describeK0sFailure } from "../service/control.ts";
 import { readNodeLeasesJson, readEtcdMembers } from "./query.ts";
 import { type EtcdMember, hostOfPeerUrl } from "./members.ts";
 import { parseControllerHeartbeats } from "./parse.ts";
+import { leaveEtcd } from "./leave.ts";
 
 /** How long to watch for heartbeats. A controller renews its Lease every five seconds. */
 const HEARTBEAT_WATCH_MS = 45_000;
@@ -80,18 +81,13 @@ export async function removeLostNode(
     "--wait=false",
   ];
   const calls = hasNode ? [deleteArgs("node", name)] : [];
-  if (member !== undefined) {
-    calls.push(deleteArgs("etcdmembers.etcd.k0sproject.io", name), [
-      "etcd",
-      "leave",
-      "--peer-address",
-      hostOfPeerUrl(member.url),
-    ]);
-  }
+  if (member !== undefined) calls.push(deleteArgs("etcdmembers.etcd.k0sproject.io", name));
   for (const args of calls) {
     const result = await callK0s(host, args, { timeoutMs: 120_000 });
     if (result.exitCode !== 0)
       return fail("kubernetes", `k0s ${args.slice(0, 4).join(" ")}: ${describeK0sFailure(result)}`);
   }
-  return ok(undefined);
+  const left = member === undefined ? undefined : await leaveEtcd(host, hostOfPeerUrl(member.url));
+  if (left === undefined || left.exitCode === 0) return ok(undefined);
+  return fail("kubernetes", `k0s etcd leave: ${describeK0sFailure(left)}`);
 }

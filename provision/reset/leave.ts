@@ -16,6 +16,7 @@ import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
 import type { StepExecutorsByKind, StepContext, StepState } from "../../lib/core/step.ts";
 import type { ClusterExitStep, ResetDrainStep, ResetLeaveStep, ResetDependencies, ClusterMembership } from "./model.ts";
+import { leaveEtcd } from "../../k0s/cluster/leave.ts";
 
 const UNITS = ["k0scontroller", "k0sworker"] as const;
 const TOOL_TIMEOUT_MS = 120_000;
@@ -105,7 +106,7 @@ async function leave(
   const noted = await ports.noteLeaving();
   if (!noted.ok) return noted;
   report(`waiting for etcd to let ${step.member} go`);
-  const result = await callK0s(host, ETCD_LEAVE_ARGS, { timeoutMs: TOOL_TIMEOUT_MS });
+  const result = await leaveEtcd(host);
   if (result.exitCode === 0) return ok(undefined);
   return fail("leave", `k0s etcd leave: ${describeK0sFailure(result)}`);
 }

@@ -193,6 +193,21 @@ describe("a reset", () => {
     expect(said.join("\n")).toMatch(/node1 .*db-0.*; what still runs on it ends with it/);
   });
 
+  test.each([
+    ["succeeds when etcd has only just reconnected to a member", 2, 0],
+    ["fails when etcd stays unhealthy", Infinity, 1],
+  ])("%s", async (_, refusals, exitStatus) => {
+    const cluster = leavingCluster();
+    let attempts = 0;
+    const k0s = (argv: string) =>
+      argv === "etcd leave" && (attempts += 1) <= refusals
+        ? { exitCode: 1, stderr: "Error: etcdserver: unhealthy cluster\n" }
+        : cluster(argv);
+    const { run } = await setUpReset({ role: "controller+worker", k0s });
+    expect(await run()).toBe(exitStatus);
+    expect(attempts).toBeGreaterThan(2);
+  });
+
   test("that fails to leave etcd uncordons the node, fails the operation and erases nothing", async () => {
     const k0s = (argv: string) => (argv === "etcd leave" ? { exitCode: 1, stderr: "Error: no leader\n" } : undefined);
     const failing = await setUpReset({ role: "controller+worker", k0s });

@@ -1,0 +1,21 @@
+import { pollUntil } from "../../lib/core/poll.ts";
+import type { ExecResult, Host } from "../../lib/core/ports.ts";
+import { callK0s } from "../call.ts";
+
+const LEAVE_TIMEOUT_MS = 120_000;
+const RETRY = { timeoutMs: 30_000, intervalMs: 2_000 };
+
+/**
+ * Removes this controller from etcd, or the member at `peerAddress`. etcd refuses with "unhealthy cluster" until it has
+ * been connected to the remaining members for five seconds, so that error is retried.
+ */
+export function leaveEtcd(host: Host, peerAddress?: string): Promise<ExecResult> {
+  const args = ["etcd", "leave", ...(peerAddress === undefined ? [] : ["--peer-address", peerAddress])];
+  const leave = (): Promise<ExecResult> => callK0s(host, args, { timeoutMs: LEAVE_TIMEOUT_MS });
+  return pollUntil(
+    host.clock,
+    RETRY,
+    leave,
+    ({ exitCode, stderr }) => exitCode === 0 || !/unhealthy cluster/.test(stderr),
+  );
+}
