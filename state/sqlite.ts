@@ -7,8 +7,6 @@ import { dirname } from "node:path";
 
 import type SqliteDatabase from "better-sqlite3";
 
-import { memoizeForCurrentTick } from "../lib/core/memoize.ts";
-
 export type Database = SqliteDatabase.Database;
 
 const BUSY_TIMEOUT_MS = 10_000;
@@ -54,16 +52,13 @@ export function openDatabase(path: string): Database {
 }
 
 /**
- * Returns a function whose result changes after every write: immediately for this connection, and from the next
- * event-loop event for other connections. Inside a transaction it returns NaN, because the transaction may still roll
- * back.
+ * Returns a function whose result changes after every write by any connection. Inside a transaction it returns NaN,
+ * because the transaction may still roll back.
  */
 export function createRevisionReader(database: Database): () => number {
   const dataVersion = database.prepare<[], number>("PRAGMA data_version").pluck();
-  // Cache the result, because this query takes a file lock.
-  const externalVersion = memoizeForCurrentTick(() => Number(dataVersion.get()));
   const ownChanges = database.prepare<[], number>("SELECT total_changes()").pluck();
-  return () => (database.inTransaction ? Number.NaN : externalVersion() + Number(ownChanges.get()));
+  return () => (database.inTransaction ? Number.NaN : Number(dataVersion.get()) + Number(ownChanges.get()));
 }
 
 export const isSqliteError = (thrown: unknown): thrown is Error & { readonly code: string } =>

@@ -4,7 +4,6 @@ import { createApi } from "../../supervisor/server/app.ts";
 import { createLocalCaller } from "../../supervisor/server/caller.ts";
 import { fail } from "../../lib/core/app-error.ts";
 import { ok } from "../../lib/core/result.ts";
-import { createRequestHead } from "../../test/support/request-head.ts";
 import { fakeApi } from "../../test/support/fake-api.ts";
 import { fakeJournal } from "../../test/support/fake-journal.ts";
 import type { NodeClient } from "./client.ts";
@@ -25,12 +24,12 @@ async function createFlakyNode(dropAfterLines: number, onDrop: () => void = () =
     const gone = new AbortController();
     const unread = () => Promise.reject(new Error("no body"));
     const wire = { caller, recheck: () => caller, address: "", connection: 1, readBody: unread, readBytes: unread };
-    const { body } = await createApi(api.services).handle(createRequestHead("GET", path), {
+    const { body } = await createApi(api.services).fetch(new Request(`http://node${path}`), {
       ...wire,
       signal: () => gone.signal,
     });
     let count = 0;
-    for await (const chunk of new Response(body).body ?? []) {
+    for await (const chunk of body ?? []) {
       for (const line of Buffer.from(chunk).toString().trimEnd().split("\n")) {
         onLine(line);
         if ((count += 1) < dropAfterLines && !stop.signal.aborted) continue;

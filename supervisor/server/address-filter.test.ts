@@ -10,15 +10,16 @@ import { createLegacyServerCertificate } from "../../test/support/mint-server.ts
 import { API_ACCESS_FILE } from "../../provision/parts/host-files.ts";
 import { RESTORE_PEER_CHECK_PATH } from "../restore/peer-message.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
-import { createRequestHead } from "../../test/support/request-head.ts";
 import type { Caller } from "./caller.ts";
 import type { RequestHandler, RequestContext } from "./http-server.ts";
 import { listenOnTls } from "./listener.ts";
 import { jsonResponse } from "./problem.ts";
 import { refuseIfCallerLockedOut, withAddressFilter } from "./address-filter.ts";
+import { toResponse } from "./response.ts";
 
 const fake = fakeHost();
-const echo: RequestHandler = (_, { isInReach }) => jsonResponse(200, isInReach === true ? "in reach" : "excepted");
+const echo: RequestHandler = (_, { isInReach }) =>
+  toResponse(jsonResponse(200, isInReach === true ? "in reach" : "excepted"));
 const ports = {
   readNow: (path: string) => fake.text(path) ?? "",
   ownAddresses: () => ["127.0.0.1", "127.0.0.2", "127.0.0.3"],
@@ -58,14 +59,14 @@ test("admits other nodes without an allowFrom entry", async () => {
   fake.put(API_ACCESS_FILE, LISTEN_AND_ALLOW);
   expect(await request("127.0.2.5", "127.0.0.3", RESTORE_PEER_CHECK_PATH)).toContain("excepted");
   const wire = { address: "2001:db8::9", caller: { kind: "sender" } as Caller } as RequestContext;
-  expect((await handle(createRequestHead("GET", "/v1/backup-store"), wire)).status).toBe(200);
+  expect((await handle(new Request("http://node/v1/backup-store"), wire)).status).toBe(200);
 });
 
 test("suspends the address limits after re-keying until they admit an operator", async () => {
   fake.put(API_ACCESS_FILE, "allowFrom 198.51.100.0/24\n");
   const reKeyed = withAddressFilter(echo, { ...ports, wasReKeyed: true });
   const call = async (kind: Caller["kind"], address: string) =>
-    (await reKeyed(createRequestHead("GET", "/v1/node"), { address, caller: { kind } } as RequestContext)).body;
+    (await reKeyed(new Request("http://node/v1/node"), { address, caller: { kind } } as RequestContext)).text();
   expect(await call("unclaimed", "198.51.100.1")).toContain("in reach");
   expect(await call("unclaimed", "192.0.2.7")).toContain("excepted");
   expect(await call("operator", "192.0.2.7")).toContain("excepted");

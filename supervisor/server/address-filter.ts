@@ -5,12 +5,14 @@
  */
 import type { Document } from "../../config/document.ts";
 import { cidrContains, parseCidr, parseIp } from "../../config/ip.ts";
-import { memoizeForCurrentTick, createLastValueCache } from "../../lib/core/memoize.ts";
+import { createLastValueCache } from "../../lib/core/memoize.ts";
 import { isSameAddress } from "../../provision/machine/addresses.ts";
 import { parseConfigLines, API_ACCESS_FILE } from "../../provision/parts/host-files.ts";
 import { RESTORE_PEER_CHECK_PATH } from "../restore/peer-message.ts";
 import type { RequestHandler, RequestContext } from "./http-server.ts";
 import { problem, type Problem } from "./problem.ts";
+import { pathOf } from "./request.ts";
+import { toResponse } from "./response.ts";
 
 /** An upgrade's health check calls the daemon on this address. */
 const LOOPBACK = "127.0.0.1";
@@ -25,7 +27,7 @@ function isAllowed(ranges: readonly string[], address: string): boolean {
   return ranges.length === 0 || ranges.some(has);
 }
 
-const addressRefused = (message: string): Problem => problem(403, message, { reason: "not-in-reach" });
+const addressRefused = (message: string): Response => toResponse(problem(403, message, { reason: "not-in-reach" }));
 
 export interface AddressFilterPorts {
   /** Returns the file's current text: empty if it does not exist, undefined if it cannot be read. */
@@ -63,10 +65,9 @@ export function withAddressFilter(
 ): RequestHandler {
   let isSuspended = wasReKeyed;
   const lastRules = createLastValueCache<ReturnType<typeof parseRules>>();
-  const readRules = memoizeForCurrentTick(() => readNow(API_ACCESS_FILE));
   return (request, context) => {
-    const text = readRules();
-    if (text === undefined) return problem(503, `${API_ACCESS_FILE} can't be read; try again`);
+    const text = readNow(API_ACCESS_FILE);
+    if (text === undefined) return toResponse(problem(503, `${API_ACCESS_FILE} can't be read; try again`));
     const { isListed, judge } = lastRules(text, () => parseRules(text));
     const { isRightCaller, isRightAddress } = judge(context);
     if (isRightCaller && isRightAddress) {
@@ -74,7 +75,7 @@ export function withAddressFilter(
       return handle(request, { ...context, isInReach: true });
     }
     // Other nodes authenticate with their own keys, and the address of a restored controller is not known in advance.
-    const isNode = context.caller.kind === "sender" || request.path === RESTORE_PEER_CHECK_PATH;
+    const isNode = context.caller.kind === "sender" || pathOf(request) === RESTORE_PEER_CHECK_PATH;
     if (isNode || isSuspended || context.address === LOOPBACK) return handle(request, context);
     if (!isRightCaller)
       return addressRefused(`api.allowFrom does not have ${context.address}, which this call comes from`);

@@ -460,3 +460,18 @@ describe("shutdown", () => {
     expect(fake.calls).toContain("exec systemctl --no-block poweroff");
   });
 });
+
+describe("routing", () => {
+  test("gives a reason for a wrong method but none for an unknown path, which is how cctl detects an older node", async () => {
+    const api = await fakeApi();
+    const wrongMethod = await api.call("PUT", "/v1/operations/x");
+    expect([wrongMethod.status, wrongMethod.json["reason"]]).toEqual([405, "method"]);
+    const unknownPath = await api.call("GET", "/v1/operations/x/");
+    expect([unknownPath.status, unknownPath.json["reason"]]).toEqual([404, undefined]);
+  });
+
+  test("decodes a parameter exactly once", async () => {
+    const { text } = await (await fakeApi()).call("POST", "/v1/luks/x%2Fy%2561/recovery", { json: {} });
+    expect(text).toContain("x/y%61");
+  });
+});

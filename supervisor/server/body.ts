@@ -1,19 +1,19 @@
+import type { HonoRequest } from "hono";
 import type { ZodType } from "zod";
 
 import type { Finding } from "../../lib/core/finding.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { err, ok } from "../../lib/core/result.ts";
-import type { RequestHead } from "./request-head.ts";
 import type { BodyReadError, RequestContext } from "./http-server.ts";
 import { problem, type Problem } from "./problem.ts";
 
 /** Reads and parses a JSON body. On failure the error is the response to send. */
 export async function readJsonBody(
-  { header }: RequestHead,
+  request: HonoRequest,
   context: RequestContext,
   limitBytes: number,
 ): Promise<Result<unknown, Problem>> {
-  const type = header("content-type")?.split(";")[0]?.trim().toLowerCase();
+  const type = request.header("content-type")?.split(";")[0]?.trim().toLowerCase();
   if (type !== "application/json") {
     return err(problem(415, "send the body as application/json", { reason: "content-type" }));
   }

@@ -1,6 +1,5 @@
 /** Decides for every route whether a request is a dry run. A request that asks for one never acts, however it asks. */
 import { err, ok, type Result } from "../../lib/core/result.ts";
-import type { QueryParameters } from "./request-head.ts";
 import { bodyErrorResponse } from "./body.ts";
 import type { RequestContext } from "./http-server.ts";
 import { problem, type Problem } from "./problem.ts";
@@ -10,7 +9,7 @@ const invalid = (error: string): Result<never, Problem> =>
   err(problem(400, `${error}; nothing was done`, { reason: "invalid-query" }));
 
 /** `?dryRun` without a value means true. Other spellings and other values are refused, not guessed. */
-export function readDryRun(query: QueryParameters): Result<boolean, Problem> {
+export function readDryRun(query: URLSearchParams): Result<boolean, Problem> {
   const other = [...query.keys()].find((key) => key !== "dryRun" && /dry[^a-z]?run/i.test(key));
   if (other !== undefined) return invalid(`${other.slice(0, 40)} is not known, only dryRun is`);
   const [text, ...more] = query.getAll("dryRun");
@@ -20,7 +19,7 @@ export function readDryRun(query: QueryParameters): Result<boolean, Problem> {
   return invalid(`dryRun is ${JSON.stringify(text.slice(0, 40))}, and takes true or false`);
 }
 
-type DryRunRoute = Pick<RouteDefinition, "method" | "path" | "query" | "dryRunRefusal">;
+export type DryRunRoute = Pick<RouteDefinition, "method" | "path" | "query" | "dryRunRefusal">;
 
 export const hasDryRun = ({ query = [] }: Pick<RouteDefinition, "query">): boolean =>
   query.some(({ name }) => name === "dryRun");
@@ -29,7 +28,7 @@ const noDryRun = ({ method, path, dryRunRefusal }: DryRunRoute): Problem =>
   dryRunRefusal ?? problem(400, `${method} ${path} has no dry run; nothing was done`, { reason: "dry-run" });
 
 /** Refuses a dry run of a route that has none. A GET changes nothing, so it ignores the parameter. */
-export function checkDryRun(route: DryRunRoute, query: QueryParameters): Result<boolean, Problem> {
+export function checkDryRun(route: DryRunRoute, query: URLSearchParams): Result<boolean, Problem> {
   if (route.method === "GET") return ok(false);
   const isDryRun = readDryRun(query);
   return isDryRun.ok && isDryRun.value && !hasDryRun(route) ? err(noDryRun(route)) : isDryRun;

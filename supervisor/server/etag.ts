@@ -1,6 +1,5 @@
 /** Implements conditional requests (RFC 9110, section 13). */
 import { sha256Of } from "../../lib/core/sha256.ts";
-import type { RequestHead } from "./request-head.ts";
 import type { SuccessResponse, HttpResponse } from "./response.ts";
 import { jsonResponse } from "./problem.ts";
 
@@ -17,8 +16,7 @@ export const parseEntityTags = (list: string): readonly string[] =>
 const withoutWeakPrefix = (tag: string): string => tag.replace(/^W\//, "");
 
 /** Checks whether If-None-Match is `*` or lists this ETag, using the weak comparison. */
-export function matchesIfNoneMatch(header: RequestHead["header"], etag: string): boolean {
-  const list = header("if-none-match");
+export function matchesIfNoneMatch(list: string | undefined, etag: string): boolean {
   return (
     list !== undefined &&
     parseEntityTags(list).some((tag) => tag === "*" || withoutWeakPrefix(tag) === withoutWeakPrefix(etag))
@@ -26,8 +24,8 @@ export function matchesIfNoneMatch(header: RequestHead["header"], etag: string):
 }
 
 /** Replaces a response with 304 if the client already has it. */
-export function notModifiedIfCached(header: RequestHead["header"], response: HttpResponse): HttpResponse {
+export function notModifiedIfCached(ifNoneMatch: string | undefined, response: HttpResponse): HttpResponse {
   const { etag } = response.headers;
-  if (response.status !== 200 || etag === undefined || !matchesIfNoneMatch(header, etag)) return response;
+  if (response.status !== 200 || etag === undefined || !matchesIfNoneMatch(ifNoneMatch, etag)) return response;
   return { status: 304, headers: { etag, "cache-control": "no-store" }, body: "" };
 }

@@ -6,10 +6,10 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 
 import type { Result } from "../../lib/core/result.ts";
 import { err, ok } from "../../lib/core/result.ts";
-import { type RequestHead, parseRequestHead } from "./request-head.ts";
+import { createRequest } from "./request.ts";
 import type { Caller } from "./caller.ts";
 import { startClientTimeout } from "./deadline.ts";
-import type { HttpResponse } from "./response.ts";
+import { toResponse } from "./response.ts";
 import { type Problem, problem } from "./problem.ts";
 import { sendResponse } from "./send.ts";
 
@@ -42,7 +42,7 @@ export interface RequestContext {
   readonly signal: () => AbortSignal;
 }
 
-export type RequestHandler = (asked: RequestHead, wire: RequestContext) => HttpResponse | Promise<HttpResponse>;
+export type RequestHandler = (request: Request, context: RequestContext) => Response | Promise<Response>;
 
 /** The connection on which a request arrived. */
 export interface ConnectionContext extends Pick<RequestContext, "address" | "calledAt" | "connection" | "recheck"> {
@@ -52,17 +52,6 @@ export interface ConnectionContext extends Pick<RequestContext, "address" | "cal
 
 /** Without an abort reason, the runtime would create an exception with a stack trace for every request. */
 const REQUEST_ENDED = new DOMException("the exchange is over", "AbortError");
-
-let batch: Promise<void> | undefined;
-
-/** Requests that were read in one turn of the event loop continue together, so that they share their file checks. */
-const waitForBatch = (): Promise<void> =>
-  (batch ??= new Promise((resolve) =>
-    setImmediate(() => {
-      batch = undefined;
-      resolve();
-    }),
-  ));
 
 /** Serves one HTTP request. It never rejects: a failure ends only this request. */
 export async function serveRequest(
@@ -82,14 +71,13 @@ export async function serveRequest(
   incoming.on("error", onDisconnect);
   const signal = (): AbortSignal =>
     isDisconnected ? AbortSignal.abort(REQUEST_ENDED) : (disconnect ??= new AbortController()).signal;
-  const asked = parseRequestHead(incoming.method ?? "GET", incoming.url ?? "/", incoming.rawHeaders);
-  await waitForBatch();
+  const request = createRequest(incoming.method ?? "GET", incoming.url ?? "/", incoming.rawHeaders);
   let isBodyRead = false;
-  let response: HttpResponse;
+  let response: Response;
   try {
-    if (asked === undefined) response = problem(400, "this request line or a header can't be read");
+    if (request === undefined) response = toResponse(problem(400, "this request line or a header can't be read"));
     else {
-      response = await connection.handle(asked, {
+      response = await connection.handle(request, {
         caller: connection.recheck(),
         recheck: connection.recheck,
         address: connection.address,
@@ -107,12 +95,12 @@ export async function serveRequest(
       });
     }
   } catch (thrown) {
-    response = logUnexpectedError(thrown);
+    response = toResponse(logUnexpectedError(thrown));
   }
   const hasBody =
-    asked === undefined ||
-    asked.header("transfer-encoding") !== undefined ||
-    Number(asked.header("content-length")) > 0;
+    request === undefined ||
+    request.headers.has("transfer-encoding") ||
+    Number(request.headers.get("content-length")) > 0;
   // An unread body would be parsed as the next request, and draining it would cost the work that the refusal saved.
   const mustClose = hasBody && (!isBodyRead || !incoming.complete);
   try {

@@ -21,6 +21,7 @@ import type { RequestHandler } from "./http-server.ts";
 import type { Listener } from "./listener.ts";
 import { listenOnSocket, listenOnTls } from "./listener.ts";
 import { jsonResponse } from "./problem.ts";
+import { toResponse } from "./response.ts";
 
 const HEAD_MS = 700;
 const IDLE_MS = 2_500;
@@ -33,13 +34,13 @@ let waiting = 0;
 const disk = { isFree: Promise.withResolvers<void>(), takenBytes: 0 };
 
 const handle: RequestHandler = async (request, wire) => {
-  const { path: pathname } = request;
+  const { pathname } = new URL(request.url);
   if (pathname === "/stream") {
     const pull = (controller: ReadableStreamDefaultController): void => controller.enqueue(new Uint8Array(65_536));
     const cancel = (): void => void (cancelled += 1);
-    return { status: 200, headers: {}, body: new ReadableStream({ pull, cancel }, { highWaterMark: 0 }) };
+    return new Response(new ReadableStream({ pull, cancel }, { highWaterMark: 0 }));
   }
-  if (pathname === "/quiet") return { status: 200, headers: {}, body: new ReadableStream() };
+  if (pathname === "/quiet") return new Response(new ReadableStream());
   if (pathname === "/wait") {
     waiting += 1;
     await new Promise<void>((resolve) => wire.signal().addEventListener("abort", () => resolve()));
@@ -53,7 +54,7 @@ const handle: RequestHandler = async (request, wire) => {
     });
   }
   const body = request.method === "POST" ? await wire.readBody(1_000) : undefined;
-  return jsonResponse(200, { path: pathname, caller: wire.caller.kind, body, connection: wire.connection });
+  return toResponse(jsonResponse(200, { path: pathname, caller: wire.caller.kind, body, connection: wire.connection }));
 };
 
 beforeAll(async () => {

@@ -22,6 +22,8 @@ import { createLocalCaller } from "./caller.ts";
 import { startClientTimeout } from "./deadline.ts";
 import type { RequestHandler } from "./http-server.ts";
 import { serveRequest } from "./http-server.ts";
+import { pathOf } from "./request.ts";
+import { toResponse } from "./response.ts";
 import { problem } from "./problem.ts";
 import { TLS_SETTINGS } from "./tls-settings.ts";
 
@@ -165,8 +167,8 @@ export function listenOnTls(options: TlsListenerOptions): Promise<Listener> {
       limits,
       handle(request, context) {
         if (context.caller.kind === "operator") connection.isAuthenticated = true;
-        const isTooMany = count >= limits.inFlightPerClient && request.path !== "/v1/health";
-        return isTooMany ? TOO_MANY_REQUESTS : options.handle(request, context);
+        const isTooMany = count >= limits.inFlightPerClient && pathOf(request) !== "/v1/health";
+        return isTooMany ? toResponse(TOO_MANY_REQUESTS) : options.handle(request, context);
       },
     });
   });

@@ -23,7 +23,7 @@ function ndjson(batches: AsyncGenerator<readonly unknown[]>): ReadableStream<Uin
 }
 
 const HEARTBEAT_MS = 5_000;
-/** The server's slow-reader timeout applies to each chunk, so chunks are kept small. */
+/** Lines are encoded in small batches, so that a long result is never held as one string. */
 const LINES_PER_CHUNK = 100;
 
 export const HEARTBEAT_QUERY_PARAMETER: QueryParameter = {

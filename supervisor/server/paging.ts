@@ -1,6 +1,5 @@
 /** Parses the query parameters that the list routes share. On failure the error is the response to send. */
 import { type Result, err, ok } from "../../lib/core/result.ts";
-import type { QueryParameters } from "./request-head.ts";
 import { problem, type Problem } from "./problem.ts";
 
 export const invalidQueryError = (message: string): Result<never, Problem> =>
@@ -8,7 +7,7 @@ export const invalidQueryError = (message: string): Result<never, Problem> =>
 
 /** Reads an integer from 1 to `max`. The value is undefined if the parameter is absent. */
 export function readCountParameter(
-  query: QueryParameters,
+  query: URLSearchParams,
   name: string,
   max: number,
 ): Result<number | undefined, Problem> {

@@ -72,17 +72,6 @@ const asText = (body: string, type: string, more: ResponseHeaders = {}): Omit<Ht
   body,
 });
 
-/** The server's slow-reader timeout applies to each chunk, so chunks are kept small. */
-export const RESPONSE_CHUNK_BYTES = 64 * 1024;
-
-export function streamInChunks(bytes: Uint8Array): ReadableStream<Uint8Array> {
-  let offset = 0;
-  return new ReadableStream({
-    pull: (stream) =>
-      offset < bytes.length ? stream.enqueue(bytes.subarray(offset, (offset += RESPONSE_CHUNK_BYTES))) : stream.close(),
-  });
-}
-
 export const fileResponseHeaders = (sizeBytes: number): ResponseHeaders => ({
   "content-type": "application/octet-stream",
   "content-length": String(sizeBytes),
@@ -92,5 +81,5 @@ export const fileResponseHeaders = (sizeBytes: number): ResponseHeaders => ({
 export const fileResponse = (bytes: Uint8Array): SuccessResponse<"bytes", string> => ({
   status: 200,
   headers: fileResponseHeaders(bytes.length),
-  body: streamInChunks(bytes),
+  body: new Blob([bytes]).stream(),
 });

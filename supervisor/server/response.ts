@@ -1,4 +1,4 @@
-/** An HTTP response. One with a string body can be sent any number of times. */
+/** What a route returns. Unlike a `Response`, one with a string body can be sent any number of times. */
 export interface HttpResponse<Body = string | ReadableStream<Uint8Array>> {
   readonly status: number;
   /** The header names are lowercase. */
@@ -11,3 +11,6 @@ export interface SuccessResponse<Form, Body> extends HttpResponse {
   /** This property is never set. It only carries the type parameters. */
   readonly of?: readonly [Form, Body];
 }
+
+export const toResponse = ({ status, headers, body }: HttpResponse): Response =>
+  new Response(body === "" ? null : body, { status, headers });

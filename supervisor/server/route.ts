@@ -7,7 +7,6 @@ import type { ZodType, z } from "zod";
 import type { OperationId } from "../../api/responses.ts";
 import type { OperatorRole } from "../../lib/core/operator-role.ts";
 import type { Requester } from "../../state/model.ts";
-import type { RequestHead, QueryParameters } from "./request-head.ts";
 import type { RequestContext } from "./http-server.ts";
 import type { HttpErrorStatus, Problem } from "./problem.ts";
 import type { RouteResult } from "./reply.ts";
@@ -16,10 +15,10 @@ import type { ApiServices } from "./services.ts";
 export interface RouteContext<B = unknown> {
   readonly services: ApiServices;
   readonly params: Readonly<Record<string, string>>;
-  readonly query: QueryParameters;
+  readonly query: URLSearchParams;
   /** True only on a route that declares the parameter `dryRun`; `run` must then change nothing. */
   readonly isDryRun: boolean;
-  readonly header: RequestHead["header"];
+  readonly header: (name: string) => string | undefined;
   readonly body: B;
   readonly requester: Requester;
   readonly role: OperatorRole;

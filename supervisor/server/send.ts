@@ -3,8 +3,6 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 
 import { version } from "../../lib/core/version.ts";
 import { startClientTimeout } from "./deadline.ts";
-import type { HttpResponse } from "./response.ts";
-import { streamInChunks } from "./problem.ts";
 
 export interface SendResponseOptions {
   /** The connection is closed after this response. */
@@ -14,45 +12,43 @@ export interface SendResponseOptions {
   readonly slowReaderMs: number;
 }
 
-/** A longer body is streamed, so that the slow-reader timeout applies to it. */
-const MAX_SINGLE_WRITE_BYTES = 64 * 1024;
+const WRITE_BYTES = 64 * 1024;
 const LINGER_MS = 500;
 
 export async function sendResponse(
-  response: HttpResponse,
+  response: Response,
   incoming: IncomingMessage,
   outgoing: ServerResponse,
   { mustClose, signal, slowReaderMs }: SendResponseOptions,
 ): Promise<void> {
   // Requests that are refused before routing get the version header too.
-  const headers: Record<string, string> = { "corium-version": version, ...response.headers };
+  const headers: Record<string, string> = { "corium-version": version, ...Object.fromEntries(response.headers) };
   if (mustClose) headers["connection"] = "close";
-  const body = mustClose && incoming.method === "PUT" ? delayEndOfBody(response, incoming) : response.body;
-  if (incoming.method === "HEAD") {
-    outgoing.writeHead(response.status, headers).end();
-    if (typeof body !== "string") await body.cancel();
-  } else if (typeof body === "string" && body.length <= MAX_SINGLE_WRITE_BYTES) {
+  const isUploading = mustClose && incoming.method === "PUT";
+  if (incoming.method === "HEAD" || response.status === 304) outgoing.writeHead(response.status, headers).end();
+  else if (!isUploading && Number(headers["content-length"]) <= WRITE_BYTES) {
+    const body = await response.bytes();
     // Without corking, the head and the body would be sent as two packets.
     incoming.socket.cork();
     outgoing.writeHead(response.status, headers).end(body);
     incoming.socket.uncork();
-  } else await writeStream(toStream(body), outgoing.writeHead(response.status, headers), signal(), slowReaderMs);
+  } else {
+    const body = response.body ?? new Blob().stream();
+    outgoing.writeHead(response.status, headers);
+    await writeStream(isUploading ? delayEndOfBody(body, incoming) : body, outgoing, signal(), slowReaderMs);
+  }
   if (mustClose) setTimeout(() => incoming.socket.destroy(), LINGER_MS).unref();
 }
-
-const toStream = (body: HttpResponse["body"]): ReadableStream<Uint8Array> =>
-  typeof body === "string" ? streamInChunks(Buffer.from(body)) : body;
 
 /**
  * The end of the body closes the connection. A client that is still uploading would see the reset before it reads the
  * response.
  */
-function delayEndOfBody({ body }: HttpResponse, { socket }: IncomingMessage): ReadableStream<Uint8Array> {
+function delayEndOfBody(body: ReadableStream<Uint8Array>, { socket }: IncomingMessage): ReadableStream<Uint8Array> {
   socket.pause();
-  const delay = new TransformStream<Uint8Array, Uint8Array>({
-    flush: () => new Promise<void>((resolve) => setTimeout(resolve, LINGER_MS)),
-  });
-  return toStream(body).pipeThrough(delay);
+  return body.pipeThrough(
+    new TransformStream({ flush: () => new Promise<void>((resolve) => setTimeout(resolve, LINGER_MS)) }),
+  );
 }
 
 async function writeStream(
@@ -68,7 +64,10 @@ async function writeStream(
   disconnected.addEventListener("abort", stop, { once: true });
   try {
     for (let chunk = await reader.read(); !chunk.done && !disconnected.aborted; chunk = await reader.read()) {
-      if (!outgoing.write(chunk.value) && !(await waitForDrain(outgoing, disconnected, slowReaderMs))) {
+      // The slow-reader timeout applies to each write, so writes are kept small.
+      for (let at = 0; at < chunk.value.length && !disconnected.aborted; at += WRITE_BYTES) {
+        const bytes = chunk.value.subarray(at, at + WRITE_BYTES);
+        if (outgoing.write(bytes) || (await waitForDrain(outgoing, disconnected, slowReaderMs))) continue;
         outgoing.destroy();
         stop();
         return;

@@ -289,7 +289,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
           },
         }),
   };
-  const { handle } = createApi(services);
+  const handle = createApi(services).fetch;
   const created = await host.files.mkdir(paths.runDir, { mode: 0o755 });
   if (!created.ok) {
     say(formatError(created.error));

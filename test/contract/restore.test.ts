@@ -64,7 +64,7 @@ async function serve(machine: ContractMachine): Promise<FenceWatcher> {
   const standDown = createFenceWatcher(portsOf(machine));
   const identity = await loadOrCreateServerIdentity(host, nodePaths(), "corium");
   if (!identity.ok) throw new Error(identity.error.message);
-  const { handle } = createApi({ ...api.services, standDown });
+  const { fetch: handle } = createApi({ ...api.services, standDown });
   listeners.push(
     await listenOnTls({
       ...identity.value,

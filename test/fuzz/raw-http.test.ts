@@ -27,7 +27,7 @@ beforeAll(async () => {
     certificate: server.certificate,
     privateKey: server.privateKey,
     door: createAuthenticator(services.state, services.host.clock),
-    handle: createApi(services).handle,
+    handle: createApi(services).fetch,
   });
 });
 afterAll(() => listener.close());

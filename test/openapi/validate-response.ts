@@ -108,10 +108,8 @@ export const recordOpenApiViolations =
   (handle: RequestHandler, violations: string[]): RequestHandler =>
   async (request, wire) => {
     const response = await handle(request, wire);
-    const { status, headers, body } = response;
-    const text = typeof body === "string" && headers["content-type"] === "application/json" ? body : "";
-    violations.push(
-      ...findOpenApiViolations(request.method, request.path, { status, headers: new Headers(headers), text }),
-    );
+    const { status, headers } = response;
+    const text = headers.get("content-type") === "application/json" ? await response.clone().text() : "";
+    violations.push(...findOpenApiViolations(request.method, new URL(request.url).pathname, { status, headers, text }));
     return response;
   };

@@ -23,6 +23,7 @@ import { type CctlResult, runCctl } from "../support/run-cctl.ts";
 import { startScriptedNode } from "../support/scripted-node.ts";
 import { until } from "../../sandbox/until.ts";
 import { type StoryNode, startStoryNode } from "./story-node.ts";
+import { toResponse } from "../../supervisor/server/response.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
@@ -218,7 +219,7 @@ test("an older receiver's limit is reported, though it refuses while the backup 
     port: 0,
     address: "127.0.0.1",
     door: () => createLocalCaller("local"),
-    handle: () => problem(413, error, { reason: "backup-too-large" }),
+    handle: () => toResponse(problem(413, error, { reason: "backup-too-large" })),
   });
   try {
     await configureReceiver({

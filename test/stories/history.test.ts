@@ -42,7 +42,7 @@ beforeEach(async () => {
   node = await startStoryNode();
   operator = fakeHost({ nowMs: Date.now() });
   directory = mkdtempSync(join(tmpdir(), "corium-history-"));
-  socket = await listenOnSocket({ path: join(directory, "api.sock"), handle: createApi(node.services).handle });
+  socket = await listenOnSocket({ path: join(directory, "api.sock"), handle: createApi(node.services).fetch });
   await cctl("pki init");
   await cctl(`enroll ${node.address} --code ${node.code()} --fingerprint ${node.fingerprint} --name node1`);
   node.bootstrap(BASE);

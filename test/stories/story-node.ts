@@ -169,7 +169,7 @@ export async function startStoryNode(collectorOverrides: Partial<StatusCollector
     privateKey: server.privateKey,
     door: createAuthenticator(state, machine.clock, () => pendingOperatorCaOf(state)),
     connections,
-    handle: recordOpenApiViolations(createApi(services).handle, breaches),
+    handle: recordOpenApiViolations(createApi(services).fetch, breaches),
   });
   const readInventory: Parameters<typeof executeReset>[0]["readInventory"] = async () =>
     ok({ disks: [], arrays: [], unknown: [] });

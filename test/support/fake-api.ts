@@ -5,6 +5,8 @@
 import type { Caller } from "../../supervisor/server/caller.ts";
 import { createLocalCaller } from "../../supervisor/server/caller.ts";
 import { createCaChallenge } from "../../supervisor/server/ca-challenge.ts";
+import { createRequest } from "../../supervisor/server/request.ts";
+import type { RequestContext } from "../../supervisor/server/http-server.ts";
 import { createApi } from "../../supervisor/server/app.ts";
 import type { Enrollment } from "../../supervisor/server/enrollment.ts";
 import { openEnrollment } from "../../supervisor/server/enrollment.ts";
@@ -19,7 +21,6 @@ import type { NodeStateStore } from "../../state/open.ts";
 import { createInMemoryState } from "../../state/open.ts";
 import { findOpenApiViolations } from "../openapi/validate-response.ts";
 import type { FakeHost, FakeHostOptions } from "./fake-host.ts";
-import { createRequestHead } from "./request-head.ts";
 import { fakeHost } from "./fake-host.ts";
 
 export interface FakeApi {
@@ -137,26 +138,25 @@ export async function fakeApi(options: FakeHostOptions & Partial<ApiServices> = 
       const caller = callOptions.as ?? createLocalCaller("local");
       const text = callOptions.text ?? (callOptions.json === undefined ? "" : JSON.stringify(callOptions.json));
       const bytes = callOptions.bytes ?? new TextEncoder().encode(text);
-      const rawResponse = await app.handle(
-        createRequestHead(method, path, {
-          ...(callOptions.json === undefined ? {} : { "content-type": "application/json" }),
-          ...callOptions.headers,
-        }),
-        {
-          caller,
-          recheck: () => caller,
-          address: "192.0.2.1",
-          connection: 1,
-          signal: () => callOptions.signal ?? new AbortController().signal,
-          readBody: async (limit) => (text.length > limit ? err("too-large") : ok(text)),
-          readBytes: async (limit, take) => {
-            if (bytes.length > limit) return err("too-large");
-            await take(bytes);
-            return ok(undefined);
-          },
+      const headers = {
+        ...(callOptions.json === undefined ? {} : { "content-type": "application/json" }),
+        ...callOptions.headers,
+      };
+      const request = createRequest(method, path, Object.entries(headers).flat());
+      if (request === undefined) throw new Error(`invalid request: ${method} ${path}`);
+      const response = await app.fetch(request, {
+        caller,
+        recheck: () => caller,
+        address: "192.0.2.1",
+        connection: 1,
+        signal: () => callOptions.signal ?? new AbortController().signal,
+        readBody: async (limit) => (text.length > limit ? err("too-large") : ok(text)),
+        readBytes: async (limit, take) => {
+          if (bytes.length > limit) return err("too-large");
+          await take(bytes);
+          return ok(undefined);
         },
-      );
-      const response = new Response(rawResponse.body, rawResponse);
+      } satisfies RequestContext);
       const body = await response.text();
       const [violation] = findOpenApiViolations(method, path, {
         status: response.status,

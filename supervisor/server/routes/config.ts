@@ -98,7 +98,7 @@ function checkPreconditions({ services, header }: RouteContext<ApplyConfigReques
   if (!ifMatchTags.some((tag) => tag === "*" || currentTags.includes(tag))) {
     return problem(412, "somebody applied in between; look at the plan again", { reason: "changed-in-between" });
   }
-  if (!currentTags.some((tag) => matchesIfNoneMatch(header, tag))) return undefined;
+  if (!currentTags.some((tag) => matchesIfNoneMatch(header("if-none-match"), tag))) return undefined;
   return problem(412, "the node has a document that If-None-Match rules out; nothing was done", {
     reason: "has-document",
   });
@@ -196,7 +196,7 @@ async function handleGetConfig({ services, role, requester, header }: RouteConte
   }
   if (!roleSatisfies(role, "admin")) return responses.redacted();
   // The document holds secrets, so the audit records who read it.
-  if (!matchesIfNoneMatch(header, responses.etag)) {
+  if (!matchesIfNoneMatch(header("if-none-match"), responses.etag)) {
     const atMs = services.host.clock.nowMs();
     await addAuditRowBatched(services.state, {
       atMs,

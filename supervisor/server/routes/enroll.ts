@@ -1,6 +1,7 @@
 /**
  * Enrollment claims an unowned node by giving it the CA whose operators it will trust. This route cannot undo a claim.
  */
+import type { HonoRequest } from "hono";
 import { z } from "zod";
 
 import type { Document } from "../../../config/document.ts";
@@ -14,7 +15,6 @@ import type { Requester } from "../../../state/model.ts";
 import { describeRequester } from "../../../state/requester.ts";
 import { recordWipeOwnConsent } from "../../node/wipe-own-consent.ts";
 import { isAwaitingClaimAfterReKey } from "../../node/re-key.ts";
-import type { RequestHead } from "../request-head.ts";
 import { validateBody, readJsonBody } from "../body.ts";
 import { setClockFromEnrollingClient, CLIENT_TIME_HEADER } from "../clock.ts";
 import type { EnrollAnswer } from "../../../api/wire.ts";
@@ -55,7 +55,7 @@ const wrongCodeCounts = new WeakMap<ApiServices, number>();
 
 export async function handleEnroll(
   services: ApiServices,
-  request: RequestHead,
+  request: HonoRequest,
   wire: RequestContext,
 ): Promise<RouteResult<"enroll">> {
   const { state, enrolment } = services;

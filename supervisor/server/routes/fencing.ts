@@ -2,9 +2,9 @@
  * Routes for controllers whose data predates a restore: the peer message that fences them, and the operator's request
  * to unfence one.
  */
+import type { HonoRequest } from "hono";
 import { describeRequester } from "../../../state/requester.ts";
 import { MAX_PEER_MESSAGE_BYTES } from "../../restore/peer-message.ts";
-import type { RequestHead } from "../request-head.ts";
 import { readJsonBody } from "../body.ts";
 import type { RequestContext } from "../http-server.ts";
 import { jsonResponse, problem, formatErrorForResponse } from "../problem.ts";
@@ -29,7 +29,7 @@ export const UNFENCE_CONTROLLER_ROUTES: readonly Route[] = [
  */
 export async function handlePeerGreeting(
   { standDown }: ApiServices,
-  request: RequestHead,
+  request: HonoRequest,
   wire: RequestContext,
 ): Promise<RouteResult<"greet">> {
   const body = await readJsonBody(request, wire, MAX_PEER_MESSAGE_BYTES);

@@ -11,7 +11,6 @@ import { createNodeSecretMasker } from "../../logs/node-secrets.ts";
 import { type JournalLine, KERNEL_LOG_SOURCE } from "../../logs/parse.ts";
 import { compileLogPattern, MAX_LOG_PATTERN_LENGTH } from "../../logs/pattern.ts";
 import { type JournalSearch, searchJournal } from "../../logs/search.ts";
-import type { QueryParameters } from "../request-head.ts";
 import { HEARTBEAT_QUERY_PARAMETER, ndjsonResponse } from "../ndjson.ts";
 import { invalidQueryError, isQueryFlagSet, readCountParameter } from "../paging.ts";
 import { problem, type Problem, formatErrorForResponse } from "../problem.ts";
@@ -132,7 +131,7 @@ function parseStart({ query, services }: RouteContext): Result<Pick<JournalSearc
   return ok({ start: { last: lines.value ?? limit.value ?? DEFAULT_LINES, sinceMs } });
 }
 
-async function parseFilter(query: QueryParameters): Promise<Result<JournalSearch["matches"], Problem>> {
+async function parseFilter(query: URLSearchParams): Promise<Result<JournalSearch["matches"], Problem>> {
   if (!query.has("level") && !query.has("grep")) return ok(undefined);
   const minLevel = parseLogLevel(query.get("level") ?? "debug");
   if (minLevel === undefined) return invalidQueryError(`level is one of ${LOG_LEVELS.join(", ")}`);

@@ -75,7 +75,7 @@ describe("a whole bundle through the real listener", () => {
 
   async function put({ promised = BUNDLE.length, parts, isBroken, node = new TwoSlotMachine() }: UploadOptions) {
     const path = join(directory, "api.sock");
-    const { handle } = createApi((await apiOf(node)).services);
+    const { fetch: handle } = createApi((await apiOf(node)).services);
     const listener = await listenOnSocket({ path, handle, limits: { bodyMs: PAUSE_MS } });
     const socket = connect(path).on("error", () => {});
     const responseChunks: Buffer[] = [];

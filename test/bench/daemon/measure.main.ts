@@ -12,6 +12,9 @@ import { BENCH_EVENT_COUNT, setUpBenchmarkNode, BENCH_LOG_LINE_COUNT } from "./n
 import { startMeasuredServer } from "./server.ts";
 
 const READERS = 4;
+const CLIENTS = 20;
+const WARM_UP_REQUESTS = 20;
+const TIMED_REQUESTS = 500;
 
 const print = (text: string): void => void process.stdout.write(`${text}\n`);
 
@@ -69,5 +72,27 @@ async function measurePeak(): Promise<void> {
   }
 }
 
+/** Each client keeps its connection and sends its next request as soon as it has the previous response. */
+async function measureLatency(path: string): Promise<void> {
+  const tls = { cert: reader.certificate, key: reader.privateKey, rejectUnauthorized: false };
+  const timesMs: number[] = [];
+  const client = async (): Promise<void> => {
+    for (let sent = 0; sent < WARM_UP_REQUESTS + TIMED_REQUESTS; sent += 1) {
+      const startMs = performance.now();
+      const response = await fetch(`https://127.0.0.1:${API_PORT}${path}`, { tls });
+      const text = await response.text();
+      if (!response.ok) throw new Error(`${path}: ${response.status} ${text.slice(0, 1000)}`);
+      if (sent >= WARM_UP_REQUESTS) timesMs.push(performance.now() - startMs);
+    }
+  };
+  await Promise.all(Array.from({ length: CLIENTS }, client));
+  timesMs.sort((a, b) => a - b);
+  const percentile = (share: number): string => (timesMs[Math.floor(timesMs.length * share)] ?? 0).toFixed(1);
+  const peak = `peak ${corium.peakMiB().toFixed(0)} MiB`;
+  print(`${CLIENTS} clients of ${path}: median ${percentile(0.5)} ms, p99 ${percentile(0.99)} ms, ${peak}`);
+  corium.forgetPeak();
+}
+
 await measurePeak();
+for (const path of ["/v1/health", "/v1/node"]) await measureLatency(path);
 process.exit(0);

@@ -1,0 +1,69 @@
+/** Records every operator request that may change the node in the audit log. */
+import type { MiddlewareHandler } from "hono";
+
+import { isSqliteError } from "../../state/sqlite.ts";
+import { readDryRun } from "./dry-run.ts";
+import { logUnexpectedError } from "./http-server.ts";
+import { type ApiEnv, respond } from "./middleware.ts";
+import { type Problem, problem } from "./problem.ts";
+import type { BackupSenderRoute, Route } from "./route.ts";
+import type { ApiServices } from "./services.ts";
+
+/**
+ * This is longer than every real path. A read-only client chooses the path of its refused requests, and each takes
+ * space on the state disk.
+ */
+const MAX_AUDITED_PATH_LENGTH = 200;
+
+/** Requests from a node that sends backups are not audited, or that node could fill the state partition. */
+export function audit(services: ApiServices, route: Route | BackupSenderRoute): MiddlewareHandler<ApiEnv> {
+  return async (c, next) => {
+    await next();
+    const { caller } = c.env;
+    if (route.method === "GET" || route.role === "sender" || !("requester" in caller)) return;
+    if (services.stateProblem !== undefined || c.error !== undefined) return;
+    const { pathname, searchParams } = new URL(c.req.url);
+    const requested = readDryRun(searchParams);
+    const isDryRun = requested.ok && requested.value;
+    const { problem: refusal, auditOutcome = "done" } = c.var;
+    try {
+      services.state.audit.add({
+        atMs: services.host.clock.nowMs(),
+        requester: caller.requester,
+        route: `${route.method} ${pathname.slice(0, MAX_AUDITED_PATH_LENGTH)}${isDryRun ? "?dryRun" : ""}`,
+        status: c.res.status,
+        outcome: refusal === undefined ? auditOutcome : (refusal.said.reason ?? "refused"),
+      });
+    } catch (thrown) {
+      // Hono would copy the headers of the response that is replaced, including its content-length.
+      c.res = undefined;
+      c.res = respond(c, isSqliteError(thrown) ? auditFailure(refusal, isDryRun, thrown) : logUnexpectedError(thrown));
+    }
+  };
+}
+
+const describeDatabaseError = ({ code }: { readonly code: string }): string =>
+  code === "SQLITE_FULL"
+    ? "the disk that holds the state is full, so that nothing can be recorded (SQLITE_FULL): make room in /var/lib/corium"
+    : `the state database can't be used (${code})`;
+
+/** Builds the response for a failed audit write. The caller must still learn whether the request was executed. */
+function auditFailure(refusal: Problem | undefined, isDryRun: boolean, thrown: { readonly code: string }): Problem {
+  const { error, operation } = refusal?.said ?? {};
+  const summary = error ?? (isDryRun ? "nothing was changed" : "what was asked for was done");
+  return problem(
+    503,
+    `${summary}; it is not in the audit: ${describeDatabaseError(thrown)}; Kubernetes keeps running`,
+    {
+      reason: "state",
+      ...(operation === undefined ? {} : { operation }),
+    },
+  );
+}
+
+export function exceptionResponse(thrown: unknown): Problem {
+  if (isSqliteError(thrown)) {
+    return problem(503, `${describeDatabaseError(thrown)}; Kubernetes keeps running`, { reason: "state" });
+  }
+  return logUnexpectedError(thrown);
+}

@@ -1,0 +1,77 @@
+/** Decides which callers may use the API, and which routes. */
+import type { MiddlewareHandler } from "hono";
+
+import { BACKUP_STORE_ROUTE } from "../../api/backup.ts";
+import { type OperatorRole, roleSatisfies } from "../../lib/core/operator-role.ts";
+import { RESTORE_PEER_CHECK_PATH } from "../restore/peer-message.ts";
+import type { Caller } from "./caller.ts";
+import { type ApiEnv, respond } from "./middleware.ts";
+import { formatErrorForResponse, type Problem, problem } from "./problem.ts";
+import type { BackupSenderRoute, Route } from "./route.ts";
+import { ALREADY_CLAIMED_PROBLEM, ENROLL_PATH } from "./routes/enroll.ts";
+import type { ApiServices } from "./services.ts";
+
+/** Runs before every route, so that an unauthenticated client cannot find out which routes exist. */
+export function authenticate(services: ApiServices): MiddlewareHandler<ApiEnv> {
+  return async (c, next) => {
+    // A peer announcement is authenticated by its body, not by a client certificate.
+    if (c.req.method === "POST" && c.req.path === RESTORE_PEER_CHECK_PATH) return next();
+    const refusal = refuseCaller(c.env.caller, services, c.req.method, c.req.path);
+    return refusal === undefined ? next() : respond(c, refusal);
+  };
+}
+
+export const hasRole = (caller: Caller, role: OperatorRole): boolean =>
+  (caller.kind === "local" || caller.kind === "operator") && roleSatisfies(caller.role, role);
+
+export function requireRole(services: ApiServices, { role }: Route | BackupSenderRoute): MiddlewareHandler<ApiEnv> {
+  return async (c, next) => {
+    const { caller, connection } = c.env;
+    const forbid = (message: string): Response => respond(c, problem(403, message, { reason: "role" }));
+    if (role === "sender") {
+      if (caller.kind !== "sender")
+        return forbid("this is for nodes that send their backups; operators have /v1/backup");
+      c.set("sender", caller.name);
+      return next();
+    }
+    if (caller.kind !== "local" && caller.kind !== "operator") {
+      return respond(c, problem(401, "not authorised", { reason: "no-certificate" }));
+    }
+    c.set("operator", caller);
+    if (caller.kind === "operator" && caller.isOfNewCa === true) await services.apply.greet(connection);
+    return hasRole(caller, role)
+      ? next()
+      : forbid(`this needs the role ${role}, and the certificate has ${caller.role}`);
+  };
+}
+
+function refuseCaller(caller: Caller, services: ApiServices, method: string, path: string): Problem | undefined {
+  switch (caller.kind) {
+    case "local":
+    case "operator":
+      return undefined;
+    case "sender":
+      if (`${path}/`.startsWith(`${BACKUP_STORE_ROUTE}/`)) return undefined;
+      return problem(403, `a sender of backups may use ${BACKUP_STORE_ROUTE}, and nothing else`, { reason: "role" });
+    case "unclaimed":
+      if (services.stateProblem !== undefined) {
+        return problem(503, `${formatErrorForResponse(services.stateProblem)}; nobody can be let in until then`, {
+          reason: services.stateProblem.code,
+        });
+      }
+      if (method === "POST" && path === ENROLL_PATH) return undefined;
+      return problem(409, "claim first: nobody owns this node yet; run `cctl enroll`", { reason: "claim-first" });
+    case "undecided":
+      return problem(503, formatErrorForResponse(caller.error), { reason: caller.error.code });
+    case "refused":
+      // Enrolling a claimed node has its own error, so that the user does not look for a typo in the claim code.
+      if (path === ENROLL_PATH) return ALREADY_CLAIMED_PROBLEM;
+      return problem(401, formatErrorForResponse(caller.error), { reason: caller.error.code });
+    case "no-role":
+      return problem(
+        403,
+        `the certificate of ${caller.name} (${caller.fingerprint}) names no role; issue one with \`cctl pki issue --role readonly|operator|admin\``,
+        { reason: "no-role" },
+      );
+  }
+}

@@ -1,0 +1,76 @@
+/** The checks that run between authorization and a route's handler, and the values that they pass on. */
+import type { Context, MiddlewareHandler } from "hono";
+
+import type { OperatorRole } from "../../lib/core/operator-role.ts";
+import type { Requester } from "../../state/model.ts";
+import { machineChangeError } from "../node/machine-change-hold.ts";
+import { readJsonBody, validateBody } from "./body.ts";
+import { checkDryRun, type DryRunRoute, refuseDryRunInBody } from "./dry-run.ts";
+import type { RequestContext } from "./http-server.ts";
+import { formatErrorForResponse, Problem, problem } from "./problem.ts";
+import { type HttpResponse, toResponse } from "./response.ts";
+import type { BackupSenderRoute, Route } from "./route.ts";
+import { isRouteAllowedOnOtherMachine } from "./routes/moved.ts";
+import type { ApiServices } from "./services.ts";
+
+export interface ApiEnv {
+  readonly Bindings: RequestContext;
+  readonly Variables: {
+    /** `requireRole` sets this on an operator's route, and `sender` on a backup sender's. */
+    operator: { readonly requester: Requester; readonly role: OperatorRole };
+    sender: string;
+    isDryRun: boolean;
+    body: unknown;
+    auditOutcome?: string;
+    /** The error that the request was answered with. */
+    problem?: Problem;
+  };
+}
+
+export function respond(c: Context<ApiEnv>, response: HttpResponse): Response {
+  if (response instanceof Problem) c.set("problem", response);
+  if (c.req.method !== "HEAD" || typeof response.body === "string") return toResponse(response);
+  // Hono drops the body of a HEAD response without canceling it, and a stream may hold a file open.
+  void response.body.cancel().catch(() => undefined);
+  return toResponse({ ...response, body: "" });
+}
+
+export function checkDryRunQuery(route: DryRunRoute): MiddlewareHandler<ApiEnv> {
+  return async (c, next) => {
+    const isDryRun = checkDryRun(route, new URL(c.req.url).searchParams);
+    if (!isDryRun.ok) return respond(c, isDryRun.error);
+    c.set("isDryRun", isDryRun.value);
+    return next();
+  };
+}
+
+/** Refuses a route that the node cannot serve at the moment, whoever calls. */
+export function requireAvailable(services: ApiServices, route: Route | BackupSenderRoute): MiddlewareHandler<ApiEnv> {
+  return async (c, next) => {
+    const { stateProblem, otherBoard } = services;
+    if (stateProblem !== undefined && route.needsNoState !== true) {
+      return respond(c, problem(503, formatErrorForResponse(stateProblem), { reason: stateProblem.code }));
+    }
+    if (otherBoard !== undefined && !isRouteAllowedOnOtherMachine(route)) {
+      return respond(
+        c,
+        problem(409, formatErrorForResponse(machineChangeError(otherBoard)), { reason: "other-board" }),
+      );
+    }
+    return next();
+  };
+}
+
+export function parseBody(route: Route | BackupSenderRoute): MiddlewareHandler<ApiEnv> {
+  return async (c, next) => {
+    if (route.body === undefined) {
+      const refusal = await refuseDryRunInBody(route, c.env);
+      return refusal === undefined ? next() : respond(c, refusal);
+    }
+    const json = await readJsonBody(c.req, c.env, route.body.limitBytes);
+    const body = json.ok ? validateBody(route.body.schema, json.value) : json;
+    if (!body.ok) return respond(c, body.error);
+    c.set("body", body.value);
+    return next();
+  };
+}
