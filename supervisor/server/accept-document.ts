@@ -18,8 +18,8 @@ export async function acceptFirstBootDocument(
   const { state, host, paths, bootstrap } = services;
   if ((await bootstrap.settled()) === "running") {
     const operation = state.operations.running()?.id;
-    const hint = Object.keys(secrets).length === 0 ? "" : "; secrets alone are taken meanwhile: leave the document out";
-    return problem(409, `the node is being provisioned; wait until that ends or fails${hint}`, {
+    const hint = Object.keys(secrets).length === 0 ? "" : "; to send only secrets now, omit the document";
+    return problem(409, `the node is being provisioned; wait until provisioning finishes or fails${hint}`, {
       reason: "busy",
       ...(operation === undefined ? {} : { operation }),
     });
@@ -33,7 +33,7 @@ export async function acceptFirstBootDocument(
   if (started.ok) return undefined;
   return problem(
     503,
-    `the document is written, but bootstrap could not be started: ${formatErrorForResponse(started.error)}`,
+    `the document was saved, but bootstrap failed to start: ${formatErrorForResponse(started.error)}`,
     {
       reason: "bootstrap",
     },

@@ -67,7 +67,7 @@ export function withAddressFilter(
   const lastRules = createLastValueCache<ReturnType<typeof parseRules>>();
   return (request, context) => {
     const text = readNow(API_ACCESS_FILE);
-    if (text === undefined) return toResponse(problem(503, `${API_ACCESS_FILE} can't be read; try again`));
+    if (text === undefined) return toResponse(problem(503, `failed to read ${API_ACCESS_FILE}; try again`));
     const { isListed, judge } = lastRules(text, () => parseRules(text));
     const { isRightCaller, isRightAddress } = judge(context);
     if (isRightCaller && isRightAddress) {
@@ -77,11 +77,10 @@ export function withAddressFilter(
     // Other nodes authenticate with their own keys, and the address of a restored controller is not known in advance.
     const isNode = context.caller.kind === "sender" || pathOf(request) === RESTORE_PEER_CHECK_PATH;
     if (isNode || isSuspended || context.address === LOOPBACK) return handle(request, context);
-    if (!isRightCaller)
-      return addressRefused(`api.allowFrom does not have ${context.address}, which this call comes from`);
+    if (!isRightCaller) return addressRefused(`api.allowFrom does not include your address ${context.address}`);
     // A node that has lost all of the listed addresses must keep its API.
     if (!ownAddresses().some(isListed)) return handle(request, context);
-    return addressRefused("api.listen does not have the address that was called; call the node at one that it has");
+    return addressRefused("api.listen does not include the address you connected to; use one of the listed addresses");
   };
 }
 
@@ -92,6 +91,6 @@ export function refuseIfCallerLockedOut(
   hint = "add it",
 ): Problem | undefined {
   if (address === "" || address === LOOPBACK || isAllowed(document?.api?.allowFrom ?? [], address)) return undefined;
-  const error = `api.allowFrom does not have ${address}, which this call comes from, so the node would lock you out; ${hint}, and take it out with an apply once the node is in service`;
+  const error = `api.allowFrom does not include your address ${address}, so the node would lock you out; ${hint}, and remove it with an apply once the node is in service`;
   return problem(409, error, { reason: "not-in-reach" });
 }

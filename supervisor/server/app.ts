@@ -50,10 +50,12 @@ export function createApi(services: ApiServices): Hono<ApiEnv> {
   for (const [path, routes] of byPath) {
     const methods = routes.map(({ method }) => method);
     const allow = [...methods, ...(methods.includes("GET") ? ["HEAD"] : [])].join(", ");
-    app.all(path, (c) => respond(c, problem(405, `this route takes ${allow}`, { reason: "method" }, { allow })));
+    app.all(path, (c) =>
+      respond(c, problem(405, `method not allowed; this route accepts ${allow}`, { reason: "method" }, { allow })),
+    );
   }
   // This response has no reason code, which is how cctl recognizes a route that an older node lacks.
-  app.notFound((c) => respond(c, problem(404, "there is no such route; /v1/openapi.json lists all")));
+  app.notFound((c) => respond(c, problem(404, "route not found; /v1/openapi.json lists all routes")));
   app.onError((thrown, c) => respond(c, exceptionResponse(thrown)));
   return app;
 }

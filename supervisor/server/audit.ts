@@ -44,16 +44,16 @@ export function audit(services: ApiServices, route: Route | BackupSenderRoute): 
 
 const describeDatabaseError = ({ code }: { readonly code: string }): string =>
   code === "SQLITE_FULL"
-    ? "the disk that holds the state is full, so that nothing can be recorded (SQLITE_FULL): make room in /var/lib/corium"
-    : `the state database can't be used (${code})`;
+    ? "the state partition is full, so nothing can be recorded (SQLITE_FULL); free up space in /var/lib/corium"
+    : `the state database is unusable (${code})`;
 
 /** Builds the response for a failed audit write. The caller must still learn whether the request was executed. */
 function auditFailure(refusal: Problem | undefined, isDryRun: boolean, thrown: { readonly code: string }): Problem {
   const { error, operation } = refusal?.said ?? {};
-  const summary = error ?? (isDryRun ? "nothing was changed" : "what was asked for was done");
+  const summary = error ?? (isDryRun ? "nothing was changed" : "the request was executed");
   return problem(
     503,
-    `${summary}; it is not in the audit: ${describeDatabaseError(thrown)}; Kubernetes keeps running`,
+    `${summary}; failed to write the audit log: ${describeDatabaseError(thrown)}; Kubernetes keeps running`,
     {
       reason: "state",
       ...(operation === undefined ? {} : { operation }),

@@ -30,18 +30,18 @@ export function requireRole(services: ApiServices, { role }: Route | BackupSende
     const forbid = (message: string): Response => respond(c, problem(403, message, { reason: "role" }));
     if (role === "sender") {
       if (caller.kind !== "sender")
-        return forbid("this is for nodes that send their backups; operators have /v1/backup");
+        return forbid("this route is for nodes that store their backups here; operators use /v1/backup");
       c.set("sender", caller.name);
       return next();
     }
     if (caller.kind !== "local" && caller.kind !== "operator") {
-      return respond(c, problem(401, "not authorised", { reason: "no-certificate" }));
+      return respond(c, problem(401, "a valid client certificate is required", { reason: "no-certificate" }));
     }
     c.set("operator", caller);
     if (caller.kind === "operator" && caller.isOfNewCa === true) await services.apply.greet(connection);
     return hasRole(caller, role)
       ? next()
-      : forbid(`this needs the role ${role}, and the certificate has ${caller.role}`);
+      : forbid(`this request requires the role ${role}, but your certificate has the role ${caller.role}`);
   };
 }
 
@@ -52,15 +52,19 @@ function refuseCaller(caller: Caller, services: ApiServices, method: string, pat
       return undefined;
     case "sender":
       if (`${path}/`.startsWith(`${BACKUP_STORE_ROUTE}/`)) return undefined;
-      return problem(403, `a sender of backups may use ${BACKUP_STORE_ROUTE}, and nothing else`, { reason: "role" });
+      return problem(403, `a node that sends backups may only use ${BACKUP_STORE_ROUTE}`, { reason: "role" });
     case "unclaimed":
       if (services.stateProblem !== undefined) {
-        return problem(503, `${formatErrorForResponse(services.stateProblem)}; nobody can be let in until then`, {
-          reason: services.stateProblem.code,
-        });
+        return problem(
+          503,
+          `${formatErrorForResponse(services.stateProblem)}; no client can be authenticated until this is fixed`,
+          {
+            reason: services.stateProblem.code,
+          },
+        );
       }
       if (method === "POST" && path === ENROLL_PATH) return undefined;
-      return problem(409, "claim first: nobody owns this node yet; run `cctl enroll`", { reason: "claim-first" });
+      return problem(409, "claim first: this node is not enrolled yet; run `cctl enroll`", { reason: "claim-first" });
     case "undecided":
       return problem(503, formatErrorForResponse(caller.error), { reason: caller.error.code });
     case "refused":
@@ -70,7 +74,7 @@ function refuseCaller(caller: Caller, services: ApiServices, method: string, pat
     case "no-role":
       return problem(
         403,
-        `the certificate of ${caller.name} (${caller.fingerprint}) names no role; issue one with \`cctl pki issue --role readonly|operator|admin\``,
+        `the certificate of ${caller.name} (${caller.fingerprint}) has no role; issue a new one with \`cctl pki issue --role readonly|operator|admin\``,
         { reason: "no-role" },
       );
   }

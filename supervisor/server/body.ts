@@ -15,14 +15,16 @@ export async function readJsonBody(
 ): Promise<Result<unknown, Problem>> {
   const type = request.header("content-type")?.split(";")[0]?.trim().toLowerCase();
   if (type !== "application/json") {
-    return err(problem(415, "send the body as application/json", { reason: "content-type" }));
+    return err(
+      problem(415, "unsupported content type; send the request body as application/json", { reason: "content-type" }),
+    );
   }
   const text = await context.readBody(limitBytes);
   if (!text.ok) return err(bodyErrorResponse(text.error, limitBytes));
   try {
     return ok(JSON.parse(text.value));
   } catch {
-    return err(problem(400, "the body is not JSON", { reason: "not-json" }));
+    return err(problem(400, "the request body is not valid JSON", { reason: "not-json" }));
   }
 }
 
@@ -61,11 +63,11 @@ export async function readBodyInBatches(
 export function bodyErrorResponse(reason: BodyReadError, limitBytes: number): Problem {
   switch (reason) {
     case "too-large":
-      return problem(413, `the body is larger than the ${limitBytes} bytes that this route takes`);
+      return problem(413, `the request body exceeds this route's limit of ${limitBytes} bytes`);
     case "timeout":
-      return problem(408, "the body did not arrive in time; send it again");
+      return problem(408, "timed out reading the request body; send the request again");
     case "broken":
-      return problem(400, "the body broke off");
+      return problem(400, "the connection closed before the request body was complete");
   }
 }
 
@@ -79,5 +81,7 @@ export function validateBody(schema: ZodType, value: unknown): Result<unknown, P
     // Zod's messages start with a capital letter and never contain the value.
     message: issue.message.charAt(0).toLowerCase() + issue.message.slice(1),
   }));
-  return err(problem(400, "the body is not what this route takes; see problems", { reason: "invalid-body", problems }));
+  return err(
+    problem(400, "invalid request body; the field problems lists the errors", { reason: "invalid-body", problems }),
+  );
 }

@@ -141,7 +141,7 @@ export function createAuthenticator(
     } catch (thrown) {
       if (thrown instanceof UnreadableCaError) return { kind: "undecided", error: thrown.reason };
       if (!isSqliteError(thrown)) throw thrown;
-      const message = `the state database can't be read (${thrown.code}); Kubernetes keeps running`;
+      const message = `failed to read the state database (${thrown.code}); Kubernetes keeps running`;
       return { kind: "undecided", error: appError("state", message) };
     }
   };
@@ -162,7 +162,7 @@ class UnreadableCaError extends Error {
 
   constructor(cause: AppError) {
     super(cause.message);
-    this.reason = appError("pinned-ca", "the pinned operator CA can't be read", { cause });
+    this.reason = appError("pinned-ca", "failed to parse the operator CA that this node trusts", { cause });
   }
 }
 
@@ -171,7 +171,9 @@ function checkSignature(credentials: ConnectionCredentials, of: TrustedCas): Res
   const { certificate, verdict } = credentials;
   if (certificate === undefined) {
     return err(
-      appError("no-certificate", "no client certificate was presented", { hint: "use the one of `cctl pki issue`" }),
+      appError("no-certificate", "no client certificate was presented", {
+        hint: "use a certificate from `cctl pki issue`",
+      }),
     );
   }
   if (verdict?.of === of) return ok(verdict);

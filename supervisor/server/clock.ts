@@ -29,7 +29,7 @@ export async function refuseTimeBeforeImageBuild(
   if (toMs >= imageMs) return ok(undefined);
   return fail(
     "too-early",
-    `it is later than ${formatIsoMinute(toMs)}: this image was built at ${formatIsoMinute(imageMs)}`,
+    `the time ${formatIsoMinute(toMs)} cannot be right, because this image was built at ${formatIsoMinute(imageMs)}`,
   );
 }
 
@@ -41,7 +41,7 @@ export function recordConfirmedTime({ state }: Pick<ClockServices, "state">, atM
   const before = state.meta.timeFloorMs();
   state.meta.set("time-floor-ms", String(Math.floor(atMs)));
   if (before <= atMs) return;
-  const message = `${formatIsoMinute(atMs)} is the time, says ${source}, and not ${formatIsoMinute(before)}, which this node had confirmed`;
+  const message = `${source} reports the time as ${formatIsoMinute(atMs)}; discarded the later time ${formatIsoMinute(before)} that this node had recorded`;
   state.events.add({ atMs, kind: "clock-set", severity: "warning", message });
 }
 
@@ -55,7 +55,7 @@ export async function setClockAndRecord(
   if (!set.ok) return set;
   const atMs = host.clock.nowMs();
   recordConfirmedTime({ state }, atMs, source);
-  const message = `the clock said ${formatIsoMinute(previousMs)} and was set to ${formatIsoMinute(atMs)} by ${source}`;
+  const message = `the clock was changed from ${formatIsoMinute(previousMs)} to ${formatIsoMinute(atMs)} by ${source}`;
   state.events.add({ atMs, kind: "clock-set", severity: "info", message });
   return ok(undefined);
 }
@@ -76,6 +76,6 @@ export async function setClockFromEnrollingClient(
   const checked = await refuseTimeBeforeImageBuild(services, toMs);
   const result = checked.ok ? await setClockAndRecord(services, toMs, source) : checked;
   if (result.ok) return;
-  const message = `the claimer's time was not taken: ${result.error.message}`;
+  const message = `failed to set the clock from the enrolling client: ${result.error.message}`;
   state.events.add({ atMs: host.clock.nowMs(), kind: "clock-set", severity: "warning", message });
 }

@@ -10,7 +10,7 @@ export function startIfPlanConfirmed<Plan extends { readonly confirmation: strin
   start: () => OperationStartResult,
 ): SuccessResponse<202, Plan> | Problem {
   if (confirmation !== plan.confirmation) {
-    const error = "this is not the plan that was agreed to, and nothing was changed; look at the plan again";
+    const error = "the plan differs from the one you confirmed, so nothing was changed; review the plan again";
     return problem(409, error, { reason: "changed-in-between" });
   }
   const started = start();

@@ -21,11 +21,11 @@ export function readRunningDocument({ state, config }: ApiServices): Document | 
 export function requireController(services: ApiServices): Result<ControllerContext, Problem> {
   const [baseline, document] = [services.state.baseline.get(), readRunningDocument(services)];
   if (baseline === undefined || document?.role === undefined) {
-    return err(problem(409, "this node is in no cluster yet", { reason: "not-in-service" }));
+    return err(problem(409, "this node is not part of a cluster yet", { reason: "not-in-service" }));
   }
   if (document.role === "worker") {
     return err(
-      problem(409, "this node is a worker; only a controller of its cluster can do that: ask one of them", {
+      problem(409, "this node is a worker; send this request to a controller of its cluster", {
         reason: "not-a-controller",
       }),
     );

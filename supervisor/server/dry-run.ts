@@ -6,17 +6,17 @@ import { problem, type Problem } from "./problem.ts";
 import { type RouteDefinition, MAX_SMALL_BODY_BYTES } from "./route.ts";
 
 const invalid = (error: string): Result<never, Problem> =>
-  err(problem(400, `${error}; nothing was done`, { reason: "invalid-query" }));
+  err(problem(400, `${error}; nothing was changed`, { reason: "invalid-query" }));
 
 /** `?dryRun` without a value means true. Other spellings and other values are refused, not guessed. */
 export function readDryRun(query: URLSearchParams): Result<boolean, Problem> {
   const other = [...query.keys()].find((key) => key !== "dryRun" && /dry[^a-z]?run/i.test(key));
-  if (other !== undefined) return invalid(`${other.slice(0, 40)} is not known, only dryRun is`);
+  if (other !== undefined) return invalid(`unknown query parameter ${other.slice(0, 40)} (did you mean dryRun?)`);
   const [text, ...more] = query.getAll("dryRun");
   if (more.length > 0) return invalid("dryRun is given more than once");
   if (text === undefined || text === "false") return ok(false);
   if (text === "true" || text === "") return ok(true);
-  return invalid(`dryRun is ${JSON.stringify(text.slice(0, 40))}, and takes true or false`);
+  return invalid(`dryRun must be true or false, got ${JSON.stringify(text.slice(0, 40))}`);
 }
 
 export type DryRunRoute = Pick<RouteDefinition, "method" | "path" | "query" | "dryRunRefusal">;
@@ -25,7 +25,8 @@ export const hasDryRun = ({ query = [] }: Pick<RouteDefinition, "query">): boole
   query.some(({ name }) => name === "dryRun");
 
 const noDryRun = ({ method, path, dryRunRefusal }: DryRunRoute): Problem =>
-  dryRunRefusal ?? problem(400, `${method} ${path} has no dry run; nothing was done`, { reason: "dry-run" });
+  dryRunRefusal ??
+  problem(400, `${method} ${path} does not support dry runs; nothing was changed`, { reason: "dry-run" });
 
 /** Refuses a dry run of a route that has none. A GET changes nothing, so it ignores the parameter. */
 export function checkDryRun(route: DryRunRoute, query: URLSearchParams): Result<boolean, Problem> {

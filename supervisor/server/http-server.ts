@@ -51,7 +51,7 @@ export interface ConnectionContext extends Pick<RequestContext, "address" | "cal
 }
 
 /** Without an abort reason, the runtime would create an exception with a stack trace for every request. */
-const REQUEST_ENDED = new DOMException("the exchange is over", "AbortError");
+const REQUEST_ENDED = new DOMException("the request has ended", "AbortError");
 
 /** Serves one HTTP request. It never rejects: a failure ends only this request. */
 export async function serveRequest(
@@ -75,7 +75,7 @@ export async function serveRequest(
   let isBodyRead = false;
   let response: Response;
   try {
-    if (request === undefined) response = toResponse(problem(400, "this request line or a header can't be read"));
+    if (request === undefined) response = toResponse(problem(400, "malformed request line or header"));
     else {
       response = await connection.handle(request, {
         caller: connection.recheck(),
@@ -114,7 +114,7 @@ export async function serveRequest(
 /** Logs an exception to the journal and returns a 500 response that contains no details. */
 export function logUnexpectedError(thrown: unknown): Problem {
   process.stderr.write(`${thrown instanceof Error ? (thrown.stack ?? thrown.message) : String(thrown)}\n`);
-  return problem(500, "something unexpected happened; the journal of corium-apid says what");
+  return problem(500, "internal error; see the journal of corium-apid for details");
 }
 
 async function readBody(

@@ -86,7 +86,7 @@ const TIMEOUT_CHECK_INTERVAL_MS = 500;
 
 const TOO_MANY_REQUESTS = problem(
   429,
-  "too many requests at once; wait for some of them to end",
+  "too many concurrent requests; wait for some of them to finish",
   { reason: "too-many-requests" },
   { "retry-after": "1" },
 );

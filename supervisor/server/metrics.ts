@@ -46,67 +46,67 @@ export function formatPrometheusMetrics(node: NodeAnswer): string {
   );
   const filesystems = [...systemFilesystems, ...mounts];
   const lines = [
-    ...family("corium_build_info", "1, with what runs as labels.", [
+    ...family("corium_build_info", "Always 1, labeled with the running version, slot and kernel.", [
       [{ version: os.booted.version, slot: os.booted.slot ?? "", kernel: os.kernel }, 1],
     ]),
-    ...family("corium_uptime_seconds", "Since the machine was started.", [[{}, health.uptimeSeconds]]),
-    ...family("corium_healthy", "1 when every check passes.", [[{}, bit(health.verdict === "healthy")]]),
+    ...family("corium_uptime_seconds", "Seconds since the machine booted.", [[{}, health.uptimeSeconds]]),
+    ...family("corium_healthy", "1 if every health check passes.", [[{}, bit(health.verdict === "healthy")]]),
     ...family(
       "corium_check_ok",
-      "1 for a check that passes.",
+      "1 if the health check passes.",
       health.checks.map(({ name, ok }) => [{ check: name }, bit(ok)]),
     ),
-    ...family("corium_config_state", "1, with the state of the configuration as label.", [
+    ...family("corium_config_state", "Always 1, labeled with the state of the node's configuration.", [
       [{ state: config.state }, 1],
     ]),
     ...family(
       "corium_handover",
-      "1 when GitOps has the CNI, with the reason as label.",
+      "1 if the CNI has been handed over to GitOps, labeled with the reason.",
       node.handover === undefined ? [] : [[{ reason: node.handover.reason }, bit(node.handover.status === "True")]],
     ),
     ...family(
       "corium_addon_state",
-      "1, with how it stands with the add-on as label.",
+      "Always 1, labeled with the add-on's state and version.",
       (node.addons ?? []).map(({ name, state, version = "" }) => [{ addon: name, state, version }, 1]),
     ),
     ...family(
       "corium_operation_running",
-      "1 while an operation runs.",
+      "1 while an operation is running, labeled with its kind.",
       node.operation === undefined ? [] : [[{ kind: node.operation.kind }, 1]],
     ),
     ...usageFamilies(node.usage ?? {}),
     ...(node.automatic === undefined ? [] : autoUpgradeFamilies(node.automatic)),
     ...family(
       "corium_kubernetes_active",
-      "1 while the service of k0s runs.",
+      "1 if the k0s service is running.",
       kubernetes === undefined
         ? []
         : [[{ service: kubernetes.service, version: kubernetes.version }, bit(kubernetes.active)]],
     ),
     ...family(
       "corium_kubernetes_node_ready",
-      "1 while the Node is Ready and its kubelet reports in this boot; 0 also when that can't be confirmed.",
+      "1 if the Node is Ready and its kubelet has reported since this boot; 0 if not, or if unknown.",
       hasKubelet(node) ? [[{}, bit(kubernetes?.nodeReady === true)]] : [],
     ),
     ...(node.etcd === undefined ? [] : etcdFamilies(node.etcd)),
     ...family(
       "corium_array_state",
-      "1, with the state of the array as label.",
+      "Always 1, labeled with the RAID array's state.",
       arrays.map(({ name, level, state }) => [{ array: name, level, state }, 1]),
     ),
     ...family(
       "corium_array_members_active",
-      "Members that have all of the array's content.",
+      "Number of RAID members that are in sync.",
       arrays.map(({ name, active }) => [{ array: name }, active]),
     ),
     ...family(
       "corium_array_members_expected",
-      "Members that the array has when it is whole.",
+      "Number of members that the RAID array should have.",
       arrays.map(({ name, expected }) => [{ array: name }, expected]),
     ),
     ...family(
       "corium_array_progress_ratio",
-      "How much of a rebuild or check is done.",
+      "Progress of the RAID array's rebuild or check, from 0 to 1.",
       arrays.flatMap(({ name, progressPercent }): Sample[] =>
         progressPercent === undefined ? [] : [[{ array: name }, progressPercent / 100]],
       ),
@@ -115,53 +115,53 @@ export function formatPrometheusMetrics(node: NodeAnswer): string {
     ...(node.storage.care === undefined ? [] : diskHealthFamilies(node.storage.care)),
     ...family(
       "corium_volume_open",
-      "1 for an encrypted volume that is open.",
+      "1 if the encrypted volume is unlocked.",
       volumes.map(({ name, state }) => [{ volume: name }, bit(state === "open")]),
     ),
     ...family(
       "corium_mounted",
-      "1 for a mount of the document that is there.",
+      "1 if the filesystem that the document declares is mounted.",
       mounts.map(({ path, mounted }) => [{ mount: path }, bit(mounted)]),
     ),
     ...family(
       "corium_mount_size_bytes",
-      "Of the filesystem.",
+      "Size of the filesystem in bytes.",
       filesystems.flatMap(({ path, sizeBytes }): Sample[] =>
         sizeBytes === undefined ? [] : [[{ mount: path }, sizeBytes]],
       ),
     ),
     ...family(
       "corium_mount_available_bytes",
-      "What is free for use.",
+      "Available space on the filesystem in bytes.",
       filesystems.flatMap(({ path, availableBytes }): Sample[] =>
         availableBytes === undefined ? [] : [[{ mount: path }, availableBytes]],
       ),
     ),
     ...family(
       "corium_certificate_not_after_timestamp_seconds",
-      "When a certificate ends, as a Unix time.",
+      "Unix time at which the certificate expires.",
       (node.certificates ?? []).map(({ name, notAfter }) => [{ certificate: name }, Date.parse(notAfter) / 1000]),
     ),
     ...family(
       "corium_vip_held",
-      "1 while this node has the virtual address.",
+      "1 if this node holds the virtual IP.",
       node.ha?.holder === undefined ? [] : [[{ address: node.ha.vip }, bit(node.ha.holder)]],
     ),
     ...family(
       "corium_vip_holders",
-      "Machines that have the virtual address, as this node sees them; it should be 1.",
+      "Number of machines that hold the virtual IP, as seen from this node; should be 1.",
       node.ha?.holder === undefined || node.ha.others === undefined
         ? []
         : [[{ address: node.ha.vip }, node.ha.others.length + bit(node.ha.holder)]],
     ),
     ...family(
       "corium_overlay_up",
-      "1 for an overlay whose interface is up.",
+      "1 if the WireGuard interface is up.",
       node.overlay.map(({ name, up }) => [{ overlay: name }, bit(up)]),
     ),
     ...family(
       "corium_overlay_handshake_timestamp_seconds",
-      "When a peer was last heard, as a Unix time.",
+      "Unix time of the last WireGuard handshake with the peer.",
       peers.flatMap(({ name, publicKey, lastHandshake }): Sample[] => {
         const atMs = lastHandshake === undefined ? Number.NaN : Date.parse(lastHandshake);
         return Number.isNaN(atMs) ? [] : [[{ overlay: name, peer: publicKey }, atMs / 1000]];
@@ -169,14 +169,14 @@ export function formatPrometheusMetrics(node: NodeAnswer): string {
     ),
     ...family(
       "corium_overlay_peer_state",
-      "1, with how it stands with the peer as label.",
+      "Always 1, labeled with the WireGuard peer's state.",
       peers.flatMap(({ name, publicKey, state }): Sample[] =>
         state === undefined ? [] : [[{ overlay: name, peer: publicKey, state }, 1]],
       ),
     ),
     ...family(
       "corium_overlay_received_bytes_total",
-      "From the peer, since the interface is there.",
+      "Bytes received from the WireGuard peer since the interface was created.",
       peers.flatMap(({ name, publicKey, receivedBytes }): Sample[] =>
         receivedBytes === undefined ? [] : [[{ overlay: name, peer: publicKey }, receivedBytes]],
       ),
@@ -184,7 +184,7 @@ export function formatPrometheusMetrics(node: NodeAnswer): string {
     ),
     ...family(
       "corium_overlay_sent_bytes_total",
-      "To the peer, since the interface is there.",
+      "Bytes sent to the WireGuard peer since the interface was created.",
       peers.flatMap(({ name, publicKey, sentBytes }): Sample[] =>
         sentBytes === undefined ? [] : [[{ overlay: name, peer: publicKey }, sentBytes]],
       ),
@@ -220,14 +220,30 @@ function usageFamilies({ processor, memory, disks = [], temperatures = [] }: Usa
   const disk = familiesOver(disks, ({ device }) => ({ device }));
   const chip = familiesOver(temperatures, ({ sensor }) => ({ sensor }));
   return [
-    ...one("corium_processors", "Threads of all cores.", () => processor?.count),
-    ...one("corium_processor_busy_seconds_total", "Summed over all threads.", () => processor?.busySeconds),
-    ...load("corium_load", "Tasks that ran or waited to, on average.", ({ at }) => processor?.load?.[at]),
-    ...one("corium_memory_size_bytes", "What the kernel manages.", () => memory?.totalBytes),
-    ...one("corium_memory_available_bytes", "Free, or cache that would be given up.", () => memory?.availableBytes),
-    ...disk("corium_disk_read_bytes_total", "Since the machine was started.", ({ readBytes }) => readBytes),
-    ...disk("corium_disk_written_bytes_total", "Since the machine was started.", ({ writtenBytes }) => writtenBytes),
-    ...chip("corium_temperature_celsius", "The warmest reading of a sensor chip.", ({ celsius }) => celsius),
+    ...one("corium_processors", "Number of logical CPUs.", () => processor?.count),
+    ...one(
+      "corium_processor_busy_seconds_total",
+      "Seconds that the CPUs were busy, summed over all logical CPUs.",
+      () => processor?.busySeconds,
+    ),
+    ...load("corium_load", "Load average over the labeled number of minutes.", ({ at }) => processor?.load?.[at]),
+    ...one("corium_memory_size_bytes", "Total usable memory in bytes.", () => memory?.totalBytes),
+    ...one(
+      "corium_memory_available_bytes",
+      "Available memory in bytes, including reclaimable cache.",
+      () => memory?.availableBytes,
+    ),
+    ...disk("corium_disk_read_bytes_total", "Bytes read from the disk since boot.", ({ readBytes }) => readBytes),
+    ...disk(
+      "corium_disk_written_bytes_total",
+      "Bytes written to the disk since boot.",
+      ({ writtenBytes }) => writtenBytes,
+    ),
+    ...chip(
+      "corium_temperature_celsius",
+      "Highest temperature that the sensor chip reports.",
+      ({ celsius }) => celsius,
+    ),
   ];
 }
 
@@ -238,10 +254,10 @@ function etcdFamilies({ members, quorumMargin }: EtcdAnswer): readonly string[] 
   return [
     ...family(
       "corium_etcd_member_up",
-      "1 for a voting member of etcd that responds to this controller.",
+      "1 if the voting etcd member responds to this controller.",
       members.map(({ name, up }) => [{ member: name }, bit(up)]),
     ),
-    ...family("corium_etcd_quorum_margin", "How many more members may fail; negative when the quorum is lost.", [
+    ...family("corium_etcd_quorum_margin", "Number of etcd members that can still fail; negative if quorum is lost.", [
       [{}, quorumMargin],
     ]),
   ];
@@ -251,25 +267,27 @@ function autoUpgradeFamilies(automatic: AutomaticAnswer): readonly string[] {
   const { available, withheld, postponed } = automatic;
   const one = familiesOver([automatic], () => ({}));
   return [
-    ...one("corium_upgrade_index_timestamp_seconds", "When an index of releases was last accepted.", ({ index }) =>
-      unixTime(index?.fetchedAt),
+    ...one(
+      "corium_upgrade_index_timestamp_seconds",
+      "Unix time at which a release index was last accepted.",
+      ({ index }) => unixTime(index?.fetchedAt),
     ),
-    ...one("corium_upgrade_index_end_timestamp_seconds", "When that index ends.", ({ index }) =>
+    ...one("corium_upgrade_index_end_timestamp_seconds", "Unix time at which the release index expires.", ({ index }) =>
       unixTime(index?.expiresAt),
     ),
     ...family(
       "corium_upgrade_available",
-      "1, with the release that the node would take as labels.",
+      "Always 1, labeled with the release that the node would upgrade to.",
       available === undefined ? [] : [[{ version: available.version, k0s_version: available.k0sVersion }, 1]],
     ),
     ...family(
       "corium_upgrade_withheld",
-      "1, with the newest release as label, where the node does not take that by itself.",
+      "Always 1, labeled with the newest release if the node will not install it automatically.",
       withheld === undefined ? [] : [[{ version: withheld.version }, 1]],
     ),
     ...family(
       "corium_upgrade_postponed",
-      "1, with why the upgrade timer waits as label.",
+      "Always 1, labeled with the reason the automatic upgrade is postponed.",
       postponed === undefined ? [] : [[{ reason: postponed.reason }, 1]],
     ),
   ];
@@ -280,32 +298,68 @@ function diskHealthFamilies({ scrubs, trims, disks }: CareAnswer): readonly stri
   const trim = familiesOver(trims, ({ mount }) => ({ mount }));
   const disk = familiesOver(disks, ({ device, serial = "" }) => ({ device, serial }));
   return [
-    ...scrub("corium_scrub_timestamp_seconds", "When the last scrub ended.", ({ last }) => unixTime(last?.at)),
-    ...scrub("corium_scrub_due_timestamp_seconds", "When a scrub is due.", ({ dueAt }) => unixTime(dueAt)),
-    ...scrub("corium_scrub_mismatched_sectors", "Copies or parity differ.", ({ last }) => last?.mismatchedSectors),
-    ...scrub("corium_scrub_unreadable_sectors", "Bad blocks of the members.", ({ last }) => last?.unreadableSectors),
-    ...scrub("corium_scrub_corrected_sectors", "Rewritten after read errors.", ({ last }) => last?.correctedSectors),
+    ...scrub("corium_scrub_timestamp_seconds", "Unix time at which the last RAID scrub finished.", ({ last }) =>
+      unixTime(last?.at),
+    ),
+    ...scrub("corium_scrub_due_timestamp_seconds", "Unix time at which the next RAID scrub is due.", ({ dueAt }) =>
+      unixTime(dueAt),
+    ),
+    ...scrub(
+      "corium_scrub_mismatched_sectors",
+      "Sectors whose copies or parity differed in the last scrub.",
+      ({ last }) => last?.mismatchedSectors,
+    ),
+    ...scrub(
+      "corium_scrub_unreadable_sectors",
+      "Unreadable sectors that the last scrub found.",
+      ({ last }) => last?.unreadableSectors,
+    ),
+    ...scrub(
+      "corium_scrub_corrected_sectors",
+      "Sectors that the last scrub rewrote after read errors.",
+      ({ last }) => last?.correctedSectors,
+    ),
     ...family(
       "corium_trim_state",
-      "1, with the outcome of the last trim as label.",
+      "Always 1, labeled with the outcome of the last trim.",
       trims.map(({ mount, state }) => [{ mount, state }, 1]),
     ),
-    ...trim("corium_trim_timestamp_seconds", "When a trim last succeeded.", ({ last }) => unixTime(last?.at)),
-    ...trim("corium_trim_bytes", "What the last trim discarded.", ({ last }) => last?.trimmedBytes),
+    ...trim("corium_trim_timestamp_seconds", "Unix time of the last successful trim.", ({ last }) =>
+      unixTime(last?.at),
+    ),
+    ...trim("corium_trim_bytes", "Bytes that the last trim discarded.", ({ last }) => last?.trimmedBytes),
     ...family(
       "corium_disk_health",
-      "1, with the last SMART verdict as label, or why there is none.",
+      "Always 1, labeled with the last SMART result or the reason there is none.",
       disks.map(({ device, serial = "", last, silence = "" }) => [
         { device, serial, health: last?.health ?? silence },
         1,
       ]),
     ),
-    ...disk("corium_disk_health_timestamp_seconds", "When SMART was last read.", ({ last }) => unixTime(last?.at)),
-    ...disk("corium_disk_temperature_celsius", "The disk's temperature.", ({ last }) => last?.temperatureCelsius),
-    ...disk("corium_disk_unreadable_sectors", "Sectors waiting to be replaced.", ({ last }) => last?.unreadableSectors),
-    ...disk("corium_disk_reallocated_sectors", "Sectors that were replaced.", ({ last }) => last?.reallocatedSectors),
-    ...disk("corium_disk_media_errors", "Errors that the disk could not correct.", ({ last }) => last?.mediaErrors),
-    ...disk("corium_disk_wear_ratio", "Rated endurance that is used.", ({ last }) =>
+    ...disk("corium_disk_health_timestamp_seconds", "Unix time at which SMART data was last read.", ({ last }) =>
+      unixTime(last?.at),
+    ),
+    ...disk(
+      "corium_disk_temperature_celsius",
+      "Temperature that the disk reports.",
+      ({ last }) => last?.temperatureCelsius,
+    ),
+    ...disk(
+      "corium_disk_unreadable_sectors",
+      "Sectors that the disk cannot read and has yet to reallocate.",
+      ({ last }) => last?.unreadableSectors,
+    ),
+    ...disk(
+      "corium_disk_reallocated_sectors",
+      "Sectors that the disk has reallocated.",
+      ({ last }) => last?.reallocatedSectors,
+    ),
+    ...disk(
+      "corium_disk_media_errors",
+      "Media errors that the disk could not correct.",
+      ({ last }) => last?.mediaErrors,
+    ),
+    ...disk("corium_disk_wear_ratio", "Share of the disk's rated endurance that has been used.", ({ last }) =>
       last?.wearPercent === undefined ? undefined : last.wearPercent / 100,
     ),
   ];
@@ -314,17 +368,19 @@ function diskHealthFamilies({ scrubs, trims, disks }: CareAnswer): readonly stri
 function backupFamilies({ good, problem }: BackupStanding): readonly string[] {
   const last = good === undefined ? [] : [good];
   return [
-    ...family("corium_backup_ok", "1 unless the schedule's backup failed, is overdue or has no key.", [
-      [{}, bit(problem === undefined)],
-    ]),
+    ...family(
+      "corium_backup_ok",
+      "0 if the scheduled backup failed, is overdue or has no encryption key; otherwise 1.",
+      [[{}, bit(problem === undefined)]],
+    ),
     ...family(
       "corium_backup_timestamp_seconds",
-      "When the last good backup was made, as a Unix time.",
+      "Unix time of the last successful backup.",
       last.map(({ at }) => [{}, Date.parse(at) / 1000]),
     ),
     ...family(
       "corium_backup_size_bytes",
-      "The size of the last good backup.",
+      "Size of the last successful backup in bytes.",
       last.map(({ sizeBytes }) => [{}, sizeBytes]),
     ),
   ];

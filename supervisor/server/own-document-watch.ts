@@ -99,7 +99,7 @@ function raiseTimeFloor({ meta }: NodeStateStore, toMs: number, say: OwnDocument
     meta.raiseTimeFloor(toMs);
   } catch (thrown) {
     if (!isSqliteError(thrown)) throw thrown;
-    say(`the time could not be recorded (${thrown.code})`);
+    say(`failed to record the current time (${thrown.code})`);
   }
 }
 
@@ -110,6 +110,6 @@ async function readLocalDocument({ host, paths }: ApiServices): Promise<string> 
 
 function claimByDocument(state: NodeStateStore, claim: NonNullable<ApiMode["claim"]>, atMs: number): void {
   if (!state.claim.record({ ...claim, atMs }).ok) return;
-  const message = `claimed by the document for ${claim.fingerprint}`;
+  const message = `the node's document claimed it for the operator CA ${claim.fingerprint}`;
   state.events.add({ atMs, kind: "claimed", severity: "info", message });
 }

@@ -14,7 +14,7 @@ export function readCountParameter(
   const text = query.get(name);
   if (text === null) return ok(undefined);
   const isCount = /^\d{1,15}$/.test(text) && Number(text) >= 1 && Number(text) <= max;
-  return isCount ? ok(Number(text)) : invalidQueryError(`${name} is a number from 1 to ${max}`);
+  return isCount ? ok(Number(text)) : invalidQueryError(`${name} must be a number from 1 to ${max}`);
 }
 
 export const isQueryFlagSet = (value: string | null): boolean => value === "" || value === "true";

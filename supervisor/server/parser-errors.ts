@@ -24,17 +24,17 @@ function classifyParserError(
   headBytes: number,
 ): readonly [status: string, ErrorBody] {
   if (code === "ERR_HTTP_REQUEST_TIMEOUT") {
-    return ["408 Request Timeout", { error: "the request did not arrive in time; send it again" }];
+    return ["408 Request Timeout", { error: "timed out reading the request; send it again" }];
   }
   if (code !== "HPE_HEADER_OVERFLOW") {
-    return ["400 Bad Request", { error: "this request line, a header or a chunk can't be read", reason: "not-http" }];
+    return ["400 Bad Request", { error: "malformed request line, header or chunk", reason: "not-http" }];
   }
-  const limit = `a request line and its headers may have ${headBytes} bytes together`;
+  const limit = `the request line and headers are limited to ${headBytes} bytes in total`;
   return isRequestLineTooLong(rawPacket?.toString("latin1"))
-    ? ["414 URI Too Long", { error: `the path and its query are too long: ${limit}`, reason: "uri-too-long" }]
+    ? ["414 URI Too Long", { error: `the path and query are too long: ${limit}`, reason: "uri-too-long" }]
     : [
         "431 Request Header Fields Too Large",
-        { error: `${limit}; send fewer or shorter ones`, reason: "head-too-large" },
+        { error: `${limit}; send fewer or shorter headers`, reason: "head-too-large" },
       ];
 }
 

@@ -19,7 +19,7 @@ import { overlayKeyPathsByField } from "../../wireguard/render.ts";
 import { changesPassword, isOutboundPasswordField } from "../../provision/outbound/passwords.ts";
 
 export const requestSecretsSchema = z.record(z.string(), z.string()).meta({
-  description: `by name, each becomes a file below ${NODE_SECRETS_DIRECTORY}, where the document names it; never given out again`,
+  description: `Secrets by name. Each is stored as a file under ${NODE_SECRETS_DIRECTORY} for the document to refer to, and is never returned by the API.`,
 });
 
 const OPERATOR_CA = "api.operatorCA";
@@ -31,7 +31,7 @@ export function refuseInvalidSecrets(secrets: Secrets = {}): Problem | undefined
   const entries = Object.entries(secrets);
   const errors = entries.flatMap(([name, text]) => validateSecretFile(name, text) ?? []);
   if (entries.length > MAX_SECRET_FILES)
-    errors.push(appError("secret-count", `more than ${MAX_SECRET_FILES} secrets at once`));
+    errors.push(appError("secret-count", `a request may contain at most ${MAX_SECRET_FILES} secrets`));
   const [first] = errors;
   if (first === undefined) return undefined;
   return problem(400, `nothing was changed: ${errors.map(formatErrorForResponse).join("; ")}`, { reason: first.code });
@@ -49,7 +49,7 @@ export async function storeSecretsWithoutDocument(
   if (isDryRun) return { ...answer, status: "planned" };
   // The installer may already have copied the secrets to the disk.
   if (services.install !== undefined && (await bootstrap.settled()) === "running") {
-    const error = "this live system is being installed; give the secrets once it has restarted from the disk";
+    const error = "the installation is running; send the secrets after the node has rebooted from its disk";
     return problem(409, error, { reason: "busy" });
   }
   const stored = await storeSecrets(host, secrets);
@@ -59,7 +59,7 @@ export async function storeSecretsWithoutDocument(
   if (started.ok) return { ...answer, status: "applied" };
   return problem(
     503,
-    `the secrets are stored, but bootstrap could not be started: ${formatErrorForResponse(started.error)}`,
+    `the secrets were stored, but bootstrap failed to start: ${formatErrorForResponse(started.error)}`,
     {
       reason: "bootstrap",
     },

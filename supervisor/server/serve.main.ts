@@ -86,7 +86,7 @@ export const serveCommand: Command = async (argv, io) => {
   const forbidden = findForbiddenEnvVariables(io.env);
   if (forbidden.length > 0) {
     io.err(
-      `corium serve: refuses to start with ${forbidden.join(", ")} in its environment\n  hint: unset it in the unit\n`,
+      `corium serve: refusing to start with ${forbidden.join(", ")} set in the environment\n  hint: unset it in the unit\n`,
     );
     return 1;
   }
@@ -161,7 +161,7 @@ async function serve(options: ServeOptions, io: CommandIo): Promise<number> {
     undefined,
   );
   if (mode?.isEnabled === false) {
-    say("the document turns the API off");
+    say("the document disables the API; exiting");
     // Nothing else would release k0s after the recovery.
     if (recovering !== undefined) await feedWatchdogUntil(recovering, notify);
     state.close();

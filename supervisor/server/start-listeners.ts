@@ -35,6 +35,6 @@ export async function startListeners(
     await remote?.close();
     const code = thrown instanceof Error && "code" in thrown ? String(thrown.code) : String(thrown);
     if (code === "EADDRINUSE" && remote === undefined) return fail("port", `port ${port} is in use`);
-    return fail("listen", `${remote === undefined ? `port ${port}` : paths.socket} can't be opened (${code})`);
+    return fail("listen", `failed to listen on ${remote === undefined ? `port ${port}` : paths.socket} (${code})`);
   }
 }
