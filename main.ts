@@ -51,14 +51,14 @@ const printVersion: Command = async (argv, io) => {
 
 /** The commands shown in the help. All others are meant for the node's systemd units. */
 const publicCommands: Readonly<Record<string, string>> = {
-  validate: "check documents",
-  explain: "what a field of the document is",
-  render: "print every file that a document makes of a node",
-  diff: "what a node in service would make of a changed document",
-  schema: "the JSON Schema of the document, for editors",
-  bootstate: "which slot is booted, and which one is next",
-  version: "of this program",
-  cctl: "the operator's client",
+  validate: "Validate documents",
+  explain: "Describe a document field",
+  render: "Print every file that a node would generate from a document",
+  diff: "Show how a running node would handle a changed document",
+  schema: "Print the document's JSON Schema, for use in editors",
+  bootstate: "Show which slot is booted and which one boots next",
+  version: "Print the version of this program",
+  cctl: "Run the client for managing nodes",
 };
 
 function usage(): string {
@@ -83,7 +83,7 @@ async function main(args: readonly string[], io: CommandIo): Promise<number> {
   const load = Object.hasOwn(commands, command) ? commands[command] : undefined;
   if (load === undefined) {
     const near = (await import("./config/names.ts")).findClosestWord(command, Object.keys(publicCommands));
-    io.err(`corium: no command '${command}'${near === undefined ? "" : `; did you mean ${near}?`}\n${usage()}`);
+    io.err(`corium: unknown command '${command}'${near === undefined ? "" : `; did you mean ${near}?`}\n${usage()}`);
     return 2;
   }
   if (delayedJitCommands.includes(command)) Bun.unsafe.setJITPolicy(JIT_THRESHOLD_MULTIPLIER);

@@ -37,5 +37,5 @@ function warnAboutDatasource(key: string, value: string, where: string): readonl
 function formatIgnoredWarning(what: string, where: string, url?: string): string {
   const shown = url !== undefined && /^(?:https?:|\/)/.test(url) ? redactUrl(url) : "URL";
   const pin = shown.startsWith("http:") ? " with corium.config.sha256=" : "";
-  return `${what} ${where} is not used: there is no cloud-init here; give corium.config=${shown}${pin} instead`;
+  return `${what} ${where} is ignored because Corium does not run cloud-init; use corium.config=${shown}${pin} instead`;
 }

@@ -82,14 +82,14 @@ export const formatFieldDescription = ({
   description = "",
   notYet,
 }: Pick<FieldMeta, "description" | "notYet">): string =>
-  notYet === undefined ? description : `${description} Not yet: ${notYet}.`;
+  notYet === undefined ? description : `${description} Not implemented yet: ${notYet}.`;
 
 function describeKind(shape: SchemaShape): string {
   switch (shape.kind) {
     case "map":
       return "map";
     case "record":
-      return shape.isFree ? "map of anything" : "map of text";
+      return shape.isFree ? "map of any values" : "map of strings";
     case "list":
       return `list of ${describeKind(getSchemaShape(shape.item))}`;
     case "choice":
@@ -97,8 +97,9 @@ function describeKind(shape: SchemaShape): string {
     case "enum":
       return shape.values.join(", ");
     case "number":
-      return "whole number";
+      return "integer";
     case "text":
+      return "string";
     case "boolean":
     case "anything":
       return shape.kind;

@@ -102,7 +102,7 @@ export async function findDocument(host: Host, context: DocumentSearchContext): 
   // installed system, where a manually supplied document must still work.
   if (value === "") {
     const error = appError("argument", "corium.config= has no value on the kernel command line", {
-      hint: "give it a value, which an unset template variable is not; or leave the argument out",
+      hint: "set a value (check for an unset template variable), or remove the argument",
     });
     return { kind: "failed", error, retryable: false, notes };
   }
@@ -129,7 +129,7 @@ async function noteShadowed(
     if (shadowed.kind === "found" && shadowed.sha256 !== found.sha256) origins.push(shadowed.origin);
   }
   if (argument !== undefined) origins.push(argument.origin);
-  notes.push(...origins.map((origin) => `${origin} is not used: ${found.origin} comes first`));
+  notes.push(...origins.map((origin) => `${origin} is ignored: ${found.origin} takes precedence`));
 }
 
 /**
@@ -170,7 +170,7 @@ async function findSeed(host: Host, context: DocumentSearchContext, notes: strin
     directory === undefined ? undefined : await describeMissingFiles(host, directory, ["config.yaml", "user-data"]);
   const passed = seeds.value.passed ?? [];
   const hasSeeds = seeds.value.files.length + seeds.value.notes.length + passed.length > 0;
-  const otherMediaNotes = hasSeeds ? passed : ["no USB stick or disc with a filesystem is plugged in"];
+  const otherMediaNotes = hasSeeds ? passed : ["no USB drive or disc with a filesystem is attached"];
   return { ...agreed, looked: [...(bootMediaNote === undefined ? [] : [bootMediaNote]), ...otherMediaNotes] };
 }
 
@@ -204,9 +204,9 @@ async function findPinned(
   if (!read.ok) return documentSourceFailure(argument, read.error, notes);
   const sha256 = sha256Of(read.value ?? new Uint8Array());
   if (sha256 !== pin) {
-    const error = appError("sha256", `${argument.origin} is not the document that corium.config.sha256 pins`, {
-      details: [`wanted ${pin}`, `got ${sha256}`],
-      hint: "the file was changed, or the argument is out of date",
+    const error = appError("sha256", `the document at ${argument.origin} does not match corium.config.sha256`, {
+      details: [`expected ${pin}`, `got ${sha256}`],
+      hint: "either the document has changed or corium.config.sha256 is out of date",
     });
     return { kind: "failed", error, retryable: false, notes };
   }
@@ -214,9 +214,13 @@ async function findPinned(
     const found = await search(notes);
     if (found.kind === "failed") return found;
     if (found.kind === "none" || found.sha256 === pin) continue;
-    const error = appError("conflict", `${argument.origin} is pinned, but ${found.origin} says otherwise`, {
-      hint: `take ${found.origin} away, or the kernel arguments`,
-    });
+    const error = appError(
+      "conflict",
+      `${argument.origin} is pinned by its checksum, but ${found.origin} holds a different document`,
+      {
+        hint: `remove either ${found.origin} or the corium.config kernel arguments`,
+      },
+    );
     return { kind: "failed", error, retryable: false, notes };
   }
   const found = evaluateDocumentSource(argument, read.value, notes);
@@ -281,7 +285,10 @@ async function readArgument(
   const { status, body } = response.value;
   if (status === 200) return ok(body);
   const retryable = status === 408 || status === 429 || status >= 500;
-  return { ok: false, error: { ...appError("http-status", `the server answered ${status}`), retryable } };
+  return {
+    ok: false,
+    error: { ...appError("http-status", `the server responded with HTTP status ${status}`), retryable },
+  };
 }
 
 /**
@@ -320,6 +327,6 @@ async function readArgumentFile(host: Host, value: string, boot: BootFacts | und
     const read = await readFile(host, path);
     if (!read.ok || read.value !== null) return read;
   }
-  if (candidatePaths.length === 0) return fail("no-medium", "this system was not booted from a medium");
-  return fail("ENOENT", `there is no ${candidatePaths.join(" nor ")}`);
+  if (candidatePaths.length === 0) return fail("no-medium", "this system was not started from boot media");
+  return fail("ENOENT", `file not found: ${candidatePaths.join(" or ")}`);
 }

@@ -20,7 +20,7 @@ export function documentJsonSchema(): Readonly<Record<string, unknown>> {
   return {
     $schema,
     title: "Corium document",
-    description: "One document describes one node: standalone, or under the key corium of a cloud-config.",
+    description: "The configuration of one node, either standalone or under the corium key of a cloud-config.",
     type: "object",
     if: { properties: { corium: true }, required: ["corium"] },
     // oxlint-disable-next-line unicorn/no-thenable -- the keyword of JSON Schema

@@ -11,7 +11,7 @@ export function formatMisnamedFileHint(names: readonly string[], expectedName: s
   const similar = names.filter((name) => SIMILAR_FILE_NAME.test(name)).slice(0, 3);
   return similar.length === 0
     ? ""
-    : ` (there is ${similar.map((name) => `'${name}'`).join(", ")}: call it ${expectedName})`;
+    : ` (found ${similar.map((name) => `'${name}'`).join(", ")}: rename to ${expectedName})`;
 }
 
 /** Returns a message that a location has none of the expected files, or undefined if it has one. */
@@ -21,7 +21,7 @@ export function describeMissingDocument(
   [first, ...others]: readonly [string, ...string[]],
 ): string | undefined {
   if ([first, ...others].some((name) => names.includes(name))) return undefined;
-  return `${location} has no ${[first, ...others].join(" and no ")}${formatMisnamedFileHint(names, first)}`;
+  return `${location} has no ${[first, ...others].join(" or ")}${formatMisnamedFileHint(names, first)}`;
 }
 
 export interface SkippedMedia {
@@ -42,11 +42,11 @@ export function describeWrongMediaLabel({
   label,
   bootSectorLabel,
 }: SkippedMedia): string | undefined {
-  if (label !== undefined) return `${path} is labelled '${label}', not CORIUM or CIDATA`;
+  if (label !== undefined) return `${path} is labeled '${label}', not CORIUM or CIDATA`;
   if (bootSectorLabel !== undefined && /^(?:corium|cidata)$/i.test(bootSectorLabel)) {
-    return `${path} has its label ${bootSectorLabel} only in the boot sector, where it does not count: label it again`;
+    return `${path} has the label ${bootSectorLabel} only in its boot sector, which is ignored: relabel the filesystem`;
   }
   // A device with a partition table is skipped, because its partitions are reported separately.
   if (filesystem === undefined || /^(?:dos|gpt|PMBR)$/.test(filesystem)) return undefined;
-  return `${path} has no label: CORIUM or CIDATA is wanted`;
+  return `${path} has no label: expected CORIUM or CIDATA`;
 }

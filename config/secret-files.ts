@@ -20,7 +20,7 @@ export const MAX_SECRET_FILES = 32;
 /** Matches a secret's name, which is its file name: `vrrp` means `/etc/corium/secrets/vrrp`. */
 const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 export const SECRET_NAME_RULE_TEXT =
-  "up to 64 letters, digits, dots, dashes and underscores, the first a letter or digit";
+  "up to 64 letters, digits, dots, hyphens and underscores, starting with a letter or digit";
 
 export const isSecretName = (name: string): boolean => NAME.test(name);
 export const secretFilePath = (name: string): string => `${NODE_SECRETS_DIRECTORY}/${name}`;
@@ -30,11 +30,11 @@ export const secretFilePath = (name: string): string => `${NODE_SECRETS_DIRECTOR
  * value.
  */
 export function validateSecretFile(name: string, text: string): AppError | undefined {
-  if (!isSecretName(name)) return appError("secret-name", `the name of a secret is ${SECRET_NAME_RULE_TEXT}`);
+  if (!isSecretName(name)) return appError("secret-name", `a secret's name must be ${SECRET_NAME_RULE_TEXT}`);
   if (text.trim() === "") return appError("secret-empty", `the secret ${name} is empty`);
   if (Buffer.byteLength(text) <= MAX_SECRET_BYTES) return undefined;
   return appError("secret-size", `the secret ${name} is larger than ${MAX_SECRET_BYTES / 1024} KiB`, {
-    hint: "a secret is a password, a key, a token or a certificate: is it the right file?",
+    hint: "check that this is the right file: a secret is a password, key, token or certificate",
   });
 }
 

@@ -81,19 +81,19 @@ export function checkResolvedSecret(
   const name = /(?:^|\.)([A-Za-z]+?)(?:From)?$/.exec(path)?.[1];
   if (text === "") return fail("secret-empty", `${path} is empty`);
   if (name === "authPass" && !/^[\x21-\x7e]{1,8}$/.test(text)) {
-    return fail("secret-form", `${path} is not 1 to 8 printable ASCII characters without spaces`, {
-      hint: "keepalived cuts the rest off",
+    return fail("secret-form", `${path} must be 1 to 8 printable ASCII characters without spaces`, {
+      hint: "keepalived truncates longer passwords",
     });
   }
   if ((name === "privateKey" || name === "presharedKey") && !isWireguardKey(text)) {
-    return fail("secret-form", `${path} is not base64 of 32 bytes`, {
-      hint: "44 characters, as `wg genkey` prints it",
+    return fail("secret-form", `${path} is not a base64-encoded 32-byte key`, {
+      hint: "use the 44 characters that `wg genkey` prints",
     });
   }
   return name === "token" ? checkToken(path, text, context) : ok(undefined);
 }
 
-const TOKEN_HINT = { hint: "the one line that `cctl join-token` prints" };
+const TOKEN_HINT = { hint: "use the single line that `cctl join-token` prints" };
 
 function checkToken(
   path: string,
@@ -101,21 +101,21 @@ function checkToken(
   { role, endpoint, nowMs }: SecretContext,
 ): Result<string | undefined, AppError> {
   const token = decodeJoinToken(text);
-  if ("why" in token) return fail("secret-form", `${path} is no k0s join token: ${token.why}`, TOKEN_HINT);
+  if ("why" in token) return fail("secret-form", `${path} is not a valid k0s join token: ${token.why}`, TOKEN_HINT);
   const expectedRole = role === "worker" ? "worker" : "controller";
   if (role !== undefined && token.role !== expectedRole) {
-    return fail("secret-role", `${path} holds a token for a ${token.role}, this node is a ${role}`, {
-      hint: `make one with \`cctl join-token CONTROLLER --role ${expectedRole}\``,
+    return fail("secret-role", `${path} contains a join token for a ${token.role}, but this node is a ${role}`, {
+      hint: `create a token with \`cctl join-token CONTROLLER --role ${expectedRole}\``,
     });
   }
   const [authority] = parsePemCertificates(token.certificateAuthority ?? "");
   if (authority === undefined) {
-    return fail("secret-form", `${path} is no k0s join token: ${TOKEN_WITHOUT_CA_REASON}`, TOKEN_HINT);
+    return fail("secret-form", `${path} is not a valid k0s join token: ${TOKEN_WITHOUT_CA_REASON}`, TOKEN_HINT);
   }
   if (authority.validToMs < nowMs) {
     const [until, now] = [authority.validToMs, nowMs].map((ms) => new Date(ms).toISOString().slice(0, 10));
-    return fail("secret-expired", `the cluster CA in ${path} expired on ${until}, and the clock says ${now}`, {
-      hint: "make a new token on a controller, or set the clock if that is wrong",
+    return fail("secret-expired", `the cluster CA in ${path} expired on ${until} (the current date is ${now})`, {
+      hint: "create a new token on a controller, or correct the clock if the date is wrong",
     });
   }
   const mismatch = checkTokenServerMatchesEndpoint(token, endpoint);

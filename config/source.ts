@@ -84,8 +84,8 @@ export interface DocumentOrigin {
 export const IGNORED_NOCLOUD_FILES: readonly string[] = ["network-config", "vendor-data"];
 
 export function formatIgnoredSeedFileNote(name: string, origin: string): string {
-  const instead = name === "network-config" ? "; addresses are given with ip= on the kernel command line" : "";
-  return `${origin} is not used: there is no cloud-init here${instead}`;
+  const instead = name === "network-config" ? "; set addresses with ip= on the kernel command line" : "";
+  return `${origin} is ignored because Corium does not run cloud-init${instead}`;
 }
 
 /**
@@ -100,10 +100,10 @@ export function evaluateDocumentSource(
   if (bytes === null) return { kind: "none", notes };
   const text = decodeUtf8Strictly(bytes);
   if (text === undefined) {
-    if (!source.isOurs) return skipSource(source, "it is not text", notes);
-    return documentSourceFailure(source, appError("not-utf8", "it is not UTF-8 text"), notes);
+    if (!source.isOurs) return skipSource(source, "the content is not text", notes);
+    return documentSourceFailure(source, appError("not-utf8", "the content is not UTF-8 text"), notes);
   }
-  if (text.trim() === "") return skipSource(source, "it is empty", notes);
+  if (text.trim() === "") return skipSource(source, "the content is empty", notes);
   const { findings } = parseDocument(text, { nowMs: 0 });
   const noConfiguration = findings.find(({ code }) => code === "no-configuration");
   if (noConfiguration !== undefined) {
@@ -114,7 +114,7 @@ export function evaluateDocumentSource(
     return documentSourceFailure(source, appError("no-configuration", noConfiguration.message, hint), notes);
   }
   const isScript = !source.isOurs && !/^corium:/m.test(text) && findings.some(({ code }) => code === "not-yaml");
-  if (isScript) return skipSource(source, "it is not YAML", notes);
+  if (isScript) return skipSource(source, "the content is not YAML", notes);
   return { kind: "found", text, origin: source.origin, sha256: sha256Of(bytes), pinned: false, notes };
 }
 
@@ -128,9 +128,13 @@ export function mergeSeedDocuments(found: readonly FoundDocument[], notes: reado
   const other = others.find((each) => !isSameDocument(first.text, each.text));
   const secrets = found.toReversed().flatMap((each) => [...(each.secrets ?? [])]);
   if (other === undefined) return secrets.length === 0 ? first : { ...first, secrets: new Map(secrets) };
-  const error = appError("conflict", `two seeds say different things: ${first.origin}, and ${other.origin}`, {
-    hint: "take the one away that is not meant for this machine",
-  });
+  const error = appError(
+    "conflict",
+    `seed media contain two different documents: ${first.origin} and ${other.origin}`,
+    {
+      hint: "remove the one that is not meant for this machine",
+    },
+  );
   return { kind: "failed", error, retryable: false, notes };
 }
 
@@ -147,7 +151,7 @@ export function documentSourceFailure(
   cause: AppError & { readonly retryable?: boolean },
   notes: readonly string[],
 ): DocumentSearchResult & { readonly kind: "failed" } {
-  const error = appError("source", `the configuration source ${origin} failed`, { cause });
+  const error = appError("source", `failed to load the configuration from ${origin}`, { cause });
   return { kind: "failed", error, retryable: cause.retryable === true, notes };
 }
 
@@ -156,7 +160,7 @@ function skipSource(
   why: string,
   notes: string[],
 ): DocumentSearchResult & { readonly kind: "none" } {
-  notes.push(`${origin} is no answer: ${why}`);
+  notes.push(`skipped ${origin}: ${why}`);
   return { kind: "none", notes };
 }
 
@@ -180,13 +184,13 @@ export function validateConfigKernelArguments(
   pin: string | undefined,
 ): AppError | undefined {
   if (pin !== undefined && !/^[0-9a-f]{64}$/.test(pin)) {
-    return appError("argument", "corium.config.sha256 is not 64 hexadecimal digits");
+    return appError("argument", "corium.config.sha256 must be 64 hexadecimal digits");
   }
   if (value === undefined || value === "") {
-    return pin === undefined ? undefined : appError("argument", "corium.config.sha256 is given without corium.config");
+    return pin === undefined ? undefined : appError("argument", "corium.config.sha256 is set without corium.config");
   }
   if (value.startsWith("http://") && pin === undefined) {
-    return appError("argument", `corium.config=${redactUrl(value)} is plain http`, {
+    return appError("argument", `corium.config=${redactUrl(value)} uses plain http without a checksum`, {
       hint: "use https, or pin the content with corium.config.sha256=",
     });
   }
@@ -204,6 +208,7 @@ export function warnAboutSecretsOverHttp(found: FoundDocument, notes: string[]):
   const secrets: string[] = [];
   const note = (path: string): string => (secrets.push(path), "");
   redactRawDocument(parseDocument(found.text, { nowMs: 0 }).raw, { mark: note });
-  if (secrets.length > 0) notes.push(`${found.origin} came over plain http and holds secrets: ${secrets.join(", ")}`);
+  if (secrets.length > 0)
+    notes.push(`${found.origin} was fetched over unencrypted http and contains secrets: ${secrets.join(", ")}`);
   return found;
 }

@@ -37,7 +37,7 @@ export function parseJoinToken(text: string): JoinToken | undefined {
 export function decodeJoinToken(text: string): JoinToken | { readonly why: string } {
   // Editors and `base64` wrap long lines, while the stored token is a single line (k0s/fill.ts).
   const base64 = text.replace(/\s+/g, "");
-  if (!/^[A-Za-z0-9+/]+={0,2}$/.test(base64)) return { why: "it is not base64" };
+  if (!/^[A-Za-z0-9+/]+={0,2}$/.test(base64)) return { why: "the token is not base64" };
   let kubeconfig: unknown;
   try {
     const plain = loadNodeZlib().gunzipSync(Buffer.from(base64, "base64"), { maxOutputLength: 1024 * 1024 });
@@ -48,25 +48,27 @@ export function decodeJoinToken(text: string): JoinToken | { readonly why: strin
   } catch (thrown) {
     // gzip has its checksum at the end, so a truncated token fails with Z_BUF_ERROR.
     const isTruncated = thrown instanceof Error && "code" in thrown && thrown.code === "Z_BUF_ERROR";
-    return { why: isTruncated ? "its end is missing" : NO_KUBECONFIG };
+    return { why: isTruncated ? "the token is truncated" : NO_KUBECONFIG };
   }
-  if (base64.length % 4 !== 0) return { why: "its end is missing" };
+  if (base64.length % 4 !== 0) return { why: "the token is truncated" };
   const server = getValueAtPath(kubeconfig, ["clusters", 0, "cluster", "server"]);
   const authority = getValueAtPath(kubeconfig, ["clusters", 0, "cluster", "certificate-authority-data"]);
   const role = ROLES.get(currentUser(kubeconfig) ?? "");
   const secret = getValueAtPath(kubeconfig, ["users", 0, "user", "token"]);
-  if (role === undefined) return { why: `the kubeconfig in it is for none of ${[...ROLES.keys()].join(", ")}` };
-  if (typeof server !== "string" || !isJoinUrl(server)) return { why: "the kubeconfig in it names no server" };
+  if (role === undefined) return { why: `the token's kubeconfig user is not ${[...ROLES.keys()].join(" or ")}` };
+  if (typeof server !== "string" || !isJoinUrl(server))
+    return { why: "the token's kubeconfig has no valid server URL" };
   const [bearerText, id] = typeof secret === "string" ? (/^([a-z0-9]{6})\.[a-z0-9]{16}$/.exec(secret) ?? []) : [];
-  if (bearerText === undefined || id === undefined) return { why: "the kubeconfig in it holds no secret of a token" };
+  if (bearerText === undefined || id === undefined)
+    return { why: "the token's kubeconfig has no valid bootstrap token" };
   const bearer = new Secret("join token", bearerText);
   const pem = typeof authority === "string" ? Buffer.from(authority, "base64").toString("utf8") : undefined;
   return { id, role, bearer, server, ...(pem === undefined ? {} : { certificateAuthority: pem }) };
 }
 
 /** The reason to report when a join token has no usable CA certificate. */
-export const TOKEN_WITHOUT_CA_REASON = "it holds no cluster CA";
-const NO_KUBECONFIG = "it does not hold a compressed kubeconfig";
+export const TOKEN_WITHOUT_CA_REASON = "the token contains no cluster CA certificate";
+const NO_KUBECONFIG = "the token does not contain a compressed kubeconfig";
 
 const isJoinUrl = (text: string): boolean => /^https:\/\/[^\s/]+/.test(text) && URL.canParse(text);
 

@@ -51,7 +51,7 @@ const NO_BLOCKS = "addons: []\n";
 /** Extracts the shareable blocks of a validated document as YAML, with their comments. */
 export function extractSharedBlocks(text: string): Result<string, AppError> {
   const opened = parseForEditing(text);
-  if (opened === undefined) return fail("not-editable", "the blocks of this document can't be taken out of it");
+  if (opened === undefined) return fail("not-editable", "cannot extract the shared blocks from this document");
   expandAliases(opened);
   const { root } = opened;
   const extracted = parseEditableYaml("{}");
@@ -69,11 +69,11 @@ export function extractSharedBlocks(text: string): Result<string, AppError> {
 export function mergeSharedBlocks(nodeDocument: string, blocks: string): Result<string, AppError> {
   const target = parseForEditing(nodeDocument);
   const opened = parseForEditing(blocks);
-  if (opened === undefined) return fail("blocks", "the blocks are no map of blocks");
+  if (opened === undefined) return fail("blocks", "the shared blocks must be a YAML map");
   expandAliases(opened);
   if (target?.root === undefined) {
-    return fail("not-editable", "the node's own document can't be given other blocks", {
-      hint: "apply a whole document to this node",
+    return fail("not-editable", "cannot merge the shared blocks into the node's document", {
+      hint: "apply a complete document to this node",
     });
   }
   const { root } = target;
@@ -82,7 +82,7 @@ export function mergeSharedBlocks(nodeDocument: string, blocks: string): Result<
   if (unsupported.length > 0) {
     return fail(
       "blocks",
-      `${unsupported.join(", ")} can't be given to several nodes; only ${SHAREABLE_BLOCKS.join(", ")} can`,
+      `cannot apply ${unsupported.join(", ")} to several nodes at once; only ${SHAREABLE_BLOCKS.join(", ")} can be shared`,
     );
   }
   for (const key of SHAREABLE_BLOCKS) {
@@ -95,8 +95,12 @@ export function mergeSharedBlocks(nodeDocument: string, blocks: string): Result<
   try {
     return ok(target.document.toString({ lineWidth: 0 }));
   } catch {
-    return fail("not-editable", "other blocks of the node's own document use a value that is named in one of these", {
-      hint: "apply a whole document to this node first, without such a reference",
-    });
+    return fail(
+      "not-editable",
+      "cannot replace the shared blocks: another block of the node's document uses a YAML anchor defined in them",
+      {
+        hint: "first apply a complete document without such an alias to this node",
+      },
+    );
   }
 }

@@ -13,8 +13,8 @@ export function withDocumentField(text: string, path: DocumentPath, value: unkno
     else document.setIn(at, document.createNode(toEditableYamlValue(value)));
     return ok(document.toString({ lineWidth: 0 }));
   } catch {
-    return fail("not-editable", `${formatDocumentPath(path)} can't be changed in the node's document`, {
-      hint: "apply one to it first that has no YAML anchor or alias there",
+    return fail("not-editable", `cannot edit ${formatDocumentPath(path)} in the node's document`, {
+      hint: "first apply a document that has no YAML anchor or alias at that path",
     });
   }
 }

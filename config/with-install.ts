@@ -29,8 +29,8 @@ export function withInstallBlock(text: string, install: InstallBlock): Result<st
   const isEmbedded = document.has("corium");
   const root = isEmbedded ? document.get("corium", true) : document.contents;
   if (document.errors.length > 0 || !isMap(root)) {
-    return fail("not-editable", "the present document can't be given another install block", {
-      hint: "write the block into it yourself",
+    return fail("not-editable", "cannot set the install block in the current document", {
+      hint: "add the install block to the document by hand",
     });
   }
   root.set("install", document.createNode(toEditableYamlValue(block)));

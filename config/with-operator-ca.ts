@@ -9,9 +9,9 @@ import { isNullYamlNode, parseEditableYaml, toEditableYamlValue } from "./editab
 const notEditable = (): Result<never, AppError> =>
   fail(
     "not-editable",
-    "in the node's own document api.operatorCA can't be replaced: its api block is not a plain map, or holds a value that is used elsewhere",
+    "cannot replace api.operatorCA in the node's document: the api block is not a plain map, or has a YAML anchor that is used elsewhere",
     {
-      hint: "apply a document with the new api.operatorCA, with --confirm-within",
+      hint: "apply a document with the new api.operatorCA, using --confirm-within",
     },
   );
 

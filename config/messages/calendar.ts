@@ -2,16 +2,16 @@ import { quoteUserText } from "./codes.ts";
 
 /** Reasons why an OnCalendar expression is invalid. Each is printed after "not an OnCalendar expression:". */
 export const calendarMessages = {
-  empty: "it is empty",
-  timeZone: (text: string): string => `${quoteUserText(text)} is no time zone`,
+  empty: "the value is empty",
+  timeZone: (text: string): string => `${quoteUserText(text)} is not a known time zone`,
   word: (text: string): string => `${quoteUserText(text)} is neither a weekday nor a shorthand such as daily`,
   parts: (text: string): string => `${quoteUserText(text)} has more parts than a date and a time`,
   date: (text: string): string => `${quoteUserText(text)} is neither a date (YYYY-MM-DD) nor a time (HH:MM)`,
-  year: (text: string): string => `${quoteUserText(text)} is no year`,
-  month: (text: string): string => `${quoteUserText(text)} is no month (1 to 12)`,
-  day: (text: string, last: number): string => `${quoteUserText(text)} is no day (1 to ${last})`,
-  time: (text: string): string => `${quoteUserText(text)} is no time (HH:MM or HH:MM:SS)`,
-  hour: (text: string): string => `${quoteUserText(text)} is no hour (0 to 23)`,
-  minute: (text: string): string => `${quoteUserText(text)} is no minute (0 to 59)`,
-  second: (text: string): string => `${quoteUserText(text)} is no second (0 to 59)`,
+  year: (text: string): string => `${quoteUserText(text)} is not a valid year`,
+  month: (text: string): string => `${quoteUserText(text)} is not a valid month (1 to 12)`,
+  day: (text: string, last: number): string => `${quoteUserText(text)} is not a valid day (1 to ${last})`,
+  time: (text: string): string => `${quoteUserText(text)} is not a valid time (HH:MM or HH:MM:SS)`,
+  hour: (text: string): string => `${quoteUserText(text)} is not a valid hour (0 to 23)`,
+  minute: (text: string): string => `${quoteUserText(text)} is not a valid minute (0 to 59)`,
+  second: (text: string): string => `${quoteUserText(text)} is not a valid second (0 to 59)`,
 };

@@ -3,7 +3,7 @@ import type { EmptyValuePolicy } from "../schema/meta.ts";
 import { valueTypeHints } from "./kinds.ts";
 import { formatAlternatives, problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 
-const emptyValueHint = "give it a value, which an unset template variable is not; or leave the line out";
+const emptyValueHint = "set a value (check for an unset template variable), or remove the line";
 
 /**
  * Messages about YAML syntax and value types. The YAML parser's own messages are never shown, because they can quote
@@ -12,81 +12,91 @@ const emptyValueHint = "give it a value, which an unset template variable is not
 export const decodeMessages = {
   /** `code` is the system's error code, such as ENOENT or EISDIR. */
   unreadable: (code: string): ValidationProblem => {
-    if (code === "ENOENT") return problem("unreadable", "there is no such file", "check its path");
-    if (code === "EISDIR") return problem("unreadable", "it cannot be read: it is a folder", "name a file in it");
-    return problem("unreadable", `it cannot be read (${code})`, "check what it is and its permissions");
+    if (code === "ENOENT") return problem("unreadable", "file not found", "check the path");
+    if (code === "EISDIR")
+      return problem("unreadable", "the path is a directory, not a file", "specify a file in the directory");
+    return problem("unreadable", `failed to read the file (${code})`, "check the file's type and permissions");
   },
   tooLarge: (): ValidationProblem =>
-    problem("not-yaml", "the document has more than 1 MiB", "put large manifests elsewhere, e.g. in a chart"),
+    problem("not-yaml", "the document is larger than 1 MiB", "move large manifests elsewhere, e.g. into a Helm chart"),
   halfCharacter: (code: "not-yaml" | "value" = "not-yaml"): ValidationProblem =>
     problem(
       code,
-      "half of a character stands here (a lone surrogate)",
-      "write the whole character: no file can keep this",
+      "invalid Unicode character (a lone surrogate)",
+      "write the complete character; half of a surrogate pair cannot be saved as UTF-8",
     ),
   nul: (): ValidationProblem =>
-    problem("not-yaml", "a NUL byte stands in the text", "take it out: save the file as plain text"),
+    problem("not-yaml", "the document contains a NUL byte", "remove the byte and save the file as plain text"),
   notUtf8: (): ValidationProblem =>
-    problem("not-yaml", "the document is not UTF-8 text", "save it as UTF-8; UTF-16 is not read"),
-  tab: (): ValidationProblem => problem("not-yaml", "a tab is used as indentation", "indent with spaces"),
+    problem("not-yaml", "the document is not UTF-8 text", "save the file as UTF-8; UTF-16 is not supported"),
+  tab: (): ValidationProblem => problem("not-yaml", "a tab is used for indentation", "indent with spaces"),
   directive: (): ValidationProblem =>
     problem(
       "not-yaml",
-      "YAML directives (%YAML, %TAG) are not accepted",
-      "take the line out; YAML 1.2 is what is read",
+      "YAML directives (%YAML, %TAG) are not supported",
+      "remove the line; the document is always parsed as YAML 1.2",
     ),
   secondDocument: (): ValidationProblem =>
     problem(
       "not-yaml",
-      "a second YAML document follows",
-      "one file describes one node: take out the --- and what follows",
+      "the file contains more than one YAML document",
+      "a file describes one node: remove the --- and everything after it",
     ),
   aliasWithoutAnchor: (): ValidationProblem =>
-    problem("not-yaml", "an alias (*name) refers to an anchor that is not there", "quote text that starts with *"),
+    problem("not-yaml", "an alias (*name) refers to an undefined anchor", "quote values that start with *"),
   aliasBomb: (): ValidationProblem =>
-    problem("not-yaml", "aliases expand to more than 10,000 values", "write the values out"),
+    problem("not-yaml", "aliases expand to more than 10,000 values", "write the values out instead of using aliases"),
   tooDeep: (code: "not-yaml" | "value" = "not-yaml"): ValidationProblem =>
-    problem(code, "values are nested more than 100 deep", "take levels out"),
+    problem(code, "values are nested more than 100 levels deep", "reduce the nesting"),
   syntax: (code: string): ValidationProblem => {
-    const [message, hint] = SYNTAX[code] ?? ["this is not valid YAML"];
+    const [message, hint] = SYNTAX[code] ?? ["invalid YAML syntax"];
     return problem("not-yaml", message, hint);
   },
   moreProblems: (count: number): ValidationProblem =>
-    problem("more-problems", `and ${count} more, which are not shown`, "mend the first ones, and look again"),
+    problem(
+      "more-problems",
+      `and ${count} more findings, which are not shown`,
+      "fix the findings above, then validate again",
+    ),
   emptyDocument: (): ValidationProblem =>
-    problem("no-configuration", "no corium configuration in this document: it is empty", "the least is: role: single"),
+    problem(
+      "no-configuration",
+      "no corium configuration in this document: it is empty",
+      "the smallest valid document is: role: single",
+    ),
   notAMap: (kind: string): ValidationProblem =>
     problem(
       "no-configuration",
       `no corium configuration in this document: it is ${kind}, not a map`,
-      "the least is: role: single",
+      "the smallest valid document is: role: single",
     ),
   noConfiguration: (key: string | undefined, known: string | undefined): ValidationProblem =>
     problem(
       "no-configuration",
       "no corium configuration in this document",
       known === undefined
-        ? "put it under a top-level corium: key, or write its fields (role, cluster, …) at the top level"
+        ? "put the configuration under a top-level corium: key, or write its fields (role, cluster, …) at the top level"
         : `did you mean ${quoteUserText(known)} instead of ${quoteUserText(truncateKeyForDisplay(key ?? ""))}?`,
     ),
   coriumNotAMap: (kind: string): ValidationProblem =>
     problem("type", `corium: must be a map, got ${kind}`, "indent its fields below it, or write corium: {}"),
   coriumTwice: (line: number): ValidationProblem =>
-    problem("duplicate-key", `corium: is given twice, first on line ${line}`, "merge the two blocks"),
+    problem("duplicate-key", `duplicate key corium: (first defined on line ${line})`, "merge the two blocks"),
   foreignKeys: (keys: readonly string[]): ValidationProblem => {
     const shown = keys.slice(0, 8).map(truncateKeyForDisplay).join(", ");
     const more = keys.length > 8 ? ` and ${keys.length - 8} more` : "";
     return problem(
       "foreign-keys",
-      `beside corium: nobody carries out ${shown}${more}: this image runs no cloud-init`,
-      "what the node is to do belongs below corium:, its host name as node.name",
+      `keys outside corium: are ignored (no cloud-init in this image): ${shown}${more}`,
+      "put all settings under the corium: key; set the host name with node.name",
     );
   },
   duplicateKey: (line: number): ValidationProblem =>
-    problem("duplicate-key", `it is given twice, first on line ${line}`, "keep one of them"),
-  nonStringKey: (): ValidationProblem => problem("type", "a key must be text", "quote it"),
-  template: (): ValidationProblem => problem("template", "wanted a value, got a template", valueTypeHints.template),
-  tag: (): ValidationProblem => problem("type", "a tag (!name) is not known", "quote text that starts with !"),
+    problem("duplicate-key", `duplicate key, first defined on line ${line}`, "keep one of them"),
+  nonStringKey: (): ValidationProblem => problem("type", "a key must be a string", "quote the key"),
+  template: (): ValidationProblem =>
+    problem("template", "expected a value, got a template placeholder", valueTypeHints.template),
+  tag: (): ValidationProblem => problem("type", "unknown YAML tag (!name)", "quote values that start with !"),
   /** Pass `key` as undefined if it might be a secret. */
   unknownKey: (
     key: string | undefined,
@@ -96,63 +106,70 @@ export const decodeMessages = {
   ): ValidationProblem => {
     const hint =
       key === "<<"
-        ? "merge keys are YAML 1.1: write the fields out"
+        ? "YAML 1.1 merge keys are not supported: write the fields out"
         : near !== undefined
           ? `did you mean ${quoteUserText(near)}?`
           : owner !== undefined
             ? owner
-            : `known here: ${known.join(", ")}`;
+            : `valid keys here: ${known.join(", ")}`;
     const shown =
       key === undefined
-        ? "unknown key, which is not shown"
+        ? "unknown key (not shown, because it may be a secret)"
         : `unknown key ${quoteUserText(truncateKeyForDisplay(key))}`;
     return problem("unknown-key", shown, hint);
   },
   valueless: (key: string, severity: EmptyValuePolicy): ValidationProblem =>
     severity === "refused"
-      ? problem("missing", `${key} has no value, and the document would reach further without it`, emptyValueHint)
-      : problem("no-value", `${key} has no value, and is as good as not there`, emptyValueHint),
-  missing: (what: string): ValidationProblem => problem("missing", `${what} is required`, `give it: ${what}: …`),
+      ? problem(
+          "missing",
+          `${key} has no value, and ignoring the key would make the document less restrictive`,
+          emptyValueHint,
+        )
+      : problem("no-value", `${key} has no value and is ignored`, emptyValueHint),
+  missing: (what: string): ValidationProblem => problem("missing", `${what} is required`, `add the field: ${what}: …`),
   wrongType: (wanted: string, got: string, hint?: string): ValidationProblem =>
-    problem("type", `wanted ${wanted}, got ${got}`, hint),
+    problem("type", `expected ${wanted}, got ${got}`, hint),
   notOneOf: (values: readonly (string | number)[], got: string, near: string | undefined): ValidationProblem =>
     problem(
       "value",
-      `wanted ${formatAlternatives(values)}, got ${got}`,
+      `expected ${formatAlternatives(values)}, got ${got}`,
       near === undefined ? undefined : `did you mean ${near}?`,
     ),
   numberForm: (source: string, value: number): ValidationProblem =>
-    problem("number-form", `${quoteUserText(source)} is read as ${value}`, `write ${value}`),
+    problem("number-form", `${quoteUserText(source)} is parsed as ${value}`, `write ${value}`),
 };
 
 const SYNTAX: Readonly<Record<string, readonly [message: string, hint?: string]>> = {
-  BAD_ALIAS: ["an alias (*name) is not well formed", "quote text that starts with *"],
-  BAD_COLLECTION_TYPE: ["a tag does not fit the value"],
-  BAD_DQ_ESCAPE: ["an unknown escape in a double-quoted text", "use single quotes, or write \\\\ for a backslash"],
-  BAD_INDENT: ["the indentation does not fit the lines above", "keys of one map stand in the same column"],
-  BAD_PROP_ORDER: ["anchors and tags stand before the value"],
-  BAD_SCALAR_START: ["text cannot start with this character", "quote it"],
-  BLOCK_AS_IMPLICIT_KEY: [
-    "a value starts where a key was expected",
-    "check indentation, or quote text that holds a colon",
+  BAD_ALIAS: ["malformed alias (*name)", "quote values that start with *"],
+  BAD_COLLECTION_TYPE: ["a YAML tag does not match the type of its value"],
+  BAD_DQ_ESCAPE: [
+    "invalid escape sequence in a double-quoted string",
+    "use single quotes, or write \\\\ for a backslash",
   ],
-  BLOCK_IN_FLOW: ["a block value stands inside brackets"],
+  BAD_INDENT: ["the indentation does not match the lines above", "start all keys of a map in the same column"],
+  BAD_PROP_ORDER: ["an anchor or tag is misplaced; it must come directly before its value"],
+  BAD_SCALAR_START: ["an unquoted value cannot start with this character", "quote the value"],
+  BLOCK_AS_IMPLICIT_KEY: [
+    "found a value where a key was expected",
+    "check the indentation, or quote the value if it contains a colon",
+  ],
+  BLOCK_IN_FLOW: ["a block value is not allowed inside brackets"],
   COMMENT_SPACE: ["a comment needs a space before its #"],
   OPEN_BRACKET: [
-    "a bracket is not closed, or a line in it is not indented",
-    "close it with ] or }, and indent the lines in it more than the key it belongs to",
+    "a bracket is not closed, or a line inside the brackets is not indented",
+    "add the closing ] or }, and indent the lines inside the brackets more than their key",
   ],
-  IMPOSSIBLE: ["this is not valid YAML"],
+  IMPOSSIBLE: ["invalid YAML syntax"],
   KEY_OVER_1024_CHARS: ["a key is longer than 1024 characters"],
   MISSING_CHAR: [
     "a quote, bracket or colon is missing",
     "check that quotes and brackets are closed and keys end in a colon",
   ],
-  MULTILINE_IMPLICIT_KEY: ["a key goes over several lines", "check quotes and indentation"],
+  MULTILINE_IMPLICIT_KEY: ["a key spans multiple lines", "check quotes and indentation"],
   MULTIPLE_ANCHORS: ["a value has two anchors"],
-  MULTIPLE_DOCS: ["a second YAML document follows"],
+  MULTIPLE_DOCS: ["the file contains more than one YAML document"],
   MULTIPLE_TAGS: ["a value has two tags"],
-  TAG_RESOLVE_FAILED: ["a tag is not known", "quote text that starts with !"],
-  UNEXPECTED_TOKEN: ["something stands here that YAML does not expect", "check indentation and quotes"],
-  BAD_DIRECTIVE: ["YAML directives are not accepted", "take the line out"],
+  TAG_RESOLVE_FAILED: ["unknown YAML tag", "quote values that start with !"],
+  UNEXPECTED_TOKEN: ["invalid YAML syntax: unexpected token", "check indentation and quotes"],
+  BAD_DIRECTIVE: ["YAML directives are not supported", "remove the line"],
 };

@@ -5,61 +5,77 @@ export const hostMessages = {
   moduleName: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is no name of a kernel module`,
-      "as `lsmod` shows it, without .ko and without parameters: ip_vs",
+      `${quoteUserText(text)} is not a valid kernel module name`,
+      "use the name that `lsmod` shows, without .ko or parameters, e.g. ip_vs",
     ),
   moduleLoaded: (name: string): ValidationProblem =>
-    problem("no-effect", `${quoteUserText(name)} is loaded on every node, for k0s`, "leave it out"),
+    problem("no-effect", `module ${quoteUserText(name)} is already loaded on every node for k0s`, "remove the entry"),
   size: (text: string, range: string): ValidationProblem =>
-    problem("value", `${quoteUserText(text)} is no size from ${range}`, "a whole number with Mi or Gi: 512Mi"),
+    problem("value", `${quoteUserText(text)} is not a size from ${range}`, "use an integer with Mi or Gi, e.g. 512Mi"),
   cpu: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is no amount of processors`,
-      "a number such as 2 or 0.5, or thousandths of one: 500m",
+      `${quoteUserText(text)} is not a valid CPU quantity`,
+      "use a number such as 2 or 0.5, or millicores such as 500m",
     ),
   percent: (text: string): ValidationProblem =>
-    problem("value", `${quoteUserText(text)} is no share from 1% to 50%`, "a whole number with a per cent sign: 10%"),
+    problem(
+      "value",
+      `${quoteUserText(text)} is not a percentage from 1% to 50%`,
+      "use an integer with a percent sign, e.g. 10%",
+    ),
   noKubelet: (): ValidationProblem =>
-    problem("no-effect", "a controller runs no kubelet", "put it into the documents of the nodes that run pods"),
+    problem(
+      "no-effect",
+      "kubelet settings have no effect: a controller runs no kubelet",
+      "move them to the documents of the nodes that run pods",
+    ),
   profileOverruled: (key: string, field: string): ValidationProblem =>
     problem(
       "overruled",
-      `on this node ${field} decides, and ${key} of the default worker profile does nothing`,
-      "take one of the two out, unless the profile is meant for other nodes",
+      `${field} overrides ${key} of the default worker profile on this node`,
+      "remove one of the two, unless the profile is meant for other nodes",
     ),
   collector: (): ValidationProblem =>
     problem(
       "value",
-      "this is no address of a collector of journals",
-      "https:// or http://, a host, a port and a plain path; no user, password or query, and no /upload at its end",
+      "invalid URL for a journal collector",
+      "use https:// or http:// with a host, port and plain path; omit any user, password, query and trailing /upload",
     ),
   sshKey: (): ValidationProblem =>
     problem(
       "value",
-      "this is no public SSH key, or a part of it is missing",
-      "the one line of a .pub file, with no options before it: Ed25519, ECDSA, or RSA of at least 2048 bits",
+      "invalid or incomplete SSH public key",
+      "paste the line from a .pub file, without leading options: Ed25519, ECDSA, or RSA of at least 2048 bits",
     ),
   privateSshKey: (): ValidationProblem =>
-    problem("compromised", "this is a private key", "make a new pair, and give the line of its .pub file"),
+    problem(
+      "compromised",
+      "this is a private SSH key: treat it as compromised",
+      "generate a new key pair, and paste the line from its .pub file",
+    ),
   caller: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is no address or range that calls come from`,
-      "192.0.2.7, 192.0.2.0/24 or 2001:db8::/32",
+      `${quoteUserText(text)} is not a valid source IP address or range`,
+      "e.g. 192.0.2.7, 192.0.2.0/24 or 2001:db8::/32",
     ),
   listenAddress: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is no address that a node can be called at`,
-      "one of its own, without prefix and port (that is 7443); leave the field out for all of them",
+      `${quoteUserText(text)} is not a valid listen address`,
+      "use one of the node's IP addresses, without prefix or port (always 7443); omit the field to listen on all",
     ),
   emptyList: (): ValidationProblem =>
-    problem("value", "an empty list would let nobody in", "name at least one, or leave the field out for no limit"),
+    problem(
+      "value",
+      "an empty list would block all access",
+      "add at least one entry, or omit the field for no restriction",
+    ),
   sysctlNumbers: (text: string): ValidationProblem =>
     problem(
       "value",
-      `the kernel would take only the numbers at the start of ${quoteUserText(text)}`,
-      "leave the rest out",
+      `the kernel would read only the leading numbers of ${quoteUserText(text)}`,
+      "remove the text after the numbers",
     ),
 };

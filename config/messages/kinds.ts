@@ -1,20 +1,20 @@
 import { quoteUserText } from "./codes.ts";
 
-/** Names of value types, for use in "wanted …, got …" messages. */
+/** Names of value types, for use in "expected …, got …" messages. */
 export const valueTypeNames = {
   map: "a map",
   list: "a list",
   record: "a map",
-  text: "text",
-  number: "a whole number",
+  text: "a string",
+  number: "an integer",
   boolean: "true or false",
   anything: "another value",
   nothing: "nothing",
   oneOfNumbers: (values: readonly (string | number)[]): string => `a number (${values.join(", ")})`,
-  oneOfTexts: (values: readonly (string | number)[]): string => `text (${values.join(", ")})`,
+  oneOfTexts: (values: readonly (string | number)[]): string => `a string (${values.join(", ")})`,
   /** Names only the type, because the value might be a secret. */
-  some: (type: string): string => (type === "string" ? "text" : `a ${type}`),
-  theText: (text: string): string => `the text ${quoteUserText(text)}`,
+  some: (type: string): string => `a ${type}`,
+  theText: (text: string): string => `the string ${quoteUserText(text)}`,
   the: (type: string, source: string): string => `the ${type} ${source}`,
 };
 
@@ -23,23 +23,25 @@ export const valueTypeHints = {
   listEntries: 'start each entry with "- "',
   list: "write a list: [one, two]",
   noListEntries: 'write "key: value" lines without "- "',
-  indent: "write its fields below it, indented",
-  unquote: "take the quotes off",
-  quote: "quote it",
+  indent: "write the fields on indented lines below the key",
+  unquote: "remove the quotes",
+  quote: "quote the value",
   oldBoolean: (value: boolean): string => `only YAML 1.1 reads this as a boolean: write ${value}`,
-  oldNumber: "only YAML 1.1 reads this as a number: write it in plain digits",
+  oldNumber: "only YAML 1.1 reads this as a number: use plain decimal digits",
   /** `more` describes any other problem that the value would still have as a string. */
   quoteText: (source: string, more: string | undefined): string =>
-    `quote it: ${quoteUserText(source)}${more === undefined ? "" : `; ${more}`}`,
-  below: (key: string, owner: string): string => `indent it if it belongs to ${owner}: above, which has ${key}`,
+    `quote the value: ${quoteUserText(source)}${more === undefined ? "" : `; ${more}`}`,
+  below: (key: string, owner: string): string =>
+    `${key} is a field of ${owner}: above; indent the line if it belongs there`,
   invisible: (code: number, column: number): string => {
     const name = [0xa0, 0x202f].includes(code) ? "a no-break space" : "an invisible character";
     const shown = code.toString(16).toUpperCase().padStart(4, "0");
-    return `${name} (U+${shown}) stands in column ${column} of this line: put a plain space there, or nothing`;
+    return `column ${column} of this line has ${name} (U+${shown}): remove it, or replace it with a plain space`;
   },
-  fence: (mark: string): string => `take the lines with ${mark} out: they are of the page that this was copied from`,
-  template: "a template that nobody has filled in stands here: render it first, or write the value",
+  fence: (mark: string): string =>
+    `remove the lines with ${mark}: they are Markdown code fences that were pasted with the text`,
+  template: "this is an unrendered template placeholder: render the template first, or write the value",
   ofK0s: (key: string): string =>
-    `charts belong into addons; what else k0s.yaml has as ${key} goes below k0s.patch${key === "spec" ? "" : ".spec"}`,
+    `put charts in addons, and other ${key} settings from k0s.yaml under k0s.patch${key === "spec" ? "" : ".spec"}`,
   topLevel: (key: string): string => `${key} belongs at the top level of the document: check its indentation`,
 };

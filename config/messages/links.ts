@@ -3,25 +3,21 @@ import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 /** Messages about invalid `links`, `dns` and `time` settings. */
 export const linkMessages = {
   address: (text: string): ValidationProblem =>
-    problem(
-      "value",
-      `${quoteUserText(text)} is not an address that a machine can have`,
-      "such as 192.0.2.1 or 2001:db8::1",
-    ),
+    problem("value", `${quoteUserText(text)} is not a valid host IP address`, "e.g. 192.0.2.1 or 2001:db8::1"),
   ownAddress: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is not a machine's address with its prefix`,
-      "such as 192.0.2.10/24; the first and the last address of a network are nobody's",
+      `${quoteUserText(text)} is not a host IP address with a prefix length`,
+      "e.g. 192.0.2.10/24; the first and last address of a subnet cannot be used",
     ),
   name: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is not a name for a new link`,
-      "a-z, 0-9, dots and hyphens, starting with a letter, at most 15, such as bond0 or bond0.7",
+      `${quoteUserText(text)} is not a valid name for a new link`,
+      "use up to 15 characters of a-z, 0-9, dots and hyphens, starting with a letter, e.g. bond0 or bond0.7",
     ),
   domain: (text: string): ValidationProblem =>
-    problem("value", `${quoteUserText(text)} is not a domain`, "such as site.example.net"),
+    problem("value", `${quoteUserText(text)} is not a valid domain name`, "e.g. site.example.net"),
   noDns: (): ValidationProblem =>
     problem(
       "no-dns",
@@ -29,46 +25,56 @@ export const linkMessages = {
       "set dns.servers, unless the node gets one from another interface or from nameserver= at boot",
     ),
   kindMissing: (): ValidationProblem =>
-    problem("missing", "a link needs one of match, bond and vlan", "match: eno1 is a card"),
-  nameMissing: (): ValidationProblem => problem("missing", "a bond or a VLAN needs a name", "such as bond0 or vlan7"),
-  membersMissing: (): ValidationProblem => problem("missing", "a bond needs a card at least", "members: [eno1, eno2]"),
+    problem("missing", "a link must have one of match, bond or vlan", "for a physical interface, use e.g. match: eno1"),
+  nameMissing: (): ValidationProblem => problem("missing", "a bond or a VLAN needs a name", "e.g. bond0 or vlan7"),
+  membersMissing: (): ValidationProblem =>
+    problem("missing", "a bond needs at least one member interface", "e.g. members: [eno1, eno2]"),
   cardName: (): ValidationProblem =>
-    problem("conflict", "a card keeps the name that it has", "take name out: match names it"),
+    problem(
+      "conflict",
+      "a physical interface cannot be renamed",
+      "remove name; match already identifies the interface",
+    ),
   twice: (what: string, first: string): ValidationProblem =>
-    problem("conflict", `${quoteUserText(what)} is taken by ${first} already`, "each may stand in one place only"),
+    problem("conflict", `${quoteUserText(what)} is already used by ${first}`, "remove or change one of the two"),
   parent: (link: string): ValidationProblem =>
     problem(
       "reference",
-      `${quoteUserText(link)} is no card or bond of links`,
-      "write it as in that entry's match or name; a card that only carries VLANs is an entry with nothing but match",
+      `${quoteUserText(link)} is not an interface or bond in links`,
+      "use the exact match or name of the parent entry; if it only carries VLANs, add an entry with only match",
     ),
   parentMtu: (mtu: number, most: number): ValidationProblem =>
-    problem("conflict", `${mtu} is more than the ${most} of the link below it`, "raise the mtu of that link"),
-  ipv6Mtu: (mtu: number): ValidationProblem => problem("conflict", `IPv6 needs an mtu of 1280, got ${mtu}`, "raise it"),
+    problem("conflict", `MTU ${mtu} exceeds the parent link's MTU of ${most}`, "raise the mtu of the parent link"),
+  ipv6Mtu: (mtu: number): ValidationProblem =>
+    problem("conflict", `IPv6 needs an MTU of at least 1280, got ${mtu}`, "raise the mtu"),
   offLink: (router: string): ValidationProblem =>
     problem(
       "conflict",
-      `${quoteUserText(router)} is no other machine in a network of this link`,
-      "a router lies within the prefix of one of the link's addresses",
+      `router ${quoteUserText(router)} is not another host in a subnet of this link`,
+      "use a router address in the same subnet as one of the link's addresses",
     ),
   secondGateway: (family: number, first: string): ValidationProblem =>
     problem(
       "conflict",
-      `${first} is the gateway for IPv${family} already`,
-      "a spare one is a route to 0.0.0.0/0 or ::/0 with a metric above 100",
+      `the IPv${family} default gateway is already set by ${first}`,
+      "for a backup gateway, add a route to 0.0.0.0/0 or ::/0 with a metric above 100",
     ),
   routeFamily: (to: string, via: string): ValidationProblem =>
     problem(
       "conflict",
-      `${quoteUserText(to)} and ${quoteUserText(via)} are of different families`,
-      "name a router of the same one",
+      `${quoteUserText(to)} and ${quoteUserText(via)} are in different IP families`,
+      "use a router in the same family (IPv4 or IPv6) as the destination",
     ),
   haMember: (card: string): ValidationProblem =>
-    problem("conflict", `${quoteUserText(card)} is a member of a bond, and holds no address`, "name the bond"),
+    problem(
+      "conflict",
+      `${quoteUserText(card)} is a bond member and cannot hold the virtual IP`,
+      "use the bond's name instead",
+    ),
   virtual: (address: string): ValidationProblem =>
     problem(
       "conflict",
-      `${quoteUserText(address)} is the virtual address, which moves`,
-      "give the link one of its own",
+      `${quoteUserText(address)} is the virtual IP, which moves between controllers`,
+      "give the link a different address",
     ),
 };

@@ -8,46 +8,58 @@ export const outboundMessages = {
   privateKey: (): ValidationProblem =>
     problem(
       "compromised",
-      "a private key stands among the certificates: treat it as compromised",
-      "make a new one, and put only its certificate here",
+      "the certificates include a private key: treat it as compromised",
+      "generate a new key, and put only its certificate here",
     ),
   noCertificate: (): ValidationProblem =>
-    problem("value", "wanted PEM certificates, got none", "the text itself from BEGIN to END, not the name of a file"),
+    problem(
+      "value",
+      "expected PEM certificates, got none",
+      "paste the certificates from BEGIN to END, not a file name",
+    ),
   passwordInUrl: (): ValidationProblem =>
     problem(
       "value",
-      "a user or password in an address would be shown wherever the address is",
-      "take it out, and give it as user with password or passwordFrom",
+      "the URL must not contain a user or password, which would be exposed wherever the URL is shown",
+      "remove them from the URL, and set user with password or passwordFrom",
     ),
   proxyUrl: (): ValidationProblem =>
-    problem("value", "wanted the http or https address of a proxy, without a path", "http://proxy.example.net:3128"),
+    problem("value", "expected the http or https URL of a proxy, without a path", "e.g. http://proxy.example.net:3128"),
   mirrorUrl: (): ValidationProblem =>
-    problem("value", "wanted the https or http address of a mirror, without a query", "https://mirror.example.net"),
+    problem("value", "expected the https or http URL of a mirror, without a query", "e.g. https://mirror.example.net"),
   exception: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is no name, address or range`,
-      "one in each entry, without port or star: example.net, .example.net, 192.0.2.7 or 192.0.2.0/24",
+      `${quoteUserText(text)} is not a host name, IP address or range`,
+      "use one per entry, without port or wildcard: example.net, .example.net, 192.0.2.7 or 192.0.2.0/24",
     ),
   registryHost: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is not the host of a registry`,
-      "what stands before the first slash in the name of an image: docker.io, registry.example.net:5000",
+      `${quoteUserText(text)} is not a valid registry host`,
+      "use the part of the image name before the first slash, e.g. docker.io or registry.example.net:5000",
     ),
   user: (): ValidationProblem =>
-    problem("value", "wanted one line of at most 255 characters without a colon", "the password has its own field"),
+    problem(
+      "value",
+      "the user name must be one line of at most 255 characters, without a colon",
+      "put the password in its own field",
+    ),
   longPassword: (most: number): ValidationProblem =>
-    problem("value", `wanted at most ${most} characters`, "give the password alone, not a file that holds it"),
-  userMissing: (): ValidationProblem => problem("missing", "a password needs a user", "give user too"),
+    problem(
+      "value",
+      `the password must be at most ${most} characters long`,
+      "use only the password, not the whole file that contains it",
+    ),
+  userMissing: (): ValidationProblem => problem("missing", "a password is set, but user is missing", "set user too"),
   proxyMissing: (): ValidationProblem =>
-    problem("missing", "one of http and https is required", "registries and most else are reached by https"),
+    problem("missing", "at least one of http and https is required", "registries and most other services use https"),
   duplicateHost: (host: string): ValidationProblem =>
-    problem("conflict", `a second entry for ${quoteUserText(host)}`, "put what both say into one"),
+    problem("conflict", `duplicate entry for registry ${quoteUserText(host)}`, "merge the two entries"),
   plainMirror: (host: string): ValidationProblem =>
     problem(
       "conflict",
-      `the password of ${quoteUserText(host)} would go there unencrypted`,
-      "reach this mirror by https",
+      `the password for ${quoteUserText(host)} would be sent unencrypted`,
+      "use an https URL for this mirror",
     ),
 };

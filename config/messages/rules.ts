@@ -3,186 +3,238 @@ import { valueTypeHints } from "./kinds.ts";
 
 /** The names that messages use for IP address ranges. */
 export const ipRangeNames = {
-  link: "the link's network",
+  link: "the link's subnet",
   podCIDR: "the pod range",
   serviceCIDR: "the service range",
   endpoint: (address: string): string => `the endpoint of a peer (${address})`,
-  virtualIP: (address: string): string => `the HA address (${address})`,
+  virtualIP: (address: string): string => `the virtual IP (${address})`,
   overlay: (name: string | undefined): string => `the address of ${name ?? "an overlay"}`,
 };
 
 /** Messages for validation rules that involve more than one field. */
 export const ruleMessages = {
   roleMissing: (): ValidationProblem =>
-    problem("missing", "role is required when the API is off", "nobody could tell the node its role later"),
+    problem(
+      "missing",
+      "role is required when the API is disabled",
+      "set role; without the API, it cannot be set later",
+    ),
   tokenMissing: (): ValidationProblem =>
     problem(
       "missing",
       "a worker needs a join token",
-      "join.token or join.tokenFrom; `cctl join-token CONTROLLER` makes one",
+      "set join.token or join.tokenFrom; create a token with `cctl join-token CONTROLLER`",
     ),
   joinWithoutToken: (): ValidationProblem =>
     problem(
       "missing",
-      "join has no token, and a controller that joins nothing founds a cluster of its own",
-      "give it join.token or join.tokenFrom; or leave join out, to found one",
+      "join has no token, so this controller would create a new cluster instead of joining one",
+      "set join.token or join.tokenFrom, or remove join to create a new cluster",
     ),
   secretMissing: (first: string, second: string): ValidationProblem =>
-    problem("missing", `one of ${first} and ${second} is required`, `${second} keeps it out of the document`),
+    problem(
+      "missing",
+      `either ${first} or ${second} is required`,
+      `use ${second} to keep the secret out of the document`,
+    ),
   keyMissing: (): ValidationProblem =>
     problem(
       "missing",
-      "one of privateKey, privateKeyFrom and generateKey is required",
-      "generateKey: true makes one on the node",
+      "one of privateKey, privateKeyFrom or generateKey is required",
+      "set generateKey: true to generate a key on the node",
     ),
   sourceMissing: (): ValidationProblem =>
-    problem("missing", "one of url and file is required", "an https URL, or a path on the node"),
+    problem("missing", "either url or file is required", "set url to an https URL, or file to a path on the node"),
   exclusive: (first: string, second: string): ValidationProblem =>
-    problem("conflict", `${first} and ${second} exclude each other`, "keep one of them"),
+    problem("conflict", `${first} and ${second} are mutually exclusive`, "keep one of them"),
   authFileWithoutUrl: (): ValidationProblem =>
-    problem("conflict", "authFile is for a url only", "take it out, or give url instead of file"),
+    problem("conflict", "authFile can only be used with url", "remove authFile, or use url instead of file"),
   singleJoins: (): ValidationProblem =>
-    problem("role", "a single node joins nothing", "take join out, or choose another role"),
+    problem("role", "a node with role single cannot join a cluster", "remove join, or choose another role"),
   notOnWorker: (what: string): ValidationProblem =>
-    problem("role", `${what} is for controllers, not for a worker`, "put it into the controllers' documents"),
+    problem(
+      "role",
+      `${what} can only be set on controllers, not on a worker`,
+      "move the setting to the controllers' documents",
+    ),
   patchOnWorker: (): ValidationProblem =>
     problem(
       "no-effect",
-      "a worker has no k0s.yaml, so the patch does nothing but for spec.network.dualStack",
-      "put it into the controllers' documents",
+      "a worker has no k0s.yaml, so the patch is ignored except for spec.network.dualStack",
+      "move the patch to the controllers' documents",
     ),
   haRole: (role: string): ValidationProblem =>
-    problem("role", `HA is not for role ${role}`, "controller or controller+worker"),
+    problem("role", `HA is not supported for role ${role}`, "use role controller or controller+worker"),
   notEnabled: (block: string, field: string): ValidationProblem =>
-    problem("conflict", `${field} is given, but ${block} is not enabled`, `set ${block}.enabled: true, or take it out`),
+    problem(
+      "conflict",
+      `${field} is set, but ${block} is not enabled`,
+      `set ${block}.enabled: true, or remove ${field}`,
+    ),
   noRecipients: (): ValidationProblem =>
     problem(
       "no-recipients",
-      "no backup is made, since there is no key to encrypt it to",
-      "put what `cctl backup key` prints into backup.recipients",
+      "no backups will be created: there is no public key to encrypt them to",
+      "add the key that `cctl backup key` prints to backup.recipients",
     ),
   manyRecipients: (count: number, max: number): ValidationProblem =>
-    problem("value", `wanted at most ${max} recipients, got ${count}`, "several operators may share one key"),
+    problem(
+      "value",
+      `expected at most ${max} recipients, got ${count}`,
+      "remove some; several operators can share one key",
+    ),
   manySenders: (count: number, max: number): ValidationProblem =>
-    problem("value", `wanted at most ${max} senders, got ${count}`, "let another node keep the backups of some"),
+    problem(
+      "value",
+      `expected at most ${max} senders, got ${count}`,
+      "store the backups of some senders on another node",
+    ),
   duplicateSender: (): ValidationProblem =>
-    problem("conflict", "a second sender with the same fingerprint", "a fingerprint is one node: keep one of them"),
+    problem(
+      "conflict",
+      "another sender has the same fingerprint",
+      "a fingerprint identifies one node: remove one of the entries",
+    ),
   imagesWithoutPods: (): ValidationProblem =>
     problem(
       "no-effect",
-      "a controller runs no pods, and fetches no image bundle",
-      "put images into the workers' documents",
+      "image bundles are not downloaded on a controller, which runs no pods",
+      "move images to the workers' documents",
     ),
   imagesPulledAlways: (): ValidationProblem =>
     problem(
       "overruled",
-      "with Always k0s asks the registries, whatever the image bundles hold",
-      "IfNotPresent, or Never",
+      "with pull policy Always, k0s pulls from the registries even if an image bundle has the image",
+      "use IfNotPresent or Never",
     ),
   sendersWithoutApi: (): ValidationProblem =>
-    problem("overruled", "no backup is received: they come over the API, which is off", "take one of the two out"),
+    problem(
+      "overruled",
+      "this node cannot receive backups, because its API is disabled",
+      "enable the API, or remove the senders",
+    ),
   haEndpointMissing: (): ValidationProblem =>
-    problem("missing", "HA needs cluster.endpoint", "the HA address, or a name for it"),
+    problem("missing", "HA requires cluster.endpoint", "set it to the virtual IP, or to a DNS name for the virtual IP"),
   haBoundary: (address: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(address)} is the network or broadcast address of its own network`,
-      "a free address between the two",
+      `${quoteUserText(address)} is the network or broadcast address of its subnet`,
+      "use a free host address in the subnet",
     ),
   haAddressMissing: (): ValidationProblem =>
-    problem("missing", "HA needs a virtual address", "e.g. virtualIP: 192.0.2.100/24"),
+    problem("missing", "HA requires a virtual IP", "e.g. virtualIP: 192.0.2.100/24"),
   haEndpoint: (endpoint: string, address: string): ValidationProblem =>
     problem(
       "conflict",
-      `the endpoint ${endpoint} is not the HA address ${address}`,
-      "use that address, or a name for it",
+      `the cluster endpoint ${endpoint} is not the virtual IP ${address}`,
+      "set cluster.endpoint to the virtual IP, or to a DNS name for it",
     ),
   sqliteController: (): ValidationProblem =>
-    problem("conflict", "sqlite is for the only controller of a cluster", "etcd; or role single or controller+worker"),
+    problem(
+      "conflict",
+      "sqlite is only supported in a cluster with a single controller",
+      "use etcd, or role single or controller+worker",
+    ),
   sqliteJoin: (): ValidationProblem =>
-    problem("conflict", "a second controller on a file store would found a cluster of its own", "etcd"),
+    problem("conflict", "a controller that uses sqlite cannot join a cluster; it would create a new one", "use etcd"),
   sqliteHa: (): ValidationProblem =>
-    problem("conflict", "HA needs etcd: a file store is on one controller only", "etcd"),
+    problem("conflict", "HA requires etcd: sqlite cannot be shared between controllers", "use etcd"),
   peerIsVirtual: (address: string): ValidationProblem =>
-    problem("conflict", `${address} is the HA address itself`, "name the other controllers by addresses of their own"),
+    problem(
+      "conflict",
+      `${address} is the virtual IP, not a peer`,
+      "list the other controllers by their own addresses",
+    ),
   peerFamily: (address: string, virtual: string): ValidationProblem =>
     problem(
       "conflict",
-      `${address} is of another family than the HA address ${virtual}, and keepalived leaves such a peer out`,
-      "name the other controllers by addresses of its family",
+      `keepalived ignores peer ${address}, because its IP family differs from the virtual IP ${virtual}`,
+      "list the other controllers by addresses in the same family as the virtual IP",
     ),
   overlayIsVirtual: (address: string, overlay: string | undefined): ValidationProblem =>
     problem(
       "conflict",
-      `${address} is the HA address and the address of overlay ${overlay ?? ""}`,
-      "the HA address moves from node to node: take one that no interface has",
+      `${address} is both the virtual IP and the address of overlay ${overlay ?? ""}`,
+      "the virtual IP moves between nodes: choose an address that no interface uses",
     ),
   passwordComment: (): ValidationProblem =>
     problem(
       "read-as-comment",
-      "keepalived takes a password that starts with # or ! for a comment",
-      "start it with a letter or digit",
+      "keepalived treats a password that starts with # or ! as a comment",
+      "start the password with a letter or digit",
     ),
   notYet: (what: string): ValidationProblem =>
-    problem("not-yet", what, "see to it by other means until a release does"),
+    problem("not-yet", what, "use another tool for this until a release implements it"),
   overlap: (what: string, range: string, other: string, otherRange: string): ValidationProblem =>
-    problem("conflict", `${what} ${range} overlaps ${other} ${otherRange}`, "take another range for one of them"),
+    problem("conflict", `${what} ${range} overlaps ${other} ${otherRange}`, "change one of the two ranges"),
   addressInRange: (address: string, other: string, range: string): ValidationProblem =>
-    problem("conflict", `the HA address ${address} lies in ${other} ${range}`, "take an address outside of it"),
+    problem(
+      "conflict",
+      `the virtual IP ${address} is inside ${other} ${range}`,
+      "choose an address outside that range",
+    ),
   duplicateName: (kind: string, name: string): ValidationProblem =>
-    problem("conflict", `two ${kind} are named ${quoteUserText(name)}`, "give one of them another name"),
+    problem("conflict", `two ${kind} are named ${quoteUserText(name)}`, "rename one of them"),
   duplicateTaint: (key: string, effect: string): ValidationProblem =>
-    problem("conflict", `a second taint ${key} with effect ${effect}`, "keep one of them"),
+    problem("conflict", `duplicate taint ${key} with effect ${effect}`, "keep one of them"),
   duplicateKeyOf: (what: string): ValidationProblem =>
     problem(
       "conflict",
-      `a second ${what} with the same public key`,
-      "a key is one machine: merge them, or correct the key",
+      `another ${what} has the same public key`,
+      "a key identifies one machine: merge the entries, or correct the key",
     ),
   undeclaredRepository: (name: string): ValidationProblem =>
     problem(
       "reference",
       `no add-on declares the repository ${quoteUserText(name)}`,
-      "give one add-on repository: {name, url}",
+      "declare it in one add-on with repository: {name, url}",
     ),
   notReadAsText: (text: string): ValidationProblem =>
     problem(
       "value",
-      `k0s does not read ${quoteUserText(text)} as text, and then installs, upgrades and removes no add-on at all`,
-      "another name: no number, and none of y, n, on, off, yes, no, true, false and null",
+      `k0s does not parse ${quoteUserText(text)} as a string, which stops it from installing, upgrading or removing any add-on`,
+      "choose a name that is not a number or y, n, on, off, yes, no, true, false or null",
     ),
   repositoryTwice: (name: string): ValidationProblem =>
-    problem("conflict", `the repository ${quoteUserText(name)} has two URLs`, "give one of them another name"),
+    problem(
+      "conflict",
+      `the repository ${quoteUserText(name)} is declared with two different URLs`,
+      "rename one of them",
+    ),
   handoverCni: (): ValidationProblem =>
-    problem("conflict", "a hand-over is for cni custom only", "set network.cni: custom, or take it out"),
+    problem("conflict", "a CNI handover requires cni: custom", "set network.cni: custom, or remove the handover"),
   handoverStack: (name: string): ValidationProblem =>
-    problem("reference", `manifests has no stack ${quoteUserText(name)}`, "name the stack that installs the CNI"),
+    problem(
+      "reference",
+      `stack ${quoteUserText(name)} not found in manifests`,
+      "use the name of the stack that installs the CNI",
+    ),
   handoverNeeds: (mode: string, what: string): ValidationProblem =>
-    problem("missing", `mode ${mode} needs ${what}`, "give it, or set mode: disabled"),
+    problem("missing", `mode ${mode} requires ${what}`, `set ${what}, or set mode: disabled`),
   scheduleWithoutMode: (): ValidationProblem =>
     problem(
       "conflict",
-      "a schedule for nothing: automatic is none",
-      "set automatic to download or apply, or take it out",
+      "an upgrade schedule is set, but automatic is none",
+      "set automatic to download or apply, or remove the schedule",
     ),
   upgradesWithoutSource: (): ValidationProblem =>
     problem(
       "no-source",
-      "no release is looked for: neither the document nor the image names a source",
+      "the node cannot check for new releases: neither the document nor the image sets a source",
       "set upgrades.source.url",
     ),
   automaticWhileExternal: (automatic: string): ValidationProblem =>
     problem(
       "overruled",
-      `${automatic} does nothing with mode external: the node only says what it would take`,
-      "take one of the two out",
+      `automatic: ${automatic} has no effect with mode external; the node only reports new releases`,
+      "remove automatic or mode",
     ),
   claimedTwice: (device: string, other: string): ValidationProblem =>
-    problem("conflict", `${device} is claimed by ${other} already`, "one disk, one purpose"),
+    problem("conflict", `${device} is already used by ${other}`, "use each disk only once"),
   mountTwice: (mount: string, other: string): ValidationProblem =>
-    problem("conflict", `${quoteUserText(mount)} is the mount point of ${other} already`, "choose another folder"),
+    problem("conflict", `${quoteUserText(mount)} is already the mount point of ${other}`, "choose another directory"),
   mountWithoutFilesystem: (): ValidationProblem =>
-    problem("conflict", "there is nothing to mount with filesystem none", "take mountPoint out, or choose ext4 or xfs"),
+    problem("conflict", "mountPoint cannot be used with filesystem none", "remove mountPoint, or choose ext4 or xfs"),
   fewMembers: (level: number, min: number, got: number): ValidationProblem =>
     problem("value", `RAID ${level} needs at least ${min} devices, got ${got}`, "add disks, or choose another level"),
   fewInVdev: (type: string, min: number, got: number): ValidationProblem =>
@@ -190,154 +242,183 @@ export const ruleMessages = {
   noVdevs: (): ValidationProblem =>
     problem("value", "a pool needs at least one vdev", "e.g. vdevs: [{type: mirror, devices: […]}]"),
   systemArray: (name: string): ValidationProblem =>
-    problem("conflict", `${quoteUserText(name)} is the array of the mirrored system itself`, "choose another name"),
+    problem(
+      "conflict",
+      `the array name ${quoteUserText(name)} is reserved for the system disk mirror`,
+      "choose another name",
+    ),
   arrayNumber: (name: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(name)} is the number of a kernel device to mdadm, which another array may have`,
-      "choose a word: data",
+      `mdadm treats ${quoteUserText(name)} as a device number, which another array may already use`,
+      "use a word as the name, e.g. data",
     ),
   sparesOnStripe: (): ValidationProblem =>
     problem(
       "conflict",
-      "RAID 0 has no use for spares: it cannot lose a disk",
-      "take spares out, or choose another level",
+      "RAID 0 cannot use spares, because it has no redundancy",
+      "remove spares, or choose another level",
     ),
   luksUndeclared: (name: string): ValidationProblem =>
     problem(
       "reference",
-      `raid declares no array ${quoteUserText(name)}`,
-      "declare it with filesystem: none, or name a disk",
+      `array ${quoteUserText(name)} is not declared in raid`,
+      "declare the array with filesystem: none, or use a disk",
     ),
   luksFilesystem: (name: string): ValidationProblem =>
-    problem("conflict", `the array ${quoteUserText(name)} has a filesystem of its own`, `set filesystem: none on it`),
+    problem(
+      "conflict",
+      `the array ${quoteUserText(name)} cannot be encrypted: it has its own filesystem`,
+      "set filesystem: none on the array",
+    ),
   passphraseWithTpm: (): ValidationProblem =>
-    problem("conflict", "a passphrase is for unlock: passphrase, not tpm2", "set unlock: passphrase, or take it out"),
+    problem(
+      "conflict",
+      "a passphrase cannot be used with unlock: tpm2",
+      "set unlock: passphrase, or remove the passphrase",
+    ),
   sizesCross: (min: string, max: string): ValidationProblem =>
-    problem("conflict", `minSize ${min} is more than maxSize ${max}`, "swap them"),
+    problem("conflict", `minSize ${min} is greater than maxSize ${max}`, "swap them"),
   kindOnBus: (type: string, bus: string): ValidationProblem =>
-    problem("conflict", `no disk is of type ${type} on bus ${bus}`, "take one of them out: type nvme is bus nvme"),
+    problem(
+      "conflict",
+      `no disk can have both type ${type} and bus ${bus}`,
+      "remove one of them; type nvme and bus nvme always go together",
+    ),
   unstableDevice: (path: string): ValidationProblem =>
     problem(
       "unstable-device",
-      `${path} may be another disk at the next boot`,
+      `${path} may refer to a different disk after a reboot`,
       "use /dev/disk/by-id/… or a selector such as {serial: …}",
     ),
   diskTemplate: (value: string): ValidationProblem =>
-    problem("node-refuses", `${quoteUserText(value)} will match no disk`, valueTypeHints.template),
+    problem("node-refuses", `${quoteUserText(value)} will not match any disk`, valueTypeHints.template),
   secondNodeAddress: (other: string | undefined): ValidationProblem =>
     problem(
       "conflict",
-      `${other ?? "another interface"} is the node address already`,
-      "a node has one: keep one of them",
+      `${other ?? "another interface"} already provides the node address`,
+      "set nodeAddress on only one interface",
     ),
   nodeAddressLinkLocal: (address: string): ValidationProblem =>
     problem(
       "value",
-      `${address} is link-local: Kubernetes takes no such address for a node`,
-      "give the overlay another address too, e.g. 10.9.0.1/24",
+      `${address} is link-local, which Kubernetes does not accept as a node address`,
+      "add another address to the overlay, e.g. 10.9.0.1/24",
     ),
   portTwice: (port: number, other: string | undefined): ValidationProblem =>
-    problem("conflict", `${other ?? "another interface"} listens on ${port} already`, "one port, one interface"),
+    problem(
+      "conflict",
+      `${other ?? "another interface"} already listens on port ${port}`,
+      "use a different port for each interface",
+    ),
   addressTwice: (address: string, other: string | undefined): ValidationProblem =>
-    problem("conflict", `${address} is an address of ${other ?? "another interface"} already`, "take another one"),
+    problem("conflict", `${address} is already assigned to ${other ?? "another interface"}`, "choose another address"),
   ownKey: (): ValidationProblem =>
-    problem("conflict", "this is the public key of the interface itself", "put the key of the other machine here"),
+    problem("conflict", "the peer's public key is this interface's own key", "use the public key of the other machine"),
   mtuIpv6: (mtu: number): ValidationProblem =>
     problem(
       "value",
-      `IPv6, its own or behind a peer, needs an MTU of at least 1280, got ${mtu}`,
-      "RFC 8200, section 5",
+      `the interface carries IPv6 (its own or a peer's), which needs an MTU of at least 1280, got ${mtu}`,
+      "raise the mtu (see RFC 8200, section 5)",
     ),
   inTunnel: (range: string, what: string): ValidationProblem =>
     problem(
       "conflict",
-      `${range} takes ${what} into the tunnel, where it cannot be reached`,
-      "narrow allowedIPs to what is behind the peer",
+      `${range} routes ${what} into the tunnel, making it unreachable`,
+      "narrow allowedIPs to the networks behind the peer",
     ),
   nodeRefuses: (range: string, what: string): ValidationProblem =>
     problem(
       "node-refuses",
-      `${range} takes ${what} into the tunnel, and no node accepts that`,
-      "narrow allowedIPs to what is behind the peer",
+      `${range} routes ${what} into the tunnel, which the node will refuse`,
+      "narrow allowedIPs to the networks behind the peer",
     ),
   rangeTwice: (range: string, other: number): ValidationProblem =>
-    problem("conflict", `${range} is a range of peers[${other}] already`, "nested ranges are fine, equal ones are not"),
+    problem(
+      "conflict",
+      `${range} is already routed to peers[${other}]`,
+      "the ranges of two peers may be nested, but not identical",
+    ),
   rangeRepeated: (range: string): ValidationProblem =>
-    problem("repeated", `${range} stands twice in this list`, "keep one of them"),
+    problem("repeated", `${range} appears twice in this list`, "keep one of them"),
   manifestBroken: (line: number): ValidationProblem =>
-    problem("value", `line ${line} of it is not valid YAML`, "lines count from the content's first"),
+    problem("value", `invalid YAML on line ${line} of the manifest`, "line 1 is the first line of content"),
   manifestNoObject: (index: number, what: string): ValidationProblem =>
-    problem("value", `document ${index} of it has no ${what}`, "every object needs apiVersion and kind"),
+    problem("value", `YAML document ${index} of the manifest has no ${what}`, "every object needs apiVersion and kind"),
   manifestNoNamespace: (object: string, line: number): ValidationProblem =>
     problem(
       "value",
-      `line ${line} of it: ${object} has no metadata.namespace, without which k0s never makes it`,
+      `manifest line ${line}: ${object} has no metadata.namespace, so k0s will not create it`,
       "add metadata.namespace, e.g. default",
     ),
-  manifestEmpty: (): ValidationProblem => problem("value", "it holds no object", "an object has apiVersion and kind"),
+  manifestEmpty: (): ValidationProblem =>
+    problem("value", "the manifest contains no Kubernetes objects", "add an object with apiVersion and kind"),
   noFiles: (): ValidationProblem =>
-    problem("value", "a stack needs at least one file", "files: [{name: NAME.yaml, content: …}]"),
+    problem("value", "a stack needs at least one file", "e.g. files: [{name: NAME.yaml, content: …}]"),
   apiOffWith: (field: string): ValidationProblem =>
-    problem("conflict", `${field} is given, but the API is off`, "set api.enabled: true, or take it out"),
+    problem("conflict", `${field} is set, but the API is disabled`, `set api.enabled: true, or remove ${field}`),
   insecureWithCa: (): ValidationProblem =>
-    problem("conflict", "insecure and an operator CA exclude each other", "take insecure out"),
+    problem("conflict", "insecure and an operator CA are mutually exclusive", "remove insecure"),
   insecureOutside: (): ValidationProblem =>
-    problem("conflict", "insecure needs enabled: true and no CA", "spell out enabled: true, or take insecure out"),
+    problem(
+      "conflict",
+      "insecure requires enabled: true and no operator CA",
+      "set enabled: true explicitly, or remove insecure",
+    ),
   caPrivateKey: (): ValidationProblem =>
     problem(
       "compromised",
-      "a private key stands in operatorCA: treat it as compromised",
-      "make a new CA, and put only its certificate here",
+      "operatorCA contains a private key: treat it as compromised",
+      "create a new CA, and put only its certificate here",
     ),
   caCount: (count: number): ValidationProblem =>
     problem(
       "value",
-      `wanted exactly one PEM certificate, got ${count}`,
+      `expected exactly one PEM certificate, got ${count}`,
       "-----BEGIN CERTIFICATE----- … -----END CERTIFICATE-----",
     ),
   caBroken: (): ValidationProblem =>
-    problem("value", "the certificate is damaged", "paste it again, from BEGIN to END"),
+    problem("value", "the certificate is malformed", "paste it again, from BEGIN to END"),
   caNotCa: (): ValidationProblem =>
-    problem("value", "the certificate is not one of a CA", "basicConstraints must say CA:TRUE"),
+    problem("value", "the certificate is not a CA certificate", "basicConstraints must include CA:TRUE"),
   caNoCertSign: (): ValidationProblem =>
-    problem("value", "the CA may not sign certificates", "keyUsage must hold keyCertSign"),
+    problem("value", "the CA is not allowed to sign certificates", "keyUsage must include keyCertSign"),
   caExpired: (until: string, now: string): ValidationProblem =>
     problem(
       "expired",
-      `the CA expired on ${until}, and the clock says ${now}`,
-      "put the new CA here, or set the clock if that is wrong",
+      `the CA certificate expired on ${until} (the current date is ${now})`,
+      "replace the CA certificate, or correct the clock if the date is wrong",
     ),
   caNotYet: (from: string, now: string): ValidationProblem =>
     problem(
       "expired",
-      `the CA is valid only from ${from}, and the clock says ${now}`,
-      "set the clock if that is wrong",
+      `the CA certificate is not valid until ${from} (the current date is ${now})`,
+      "correct the clock if the date is wrong",
     ),
   tokenForm: (why: string): ValidationProblem =>
-    problem("value", `this is no k0s join token: ${why}`, "the one line that `cctl join-token` prints"),
+    problem("value", `invalid k0s join token: ${why}`, "paste the single line that `cctl join-token` prints"),
   tokenRole: (got: string, role: string): ValidationProblem =>
     problem(
       "value",
-      `the token is for a ${got}, this node is a ${role}`,
-      `make one with \`cctl join-token CONTROLLER --role ${role === "worker" ? "worker" : "controller"}\``,
+      `the join token is for a ${got}, but this node is a ${role}`,
+      `create a token with \`cctl join-token CONTROLLER --role ${role === "worker" ? "worker" : "controller"}\``,
     ),
   tokenServer: (server: string, endpoint: string): ValidationProblem =>
     problem(
       "other-server",
-      `the token leads to ${quoteUserText(server)}, the endpoint is ${quoteUserText(endpoint)}`,
-      "fine if both reach the same cluster; else make the token there",
+      `the join token points to ${quoteUserText(server)}, but the cluster endpoint is ${quoteUserText(endpoint)}`,
+      "ignore this if both reach the same cluster; otherwise create the token on the right cluster",
     ),
   tokenExpired: (until: string, now: string): ValidationProblem =>
     problem(
       "expired",
-      `the cluster CA in the token expired on ${until}, and the clock says ${now}`,
-      "make a new token on a controller, or set the clock if that is wrong",
+      `the cluster CA in the join token expired on ${until} (the current date is ${now})`,
+      "create a new token on a controller, or correct the clock if the date is wrong",
     ),
   unlistedVersion: (version: string): ValidationProblem =>
     problem(
       "unlisted-version",
-      `this release does not list ${version}`,
-      "the node refuses a version other than its image's",
+      `this release does not list version ${version} as supported`,
+      "a node refuses any version other than the one in its image",
     ),
 };

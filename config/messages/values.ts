@@ -1,140 +1,152 @@
 import { problem, quoteUserText, type ValidationProblem } from "./codes.ts";
 
-const DUAL_STACK = "dual stack goes through k0s.patch (spec.network.dualStack)";
+const DUAL_STACK = "configure dual stack with k0s.patch (spec.network.dualStack)";
 
 /** Messages about a single invalid value. Messages for fields that may hold a secret never quote the value. */
 export const valueMessages = {
-  empty: (): ValidationProblem => problem("value", "it is empty", "give it a value, or take it out"),
+  empty: (): ValidationProblem => problem("value", "the value is empty", "set a value, or remove the field"),
   range: (min: number, max: number, got: number): ValidationProblem =>
-    problem("value", `wanted ${min} to ${max}, got ${got}`, "a whole number between the two"),
+    problem("value", `expected ${min} to ${max}, got ${got}`, "use an integer in that range"),
   tooMany: (most: number, got: number): ValidationProblem =>
-    problem("value", `wanted at most ${most} entries, got ${got}`, "take some out"),
-  inexact: (): ValidationProblem =>
-    problem("value", "a whole number beyond 2^53 would be changed on the way to its reader", "quote it"),
+    problem("value", `expected at most ${most} entries, got ${got}`, "remove some entries"),
+  inexact: (): ValidationProblem => problem("value", "an integer beyond 2^53 would lose precision", "quote the value"),
   notFinite: (): ValidationProblem =>
     problem(
       "value",
-      "infinity and not-a-number reach no reader: they have no form in JSON",
-      "write a number, or quote it",
+      "infinity and NaN are not allowed, because JSON cannot represent them",
+      "use a finite number, or quote the value",
     ),
   label: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is not a lower-case name`,
-      "a-z, 0-9 and hyphens, starting and ending with a letter or digit, at most 63",
+      `${quoteUserText(text)} is not a valid lowercase name`,
+      "use up to 63 characters of a-z, 0-9 and hyphens, starting and ending with a letter or digit",
     ),
   recipient: (): ValidationProblem =>
     problem(
       "value",
-      "it is no public key of age, or has a slip in it",
-      "age1 and 58 characters, as `cctl backup key` prints it",
+      "invalid or mistyped age public key",
+      "use age1 followed by 58 characters, as printed by `cctl backup key`",
     ),
   privateAgeKey: (): ValidationProblem =>
     problem(
       "compromised",
-      "a private key stands among the recipients: treat it as compromised",
-      "make a new one, and put only its public key here",
+      "the recipients include a private key: treat it as compromised",
+      "generate a new key, and put only its public key here",
     ),
   bucket: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is no name of a bucket`,
-      "letters, digits, dots, dashes and underscores; a path below it goes into folder",
+      `${quoteUserText(text)} is not a valid bucket name`,
+      "use letters, digits, dots, hyphens and underscores; put a path inside the bucket in the folder field",
     ),
   bucketFolder: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is no folder of a bucket`,
-      "names of letters, digits, dots, dashes and underscores, with / only between them",
+      `${quoteUserText(text)} is not a valid path in a bucket`,
+      "use names of letters, digits, dots, hyphens and underscores, with / only between names",
     ),
   fingerprint: (): ValidationProblem =>
-    problem("value", "it is no fingerprint of a node", "SHA256: and 43 characters, as `cctl pki show` lists them"),
+    problem("value", "invalid node fingerprint", "use SHA256: followed by 43 characters, as listed by `cctl pki show`"),
   nodeAddress: (): ValidationProblem =>
-    problem("value", "it is no address of a node", "host, host:port or [IPv6]:port, without https://"),
+    problem("value", "invalid node address", "use host, host:port or [IPv6]:port, without https://"),
   releaseName: (text: string): ValidationProblem =>
-    problem("value", `${quoteUserText(text)} is no Helm release name`, "a-z, 0-9, hyphens and dots, at most 53"),
+    problem(
+      "value",
+      `${quoteUserText(text)} is not a valid Helm release name`,
+      "use up to 53 characters of a-z, 0-9, hyphens and dots",
+    ),
   storageName: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is no usable name`,
-      "letters, digits, _ and -, starting with a letter or digit, at most 32",
+      `${quoteUserText(text)} is not a valid name`,
+      "use up to 32 letters, digits, _ and -, starting with a letter or digit",
     ),
   datasetName: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is no dataset name`,
-      "relative to the pool: parts of letters, digits, _ - . and :, with / between them, no @ and no #",
+      `${quoteUserText(text)} is not a valid dataset name`,
+      "use a path relative to the pool: letters, digits, _ - . and :, with / between parts, and no @ or #",
     ),
   repositoryName: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is no repository name`,
-      "letters, digits, dots, _ and -, starting with a letter or digit",
+      `${quoteUserText(text)} is not a valid repository name`,
+      "use letters, digits, dots, _ and -, starting with a letter or digit",
     ),
   poolName: (text: string): ValidationProblem =>
-    problem(
-      "value",
-      `${quoteUserText(text)} is a word that zpool keeps for itself`,
-      "put something of your own before it",
-    ),
+    problem("value", `${quoteUserText(text)} is reserved by zpool`, "add your own prefix to the name"),
   interfaceName: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is no interface name`,
-      "a-z, 0-9 and hyphens, at most 15, not digits alone: e.g. wg0",
+      `${quoteUserText(text)} is not a valid interface name`,
+      "use up to 15 characters of a-z, 0-9 and hyphens, not only digits, e.g. wg0",
     ),
   linkName: (text: string): ValidationProblem =>
-    problem("value", `${quoteUserText(text)} is no name of a network link`, "e.g. eno1; or its MAC address"),
+    problem(
+      "value",
+      `${quoteUserText(text)} is not a valid network interface name`,
+      "use a name such as eno1, or the interface's MAC address",
+    ),
   host: (text: string): ValidationProblem => {
     if (/^[a-z]+:\/\//i.test(text))
-      return problem("value", "wanted a host name or an IP address, got a URL", "no scheme, no port");
+      return problem("value", "expected a host name or an IP address, got a URL", "remove the scheme and any port");
     if (/^(?:[^:]+|\[[^\]]*\]):\d+$/.test(text))
-      return problem("value", `${quoteUserText(text)} has a port`, "no port here");
-    if (text.includes("*")) return problem("value", `${quoteUserText(text)} has a wildcard`, "name each host");
+      return problem("value", `${quoteUserText(text)} must not include a port`, "remove the port");
+    if (text.includes("*"))
+      return problem("value", `${quoteUserText(text)} must not contain a wildcard`, "list each host separately");
     return problem(
       "value",
       `${quoteUserText(text)} is neither a DNS name nor an IP address`,
-      "no port, no prefix, no leading zeros",
+      "omit any port, prefix length and leading zeros",
     );
   },
   ip: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is no IP address`,
-      "no prefix, no port, no leading zeros, e.g. 192.0.2.12",
+      `${quoteUserText(text)} is not a valid IP address`,
+      "omit any prefix length, port and leading zeros, e.g. 192.0.2.12",
     ),
   noHostAddress: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is no address that a machine can have`,
-      "e.g. 192.0.2.100 with its prefix",
+      `${quoteUserText(text)} is not a valid host IP address`,
+      "use a unicast address, e.g. 192.0.2.100, with its prefix length",
     ),
   fewServices: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is too small: a cluster needs 8 service addresses`,
-      "a prefix of at most /29",
+      `${quoteUserText(text)} is too small: a cluster needs at least 8 service addresses`,
+      "use a prefix length of /29 or shorter",
     ),
   ipWithPrefix: (text: string): ValidationProblem =>
-    problem("value", `${quoteUserText(text)} is no IP address with its prefix length`, "e.g. 192.0.2.10/24"),
+    problem("value", `${quoteUserText(text)} is not an IP address with a prefix length`, "e.g. 192.0.2.10/24"),
   range4: (text: string): ValidationProblem =>
-    problem("value", `${quoteUserText(text)} is no range`, text.includes(",") ? DUAL_STACK : "e.g. 10.244.0.0/16"),
+    problem(
+      "value",
+      `${quoteUserText(text)} is not a valid CIDR range`,
+      text.includes(",") ? DUAL_STACK : "e.g. 10.244.0.0/16",
+    ),
   hostBits: (text: string, masked: string): ValidationProblem =>
-    problem("value", `${quoteUserText(text)} has host bits`, `did you mean ${masked}?`),
+    problem("value", `${quoteUserText(text)} has host bits set`, `did you mean ${masked}?`),
   ipv6Range: (text: string): ValidationProblem =>
     problem("value", `${quoteUserText(text)}: an IPv6-only cluster is not supported`, DUAL_STACK),
   maskedRange: (text: string, masked: string): ValidationProblem =>
-    problem("host-bits", `${quoteUserText(text)} has host bits and is taken as ${masked}`, `write ${masked}`),
+    problem("host-bits", `${quoteUserText(text)} has host bits set and is treated as ${masked}`, `write ${masked}`),
   endpoint: (text: string): ValidationProblem => {
     const isUrl = /^[a-z]+:\/\//i.test(text);
     return problem(
       "value",
-      isUrl ? "wanted host:port, got a URL" : `${quoteUserText(text)} is no host:port`,
+      isUrl ? "expected host:port, got a URL" : `${quoteUserText(text)} is not a valid host:port`,
       "e.g. hub.example.net:51820 or [2001:db8::2]:51820",
     );
   },
   key32: (what: string): ValidationProblem =>
-    problem("value", `${what} is not base64 of 32 bytes`, "as `wg genkey` and `wg pubkey` print it, 44 characters"),
+    problem(
+      "value",
+      `${what} is not a base64-encoded 32-byte key`,
+      "use the 44 characters that `wg genkey` or `wg pubkey` prints",
+    ),
   calendar: (why: string): ValidationProblem =>
     problem(
       "value",
@@ -144,161 +156,194 @@ export const valueMessages = {
   cron: (calendar: string | undefined): ValidationProblem =>
     problem(
       "value",
-      "this is cron syntax, wanted OnCalendar",
+      "expected a systemd OnCalendar expression, got cron syntax",
       calendar === undefined
         ? "e.g. daily, Sun 04:00, Mon..Fri 22:30; see systemd.time(7)"
         : `write ${quoteUserText(calendar)}`,
     ),
-  duration: (): ValidationProblem => problem("value", "not a duration", "e.g. 90s, 15m, 1m30s"),
+  duration: (): ValidationProblem => problem("value", "invalid duration", "e.g. 90s, 15m, 1m30s"),
   waitRange: (): ValidationProblem =>
-    problem("value", "wanted more than 0 and at most 1h", "e.g. 15m; the node asks again at its next boot"),
+    problem(
+      "value",
+      "the duration must be greater than 0 and at most 1h",
+      "e.g. 15m; the node tries again at its next boot",
+    ),
   httpsUrl: (): ValidationProblem =>
     problem(
       "value",
-      "wanted an https:// URL without user and password",
-      "e.g. https://files.example.net/path; a secret's source takes its token from authFile",
+      "expected an https:// URL without a user or password",
+      "e.g. https://files.example.net/path; to authenticate to a secret source, put a token in authFile",
     ),
   webUrl: (): ValidationProblem =>
     problem(
       "value",
-      "wanted an https:// or http:// URL without user and password",
+      "expected an https:// or http:// URL without a user or password",
       "e.g. https://files.example.net/path",
     ),
-  absolutePath: (): ValidationProblem => problem("value", "wanted an absolute path", "no //, no .., no trailing slash"),
+  absolutePath: (): ValidationProblem =>
+    problem("value", "expected an absolute path", "start with /, and remove any //, .. or trailing slash"),
   mountPath: (text: string): ValidationProblem =>
-    problem("value", `${quoteUserText(text)} is no normal absolute path`, "no //, no . or .., no trailing slash"),
+    problem(
+      "value",
+      `${quoteUserText(text)} is not a normalized absolute path`,
+      "start with /, and remove any //, ., .. or trailing slash",
+    ),
   mountPlace: (text: string): ValidationProblem =>
     problem(
       "value",
-      `nothing can be mounted at ${quoteUserText(text)}`,
-      "below /srv, /mnt, /opt or /var; the rest is read-only or the system's own",
+      `${quoteUserText(text)} is not an allowed mount point`,
+      "use a directory under /srv, /mnt, /opt or /var; all others are read-only or reserved for the system",
     ),
   mountKept: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is the system's own`,
-      "choose another folder below /var, /srv, /mnt or /opt",
+      `${quoteUserText(text)} is reserved for the system`,
+      "choose another directory under /var, /srv, /mnt or /opt",
     ),
   mountBlank: (text: string): ValidationProblem =>
-    problem("value", `${quoteUserText(text)} ends in a blank`, "take it away: nothing can be mounted at such a point"),
+    problem(
+      "value",
+      `${quoteUserText(text)} ends in whitespace`,
+      "remove the trailing whitespace; such a path cannot be mounted",
+    ),
   mountLength: (): ValidationProblem =>
-    problem("value", "the mount point is too long", "255 bytes for each folder, and for its name as a systemd unit"),
+    problem(
+      "value",
+      "the mount point is too long",
+      "each path component, and the path as a systemd unit name, must fit in 255 bytes",
+    ),
   deviceNotDev: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is no path under /dev`,
+      `${quoteUserText(text)} is not a path under /dev`,
       "e.g. /dev/disk/by-id/…, or a selector such as {serial: …}",
     ),
   deviceNotNormal: (text: string): ValidationProblem =>
-    problem("value", `${quoteUserText(text)} is no normal path`, "no //, no .., no spaces"),
+    problem("value", `${quoteUserText(text)} is not a normalized path`, "remove any //, .. or spaces"),
   devicePartition: (text: string): ValidationProblem =>
-    problem("value", `${quoteUserText(text)} names a partition`, "name the whole disk"),
+    problem("value", `${quoteUserText(text)} is a partition`, "specify the whole disk"),
   deviceGlob: (text: string): ValidationProblem =>
-    problem("value", `${quoteUserText(text)} is a pattern, not a path`, "a selector takes one: {model: …}"),
+    problem(
+      "value",
+      `${quoteUserText(text)} is a glob pattern, not a path`,
+      "to match by pattern, use a selector: {model: …}",
+    ),
   deviceNoDisk: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is no whole disk`,
+      `${quoteUserText(text)} is not a whole disk`,
       "e.g. /dev/disk/by-id/…, or a selector such as {serial: …}",
     ),
   deviceArray: (text: string): ValidationProblem =>
-    problem("value", `${quoteUserText(text)} is no disk`, "only luks goes on an array, as /dev/md/NAME"),
+    problem(
+      "value",
+      `${quoteUserText(text)} is a RAID or mapped device, not a disk`,
+      "only luks can use an array, as /dev/md/NAME",
+    ),
   notOneLine: (): ValidationProblem =>
-    problem("value", "no disk has a line break or control character in it", "one line, as lsblk shows it"),
+    problem(
+      "value",
+      "a disk selector cannot contain a line break or control character",
+      "use a single line, as lsblk shows it",
+    ),
   emptySelector: (): ValidationProblem =>
     problem(
       "value",
       "a selector needs at least one of serial, wwn, model, type, bus, minSize, maxSize",
-      "the serial number names one disk: {serial: …}",
+      "a serial number identifies exactly one disk: {serial: …}",
     ),
   size: (text: string): ValidationProblem =>
-    problem("value", `${quoteUserText(text)} is no size`, "a number with its unit: 500GB, 1.8TiB"),
+    problem("value", `${quoteUserText(text)} is not a valid size`, "use a number with a unit, e.g. 500GB or 1.8TiB"),
   chart: (text: string): ValidationProblem => {
     const isWeb = /^https?:/i.test(text);
     return problem(
       "value",
-      isWeb ? "wanted a chart name, got a web address" : `${quoteUserText(text)} is no chart`,
-      "repository/chart, or oci://registry/path",
+      isWeb ? "expected a chart name, got an HTTP URL" : `${quoteUserText(text)} is not a valid chart name`,
+      "use repository/chart or oci://registry/path",
     );
   },
   chartWithUser: (): ValidationProblem =>
     problem(
       "value",
-      "wanted a chart without user and password",
-      "k0s has no place for them: use a registry that asks for none",
+      "the chart URL must not contain a user or password",
+      "k0s cannot use these credentials: use a registry that needs no login",
     ),
   manifestFileName: (text: string): ValidationProblem => {
-    const hint = "starts with a letter or digit, no slash, ends in .yaml (k0s reads nothing else)";
-    return problem("value", `${quoteUserText(text)} is no manifest file name`, hint);
+    const hint = "start with a letter or digit, use no slash, and end in .yaml (k0s ignores other files)";
+    return problem("value", `${quoteUserText(text)} is not a valid manifest file name`, hint);
   },
   k0sStack: (text: string): ValidationProblem =>
-    problem("value", `${quoteUserText(text)} is a stack of k0s itself`, "put a prefix of your own before it"),
+    problem("value", `the stack name ${quoteUserText(text)} is reserved by k0s`, "add your own prefix to the name"),
   password8: (): ValidationProblem =>
-    problem("value", "wanted 1 to 8 printable ASCII characters without spaces", "keepalived cuts the rest off"),
+    problem(
+      "value",
+      "expected 1 to 8 printable ASCII characters without spaces",
+      "keepalived truncates longer passwords",
+    ),
   kubernetesVersion: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is no k0s version`,
-      "vX.Y.Z+k0s.N, as k0s's releases are named; or take it out",
+      `${quoteUserText(text)} is not a valid k0s version`,
+      "use a k0s release name, vX.Y.Z+k0s.N, or remove the field",
     ),
   labelKey: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is no label key`,
-      "[prefix/]name: the name at most 63 of letters, digits, -, _ and .",
+      `${quoteUserText(text)} is not a valid label key`,
+      "use [prefix/]name, where name has up to 63 letters, digits, hyphens, underscores and dots",
     ),
   sha256: (): ValidationProblem =>
-    problem("value", "wanted a SHA-256 of 64 hexadecimal digits", "sha256sum FILE prints it"),
+    problem("value", "expected a SHA-256 checksum of 64 hexadecimal digits", "get it with sha256sum FILE"),
   seedFile: (value: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(value)} is no plain name of a file`,
-      "letters, digits and . _ + - only, and no folder",
+      `${quoteUserText(value)} is not a plain file name`,
+      "use only letters, digits and . _ + -, without a directory",
     ),
   sysctlName: (): ValidationProblem =>
+    problem("value", "invalid kernel parameter name", "use dots as `sysctl -a` does, e.g. vm.max_map_count"),
+  sysctlTaken: (name: string): ValidationProblem =>
     problem(
       "value",
-      "this is no name of a kernel parameter",
-      "write it with dots, as `sysctl -a` does: vm.max_map_count",
+      `${quoteUserText(name)} is set by the node or by Kubernetes at every start`,
+      "remove this parameter",
     ),
-  sysctlTaken: (name: string): ValidationProblem =>
-    problem("value", `${quoteUserText(name)} is set by the node or by Kubernetes at each start`, "leave it out"),
   sysctlOneWay: (name: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(name)} could not be taken back`,
-      "leave it out; ptrace_scope and unprivileged_bpf_disabled may be 2",
+      `setting ${quoteUserText(name)} is not allowed, because it cannot be rolled back`,
+      "remove this parameter; ptrace_scope and unprivileged_bpf_disabled may be set to 2",
     ),
   sysctlTwin: (other: string): ValidationProblem =>
-    problem("conflict", `setting it makes the kernel forget ${quoteUserText(other)}`, "keep one of the two"),
+    problem("conflict", `setting this parameter makes the kernel reset ${quoteUserText(other)}`, "keep one of the two"),
   sysctlValue: (): ValidationProblem =>
     problem(
       "value",
-      "this is no value of a kernel parameter",
-      "a whole number, or one line of at most 1024 ASCII characters without tabs, or spaces around it",
+      "invalid kernel parameter value",
+      "use an integer, or one line of up to 1024 ASCII characters without tabs or leading or trailing spaces",
     ),
   labelValue: (text: string): ValidationProblem =>
     problem(
       "value",
-      `${quoteUserText(text)} is no label value`,
-      "at most 63 of letters, digits, -, _ and ., starting and ending with a letter or digit",
+      `${quoteUserText(text)} is not a valid label value`,
+      "use up to 63 letters, digits, -, _ and ., starting and ending with a letter or digit",
     ),
   kubeletLabel: (text: string): ValidationProblem =>
     problem(
       "value",
-      `a kubelet may not give itself the label ${quoteUserText(text)}`,
-      "use a domain of your own, or kubectl label",
+      `a kubelet is not allowed to set the label ${quoteUserText(text)} on its node`,
+      "use your own domain as the prefix, or set the label with kubectl label",
     ),
   ambiguous: (text: string): ValidationProblem =>
     problem(
       "ambiguous-text",
-      `${quoteUserText(text)} is text here, but something else to programs that read YAML 1.1`,
-      "quote it",
+      `${quoteUserText(text)} is a string here, but YAML 1.1 parsers read it as another type`,
+      "quote the value",
     ),
   quotedBoolean: (text: string): ValidationProblem =>
     problem(
       "ambiguous-text",
-      `${quoteUserText(text)} is text, which a chart takes for true`,
-      "take the quotes off if a boolean is meant",
+      `${quoteUserText(text)} is a string, which a Helm chart treats as true`,
+      "remove the quotes if you mean a boolean",
     ),
 };

@@ -13,13 +13,14 @@ const SENDER_EXAMPLE = { name: "shop", fingerprint: FINGERPRINT_EXAMPLE };
 
 const sender = z.strictObject({
   name: dnsLabelSchema.meta({
-    description: "What it is called here. Its backups belong to this name, also when the fingerprint is changed.",
-    rule: "a-z, 0-9 and hyphens, at most 63; unique",
+    description:
+      "Name of the sender on this node. Its backups are stored under this name, even if its fingerprint changes.",
+    rule: "up to 63 characters of a-z, 0-9 and hyphens; must be unique",
     examples: ["shop"],
   }),
   fingerprint: fingerprintSchema.meta({
-    description: "The fingerprint of that node.",
-    rule: "as `cctl pki show` lists it; unique",
+    description: "Certificate fingerprint of the sending node.",
+    rule: "as listed by `cctl pki show`; must be unique",
     examples: [FINGERPRINT_EXAMPLE],
   }),
 });
@@ -29,13 +30,15 @@ export const backupStoreSchema = z
     senders: z.array(sender).meta({
       class: "host",
       isSet: true,
-      description: "The nodes that may put, list, get and delete their own backups here, and nothing else.",
-      rule: `at most ${MAX_BACKUP_SENDERS}`,
+      description:
+        "Nodes that may upload, list, download and delete their own backups on this node. They get no other access.",
+      rule: `at most ${MAX_BACKUP_SENDERS} senders`,
       examples: [[SENDER_EXAMPLE]],
     }),
     path: absolutePathSchema.default("/var/corium/received-backups").meta({
       class: "host",
-      description: "Where they are kept, each sender's in a folder `from-NAME`. The default is on the data partition.",
+      description:
+        "Directory for received backups, with a subdirectory `from-NAME` for each sender. The default is on the data partition.",
       rule: "an absolute path",
       examples: ["/srv/data/received"],
     }),
@@ -43,12 +46,13 @@ export const backupStoreSchema = z
       .default(100)
       .meta({
         class: "host",
-        description: "How many backups one sender may have here. It needs one more than it keeps.",
+        description:
+          "Maximum number of backups that one sender may store here. A sender needs one more than the number it keeps.",
         rule: "2 to 20000",
         examples: [15],
       }),
   })
   .meta({
-    description: "Backups that this node keeps for other nodes, of any cluster. It can open none of them.",
+    description: "Storage for the backups of other nodes, from any cluster. This node cannot decrypt them.",
     examples: [{ senders: [SENDER_EXAMPLE], path: "/srv/data/received" }],
   });

@@ -30,21 +30,21 @@ const s3 = z
   .strictObject({
     endpoint: httpOrHttpsUrlSchema.meta({
       class: "host",
-      description: "The store's address, without the bucket.",
-      rule: "https, or http: neither a backup nor the secret goes over it readable",
+      description: "URL of the S3 service, without the bucket name.",
+      rule: "an https or http URL; neither backups nor the secret key are sent in plain text",
       examples: ["https://s3.eu-central-1.amazonaws.com"],
     }),
     region: nonEmptyStringSchema.optional().meta({
       class: "host",
-      description: "The region that requests are signed for. Default: us-east-1.",
+      description: "Region used to sign requests. Default: us-east-1.",
       examples: ["eu-central-1"],
     }),
     bucket: checkedStringSchema((value) => (BUCKET.test(value) ? undefined : valueMessages.bucket(value)), {
       pattern: BUCKET.source,
     }).meta({
       class: "host",
-      description: "A bucket that is there.",
-      rule: "letters, digits, dots, dashes and underscores",
+      description: "Name of an existing bucket.",
+      rule: "letters, digits, dots, hyphens and underscores",
       examples: ["shop-backups"],
     }),
     folder: checkedStringSchema((value) => (FOLDER.test(value) ? undefined : valueMessages.bucketFolder(value)), {
@@ -53,27 +53,27 @@ const s3 = z
       .optional()
       .meta({
         class: "host",
-        description: "Where in the bucket. Default: at its top.",
-        rule: "names of letters, digits, dots, dashes and underscores, with / between them",
+        description: "Path prefix inside the bucket. Default: the root of the bucket.",
+        rule: "names of letters, digits, dots, hyphens and underscores, separated by /",
         examples: ["sites/harbour"],
       }),
     accessKeyId: nonEmptyStringSchema.meta({
       class: "host",
-      description: "The name of a key that may list, put, get and delete there.",
+      description: "ID of an access key that may list, put, get and delete objects in the bucket.",
       examples: ["corium-harbour"],
     }),
     secretAccessKey: nonEmptyStringSchema.optional().meta({
       class: "host",
       hidden: "always",
-      description: "The secret of that key.",
-      rule: "exactly one of secretAccessKey and secretAccessKeyFrom",
+      description: "The S3 secret access key.",
+      rule: "set exactly one of secretAccessKey and secretAccessKeyFrom",
       examples: ["from-your-store"],
     }),
-    secretAccessKeyFrom: secretSourceSchema("the secret of that key, for each backup,", "host"),
+    secretAccessKeyFrom: secretSourceSchema("the S3 secret access key for each backup", "host"),
   })
   .optional()
   .meta({
-    description: "An S3-compatible store that gets each backup too.",
+    description: "S3-compatible storage that also receives each backup.",
     examples: [
       {
         endpoint: "https://s3.example.net",
@@ -97,20 +97,22 @@ const receiver = z
   .strictObject({
     address: checkedStringSchema((value) => (isNodeAddress(value) ? undefined : valueMessages.nodeAddress())).meta({
       class: "host",
-      description: "Where its API answers.",
-      rule: "host, host:port or [IPv6]:port; the port is 7443 unless given",
+      description: "API address of the receiving node.",
+      rule: "host, host:port or [IPv6]:port; the default port is 7443",
       examples: ["192.0.2.12", "vault.example.net:7443"],
     }),
     fingerprint: fingerprintSchema.meta({
       class: "host",
-      description: "The fingerprint of that node. Whoever shows another is sent nothing.",
-      rule: "as `cctl pki show` lists it",
+      description:
+        "Certificate fingerprint of the receiving node. Nothing is sent to a server with a different fingerprint.",
+      rule: "as listed by `cctl pki show`",
       examples: [FINGERPRINT_EXAMPLE],
     }),
   })
   .optional()
   .meta({
-    description: "Another node that gets each backup too. Its own document names this one in backupStore.senders.",
+    description:
+      "Another node that also receives each backup. That node's document must list this node in backupStore.senders.",
     examples: [{ address: "192.0.2.12", fingerprint: FINGERPRINT_EXAMPLE }],
   });
 
@@ -120,8 +122,8 @@ const backupFields = z.strictObject({
     .default(false)
     .meta({
       class: "host",
-      description: "Whether backups are made by the schedule.",
-      rule: "the other fields need it",
+      description: "Whether to create backups on a schedule.",
+      rule: "must be true to use the other backup fields",
       examples: [true],
     }),
   recipients: z
@@ -130,19 +132,21 @@ const backupFields = z.strictObject({
     .meta({
       class: "host",
       isSet: true,
-      description: "The operators' public keys; each of them opens a backup. Without any, none is made.",
-      rule: `at most ${MAX_AGE_RECIPIENTS}, as \`cctl backup key\` prints them`,
+      description:
+        "The operators' age public keys. Any one of their private keys can decrypt a backup. Without a recipient, no backups are created.",
+      rule: `at most ${MAX_AGE_RECIPIENTS} keys, as printed by \`cctl backup key\``,
       examples: [[EXAMPLE_AGE_RECIPIENT]],
     }),
   schedule: onCalendarSchema.default("daily").meta({
     class: "host",
-    description: "When.",
-    rule: "OnCalendar (systemd.time(7)), no cron",
+    description: "When to create backups.",
+    rule: "an OnCalendar expression (systemd.time(7)), not cron syntax",
     examples: ["*-*-* 01:30:00"],
   }),
   path: absolutePathSchema.default("/var/lib/corium/backups").meta({
     class: "host",
-    description: "The folder they are put in. The default lies on the state partition, which has little room.",
+    description:
+      "Directory for backups on this node. The default is on the state partition, which has little free space.",
     rule: "an absolute path",
     examples: ["/srv/data/backups"],
   }),
@@ -152,7 +156,7 @@ const backupFields = z.strictObject({
     .default(7)
     .meta({
       class: "host",
-      description: "How many are kept, in each place.",
+      description: "Number of backups to keep in each destination.",
       rule: "1 to 10000",
       examples: [14],
     }),
@@ -162,7 +166,7 @@ export const backupSchema = backupFields.meta({
   normal: (block?: { enabled?: boolean }) => (block?.enabled === true ? block : undefined),
   assumed: backupFields.parse({}),
   description: "Backups of the control plane.",
-  rule: "not for a worker",
+  rule: "not allowed on a worker",
   examples: [
     { enabled: true, recipients: [EXAMPLE_AGE_RECIPIENT], schedule: "*-*-* 01:30:00", path: "/srv/data/backups" },
   ],

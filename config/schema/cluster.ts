@@ -13,8 +13,8 @@ import {
 
 export const roleSchema = z.enum(["single", "controller", "controller+worker", "worker"]).meta({
   class: "immutable",
-  description: "What this node is in its cluster.",
-  rule: "may be absent while the API is on: the node then waits to be told",
+  description: "The node's role in its cluster.",
+  rule: "may be omitted if the API is enabled; the node then waits to receive its role over the API",
   examples: ["single", "controller", "controller+worker", "worker"],
 });
 
@@ -24,14 +24,15 @@ export const clusterSchema = z
       valueless: "told",
       class: "immutable",
       description: "Name of the cluster.",
-      rule: "a lower-case DNS label, at most 63",
+      rule: "a lowercase DNS label of up to 63 characters",
       examples: ["harbour"],
     }),
     endpoint: hostnameOrIpSchema.optional().meta({
       valueless: "told",
       class: "immutable",
-      description: "Where clients and joining nodes reach the API server; the first name of its certificate.",
-      rule: "host name or IP, no port; required with ha",
+      description:
+        "Address that clients and joining nodes use to reach the Kubernetes API server. It is the first name in the server's certificate.",
+      rule: "a host name or IP address, without a port; required with ha",
       examples: ["api.harbour.example.net", "192.0.2.100"],
     }),
     subjectAltNames: z
@@ -40,13 +41,13 @@ export const clusterSchema = z
       .meta({
         class: "safe",
         isSet: true,
-        description: "Further names and addresses of the API server's certificate.",
-        rule: "DNS names (no wildcard) and IPs; may change, with a restart of k0s",
+        description: "Additional names and addresses for the Kubernetes API server's certificate.",
+        rule: "DNS names (no wildcards) and IP addresses; a change restarts k0s",
         examples: [["k8s.example.net", "203.0.113.7"]],
       }),
   })
   .meta({
-    description: "The cluster that this node founds or joins.",
+    description: "The cluster that this node creates or joins.",
     examples: [{ name: "harbour", endpoint: "192.0.2.100", subjectAltNames: ["api.harbour.example.net"] }],
   });
 
@@ -67,19 +68,20 @@ const serviceRange = checkedStringSchema((value) => {
   return found === undefined && (parseCidr(value)?.prefix ?? 0) > 29 ? valueMessages.fewServices(value) : found;
 }, RANGE_FORM);
 
-const RANGE_RULE = "IPv4, host bits zero; apart from each other, every overlay and the HA address";
+const RANGE_RULE =
+  "an IPv4 range without host bits; must not overlap the other cluster range, any overlay or the virtual IP";
 
 export const podNetworkSchema = z
   .strictObject({
     podCIDR: range.default("10.244.0.0/16").meta({
       class: "immutable",
-      description: "The range of pod addresses.",
+      description: "IP address range for pods.",
       rule: RANGE_RULE,
       examples: ["10.200.0.0/16"],
     }),
     serviceCIDR: serviceRange.default("10.96.0.0/12").meta({
       class: "immutable",
-      description: "The range of service addresses.",
+      description: "IP address range for services.",
       rule: RANGE_RULE,
       examples: ["10.201.0.0/16"],
     }),
@@ -88,20 +90,21 @@ export const podNetworkSchema = z
       .default("kuberouter")
       .meta({
         class: "immutable",
-        description: "The pod network; custom: a manifest stack brings it.",
+        description: "CNI plugin for the pod network. With custom, you install the CNI from a manifest stack.",
         examples: ["calico"],
       }),
     handover: z
       .strictObject({
         mode: z.enum(["automatic", "manual", "disabled"]).meta({
           class: "host",
-          description: "Who lets go of the bootstrap CNI, once GitOps owns it.",
+          description:
+            "How Corium stops managing the bootstrap CNI once GitOps owns it: automatically, on an operator's command, or never.",
           examples: ["automatic"],
         }),
         stack: nonEmptyStringSchema.optional().meta({
           class: "immutable",
-          description: "The manifests[] entry that installs the CNI.",
-          rule: "needed by manual and automatic",
+          description: "Name of the stack in manifests that installs the CNI.",
+          rule: "required with mode manual or automatic",
           examples: ["site-cni"],
         }),
         application: z
@@ -111,25 +114,29 @@ export const podNetworkSchema = z
               description: "Name of the Argo CD Application.",
               examples: ["cni"],
             }),
-            namespace: dnsLabelSchema.meta({ class: "immutable", description: "Its namespace.", examples: ["argocd"] }),
+            namespace: dnsLabelSchema.meta({
+              class: "immutable",
+              description: "Namespace of the Argo CD Application.",
+              examples: ["argocd"],
+            }),
           })
           .optional()
           .meta({
-            description: "The Argo CD Application that takes over.",
-            rule: "needed by mode automatic",
+            description: "The Argo CD Application that takes over the CNI.",
+            rule: "required with mode automatic",
             examples: [{ name: "cni", namespace: "argocd" }],
           }),
       })
       .optional()
       .meta({
         assumed: { mode: "disabled" },
-        description: "Hand-over of a custom CNI to GitOps.",
-        rule: "only with cni custom",
+        description: "Handover of a custom CNI to GitOps.",
+        rule: "only allowed with cni: custom",
         examples: [{ mode: "automatic", stack: "site-cni", application: { name: "cni", namespace: "argocd" } }],
       }),
   })
   .meta({
-    description: "Pod network.",
+    description: "Pod and service network settings.",
     examples: [{ podCIDR: "10.200.0.0/16", serviceCIDR: "10.201.0.0/16", cni: "calico" }],
   });
 
@@ -143,8 +150,8 @@ export const datastoreSchema = z
       .meta({
         class: "immutable",
         normal: (type: string | undefined, document) => type ?? (document["role"] === "single" ? "sqlite" : "etcd"),
-        description: "The datastore. Default: sqlite for single, else etcd.",
-        rule: "sqlite only for single, and for controller+worker without join and ha",
+        description: "Type of datastore. Default: sqlite for role single, otherwise etcd.",
+        rule: "sqlite is only allowed for role single, and for controller+worker without join or ha",
         examples: ["etcd"],
       }),
   })
@@ -157,14 +164,14 @@ export const joinSchema = z
       hidden: "always",
       normal: (token?: string) => token?.trim(),
       description: "A k0s join token.",
-      rule: "of this node's role, its CA not expired; exactly one of token and tokenFrom",
+      rule: "must match this node's role, and its CA must not have expired; set exactly one of token and tokenFrom",
       examples: ["H4sIAAAAAAAA…"],
     }),
-    tokenFrom: secretSourceSchema("the token", "immutable"),
+    tokenFrom: secretSourceSchema("the join token", "immutable"),
   })
   .meta({
     normal: absentIfEmpty,
-    description: "The cluster to join.",
-    rule: "required for a worker, refused for single",
+    description: "Credentials for joining an existing cluster.",
+    rule: "required for role worker; not allowed for role single",
     examples: [{ tokenFrom: { file: "/etc/corium/secrets/join-token", waitFor: "30m" } }],
   });

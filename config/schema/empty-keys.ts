@@ -28,6 +28,6 @@ export function findKeysWithoutValue(
     if (field === undefined) return [];
     if (item !== null) return findKeysWithoutValue(field, item, [...path, key]);
     const is = getFieldMeta(field).valueless;
-    return is === undefined ? [] : [{ path: [...path, key], name: shape.kind === "map" ? key : "it", is }];
+    return is === undefined ? [] : [{ path: [...path, key], name: shape.kind === "map" ? key : "this key", is }];
   });
 }

@@ -152,20 +152,20 @@ export const secretSourceSchema = (what: string, fieldClass?: FieldClass) =>
     .strictObject({
       url: httpsUrlSchema.optional().meta({
         class: fieldClass,
-        description: "Where the secret is fetched from.",
-        rule: "https, no user or password in it; exactly one of url and file",
+        description: "URL to fetch the secret from.",
+        rule: "an https URL without a user or password; set exactly one of url and file",
         examples: ["https://seed.example.net/secrets/node-1"],
       }),
       file: absolutePathSchema.optional().meta({
         class: fieldClass,
-        description: "A file on the node that holds the secret.",
-        rule: "an absolute path; exactly one of url and file",
+        description: "File on the node that contains the secret.",
+        rule: "an absolute path; set exactly one of url and file",
         examples: ["/etc/corium/secrets/node-1"],
       }),
       authFile: absolutePathSchema.optional().meta({
         class: fieldClass,
-        description: "A file on the node whose content is sent along as bearer token.",
-        rule: "an absolute path; only with url",
+        description: "File on the node whose content is sent as a bearer token when fetching the URL.",
+        rule: "an absolute path; only allowed with url",
         examples: ["/etc/corium/secrets/seed.token"],
       }),
       waitFor: checkedStringSchema(
@@ -179,15 +179,15 @@ export const secretSourceSchema = (what: string, fieldClass?: FieldClass) =>
         .optional()
         .meta({
           class: fieldClass,
-          description: "How long to wait until it is there. Absent: one attempt.",
-          rule: "h, m and s in this order, above 0, at most 1h",
+          description: "How long to wait for the secret to become available. If omitted, the node tries once.",
+          rule: "a duration in h, m and s, in that order; greater than 0 and at most 1h",
           examples: ["90s", "15m", "1m30s"],
         }),
     })
     .optional()
     .meta({
-      description: `Where ${what} is fetched from.`,
-      rule: "exactly one of url and file",
+      description: `Where to get ${what}.`,
+      rule: "set exactly one of url and file",
       examples: [SOURCE_EXAMPLE, { file: "/etc/corium/secrets/node-1" }],
     });
 

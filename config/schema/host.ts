@@ -51,8 +51,9 @@ export const kernelModulesSchema = boundedListSchema(
   .meta({
     class: "host",
     normal: createSetNormalizer(normalizeKernelModuleName),
-    description: "Kernel modules that are loaded at once and at each boot. One that is removed stays until the next.",
-    rule: `names of modules that the image has; at most ${MAX_LIST_ENTRIES}`,
+    description:
+      "Kernel modules to load immediately and at every boot. A module removed from the list stays loaded until the next boot.",
+    rule: `names of modules included in the image; at most ${MAX_LIST_ENTRIES}`,
     examples: [["ip_vs", "nbd"]],
   });
 
@@ -72,8 +73,8 @@ const cpu = z
   .meta({
     class: "safe",
     normal: (value?: string | number) => value && `${parseMillicores(value)}m`,
-    description: "Processors.",
-    rule: "a number with up to three decimals, or thousandths with m; less than the machine has",
+    description: "Amount of CPU to reserve.",
+    rule: "a number with up to three decimals, or millicores with the suffix m; must be less than the machine has",
     examples: ["500m", 2],
   });
 
@@ -85,25 +86,29 @@ export const kubeletSchema = z
       .optional()
       .meta({
         class: "safe",
-        description: "How many pods the node takes. Default: the kubelet's, 110.",
-        rule: "10 to 250: a node has a /24 for its pods",
+        description: "Maximum number of pods on the node. Default: 110, the kubelet's default.",
+        rule: "10 to 250, because each node has a /24 for its pods",
         examples: [200],
       }),
     reserved: z
       .strictObject({
         cpu,
-        memory: size(1, MAX_MEMORY_MIB).meta({ class: "safe", description: "Memory.", examples: ["1Gi"] }),
+        memory: size(1, MAX_MEMORY_MIB).meta({
+          class: "safe",
+          description: "Amount of memory to reserve.",
+          examples: ["1Gi"],
+        }),
       })
       .optional()
       .meta({
-        description: "What is kept for the system and k0s, and not offered to pods.",
+        description: "Resources reserved for the system and k0s, which are not available to pods.",
         examples: [{ cpu: "500m", memory: "1Gi" }],
       }),
     eviction: z
       .strictObject({
         memory: size(1, MAX_MEMORY_MIB).meta({
           class: "safe",
-          description: "Of memory. Default: the kubelet's, 100Mi.",
+          description: "Minimum free memory. Default: 100Mi, the kubelet's default.",
           examples: ["500Mi"],
         }),
         disk: checkedStringSchema((value) =>
@@ -112,18 +117,22 @@ export const kubeletSchema = z
           .optional()
           .meta({
             class: "safe",
-            description: "Of the disk with pods and images. Default: the kubelet's, 10% for pods and 15% for images.",
+            description:
+              "Minimum free space on the disk that holds pods and images. Default: the kubelet's 10% for pods and 15% for images.",
             rule: "1% to 50%",
             examples: ["5%"],
           }),
       })
       .optional()
-      .meta({ description: "Pods are evicted when less than this is free.", examples: [{ memory: "500Mi" }] }),
+      .meta({
+        description: "Eviction thresholds. The kubelet evicts pods when less than this is free.",
+        examples: [{ memory: "500Mi" }],
+      }),
   })
   .optional()
   .meta({
-    description: "Limits of this node's kubelet. A change restarts k0s; running pods go on.",
-    rule: "not for role controller",
+    description: "Limits for this node's kubelet. A change restarts k0s; running pods are not affected.",
+    rule: "has no effect for role controller",
     examples: [{ maxPods: 200, reserved: { memory: "1Gi" } }],
   });
 
@@ -138,7 +147,7 @@ export const logsSchema = z
     maxSize: size(64, 4096).meta({
       class: "host",
       normal: (value?: string) => (normalizeSize(value) === DEFAULT_JOURNAL_SIZE ? undefined : normalizeSize(value)),
-      description: `How much of the data partition the journal may take. Default: ${DEFAULT_JOURNAL_SIZE}.`,
+      description: `Maximum space that the journal may use on the data partition. Default: ${DEFAULT_JOURNAL_SIZE}.`,
       examples: ["1Gi"],
     }),
     upload: checkedStringSchema((value) => (isCollector(value) ? undefined : hostMessages.collector()))
@@ -147,13 +156,13 @@ export const logsSchema = z
         class: "host",
         valueless: "told",
         normal: normalizeUrl,
-        description: "A collector that is sent the whole journal, in the protocol of systemd-journal-upload.",
-        rule: "an https or http URL without /upload at its end",
+        description: "URL of a collector that receives the whole journal, using the systemd-journal-upload protocol.",
+        rule: "an https or http URL without a trailing /upload",
         examples: ["https://logs.example.net:19532"],
       }),
   })
   .optional()
-  .meta({ description: "The node's journal.", examples: [{ maxSize: "1Gi" }] });
+  .meta({ description: "Settings for the node's systemd journal.", examples: [{ maxSize: "1Gi" }] });
 
 const sshKey = checkedStringSchema((value) => {
   if (hasPrivateKey(value)) return hostMessages.privateSshKey();
@@ -168,14 +177,15 @@ export const sshAccessSchema = z
         class: "host",
         normal: createSetNormalizer(normalizeSshKeyLine),
         valueless: "told",
-        description: "Public keys that may log in as root, on port 22. The daemon runs only while there is one.",
-        rule: `lines of .pub files (ssh-ed25519 AAAA… ann@example.net), without options; at most ${MAX_LIST_ENTRIES}`,
+        description:
+          "SSH public keys that may log in as root on port 22. The SSH server runs only while at least one key is set.",
+        rule: `lines from .pub files (ssh-ed25519 AAAA… ann@example.net), without options; at most ${MAX_LIST_ENTRIES}`,
         // The example is empty because no SSH key fits in the 80 columns of `explain`.
         examples: [[]],
       }),
   })
   .optional()
-  .meta({ description: "Ways into the node beside the API.", examples: [{ ssh: [] }] });
+  .meta({ description: "Ways to access the node other than the API.", examples: [{ ssh: [] }] });
 
 const normalizeRange = (written: string): string =>
   normalizeIp(written.includes("/") ? written : `${written}/${written.includes(":") ? 128 : 32}`);
@@ -194,8 +204,9 @@ export const apiListenSchema = boundedListSchema(
     class: "guarded",
     valueless: "refused",
     normal: createSetNormalizer(normalizeIp),
-    description: "The node's addresses at which operators are served. Default, and while it has none of these: all.",
-    rule: `1 to ${MAX_LIST_ENTRIES} IPs; the port is always 7443`,
+    description:
+      "IP addresses on which the API serves operators. If omitted, or while the node has none of these addresses, all addresses are used.",
+    rule: `1 to ${MAX_LIST_ENTRIES} IP addresses; the port is always 7443`,
     examples: [["192.0.2.11"]],
   });
 
@@ -213,7 +224,8 @@ export const apiAllowFromSchema = boundedListSchema(
     class: "guarded",
     valueless: "refused",
     normal: createSetNormalizer(normalizeRange),
-    description: "Where operators may call from. Default: anywhere. Calls between nodes need no entry.",
-    rule: `1 to ${MAX_LIST_ENTRIES} IPs and ranges`,
+    description:
+      "Source addresses from which operators may connect to the API. Default: any. Requests between nodes need no entry.",
+    rule: `1 to ${MAX_LIST_ENTRIES} IP addresses or ranges`,
     examples: [["192.0.2.0/24", "2001:db8::7"]],
   });

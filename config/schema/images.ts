@@ -16,16 +16,16 @@ const SHA256_EXAMPLE = "9f2b5c1de07a4486b3c8d1f0a6e59b7c42d83e1f5a0c97b6d4e2f8a1
 
 const bundle = z.strictObject({
   name: dnsLabelSchema.meta({
-    description: "What the bundle is called on the node.",
-    rule: "a-z, 0-9 and hyphens, at most 63; unique",
+    description: "Name of the image bundle on the node.",
+    rule: "up to 63 characters of a-z, 0-9 and hyphens; must be unique",
     examples: ["k0s"],
   }),
   sha256: checkedStringSchema((value) => (SHA256.test(value) ? undefined : valueMessages.sha256()), {
     pattern: SHA256.source,
   }).meta({
     normal: (value?: string) => value?.toLowerCase(),
-    description: "The hash of the file. A file with another one is never imported.",
-    rule: "64 hexadecimal digits, as sha256sum prints them",
+    description: "SHA-256 checksum of the bundle. A file with a different checksum is never imported.",
+    rule: "64 hexadecimal digits, as printed by sha256sum",
     examples: [SHA256_EXAMPLE],
   }),
   seed: checkedStringSchema((value) => (FILE_NAME.test(value) ? undefined : valueMessages.seedFile(value)), {
@@ -33,14 +33,14 @@ const bundle = z.strictObject({
   })
     .optional()
     .meta({
-      description: "A file beside config.yaml on a seed medium or on the boot medium.",
-      rule: "a name without a folder; at most one of seed and url",
+      description: "Name of a bundle file next to config.yaml on the seed media or boot media.",
+      rule: "a file name without a directory; set at most one of seed and url",
       examples: ["k0s-images.tar"],
     }),
   url: httpOrHttpsUrlSchema.optional().meta({
     normal: (value?: string) => value && new URL(value).href,
-    description: "Where the node downloads it.",
-    rule: "http or https, no user or password in it; at most one of seed and url",
+    description: "URL from which the node downloads the bundle.",
+    rule: "an http or https URL without a user or password; set at most one of seed and url",
     examples: ["http://depot.example.net/k0s-images.tar"],
   }),
 });
@@ -52,7 +52,7 @@ export const imageBundlesSchema = boundedListSchema(MAX_IMAGE_BUNDLES, bundle)
     isSet: true,
     normal: absentIfEmpty,
     description:
-      "Bundles of container images, plain tar files, that are on the node before k0s starts. One without seed and url is sent with `cctl images push`.",
-    rule: `at most ${MAX_IMAGE_BUNDLES}`,
+      "Container image bundles (plain tar files) that are placed on the node before k0s starts. If a bundle has neither seed nor url, upload it with `cctl images push`.",
+    rule: `at most ${MAX_IMAGE_BUNDLES} bundles`,
     examples: [[{ name: "k0s", seed: "k0s-images.tar", sha256: SHA256_EXAMPLE }]],
   });

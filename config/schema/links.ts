@@ -56,24 +56,31 @@ const bond = z.strictObject({
   members: boundedListSchema(16, interfaceMatch).meta({
     minItems: 1,
     normal: (members: string[]) => members.map(normalizeInterfaceMatch).toSorted(),
-    description: "Its cards.",
-    rule: "1 to 16 names or MAC addresses, of cards that stand nowhere else in links",
+    description: "Physical interfaces in the bond.",
+    rule: "1 to 16 names or MAC addresses of interfaces that are not used elsewhere in links",
     examples: [["eno1", "eno2"]],
   }),
   mode: z
     .enum(["active-backup", "802.3ad", "balance-xor", "balance-rr", "balance-tlb", "balance-alb"])
     .default("active-backup")
-    .meta({ description: "How the cards share the work; the switch must agree to 802.3ad.", examples: ["802.3ad"] }),
+    .meta({
+      description: "Bonding mode. 802.3ad (LACP) must also be configured on the switch.",
+      examples: ["802.3ad"],
+    }),
 });
 
 const vlan = z.strictObject({
   link: interfaceMatch.meta({
     normal: normalizeInterfaceMatch,
-    description: "The link that carries it.",
-    rule: "the match of a card or the name of a bond in links",
+    description: "Parent link that carries the VLAN.",
+    rule: "the match of a physical interface, or the name of a bond, in links",
     examples: ["bond0"],
   }),
-  id: integerRangeSchema(1, 4094).meta({ description: "Its tag.", rule: "1 to 4094; once on a link", examples: [7] }),
+  id: integerRangeSchema(1, 4094).meta({
+    description: "VLAN ID.",
+    rule: "1 to 4094; must be unique on the parent link",
+    examples: [7],
+  }),
 });
 
 export const normalizeNetworkCidr = (cidr: string): string => normalizeIp(clearCidrHostBits(cidr));
@@ -84,20 +91,24 @@ const route = z.strictObject({
     CIDR_CONSTRAINTS,
   ).meta({
     normal: normalizeNetworkCidr,
-    description: "The network that it leads to.",
+    description: "Destination network of the route.",
     rule: "IP/prefix",
     examples: ["198.51.100.0/24"],
   }),
   via: address.optional().meta({
     valueless: "told",
     normal: (via?: string) => via && normalizeIp(via),
-    description: "The router. Absent: the network is on the link itself.",
-    rule: "an address of the same family, in a network of the link",
+    description: "Next-hop router. If omitted, the destination is directly reachable on the link.",
+    rule: "an address of the same IP family as the destination, in a subnet of the link",
     examples: ["192.0.2.254"],
   }),
   metric: integerRangeSchema(1, 65535)
     .default(DEFAULT_ROUTE_METRIC)
-    .meta({ description: "Of two routes to one network the lower wins.", rule: "1 to 65535", examples: [200] }),
+    .meta({
+      description: "Route metric. Of two routes to the same network, the one with the lower metric is used.",
+      rule: "1 to 65535",
+      examples: [200],
+    }),
 });
 
 function sortedRoutes(routes: readonly z.input<typeof route>[] = []): readonly unknown[] {
@@ -109,8 +120,8 @@ function sortedRoutes(routes: readonly z.input<typeof route>[] = []): readonly u
 const link = z.strictObject({
   match: interfaceMatch.optional().meta({
     normal: (match?: string) => match && normalizeInterfaceMatch(match),
-    description: "A card of the machine.",
-    rule: "its name or its own MAC address; exactly one of match, bond and vlan",
+    description: "The physical network interface to configure.",
+    rule: "the interface's name or its own MAC address; set exactly one of match, bond and vlan",
     examples: ["eno1", "52:54:00:12:34:56"],
   }),
   name: checkedStringSchema((value) => (isNewName(value) ? undefined : linkMessages.name(value)), {
@@ -119,12 +130,19 @@ const link = z.strictObject({
   })
     .optional()
     .meta({
-      description: "Name of the bond or the VLAN.",
-      rule: "a-z, 0-9, dots and hyphens, at most 15; unique; required with bond and vlan, not with match",
+      description: "Name of the bond or VLAN interface.",
+      rule: "up to 15 characters of a-z, 0-9, dots and hyphens; must be unique; required with bond and vlan, not allowed with match",
       examples: ["bond0"],
     }),
-  bond: bond.optional().meta({ description: "Several cards as one link.", examples: [{ members: ["eno1", "eno2"] }] }),
-  vlan: vlan.optional().meta({ description: "A tagged network.", examples: [{ link: "bond0", id: 7 }] }),
+  bond: bond
+    .optional()
+    .meta({
+      description: "Combines several physical interfaces into one link.",
+      examples: [{ members: ["eno1", "eno2"] }],
+    }),
+  vlan: vlan
+    .optional()
+    .meta({ description: "Creates a tagged VLAN on another link.", examples: [{ link: "bond0", id: 7 }] }),
   addresses: boundedListSchema(
     16,
     checkedStringSchema(
@@ -136,47 +154,50 @@ const link = z.strictObject({
     .meta({
       normal: distinct(normalizeIp),
       valueless: "told",
-      description: "Its fixed addresses. Their order counts: the node may be known by the first.",
-      rule: "IP/prefix, at most 16; in no range of the cluster or of an overlay",
+      description: "Static IP addresses of the link. The order matters: the first may be used as the node's address.",
+      rule: "at most 16 addresses as IP/prefix; must not overlap a cluster range or an overlay",
       examples: [["192.0.2.10/24", "2001:db8::10/64"]],
     }),
   dhcp4: z
     .boolean()
     .default(false)
-    .meta({ description: "Whether it asks for an IPv4 address.", examples: [true] }),
+    .meta({ description: "Whether to request an IPv4 address with DHCP.", examples: [true] }),
   dhcp6: z
     .boolean()
     .default(false)
-    .meta({ description: "Whether it takes router advertisements and asks DHCPv6.", examples: [true] }),
+    .meta({ description: "Whether to accept IPv6 router advertisements and use DHCPv6.", examples: [true] }),
   gateway: z
     .union([address, boundedListSchema(2, address)])
     .default([])
     .meta({
       valueless: "told",
       normal: (value: string | string[] = []) => [value].flat().map(normalizeIp).toSorted(),
-      description: "The router of the default route, or one for each family.",
-      rule: "in a network of the link, or link-local IPv6; one of each family in all links",
+      description: "Default gateway, or a list with one for IPv4 and one for IPv6.",
+      rule: "in a subnet of the link, or a link-local IPv6 address; only one per IP family across all links",
       examples: ["192.0.2.1", ["192.0.2.1", "2001:db8::1"]],
     }),
   routes: boundedListSchema(64, route)
     .default([])
     .meta({
       normal: sortedRoutes,
-      description: "Further routes.",
-      rule: "at most 64",
+      description: "Additional static routes.",
+      rule: "at most 64 routes",
       examples: [[{ to: "198.51.100.0/24", via: "192.0.2.254" }]],
     }),
   mtu: integerRangeSchema(576, 65535)
     .optional()
     .meta({
-      description: "Largest packet. Default: 1500, and for a VLAN that of the link below it.",
-      rule: "576 to 65535, at least 1280 with IPv6",
+      description: "MTU of the link in bytes. Default: 1500, or the parent link's MTU for a VLAN.",
+      rule: "576 to 65535; at least 1280 with IPv6",
       examples: [9000],
     }),
   optional: z
     .boolean()
     .default(false)
-    .meta({ description: "Nothing waits for this link, and its cards may be missing.", examples: [true] }),
+    .meta({
+      description: "If true, the node does not wait for this link, and its interfaces may be missing.",
+      examples: [true],
+    }),
 });
 
 export const linksSchema = boundedListSchema(64, link)
@@ -185,8 +206,9 @@ export const linksSchema = boundedListSchema(64, link)
     class: "guarded",
     isSet: true,
     valueless: "told",
-    description: "Cards, bonds and VLANs. A card that is not named here stays as the machine was booted.",
-    rule: "at most 64; the address that the node is known by can't be changed or dropped",
+    description:
+      "Physical network interfaces, bonds and VLANs. An interface that is not listed keeps the configuration it had at boot.",
+    rule: "at most 64 links; the address that identifies the node cannot be changed or removed",
     examples: [[{ match: "eno1", addresses: ["192.0.2.10/24"], gateway: "192.0.2.1" }]],
   });
 
@@ -198,8 +220,8 @@ export const dnsSchema = z
         class: "safe",
         normal: distinct(normalizeIp),
         valueless: "told",
-        description: "Name servers, asked instead of those of DHCP and nameserver=.",
-        rule: "at most 3 addresses, which is all that pods are given",
+        description: "DNS servers to use instead of those from DHCP or the nameserver= kernel argument.",
+        rule: "at most 3 IP addresses, because pods receive no more than that",
         examples: [["192.0.2.53"]],
       }),
     search: boundedListSchema(
@@ -210,13 +232,13 @@ export const dnsSchema = z
       .meta({
         class: "safe",
         normal: distinct((domain) => domain.toLowerCase()),
-        description: "Domains in which a name without a dot is looked for, in this order.",
-        rule: "at most 6",
+        description: "Search domains for names without a dot, tried in this order.",
+        rule: "at most 6 domains",
         examples: [["site.example.net"]],
       }),
   })
   .optional()
-  .meta({ description: "How names are resolved.", examples: [{ servers: ["192.0.2.53"] }] });
+  .meta({ description: "DNS resolver settings.", examples: [{ servers: ["192.0.2.53"] }] });
 
 export const timeSyncSchema = z
   .strictObject({
@@ -226,8 +248,8 @@ export const timeSyncSchema = z
         class: "safe",
         normal: distinct((server) => normalizeIp(server).toLowerCase()),
         valueless: "told",
-        description: "Time servers, asked instead of those of DHCP and corium.ntp=.",
-        rule: "at most 8 names or addresses",
+        description: "NTP servers to use instead of those from DHCP or the corium.ntp= kernel argument.",
+        rule: "at most 8 host names or IP addresses",
         examples: [["ntp.example.net"]],
       }),
     wait: z
@@ -235,9 +257,10 @@ export const timeSyncSchema = z
       .default(false)
       .meta({
         class: "safe",
-        description: "Whether the first boot, and k0s at each boot, wait until a time server has answered.",
+        description:
+          "Whether to wait for a response from an NTP server during the first boot, and before k0s starts at every boot.",
         examples: [true],
       }),
   })
   .optional()
-  .meta({ description: "Where the time comes from.", examples: [{ servers: ["ntp.example.net"], wait: true }] });
+  .meta({ description: "Time synchronization settings.", examples: [{ servers: ["ntp.example.net"], wait: true }] });

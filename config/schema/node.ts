@@ -20,7 +20,7 @@ export const nodeSchema = z
       valueless: "told",
       class: "immutable",
       description: "Host name of the node. Default: derived from the machine.",
-      rule: "a lower-case DNS label, at most 63",
+      rule: "a lowercase DNS label of up to 63 characters",
       examples: ["harbour-1"],
     }),
     labels: z
@@ -29,7 +29,7 @@ export const nodeSchema = z
       .meta({
         class: "immutable",
         description: "Kubernetes labels that the node registers with.",
-        rule: "Kubernetes label syntax; none that a kubelet may not give itself",
+        rule: "Kubernetes label syntax; only labels that a kubelet may set on its own node",
         examples: [{ "example.com/site": "north", pool: "press" }],
       }),
     taints: z
@@ -39,17 +39,17 @@ export const nodeSchema = z
             isKubernetesQualifiedName(value) ? undefined : valueMessages.labelKey(value),
           ).meta({
             description: "Key of the taint.",
-            rule: "[prefix/]name, no second one with the same effect",
+            rule: "[prefix/]name; each combination of key and effect must be unique",
             examples: ["dedicated"],
           }),
           value: labelValue.optional().meta({
             description: "Value of the taint.",
-            rule: "Kubernetes label value",
+            rule: "a Kubernetes label value",
             examples: ["press"],
           }),
           effect: z
             .enum(["NoSchedule", "PreferNoSchedule", "NoExecute"])
-            .meta({ description: "What it does to pods that do not tolerate it.", examples: ["NoSchedule"] }),
+            .meta({ description: "Effect of the taint on pods that do not tolerate it.", examples: ["NoSchedule"] }),
         }),
       )
       .default([])
@@ -64,6 +64,6 @@ export const nodeSchema = z
     kubelet: kubeletSchema,
   })
   .meta({
-    description: "The node itself.",
+    description: "The node's name, labels and taints, and its kernel and kubelet settings.",
     examples: [{ name: "harbour-1", labels: { "example.com/site": "north" } }],
   });

@@ -52,13 +52,17 @@ export const trustSchema = z
         class: "safe",
         normal: (value?: readonly string[]) => absentIfEmpty(canonicalCertificates(value?.join("\n") ?? "")),
         valueless: "told",
-        description: "CAs that Corium, k0s, helm and containerd trust beside the public ones. A change restarts k0s.",
-        rule: `PEM, one or more certificates in each entry, no key; at most ${MAX_LIST_ENTRIES} entries`,
+        description:
+          "CA certificates that Corium, k0s, Helm and containerd trust in addition to the public CAs. A change restarts k0s.",
+        rule: `one or more PEM certificates per entry, without private keys; at most ${MAX_LIST_ENTRIES} entries`,
         examples: [[CA_EXAMPLE]],
       }),
   })
   .optional()
-  .meta({ description: "Whom the node trusts when it calls out.", examples: [{ certificates: [CA_EXAMPLE] }] });
+  .meta({
+    description: "Additional CAs to trust for outbound connections.",
+    examples: [{ certificates: [CA_EXAMPLE] }],
+  });
 
 const url = (isValid: (value: string) => boolean, createProblem: () => ValidationProblem) =>
   checkedStringSchema(
@@ -76,8 +80,8 @@ const proxyUrl = (scheme: string) =>
       class: "safe",
       normal: normalizeUrl,
       valueless: "told",
-      description: `The proxy for ${scheme}:// addresses. Absent: they are called directly.`,
-      rule: "http or https, a host and a port; no user or password in it",
+      description: `Proxy for ${scheme}:// URLs. If omitted, the node connects to them directly.`,
+      rule: "an http or https URL with a host and port, without a user or password",
       examples: ["http://proxy.example.net:3128"],
     });
 
@@ -100,8 +104,8 @@ const login = (where: string) => ({
     .optional()
     .meta({
       class: "safe",
-      description: `Who the node is to ${where}.`,
-      rule: "one line without a colon; with exactly one of password and passwordFrom",
+      description: `User name for authenticating to ${where}.`,
+      rule: "one line without a colon; requires exactly one of password and passwordFrom",
       examples: ["harbour"],
     }),
   password: checkedStringSchema((value) =>
@@ -112,8 +116,8 @@ const login = (where: string) => ({
       class: "safe",
       hidden: "always",
       normal: (value?: string) => value?.trim(),
-      description: "The password of that user. White space around it is not part of it.",
-      rule: `only with user; at most ${MAX_PASSWORD_LENGTH} characters`,
+      description: "Password for the user. Leading and trailing whitespace is removed.",
+      rule: `requires user; at most ${MAX_PASSWORD_LENGTH} characters`,
       examples: ["from-your-admin"],
     }),
 });
@@ -130,8 +134,9 @@ export const proxySchema = z
       .meta({
         class: "safe",
         normal: createSetNormalizer(normalizeException),
-        description: "What is called directly, beside the cluster's own ranges and the networks that the node is on.",
-        rule: `a name (with all below it), .name (only those below), an address or a range; at most ${MAX_LIST_ENTRIES}`,
+        description:
+          "Destinations that bypass the proxy, in addition to the cluster's ranges and the node's own subnets.",
+        rule: `a domain (including its subdomains), .domain (only its subdomains), an IP address or a range; at most ${MAX_LIST_ENTRIES}`,
         examples: [["example.net", "192.0.2.0/24"]],
       }),
     ...login("the proxy"),
@@ -139,21 +144,22 @@ export const proxySchema = z
       .strictObject({
         file: absolutePathSchema.meta({
           class: "safe",
-          description: "A file on the node that holds the secret.",
+          description: "File on the node that contains the proxy password.",
           rule: "an absolute path",
           examples: ["/etc/corium/secrets/proxy"],
         }),
       })
       .optional()
       .meta({
-        description: "Where that password is read from. It has no url: nothing is fetched without it.",
+        description:
+          "Where to read the proxy password. A url is not supported, because fetching it would need the password.",
         examples: [{ file: "/etc/corium/secrets/proxy" }],
       }),
   })
   .optional()
   .meta({
-    description: "The proxy of Corium's own fetches, of k0s, helm and containerd. A change restarts k0s.",
-    rule: "at least one of http and https",
+    description: "HTTP proxy for Corium's own downloads and for k0s, Helm and containerd. A change restarts k0s.",
+    rule: "set at least one of http and https",
     examples: [{ https: "http://proxy.example.net:3128", exceptions: ["example.net"] }],
   });
 
@@ -167,8 +173,8 @@ const registry = z.strictObject({
     {
       class: "safe",
       normal: (value: string) => value.toLowerCase(),
-      description: "The registry as the names of images have it.",
-      rule: "a name or an IPv4 address, with a port or without; unique",
+      description: "Registry host, as it appears in image names.",
+      rule: "a host name or IPv4 address with an optional port; must be unique",
       examples: ["docker.io", "registry.example.net:5000"],
     },
   ),
@@ -178,27 +184,29 @@ const registry = z.strictObject({
       class: "safe",
       normal: (value?: readonly string[]) => absentIfEmpty([...new Set(value?.map(normalizeMirror))]),
       valueless: "told",
-      description: "Asked first, in this order. A mirror has the CA and the user of the entry for its own host.",
-      rule: `https or http, no user or password in it; a path that begins with /v2/ is the root of its API; at most ${MAX_MIRRORS}`,
+      description:
+        "Mirrors to try before the registry, in this order. A mirror uses the CA and credentials of the registries entry for its own host.",
+      rule: `at most ${MAX_MIRRORS} https or http URLs without a user or password; a path that starts with /v2/ is used as the API root`,
       examples: [["https://registry.example.net:5000"]],
     }),
   ca: certificates.optional().meta({
     class: "safe",
     normal: (value?: string) => value && canonicalCertificates(value).join(""),
     valueless: "told",
-    description: "CAs that containerd trusts for this host, beside all others.",
-    rule: "PEM, one or more certificates, no key",
+    description: "Additional CA certificates that containerd trusts for this host.",
+    rule: "one or more PEM certificates, without private keys",
     examples: [CA_EXAMPLE],
   }),
   ...login("this registry"),
-  passwordFrom: secretSourceSchema("that password", "safe"),
+  passwordFrom: secretSourceSchema("the registry password", "safe"),
 });
 
 export const registriesSchema = boundedListSchema(MAX_LIST_ENTRIES, registry)
   .optional()
   .meta({
     entry: "safe",
-    description: "How containerd reaches registries. A change holds from the next pull on; k0s does not restart.",
-    rule: `at most ${MAX_LIST_ENTRIES}; k0s 1.36 or later`,
+    description:
+      "Mirrors, CAs and credentials that containerd uses for registries. A change applies from the next pull, without restarting k0s.",
+    rule: `at most ${MAX_LIST_ENTRIES} entries; requires k0s 1.36 or later`,
     examples: [[{ host: "docker.io", mirrors: ["https://registry.example.net:5000"] }]],
   });

@@ -28,8 +28,8 @@ export const haSchema = z
       .default(false)
       .meta({
         class: "immutable",
-        description: "Whether controllers share one address.",
-        rule: "not for single or worker; the other fields need it",
+        description: "Whether the controllers share a virtual IP.",
+        rule: "not allowed for role single or worker; must be true to use the other ha fields",
         examples: [true],
       }),
     virtualIP: checkedStringSchema((value) => {
@@ -40,8 +40,8 @@ export const haSchema = z
       .optional()
       .meta({
         class: "immutable",
-        description: "The shared address.",
-        rule: "IP/prefix; required; cluster.endpoint must be this address or a name for it",
+        description: "The virtual IP that the controllers share.",
+        rule: "IP/prefix; required; cluster.endpoint must be this address or a DNS name for it",
         examples: ["192.0.2.100/24"],
       }),
     interface: checkedStringSchema(
@@ -55,16 +55,16 @@ export const haSchema = z
       .meta({
         valueless: "told",
         class: "immutable",
-        description: "The link it is on. Default: the one with the default route.",
-        rule: "name of a network link, or its MAC address, which no other link has",
+        description: "Network interface for the virtual IP. Default: the interface with the default route.",
+        rule: "an interface name, or a MAC address that no other interface has",
         examples: ["eno1", "52:54:00:12:34:56"],
       }),
     virtualRouterID: integerRangeSchema(1, 255)
       .optional()
       .meta({
         class: "immutable",
-        description: "VRRP router id. Default: k0s's own.",
-        rule: "1 to 255; the same on all controllers, used by nobody else in that network",
+        description: "VRRP router ID. Default: the k0s default.",
+        rule: "1 to 255; must be the same on all controllers, and not used by any other VRRP group on the network",
         examples: [120],
       }),
     unicastPeers: z
@@ -73,8 +73,8 @@ export const haSchema = z
       .meta({
         class: "safe",
         isSet: true,
-        description: "Addresses of the other controllers, where multicast does not work.",
-        rule: "IPs; may change, with a restart of k0s, on a node that entered service with some",
+        description: "Addresses of the other controllers, for networks where multicast does not work.",
+        rule: "IP addresses; can be changed only if the node was bootstrapped with unicast peers; a change restarts k0s",
         examples: [["192.0.2.12", "192.0.2.13"]],
       }),
     authPass: checkedStringSchema(
@@ -88,16 +88,17 @@ export const haSchema = z
       .meta({
         class: "safe",
         hidden: "always",
-        description: "VRRP password, the same on all controllers; `cctl cluster password` changes it on all of them.",
-        rule: "1 to 8 printable ASCII characters; exactly one of authPass and authPassFrom",
+        description:
+          "VRRP password, which must be the same on all controllers. Use `cctl cluster password` to change it on all of them.",
+        rule: "1 to 8 printable ASCII characters; set exactly one of authPass and authPassFrom",
         examples: ["8charact"],
       }),
-    authPassFrom: secretSourceSchema("the password", "safe"),
+    authPassFrom: secretSourceSchema("the VRRP password", "safe"),
   })
   .meta({
     assumed: { virtualRouterID: K0S_DEFAULT_VRRP_ROUTER_ID },
-    description: "One address for all controllers (VRRP, run by k0s).",
-    rule: "for controller and controller+worker",
+    description: "High availability: one virtual IP for all controllers (VRRP, run by k0s).",
+    rule: "only for roles controller and controller+worker",
     examples: [
       {
         enabled: true,
@@ -115,17 +116,19 @@ export const apiSchema = z
       .default(true)
       .meta({
         class: "guarded",
-        description: "false: no daemon, no port. true without a CA: bootstrap is held until the node is claimed.",
-        rule: "false goes with none of the other fields",
+        description:
+          "Whether the API is enabled. If false, no daemon runs and no port is open. If true without an operator CA, bootstrap waits until the node is claimed.",
+        rule: "if false, the other api fields must not be set",
         examples: [true],
       }),
     operatorCA: nonEmptyStringSchema.optional().meta({
       class: "guarded",
-      description: "Certificate of the CA whose operators the node obeys; claims it by configuration.",
-      rule: "one unexpired PEM certificate with keyCertSign, no key; one of operatorCA and operatorCAFrom",
+      description:
+        "Certificate of the CA whose operators may manage the node. Setting it claims the node without a claim code.",
+      rule: "one unexpired PEM certificate with keyCertSign, without a private key; set at most one of operatorCA and operatorCAFrom",
       examples: ["-----BEGIN CERTIFICATE-----\nMIIB…\n-----END CERTIFICATE-----\n"],
     }),
-    operatorCAFrom: secretSourceSchema("that certificate", "guarded"),
+    operatorCAFrom: secretSourceSchema("the operator CA certificate", "guarded"),
     listen: apiListenSchema,
     allowFrom: apiAllowFromSchema,
     insecure: z
@@ -133,8 +136,9 @@ export const apiSchema = z
       .default(false)
       .meta({
         class: "guarded",
-        description: "Maintenance without a claim code: whoever comes first owns the node. For benches only.",
-        rule: "only with enabled: true and no CA",
+        description:
+          "Allows claiming the node without a claim code, so the first client to claim it owns it. Use only for testing.",
+        rule: "requires enabled: true and no operator CA",
         examples: [true],
       }),
     awaitConfig: z
@@ -142,13 +146,14 @@ export const apiSchema = z
       .default(false)
       .meta({
         class: "guarded",
-        description: "Hold bootstrap until a document comes over the API.",
-        rule: "not with the API off",
+        description: "Whether bootstrap waits until a document is sent over the API.",
+        rule: "not allowed if the API is disabled",
         examples: [true],
       }),
   })
   .meta({
     normal: absentIfEmpty,
-    description: "The REST API. Block absent: claimable until bootstrapped, bootstrap not held.",
+    description:
+      "Settings for the REST API. If this block is omitted, bootstrap does not wait, and the node can be claimed until it is bootstrapped.",
     examples: [{ operatorCAFrom: { file: "/etc/corium/secrets/operator-ca.pem" } }],
   });

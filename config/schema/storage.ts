@@ -26,7 +26,7 @@ const size = checkedStringSchema((value) => (parseSize(value) === undefined ? va
   pattern: "^[0-9]+([.][0-9]+)? ?[kKMGT]i?B$",
 });
 
-const SIZE_RULE = "a number with its unit: kB MB GB TB, KiB MiB GiB TiB; or as cctl disks shows it";
+const SIZE_RULE = "a number with a unit (kB, MB, GB, TB, KiB, MiB, GiB or TiB), or a size as shown by `cctl disks`";
 
 /** A disk's serial number, WWN and model are single lines of text, as reported by udev and lsblk. */
 // oxlint-disable-next-line no-control-regex -- exactly those are refused
@@ -39,27 +39,38 @@ const valueless: EmptyValuePolicy = "refused";
 
 const selector = z
   .strictObject({
-    serial: identity.optional().meta({ valueless, description: "Serial number.", examples: ["EXAMPLE0001"] }),
+    serial: identity
+      .optional()
+      .meta({ valueless, description: "Serial number of the disk.", examples: ["EXAMPLE0001"] }),
     wwn: identity
       .optional()
-      .meta({ valueless, description: "World wide name; quote it.", examples: ["0x5000c500a0b1c2d3"] }),
+      .meta({
+        valueless,
+        description: "World Wide Name (WWN) of the disk. Quote the value.",
+        examples: ["0x5000c500a0b1c2d3"],
+      }),
     model: identity
       .optional()
-      .meta({ valueless, description: "Model.", rule: "a glob", examples: ["EXAMPLE SSD 9?0*"] }),
+      .meta({
+        valueless,
+        description: "Model name of the disk.",
+        rule: "a glob pattern",
+        examples: ["EXAMPLE SSD 9?0*"],
+      }),
     type: z
       .enum(["nvme", "ssd", "hdd"])
       .optional()
-      .meta({ valueless, description: "Kind of disk.", examples: ["nvme"] }),
+      .meta({ valueless, description: "Type of disk.", examples: ["nvme"] }),
     bus: z
       .enum(["nvme", "sata", "sas", "usb", "virtio", "mmc"])
       .optional()
-      .meta({ valueless, description: "How it is attached.", examples: ["sata"] }),
+      .meta({ valueless, description: "Bus that the disk is attached to.", examples: ["sata"] }),
     minSize: size
       .optional()
-      .meta({ valueless, description: "At least this big.", rule: SIZE_RULE, examples: ["500GB"] }),
+      .meta({ valueless, description: "Minimum size of the disk.", rule: SIZE_RULE, examples: ["500GB"] }),
     maxSize: size
       .optional()
-      .meta({ valueless, description: "At most this big.", rule: SIZE_RULE, examples: ["1.8TiB"] }),
+      .meta({ valueless, description: "Maximum size of the disk.", rule: SIZE_RULE, examples: ["1.8TiB"] }),
   })
   .superRefine((value, context) => {
     if (Object.values(value).some((field) => field !== undefined)) return;
@@ -81,7 +92,7 @@ const diskOrArrayPath = checkedStringSchema((value) => {
     : DEVICE_PATH_MESSAGES[found](value);
 }, DEVICE_FORM);
 
-const DEVICE_RULE = "a path of a whole disk under /dev, or a selector that matches exactly one disk";
+const DEVICE_RULE = "the path of a whole disk under /dev, or a selector that matches exactly one disk";
 
 /** Builds the metadata for a field that takes a disk, with one example of a path and one of a selector. */
 const disk = (description: string, name: string): z.GlobalMeta => ({
@@ -105,15 +116,15 @@ const name = checkedStringSchema(
   NAME_FORM,
 ).meta({
   class: "immutable",
-  description: "A name of your own.",
-  rule: "letters, digits, _ and -, at most 32; unique of its kind",
+  description: "A name of your choice for this entry.",
+  rule: "up to 32 letters, digits, _ and -; must be unique in its list",
   examples: ["data"],
 });
 
 const filesystem = z
   .enum(["ext4", "xfs", "none"])
   .default("ext4")
-  .meta({ class: "immutable", description: "What it is formatted with.", examples: ["xfs"] });
+  .meta({ class: "immutable", description: "Filesystem to create on the device.", examples: ["xfs"] });
 
 /**
  * Matches the paths that Corium reserves, such as the root of the state partition and the directory that /opt, /srv and
@@ -149,8 +160,8 @@ const mountPoint = checkedStringSchema(findMountPointProblem, { pattern: "^/(var
   .meta({
     valueless: "told",
     class: "immutable",
-    description: "Where it is mounted.",
-    rule: "below /var, /srv, /mnt or /opt; unique; not with filesystem none",
+    description: "Directory where the filesystem is mounted.",
+    rule: "under /var, /srv, /mnt or /opt; must be unique; not allowed with filesystem none",
     examples: ["/srv/data"],
   });
 
@@ -159,16 +170,16 @@ const wipe = z
   .default(false)
   .meta({
     class: "spent",
-    description: "Whether disks that hold data may be overwritten to make this entry.",
+    description: "Whether existing data on the disks may be erased to create this entry.",
     examples: [true],
   });
 
 export const dataDisksSchema = z
-  .array(z.strictObject({ name, device: device.meta(disk("The disk.", "0003")), filesystem, mountPoint, wipe }))
+  .array(z.strictObject({ name, device: device.meta(disk("The disk to use.", "0003")), filesystem, mountPoint, wipe }))
   .default([])
   .meta({
     entry: "immutable",
-    description: "Plain data disks, one filesystem each.",
+    description: "Plain data disks, each with one filesystem.",
     examples: [[{ name: "data", device: "/dev/disk/by-id/ata-EXAMPLE_0003", mountPoint: "/srv/data" }]],
   });
 
@@ -180,8 +191,8 @@ export const raidSchema = z
       devices: z.array(device).meta({
         class: "immutable",
         isSet: true,
-        description: "Its members.",
-        rule: "disks, at least 2, 2, 3, 4, 4 for levels 0, 1, 5, 6, 10",
+        description: "Member disks of the array.",
+        rule: "at least 2 disks for levels 0 and 1, 3 for level 5, and 4 for levels 6 and 10",
         examples: [diskList(["0004", "0005"]), [{ serial: "EXAMPLE0004" }, { serial: "EXAMPLE0005" }]],
       }),
       spares: z
@@ -190,8 +201,8 @@ export const raidSchema = z
         .meta({
           class: "immutable",
           isSet: true,
-          description: "Disks that stand in for a member that fails.",
-          rule: "disks; not on level 0",
+          description: "Spare disks that replace a failed member.",
+          rule: "a list of disks; not allowed with level 0",
           examples: [diskList(["0006"])],
         }),
       filesystem,
@@ -212,19 +223,19 @@ export const luksSchema = z
       name,
       device: deviceOrArray.meta({
         class: "immutable",
-        description: "What is encrypted.",
+        description: "The disk or RAID array to encrypt.",
         rule: `${DEVICE_RULE}; or /dev/md/NAME of an array with filesystem none`,
         examples: ["/dev/disk/by-id/ata-EXAMPLE_0007", "/dev/md/data"],
       }),
       unlock: z
         .enum(["tpm2", "passphrase"])
         .default("tpm2")
-        .meta({ class: "immutable", description: "How it is unlocked at boot.", examples: ["passphrase"] }),
+        .meta({ class: "immutable", description: "How the volume is unlocked at boot.", examples: ["passphrase"] }),
       passphrase: nonEmptyStringSchema.optional().meta({
         class: "immutable",
         hidden: "always",
-        description: "The passphrase itself.",
-        rule: "only with unlock passphrase; exactly one of passphrase and passphraseFrom",
+        description: "Passphrase that unlocks the volume.",
+        rule: "only allowed with unlock: passphrase; set exactly one of passphrase and passphraseFrom",
         examples: ["correct horse battery staple"],
       }),
       passphraseFrom: secretSourceSchema("the passphrase", "immutable"),
@@ -248,7 +259,7 @@ const poolName = checkedStringSchema((value) => {
 }, NAME_FORM).meta({
   class: "immutable",
   description: "Name of the pool.",
-  rule: "letters, digits, _ and -, no word that zpool keeps for itself; unique",
+  rule: "letters, digits, _ and -; must be unique, and must not start with a word that zpool reserves",
   examples: ["tank"],
 });
 
@@ -264,16 +275,16 @@ export const zfsSchema = z
               .default("stripe")
               .meta({ description: "Layout of the vdev.", examples: ["mirror"] }),
             devices: z.array(device).meta({
-              description: "Its disks.",
-              rule: "at least 1, 2, 2, 3, 4 for stripe, mirror, raidz, raidz2, raidz3",
+              description: "Disks in the vdev.",
+              rule: "at least 1 disk for stripe, 2 for mirror and raidz, 3 for raidz2, and 4 for raidz3",
               examples: [diskList(["0008", "0009"])],
             }),
           }),
         )
         .meta({
           class: "immutable",
-          description: "What the pool is made of.",
-          rule: "at least one",
+          description: "The vdevs that make up the pool.",
+          rule: "at least one vdev",
           examples: [[{ type: "mirror", devices: diskList(["0008", "0009"]) }]],
         }),
       mountPoint,
@@ -282,7 +293,7 @@ export const zfsSchema = z
         .meta({ class: "immutable", description: "Pool properties.", examples: [{ ashift: 12 }] }),
       filesystemOptions: freeFormMapSchema.default({}).meta({
         class: "immutable",
-        description: "Properties of the root filesystem.",
+        description: "Properties of the pool's root filesystem.",
         examples: [{ compression: "zstd" }],
       }),
       datasets: z
@@ -290,7 +301,7 @@ export const zfsSchema = z
         .default([])
         .meta({
           class: "immutable",
-          description: "Further datasets.",
+          description: "Additional datasets in the pool.",
           examples: [[{ name: "backups", quota: "500G" }]],
         }),
       wipe,
@@ -301,7 +312,7 @@ export const zfsSchema = z
     entry: "immutable",
     description: "ZFS pools.",
     notYet: "this release has no ZFS, and its nodes refuse pools",
-    rule: "need the ZFS flavour of the image",
+    rule: "requires the ZFS variant of the image",
     examples: [
       [{ name: "tank", vdevs: [{ type: "mirror", devices: diskList(["0008", "0009"]) }], mountPoint: "/srv/tank" }],
     ],
@@ -309,13 +320,15 @@ export const zfsSchema = z
 
 export const installSchema = z
   .strictObject({
-    disk: device.meta(disk("The disk that the live system installs itself to.", "0001")),
-    mirror: device.optional().meta({ valueless: "told", ...disk("A second disk that mirrors it.", "0002") }),
+    disk: device.meta(disk("The disk that the live system installs Corium to.", "0001")),
+    mirror: device
+      .optional()
+      .meta({ valueless: "told", ...disk("A second disk that mirrors the system disk.", "0002") }),
     wipe,
   })
   .meta({
     // Adding or removing the whole block changes nothing on the disks, because installation is already complete.
     entry: "spent",
-    description: "Installation to disk; used by the live system only.",
+    description: "Installation to disk. Only the live system uses this block.",
     examples: [{ disk: { type: "nvme", serial: "EXAMPLE0001" }, mirror: { type: "nvme", serial: "EXAMPLE0002" } }],
   });

@@ -57,7 +57,7 @@ export const sysctlsSchema = z
           .filter(([name]) => NAME.test(name))
           .map(([name, value]) => [name, String(value)]),
       ),
-    description: "Kernel parameters. One that is removed gets back the value that it had before.",
-    rule: "dotted names that the node's kernel has, none that Kubernetes sets; a whole number or one line of text",
+    description: "Kernel parameters (sysctls). A parameter that is removed returns to its previous value.",
+    rule: "dotted names that exist in the node's kernel and are not set by Kubernetes; each value is an integer or one line of text",
     examples: [{ "vm.max_map_count": 262144, "net.ipv4.tcp_rmem": "4096 131072 16777216" }],
   });

@@ -11,7 +11,8 @@ export const upgradesSchema = z
       .default("none")
       .meta({
         class: "host",
-        description: "What the node does by itself with a newer release: download stages it, apply also starts it.",
+        description:
+          "What the node does automatically with a newer release: download stages it, and apply also boots it.",
         examples: ["download"],
       }),
     mode: z
@@ -21,32 +22,33 @@ export const upgradesSchema = z
         class: "host",
         normal: (mode?: string) => (mode === "self" ? undefined : mode),
         description:
-          "Who looks after versions. external: the node says what it would take, and takes it only when told. Default: self.",
+          "Who manages upgrades. With external, the node only reports available releases and upgrades on request. Default: self.",
         examples: ["external"],
       }),
     schedule: onCalendarSchema.default(DEFAULT_UPGRADE_SCHEDULE).meta({
       class: "host",
-      description: "When it looks. daily is at a time of the machine's own between 0:00 and 4:00.",
-      rule: "OnCalendar (systemd.time(7)), no cron; only with automatic or mode external",
+      description: "When to check for new releases. With daily, each machine picks its own time between 0:00 and 4:00.",
+      rule: "an OnCalendar expression (systemd.time(7)), not cron syntax; requires automatic or mode external",
       examples: ["Sun 04:00"],
     }),
     source: z
       .strictObject({
         url: httpsUrlSchema.meta({
           class: "host",
-          description: "The folder that holds index.json and the bundles.",
-          rule: "https, no user or password in it",
+          description: "URL of the directory that contains index.json and the upgrade bundles.",
+          rule: "an https URL without a user or password",
           examples: ["https://releases.example.net/corium"],
         }),
       })
       .optional()
       .meta({
-        description: "Where it looks. The image has no source of its own: without one nothing is looked for.",
+        description:
+          "Where to check for new releases. The image has no default source, so the node does not check unless this is set.",
         examples: [{ url: "https://releases.example.net/corium" }],
       }),
   })
   .meta({
-    description: "Upgrades of the system.",
+    description: "Operating system upgrade settings.",
     examples: [
       { automatic: "download", schedule: "Sun 04:00", source: { url: "https://releases.example.net/corium" } },
     ],

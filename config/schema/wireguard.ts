@@ -31,7 +31,7 @@ function isEndpoint(value: string): boolean {
 /** WireGuard treats zero as unset, so Corium does too. */
 const absentIfZero = (value?: number): number | undefined => (value === 0 ? undefined : value);
 
-const KEY_RULE = "base64 of 32 bytes, as wg prints it";
+const KEY_RULE = "a base64-encoded 32-byte key, as printed by wg";
 const KEY_EXAMPLE = "oaz/T6GntS+g8BFaovEUO64kxo89I2d5WO77wRV9RH4=";
 const PEER_EXAMPLE = { publicKey: KEY_EXAMPLE, endpoint: "hub.example.net:51820", allowedIPs: ["10.9.0.2/32"] };
 
@@ -47,14 +47,14 @@ export const wireguardSchema = z
       ).meta({
         class: "immutable",
         description: "Name of the interface.",
-        rule: "a-z, 0-9 and hyphens, not digits alone, at most 15; unique",
+        rule: "up to 15 characters of a-z, 0-9 and hyphens, not only digits; must be unique",
         examples: ["wg0"],
       }),
       address: z.union([address, z.array(address)]).meta({
         class: "immutable",
         normal: (value: string | string[]) => [value].flat(),
-        description: "Its own address, or a list of them.",
-        rule: "IP/prefix; in none of the cluster's ranges",
+        description: "Address of the interface, or a list of addresses.",
+        rule: "IP/prefix; must not overlap the pod or service range",
         examples: ["10.9.0.1/24", ["10.9.0.1/24", "fd09::1/64"]],
       }),
       listenPort: integerRangeSchema(0, 65535)
@@ -62,7 +62,7 @@ export const wireguardSchema = z
         .meta({
           class: "immutable",
           normal: absentIfZero,
-          description: "UDP port. 0 or absent: any.",
+          description: "UDP port to listen on. If 0 or omitted, any free port is used.",
           rule: "0 to 65535",
           examples: [51820],
         }),
@@ -70,8 +70,8 @@ export const wireguardSchema = z
         .optional()
         .meta({
           class: "immutable",
-          description: "Largest packet in the tunnel. Default: the kernel's.",
-          rule: "576 to 65535, at least 1280 with an IPv6 address, its own or behind a peer",
+          description: "MTU of the tunnel in bytes. Default: the kernel's default.",
+          rule: "576 to 65535; at least 1280 if the interface has an IPv6 address or a peer has an IPv6 range",
           examples: [1380],
         }),
       nodeAddress: z
@@ -79,8 +79,8 @@ export const wireguardSchema = z
         .default(false)
         .meta({
           class: "immutable",
-          description: "Whether Kubernetes uses this address for the node.",
-          rule: "one interface at most, with an address that is not link-local",
+          description: "Whether Kubernetes uses this interface's address as the node address.",
+          rule: "allowed on only one interface, which must have an address that is not link-local",
           examples: [true],
         }),
       privateKey: key("the private key")
@@ -88,8 +88,8 @@ export const wireguardSchema = z
         .meta({
           class: "guarded",
           hidden: "always",
-          description: "The private key itself.",
-          rule: `${KEY_RULE}; exactly one of privateKey, privateKeyFrom and generateKey`,
+          description: "Private key of the interface.",
+          rule: `${KEY_RULE}; set exactly one of privateKey, privateKeyFrom and generateKey`,
           examples: [KEY_EXAMPLE],
         }),
       privateKeyFrom: secretSourceSchema("the private key", "guarded"),
@@ -98,7 +98,8 @@ export const wireguardSchema = z
         .default(false)
         .meta({
           class: "immutable",
-          description: "Make a key on the node and keep it there; its public key is in the status.",
+          description:
+            "Whether to generate the private key on the node and keep it there. The node's status shows the public key.",
           examples: [true],
         }),
       peers: z
@@ -106,7 +107,7 @@ export const wireguardSchema = z
           z.strictObject({
             publicKey: key("the public key").meta({
               description: "Public key of the peer.",
-              rule: `${KEY_RULE}; unique`,
+              rule: `${KEY_RULE}; must be unique`,
               examples: [KEY_EXAMPLE],
             }),
             endpoint: checkedStringSchema((value) => (isEndpoint(value) ? undefined : valueMessages.endpoint(value)), {
@@ -115,22 +116,22 @@ export const wireguardSchema = z
               .optional()
               .meta({
                 valueless: "told",
-                description: "Where the peer is reached. Absent: the peer calls.",
+                description: "Address and port of the peer. If omitted, the peer must initiate the connection.",
                 rule: "host:port, or [IPv6]:port",
                 examples: ["hub.example.net:51820", "[2001:db8::2]:51820"],
               }),
             allowedIPs: z.array(address).meta({
               minItems: 1,
               normal: (ranges: string[]) => [...new Set(ranges.map(clearCidrHostBits))],
-              description: "Ranges behind the peer; of nested ones the longest prefix wins.",
-              rule: "IP/prefix, at least one; the same range on two peers is refused",
+              description: "IP ranges routed to the peer. If ranges are nested, the longest prefix wins.",
+              rule: "at least one range as IP/prefix; two peers must not have the same range",
               examples: [["10.9.0.2/32", "192.168.40.0/24"]],
             }),
             persistentKeepalive: integerRangeSchema(0, 65535)
               .optional()
               .meta({
                 normal: absentIfZero,
-                description: "Seconds between keepalives. 0 or absent: none.",
+                description: "Seconds between keepalive packets. If 0 or omitted, none are sent.",
                 rule: "0 to 65535",
                 examples: [25],
               }),
@@ -138,15 +139,19 @@ export const wireguardSchema = z
               .optional()
               .meta({
                 hidden: "always",
-                description: "A second, symmetric key.",
-                rule: `${KEY_RULE}; one of presharedKey and presharedKeyFrom at most`,
+                description: "An additional symmetric key shared with the peer.",
+                rule: `${KEY_RULE}; set at most one of presharedKey and presharedKeyFrom`,
                 examples: [KEY_EXAMPLE],
               }),
             presharedKeyFrom: secretSourceSchema("the preshared key"),
           }),
         )
         .default([])
-        .meta({ class: "guarded", description: "Who is reached over it.", examples: [[PEER_EXAMPLE]] }),
+        .meta({
+          class: "guarded",
+          description: "Peers that are reachable through this interface.",
+          examples: [[PEER_EXAMPLE]],
+        }),
     }),
   )
   .default([])

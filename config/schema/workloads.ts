@@ -30,26 +30,26 @@ export const addonsSchema = z
       }).meta({
         class: "immutable",
         description: "Name of the Helm release.",
-        rule: "a-z, 0-9, hyphens and dots, at most 53; unique",
+        rule: "up to 53 characters of a-z, 0-9, hyphens and dots; must be unique",
         examples: ["cert-manager"],
       }),
       chart: chart.meta({
         // Changing the chart or namespace of an existing release would uninstall it along with its data.
         class: "immutable",
-        description: "What is installed; changes only once it is uninstalled.",
-        rule: "repository/chart, the repository declared by some add-on; or oci://…",
+        description: "Chart to install. To change it, uninstall the add-on first.",
+        rule: "repository/chart, with the repository declared by any add-on; or oci://…",
         examples: ["jetstack/cert-manager", "oci://registry.example.net/charts/whoami"],
       }),
       version: nonEmptyStringSchema.optional().meta({
         class: "safe",
-        description: "Version of the chart. Default: the newest, at each start of k0s.",
-        rule: "whole, as the chart has it: 1.10.0, not 1.10",
+        description: "Version of the chart. Default: the latest, checked each time k0s starts.",
+        rule: "the full version as the chart specifies it: 1.10.0, not 1.10",
         examples: ["v1.16.2"],
       }),
       namespace: dnsLabelSchema.default("default").meta({
         class: "immutable",
-        description: "Where it is installed; changes only once it is uninstalled.",
-        rule: "a lower-case DNS label",
+        description: "Namespace to install the chart in. To change it, uninstall the add-on first.",
+        rule: "a lowercase DNS label",
         examples: ["cert-manager"],
       }),
       repository: z
@@ -60,26 +60,26 @@ export const addonsSchema = z
           ).meta({
             class: "safe",
             description: "Name of the repository.",
-            rule: "letters, digits, dots, _ and -; one name, one URL",
+            rule: "letters, digits, dots, _ and -; a name must always have the same URL",
             examples: ["jetstack"],
           }),
           url: httpOrHttpsUrlSchema.meta({
             class: "safe",
-            description: "Its address.",
-            rule: "https or http, no user or password in it",
+            description: "URL of the repository.",
+            rule: "an https or http URL without a user or password",
             examples: ["https://charts.example.com/jetstack"],
           }),
         })
         .optional()
         .meta({
-          description: "Declares a chart repository, for all add-ons.",
+          description: "Declares a chart repository that all add-ons can use.",
           examples: [{ name: "jetstack", url: "https://charts.example.com/jetstack" }],
         }),
       values: freeFormMapSchema.optional().meta({
         class: "safe",
         hidden: "from-readers",
         isYaml11: true,
-        description: "Values of the chart, as Helm reads them: no is false, 0400 is 256.",
+        description: "Values for the chart, parsed as Helm parses them (YAML 1.1): `no` is false and `0400` is 256.",
         rule: "a map",
         examples: [{ crds: { enabled: true } }],
       }),
@@ -90,7 +90,7 @@ export const addonsSchema = z
     entry: "safe",
     isRemovable: true,
     description: "Helm charts that k0s installs.",
-    rule: "not for a worker",
+    rule: "not allowed on a worker",
     examples: [
       [
         {
@@ -128,7 +128,7 @@ export const manifestsSchema = z
       name: stackName.meta({
         class: "immutable",
         description: "Name of the stack.",
-        rule: "a lower-case DNS label; unique, and none of k0s's own",
+        rule: "a lowercase DNS label; must be unique, and not the name of a k0s stack",
         examples: ["site-cni"],
       }),
       files: z
@@ -137,13 +137,13 @@ export const manifestsSchema = z
             name: fileName.meta({
               class: "immutable",
               description: "Name of the file.",
-              rule: "no slash, ends in .yaml (k0s reads nothing else); unique in the stack",
+              rule: "must end in .yaml (k0s ignores other files), contain no slash, and be unique in the stack",
               examples: ["namespace.yaml"],
             }),
             content: z.string().meta({
               class: "safe",
-              description: "The objects.",
-              rule: "YAML documents, each with apiVersion and kind, and a namespace where its kind has one",
+              description: "The Kubernetes objects, as YAML.",
+              rule: "YAML documents, each with apiVersion and kind, and with a namespace if the kind is namespaced",
               examples: [MANIFEST_EXAMPLE],
             }),
           }),
@@ -151,8 +151,8 @@ export const manifestsSchema = z
         .meta({
           entry: "safe",
           isRemovable: true,
-          description: "The files of the stack.",
-          rule: "at least one",
+          description: "Manifest files in the stack.",
+          rule: "at least one file",
           examples: [[{ name: "namespace.yaml", content: MANIFEST_EXAMPLE }]],
         }),
     }),
@@ -162,7 +162,7 @@ export const manifestsSchema = z
     entry: "safe",
     isRemovable: true,
     description: "Manifest stacks that k0s applies.",
-    rule: "not for a worker",
+    rule: "not allowed on a worker",
     examples: [[{ name: "site-cni", files: [{ name: "namespace.yaml", content: MANIFEST_EXAMPLE }] }]],
   });
 
@@ -174,13 +174,14 @@ export const k0sSchema = z
       class: "safe",
       hidden: "from-readers",
       isYaml11: true,
-      description: "Merged last into k0s.yaml, and read as k0s reads it: maps by key, all else is replaced.",
-      rule: "keys that k0s does not know are warnings",
+      description:
+        "Patch that is merged into k0s.yaml last, parsed as k0s parses it (YAML 1.1). Maps are merged by key; all other values are replaced.",
+      rule: "keys that k0s does not recognize cause warnings",
       examples: [PATCH_EXAMPLE],
     }),
   })
   .meta({
-    description: "The way around Corium, for what it does not model.",
+    description: "Direct k0s configuration, for settings that Corium has no field for.",
     examples: [{ patch: PATCH_EXAMPLE }],
   });
 
@@ -197,12 +198,12 @@ export const kubernetesSchema = z
       .meta({
         class: "own-verb",
         description:
-          "Asserts the k0s of the image at the first boot; later it moves with upgrades. Default: the image's.",
-        rule: "vX.Y.Z+k0s.N; a node whose image holds another one refuses",
+          "The k0s version that the image must contain at first boot. Later upgrades change the version. Default: the image's version.",
+        rule: "vX.Y.Z+k0s.N; a node refuses the document if its image has a different version",
         examples: ["v1.36.4+k0s.1"],
       }),
   })
   .meta({
-    description: "Which Kubernetes the image must hold.",
+    description: "The Kubernetes version that the image must contain.",
     examples: [{ version: "v1.36.4+k0s.1" }],
   });

@@ -16,9 +16,8 @@ import { sha256Of } from "../../lib/core/sha256.ts";
 const DIFF_SPEC: OfflineCommandSpec = {
   name: "diff",
   operands: "BASELINE PROPOSAL",
-  summary:
-    "Says what a node in service would make of a changed document. 0: unchanged; 5: it would take it; 1: refused.",
-  options: [{ name: "own-patch", help: "own what k0s.patch overrides of what Corium keeps fixed" }],
+  summary: "Show how a running node would handle a changed document. Exit status: 0 unchanged, 5 accepted, 1 refused.",
+  options: [{ name: "own-patch", help: "Allow k0s.patch to override settings that Corium keeps fixed" }],
   count: [2, 2],
 };
 
@@ -83,7 +82,7 @@ function invalidDocumentToJson(errors: readonly Finding[]): object {
   return { result: "refused", reason: "invalid", fields: [], removed: [], restarts: [], problems };
 }
 
-const formatValue = (value: unknown): string => (value === undefined ? "(not given)" : JSON.stringify(value));
+const formatValue = (value: unknown): string => (value === undefined ? "(not set)" : JSON.stringify(value));
 
 export function formatDocumentDiff({ result, reason, fields, removed, overrides, restarts }: DocumentDiff): string {
   const lines: string[] = [result];
@@ -94,8 +93,8 @@ export function formatDocumentDiff({ result, reason, fields, removed, overrides,
   for (const { name, path, hint } of removed) lines.push(`  removed: ${name} (${path})`, `    hint: ${hint}`);
   if (reason !== undefined) {
     lines.push(
-      `  k0s.patch overrides what Corium keeps fixed on a running node: ${overrides.join(", ")}`,
-      "    hint: if this is what you mean, own it with --own-patch",
+      `  k0s.patch overrides settings that Corium keeps fixed on a running node: ${overrides.join(", ")}`,
+      "    hint: if this is intended, pass --own-patch",
     );
   }
   for (const unit of restarts) lines.push(`  restarts: ${unit}`);

@@ -7,19 +7,19 @@ const COLUMNS = 80;
 
 /** Describes, for each field class, what `cctl apply` does when such a field changes on a node in service. */
 export const FIELD_CLASS_DESCRIPTIONS: Readonly<Record<FieldClass, string>> = {
-  safe: "a change is applied",
-  host: "a change is applied; it touches this machine only",
-  guarded: "a change is applied, and taken back unless it is confirmed in time",
-  spent: "it was used at first boot; a change has no effect any more",
-  immutable: "a change is refused; only a reset makes the node another one",
-  "own-verb": "a change is refused; a command of its own does it",
+  safe: "changes are applied",
+  host: "changes are applied and affect only this machine",
+  guarded: "changes are applied, then rolled back unless confirmed in time",
+  spent: "used only at first boot; later changes have no effect",
+  immutable: "changes are refused; reset the node to change this field",
+  "own-verb": "changes are refused; use the dedicated command instead",
 };
 
 export function formatFieldExplanation(field: FieldDocumentation): string {
   const rows: (readonly [string, string])[] = [["type", field.isRequired ? `${field.kind}, required` : field.kind]];
   if (field.default !== undefined) rows.push(["default", JSON.stringify(field.default)]);
   if (field.rule !== undefined) rows.push(["rule", field.rule]);
-  if (field.isSecret) rows.push(["secret", "never shown: not in errors, logs, status or rendered files"]);
+  if (field.isSecret) rows.push(["secret", "never shown in errors, logs, status or rendered files"]);
   if (field.class !== undefined) rows.push(["in service", `${field.class}: ${FIELD_CLASS_DESCRIPTIONS[field.class]}`]);
   rows.push(["since", field.since]);
   const lines = [field.pattern, ...wrap(field.description, 2), "", ...formatTable(rows)];
@@ -38,7 +38,7 @@ const indent = (line: string): string => `    ${line}`;
 
 function formatChildFields({ pattern, fields }: FieldDocumentation): readonly string[] {
   const isMarked = fields.some(({ isRequired }) => isRequired);
-  const head = `  fields: corium explain ${pattern.replaceAll("[]", "")}.FIELD says more${isMarked ? "; * is required" : ""}`;
+  const head = `  fields (for details, run corium explain ${pattern.replaceAll("[]", "")}.FIELD)${isMarked ? "; * marks required fields" : ""}`;
   const rows = fields.map(
     ({ name, isRequired, description }) => [isRequired ? `${name}*` : name, description] as const,
   );

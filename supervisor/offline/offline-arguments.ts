@@ -19,7 +19,7 @@ export interface OfflineOption {
   /** The name of the option's value in the help text. Undefined for a boolean flag. */
   readonly value?: string;
   readonly help: string;
-  /** Validates the value and returns an error such as `is no IP address`, or undefined if it is valid. */
+  /** Validates the value and returns an error such as `is not a valid IP address`, or undefined if it is valid. */
   readonly problem?: (value: string) => string | undefined;
 }
 
@@ -68,17 +68,17 @@ export function parseOfflineArguments(
     }
     const { output } = values;
     if (typeof output !== "string" || !OUTPUT_FORMATS.includes(output))
-      return usageError(`--output is text, json or yaml, got "${String(output)}"`);
+      return usageError(`--output must be text, json or yaml, got "${String(output)}"`);
     for (const { name, problem } of commandOptions) {
       const value = (values as Readonly<Record<string, unknown>>)[name];
       const found = typeof value === "string" ? problem?.(value) : undefined;
       if (found !== undefined) return usageError(`--${name}: ${JSON.stringify(value)} ${found}`);
     }
     const [min, max] = spec.count;
-    if (positionals.length < min) return usageError(`${spec.name} needs ${spec.operands}`);
+    if (positionals.length < min) return usageError(`${spec.name} requires ${spec.operands}`);
     if (positionals.length > max)
-      return usageError(`${spec.name} takes ${spec.operands === "" ? "nothing" : spec.operands}`);
-    if (positionals.includes("")) return usageError("a file without a name");
+      return usageError(`${spec.name} takes ${spec.operands === "" ? "no arguments" : `only ${spec.operands}`}`);
+    if (positionals.includes("")) return usageError("an argument is empty");
     if (positionals.filter((file) => file === "-").length > 1)
       return usageError("standard input can be read only once");
     const texts = Object.entries(values).filter((entry): entry is [string, string] => typeof entry[1] === "string");
@@ -90,7 +90,7 @@ export function parseOfflineArguments(
     };
   } catch (error) {
     // Keep only the first sentence of the parseArgs error. The rest explains how to quote dashes.
-    const reason = error instanceof Error ? (error.message.split(/[.\n]/)[0] ?? "") : "wrong arguments";
+    const reason = error instanceof Error ? (error.message.split(/[.\n]/)[0] ?? "") : "invalid arguments";
     return usageError(reason.charAt(0).toLowerCase() + reason.slice(1));
   }
 }
@@ -105,7 +105,7 @@ const formatUsage = ({ name, operands, options = [] }: OfflineCommandSpec, progr
 const formatOption = ({ name, value }: OfflineOption): string => (value === undefined ? name : `${name} ${value}`);
 
 function formatOptionHelp(commandOptions: readonly OfflineOption[]): string {
-  const all = [...commandOptions, { name: "output", value: "text|json|yaml", help: "how the answer is printed" }];
+  const all = [...commandOptions, { name: "output", value: "text|json|yaml", help: "Set the output format" }];
   const width = Math.max(...all.map((each) => formatOption(each).length));
   return all.map((each) => `  --${formatOption(each).padEnd(width)}  ${each.help}\n`).join("");
 }

@@ -12,7 +12,7 @@ import { type OfflineCommandSpec, parseOfflineArguments, formatAsJsonOrYaml } fr
 const VALIDATE_SPEC: OfflineCommandSpec = {
   name: "validate",
   operands: "FILE… | -",
-  summary: "Checks documents as the node does. 0: all are valid; 1: one is not, or could not be read; 2: wrong usage.",
+  summary: "Validate documents as a node would. Exit status: 0 all valid, 1 invalid or unreadable, 2 usage error.",
   count: [1, Number.POSITIVE_INFINITY],
 };
 
@@ -33,7 +33,7 @@ export const validateCommand: Command = async (argv, io) => {
 const SCHEMA_SPEC: OfflineCommandSpec = {
   name: "schema",
   operands: "",
-  summary: "Prints the JSON Schema of the document, for editors.",
+  summary: "Print the document's JSON Schema, for use in editors.",
   count: [0, 0],
 };
 
@@ -48,7 +48,7 @@ export const schemaCommand: Command = async (argv, io) => {
 const EXPLAIN_SPEC: OfflineCommandSpec = {
   name: "explain",
   operands: "FIELD",
-  summary: "Says what a field of the document is: wireguard.peers.endpoint",
+  summary: "Describe a document field, for example wireguard.peers.endpoint",
   count: [1, 1],
 };
 
@@ -63,9 +63,9 @@ export const explainCommand: Command = async (argv, io) => {
   const found = explainField(field);
   if ("near" in found) {
     const program = io.program ?? "corium";
-    io.err(`${program}: the document has no field ${JSON.stringify(field)}\n`);
+    io.err(`${program}: unknown document field ${JSON.stringify(field)}\n`);
     for (const name of found.near) io.err(`  did you mean ${name}?\n`);
-    if (found.near.length === 0) io.err(`  ${program} schema prints them all\n`);
+    if (found.near.length === 0) io.err(`  run \`${program} schema\` to list all fields\n`);
     return 1;
   }
   io.out(args.output === "text" ? formatFieldExplanation(found) : formatAsJsonOrYaml(found, args.output));

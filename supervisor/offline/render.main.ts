@@ -17,25 +17,26 @@ const PLACEHOLDER_MACHINE_ID = "00000000000000000000000000000000";
 const RENDER_SPEC: OfflineCommandSpec = {
   name: "render",
   operands: "FILE | -",
-  summary: "Prints every file that the document makes of a node, with placeholders for secrets.",
+  summary: "Print every file that a node would generate from the document, with placeholders for secrets.",
   options: [
     {
       name: "hostname",
       value: "NAME",
-      help: "the node's present name, where the document gives none",
-      problem: (value) => (isDnsName(value) ? undefined : "is no host name"),
+      help: "Set the node's host name, if the document has none",
+      problem: (value) => (isDnsName(value) ? undefined : "is not a valid host name"),
     },
     {
       name: "machine-id",
       value: "ID",
-      help: "32 hexadecimal digits",
-      problem: (value) => (/^[0-9a-f]{32}$/.test(value) ? undefined : "is no machine id: wanted 32 hexadecimal digits"),
+      help: "Set the node's machine ID (32 hexadecimal digits)",
+      problem: (value) =>
+        /^[0-9a-f]{32}$/.test(value) ? undefined : "is not a valid machine ID: expected 32 hexadecimal digits",
     },
     {
       name: "address",
       value: "IP",
-      help: "the node's own address",
-      problem: (value) => (parseIp(value) === undefined ? "is no IP address" : undefined),
+      help: "Set the node's IP address",
+      problem: (value) => (parseIp(value) === undefined ? "is not a valid IP address" : undefined),
     },
   ],
   count: [1, 1],
