@@ -37,18 +37,18 @@ export function evaluateClock(input: {
 }): ClockVerdict {
   const floor = getClockFloorMs(input.floor);
   const now = formatIsoMinute(input.nowMs);
-  const hint = "a time server (corium.ntp=), the key s of the console or 'cctl time set' is needed";
+  const hint = "set an NTP server (corium.ntp=), press s on the console or run 'cctl time set'";
   if (input.nowMs < floor) {
     return {
       kind: "wait",
-      message: `${WRONG_CLOCK_MESSAGE_PREFIX}: the clock says ${now}, it is after ${formatIsoMinute(floor)}; ${hint}`,
+      message: `${WRONG_CLOCK_MESSAGE_PREFIX}: the clock reads ${now}, but it must be after ${formatIsoMinute(floor)}; ${hint}`,
     };
   }
   if (input.isSynced) return { kind: "ok" };
   if (input.nowMs > floor + maxPlausibleAgeMs) {
     return {
       kind: "wait",
-      message: `${WRONG_CLOCK_MESSAGE_PREFIX}: the clock says ${now}, years after ${formatIsoMinute(floor)}; ${hint}`,
+      message: `${WRONG_CLOCK_MESSAGE_PREFIX}: the clock reads ${now}, implausibly long after ${formatIsoMinute(floor)}; ${hint}`,
     };
   }
   if (input.waitedMs < ntpSyncWaitMs) {
@@ -56,10 +56,10 @@ export function evaluateClock(input: {
     // The remaining time is rounded so that a slow console is not redrawn every second.
     return {
       kind: "wait",
-      message: `waiting up to ${Math.ceil(remainingSeconds / 30) * 30} s for time synchronisation (the clock says ${now.slice(0, 10)})`,
+      message: `waiting up to ${Math.ceil(remainingSeconds / 30) * 30} s for time synchronization (the clock reads ${now.slice(0, 10)})`,
     };
   }
-  return { kind: "warn", message: `no time server answered; the clock (${now}) is taken as it is` };
+  return { kind: "warn", message: `no NTP server responded; continuing with the unverified clock (${now})` };
 }
 
 /** Formats a time to the minute, because a message that changes every second would flood a serial console. */

@@ -85,33 +85,48 @@ function lintMachine(document: Document, facts: MachineFacts): Finding[] {
   const findings: Finding[] = [];
   if (!facts.hasCgroup2) {
     findings.push(
-      error("no-cgroup2", "", "the kernel has no cgroup v2 hierarchy at /sys/fs/cgroup", "kubelet needs it"),
+      error(
+        "no-cgroup2",
+        "",
+        "the kernel has no cgroup v2 hierarchy at /sys/fs/cgroup",
+        "the kubelet requires cgroup v2",
+      ),
     );
   }
   const [neededMib, recommendedMib] = document.role === "worker" ? [384, 900] : [512, 1800];
   const foundMib = Math.floor(facts.memoryBytes / MIB);
   if (foundMib < neededMib) {
-    findings.push(error("memory", "role", `the machine has ${foundMib} MiB of memory, ${neededMib} MiB are needed`));
+    findings.push(
+      error("memory", "role", `the machine has ${foundMib} MiB of memory, but at least ${neededMib} MiB is required`),
+    );
   } else if (foundMib < recommendedMib) {
-    findings.push(warning("memory", "role", `${foundMib} MiB of memory are little for a ${document.role ?? "node"}`));
+    findings.push(
+      warning(
+        "memory",
+        "role",
+        `${foundMib} MiB of memory is less than recommended for the role '${document.role ?? "node"}'`,
+      ),
+    );
   }
   const { version } = document.kubernetes;
   const found = facts.k0sVersion?.replace(/-sim$/, "");
   if (facts.k0sVersion === undefined) {
-    findings.push(error("k0s-missing", "", "the k0s of this image does not answer", "install the image again"));
+    findings.push(error("k0s-missing", "", "failed to get the k0s version from this image", "reinstall the image"));
   } else if (version !== undefined && version !== found) {
     findings.push(
       error(
         "k0s-version",
         "kubernetes.version",
-        `wanted '${version}', this image holds ${found ?? ""}`,
-        "boot the image with that version",
+        `the document requires k0s '${version}', but this image contains ${found ?? ""}`,
+        "boot an image that contains that version",
       ),
     );
   }
   if (found !== undefined && !k0sSupportsRegistries(found) && (document.registries ?? []).length > 0) {
-    const message = `registries need k0s 1.36 or later, this image holds ${found}`;
-    findings.push(error("k0s-too-old", "registries", message, "install a newer image, or take registries out"));
+    const message = `registries require k0s 1.36 or later, but this image contains ${found}`;
+    findings.push(
+      error("k0s-too-old", "registries", message, "install a newer image, or remove registries from the document"),
+    );
   }
   return findings;
 }
@@ -122,8 +137,8 @@ function lintOldK0sData({ facts, hasK0sRecord }: BootstrapLintInput): Finding[] 
     error(
       "old-k0s",
       "",
-      `/var/lib/k0s holds data of another installation: ${facts.oldK0s.join(", ")}`,
-      "reset this node, or remove the data if nobody needs it",
+      `/var/lib/k0s contains data from another installation: ${facts.oldK0s.join(", ")}`,
+      "reset this node, or delete that data if it is no longer needed",
     ),
   ];
 }
@@ -139,7 +154,7 @@ function lintOverlayNames(document: Document, { links }: MachineFacts): Finding[
           error(
             "overlay-name",
             `wireguard[${index}].name`,
-            `this machine has a link '${name}' already`,
+            `a network interface named '${name}' already exists on this machine`,
             "choose another name",
           ),
         ]
@@ -165,7 +180,7 @@ function lintRanges(document: Document, facts: MachineFacts): Finding[] {
       })),
     ),
     ...facts.routes.flatMap(({ gateway }) => (gateway === undefined ? [] : [{ what: "the gateway", range: gateway }])),
-    ...facts.nameservers.map((range) => ({ what: "the name server", range: range.split("%")[0] ?? range })),
+    ...facts.nameservers.map((range) => ({ what: "the DNS server", range: range.split("%")[0] ?? range })),
   ];
   for (const field of ["podCIDR", "serviceCIDR"] as const) {
     const cluster = document.network[field];
@@ -210,10 +225,10 @@ export function lintOverlayAllowedIps(
   const protectedRanges = [
     ...localRanges,
     { what: "the service range", range: document.network.serviceCIDR },
-    ...(vip === undefined ? [] : [{ what: "the virtual address", range: vip }]),
+    ...(vip === undefined ? [] : [{ what: "the virtual IP", range: vip }]),
     ...endpoints.map((range) => ({ what: "a peer's endpoint", range })),
     ...overlayEndpoints.flatMap(({ name, addresses }) =>
-      addresses.map((range) => ({ what: `a peer's endpoint, ${name}`, range })),
+      addresses.map((range) => ({ what: `the peer endpoint ${name}`, range })),
     ),
   ];
   document.wireguard.forEach((overlay, index) =>
@@ -222,7 +237,9 @@ export function lintOverlayAllowedIps(
         for (const { what, range } of protectedRanges) {
           if (!rangesOverlap(allowed, range)) continue;
           const path = `wireguard[${index}].peers[${peerIndex}].allowedIPs[${allowedIndex}]`;
-          findings.push(error("overlay-swallows", path, `'${allowed}' takes ${what} (${range}) into the tunnel`));
+          findings.push(
+            error("overlay-swallows", path, `'${allowed}' would route ${what} (${range}) into the WireGuard tunnel`),
+          );
         }
       }),
     ),
@@ -243,9 +260,14 @@ function lintOverlayMtu(document: Document, facts: MachineFacts): Finding[] {
       ? WIREGUARD_OVERHEAD_BYTES[6]
       : WIREGUARD_OVERHEAD_BYTES[4];
     if (hosts.length === 0 || mtu + overheadBytes <= link.mtu) return [];
-    const message = `mtu ${mtu} of overlay ${name} does not fit through ${link.name}, which takes ${link.mtu} bytes`;
+    const message = `MTU ${mtu} of overlay ${name} is too large for ${link.name}, whose MTU is ${link.mtu}`;
     return [
-      warning("overlay-mtu", `wireguard[${index}].mtu`, message, `at most ${link.mtu - overheadBytes}, on both sides`),
+      warning(
+        "overlay-mtu",
+        `wireguard[${index}].mtu`,
+        message,
+        `set mtu to at most ${link.mtu - overheadBytes} on both ends of the tunnel`,
+      ),
     ];
   });
 }
@@ -262,12 +284,24 @@ function lintHa({ document, facts, probes, hasK0sRecord }: BootstrapLintInput): 
       ha.interface === undefined ? "there is no default route" : `there is no interface '${ha.interface}'`;
     const candidates = listVrrpLinkCandidates(document, facts).map(({ name }) => name);
     if (candidates.length > 0) {
-      const message = `${candidates.length} links have the address '${ha.interface}': ${candidates.join(", ")}`;
-      return [error("no-link", "ha.interface", message, "name the one that is to hold the virtual address")];
+      const message = `${candidates.length} interfaces have the MAC address '${ha.interface}': ${candidates.join(", ")}`;
+      return [
+        error(
+          "no-link",
+          "ha.interface",
+          message,
+          "set ha.interface to the name of the one that should hold the virtual IP",
+        ),
+      ];
     }
     const present = facts.links.filter((each) => !each.isLoopback).map(({ name, mac }) => `${name} (${mac})`);
     return [
-      error("no-link", "ha.interface", `${problem} to hold the virtual address`, `present: ${present.join(", ")}`),
+      error(
+        "no-link",
+        "ha.interface",
+        `cannot choose an interface for the virtual IP: ${problem}`,
+        `available interfaces: ${present.join(", ")}`,
+      ),
     ];
   }
   const networks = listGlobalAddresses(link, getIpFamily(vip));
@@ -278,8 +312,8 @@ function lintHa({ document, facts, probes, hasK0sRecord }: BootstrapLintInput): 
       error(
         "vip-off-subnet",
         path,
-        `'${vip}' is in no network of ${link.name}`,
-        `it has: ${found === "" ? "none" : found}`,
+        `virtual IP '${vip}' is not in any subnet of ${link.name}`,
+        `addresses of that interface: ${found === "" ? "none" : found}`,
       ),
     );
   } else {
@@ -293,26 +327,26 @@ function lintHa({ document, facts, probes, hasK0sRecord }: BootstrapLintInput): 
     }
     const prefix = Number(ha.virtualIP.split("/")[1]);
     if (prefix !== network.prefix && prefix !== bits) {
-      const message = `'${ha.virtualIP}' is of another size than the network of ${link.name}, ${network.address}/${network.prefix}: a route of that size comes and goes with it`;
-      findings.push(warning("vip-prefix", path, message, `write ${vip}/${network.prefix}`));
+      const message = `the prefix length of '${ha.virtualIP}' differs from the subnet of ${link.name} (${network.address}/${network.prefix}), so an extra route is added and removed whenever the virtual IP moves`;
+      findings.push(warning("vip-prefix", path, message, `use ${vip}/${network.prefix}`));
     }
   }
   ha.unicastPeers.forEach((peer, index) => {
     if (!facts.links.some((each) => each.addresses.some(({ address }) => isSameAddress(address, peer)))) return;
-    const message = `'${peer}' is an address of this node itself, and k0s refuses its own among its peers`;
-    findings.push(error("peer-own", `ha.unicastPeers[${index}]`, message, "name the other controllers only"));
+    const message = `'${peer}' is this node's own address, which k0s does not accept as a peer`;
+    findings.push(error("peer-own", `ha.unicastPeers[${index}]`, message, "list only the other controllers"));
   });
   // Once k0s has been started, keepalived on this node may itself hold the virtual IP.
   if (!hasK0sRecord) {
     if (facts.links.some((each) => each.addresses.some(({ address }) => isSameAddress(address, vip)))) {
       findings.push(
-        error("vip-own", path, `'${vip}' is an address of this node already`, "the virtual address must be free"),
+        error("vip-own", path, `'${vip}' is already assigned to this node`, "the virtual IP must be an unused address"),
       );
     }
     findings.push(...lintNewCluster(document, vip, probes));
   }
   if (facts.routes.some(({ gateway }) => gateway !== undefined && isSameAddress(gateway, vip))) {
-    findings.push(error("vip-gateway", path, `'${vip}' is the gateway`));
+    findings.push(error("vip-gateway", path, `virtual IP '${vip}' is the gateway's address`));
   }
   const resolved = probes.endpointAddresses;
   if (resolved !== undefined && !resolved.some((address) => isSameAddress(address, vip))) {
@@ -321,7 +355,7 @@ function lintHa({ document, facts, probes, hasK0sRecord }: BootstrapLintInput): 
       error(
         "endpoint-elsewhere",
         "cluster.endpoint",
-        `'${cluster.endpoint ?? ""}' ${resolution}, not to the virtual address '${vip}'`,
+        `'${cluster.endpoint ?? ""}' ${resolution}, but must resolve to the virtual IP '${vip}'`,
       ),
     );
   }
@@ -338,20 +372,20 @@ function lintNewCluster(
 ): Finding[] {
   if (document.join !== undefined) return [];
   if (answering.length > 0) {
-    const message = `this cluster exists already: ${answering.join(", ")} answers`;
+    const message = `this cluster already exists: got a response from ${answering.join(", ")}`;
     return [error("cluster-exists", "join", message, "give this node a join token")];
   }
   const findings: Finding[] = [];
   if (holders.length > 0) {
-    const message = `somebody answers for '${vip}' already: ${holders.join(", ")}`;
+    const message = `virtual IP '${vip}' is already in use by ${holders.join(", ")}`;
     findings.push(error("vip-taken", "ha.virtualIP", message, "choose a free address"));
   }
   const id = document.ha.virtualRouterID ?? K0S_DEFAULT_VRRP_ROUTER_ID;
   const others = heard.filter(({ virtualRouterId }) => virtualRouterId === id).map(({ from }) => from);
   if (others.length > 0) {
-    const message = `virtual router ${id} is in use on this network: ${others.join(", ")} announces it`;
+    const message = `VRRP router ID ${id} is already in use on this network, advertised by ${others.join(", ")}`;
     const taken = [...new Set(heard.map(({ virtualRouterId }) => virtualRouterId))].toSorted((a, b) => a - b);
-    const hint = `if that is this cluster, give this node a join token; else another ha.virtualRouterID (heard: ${taken.join(", ")})`;
+    const hint = `if that is this cluster, give this node a join token; otherwise choose another ha.virtualRouterID (in use: ${taken.join(", ")})`;
     findings.push(error("vrid-taken", "ha.virtualRouterID", message, hint));
   }
   return findings;
@@ -374,8 +408,8 @@ function lintLease(document: Document, facts: MachineFacts): Finding[] {
     warning(
       "leased-address",
       "",
-      `the address ${leased.address} of this controller is leased`,
-      "reserve it in the DHCP server, or give a fixed one with links or ip=",
+      `this controller's address ${leased.address} is a DHCP lease and may change`,
+      "reserve the address in the DHCP server, or set a static address with links or ip=",
     ),
   ];
 }

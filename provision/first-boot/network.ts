@@ -67,7 +67,8 @@ export async function verifyLinksKeptByReset(ports: FirstBootNetworkDependencies
     files.push({ path, mode: 0o644, content: text.value });
   }
   const verdict = await applyLinksOrRevert(ports, files);
-  if (verdict.ok && !verdict.value.ok) ports.warn(`from before the reset: ${verdict.value.error.message}`);
+  if (verdict.ok && !verdict.value.ok)
+    ports.warn(`network settings kept from before the reset: ${verdict.value.error.message}`);
   return verdict.ok ? ok(undefined) : verdict;
 }
 
@@ -98,9 +99,9 @@ async function applyDocumentLinks(
   // A network interface with a slow driver may appear after this program has started.
   const problems = await waitForNetworkConditions(host, () => findInterfaceProblems(host, document), report);
   if (problems.length > 0) {
-    return fail("refused", "this machine can't have the document's links, nothing was changed", {
+    return fail("refused", "the document's links cannot be applied to this machine; nothing was changed", {
       details: problems.flatMap((finding) => finding.split("\n")),
-      hint: "correct the document or the machine, then 'cctl retry'",
+      hint: "fix the document or the machine, then run 'cctl retry'",
     });
   }
   const marked = await host.files.write(unverifiedMarkerPath(ports), "", { mode: 0o600 });
@@ -129,7 +130,7 @@ async function applyLinksOrRevert(
   const { host, report, warn } = ports;
   const wanted = files.map(({ content }) => parseDesiredLinkState(content));
   const waitForLinks = () => waitForNetworkConditions(host, () => readUnmetLinkConditions(host, wanted), report);
-  report("setting the document's links");
+  report("configuring the document's network links");
   const set = await replaceLinkFiles(ports, files);
   if (!set.ok) return set;
   const down = await waitForLinks();
@@ -139,23 +140,26 @@ async function applyLinksOrRevert(
   const reason = unmet.join("; ");
   const reverted = await replaceLinkFiles(ports, []);
   if (!reverted.ok) return reverted;
-  const trying = `${reason}: trying the network that the machine was booted with`;
+  const trying = `${reason}; trying the boot-time network settings`;
   const bootNetworkProblems = await waitForNetworkConditions(
     host,
     () => findBootNetworkProblems(host, down.length === 0),
     () => report(trying),
   );
-  const hint = "correct the document or the cabling, then 'cctl apply' it, 'cctl retry' or start the node again";
+  const hint = "fix the cabling and run 'cctl retry' or reboot, or fix the document and run 'cctl apply'";
   if (bootNetworkProblems.length === 0) {
-    return ok(fail("cut-off", `the document's links cut this node off and were taken back: ${reason}`, { hint }));
+    return ok(
+      fail("cut-off", `the document's links cut this node off from the network and were rolled back: ${reason}`, {
+        hint,
+      }),
+    );
   }
   const reapplied = await replaceLinkFiles(ports, files);
   if (!reapplied.ok) return reapplied;
   const stillDown = await waitForLinks();
   if (stillDown.length > 0)
-    return ok(fail("links", `the document's links do not come up: ${stillDown.join("; ")}`, { hint }));
-  if (down.length === 0)
-    warn(`${reason}; the links stay, for the network that the machine was booted with is no better`);
+    return ok(fail("links", `the document's links failed to come up: ${stillDown.join("; ")}`, { hint }));
+  if (down.length === 0) warn(`${reason}; keeping these links because the boot-time network settings work no better`);
   return ok(ok(undefined));
 }
 
@@ -202,7 +206,7 @@ async function findUnreachableGateways(host: Host, wanted: readonly DesiredLinkS
   for (const { id, gateways } of wanted.filter(({ isRequired }) => isRequired)) {
     for (const gateway of gateways) {
       if (await isNeighbourReachable(host, findLinkById(network.value, id), gateway)) continue;
-      problems.push(`the gateway ${gateway} does not answer on ${id}`);
+      problems.push(`gateway ${gateway} does not respond on ${id}`);
     }
   }
   return problems;

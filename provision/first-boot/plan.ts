@@ -157,7 +157,7 @@ export function planBootstrap(input: BootstrapInput): BootstrapPlan {
     {
       kind: "node:clock",
       id: "clock",
-      title: "make sure of the time",
+      title: "verify the system clock",
       ...(hasNetworkSettings(document) ? { isAskedAnew: true } : {}),
     },
     ...secretsStep("secrets", direct, ""),
@@ -176,7 +176,7 @@ function lintRole(document: Document): Finding[] {
       code: "missing",
       path: "role",
       message: "the node has no role yet",
-      hint: "give it a document with one",
+      hint: "apply a document that sets role",
     },
   ];
 }
@@ -193,8 +193,9 @@ function lintLateSecrets({ document, secrets, probes }: BootstrapInput): Finding
       severity: "error",
       code: "secret-too-late",
       path,
-      message: "its source is only reached through the overlay, which comes up after the volumes",
-      hint: "keep it where the node reaches it without the overlay",
+      message:
+        "this secret's source is reachable only through the overlay, which starts after encrypted volumes are unlocked",
+      hint: "store the secret where the node can reach it without the overlay",
     }));
 }
 
@@ -221,7 +222,7 @@ function secretsStep(
 ): readonly FirstBootNodeStep[] {
   if (secrets.length === 0) return [];
   const fields = secrets.map(({ path }) => path);
-  return [{ kind: "node:secrets", id, title: `get ${fields.join(", ")}${titleSuffix}`, fields }];
+  return [{ kind: "node:secrets", id, title: `fetch ${fields.join(", ")}${titleSuffix}`, fields }];
 }
 
 /**
@@ -240,7 +241,7 @@ function joinSteps(
     {
       kind: "node:join",
       id: "join",
-      title: `make sure the name ${node} is free in the cluster`,
+      title: `check that the node name ${node} is unused in the cluster`,
       tokenField: document.join.token === undefined ? "join.tokenFrom" : "join.token",
       joining: {
         node,
@@ -255,14 +256,16 @@ function joinSteps(
 
 function handoverSteps({ document, hasK0sRecord }: BootstrapInput): readonly FirstBootNodeStep[] {
   if (document.join === undefined || document.network.cni !== "custom" || hasK0sRecord) return [];
-  return [{ kind: "node:handover", id: "handover", title: "leave out the CNI's stack if it was handed over" }];
+  return [
+    { kind: "node:handover", id: "handover", title: "skip the CNI manifest stack if it was handed over to GitOps" },
+  ];
 }
 
 /** The check is skipped once k0s has started here, because the cluster that responds may then be this node's own. */
 function existingClusterCheckSteps({ document, hasK0sRecord }: BootstrapInput): readonly FirstBootNodeStep[] {
   const server = newClusterServerUrl(document);
   if (server === undefined || hasK0sRecord) return [];
-  return [{ kind: "node:found", id: "found", title: `make sure no cluster answers at ${server}`, server }];
+  return [{ kind: "node:found", id: "found", title: `check that no cluster already exists at ${server}`, server }];
 }
 
 /**
@@ -297,7 +300,7 @@ function finalSteps(
     {
       kind: "node:baseline",
       id: "baseline",
-      title: "record what the node runs",
+      title: "record the node's configuration baseline",
       documentSha256: input.documentSha256,
       hostname: rendered.hostname,
       machineId: input.facts.machineId,
@@ -305,7 +308,7 @@ function finalSteps(
       k0sVersion: input.facts.k0sVersion ?? "",
       rendered: rendered.files.map((file) => file.path),
     },
-    { kind: "node:marker", id: "marker", title: "enter service", path: input.marker },
+    { kind: "node:marker", id: "marker", title: "mark the first boot as complete", path: input.marker },
   ];
 }
 

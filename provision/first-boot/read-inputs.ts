@@ -131,7 +131,7 @@ export async function waitForClock(
     if (verdict.message !== lastMessage) report(verdict.message);
     lastMessage = verdict.message;
     await host.clock.sleep(pollMs, signal);
-    if (signal?.aborted === true) return fail("stopped", "stopped while waiting for the right time");
+    if (signal?.aborted === true) return fail("stopped", "interrupted while waiting for the clock to be set");
   }
 }
 
@@ -168,11 +168,11 @@ export async function resolveSecrets(
   const [first, ...otherFailures] = failures;
   if (first !== undefined) {
     return err(
-      appError("secret", `no value for ${first.field.path}`, {
+      appError("secret", `failed to fetch the secret for ${first.field.path}`, {
         cause: first.error,
         details: otherFailures.map(({ field, error }) => {
           const hint = error.hint === undefined ? "" : `; ${error.hint}`;
-          return `no value for ${field.path}: ${error.message}${hint}`;
+          return `failed to fetch the secret for ${field.path}: ${error.message}${hint}`;
         }),
       }),
     );
@@ -202,7 +202,7 @@ async function resolveSecret(
     const hint = outcome.error.hint === undefined ? "" : `; ${outcome.error.hint}`;
     report(`waiting up to ${source.waitFor ?? ""} for ${field.path}: ${reason}${hint}`);
     await host.clock.sleep(Math.min(secretRetryBackoffMs(attempt), leftMs), signal);
-    if (signal?.aborted === true) return fail("stopped", `stopped while waiting for ${field.path}`);
+    if (signal?.aborted === true) return fail("stopped", `interrupted while waiting for ${field.path}`);
   }
 }
 

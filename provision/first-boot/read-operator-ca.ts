@@ -22,5 +22,5 @@ export async function readOperatorCa(
   });
   if (!resolved.ok) return err(resolved.error);
   const value = resolved.value.get(path);
-  return value === undefined ? fail("secret", `no value for ${path}`) : ok(value.reveal());
+  return value === undefined ? fail("secret", `failed to fetch the secret for ${path}`) : ok(value.reveal());
 }

@@ -33,11 +33,11 @@ export const K0S_PATHS_REPLACED_BY_RESTORE = ["etcd", "db", "pki"].map((name) =>
 
 export const RESTORE_UNPACK_STEP = {
   id: "restore:unpack",
-  title: "put the backup's datastore and certificates in place",
+  title: "restore the datastore and certificates from the backup",
 } as const;
 export const RESTORE_CLEANUP_STEP = {
   id: "restore:tidy",
-  title: "delete what the former controllers left in the cluster",
+  title: "delete the old controllers' stale objects from the cluster",
 } as const;
 
 /**
@@ -81,8 +81,8 @@ export function lintRestore(document: Document, { datastore }: Pick<RestoreRecor
     return [
       restoreUnfitError(
         "role",
-        "a backup is restored onto a controller",
-        "give it the role that the backup's node had",
+        "a backup can only be restored onto a controller",
+        "set role to that of the node that was backed up",
       ),
     ];
   }
@@ -96,15 +96,15 @@ export function lintRestore(document: Document, { datastore }: Pick<RestoreRecor
       : [
           restoreUnfitError(
             "storage.type",
-            `the backup is of ${datastore}, and this is ${type}`,
-            "k0s can't convert between them",
+            `the backup's datastore is ${datastore}, but the document uses ${type}`,
+            "k0s cannot convert between datastore types",
           ),
         ]),
     ...mountPoints.map((mountPoint) =>
       restoreUnfitError(
         "",
-        `a disk is mounted at ${mountPoint}, and k0s restores only into a folder that it makes itself`,
-        "restore onto a machine that waits for a document, with the disk at /var/lib/k0s",
+        `a disk is mounted at ${mountPoint}, but k0s can only restore into a directory that it creates itself`,
+        "restore onto a machine that is waiting for a document, and mount the disk at /var/lib/k0s instead",
       ),
     ),
   ];
@@ -113,5 +113,11 @@ export function lintRestore(document: Document, { datastore }: Pick<RestoreRecor
 /** Refuses `join` in a restore, because at first boot k0s would use the token to get its data instead of the backup. */
 export const lintJoinOnRestore = (document: Document): readonly Finding[] =>
   joinsExistingCluster(document)
-    ? [restoreUnfitError("join", "a restored controller founds its cluster, and joins none", "take join out")]
+    ? [
+        restoreUnfitError(
+          "join",
+          "a restored controller recreates its own cluster and cannot join one",
+          "remove join from the document",
+        ),
+      ]
     : [];

@@ -97,7 +97,7 @@ export function createNodeStepExecutors(ports: NodeStepDependencies): StepExecut
       check: async () => ok(isClusterChecked ? "done" : "todo"),
       run: async ({ tokenField, joining }, { host, secrets, report }) => {
         const token = secrets.get(tokenField);
-        if (token === undefined) return fail("secret", `no value for ${tokenField}`);
+        if (token === undefined) return fail("secret", `failed to fetch the secret for ${tokenField}`);
         const joinCheck = await checkClusterAcceptsNode(
           host,
           { token, joining, onHandedOver: (stack) => ports.handover.record(stack) },
@@ -114,9 +114,13 @@ export function createNodeStepExecutors(ports: NodeStepDependencies): StepExecut
       check: async () => ok(isClusterChecked ? "done" : "todo"),
       run: async ({ server }, { host }) => {
         if (await isKubernetesApiResponding(host, server)) {
-          return fail("cluster-exists", `cluster.endpoint: this cluster exists already: ${server} answers`, {
-            hint: "give this node a join token; or another cluster.endpoint, if it is to found a cluster of its own",
-          });
+          return fail(
+            "cluster-exists",
+            `cluster.endpoint: this cluster already exists: a Kubernetes API server responds at ${server}`,
+            {
+              hint: "give this node a join token, or set a different cluster.endpoint to create a new cluster",
+            },
+          );
         }
         isClusterChecked = true;
         return ok(undefined);
@@ -172,7 +176,7 @@ export async function readFileDigests(
   const digests: Record<string, string> = {};
   for (const path of [...paths].sort()) {
     const bytes = await host.files.read(path);
-    if (!bytes.ok) return fail("digest", `cannot read ${path} back`, { cause: bytes.error });
+    if (!bytes.ok) return fail("digest", `failed to read back ${path}`, { cause: bytes.error });
     digests[path] = sha256Of(bytes.value);
   }
   return ok(digests);

@@ -92,7 +92,7 @@ async function installAllBundles(host: Host, wanted: readonly DeclaredImageBundl
 }
 
 export const bundleUnavailableError = ({ name }: DeclaredImageBundle, { hint, ...cause }: AppError) =>
-  fail("images", `images: the bundle ${name} can't be had`, { cause, ...(hint !== undefined && { hint }) });
+  fail("images", `images: failed to get image bundle ${name}`, { cause, ...(hint !== undefined && { hint }) });
 
 async function fetchBundle(host: Host, bundle: DeclaredImageBundle, path: string): Promise<Result<void, AppError>> {
   const waiting = imageBundlePath(PENDING_IMAGES_DIRECTORY, bundle);
@@ -101,7 +101,7 @@ async function fetchBundle(host: Host, bundle: DeclaredImageBundle, path: string
   if (bundle.url !== undefined) return download(host, bundle.url, path);
   if (bundle.seed !== undefined)
     return withSeedBundleFile(host, bundle.seed, (from, sizeBytes) => copyImageBundle(host, from, path, sizeBytes));
-  return fail("not-pushed", "it has neither seed nor url, and none with this name and hash was sent", {
+  return fail("not-pushed", "the bundle has no seed or url, and no bundle with this name and SHA-256 was pushed", {
     hint: `cctl images push NODE FILE --name ${bundle.name}`,
   });
 }
@@ -119,8 +119,8 @@ export async function withSeedBundleFile(
   const found = await withSeedFile(host, { folder: SEED_MOUNT, ...(boot !== undefined && { boot }) }, file, use);
   if (!found.ok) return found;
   if (found.value) return ok(undefined);
-  return fail("no-seed", `no seed medium has a file ${file}`, {
-    hint: "plug in a stick that is labelled CORIUM and has it at its top",
+  return fail("no-seed", `file ${file} was not found on any seed media`, {
+    hint: "plug in a USB drive labeled CORIUM with the file in its top-level directory",
   });
 }
 

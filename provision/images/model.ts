@@ -51,7 +51,9 @@ export const TAR_HEADER_BYTES = 512;
 export const hasTarMagic = (start: Uint8Array): boolean => String.fromCharCode(...start.subarray(257, 262)) === "ustar";
 
 export const notTarError = (subject: string) =>
-  fail("not-tar", `${subject} is no plain tar`, { hint: "decompress it, if it is compressed" });
+  fail("not-tar", `${subject} is not an uncompressed tar archive`, {
+    hint: "if the file is compressed, decompress it first",
+  });
 
 /** A pure controller gets no bundles, because only the k0s worker imports them. */
 export const listBundlesToImport = ({

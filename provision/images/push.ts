@@ -63,7 +63,11 @@ export async function writeBundleChunk(
   const path = imageBundlePath(pushDirectories(push).partial, push, "part");
   const reached = (await readFileSizeBytes(host, path)) ?? 0;
   if (offset <= reached) return host.large.writeAt(path, offset, bytes);
-  return fail("offset", `the node has ${reached} bytes of this bundle, and the part begins at ${offset}`, {
-    hint: "send it again, and one bundle at a time",
-  });
+  return fail(
+    "offset",
+    `the chunk starts at offset ${offset}, but the node has received only ${reached} bytes of this bundle`,
+    {
+      hint: "push the bundle again, and push only one bundle at a time",
+    },
+  );
 }

@@ -74,7 +74,7 @@ export async function ensureSpaceForBundle(
   writtenBytes = 0,
 ): Promise<Result<void, AppError>> {
   if (sizeBytes > MAX_IMAGE_BUNDLE_BYTES)
-    return fail("too-large", `an image bundle has at most ${formatSize(MAX_IMAGE_BUNDLE_BYTES)}`);
+    return fail("too-large", `the image bundle exceeds the maximum size of ${formatSize(MAX_IMAGE_BUNDLE_BYTES)}`);
   const created = await host.files.mkdir(directory, { mode: 0o700 });
   const free = created.ok ? await host.large.freeBytes(directory) : created;
   if (!free.ok) return free;
@@ -82,9 +82,9 @@ export async function ensureSpaceForBundle(
   if (free.value >= needed) return ok(undefined);
   return fail(
     "no-room",
-    `${directory} has ${formatSize(free.value)} free, and the bundle needs ${formatSize(needed)} with its images unpacked`,
+    `not enough space in ${directory}: ${formatSize(free.value)} free, but the bundle needs ${formatSize(needed)} including its unpacked images`,
     {
-      hint: "make room there: cctl images list shows bundles that may be removed",
+      hint: "free up space; 'cctl images list' shows the bundles that can be removed",
     },
   );
 }
@@ -99,8 +99,8 @@ export async function verifyImageBundle(
   if (!hashed.ok) return hashed;
   const found = result.stdout.slice(0, 64);
   if (found !== sha256) {
-    return fail("other-hash", `the file has the SHA-256 ${found}, wanted ${sha256}`, {
-      hint: "it is another file, or was damaged on its way",
+    return fail("other-hash", `checksum mismatch: the file's SHA-256 is ${found}, expected ${sha256}`, {
+      hint: "this is the wrong file, or it was corrupted in transfer",
     });
   }
   const start = await host.large.readAt(path, 0, TAR_HEADER_BYTES);

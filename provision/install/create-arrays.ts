@@ -78,7 +78,7 @@ async function createArrays(
 ): Promise<Result<void, AppError>> {
   for (const array of arrays) {
     if (await isRunning(host, array)) continue;
-    report(`making array ${array.name}`);
+    report(`creating array ${array.name}`);
     const members = await Promise.all(array.members.map((member) => isMember(host, member, array.uuid)));
     const path = `/dev/md/${array.name}`;
     const commands = members.every(Boolean) ? [assembleSystemArrayArgv(array)] : createArrayCommands(array);

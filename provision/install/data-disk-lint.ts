@@ -24,8 +24,8 @@ export function lintSystemDiskNotUsedForData(
     const found = resolveDiskRef(device, inventory);
     const target = found.ok ? targets.find(({ disk }) => disk === found.value) : undefined;
     if (target === undefined) return [];
-    const message = `disk ${describeDisk(target.disk)} is claimed already by ${target.field}`;
-    return [{ severity: "error", code: "claimed-twice", path, message, hint: "name another disk" }];
+    const message = `disk ${describeDisk(target.disk)} is already used by ${target.field}`;
+    return [{ severity: "error", code: "claimed-twice", path, message, hint: "choose another disk" }];
   });
 }
 

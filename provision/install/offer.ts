@@ -61,7 +61,7 @@ function findStableReference(disk: Disk, inventory: DiskInventory): DeviceRef | 
 
 function explainMissingReference(disk: Disk, inventory: DiskInventory): string {
   const found = resolveDiskRef(disk.path, inventory);
-  if (found.ok) return "it has no serial, no wwn and no place by which a document could name it";
+  if (found.ok) return "the disk has no serial, WWN or by-path link that a document could identify it by";
   const line = found.error.details?.find((each) => each.startsWith(`${disk.path} `)) ?? found.error.message;
   return line.slice(line.lastIndexOf("bytes: ") + (line.includes("bytes: ") ? "bytes: ".length : 1));
 }

@@ -100,8 +100,8 @@ export function planInstall(input: InstallInput): InstallPlan {
           refusal(
             "installed",
             field,
-            `disk ${describeDisk(disk)} holds an installed Corium, which wipe never covers`,
-            "remove the medium and boot from this disk; or give it up with --wipe-own at the claim or on the console",
+            `disk ${describeDisk(disk)} contains a Corium installation, which wipe alone does not erase`,
+            "to keep it, remove the boot media and boot from this disk; to erase it, also use --wipe-own when claiming the node or on the console",
           ),
         ]
       : [],
@@ -180,13 +180,13 @@ function lintTargets(targets: Targets, wipe: boolean, inventory: DiskInventory):
 function lintSectors([first, second]: Targets): Finding[] {
   if (second === undefined || second.disk.logicalSectorBytes === first.disk.logicalSectorBytes) return [];
   const describeSectors = ({ disk }: Target): string =>
-    `${describeDisk(disk)} has sectors of ${disk.logicalSectorBytes} bytes`;
+    `${describeDisk(disk)} has ${disk.logicalSectorBytes}-byte sectors`;
   return [
     refusal(
       "sector-size",
       second.field,
-      `${describeSectors(second)}, ${describeSectors(first)}`,
-      "mirror onto a disk of the same kind",
+      `the mirror disks have different sector sizes: ${describeSectors(second)}, ${describeSectors(first)}`,
+      "use two disks with the same logical sector size",
     ),
   ];
 }
@@ -200,8 +200,8 @@ function lintFirmware(targets: Targets, firmware: FirmwareType | undefined): Fin
       refusal(
         "not-bootable",
         field,
-        `${describeDisk(disk)} has sectors of ${disk.logicalSectorBytes} bytes, and a BIOS, which has started this machine, can't start from it`,
-        "set the firmware to UEFI and start the medium again; or name a disk with sectors of 512 bytes",
+        `${describeDisk(disk)} has ${disk.logicalSectorBytes}-byte sectors, and this machine booted in BIOS mode, which cannot boot from such a disk`,
+        "switch the firmware to UEFI and boot the installation media again, or choose a disk with 512-byte sectors",
       ),
     );
 }
@@ -277,7 +277,7 @@ function installSteps(
     {
       kind: "install:slot",
       id: "install:slot",
-      title: `write Corium ${version} into slot A`,
+      title: `write Corium ${version} to slot A`,
       slot: "A",
       image,
       rootPath: pathOf("rootA"),
@@ -299,7 +299,7 @@ function installSteps(
     {
       kind: "install:document",
       id: "install:document",
-      title: "take document, claim and identity along",
+      title: "copy the document, claim and node identity to the disk",
       statePath: pathOf("state"),
       installation,
       documentSha256: input.documentSha256,
@@ -322,7 +322,9 @@ function imagesSteps({ document }: InstallInput, dataPath: string): readonly Ins
     seed === undefined ? [] : [{ name, sha256, seed }],
   );
   if (bundles.length === 0) return [];
-  return [{ kind: "install:images", id: "install:images", title: "take the image bundles along", dataPath, bundles }];
+  return [
+    { kind: "install:images", id: "install:images", title: "copy the image bundles to the disk", dataPath, bundles },
+  ];
 }
 
 const suffixOf = (index: number): string => (index === 0 ? "" : ":mirror");
@@ -330,7 +332,7 @@ const suffixOf = (index: number): string => (index === 0 ? "" : ":mirror");
 const arraysStep = (layouts: readonly TargetWithLayout[], installation: string): InstallArraysStep => ({
   kind: "install:arrays",
   id: "install:arrays",
-  title: "mirror the two disks",
+  title: "create the RAID 1 arrays on both disks",
   arrays: MIRRORED_ROLES.map((role) => ({
     name: getSystemArrayName(role),
     uuid: deriveSystemArrayUuid(installation, role),

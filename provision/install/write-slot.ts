@@ -53,7 +53,7 @@ async function checkSlot(step: InstallSlotStep, { host }: StepContext): Promise<
 
 async function writeSlot(step: InstallSlotStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
   const { slot, image, rootPath, bootPath } = step;
-  report(`writing ${Math.ceil(image.rootBytes / 1024 ** 2)} MiB into slot ${slot}`);
+  report(`writing ${Math.ceil(image.rootBytes / 1024 ** 2)} MiB to slot ${slot}`);
   const written = await runCommand(host, ddArgv(`${image.directory}/root.img`, rootPath), {
     timeoutMs: 60 * ONE_MINUTE_MS,
   });
@@ -72,6 +72,6 @@ async function writeSlot(step: InstallSlotStep, { host, report }: StepContext): 
     }
     return host.files.write(`${mountPoint}/slot.env`, step.slotEnv, { mode: 0o644 });
   });
-  if (populated.ok) report(`reading slot ${slot} back`);
+  if (populated.ok) report(`verifying slot ${slot}`);
   return populated;
 }

@@ -50,4 +50,5 @@ export async function downloadByteRange(
   }
 }
 
-const statusError = (url: string, status: number) => fail("download", `${redactUrl(url)} answers ${status}`);
+const statusError = (url: string, status: number) =>
+  fail("download", `failed to download ${redactUrl(url)}: HTTP status ${status}`);

@@ -57,14 +57,14 @@ export async function executeSteps<S extends StepBase>(
   execution: StepExecutionOptions,
 ): Promise<Result<void, AppError>> {
   for (const step of steps) {
-    if (execution.signal?.aborted === true) return fail("stopped", "stopped between two steps");
+    if (execution.signal?.aborted === true) return fail("stopped", "interrupted before the next step started");
     execution.onStep?.(step, "running");
     execution.onMessage?.(step.title);
     const outcome = await executeStep(step, getStepExecutor(executors, step), execution);
     execution.onMessage?.(undefined);
     execution.onStep?.(step, outcome.ok ? outcome.value : "failed");
     if (!outcome.ok)
-      return err(appError("step-failed", `could not ${step.title} (${step.id})`, { cause: outcome.error }));
+      return err(appError("step-failed", `failed to ${step.title} (${step.id})`, { cause: outcome.error }));
   }
   return ok(undefined);
 }
@@ -103,7 +103,7 @@ async function executeStep<S extends StepBase>(
   const after = await executor.check(step, context);
   if (!after.ok) return after;
   if (after.value !== "done")
-    return fail("not-done", "it ran without an error, but the machine does not show the result");
+    return fail("not-done", "the step reported no error, but its result was not found on the machine afterwards");
   if (destroys.length > 0) journal.close(step.id, host.clock.nowMs());
   return ok("done");
 }
@@ -128,14 +128,15 @@ async function checkSafeToDestroy(
     const found = inventory.value.disks.filter((disk) => isSameDisk(disk.identity, identity));
     const [disk] = found;
     if (disk === undefined)
-      return fail("disk-gone", `disk ${formatDiskIdentity(identity)} is not there`, {
-        hint: "nothing was written; put the disk back, or give a corrected document",
+      return fail("disk-gone", `disk ${formatDiskIdentity(identity)} was not found`, {
+        hint: "this step wrote nothing; reconnect the disk, or apply a corrected document",
       });
     if (found.length > 1)
-      return fail("disk-ambiguous", `disk ${formatDiskIdentity(identity)} is there more than once`, {
+      return fail("disk-ambiguous", `more than one disk has the identity ${formatDiskIdentity(identity)}`, {
         details: found.map((each) => each.path),
       });
-    if (disk.isBootMedium) return fail("boot-medium", `${disk.path} is the medium that this system came from`);
+    if (disk.isBootMedium)
+      return fail("boot-medium", `refusing to erase ${disk.path}: this system booted from that device`);
     const user = disk.users.find((each) => each.isBusy);
     if (user !== undefined)
       return fail("disk-busy", `${disk.path} (${formatDiskIdentity(identity)}) is in use by ${user.kind} ${user.name}`);
@@ -145,21 +146,25 @@ async function checkSafeToDestroy(
 
 function matchesIntent(step: StepBase, destroys: readonly DiskIdentity[], intent: StepIntent): Result<void, AppError> {
   if (!areSameDisks(intent.disks, destroys))
-    return fail("intent-disks", "it was begun on other disks than it is planned for now", {
+    return fail("intent-disks", "this step was started on different disks than it is now planned for", {
       details: [
-        `begun on: ${intent.disks.map(formatDiskIdentity).join(", ")}`,
+        `started on: ${intent.disks.map(formatDiskIdentity).join(", ")}`,
         `planned for: ${destroys.map(formatDiskIdentity).join(", ")}`,
       ],
-      hint: "put the disks back as they were, or give a corrected document",
+      hint: "reconnect the original disks, or apply a corrected document",
     });
   if (intent.closedAtMs !== undefined)
-    return fail("intent-closed", "it was finished once and its result is gone; it is not made a second time", {
-      hint: "the disks hold data of this node: look at them, then reset the node or give a corrected document",
-    });
+    return fail(
+      "intent-closed",
+      "this step already completed once, but its result is missing; refusing to erase the disks again",
+      {
+        hint: "the disks may contain this node's data: inspect them, then reset the node or apply a corrected document",
+      },
+    );
   const [journalled, planned] = [chosenUuids(intent.step), chosenUuids(step)];
   if (journalled !== planned)
-    return fail("intent-uuids", "it is planned with other UUIDs than it was begun with", {
-      details: [`begun with: ${journalled}`, `planned with: ${planned}`],
+    return fail("intent-uuids", "this step was started with different UUIDs than it is now planned with", {
+      details: [`started with: ${journalled}`, `planned with: ${planned}`],
     });
   return ok(undefined);
 }

@@ -212,14 +212,14 @@ function parseJson<T>(json: string, schema: z.ZodType<T>, command: string): Resu
   try {
     value = JSON.parse(json.trim() === "" ? "[]" : json);
   } catch {
-    return fail("not-json", `${command} printed no JSON`);
+    return fail("not-json", `the output of ${command} is not valid JSON`);
   }
   const nonEmpty = Array.isArray(value) ? value.filter((each) => JSON.stringify(each) !== "{}") : value;
   const parsed = schema.safeParse(nonEmpty);
   if (!parsed.success)
     return fail(
       "not-understood",
-      `${command} printed what was not expected: ${parsed.error.issues[0]?.path.join(".") ?? ""}`,
+      `unexpected output from ${command} at field: ${parsed.error.issues[0]?.path.join(".") ?? ""}`,
     );
   return ok(parsed.data);
 }

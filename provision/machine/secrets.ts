@@ -20,22 +20,22 @@ export const secretRetryBackoffMs = (attempt: number): number => Math.min(2_000 
 /** Trims the text, because a trailing newline is not part of the secret. Blank text is retried. */
 export function classifySecretText(text: string, source: string): SecretFetchAttempt {
   const trimmed = text.trim();
-  if (trimmed === "") return { kind: "later", error: appError("secret-blank", `${source} is blank`) };
+  if (trimmed === "") return { kind: "later", error: appError("secret-blank", `the secret from ${source} is empty`) };
   return { kind: "value", text: trimmed };
 }
 
 export function classifySecretFileError(error: AppError, path: string): Exclude<SecretFetchAttempt, { kind: "value" }> {
   const kind = error.code === "ENOENT" ? "later" : "never";
   const command = kind === "later" ? formatSecretUploadCommand(path) : undefined;
-  const hint = command === undefined ? {} : { hint: `give it with \`${command}\`` };
-  return { kind, error: appError("secret-file", `cannot read ${path}`, { cause: error, ...hint }) };
+  const hint = command === undefined ? {} : { hint: `upload the secret with \`${command}\`` };
+  return { kind, error: appError("secret-file", `failed to read ${path}`, { cause: error, ...hint }) };
 }
 
 const retryableStatuses = new Set([404, 408, 425, 429, 502, 503, 504]);
 
 export function classifySecretResponse(status: number, body: string, source: string): SecretFetchAttempt {
   if (status === 200) return classifySecretText(body, source);
-  const error = appError("secret-status", `${source} answered with status ${status}`);
+  const error = appError("secret-status", `${source} responded with HTTP status ${status}`);
   return { kind: retryableStatuses.has(status) ? "later" : "never", error };
 }
 
@@ -46,7 +46,7 @@ export function classifySecretHttpError(error: AppError, source: string, isClock
   const isRetryable = retryableErrorCodes.has(error.code) || (error.code === "tls-not-yet-valid" && !isClockSynced);
   return {
     kind: isRetryable ? "later" : "never",
-    error: appError("secret-fetch", `cannot fetch ${source}`, { cause: error }),
+    error: appError("secret-fetch", `failed to fetch ${source}`, { cause: error }),
   };
 }
 

@@ -25,7 +25,7 @@ export async function setSystemClock(host: Host, toMs: number): Promise<Result<v
   const started = await host.systemd.start(TIME_SERVICE);
   if (result.exitCode !== 0) {
     const lastErrorLine = result.stderr.trim().split("\n").at(-1) ?? "";
-    return fail("clock", `the clock could not be set${lastErrorLine === "" ? "" : `: ${lastErrorLine}`}`);
+    return fail("clock", `failed to set the clock${lastErrorLine === "" ? "" : `: ${lastErrorLine}`}`);
   }
   return started.ok ? ok(undefined) : started;
 }

@@ -54,7 +54,7 @@ export async function finishPendingSecretChange(host: Files): Promise<Result<voi
   try {
     change = JSON.parse(text.value) as SecretChange;
   } catch {
-    return fail("secrets", `${PENDING_CHANGE_FILE} is not JSON`, { hint: "give the secrets again" });
+    return fail("secrets", `${PENDING_CHANGE_FILE} is not valid JSON`, { hint: "upload the secrets again" });
   }
   const written = await writeEach(host, change);
   return written.ok ? host.files.remove(PENDING_CHANGE_FILE) : written;

@@ -32,7 +32,7 @@ export const networkLinkHooks: FileChangeHooks = {
       ({ old = "" }) => findLinkById(network.value, parseDesiredLinkState(old).id) ?? [],
     )) {
       const set = await runCommand(host, ["ip", "link", "set", "dev", name, "mtu", String(ETHERNET_MTU)]);
-      if (!set.ok) warn(`${set.error.message}; it stays as it is until the next boot`);
+      if (!set.ok) warn(`${set.error.message}; the interface keeps its old MTU until the next boot`);
     }
     return ok(undefined);
   },
@@ -57,7 +57,7 @@ export const networkLinkHooks: FileChangeHooks = {
     const unmet = await waitForNetworkConditions(host, () => readUnmetLinkConditions(host, wanted), warn);
     if (unmet.length === 0) return ok(undefined);
     return fail("links", `links: ${unmet.join("; ")}`, {
-      hint: "look at cables and switch; nothing waits for a link with optional: true",
+      hint: "check the cables and the switch, or set optional: true on a link so that the node does not wait for it",
     });
   },
 };

@@ -35,7 +35,7 @@ export function lintNetworkInterfaces(
   network: NetworkState,
 ): readonly Finding[] {
   const nics = network.links.filter(isPhysicalNic);
-  const present = `present: ${nics.map(({ name, mac, permanentMac }) => `${name} (${permanentMac ?? mac})`).join(", ")}`;
+  const present = `available interfaces: ${nics.map(({ name, mac, permanentMac }) => `${name} (${permanentMac ?? mac})`).join(", ")}`;
   const taken = new Map<string, string>();
   const findings: Finding[] = [];
   for (const [index, link] of links.entries()) {
@@ -43,15 +43,24 @@ export function lintNetworkInterfaces(
     for (const id of interfaceIdsOf(link)) {
       const nic = findLinkById({ links: nics }, id);
       if (nic === undefined) {
-        if (!link.optional) findings.push(error("no-card", path, `this machine has no card '${id}'`, present));
+        if (!link.optional)
+          findings.push(error("no-card", path, `network interface '${id}' was not found on this machine`, present));
         continue;
       }
       const first = taken.get(nic.name);
       if (first === undefined) taken.set(nic.name, id);
-      else findings.push(error("link-taken", path, `'${id}' and '${first}' are the same card`, "name it once"));
+      else
+        findings.push(
+          error(
+            "link-taken",
+            path,
+            `'${id}' and '${first}' are the same network interface`,
+            "list each interface only once",
+          ),
+        );
     }
     if (network.links.some((other) => other.name === link.name && !isBondOrVlan(other))) {
-      const message = `this machine has a link '${link.name}' already`;
+      const message = `a network interface named '${link.name}' already exists on this machine`;
       findings.push(error("link-taken", `links[${index}].name`, message, "choose another name"));
     }
   }
@@ -91,7 +100,7 @@ export function lintNodeAddressesKept(change: LinksChange): readonly Finding[] {
     const link = network.links.find(({ addresses }) => addresses.some((own) => isSameAddress(own.address, address)));
     const staticEntry = proposal.links?.find((entry) => hasStaticAddress(entry, address));
     const refuse = (reason: string, hint: string): Finding[] => [
-      error("known-address", "links", `the cluster knows this node by ${address}, ${reason}`, hint),
+      error("known-address", "links", `this node's address in the cluster is ${address}, ${reason}`, hint),
     ];
     const wasStatic = running.links?.some((entry) => hasStaticAddress(entry, address)) === true;
     if (
@@ -99,22 +108,25 @@ export function lintNodeAddressesKept(change: LinksChange): readonly Finding[] {
       (wasStatic || (link !== undefined && !keepsUndeclaredAddress(change, link, address)))
     ) {
       return refuse(
-        "which these links would take from it",
-        "keep it among the addresses of its link, or move the node: cctl cluster move ADDR --file FILE",
+        "and the new links would remove that address",
+        "keep the address in its link's addresses, or change the node's address with: cctl cluster move ADDR --file FILE",
       );
     }
     if (link === undefined) return [];
     if (proposal.ha.enabled && staticEntry !== undefined && !linkMatchesId(link, getLinkId(staticEntry))) {
-      return refuse(`and the virtual address lives beside it on ${link.name}`, `keep it on ${link.name}`);
+      return refuse(
+        `which must stay on ${link.name} because the virtual IP uses that interface`,
+        `keep the address on ${link.name}`,
+      );
     }
     const gatewayEntry = proposal.links?.find(({ gateway }) =>
       gateway.some((via) => getIpFamily(via) === getIpFamily(address)),
     );
     if (address === chosen && gatewayEntry !== undefined && gatewayEntry !== (staticEntry ?? entryOf(proposal, link))) {
-      const reason = `which k0s chose by the default route, and would not choose with a gateway on ${getLinkId(gatewayEntry)}`;
+      const reason = `which k0s chose from the default route; with a gateway on ${getLinkId(gatewayEntry)}, k0s would choose a different address`;
       return refuse(
         reason,
-        "give that link routes instead of a gateway, or move the node: cctl cluster move ADDR --file FILE",
+        "give that link routes instead of a gateway, or change the node's address with: cctl cluster move ADDR --file FILE",
       );
     }
     return [];

@@ -40,15 +40,15 @@ export function listUnmetLinkConditions(wanted: readonly DesiredLinkState[], net
   return wanted.flatMap(({ id, isRequired, addresses, lease }) => {
     if (!isRequired) return [];
     const link = findLinkById(network, id);
-    if (link === undefined) return [`${id} is not there`];
+    if (link === undefined) return [`interface ${id} was not found`];
     if (!link.hasCarrier) return [`${id} has no carrier`];
     const stable = link.addresses.filter(({ isPassing }) => isPassing !== true);
     const isLeased = lease === undefined || listGlobalAddresses(link, lease).some(({ isDynamic }) => isDynamic);
     return [
       ...addresses
         .filter((address) => !stable.some((other) => isSameAddress(address, other.address)))
-        .map((address) => `${id} does not have ${address}`),
-      ...(isLeased ? [] : [`${id} was given no IPv${lease} address`]),
+        .map((address) => `${id} does not have address ${address}`),
+      ...(isLeased ? [] : [`${id} has no IPv${lease} lease`]),
     ];
   });
 }

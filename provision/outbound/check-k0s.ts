@@ -9,9 +9,13 @@ import { k0sSupportsRegistries } from "./render-registries.ts";
 async function check(files: readonly ChangedFile[], host: Host): Promise<Result<void, AppError>> {
   const version = files.some(({ next }) => next !== undefined) ? await readK0sVersion(host) : undefined;
   if (version?.ok !== true || k0sSupportsRegistries(version.value)) return ok(undefined);
-  return fail("registries", `registries: they take k0s 1.36 or later, and this node has ${version.value}`, {
-    hint: "upgrade the node first; trust.certificates and proxy work with any k0s",
-  });
+  return fail(
+    "registries",
+    `registries: this setting requires k0s 1.36 or later, but this node runs ${version.value}`,
+    {
+      hint: "upgrade the node first; trust.certificates and proxy work with any k0s version",
+    },
+  );
 }
 
 /**

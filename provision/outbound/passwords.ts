@@ -54,7 +54,7 @@ export function fillPasswordPlaceholders(
   const fields = listPasswordPlaceholders(file);
   if (fields.length === 0) return ok(file);
   const missing = fields.find((field) => !secrets.has(field));
-  if (missing !== undefined) return fail("secret-missing", `the secret of ${missing} is not known`);
+  if (missing !== undefined) return fail("secret-missing", `the secret for ${missing} is missing`);
   const password = (field: string): string => secrets.get(field)?.reveal().trim() ?? "";
   const content =
     file.path === PROXY_ENV_FILE

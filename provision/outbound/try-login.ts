@@ -15,7 +15,7 @@ const unknown = (why: string): LoginAnswer => ({ verdict: "unknown", why });
 export async function testRegistryLogin(host: Pick<Host, "files" | "http">, registry: Registry): Promise<LoginAnswer> {
   const { user } = registry;
   const password = await readStoredPassword(host, `registries[${registry.host}].password`);
-  if (user === undefined || password === undefined) return unknown("the node has no password for it");
+  if (user === undefined || password === undefined) return unknown("the node has no password for this registry");
   const outbound = await readOutboundSettings(host);
   const trust = [outbound.trust, registry.ca].filter((pem) => pem !== undefined).join("\n");
 
@@ -41,7 +41,7 @@ export async function testRegistryLogin(host: Pick<Host, "files" | "http">, regi
   const first = await send(base);
   if (!first.ok) return unknown(first.error.message);
   if (first.value.status !== 401)
-    return unknown(`${base.host} answers ${first.value.status}, and asks for no password`);
+    return unknown(`${base.host} responded with HTTP status ${first.value.status} without asking for a password`);
   const loginUrl = findLoginUrl(base, first.value.challenge ?? "", user);
   if (!loginUrl.ok) return unknown(loginUrl.error.message);
   const loginResponse = await send(loginUrl.value, {
@@ -50,7 +50,7 @@ export async function testRegistryLogin(host: Pick<Host, "files" | "http">, regi
   if (!loginResponse.ok) return unknown(loginResponse.error.message);
   const { status } = loginResponse.value;
   if (status === 200) return { verdict: "accepted" };
-  const why = `${loginUrl.value.host} answers ${status} to the login of '${user}'`;
+  const why = `${loginUrl.value.host} responded with HTTP status ${status} to the login as '${user}'`;
   return { verdict: status === 401 || status === 403 ? "refused" : "unknown", why };
 }
 
@@ -60,11 +60,12 @@ export async function testRegistryLogin(host: Pick<Host, "files" | "http">, regi
  */
 function findLoginUrl(base: URL, challenge: string, user: string): Result<URL, AppError> {
   if (/^basic\b/i.test(challenge)) return ok(base);
-  if (!/^bearer\b/i.test(challenge)) return fail("protocol", `${base.host} asks for neither a password nor a token`);
+  if (!/^bearer\b/i.test(challenge))
+    return fail("protocol", `${base.host} offers neither Basic nor Bearer authentication`);
   const valueOf = (name: string): string | undefined =>
     new RegExp(`[ ,]${name}=(?:"([^"]*)"|([^ ,]+))`, "i").exec(challenge)?.slice(1).join("");
   const realm = URL.parse(valueOf("realm") ?? "");
-  if (realm?.protocol !== "https:") return fail("protocol", `${base.host} names no token service with https`);
+  if (realm?.protocol !== "https:") return fail("protocol", `${base.host} did not specify an HTTPS token service`);
   const service = valueOf("service");
   if (service !== undefined) realm.searchParams.set("service", service);
   realm.searchParams.set("account", user);

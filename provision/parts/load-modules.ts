@@ -34,7 +34,9 @@ const wouldLoad = async (host: Host, name: string, ...flags: readonly string[]):
   (await host.exec({ argv: ["modprobe", "--dry-run", ...flags, name] })).exitCode === 0;
 
 const noModuleError = (name: string): Result<never, AppError> =>
-  fail(NO_MODULE_CODE, `node.modules: this image has no module '${name}'`, { hint: "check its spelling" });
+  fail(NO_MODULE_CODE, `node.modules: kernel module '${name}' was not found in this image`, {
+    hint: "check the spelling of the module name",
+  });
 
 /**
  * Loads a module through systemd, because the daemon may not load modules itself. The unit always succeeds, so the
@@ -44,7 +46,7 @@ async function loadModule(host: Host, name: string): Promise<Result<void, AppErr
   if (!(await wouldLoad(host, name))) return noModuleError(name);
   const started = await host.systemd.restart(`modprobe@${name}.service`);
   if (!started.ok || !(await wouldLoad(host, name, "--first-time"))) return started;
-  return fail("module", `node.modules: the kernel does not load '${name}'`, {
-    hint: "a driver may need hardware that this machine lacks",
+  return fail("module", `node.modules: failed to load kernel module '${name}'`, {
+    hint: "the module may be a driver for hardware that this machine does not have",
   });
 }

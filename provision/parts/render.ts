@@ -50,7 +50,7 @@ export function renderNode(input: NodeRenderInput): RenderedNode {
     // A file outside the part's declared paths would be lost at the next boot, and no hook would run when it changes.
     const stray = partFiles.find(({ path }) => !partMatchesPath(part, path));
     if (stray !== undefined)
-      throw new Error(`the part ${part.name} renders ${stray.path}, which is none of its places`);
+      throw new Error(`configuration part ${part.name} rendered ${stray.path}, which is outside its declared paths`);
     return partFiles;
   });
   return {

@@ -22,9 +22,9 @@ const ORIGINAL_VALUES_FILE = "/etc/corium/sysctls-before";
 const isStrict = ({ reason }: FileChangeContext): boolean => reason === "apply" || reason === "first-boot";
 
 const unknownParameter = (name: string, cause: AppError): Result<never, AppError> =>
-  fail("sysctl", `node.sysctls: this kernel has no parameter '${name}' that can be read`, {
+  fail("sysctl", `node.sysctls: kernel parameter '${name}' does not exist or cannot be read`, {
     cause,
-    hint: "check its spelling; that of a module or an interface exists only while they do",
+    hint: "check the spelling; a parameter of a module or interface exists only while that module is loaded or that interface exists",
   });
 
 export const sysctlHooks: FileChangeHooks = {
@@ -58,7 +58,7 @@ export const sysctlHooks: FileChangeHooks = {
     for (const [name, value] of [...originals.value].filter((entry) => !isWanted(entry))) {
       if (value === "0" && sysctlWithCounterpart(name).length > 1) continue;
       const restored = await setSysctl(host, name, value);
-      if (!restored.ok) warn(`${restored.error.message}; it stays as it is until the next boot`);
+      if (!restored.ok) warn(`${restored.error.message}; the parameter keeps its current value until the next boot`);
     }
     for (const [name, value] of wanted) {
       const result = await setSysctl(host, name, value);
@@ -88,18 +88,22 @@ async function setSysctl(host: Host, name: string, value: string): Promise<Resul
   if (current.ok && current.value.trim() === value) return ok(undefined);
   const written = await writeKernelValue(host, sysctlPath(name), `${value}\n`);
   if (!written.ok) {
-    return fail("sysctl", `node.sysctls: the kernel does not take '${value}' for ${name}`, {
+    return fail("sysctl", `node.sysctls: the kernel rejected the value '${value}' for ${name}`, {
       details: [written.error],
-      hint: "its range is in the kernel's admin guide; some parameters are read-only",
+      hint: "see the kernel's admin guide for valid values; some parameters are read-only",
     });
   }
   // The kernel reads only as many numbers as the parameter has, and silently ignores the rest.
   const accepted = await host.files.readText(sysctlPath(name));
   if (!accepted.ok || wordsOf(accepted.value).length >= wordsOf(value).length) return ok(undefined);
   const acceptedPart = wordsOf(accepted.value).join(" ");
-  return fail("sysctl", `node.sysctls: of '${value}' for ${name} the kernel takes only '${acceptedPart}'`, {
-    hint: "leave the rest out",
-  });
+  return fail(
+    "sysctl",
+    `node.sysctls: the kernel accepted only '${acceptedPart}' of the value '${value}' for ${name}`,
+    {
+      hint: "remove the extra values",
+    },
+  );
 }
 
 const wordsOf = (value: string): readonly string[] => value.trim().split(/\s+/);

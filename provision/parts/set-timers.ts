@@ -21,9 +21,7 @@ export const timerHooks: FileChangeHooks = {
       if (started.ok) continue;
       // Fail only if the change can be rolled back. Neither a first boot nor an undo depends on a timer.
       if (context.reason === "apply" || context.reason === "re-render") return started;
-      context.warn(
-        `${unit} does not start, and the node does without it: ${started.error.message}; look at its schedule`,
-      );
+      context.warn(`failed to start ${unit}, continuing without it: ${started.error.message}; check its schedule`);
     }
     return ok(undefined);
   },

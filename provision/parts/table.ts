@@ -122,7 +122,7 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
   {
     ...PART_DEFAULTS,
     name: "hostname",
-    shown: (_, hostname) => ({ title: `name the node ${hostname}`, argv: [["hostname", hostname]] }),
+    shown: (_, hostname) => ({ title: `set the hostname to ${hostname}`, argv: [["hostname", hostname]] }),
     render: ({ hostname }) => renderHostnameFiles(hostname),
     places: ["/etc/hostname", "/etc/hosts"],
     notice: "hostname",
@@ -171,7 +171,7 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
   {
     ...PART_DEFAULTS,
     name: "outbound",
-    shown: () => ({ title: "give k0s the site's CAs and proxy" }),
+    shown: () => ({ title: "configure trusted CAs and the proxy for k0s" }),
     render: ({ document }) => renderProxyAndTrustFiles(document),
     places: [`${OUTBOUND_CONFIG_DIRECTORY}/*`, `${SYSTEMD_UNIT_DIRECTORY}/k0s*.d/${OUTBOUND_DROP_IN_NAME}`],
     notice: "restart-k0s",
@@ -201,7 +201,7 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
   {
     ...PART_DEFAULTS,
     name: "ssh",
-    shown: () => ({ title: "let the SSH keys in" }),
+    shown: () => ({ title: "install the authorized SSH keys" }),
     render: ({ document }) => renderSshKeys(document),
     places: [SSH_KEYS_FILE],
     notice: "ssh",
@@ -209,7 +209,7 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
   {
     ...PART_DEFAULTS,
     name: "api",
-    shown: () => ({ title: "limit who reaches the API" }),
+    shown: () => ({ title: "restrict access to the API" }),
     render: ({ document }) => renderApiAccess(document),
     places: [API_ACCESS_FILE],
     mayCutOff: true,
@@ -217,7 +217,7 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
   {
     ...PART_DEFAULTS,
     name: "kubelet",
-    shown: () => ({ title: "set the limits of the kubelet" }),
+    shown: () => ({ title: "set the kubelet's limits" }),
     render: ({ document, addresses }) => renderKubeletDropIn(document, addresses),
     places: [`${SYSTEMD_UNIT_DIRECTORY}/k0s*.d/${KUBELET_DROP_IN}`],
     notice: "restart-k0s",
@@ -234,7 +234,7 @@ export const NODE_CONFIG_PARTS: readonly NodeConfigPart[] = [
     name: "k0s-config",
     shown: () => ({
       id: "k0s:config",
-      title: "write and check k0s.yaml",
+      title: "write and validate k0s.yaml",
       argv: [k0sArgvForDisplay(...K0S_VALIDATE_ARGS)],
     }),
     render: ({ k0s }) => k0s.files.filter(({ path }) => path === K0S_CONFIG),
@@ -281,7 +281,7 @@ export function listPartsForFiles(files: readonly { readonly path: string }[]): 
 export function planPartStep(part: NodeConfigPart, rendered: readonly RenderedFile[], hostname: string): PartStep {
   const files = rendered.filter(({ path }) => findPartForPath(path) === part);
   const shown = part.shown?.(files.length, hostname);
-  return { kind: "node:part", id: part.name, title: `set the ${part.name}`, files, ...shown };
+  return { kind: "node:part", id: part.name, title: `configure ${part.name}`, files, ...shown };
 }
 
 /**

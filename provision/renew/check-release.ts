@@ -19,17 +19,24 @@ export function checkRenewalRelease(
   { name, runs }: InstalledNodeRecord,
 ): Result<void, AppError> {
   const { version, k0sVersion } = medium;
-  const versionOrder = checkNotDowngrade(version, installedVersion, `take a medium of ${installedVersion} or later`);
+  const versionOrder = checkNotDowngrade(
+    version,
+    installedVersion,
+    `use boot media with release ${installedVersion} or later`,
+  );
   if (!versionOrder.ok || runs === undefined) return versionOrder;
   if (k0sMinorOf(k0sVersion) === undefined) {
-    return fail("k0s-missing", `this medium has no k0s that answers, and ${name} ran ${runs.k0sVersion}`);
+    return fail(
+      "k0s-missing",
+      `failed to get the k0s version from this boot media; ${name} ran k0s ${runs.k0sVersion}`,
+    );
   }
   const k0sCompatibility = checkK0sVersionSkew(medium, runs, { what: `the data of ${name}`, by: runs.k0sVersion });
   if (!k0sCompatibility.ok) return k0sCompatibility;
   const { document, findings } = parseDocument(runs.document, { nowMs: ALREADY_APPLIED_TIME });
   if (document !== undefined) return ok(undefined);
-  return fail("document", `release ${version} can't open the document that ${name} runs`, {
+  return fail("document", `the document of node ${name} is not valid for release ${version}`, {
     details: findings.filter(({ severity }) => severity === "error").flatMap((each) => formatFinding(each).split("\n")),
-    hint: "renew with a medium of the node's own release, apply a corrected document, and come back",
+    hint: "renew with boot media of the node's current release, apply a corrected document, then try this release again",
   });
 }

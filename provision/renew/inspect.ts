@@ -48,8 +48,7 @@ export async function inspectInstallation(
   const node = await options.readNode(getSystemPartition(current.value[0] ?? installation.disks[0], "state").path);
   if (!node.ok) return node;
   const id = findInstallationId(installation, node.value.installation);
-  if (id === undefined)
-    return fail("no-id", `nothing on ${formatDiskList(current.value)} says which installation it is`);
+  if (id === undefined) return fail("no-id", `failed to find the installation ID on ${formatDiskList(current.value)}`);
 
   const disks: InspectedDisk[] = [];
   for (const half of halves) {

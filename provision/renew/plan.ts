@@ -72,7 +72,7 @@ export function planRenewal(
   const steps: readonly RenewStep[] = isFresh
     ? [...loaders, envStep("switch", `boot slot ${kept} from now on`, { ...before, generation: generation + 1 })]
     : [
-        envStep("withdraw", `keep GRUB off slot ${other}`, {
+        envStep("withdraw", `mark slot ${other} as not bootable`, {
           ...before,
           generation: generation + 1,
           state: { ...before.state, [other]: before.state[other] === "void" ? "void" : "fail" },
@@ -86,12 +86,12 @@ export function planRenewal(
     `disk: ${formatDiskList(disks)}${inspection.isMirrored && disks.length === 1 ? ", one half of a mirror" : ""}`,
     ...(stale.length === 0
       ? []
-      : [`stale, and left for the node to take back: ${formatDiskList(stale.map(({ disk }) => disk))}`]),
+      : [`stale mirror disk, not written now (the node re-adds it): ${formatDiskList(stale.map(({ disk }) => disk))}`]),
     `from: ${describeRelease(installedVersion ?? "an unknown release", node.runs?.k0sVersion)} in slot ${kept}`,
     isFresh
-      ? "to: the same, which is whole; only boot loader and boot environment are mended"
+      ? "to: the same release, which is intact; only the boot loader and boot environment are repaired"
       : `to: ${describeRelease(medium.version, medium.k0sVersion)} in slot ${other}`,
-    `kernel arguments${carried === undefined ? " (the node's are lost; those of this boot)" : ""}: ${args || "none"}`,
+    `kernel arguments${carried === undefined ? " (from this boot; the node's own are unreadable)" : ""}: ${args || "none"}`,
   ];
   return ok({ installation: id, node: node.name, summary, steps });
 }
@@ -125,20 +125,20 @@ function checkSlotSize(
   const { boot, root } = SLOT_PARTITION_ROLES[slot];
   for (const { disk, members } of disks.filter(({ isCurrent }) => isCurrent)) {
     if (isMirrored && (members[boot] === undefined || members[root] === undefined)) {
-      return fail("no-array", `slot ${slot} of ${describeDisk(disk)} is no half of an array any more`, {
+      return fail("no-array", `slot ${slot} on ${describeDisk(disk)} is no longer a member of a RAID array`, {
         hint: REINSTALL_HINT,
       });
     }
     const slotBytes = members[root]?.arrayBytes ?? getSystemPartition(disk, root).sizeBytes;
     if (slotBytes < rootBytes) {
-      const message = `slot ${slot} of ${describeDisk(disk)} has ${slotBytes} bytes, ${rootBytes} are needed`;
+      const message = `slot ${slot} on ${describeDisk(disk)} is too small: it has ${slotBytes} bytes, but ${rootBytes} are required`;
       return fail("slot-too-small", message, { hint: REINSTALL_HINT });
     }
   }
   return ok(undefined);
 }
 
-const REINSTALL_HINT = "this system has to be installed anew; its data disks can be kept";
+const REINSTALL_HINT = "this system must be reinstalled; its data disks can be kept";
 
 /**
  * Builds the step for a slot on one disk. It also works for RAID members, because their superblock is at the end of the
@@ -153,7 +153,7 @@ export const planSlotWriteOnDisk = (
 ): InstallSlotStep => ({
   kind: "install:slot",
   id: "renew:slot",
-  title: `write Corium ${env.version} into slot ${slot}`,
+  title: `write Corium ${env.version} to slot ${slot}`,
   slot,
   image,
   rootPath: getSystemPartition(disk, SLOT_PARTITION_ROLES[slot].root).path,
@@ -173,7 +173,7 @@ function slotStep(
   const env = { version, args, rootHash: image.rootHash, hashOffsetBytes: image.hashOffsetBytes };
   const copies = disks.map((disk) => planSlotWriteOnDisk(disk, id, slot, image, env));
   const [first] = copies;
-  if (first === undefined) throw new Error("a renewal without a disk");
+  if (first === undefined) throw new Error("cannot plan a renewal without a disk");
   const { boot, root } = SLOT_PARTITION_ROLES[slot];
   const pathOf = (role: MirroredRole): string =>
     isMirrored ? arrayDevicePath(deriveSystemArrayUuid(id, role)) : `/dev/disk/by-partuuid/${membersOf(role)[0]}`;
@@ -196,7 +196,7 @@ function slotStep(
 const loaderStep = (disk: Disk, index: number, installation: string): InstallBootloaderStep => ({
   kind: "install:loader",
   id: index === 0 ? "renew:loader" : "renew:loader:mirror",
-  title: `refresh the boot loader of ${describeDisk(disk)}`,
+  title: `update the boot loader on ${describeDisk(disk)}`,
   device: toStepDevice(disk),
   biosPartUuid: getSystemPartition(disk, "bios").partUuid,
   // The BIOS boot partition is the first partition of the layout.

@@ -23,7 +23,7 @@ const findPartition = (disk: Disk, role: PartitionRole): Partition | undefined =
 /** Returns a partition of an installed disk, which always has all partitions. */
 export function getSystemPartition(disk: Disk, role: PartitionRole): Partition & { readonly partUuid: string } {
   const found = findPartition(disk, role);
-  if (found?.partUuid === undefined) throw new Error(`${disk.path} without ${role}`);
+  if (found?.partUuid === undefined) throw new Error(`${disk.path} has no ${role} partition`);
   return { ...found, partUuid: found.partUuid.toLowerCase() };
 }
 
@@ -71,11 +71,14 @@ export function selectInstallation(
     (each) => name !== "" && (findInstallationId(each) === stripUuidDashes(name) || each.disks.some(matchesName)),
   );
   if (found !== undefined && more.length === 0) return ok(found);
-  if (all.length === 0) return fail("no-installation", "no installed Corium is found");
-  const problem = name === "" ? "none is named" : `'${name}' names ${found === undefined ? "none" : "several"}`;
-  return fail("not-named", `of the installations in this machine ${problem}`, {
+  if (all.length === 0) return fail("no-installation", "no Corium installation was found on this machine");
+  const problem =
+    name === ""
+      ? "no installation was specified"
+      : `'${name}' matches ${found === undefined ? "no installation" : "several installations"} on this machine`;
+  return fail("not-named", problem, {
     details: all.map((each) => `${findInstallationId(each) ?? "unknown"} on ${formatDiskList(each.disks)}`),
-    hint: "give corium.renew= the id of one, or the serial of its disk",
+    hint: "set corium.renew= to an installation ID, or to the serial of one of its disks",
   });
 }
 
@@ -92,7 +95,11 @@ export function checkDisksSafeToRenew(
       ({ path, partitions }) => path !== disk.path && partitions.some(({ partUuid }) => partUuids.has(partUuid)),
     );
     if (copy !== undefined) {
-      return fail("copy", `${formatDiskList([disk, copy])} have the same partitions`, { hint: "take the copy out" });
+      return fail(
+        "copy",
+        `${formatDiskList([disk, copy])} have the same partition UUIDs, so one is a copy of the other`,
+        { hint: "remove the copy from the machine" },
+      );
     }
     const user = disk.users.find(({ isBusy }) => isBusy);
     if (user !== undefined)
@@ -102,7 +109,10 @@ export function checkDisksSafeToRenew(
       disk.partitions.some(({ path }) => memberPaths.includes(path)),
     );
     if (isMirrorMember && stateArray === undefined)
-      return fail("no-array", `disk ${describeDisk(disk)} is half of a mirror, but its state has no superblock`);
+      return fail(
+        "no-array",
+        `disk ${describeDisk(disk)} is part of a mirror, but its state partition has no RAID superblock`,
+      );
     if (disk.isReadOnly) return fail("read-only", `disk ${describeDisk(disk)} is read-only`);
   }
   return ok(undefined);
@@ -116,9 +126,9 @@ export function selectUpToDateDisks(halves: readonly DiskWithMembers[]): Result<
   if (current.length > 0) return ok(current.map(({ disk }) => disk));
   return fail(
     "mirror-parted",
-    `none of ${formatDiskList(halves.map(({ disk }) => disk))} has the newest of everything`,
+    `the mirror has diverged: none of ${formatDiskList(halves.map(({ disk }) => disk))} has the newest copy of every array`,
     {
-      hint: "each went on without the other; take out the one whose state is to be given up",
+      hint: "each disk ran without the other; physically remove the disk whose changes you want to discard",
     },
   );
 }

@@ -8,7 +8,7 @@ import type { ClusterMembership } from "./model.ts";
 /** Returns how many members a cluster of this size needs for quorum. */
 export const etcdQuorumSize = (size: number): number => Math.floor(size / 2) + 1;
 
-const DESTROY_CLUSTER_HINT = "if the cluster may end with this node: --destroy-cluster (destroyCluster)";
+const DESTROY_CLUSTER_HINT = "if you accept losing the cluster, use --destroy-cluster (destroyCluster)";
 
 /** Refuses to leave if that would destroy the cluster or break its quorum, unless `mayDestroyCluster` is set. */
 export function checkMayLeaveCluster(
@@ -25,14 +25,14 @@ export function checkMayLeaveCluster(
     case "last":
       return fail(
         "last-controller",
-        "this is the only controller: its cluster, with all that runs in it, ends with it",
+        "this is the only controller: resetting it destroys the cluster and everything that runs in it",
         {
           hint: DESTROY_CLUSTER_HINT,
         },
       );
     case "silent":
-      return fail("quorum", `etcd does not answer, so this node can't leave it: ${membership.reason}`, {
-        hint: `start the other controllers, or k0s here, and ask again; ${DESTROY_CLUSTER_HINT}`,
+      return fail("quorum", `this node cannot leave etcd because etcd is not responding: ${membership.reason}`, {
+        hint: `start the other controllers, or k0s on this node, and try again; ${DESTROY_CLUSTER_HINT}`,
       });
     case "member": {
       const alive = membership.others.filter(({ isReachable }) => isReachable).length;
@@ -41,8 +41,8 @@ export function checkMayLeaveCluster(
       const unreachable = membership.others.filter(({ isReachable }) => !isReachable).map(({ name }) => name);
       return fail(
         "quorum",
-        `without this node etcd would have ${alive} of ${membership.others.length} members and needs ${needed}: ${unreachable.join(", ")} can't be reached`,
-        { hint: `start them, and ask again; ${DESTROY_CLUSTER_HINT}` },
+        `etcd would lose quorum without this node: ${alive} of the ${membership.others.length} remaining members respond, but quorum needs ${needed}; unreachable: ${unreachable.join(", ")}`,
+        { hint: `start the unreachable controllers and try again; ${DESTROY_CLUSTER_HINT}` },
       );
     }
     default:

@@ -14,10 +14,10 @@ export function checkDisksWipeable(
 ): Result<void, AppError> {
   const unreadable = disks.flatMap((disk) => {
     const lines = unknown.filter((line) => isMessageAboutDisk(line, disk));
-    return lines.length === 0 ? [] : [`disk ${describeDisk(disk)} can't be judged: ${lines.join("; ")}`];
+    return lines.length === 0 ? [] : [`disk ${describeDisk(disk)} cannot be fully read: ${lines.join("; ")}`];
   });
   if (unreadable.length === 0) return ok(undefined);
-  return fail("unreadable", `${unreadable.join("; ")}; nobody could say that it is erased`, {
-    hint: "take it out of the machine and destroy it by itself, and ask again; or reset without --wipe-disks (wipeDisks)",
+  return fail("unreadable", `${unreadable.join("; ")}; erasure could not be verified, so the reset is refused`, {
+    hint: "remove the disk from the machine, destroy it separately and try again; or reset without --wipe-disks (wipeDisks), which keeps all data disks",
   });
 }

@@ -25,8 +25,8 @@ export const renderResetIntent = (intent: ResetIntent): string => `${JSON.string
 export function parseResetIntent(text: string, path: string): Result<ResetIntent, AppError> {
   const parsed = schema.safeParse(parseJson(text));
   if (!parsed.success)
-    return fail("reset-intent", `${path} can't be read, so that nobody knows what is to be erased`, {
-      hint: "ask for the reset again: over the API, or at the rescue menu",
+    return fail("reset-intent", `the reset request in ${path} is invalid, so the node cannot tell what to erase`, {
+      hint: "request the reset again, through the API or the rescue menu",
     });
   const { version, isWipingDisks, mayDestroyCluster, requestedAtMs, requestedBy, restarts } = parsed.data;
   const { operation, isClone, isCordoning, isLeaving } = parsed.data;

@@ -60,7 +60,7 @@ const deleteObjectCommands = ({ node, member }: ResetLeaveStep): readonly (reado
 /** Drains the node and only warns on failure, because a reset must not be blocked by a pod that cannot be evicted. */
 async function drain({ node }: ResetDrainStep, context: StepContext, ports: ResetDependencies): Promise<void> {
   const drained = await tryDrain(node, context, ports);
-  if (!drained.ok) ports.warn(`${drained.error.message}; what still runs on it ends with it`);
+  if (!drained.ok) ports.warn(`${drained.error.message}; the reset will stop any pods that still run on this node`);
 }
 
 async function tryDrain(name: string, context: StepContext, ports: ResetDependencies): Promise<Result<void, AppError>> {
@@ -101,11 +101,13 @@ async function leave(
   for (const args of deleteObjectCommands(step)) {
     const result = await callK0s(host, args, { timeoutMs: TOOL_TIMEOUT_MS });
     if (result.exitCode !== 0)
-      ports.warn(`${args.slice(1, 4).join(" ")}: ${describeK0sFailure(result)}; delete it on another controller`);
+      ports.warn(
+        `failed to ${args.slice(1, 4).join(" ")}: ${describeK0sFailure(result)}; delete the object from another controller`,
+      );
   }
   const noted = await ports.noteLeaving();
   if (!noted.ok) return noted;
-  report(`waiting for etcd to let ${step.member} go`);
+  report(`waiting for member ${step.member} to leave etcd`);
   const result = await leaveEtcd(host);
   if (result.exitCode === 0) return ok(undefined);
   return fail("leave", `k0s etcd leave: ${describeK0sFailure(result)}`);

@@ -53,18 +53,20 @@ export function planReset(input: ResetInput): ResetPlan {
     leave: leaveSteps(input),
     erase: [
       { kind: "reset:stop", id: "reset:stop", title: "stop k0s and every pod" },
-      { kind: "reset:unmount", id: "reset:unmount", title: "unmount what k0s and the document mounted" },
-      { kind: "reset:k0s", id: "reset:k0s", title: "take k0s off the machine" },
+      { kind: "reset:unmount", id: "reset:unmount", title: "unmount the filesystems of k0s and the document" },
+      { kind: "reset:k0s", id: "reset:k0s", title: "remove k0s and its data from the system disk" },
       ...(isWipingDisks ? scrubSteps(input) : []),
       ...wipes,
-      { kind: "reset:files", id: "reset:files", title: "remove overlay, units, timers, keys and the document" },
-      { kind: "reset:state", id: "reset:state", title: "forget claim, documents and records" },
+      { kind: "reset:files", id: "reset:files", title: "remove overlays, units, timers, keys and the document" },
+      { kind: "reset:state", id: "reset:state", title: "erase the claim, stored documents and records" },
     ],
     erased: [
-      `what makes this machine ${hostname}${input.cluster === undefined ? "" : ` of cluster ${input.cluster}`}: its document, rendered files, units, timers, overlay keys, the secrets that it was given`,
-      "k0s with its data: certificates, etcd or its database, images, pods and their volumes on the system's own disk",
-      "the claim and its operator CA, the API's key (the node will show another fingerprint), events, audit, operations",
-      ...(isClone ? ["the machine-id, which is the original's: the next start makes a new one"] : []),
+      `the configuration of node ${hostname}${input.cluster === undefined ? "" : ` in cluster ${input.cluster}`}: its document, rendered files, units, timers, overlay keys and stored secrets`,
+      "k0s and its data on the system disk: certificates, the etcd or SQLite datastore, images, pods and their volumes",
+      "the claim and its operator CA, the API key pair (the node gets a new fingerprint), events, the audit log and operations",
+      ...(isClone
+        ? ["the machine-id, copied from the original machine (a new one is generated at the next boot)"]
+        : []),
       ...(input.passphraseVolumes.length === 0
         ? []
         : [`the passphrase files of encrypted volumes: ${input.passphraseVolumes.join(", ")}`]),
@@ -74,13 +76,16 @@ export function planReset(input: ResetInput): ResetPlan {
     ],
     kept: [
       `the installed system, both slots, the boot environment${isClone ? "" : ", the machine-id"}`,
-      ...(input.hasLinks === true && !isClone ? ["its links and their addresses, until it is given a document"] : []),
+      ...(input.hasLinks === true && !isClone
+        ? ["the network links and their addresses, until the node gets a new document"]
+        : []),
       ...(isWipingDisks ? [] : describeKeptStorage(input)),
     ],
     left: [
-      "files that people or pods put below /srv, /mnt, /opt and /var on the system's own disk",
+      "files that users or pods stored under /srv, /mnt, /opt and /var on the system disk",
       ...absent.map(
-        (disk) => `data disk ${describeDiskIdentity(disk)}, which is not here: ${describeDiskUses(disk, input)}`,
+        (disk) =>
+          `data disk ${describeDiskIdentity(disk)}, which is not connected and is not erased: ${describeDiskUses(disk, input)}`,
       ),
       ...describeLeftInCluster(input),
     ],
@@ -103,7 +108,7 @@ function scrubSteps({ owned, inventory }: ResetInput): readonly ResetScrubStep[]
           {
             kind: "reset:scrub",
             id: `reset:scrub:${kind}:${name}`,
-            title: `destroy what is in ${noun} ${name}`,
+            title: `erase ${noun} ${name}`,
             path,
             destroys,
             ...(kind === "luks" ? { volume: { name, uuid } } : {}),
@@ -124,7 +129,7 @@ function leaveSteps({ hostname, role, standing }: ResetInput): readonly ClusterE
           {
             kind: "reset:drain",
             id: "reset:drain",
-            title: `drain ${hostname}, as far as it goes`,
+            title: `drain ${hostname} (best effort)`,
             node,
           } as const,
         ]
@@ -132,7 +137,7 @@ function leaveSteps({ hostname, role, standing }: ResetInput): readonly ClusterE
     {
       kind: "reset:leave",
       id: "reset:leave",
-      title: `leave etcd as ${standing.member}`,
+      title: `remove member ${standing.member} from etcd`,
       member: standing.member,
       ...(hasKubelet ? { node } : {}),
     },
@@ -140,18 +145,20 @@ function leaveSteps({ hostname, role, standing }: ResetInput): readonly ClusterE
 }
 
 function describeSkipped({ hostname, role, standing }: ResetInput): readonly string[] {
-  const drain = `draining: this node can't move pods by itself; on a controller: kubectl drain ${hostname}`;
+  const drain = `draining: this node cannot drain itself; on a controller, run: kubectl drain ${hostname}`;
   switch (standing.kind) {
     case "none":
-      return ["draining and leaving etcd: k0s does not run here"];
+      return ["draining and leaving etcd: k0s is not installed on this node"];
     case "clone":
-      return [`draining, leaving etcd and deleting the Node: in the cluster ${hostname} is the original`];
+      return [
+        `draining, leaving etcd and deleting the Node: this is a clone, and ${hostname} in the cluster is the original machine`,
+      ];
     case "worker":
-      return [drain, "leaving etcd: a worker is no member"];
+      return [drain, "leaving etcd: a worker is not an etcd member"];
     case "last":
-      return ["draining and leaving etcd: there is no other node that pods could go to, and no other member"];
+      return ["draining and leaving etcd: this is the cluster's only controller"];
     case "gone":
-      return ["leaving etcd: it lists this node no more"];
+      return ["leaving etcd: this node is no longer a member"];
     case "silent":
       return [`draining and leaving etcd: ${standing.reason}`];
     case "member":
@@ -167,7 +174,7 @@ function describeLeftInCluster({ hostname, standing }: ResetInput): readonly str
       return [`the Node object ${hostname} in the cluster: kubectl delete node ${hostname}`];
     case "silent":
       return [
-        `this node's place in etcd, if other members live: ${formatEtcdLeaveCommand(hostname)}; kubectl delete node ${hostname}`,
+        `this node's etcd membership; if other members are still running, remove it with: ${formatEtcdLeaveCommand(hostname)}; kubectl delete node ${hostname}`,
       ];
     case "clone":
     case "none":
@@ -185,11 +192,11 @@ function describeKeptStorage({ owned, mounts, standing }: ResetInput): readonly 
   return [
     ...owned.map(({ kind, name, disks }) => {
       const noun = { disk: "data disk", raid: "array", luks: "encrypted volume" }[kind];
-      return `${noun} ${name} on ${disks.map(describeDiskIdentity).join(", ")}: a document that names it takes it over`;
+      return `${noun} ${name} on ${disks.map(describeDiskIdentity).join(", ")}: a later document that declares it reuses it with its data`;
     }),
     ...k0sMounts.map(
       ({ point }) =>
-        `the data of k0s itself on what is mounted at ${point}: a node that gets the same disk starts with them${standing.kind === "clone" ? ", and so with the original's keys" : ""}; --wipe-disks erases them`,
+        `k0s data on the filesystem mounted at ${point}: a node that reuses that storage starts with this data${standing.kind === "clone" ? ", including the original machine's keys" : ""}; --wipe-disks erases it`,
     ),
   ];
 }

@@ -115,7 +115,7 @@ export function createResetEraseExecutors(paths: Paths, ports: ResetDependencies
         // unclaimed node.
         const synced = await host.exec({ argv: ["sync", "--file-system", "/var"], timeoutMs: TOOL_TIMEOUT_MS });
         if (synced.exitCode !== 0)
-          return fail("sync", `what was deleted can't be made durable: ${describeK0sFailure(synced)}`);
+          return fail("sync", `failed to sync the deletions to disk: ${describeK0sFailure(synced)}`);
         const erased = ports.isErased() ? ok(undefined) : ports.erase();
         // The marker is removed last. While it exists with a missing or erased database, nobody can access the node.
         return erased.ok ? host.files.remove(paths.marker) : erased;
@@ -187,8 +187,8 @@ async function unmountAll({ host, report }: StepContext): Promise<Result<void, A
       ? await unmountWithRetry(host, point, TOOL_TIMEOUT_MS)
       : await host.exec({ argv: ["umount", "--lazy", point], timeoutMs: TOOL_TIMEOUT_MS });
     if (result.exitCode !== 0 && isOurs)
-      return fail("mounted", `${point} can't be unmounted: ${describeK0sFailure(result)}`, {
-        hint: "something still uses it; it is free after a restart",
+      return fail("mounted", `failed to unmount ${point}: ${describeK0sFailure(result)}`, {
+        hint: "the filesystem is still in use; a reboot releases it",
       });
   }
   // Also stop mount units that are still pending, because a disk may appear late at boot.
@@ -199,7 +199,7 @@ async function unmountAll({ host, report }: StepContext): Promise<Result<void, A
   const after = await findMountsToUnmount(host);
   if (!after.ok) return after;
   const [remaining] = after.value.points;
-  return remaining === undefined ? ok(undefined) : fail("mounted", `${remaining} is mounted still`);
+  return remaining === undefined ? ok(undefined) : fail("mounted", `${remaining} is still mounted`);
 }
 
 async function isK0sGone(host: Host, paths: Paths): Promise<Result<StepState, AppError>> {
@@ -234,8 +234,8 @@ async function checkNothingMounted(host: Host, { stateDir }: Paths): Promise<Res
   if (!others.ok) return others;
   const [found] = [...known.value.points, ...others.value];
   if (found === undefined) return ok(undefined);
-  return fail("mounted", `${found} is mounted, and what is on it would be deleted with k0s`, {
-    hint: "nothing was deleted; unmount it, or restart the machine",
+  return fail("mounted", `${found} is still mounted, and removing k0s would delete the data on it`, {
+    hint: "nothing on that mount was deleted; unmount it, or reboot the machine",
   });
 }
 
@@ -269,7 +269,7 @@ async function removeK0s(
     if (/still running/.test(reason)) return fail("k0s-running", `k0s reset: ${reason}`);
     // A failed run has deleted what a retry would need, so the directories that it would have deleted are removed
     // directly.
-    ports.warn(`k0s reset failed, and its folders are removed without it: ${reason}`);
+    ports.warn(`k0s reset failed, so its directories are deleted directly: ${reason}`);
     const recheck = await checkNothingMounted(host, paths);
     if (!recheck.ok) return recheck;
   }
@@ -306,8 +306,8 @@ async function scrub(host: Host, { path, volume }: ResetScrubStep): Promise<Resu
   if (volume !== undefined && (await isLuksVolumeOpen(host, volume))) {
     const closed = await host.exec({ argv: luksCloseArgv(luksMappingName(volume.name)), timeoutMs: TOOL_TIMEOUT_MS });
     if (closed.exitCode !== 0)
-      return fail("volume-busy", `volume ${volume.name} can't be closed: ${describeK0sFailure(closed)}`, {
-        hint: "something still uses it; it is free after a restart",
+      return fail("volume-busy", `failed to close volume ${volume.name}: ${describeK0sFailure(closed)}`, {
+        hint: "the volume is still in use; a reboot releases it",
       });
   }
   for (const argv of scrubArgv(path, volume !== undefined)) {
@@ -407,11 +407,11 @@ async function removeFiles(
   if (!mounted.ok) return mounted;
   const [found] = mounted.value;
   if (found !== undefined) {
-    return fail("mounted", `${found} is mounted, and what is on it would be deleted with the node's records`, {
-      hint: "unmount it, or restart the machine",
+    return fail("mounted", `${found} is still mounted, and erasing the node's records would delete the data on it`, {
+      hint: "unmount it, or reboot the machine",
     });
   }
-  report("the API ends now; the node restarts, unclaimed, and shows a new code");
+  report("stopping the API; the node will reboot unclaimed and show a new claim code");
   await host.clock.sleep(FINAL_MESSAGE_DELAY_MS);
   const stopped = await host.systemd.stop(API_UNIT);
   if (!stopped.ok && stopped.error.code !== "unit-not-found") return stopped;

@@ -55,9 +55,10 @@ export async function readSeedSecrets(
   for (const file of parseFindListing(listed.stdout)) {
     // Skip hidden files that operating systems leave on USB drives, such as .DS_Store and ._vrrp.
     if (file.name.startsWith(".")) continue;
-    const reason = secrets.size >= MAX_SECRET_FILES ? `there are more than ${MAX_SECRET_FILES}` : findSkipReason(file);
+    const reason =
+      secrets.size >= MAX_SECRET_FILES ? `the limit is ${MAX_SECRET_FILES} secret files` : findSkipReason(file);
     if (reason !== undefined) {
-      notes.push(`${SECRETS_SUBDIRECTORY_NAME}/${file.name} is not taken: ${reason}`);
+      notes.push(`ignoring ${SECRETS_SUBDIRECTORY_NAME}/${file.name}: ${reason}`);
       continue;
     }
     const read = await run(["base64", "--wrap=0", `${secretsDirectory}/${file.name}`]);
@@ -65,13 +66,13 @@ export async function readSeedSecrets(
     const text = Buffer.from(read.stdout, "base64").toString();
     const problem = validateSecretFile(file.name, text);
     if (problem === undefined) secrets.set(file.name, new Secret(file.name, text));
-    else notes.push(`${SECRETS_SUBDIRECTORY_NAME}/${file.name} is not taken: ${problem.message}`);
+    else notes.push(`ignoring ${SECRETS_SUBDIRECTORY_NAME}/${file.name}: ${problem.message}`);
   }
   return { secrets, notes };
 }
 
 function findSkipReason({ type, name, sizeBytes }: ListedFile): string | undefined {
-  if (type !== "f") return "it is not a plain file";
-  if (!isSecretName(name)) return "a document can't name it so";
-  return sizeBytes > MAX_SECRET_BYTES ? `it is larger than ${MAX_SECRET_BYTES / 1024} KiB` : undefined;
+  if (type !== "f") return "not a regular file";
+  if (!isSecretName(name)) return "the file name is not a valid secret name";
+  return sizeBytes > MAX_SECRET_BYTES ? `the file is larger than ${MAX_SECRET_BYTES / 1024} KiB` : undefined;
 }

@@ -61,7 +61,8 @@ export function createSeedReader(
     if (last?.fingerprint === devices.fingerprint) return ok(last.reading);
     const reading = await readAll(host, options.folder, devices.candidates);
     const notes = devices.fixed.map(
-      ({ path, label }) => `${path} is labelled ${label}, but seeds are read from removable media only`,
+      ({ path, label }) =>
+        `${path} is labeled ${label} but is ignored, because seeds are read only from removable media`,
     );
     last = { fingerprint: devices.fingerprint, reading: { ...reading, notes: [...notes, ...reading.notes] } };
     return ok(last.reading);
@@ -94,7 +95,7 @@ export async function withSeedFile(
       "-printf",
       FIND_LISTING_FORMAT,
     ]);
-    if (listed.exitCode !== 0) return mediaError(directory, "listed", listed);
+    if (listed.exitCode !== 0) return mediaError(directory, "list", listed);
     const file = parseFindListing(listed.stdout).find(
       (each) => each.type === "f" && each.name.toLowerCase() === name.toLowerCase(),
     );
@@ -173,7 +174,7 @@ async function readAll(host: Host, mountPoint: string, devices: readonly SeedDev
     const content = read.ok ? ok(read.value.bytes) : read;
     if (content.ok && content.value === null)
       notes.push(
-        `${device.path} is labelled ${label}, but has no ${SEED_FILE_NAMES[label]}${formatMisnamedFileHint(names, SEED_FILE_NAMES[label])}`,
+        `${device.path} is labeled ${label}, but has no ${SEED_FILE_NAMES[label]}${formatMisnamedFileHint(names, SEED_FILE_NAMES[label])}`,
       );
     else if (!content.ok || content.value !== null) {
       const { secrets, notes: secretNotes } = (read.ok ? read.value.beside : undefined) ?? {
@@ -209,7 +210,7 @@ async function probe(host: Host, { path, label, filesystem }: SeedDevice, notes:
   // the label.
   if (result.exitCode === 2 && parseSeedLabel(label) === undefined) return {};
   if (result.exitCode !== 0 && result.exitCode !== 2)
-    notes.push(`${path} can't be searched for a seed: ${describeExecFailure(result)}`);
+    notes.push(`failed to check ${path} for a seed: ${describeExecFailure(result)}`);
   return { ...(label === undefined ? {} : { label }), ...(filesystem === undefined ? {} : { filesystem }) };
 }
 
@@ -230,7 +231,9 @@ async function withMountedSeed<T>(
   const { path, filesystem = "no filesystem" } = device;
   const options = MOUNT_OPTIONS[filesystem];
   if (options === undefined) {
-    return fail("seed", `${path} holds ${filesystem}, which is not read`, { hint: "make it FAT, ISO 9660 or ext4" });
+    return fail("seed", `cannot read a seed from ${path}: found ${filesystem} instead of a supported filesystem`, {
+      hint: "format the device as FAT, ISO 9660 or ext4",
+    });
   }
   const cleared = await unmountIfMounted(host, mountPoint);
   if (!cleared.ok) return cleared;
@@ -240,7 +243,7 @@ async function withMountedSeed<T>(
   // exclusive access.
   const mountOptions = device.isOnBootMedium ? `${options},loop` : options;
   const mounted = await run(host, ["mount", "-t", filesystem, "-o", mountOptions, path, mountPoint]);
-  const content = mounted.exitCode === 0 ? await work() : mediaError(path, "mounted", mounted);
+  const content = mounted.exitCode === 0 ? await work() : mediaError(path, "mount", mounted);
   // Unmount even after a failed mount, which may have been killed after it mounted but before it exited.
   const unmounted = await unmountIfMounted(host, mountPoint);
   return content.ok && !unmounted.ok ? unmounted : content;
@@ -262,12 +265,12 @@ async function readSeedFile(
     "-printf",
     FIND_LISTING_FORMAT,
   ]);
-  if (listed.exitCode !== 0) return mediaError(path, "listed", listed);
+  if (listed.exitCode !== 0) return mediaError(path, "list", listed);
   const files = parseFindListing(listed.stdout);
   const names = files.map(({ name }) => name);
   const file = chooseSeedFile(label, files);
   if (file === undefined) return ok({ bytes: null, names });
-  if (file.type !== "f") return fail("seed", `${file.name} on ${path} is not a plain file`);
+  if (file.type !== "f") return fail("seed", `${file.name} on ${path} is not a regular file`);
   if (file.sizeBytes > MAX_BYTES) return fail("seed", `${file.name} on ${path} is larger than 1 MiB`);
   // The file is read as base64, because a program's output is captured as text.
   const read = await run(host, ["base64", "--wrap=0", `${mountPoint}/${file.name}`]);
@@ -288,7 +291,7 @@ async function unmountIfMounted(host: Host, mountPoint: string): Promise<Result<
   const lazy = await run(host, ["umount", "--lazy", mountPoint]);
   return lazy.exitCode === 0
     ? ok(undefined)
-    : fail("seed", `${mountPoint} can't be unmounted: ${describeExecFailure(lazy)}`);
+    : fail("seed", `failed to unmount ${mountPoint}: ${describeExecFailure(lazy)}`);
 }
 
 const run = (host: Host, argv: readonly string[]): Promise<ExecResult> =>
@@ -300,7 +303,7 @@ const mediaError = (
   result: ExecResult,
 ): { readonly ok: false; readonly error: AppError } => ({
   ok: false,
-  error: appError("seed", `${path} can't be ${failedAction}: ${describeExecFailure(result)}`, {
-    hint: "the medium may be damaged: write it again, or take it away",
+  error: appError("seed", `failed to ${failedAction} ${path}: ${describeExecFailure(result)}`, {
+    hint: "the seed media may be damaged; write it again, or remove it",
   }),
 });

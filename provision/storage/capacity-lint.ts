@@ -45,7 +45,7 @@ export function lintFilesystemCapacity(
 ): readonly Finding[] {
   const needed = MIN_FILESYSTEM_BYTES[filesystem];
   if (bytes >= needed && bytes > 0) return [];
-  const message = `${subject} ${Math.max(0, bytes)} bytes, and ${filesystem === "none" ? "that is nothing" : `${filesystem} needs ${needed}`}`;
-  const hint = filesystem === "xfs" ? "take a larger one, or filesystem: ext4" : "take a larger one";
+  const message = `${subject} ${Math.max(0, bytes)} bytes, ${filesystem === "none" ? "which leaves no usable space" : `but ${filesystem} needs at least ${needed}`}`;
+  const hint = filesystem === "xfs" ? "use a larger disk, or filesystem: ext4" : "use a larger disk";
   return [{ severity: "error", code: "disk-too-small", path, message, hint }];
 }

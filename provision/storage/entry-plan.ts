@@ -156,16 +156,16 @@ export function resolveDeviceRefs(
 function findDisk(identity: DiskIdentity, inventory: DiskInventory): Result<Disk, AppError> {
   const [disk, ...more] = inventory.disks.filter((each) => isSameDisk(each.identity, identity));
   if (disk !== undefined && more.length === 0) return ok(disk);
-  const message = `the disk that took the place of the one named, ${describeDiskIdentity(identity)}, is not here`;
-  return fail("disk-not-found", message, { hint: "connect it" });
+  const message = `the disk that replaced the one in the document was not found: ${describeDiskIdentity(identity)}`;
+  return fail("disk-not-found", message, { hint: "connect the replacement disk" });
 }
 
 const claimedTwiceError = (path: string, earlier: string, disk: Disk): Finding => ({
   severity: "error",
   code: "claimed-twice",
   path,
-  message: `disk ${describeDisk(disk)} is claimed already by ${earlier}`,
-  hint: "name another disk",
+  message: `disk ${describeDisk(disk)} is already used by ${earlier}`,
+  hint: "choose another disk",
 });
 
 const isKernelName = (ref: DeviceRef): ref is string => typeof ref === "string" && isUnstableDeviceName(ref);
@@ -176,7 +176,7 @@ function kernelNameWarning(path: string, ref: string, disk: Disk): Finding {
     severity: "warning",
     code: "kernel-name",
     path,
-    message: `${ref} can be another disk at the next boot; now it is ${describeDisk(disk)}`,
+    message: `${ref} may refer to a different disk after a reboot; it is currently ${describeDisk(disk)}`,
     ...(link === undefined ? {} : { hint: `use ${link}` }),
   };
 }

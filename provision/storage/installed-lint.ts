@@ -35,7 +35,7 @@ function lintReservedArrayNames(raid: Document["raid"], inventory: DiskInventory
             severity: "error",
             code: "system-array",
             path: `raid[${index}].name`,
-            message: `this node's system is mirrored, and ${name} is what its own array is called`,
+            message: `the array name ${name} is reserved for this node's system mirror`,
             hint: "choose another name",
           },
         ]
@@ -62,8 +62,8 @@ function lintMirror({ mirror }: Install, inventory: DiskInventory): readonly Fin
       severity: "warning",
       code: "installed-elsewhere",
       path: "install.mirror",
-      message: `install.mirror is ${formatDeviceRef(mirror)}, but this node's system is on ${running.map(describeDisk).join(", ")} alone`,
-      hint: "nothing is mirrored afterwards: boot the live system to install onto both, or take install.mirror out",
+      message: `install.mirror is ${formatDeviceRef(mirror)}, but this node is installed only on ${running.map(describeDisk).join(", ")}`,
+      hint: "a mirror cannot be added after installation; boot the live system to reinstall onto both disks, or remove install.mirror",
     },
   ];
 }
@@ -79,7 +79,7 @@ function lintDisk({ disk: declared }: Install, inventory: DiskInventory): readon
       code: "installed-elsewhere",
       path: "install.disk",
       message: `install.disk is ${formatDeviceRef(declared)}, but this node runs from ${running.map(describeDisk).join(", ")}`,
-      hint: "nothing is moved: boot the live system to install onto the other disk, or correct install.disk",
+      hint: "the installation is not moved; boot the live system to install onto the other disk, or fix install.disk",
     },
   ];
 }

@@ -131,7 +131,7 @@ export const planUnmountSteps = (stale: readonly InstalledMountUnit[]): readonly
     .map(({ unit, point }) => ({
       kind: "disk:unmount",
       id: `unmount:${unit.replace(/\.mount$/, "")}`,
-      title: `unmount ${point}, which an earlier document had`,
+      title: `unmount ${point}, which an earlier document mounted`,
       point,
       unit,
       files: [
@@ -154,8 +154,8 @@ export const lintStaleK0sMounts = (stale: readonly InstalledMountUnit[], hasK0sR
       severity: "error",
       code: "k0s-mount",
       path: "",
-      message: `k0s was started with a filesystem at ${point} that the document does not mount there any more`,
-      hint: "give the document that mount back; or reset this node",
+      message: `k0s was started with a filesystem at ${point}, but the document no longer mounts that filesystem there`,
+      hint: "add that mount back to the document, or reset this node",
     }));
 
 /**

@@ -12,22 +12,27 @@ const mismatchError = (path: string, message: string): Finding => ({
   code: "own-differs",
   path,
   message,
-  hint: "correct the document to what is there; or give up what is on it, with wipe: true and --wipe-own",
+  hint: "change the document to match the existing storage, or erase its data with wipe: true and --wipe-own",
 });
 
 export function lintOwnedArrayMatchesSpec(spec: RaidSpec, field: string, array: MdArray): readonly Finding[] {
   const { level, expectedMembers, memberPaths } = array;
   const findings: Finding[] = [];
-  const messagePrefix = `array ${spec.name} (${array.uuid}) is this node's and was made`;
+  const messagePrefix = `array ${spec.name} (${array.uuid}) was created by this node`;
   if (level !== undefined && level !== formatRaidLevel(spec.level))
-    findings.push(mismatchError(`${field}.level`, `${messagePrefix} as ${level}, not ${formatRaidLevel(spec.level)}`));
+    findings.push(
+      mismatchError(
+        `${field}.level`,
+        `${messagePrefix} as ${level}, but the document specifies ${formatRaidLevel(spec.level)}`,
+      ),
+    );
   if (expectedMembers !== undefined && expectedMembers !== spec.devices.length) {
     const spares = memberPaths.length - expectedMembers;
-    const wanted = `not of ${spec.devices.length} and ${spec.spares.length}`;
+    const wanted = `but the document lists ${spec.devices.length} and ${spec.spares.length}`;
     findings.push(
       mismatchError(
         `${field}.devices`,
-        `${messagePrefix} of ${expectedMembers} members and ${spares} spares, ${wanted}`,
+        `${messagePrefix} with ${expectedMembers} members and ${spares} spares, ${wanted}`,
       ),
     );
   }
@@ -48,7 +53,7 @@ export function lintOwnedFilesystemType(
   return [
     mismatchError(
       `${field}.filesystem`,
-      `${subject} is this node's and holds the ${found} that was made in it, not ${wanted}`,
+      `${subject} has an ${found} filesystem created by this node, but the document specifies ${wanted}`,
     ),
   ];
 }
@@ -60,6 +65,6 @@ export function lintOwnedVolumeUnlock(
   actualUnlock: string | undefined,
 ): readonly Finding[] {
   if (actualUnlock === undefined || actualUnlock === unlock) return [];
-  const message = `volume ${name} (${uuid}) is this node's and was made to be opened by ${actualUnlock}, not ${unlock}`;
+  const message = `volume ${name} (${uuid}) was created by this node with unlock: ${actualUnlock}, but the document specifies ${unlock}`;
   return [mismatchError(`${field}.unlock`, message)];
 }

@@ -157,7 +157,7 @@ export function determineDiskOwnership(
         lintOwnedFilesystemType(subject, field, spec.filesystem, found.type),
       );
     }
-    const message = `filesystem ${recorded} that this node made for disk ${spec.name} is not on ${describeDisk(disk)}`;
+    const message = `filesystem ${recorded}, which this node created for disk ${spec.name}, was not found on ${describeDisk(disk)}`;
     return foreign([incompleteStorageError(path, message)]);
   }
   if (recorded === undefined && found?.type === spec.filesystem && !mayDestroy) {
@@ -202,7 +202,7 @@ export function determineArrayOwnership(
     const array = findArrayByUuid(inventory, recorded);
     const missingDisks = array === undefined ? disks : listNonMemberDisks(array, disks);
     if (array === undefined || missingDisks.length > 0) {
-      const message = `array ${spec.name} (${recorded}) is this node's, but is not on ${missingDisks.map(describeDisk).join(", ")}`;
+      const message = `array ${spec.name} (${recorded}), which this node created, was not found on ${missingDisks.map(describeDisk).join(", ")}`;
       return foreign([incompleteStorageError(`${field}.devices`, message)]);
     }
     const mismatches = lintOwnedArrayMatchesSpec(spec, field, array);
@@ -218,7 +218,7 @@ export function determineArrayOwnership(
   const partial = recordWithSameName === undefined ? undefined : findArrayByUuid(inventory, recordWithSameName.uuid);
   if (recordWithSameName !== undefined && partial !== undefined && !mayDestroy) {
     const missingMembers = recordWithSameName.disks.filter((one) => !identities.some((each) => isSameDisk(each, one)));
-    const message = `array ${spec.name} (${recordWithSameName.uuid}) is this node's, and its member ${missingMembers.map(formatDiskIdentity).join(", ")} is missing`;
+    const message = `array ${spec.name} (${recordWithSameName.uuid}), which this node created, is missing member ${missingMembers.map(formatDiskIdentity).join(", ")}`;
     return foreign([incompleteStorageError(`${field}.devices`, message)]);
   }
   if (spec.filesystem !== "none" && !mayDestroy) {
@@ -265,7 +265,7 @@ function ownArray(
     return { ...existing, hasFilesystem: false, filesystemUuid: filesystemCreation.uuid, findings: [] };
   if (filesystemCreation !== undefined && (found === undefined || found === filesystemCreation.uuid))
     return { ...existing, hasFilesystem: true, filesystemUuid: filesystemCreation.uuid, findings: [] };
-  const message = `array ${spec.name} (${array.uuid}) is this node's, but filesystem ${found ?? "unknown"} on it is not`;
+  const message = `array ${spec.name} (${array.uuid}) was created by this node, but contains a filesystem (${found ?? "unknown"}) that this node did not create`;
   return foreign([incompleteStorageError(field, message)]);
 }
 
@@ -317,7 +317,7 @@ export const listOwnedUuids = (records: Pick<StorageRecords, "owned" | "intents"
   ].map(toMdadmUuid);
 
 /** The hint names both `wipe: true` and `--wipe-own`, so that an operator who gave one learns about the other. */
-export const WIPE_OWN_HINT = "only wipe: true together with --wipe-own destroys it; or name another disk";
+export const WIPE_OWN_HINT = "choose another disk, or erase this data by using both wipe: true and --wipe-own";
 
 /**
  * Refuses disks with data that this node created under another name or for other disks, because `wipe: true` alone does
@@ -330,13 +330,16 @@ export function lintOwnDataProtected(disks: readonly Disk[], records: StorageRec
     const refusal = { severity: "error", code: "own-data", path, hint } as const;
     // This may be a disk moved from another node, whose state and data would be lost through one wrong serial.
     if (getDiskInstallState(disk) === "installed")
-      return [{ ...refusal, message: `disk ${describeDisk(disk)} holds an installed Corium` }];
+      return [{ ...refusal, message: `disk ${describeDisk(disk)} contains a Corium installation` }];
     const own = disk.signatures.filter(
       (each) => each.uuid !== undefined && ownedUuids.includes(toMdadmUuid(each.uuid)),
     );
     if (own.length === 0) return [];
     return [
-      { ...refusal, message: `disk ${describeDisk(disk)} holds what this node made: ${describeDiskContent(disk)}` },
+      {
+        ...refusal,
+        message: `disk ${describeDisk(disk)} contains data that this node created: ${describeDiskContent(disk)}`,
+      },
     ];
   });
 }
@@ -346,12 +349,12 @@ export const incompleteStorageError = (path: string, message: string): Finding =
   code: "own-incomplete",
   path,
   message,
-  hint: "connect the missing disk; or give up what was on it, with wipe: true and --wipe-own",
+  hint: "connect the missing disk, or erase the remaining data with wipe: true and --wipe-own",
 });
 
 export const adoptedStorageWarning = (path: string, subject: string): Finding => ({
   severity: "warning",
   code: "adopted",
   path,
-  message: `${subject} was made by an earlier installation for this very purpose and is taken over as it is`,
+  message: `${subject} was created by an earlier installation and matches the document, so it is reused and its data is kept`,
 });

@@ -102,8 +102,14 @@ function lintDuplicateUuids(parts: readonly StorageEntryPlan[], inventory: DiskI
     return inventory.disks
       .filter((disk) => disk !== claim.disk && !disksToOverwrite.has(disk) && hasUuid(disk, record.uuid))
       .map((disk): Finding => {
-        const message = `disk ${describeDisk(disk)} holds a copy of what is on ${describeDisk(claim.disk)}, under the same UUID ${record.uuid}`;
-        return { severity: "error", code: "same-uuid", path: claim.field, message, hint: "take the copy out" };
+        const message = `disk ${describeDisk(disk)} contains a copy of ${describeDisk(claim.disk)} with the same UUID ${record.uuid}`;
+        return {
+          severity: "error",
+          code: "same-uuid",
+          path: claim.field,
+          message,
+          hint: "remove the copy from the machine",
+        };
       });
   });
 }
@@ -118,8 +124,8 @@ function lintUnsupportedSections(document: StoragePlanInput["document"]): Findin
     severity: "error",
     code: "not-in-release",
     path: kind,
-    message: "this image has no ZFS: neither its kernel module nor its programs are in it",
-    hint: "raid and luks build the same of what is in it; or install an image that has ZFS",
+    message: "this image does not include ZFS (neither the kernel module nor the tools)",
+    hint: "use raid and luks instead, or install an image that includes ZFS",
   }));
 }
 
@@ -135,7 +141,7 @@ function lintMountPointsEmpty({ document, hidden = new Map() }: StoragePlanInput
           severity: "error",
           code: "point-not-empty",
           path: `${kind}[${index}].mountPoint`,
-          message: `${mountPoint} is not empty, and the mount would hide what is in it: ${shown}`,
+          message: `${mountPoint} is not empty, and the mount would hide its contents: ${shown}`,
           hint: "choose another mount point",
         },
       ];
@@ -273,7 +279,7 @@ function lintMissingMembers(name: string, field: string, { owned, inventory }: S
     .map((one) =>
       incompleteStorageError(
         `${field}.devices`,
-        `array ${name} is this node's, and its member ${describeDiskIdentity(one)} is missing`,
+        `array ${name}, which this node created, is missing member ${describeDiskIdentity(one)}`,
       ),
     );
 }

@@ -71,7 +71,7 @@ export function withReplacementHint(finding: Finding): Finding {
   if (finding.code === "own-data")
     return {
       ...finding,
-      hint: "name another disk, or blank this one elsewhere: a replacement destroys nothing of ours",
+      hint: "choose another disk, or wipe this one on another machine; a disk replacement never erases data that Corium created",
     };
   return finding.hint === undefined ? finding : { ...finding, hint: finding.hint.replace("wipe: true", "--wipe") };
 }
@@ -83,8 +83,8 @@ export function planArrayDiskReplacement(input: DiskReplacementInput): DiskRepla
   const report = arrays.find(({ name }) => name === request.array);
   if (record === undefined || spec === undefined || report === undefined) {
     const names = owned.filter(({ kind }) => kind === "raid").map(({ name }) => name);
-    const hint = names.length === 0 ? "this node has no arrays" : `arrays of this node: ${names.join(", ")}`;
-    return refused(error("array-not-found", "array", `no array of this node is called ${request.array}`, hint));
+    const hint = names.length === 0 ? "this node has no arrays" : `arrays on this node: ${names.join(", ")}`;
+    return refused(error("array-not-found", "array", `array ${request.array} was not found on this node`, hint));
   }
   const stateError = lintArrayState(spec, report);
   if (stateError !== undefined) return refused(stateError);
@@ -93,8 +93,8 @@ export function planArrayDiskReplacement(input: DiskReplacementInput): DiskRepla
   const refs: readonly DeviceRef[] = [...spec.devices, ...spec.spares];
   const ref = refs[index];
   if (old === undefined || ref === undefined) {
-    const hint = `its disks: ${record.disks.map(describeDiskIdentity).join("; ")}`;
-    return refused(error("not-a-member", "old", `${request.old} is no disk of array ${spec.name}`, hint));
+    const hint = `the array's disks are: ${record.disks.map(describeDiskIdentity).join("; ")}`;
+    return refused(error("not-a-member", "old", `${request.old} is not a member of array ${spec.name}`, hint));
   }
   const found = resolveDiskRef(request.new.startsWith("/") ? request.new : { serial: request.new }, input.inventory);
   if (!found.ok) {
@@ -166,7 +166,7 @@ function planResolvedReplacement(input: DiskReplacementInput, chosen: ResolvedRe
     steps.push({
       kind: "raid:retire",
       id: `${prefix}:retire`,
-      title: `clear the old disk ${describeDisk(leavingDisk)}`,
+      title: `erase only the RAID superblock on the old disk ${describeDisk(leavingDisk)}`,
       name,
       uuid,
       member: leavingDisk,
@@ -186,8 +186,8 @@ function planResolvedReplacement(input: DiskReplacementInput, chosen: ResolvedRe
 function lintOldDiskReadable(disk: Disk, { unknown }: DiskInventory): Finding[] {
   const lines = unknown.filter((line) => isMessageAboutDisk(line, disk));
   if (lines.length === 0) return [];
-  const message = `nobody can say that the old disk ${describeDisk(disk)} is cleared: ${lines.join("; ")}`;
-  const hint = "destroy it before it leaves your hands";
+  const message = `cannot verify that the RAID superblock on the old disk ${describeDisk(disk)} is erased: ${lines.join("; ")}`;
+  const hint = "physically destroy the disk before you dispose of it or pass it on";
   return [{ ...error("unreadable", "old", message, hint), severity: "warning" }];
 }
 
@@ -197,15 +197,15 @@ function lintArrayState(spec: RaidSpec, { state }: ArrayReport): Finding | undef
     return error(
       "no-redundancy",
       "array",
-      `array ${name} has level 0: what a disk of it held is nowhere else`,
-      "restore it from a backup",
+      `array ${name} is RAID 0, so there is no redundancy to rebuild a disk from`,
+      "restore the data from a backup",
     );
   if (["failed", "inactive", "missing"].includes(state))
     return error(
       "array-lost",
       "array",
       `array ${name} is ${state}: there is nothing to rebuild a disk from`,
-      "connect its disks and restart the node; or restore a backup",
+      "reconnect the array's disks and reboot the node, or restore from a backup",
     );
   return undefined;
 }
@@ -243,8 +243,8 @@ function lintMemberSlot({ spec, report, disk, record }: ResolvedReplacement, isS
       error(
         "already-member",
         "new",
-        `disk ${describeDisk(disk)} belongs to array ${spec.name} already`,
-        "name a disk that is not in use",
+        `disk ${describeDisk(disk)} is already a member of array ${spec.name}`,
+        "choose an unused disk",
       ),
     );
   if (!isServing) return findings;
@@ -253,7 +253,7 @@ function lintMemberSlot({ spec, report, disk, record }: ResolvedReplacement, isS
   );
   if (report.active < report.expected && others.length > 0) {
     const names = others.map(({ serial, device }) => serial ?? device ?? "a disk").join(", ");
-    const message = `array ${spec.name} is degraded: ${names} is missing, and a new disk would take that place`;
+    const message = `array ${spec.name} is degraded (failed or missing: ${names}), and the new disk would fill that slot instead of replacing the specified disk`;
     findings.push(error("other-missing", "old", message, "replace the missing disk first"));
   }
   if (
@@ -265,7 +265,7 @@ function lintMemberSlot({ spec, report, disk, record }: ResolvedReplacement, isS
         "array-busy",
         "array",
         `array ${spec.name} is ${report.state}`,
-        "wait until that is over: cctl status shows its progress",
+        "wait until it finishes; cctl status shows the progress",
       ),
     );
   return findings;
@@ -284,24 +284,24 @@ const KIND_NOUNS = { disk: "disk", raid: "array", luks: "volume" } as const;
 export function lintDiskNotOwned(disk: Disk, owned: readonly OwnedStorage[], path: string): Finding[] {
   const [user] = owned.filter(({ disks }) => disks.some((each) => isSameDisk(each, disk.identity)));
   if (user === undefined) return [];
-  const message = `disk ${describeDisk(disk)} belongs to ${KIND_NOUNS[user.kind]} ${user.name} of this node`;
-  return [error("claimed-twice", path, message, "name a disk that is not in use")];
+  const message = `disk ${describeDisk(disk)} belongs to ${KIND_NOUNS[user.kind]} ${user.name} on this node`;
+  return [error("claimed-twice", path, message, "choose an unused disk")];
 }
 
 function lintNewDiskFits({ spec, record, old, disk }: ResolvedReplacement, inventory: DiskInventory): Finding[] {
   const findings: Finding[] = [];
   const smallestBytes = Math.min(...record.disks.map(({ sizeBytes }) => sizeBytes));
   if (disk.sizeBytes < smallestBytes) {
-    const message = `disk ${describeDisk(disk)} has ${disk.sizeBytes} bytes, the smallest member of array ${spec.name} ${smallestBytes}`;
-    findings.push(error("member-too-small", "new", message, "take a disk at least as large as the smallest member"));
+    const message = `disk ${describeDisk(disk)} is too small: it has ${disk.sizeBytes} bytes, but the smallest member of array ${spec.name} has ${smallestBytes}`;
+    findings.push(error("member-too-small", "new", message, "use a disk at least as large as the smallest member"));
   }
   const others = inventory.disks.filter((each) =>
     record.disks.some((one) => !isSameDisk(one, old) && isSameDisk(one, each.identity)),
   );
   const differing = others.find((each) => each.logicalSectorBytes !== disk.logicalSectorBytes);
   if (differing !== undefined) {
-    const message = `disk ${disk.path} has sectors of ${disk.logicalSectorBytes} bytes, member ${differing.path} of array ${spec.name} ${differing.logicalSectorBytes}`;
-    findings.push(error("mixed-sectors", "new", message, "take a disk with sectors of the same size"));
+    const message = `disk ${disk.path} has ${disk.logicalSectorBytes}-byte sectors, but member ${differing.path} of array ${spec.name} has ${differing.logicalSectorBytes}-byte sectors`;
+    findings.push(error("mixed-sectors", "new", message, "use a disk with the same sector size"));
   }
   return findings;
 }

@@ -154,7 +154,7 @@ export function determineLuksVolumeOwnership(
       const inside = filesystemCreation ?? fromRecord(record?.uuid === recorded ? record : undefined);
       return { ...ownVolume(recorded, inside), findings };
     }
-    const message = `volume ${name} (${recorded}) is this node's, but its header is not on ${location.name}`;
+    const message = `the LUKS header of volume ${name} (${recorded}), which this node created, was not found on ${location.name}`;
     return foreign([incompleteStorageError(path, message)]);
   }
   const probed = records.volumes?.probed.get(name);
@@ -191,7 +191,10 @@ function adoptProbedVolume(
   location: LuksVolumeLocation,
   { uuid, filesystem: inside }: ProbedLuksVolume,
 ): LuksVolumeOwnership | undefined {
-  const note = adoptedStorageWarning(path, `volume ${name} (${uuid}) on ${location.name}, which opens as declared,`);
+  const note = adoptedStorageWarning(
+    path,
+    `volume ${name} (${uuid}) on ${location.name}, which the declared unlock method opens,`,
+  );
   const existing = { isOurs: true, isThere: true, isFound: true, uuid, findings: [note] };
   if (filesystem === "none") return { ...existing, hasFilesystem: true };
   if (inside === undefined) return { ...existing, hasFilesystem: false };
@@ -212,6 +215,6 @@ function lintOwnDataAtLocation(
   if (location.disk !== undefined) return lintOwnDataProtected([location.disk], records, path);
   if (location.contentUuid === undefined || !listOwnedUuids(records).includes(toMdadmUuid(location.contentUuid)))
     return [];
-  const message = `${location.name} holds what this node made: ${location.contentUuid}`;
+  const message = `${location.name} contains data that this node created: ${location.contentUuid}`;
   return [{ severity: "error", code: "own-data", path, message, hint: WIPE_OWN_HINT }];
 }

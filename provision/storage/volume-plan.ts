@@ -91,7 +91,7 @@ export function lintEarlierVolumesOnArray(
       inventory,
     );
     if (array === undefined) return [];
-    const message = `array ${spec.name} (${array.uuid}) holds volume ${name} of an earlier installation, which is not taken over: it can't be opened before the array runs`;
+    const message = `array ${spec.name} (${array.uuid}) contains volume ${name} from an earlier installation, which cannot be reused because it cannot be unlocked until the array is running`;
     return [{ severity: "error", code: "own-data", path: `${field}.devices`, message, hint: WIPE_OWN_HINT }];
   });
 }

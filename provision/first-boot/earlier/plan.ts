@@ -57,8 +57,8 @@ export function planLeftoverCleanup(
     severity: "warning",
     code: "earlier-stack",
     path: "manifests",
-    message: `k0s was started with the manifests of '${stack}', which the document does not have any more: they stay`,
-    hint: `to be rid of them: give the document the stack back, or reset this node; removing ${K0S_MANIFESTS}/${stack} makes k0s delete its objects`,
+    message: `manifest stack '${stack}' is no longer in the document, but is kept because k0s was already started with it`,
+    hint: `add the stack back to the document, or reset this node to remove it; removing ${K0S_MANIFESTS}/${stack} makes k0s delete the stack's objects`,
   }));
   if (files.length === 0 && found.volumes.length === 0) return { steps: [], findings };
   const overlays = files.flatMap((path) => overlayNameOfNetdevPath(path) ?? []);
@@ -66,7 +66,7 @@ export function planLeftoverCleanup(
   const step: RemoveLeftoversStep = {
     kind: "node:earlier",
     id: "earlier",
-    title: `remove what an earlier document had written: ${descriptions.join(", ")}`,
+    title: `remove configuration left by an earlier document: ${descriptions.join(", ")}`,
     files,
     overlays,
     timers: listTimerUnits(files.map((path) => ({ path }))),

@@ -62,7 +62,7 @@ export const leftoverCleanupExecutor = {
     }
     if (overlays.length > 0) {
       const reloaded = await host.exec({ argv: ["networkctl", "reload"], timeoutMs: 30_000 });
-      if (reloaded.exitCode !== 0) return fail("networkd", "networkd did not reload its files");
+      if (reloaded.exitCode !== 0) return fail("networkd", "failed to reload the systemd-networkd configuration");
     }
     return host.systemd.daemonReload();
   },

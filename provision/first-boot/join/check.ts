@@ -52,9 +52,9 @@ export function checkNodeNameConflict(text: string, joining: JoiningNodeIdentity
     ...(internalIp === undefined ? [] : [internalIp]),
     isReady ? "ready" : "not ready",
   ];
-  return fail("name-taken", `the cluster has a node '${joining.node}' already: ${other.join(", ")}`, {
-    details: [`this is machine ${joining.machineId}`],
-    hint: `give this node another node.name; if that machine is gone for good: \`kubectl delete node ${joining.node}\` and \`cctl retry\``,
+  return fail("name-taken", `a node named '${joining.node}' already exists in the cluster: ${other.join(", ")}`, {
+    details: [`this machine's ID is ${joining.machineId}`],
+    hint: `set a different node.name; or, if the other machine is permanently gone, run \`kubectl delete node ${joining.node}\`, then \`cctl retry\``,
   });
 }
 
@@ -109,14 +109,14 @@ export function checkEtcdMemberConflict(
     // A member without an address never joined etcd, so only its resource needs deleting.
     const command =
       peerAddress === "" ? `kubectl delete etcdmember ${metadata.name}` : formatEtcdLeaveCommand(metadata.name);
-    const leave = `\`${command}\` and, half a minute later, \`cctl retry\``;
+    const leave = `run \`${command}\`, wait 30 seconds, then run \`cctl retry\``;
     return fail(
       "member-taken",
-      `etcd has a member '${metadata.name}' at ${peerAddress || "an unknown address"} already`,
+      `etcd already has a member '${metadata.name}' at ${peerAddress || "an unknown address"}`,
       {
         hint: isOwnAddress
-          ? `it was left behind by an earlier life of this machine: ${leave}`
-          : `give this node another node.name; if that member is gone for good: ${leave}`,
+          ? `the member is left over from an earlier installation of this machine: ${leave}`
+          : `set a different node.name; or, if that member is permanently gone, ${leave}`,
       },
     );
   }

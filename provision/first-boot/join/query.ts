@@ -72,7 +72,7 @@ export async function checkClusterAcceptsNode(
 ): Promise<Result<string | undefined, AppError>> {
   const { joining } = request;
   const token = parseJoinToken(request.token.reveal());
-  if (token === undefined) return fail("secret-form", "the join token can't be read");
+  if (token === undefined) return fail("secret-form", "the join token is malformed");
   const deadlineMs = host.clock.monotonicMs() + MAX_WAIT_MS;
   for (;;) {
     const outcome = await (token.role === "worker"
@@ -80,14 +80,14 @@ export async function checkClusterAcceptsNode(
       : checkAsController(host, token, request));
     if (outcome.kind === "told") return outcome.verdict.ok ? ok(undefined) : outcome.verdict;
     if (outcome.kind === "unknown") {
-      return ok(`whether the cluster has a node '${joining.node}' already could not be asked: ${outcome.why}`);
+      return ok(`could not check whether a node named '${joining.node}' already exists in the cluster: ${outcome.why}`);
     }
     if (host.clock.monotonicMs() >= deadlineMs) {
-      return fail("join-silent", `waited 30 min for the cluster to answer: ${outcome.why}`, {
-        hint: "nothing was changed: `cctl retry` once it is there, or give this node a token of another controller",
+      return fail("join-silent", `timed out after 30 min waiting for the cluster to respond: ${outcome.why}`, {
+        hint: "nothing was changed; run `cctl retry` once the cluster is reachable, or use a join token from another controller",
       });
     }
-    report(`waiting for the cluster to answer: ${outcome.why}`);
+    report(`waiting for the cluster to respond: ${outcome.why}`);
     await host.clock.sleep(POLL_MS);
   }
 }
@@ -127,7 +127,7 @@ async function checkWorkerVersion(
   const [nodeMinor, clusterMinor] = minors;
   const workerConfig = await send(`/api/v1/namespaces/kube-system/configmaps/worker-config-default-${nodeMinor}`);
   if (isOutcome(workerConfig) || (workerConfig.status !== 403 && workerConfig.status !== 404)) return undefined;
-  const message = `the cluster's controllers run Kubernetes ${clusterMinor} and have nothing for workers of ${nodeMinor}, which this node is (${joining.k0sVersion})`;
+  const message = `the controllers run Kubernetes ${clusterMinor} and have no worker configuration for ${nodeMinor}, which this node runs (${joining.k0sVersion})`;
   return conclusive(fail("join-version", message, { hint: JOIN_VERSION_HINT }));
 }
 
@@ -155,7 +155,7 @@ async function waitForCertificate(
     if (certificate !== undefined) return Buffer.from(certificate, "base64").toString("utf8");
     await host.clock.sleep(2_000);
   }
-  return { kind: "unknown", why: "it does not sign what a kubelet asks for" };
+  return { kind: "unknown", why: "the cluster did not sign the kubelet certificate request" };
 }
 
 /**
@@ -232,25 +232,30 @@ const createClusterClient =
         return conclusive(fail("join-expired", response.error.message, { hint: EXPIRED_HINT }));
       if (response.error.code !== "tls") return { kind: "later", why: response.error.message };
       return conclusive(
-        fail("join-untrusted", `who answers at ${server} can't prove to be of the cluster that the join token is for`, {
-          cause: response.error,
-          hint: "make a new token on a controller of this cluster; check where cluster.endpoint leads",
-        }),
+        fail(
+          "join-untrusted",
+          `the TLS certificate of ${server} failed verification against the cluster CA in the join token`,
+          {
+            cause: response.error,
+            hint: "create a new join token on a controller of this cluster, and check where cluster.endpoint points",
+          },
+        ),
       );
     }
     const { status, body } = response.value;
     if (status === 401)
       return conclusive(fail("join-refused", JOIN_TOKEN_REFUSED_MESSAGE, { hint: JOIN_TOKEN_REFUSED_HINT }));
-    if (status === 429 || status >= 500) return { kind: "later", why: `${server} answered with status ${status}` };
+    if (status === 429 || status >= 500)
+      return { kind: "later", why: `${server} responded with HTTP status ${status}` };
     return { status, text: new TextDecoder().decode(body) };
   };
 
 const EXPIRED_HINT =
-  "check this machine's clock; if it is right, restart k0s on that controller (`cctl restart CONTROLLER k0scontroller`), which renews its certificates, and `cctl retry` here";
+  "check this machine's clock; if it is correct, restart k0s on that controller to renew its certificates (`cctl restart CONTROLLER k0scontroller`), then run `cctl retry` for this node";
 
 const unexpectedStatus = ({ status }: ClusterResponse, path: string): Inconclusive => ({
   kind: "unknown",
-  why: `${path} was answered with status ${status}`,
+  why: `the request for ${path} returned HTTP status ${status}`,
 });
 
 /** Returns the string at a key path in a JSON response, or undefined if there is no string there. */

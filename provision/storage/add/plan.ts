@@ -110,8 +110,10 @@ function lintDisksInService(disks: readonly AddedDisk[], input: StorageAdditionI
   return disks.flatMap(({ entry, disk }) => {
     const user = inService.find(({ identities }) => identities.some((each) => isSameDisk(each, disk.identity)));
     if (user === undefined) return [];
-    const message = `disk ${describeDisk(disk)} belongs to ${user.entry}, which this node runs`;
-    return [error("claimed-twice", entry, message, "name another disk: neither wipe nor --wipe-own takes this one")];
+    const message = `disk ${describeDisk(disk)} is already used by ${user.entry} on this node`;
+    return [
+      error("claimed-twice", entry, message, "choose another disk; neither wipe nor --wipe-own can erase this one"),
+    ];
   });
 }
 
@@ -139,7 +141,7 @@ function lintVolumes({ luks, raid }: Document): Finding[] {
   return luks.flatMap(({ device }, index) => {
     const array = typeof device === "string" ? parseRaidArrayName(device) : undefined;
     if (array === undefined || raid.some(({ name }) => name === array)) return [];
-    const message = `array ${array} is in service, and a volume would overwrite what is on it`;
+    const message = `array ${array} is in service, and creating a volume on it would overwrite its data`;
     return [error("in-use", `luks[${index}].device`, message, "put the volume on a new disk or a new array")];
   });
 }
@@ -160,26 +162,33 @@ function findMountPointProblem(
   const { running, mounted, noFolders, written = [] } = input;
   const chooseAnother = "choose another mount point";
   if (isK0sMount(point))
-    return [`${point} is in, or above, a folder that k0s uses`, `${chooseAnother}: k0s gets a disk at first boot only`];
-  if (noFolders.includes(point)) return [`${point} is no folder, or is reached through a link`, chooseAnother];
+    return [
+      `${point} is inside, or contains, a directory that k0s uses`,
+      `${chooseAnother}; storage for k0s can only be added at first boot`,
+    ];
+  if (noFolders.includes(point))
+    return [`${point} is not a directory, or its path contains a symbolic link`, chooseAnother];
   const below = [...mounted, ...listMountPoints(running)].find(
     (each) => each.startsWith(`${point}/`) && !written.some((ours) => ours.point === each),
   );
-  if (below !== undefined) return [`a mount at ${point} would hide the one at ${below}`, chooseAnother];
+  if (below !== undefined) return [`mounting ${point} would hide the mount at ${below}`, chooseAnother];
   if (mounted.includes(point) && !written.some((ours) => ours.point === point))
-    return [`something is mounted at ${point} already`, chooseAnother];
+    return [`another filesystem is already mounted at ${point}`, chooseAnother];
   const outer = listMountPoints(running).find((each) => point.startsWith(`${each}/`) && !mounted.includes(each));
   if (outer === undefined) return undefined;
-  return [`${point} lies in ${outer}, which is not mounted: what is there can't be seen`, `bring ${outer} back first`];
+  return [
+    `${point} is inside ${outer}, which is not mounted, so its contents cannot be checked`,
+    `get ${outer} mounted again first`,
+  ];
 }
 
 /** Describes what will happen to one added disk, for the operator to confirm. */
 export function formatAddedDisk({ entry, disk, isOverwritten }: AddedDisk): string {
   const content = diskHoldsData(disk) ? describeDiskContent(disk) : undefined;
   const consequence = !isOverwritten
-    ? `is taken as it is${content === undefined ? "" : `, with ${content}`}`
+    ? `is used without being erased${content === undefined ? "" : `, keeping ${content}`}`
     : content === undefined
-      ? "shows no data, and is overwritten"
-      : `is overwritten, and this is LOST FOR GOOD: ${content}`;
+      ? "has no detectable data and will be overwritten"
+      : `will be overwritten, and this data is PERMANENTLY LOST: ${content}`;
   return `${entry}: disk ${describeDisk(disk)} ${consequence}`;
 }

@@ -75,5 +75,5 @@ async function stopArray({ name, uuid, disks }: OwnedStorage, { host }: StepCont
   const stopped = await host.exec({ argv: ["mdadm", "--stop", arrayDevicePath(uuid)], timeoutMs: 120_000 });
   return stopped.exitCode === 0
     ? ok(undefined)
-    : fail("tool-failed", `array ${name} still runs: ${describeExecFailure(stopped)}`);
+    : fail("tool-failed", `failed to stop array ${name}: ${describeExecFailure(stopped)}`);
 }

@@ -63,7 +63,7 @@ export function planSystemDiskReplacement(input: SystemDiskReplacementInput): Sy
       {
         kind: "install:partition",
         id: `${prefix}:partition`,
-        title: `partition ${describeDisk(replacement)} as ${describeDisk(survivor)}`,
+        title: `partition ${describeDisk(replacement)} with the layout of ${describeDisk(survivor)}`,
         device,
         layout,
         destroys: [replacement.identity],
@@ -71,7 +71,7 @@ export function planSystemDiskReplacement(input: SystemDiskReplacementInput): Sy
       {
         kind: "mirror:join",
         id: `${prefix}:join`,
-        title: `make ${describeDisk(replacement)} part of the mirrored system`,
+        title: `add ${describeDisk(replacement)} to the system mirror`,
         device,
         members: MIRRORED_ROLES.map((role) => ({
           name: getSystemArrayName(role),
@@ -132,11 +132,15 @@ function lintFit({ survivor, replacement, path }: SystemDiskReplacementInput, la
   ];
   const { logicalSectorBytes, sizeBytes } = replacement;
   if (logicalSectorBytes !== survivor.logicalSectorBytes) {
-    const message = `its sectors have ${logicalSectorBytes} bytes, those of ${describeDisk(survivor)} ${survivor.logicalSectorBytes}`;
-    return refuse("sector-size", message, "take a disk of the same kind");
+    const message = `this disk has ${logicalSectorBytes}-byte sectors, but ${describeDisk(survivor)} has ${survivor.logicalSectorBytes}-byte sectors`;
+    return refuse("sector-size", message, "use a disk with the same logical sector size");
   }
   const data = getPartitionByRole(layout, "data");
   const neededBytes = data.startBytes + data.sizeBytes + gptTableSizeBytes(layout.sectorBytes);
   if (sizeBytes >= neededBytes) return [];
-  return refuse("disk-too-small", `the disk has ${sizeBytes} bytes, ${neededBytes} are needed`, "take a larger disk");
+  return refuse(
+    "disk-too-small",
+    `the disk is too small: it has ${sizeBytes} bytes, but ${neededBytes} are required`,
+    "use a larger disk",
+  );
 }

@@ -60,7 +60,7 @@ async function joinArrays({ members }: MirrorJoinStep, { host }: StepContext): P
   for (const { name, arrayUuid, partUuid } of members) {
     if (await isMember(host, arrayUuid, partUuid)) continue;
     const running = await host.files.realpath(arrayDevicePath(arrayUuid));
-    if (!running.ok) return fail("mirror", `array ${name} does not run`, { cause: running.error });
+    if (!running.ok) return fail("mirror", `array ${name} is not running`, { cause: running.error });
     const array = running.value;
     // Remove detached and failed members. There may be none, so errors are ignored.
     for (const removalArgs of [
@@ -80,7 +80,7 @@ async function joinArrays({ members }: MirrorJoinStep, { host }: StepContext): P
       if (!cleared.ok) return cleared;
     }
     const added = await runCommand(host, addArgv(array, partUuid));
-    if (!added.ok) return fail("mirror", `the disk can't become part of array ${name}`, { cause: added.error });
+    if (!added.ok) return fail("mirror", `failed to add the disk to array ${name}`, { cause: added.error });
   }
   const state = members.find(({ name }) => name === "corium-state");
   const renamed =
@@ -99,8 +99,8 @@ async function findPair(host: Host, step: MirrorRebuildStep): Promise<Result<Dis
   const { disks } = mirror.value;
   const target = disks.find(({ path }) => path === step.device.path);
   const source = disks.find((disk) => disk !== target && disk.isInSync);
-  if (target === undefined) return fail("disk-gone", `${step.device.path} is not there any more`);
-  if (source === undefined) return fail("mirror", "no other disk of the system has everything");
+  if (target === undefined) return fail("disk-gone", `disk ${step.device.path} is no longer present`);
+  if (source === undefined) return fail("mirror", "no other system disk has a complete copy to rebuild from");
   return ok({ source, target });
 }
 
@@ -118,8 +118,8 @@ async function rebuild(step: MirrorRebuildStep, { host, report }: StepContext): 
     if (!pair.ok) return pair;
     const { source, target } = pair.value;
     if (target.lacking.length > 0) {
-      return fail("member-failed", `${target.path} is no longer part of ${target.lacking.join(", ")}`, {
-        hint: "the system runs on the other disk; look at `cctl status`, and take another disk",
+      return fail("member-failed", `${target.path} is no longer a member of ${target.lacking.join(", ")}`, {
+        hint: "the system is still running on the other disk; check `cctl status`, and use a different replacement disk",
       });
     }
     if (target.isInSync) {

@@ -82,8 +82,8 @@ const refusal = (code: string, path: string, message: string, hint: string): Fin
 const arrayLostFinding = refusal(
   "array-lost",
   "array",
-  "no disk of the mirrored system has everything, so there is nothing to copy",
-  "connect its disks and restart the node",
+  "no disk of the system mirror has a complete copy to rebuild from",
+  "reconnect the system disks and reboot the node",
 );
 
 /**
@@ -100,22 +100,22 @@ function lintOldDisk(
     return refusal(
       "not-a-member",
       "old",
-      `disk ${describeDisk(oldDisk)} is not part of the mirrored system`,
-      `its disks: ${mirror.disks.map(({ path }) => path).join(", ")}; name the one that is gone by its serial`,
+      `disk ${describeDisk(oldDisk)} is not part of the system mirror`,
+      `the mirror's disks are: ${mirror.disks.map(({ path }) => path).join(", ")}; specify a missing disk by its serial`,
     );
   if (mirrorDisk?.isInSync === true && survivors.length === 0)
     return refusal(
       "last-copy",
       "old",
-      `disk ${oldDisk === undefined ? request.old : describeDisk(oldDisk)} alone has the whole system`,
-      "name the disk that failed or is gone; this one is what the new disk is copied from",
+      `disk ${oldDisk === undefined ? request.old : describeDisk(oldDisk)} holds the only complete copy of the system`,
+      "specify the failed or missing disk instead; the replacement is copied from this one",
     );
   if (isMirrorFullySynced(mirror))
     return refusal(
       "still-working",
       "old",
-      "the system is whole on both of its disks",
-      "take the one that shall go out first; the node runs on with the other, then ask again",
+      "both disks of the system mirror are working and in sync",
+      "physically remove the disk that you want to replace, then try again; the node keeps running on the other disk",
     );
   return undefined;
 }
