@@ -52,7 +52,7 @@ import { upgradeCommands } from "./upgrade/commands.ts";
 const versionCommand: CctlCommand = {
   words: ["version"],
   operands: "[ADDR]",
-  summary: "of this program, and of a node with what that means",
+  summary: "Show the client version, and check a node's version for compatibility",
   flags: [],
   async run(context, args) {
     const node = args.positionals[0];
@@ -77,12 +77,12 @@ const versionCommand: CctlCommand = {
 const completionCommand: CctlCommand = {
   words: ["completion"],
   operands: "SHELL",
-  summary: "for bash, zsh or fish: load its output",
+  summary: "Print the completion script for bash, zsh or fish",
   flags: [],
   values: () => ({ SHELL: [...completionScripts.keys()] }),
   async run(context, args) {
     const text = completionScripts.get(args.positionals[0] ?? "");
-    if (text === undefined) return fail("usage", "completions are there for bash, zsh and fish");
+    if (text === undefined) return fail("usage", "unsupported shell: expected bash, zsh or fish");
     context.io.out(text);
     return ok(exitStatus.done);
   },

@@ -47,7 +47,10 @@ export async function runCctlCommand(
   const { flags } = given;
   const dir = storeDir(flags.get("dir"), io);
   if (dir === undefined || dir === "")
-    return reportError(io, appError("usage", "there is no $HOME: give --dir FOLDER"));
+    return reportError(
+      io,
+      appError("usage", "no store directory: $HOME is not set, or the given path is empty; pass --dir FOLDER"),
+    );
   const hasColour = io.isTerminal && (io.env["NO_COLOR"] ?? "") === "";
   const result = await command.run(
     {

@@ -23,7 +23,7 @@ export interface ParsedArguments {
   readonly repeated?: ReadonlyMap<string, readonly string[]>;
 }
 
-export const UNKNOWN_FLAG_PREFIX = "no such flag: ";
+export const UNKNOWN_FLAG_PREFIX = "unknown flag: ";
 
 /**
  * Splits argv into positionals and flags. An error holds only the reason; the caller adds the usage hint. If two flags
@@ -47,15 +47,15 @@ export function parseArguments(argv: readonly string[], specs: readonly FlagSpec
     const read = word.startsWith("--") ? parseLongFlag(word, specs) : parseShortFlags(word, specs);
     if (!read.ok) return read;
     for (const { spec, given, attached } of read.value) {
-      if (flags.has(spec.name) && spec.isRepeatable !== true) return err(`${given} is given twice`);
+      if (flags.has(spec.name) && spec.isRepeatable !== true) return err(`${given} was given more than once`);
       if (spec.value === undefined) {
-        if (attached !== undefined) return err(`${given} takes no value`);
+        if (attached !== undefined) return err(`${given} does not take a value`);
         flags.set(spec.name, "");
         continue;
       }
       const value = attached ?? remaining.shift();
       if (value === undefined || (attached === undefined && value.startsWith("--"))) {
-        return err(`${given} needs ${spec.value}`);
+        return err(`${given} requires a value: ${spec.value}`);
       }
       flags.set(spec.name, value);
       if (spec.isRepeatable === true) repeated.set(spec.name, [...(repeated.get(spec.name) ?? []), value]);

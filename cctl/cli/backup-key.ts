@@ -17,8 +17,8 @@ export async function readBackupKey({ store, files }: CctlContext, file?: string
   const key = await store.readKey("backupKey");
   if (!key.ok) return key;
   if (key.value !== undefined) return ok(key.value);
-  return fail("store", `there is no ${store.path("backupKey")}`, {
-    hint: "put the key there that the backup was encrypted to, or name its file with --key",
+  return fail("store", `backup key not found: ${store.path("backupKey")}`, {
+    hint: "copy the key that the backup was encrypted to into that file, or pass another key file with --key",
   });
 }
 
@@ -30,8 +30,8 @@ export async function readOrCreateBackupKey(context: CctlContext): Promise<Resul
   if (existing.value !== undefined) return ok(existing.value);
   const written = await store.write("backupKey", (await generateAgeIdentity()).reveal(), { isNew: true });
   if (written.ok) {
-    io.err(`made your key to backups: ${store.path("backupKey")}\n`);
-    io.err("KEEP A COPY OF IT AWAY FROM THIS MACHINE. Without it no backup can be opened, by anybody.\n");
+    io.err(`created your backup key: ${store.path("backupKey")}\n`);
+    io.err("KEEP A COPY OF THIS KEY AWAY FROM THIS MACHINE. Without it, nobody can decrypt your backups.\n");
   } else if (written.error.code !== "EEXIST") return written;
   return readBackupKey(context);
 }

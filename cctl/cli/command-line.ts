@@ -125,7 +125,7 @@ const didYouMean = (meant: readonly string[]): string => `did you mean ${meant.j
 function flagHint(flag: string, command: CommandUsage | undefined): string {
   const name = flag.replace(/^-+/, "");
   if (command?.operands.includes("ADDR") === true && ["n", "node", "nodes"].includes(name)) {
-    return `the node follows the command: cctl ${nameOf(command)} ${command.operands}`;
+    return `give the node as an argument after the command: cctl ${nameOf(command)} ${command.operands}`;
   }
   const known = [...globalFlags, ...(command?.flags ?? [])].map((each) => each.name);
   const foreign = known.find((each) => each === foreignFlagNames.get(name));
@@ -148,15 +148,17 @@ function unknownCommandError(
   const [first = "", second] = positionals;
   if (family.length === 0) {
     const meant = suggestCommands(positionals, all);
-    return fail("usage", `no command '${first}'`, { hint: meant.length === 0 ? helpCommandFor() : didYouMean(meant) });
+    return fail("usage", `unknown command '${first}'`, {
+      hint: meant.length === 0 ? helpCommandFor() : didYouMean(meant),
+    });
   }
   // A command group such as `access ssh` has its own subcommands.
   const deeper = family.filter(({ words }) => words[1] === second);
   const [meant, at] = deeper.length > 0 ? [deeper, 2] : [family, 1];
   const [known, verb] = [positionals.slice(0, at).join(" "), positionals[at]];
-  const needs = `${known} needs ${meant.map(({ words }) => words.slice(at).join(" ")).join(" or ")}`;
+  const needs = `${known} requires a subcommand: ${meant.map(({ words }) => words.slice(at).join(" ")).join(" or ")}`;
   if (verb === undefined) return fail("usage", needs, { hint: `cctl ${known} --help` });
-  return fail("usage", `no command '${known} ${verb}'`, { hint: suggestSubcommand(verb, meant, at) ?? needs });
+  return fail("usage", `unknown command '${known} ${verb}'`, { hint: suggestSubcommand(verb, meant, at) ?? needs });
 }
 
 function suggestCommands([first = "", ...rest]: readonly string[], all: readonly CommandUsage[]): readonly string[] {
@@ -185,12 +187,15 @@ function checkUsage(
   const document = given.positionals.find((operand) => /\.ya?ml$/.test(operand));
   const takesFile = command.flags.some((flag) => flag.name === "file") && !/FILE|NAME/.test(command.operands);
   if (document !== undefined && takesFile) {
-    return fail("usage", `${name} takes its file as a flag`, { hint: didYouMean([`--file ${document}`]) });
+    return fail("usage", `${name} takes the file with --file, not as an argument`, {
+      hint: didYouMean([`--file ${document}`]),
+    });
   }
-  if (count < min) return fail("usage", `${name} needs ${command.operands}`, { hint: helpCommandFor(command) });
+  if (count < min)
+    return fail("usage", `missing argument: ${name} requires ${command.operands}`, { hint: helpCommandFor(command) });
   if (count > max) {
     const verb = command.words.length === 1 ? suggestSubcommand(given.positionals[0], family) : undefined;
-    return fail("usage", `${name} takes ${command.operands || "no operands"}`, {
+    return fail("usage", `too many arguments: ${name} takes ${command.operands || "none"}`, {
       hint: verb ?? helpCommandFor(command),
     });
   }
@@ -200,5 +205,5 @@ function checkUsage(
   }
   const output = (given.flags.get("output") ?? "text").toLowerCase();
   if (output === "text" || output === "json" || output === "yaml") return ok(output);
-  return fail("usage", `'${given.flags.get("output")}' is no output: wanted text, json or yaml`);
+  return fail("usage", `invalid output format '${given.flags.get("output")}': expected text, json or yaml`);
 }

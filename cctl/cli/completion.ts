@@ -135,7 +135,8 @@ function findCompletions(
   const isHelp = parsed.value.positionals[0] === "help";
   const positionals = parsed.value.positionals.slice(isHelp ? 1 : 0);
   const next = nextWords(positionals, commands);
-  if (positionals.length === 0) return [...next, isHelp ? ["all", "a line of each"] : ["help", "what a command does"]];
+  if (positionals.length === 0)
+    return [...next, isHelp ? ["all", "List all commands"] : ["help", "Show help for a command"]];
   const command = findCommand(positionals, commands);
   if (command === undefined || isHelp) return next;
   const operands = positionals.slice(command.words.length);

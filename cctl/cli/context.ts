@@ -56,11 +56,16 @@ export interface CctlCommand extends CommandUsage {
 }
 
 export const globalFlags: readonly FlagSpec[] = [
-  { name: "dir", value: "FOLDER", help: "the store; default $CORIUM_DIR, else ~/.corium" },
-  { name: "output", short: "o", value: "text|json|yaml", help: "json is the node's answer verbatim" },
-  { name: "yes", short: "y", help: "don't ask" },
-  { name: "help", short: "h", help: "this text" },
-  { name: "version", help: "of this program" },
+  { name: "dir", value: "FOLDER", help: "Use this store directory (default: $CORIUM_DIR, else ~/.corium)" },
+  {
+    name: "output",
+    short: "o",
+    value: "text|json|yaml",
+    help: "Set the output format (json is the node's exact response)",
+  },
+  { name: "yes", short: "y", help: "Skip confirmation prompts" },
+  { name: "help", short: "h", help: "Show this help" },
+  { name: "version", help: "Show the client version" },
 ];
 
 /** Returns the minimum and maximum number of operands that a command takes. */

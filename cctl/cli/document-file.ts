@@ -30,12 +30,12 @@ export async function readValidatedDocument(
   target: "new node" | "node in service",
 ): Promise<Result<DocumentFile, AppError>> {
   const read = file === "-" ? ok(await context.io.readStdin()) : await context.files.readText(file);
-  if (!read.ok) return fail("document", `${file} can't be read`, { cause: read.error });
+  if (!read.ok) return fail("document", `failed to read ${file}`, { cause: read.error });
   const displayName = file === "-" ? "standard input" : file;
   const nowMs = target === "new node" ? context.clock.nowMs() : ALREADY_APPLIED_TIME;
   const { findings, document } = checkDocumentOffline(read.value, { file: displayName, nowMs });
   if (document === undefined || hasErrors(findings)) {
-    return fail("document", `${displayName} is not valid; nothing was sent`, {
+    return fail("document", `${displayName} is invalid; nothing was sent`, {
       details: findings.flatMap((finding) => formatFinding(finding).split("\n")),
     });
   }

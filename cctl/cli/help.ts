@@ -4,19 +4,19 @@ import { type CommandUsage, globalFlags } from "./context.ts";
 
 /** The commands that bring a first node into service, in the order the operator runs them. */
 const firstSteps: readonly (readonly [string, string])[] = [
-  ["pki init", "make your CA and your certificate, once"],
-  ["enroll ADDR", "claim a node with the code on its console"],
-  ["apply ADDR -f FILE", "give it its document, or a changed one"],
-  ["status", "how your nodes are"],
-  ["logs ADDR -f", "what one of them is saying"],
+  ["pki init", "Create your CA and client certificate (once)"],
+  ["enroll ADDR", "Claim a node with the code on its console"],
+  ["apply ADDR -f FILE", "Apply a new or changed document to a node"],
+  ["status", "Show the status of your nodes"],
+  ["logs ADDR -f", "Follow the logs of a node"],
 ];
 
 /** Help sections, each with the first words of its commands. A command not listed here appears under "Other". */
 const groups: readonly (readonly [string, string])[] = [
   ["Nodes", "nodes enroll trust rename forget"],
-  ["Looking", "status health logs events operations services disks audit support ui"],
+  ["Inspection", "status health logs events operations services disks audit support ui"],
   ["Documents", "validate explain render schema diff apply confirm cancel baseline"],
-  ["Running", "restart reboot shutdown cordon uncordon drain retry time"],
+  ["Maintenance", "restart reboot shutdown cordon uncordon drain retry time"],
   ["Releases", "upgrade rollback images"],
   ["Cluster", "kubeconfig worker-config join-token cluster peer addon handover"],
   ["Storage", "disk array luks"],
@@ -24,7 +24,7 @@ const groups: readonly (readonly [string, string])[] = [
   ["Access", "pki ca access"],
 ];
 
-const ADDR_EXPLANATION = "ADDR is what a node is called here, or its address.";
+const ADDR_EXPLANATION = "ADDR is a node's local name or its address.";
 
 function groupCommands(commands: readonly CommandUsage[]): readonly (readonly [string, readonly CommandUsage[]])[] {
   const named = groups.map(
@@ -42,10 +42,10 @@ export function formatHelpOverview(commands: readonly CommandUsage[]): string {
   );
   return paragraphs(
     "usage: cctl COMMAND",
-    `Begin here:\n${columns(firstSteps)}`,
+    `Getting started:\n${columns(firstSteps)}`,
     `Commands:\n${columns(rows)}`,
     flagLines(globalFlags),
-    `${ADDR_EXPLANATION}\n\`cctl help COMMAND\` says more of one, \`cctl help all\` a line of each.`,
+    `${ADDR_EXPLANATION}\nRun \`cctl help COMMAND\` for details, or \`cctl help all\` to list all commands.`,
   );
 }
 
@@ -64,7 +64,7 @@ export function formatCommandHelp(command: CommandUsage, subcommands: readonly C
     `usage: cctl ${usageOf(command) + more}`,
     summary,
     flagLines([...flags, ...globalFlags]),
-    subcommands.length === 0 ? "" : `Beside it:\n${commandLines(subcommands)}`,
+    subcommands.length === 0 ? "" : `Subcommands:\n${commandLines(subcommands)}`,
     operands.includes("ADDR") ? ADDR_EXPLANATION : "",
   );
 }

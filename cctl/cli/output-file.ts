@@ -9,11 +9,13 @@ import type { CctlContext } from "./context.ts";
  * file somewhere unexpected.
  */
 export async function requireParentDirectory({ files }: CctlContext, file: string): Promise<Result<void, AppError>> {
-  if (file.endsWith("/")) return fail("usage", `--file needs the name of a file, and ${file} is that of a folder`);
+  if (file.endsWith("/")) return fail("usage", `--file must be a file path, but ${file} is a directory path`);
   const directory = dirname(file);
   if (directory === ".") return ok(undefined);
   const stats = await files.stat(directory);
   if (!stats.ok) return stats;
   if (stats.value?.kind === "directory") return ok(undefined);
-  return fail("no-folder", `there is no folder ${directory}`, { hint: "make it first, or give another --file" });
+  return fail("no-folder", `directory ${directory} does not exist`, {
+    hint: "create the directory first, or pass a different --file",
+  });
 }

@@ -76,9 +76,9 @@ export async function createNodeClient(
   const formattedAddress = formatNodeAddress(target.value.address);
   if (pinned === undefined) {
     const known = await context.store.nodes();
-    const hint = `cctl enroll ${node}; if it was claimed with this CA already: cctl trust ${node}`;
+    const hint = `cctl enroll ${node}; if the node is already claimed with this CA: cctl trust ${node}`;
     return known.ok
-      ? err(unknownNodeError(known.value, node, `${formattedAddress} was not enrolled from here`, hint))
+      ? err(unknownNodeError(known.value, node, `${formattedAddress} is not in the local node list`, hint))
       : known;
   }
   const label = formatNodeLabel(pinned);
@@ -125,11 +125,7 @@ export async function createNodeClient(
       const body = streamResponse((onStream) =>
         call({ method: "GET", path, onStream, idleTimeoutMs: responseTimeoutMs }),
       );
-      return limitStreamSize(
-        body,
-        limitBytes,
-        appError("protocol", `the file that ${label} sends is larger than it may be`),
-      );
+      return limitStreamSize(body, limitBytes, appError("protocol", `the file from ${label} exceeds the size limit`));
     },
     stream(path, onLine, idleTimeoutMs = responseTimeoutMs) {
       // Journal lines are shown unmodified.
@@ -154,14 +150,14 @@ export async function createNodeClient(
 /** Adds a hint to connection errors that the node may have a new address, where its fingerprint still identifies it. */
 function withAddressChangeHint(error: AppError): AppError {
   if (error.code !== "unreachable" && error.code !== "wrong-peer") return error;
-  const moved = "if the node has another address now: cctl trust NEW-ADDRESS, and it keeps its name";
+  const moved = "if the node's address has changed, run cctl trust NEW-ADDRESS (the node keeps its name)";
   return { ...error, hint: error.hint === undefined ? moved : `${error.hint}\n  ${moved}` };
 }
 
 /** Explains that Ctrl-C does not cancel a write request that was already sent. */
 function explainInterruptedWrite(error: AppError, { method, path }: NodeHttpRequest, name: string): AppError {
   if (error.code !== "interrupted" || method === "GET" || path.includes("dryRun=true")) return error;
-  return appError("interrupted", `no longer waiting; if ${name} has got the request, it goes on with it`, {
+  return appError("interrupted", `stopped waiting; if ${name} received the request, it will still execute it`, {
     hint: `cctl status ${name}`,
   });
 }
@@ -175,8 +171,8 @@ async function readCredentials(context: CctlContext): Promise<Result<Credentials
   const key = await store.readKey("key");
   if (!key.ok) return key;
   if (certificate.value === undefined || key.value === undefined) {
-    return fail("not-authorised", `there is no client certificate in ${store.dir}`, {
-      hint: "cctl pki init makes a CA and one; cctl pki issue makes one from the CA that is there",
+    return fail("not-authorised", `no client certificate found in ${store.dir}`, {
+      hint: "run `cctl pki init` to create a CA and a certificate, or `cctl pki issue` if you already have a CA",
     });
   }
   const checked = checkCertificateExpiry(context, certificate.value);
@@ -192,11 +188,11 @@ function checkCertificateExpiry(context: CctlContext, pem: string): Result<void,
   try {
     expiresAtMs = Date.parse(new X509Certificate(pem).validTo);
   } catch {
-    return fail("store", `${context.store.path("certificate")} is no certificate`);
+    return fail("store", `${context.store.path("certificate")} is not a valid certificate`);
   }
   const leftMs = expiresAtMs - context.clock.nowMs();
   const day = new Date(expiresAtMs).toISOString().slice(0, 10);
-  const hint = "cctl pki issue makes a new one, with the CA key; nodes need not be told";
+  const hint = "run `cctl pki issue` to issue a new one (requires the CA key); the nodes need no change";
   if (leftMs <= 0) {
     const now = new Date(context.clock.nowMs()).toISOString().slice(0, 10);
     return fail("not-authorised", `your client certificate expired on ${day}; this machine's clock says ${now}`, {
@@ -218,7 +214,7 @@ function parseResponse(
     json = response.body === "" ? undefined : JSON.parse(response.body);
   } catch {
     if (/json/.test(response.headers.get("content-type") ?? "")) {
-      return fail("protocol", `${nodeName} answered something that is no JSON`);
+      return fail("protocol", `${nodeName} sent a response that is not valid JSON`);
     }
   }
   const named = response.body.includes("cctl ") ? insertNodeNameInResponse(json, nodeName) : json;
@@ -231,7 +227,7 @@ function parseResponse(
   // The certificate is valid by the local clock, or the request would not have been sent. So one of the two clocks is
   // wrong.
   const now = new Date(context.clock.nowMs()).toISOString();
-  const hint = `this machine's clock says ${now}: unless that is wrong, the node's is`;
+  const hint = `this machine's clock says ${now}; if that is correct, the node's clock is wrong`;
   return { ok: false, error: { ...error, hint } };
 }
 
@@ -245,7 +241,7 @@ export function errorFromResponse(nodeName: string, status: number, json: unknow
       `${escapeControlChars(path)}: ${formatFieldValue(old)} → ${formatFieldValue(wanted)} (${kind})${hint === undefined ? "" : `\n  hint: ${escapeControlChars(hint)}`}`,
   );
   const removed = (body.refused?.removed ?? []).map(
-    ({ path, hint }) => `${escapeControlChars(path)}: is gone\n  hint: ${escapeControlChars(hint)}`,
+    ({ path, hint }) => `${escapeControlChars(path)}: was removed\n  hint: ${escapeControlChars(hint)}`,
   );
   const differing = (body.differences ?? []).map(({ message, diff = "" }) =>
     [message, ...diff.split("\n").filter((line) => line !== "")].map((line) => escapeControlChars(line)).join("\n    "),
@@ -254,7 +250,7 @@ export function errorFromResponse(nodeName: string, status: number, json: unknow
   if (body.operation !== undefined) details.push(`operation: ${escapeControlChars(body.operation)}`);
   return appError(
     code,
-    `${nodeName}: ${indentMessage(body.error ?? `it answers ${status}, and gives no reason`)}`,
+    `${nodeName}: ${indentMessage(body.error ?? `request failed with HTTP status ${status} and no error message`)}`,
     details.length === 0 ? {} : { details },
   );
 }

@@ -21,14 +21,14 @@ export const confirmCommands: readonly CctlCommand[] = [
   {
     words: ["confirm"],
     operands: "ADDR [ID]",
-    summary: "keep what an apply has changed that waits to be confirmed: the one that waits, or operation ID",
+    summary: "Keep an applied change that is awaiting confirmation",
     flags: [],
     run: confirm,
   },
   {
     words: ["cancel"],
     operands: "ADDR [ID]",
-    summary: "take back an apply that waits to be confirmed: the one that waits, or operation ID",
+    summary: "Roll back an applied change that is awaiting confirmation",
     flags: [],
     run: cancel,
   },
@@ -61,7 +61,7 @@ async function findPendingChange(
   if (!pending.ok) return pending;
   if (pending.value !== undefined) return ok({ client: client.value, id: pending.value });
   const hint = `cctl operations ${node}`;
-  return fail("nothing-waits", `nothing waits to be confirmed on ${client.value.label}`, { hint });
+  return fail("nothing-waits", `no change is awaiting confirmation on ${client.value.label}`, { hint });
 }
 
 /**
@@ -73,9 +73,13 @@ export async function refuseIfChangePending(client: NodeClient): Promise<Result<
   if (!pending.ok) return pending;
   const id = pending.value;
   if (id === undefined) return ok(undefined);
-  return fail("busy", `${client.label} runs a change that waits to be confirmed, operation ${escapeControlChars(id)}`, {
-    hint: `cctl cancel ${client.name} ${escapeControlChars(id)} takes it back, cctl confirm ${client.name} ${escapeControlChars(id)} keeps it`,
-  });
+  return fail(
+    "busy",
+    `${client.label} has a change that is awaiting confirmation (operation ${escapeControlChars(id)})`,
+    {
+      hint: `roll it back with cctl cancel ${client.name} ${escapeControlChars(id)}, or keep it with cctl confirm ${client.name} ${escapeControlChars(id)}`,
+    },
+  );
 }
 
 async function confirm(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
@@ -101,8 +105,8 @@ export async function confirmPendingChange(
   const restarted = answer?.restarted ?? [];
   const restartSummary =
     restarted.length === 0 ? "nothing restarted" : `restarted ${escapeControlChars(restarted.join(", "))}`;
-  context.io.out(`kept: ${restartSummary}\n`);
-  if (isApiOff(answer)) context.io.out(`the API of ${client.label} is off now: only its console is left\n`);
+  context.io.out(`confirmed: ${restartSummary}\n`);
+  if (isApiOff(answer)) context.io.out(`the API of ${client.label} is now disabled; only its console is available\n`);
   return ok(exitStatus.done);
 }
 
@@ -116,10 +120,12 @@ async function cancel(context: CctlContext, args: ParsedArguments): Promise<Resu
   if (!context.isAgreed) {
     const { ask } = context.io;
     if (ask === undefined) {
-      return fail("declined", "nobody is here to agree, so nothing was done", { hint: "--yes agrees beforehand" });
+      return fail("declined", "confirmation is required and there is no terminal; nothing was done", {
+        hint: "pass --yes to confirm",
+      });
     }
-    if (!isYesReply(await ask(`take back operation ${escapeControlChars(id)} of ${client.label}? [y/N] `))) {
-      return fail("declined", "nothing was done");
+    if (!isYesReply(await ask(`roll back operation ${escapeControlChars(id)} on ${client.label}? [y/N] `))) {
+      return fail("declined", "not confirmed; nothing was done");
     }
   }
   return rollBackPendingChange(context, pending.value);
@@ -131,7 +137,7 @@ export async function rollBackPendingChange(
 ): Promise<Result<number, AppError>> {
   const answer = await client.post(pathOf(id, "cancel"), {});
   if (!answer.ok) return answer;
-  printResponse(context, answer.value, () => "taken back: everything is as before\n");
+  printResponse(context, answer.value, () => "rolled back: the previous configuration is restored\n");
   return ok(exitStatus.done);
 }
 
@@ -149,33 +155,34 @@ export async function promptToKeepChange(
   const confirmCommand = `cctl${dirFlag} confirm ${node} ${escapeControlChars(id)}`;
   const print = context.output === "text" ? context.io.out : context.io.err;
   print(
-    `made on ${client.label}; in ${escapeControlChars(within)} it is taken back, unless it is confirmed: ${confirmCommand}\n`,
+    `applied on ${client.label}; rolls back in ${escapeControlChars(within)} unless you confirm it: ${confirmCommand}\n`,
   );
-  if (isNewCa) print("FOLDER is a store with the new CA and a certificate of it: the old ones can't confirm it\n");
+  if (isNewCa)
+    print("FOLDER must hold the new CA and a client certificate issued by it; the old certificates cannot confirm\n");
   const { ask } = context.io;
   if (isNewCa || context.isAgreed || ask === undefined || context.output !== "text") return ok(exitStatus.done);
   const health = await client.get("/v1/health");
   const interruptedError = fail(
     "interrupted",
-    `the change waits; ${client.name} takes it back unless it is confirmed`,
+    `the change is still awaiting confirmation; ${client.name} rolls it back unless you confirm it`,
     {
       hint: confirmCommand,
     },
   );
   if (context.io.signal.aborted) return interruptedError;
   if (!health.ok) {
-    const hint = "it is taken back by the node itself; nothing needs to be done";
-    return fail(health.error.code, "the node can't be reached any more over a new connection", {
+    const hint = "the node will roll back the change automatically; no action is needed";
+    return fail(health.error.code, "the node is unreachable over a new connection after the change", {
       cause: health.error,
       hint,
     });
   }
-  if (isYesReply(await ask(`${client.label} answers over a new connection. Keep the change? [y/N] `))) {
+  if (isYesReply(await ask(`${client.label} responds over a new connection. Keep the change? [y/N] `))) {
     return confirmPendingChange(context, pending);
   }
   if (context.io.signal.aborted) return interruptedError;
   const rolledBack = await rollBackPendingChange(context, pending);
-  return rolledBack.ok ? fail("declined", "the change was not kept") : rolledBack;
+  return rolledBack.ok ? fail("declined", "the change was not confirmed and has been rolled back") : rolledBack;
 }
 
 /** Polls an apply whose response was lost, until its operation awaits confirmation or has finished. */
@@ -192,7 +199,8 @@ export async function waitUntilPendingOrFinished(
     if (operation?.phase === "awaiting-confirmation") return ok(operation);
     if (operation !== undefined && isOperationFinished(operation.phase)) return operationToResult(operation);
     await context.clock.sleep(reconnectIntervalMs, context.io.signal);
-    if (context.io.signal.aborted) return fail("interrupted", `no longer watching; operation ${id} goes on`);
+    if (context.io.signal.aborted)
+      return fail("interrupted", `stopped watching; operation ${id} continues on the node`);
   }
 }
 

@@ -12,9 +12,11 @@ export async function confirmWithOperator(
 ): Promise<Result<void, AppError>> {
   if (isAgreed) return ok(undefined);
   if (io.ask === undefined) {
-    return fail("declined", "nobody is here to agree, so nothing was changed", { hint: "--yes agrees beforehand" });
+    return fail("declined", "confirmation is required and there is no terminal; nothing was changed", {
+      hint: "pass --yes to confirm",
+    });
   }
   return isYesReply(await io.ask(`${escapeControlChars(question)}? [y/N] `))
     ? ok(undefined)
-    : fail("declined", "nothing was changed");
+    : fail("declined", "not confirmed; nothing was changed");
 }

@@ -29,8 +29,8 @@ interface PlanRequest<P> {
 }
 
 export const confirmedPlanFlags: readonly FlagSpec[] = [
-  { name: "dry-run", help: "show the plan and stop" },
-  { name: "plan", value: "ID", help: "only if the plan still is the one that a dry run showed with this id" },
+  { name: "dry-run", help: "Show the plan without executing it" },
+  { name: "plan", value: "ID", help: "Run only if the plan still matches this ID from a dry run" },
 ];
 
 export async function confirmAndRunPlan<P extends Plan>(

@@ -27,23 +27,23 @@ export async function obtainVerifiedFingerprint(
   const { fingerprint } = opened.value;
   if (known.includes(fingerprint)) return ok(fingerprint);
   if (ask === undefined) return noTerminalError();
-  context.io.err(`${formatNodeAddress(address)} shows the fingerprint\n\n  ${fingerprint}\n\n`);
+  context.io.err(`${formatNodeAddress(address)} presents this fingerprint:\n\n  ${fingerprint}\n\n`);
   if (pinned !== undefined && pinned.fingerprint !== fingerprint) {
     const previousName = escapeControlChars(pinned.name ?? "the node at this address");
     context.io.err(
-      `That is ANOTHER one than ${previousName} had: it was reset or reinstalled, or somebody else answers.\n`,
+      `This DIFFERS from the saved fingerprint of ${previousName}: the node was reset or reinstalled, or another machine is responding.\n`,
     );
   }
-  const answer = await ask("Does its console show the same? [y/N] ");
+  const answer = await ask("Does the node's console show the same fingerprint? [y/N] ");
   if (isYesReply(answer)) return ok(fingerprint);
   return fail("wrong-peer", "the fingerprint was not confirmed, so nothing was sent", {
-    hint: "if it differs, somebody else answers at this address",
+    hint: "if the fingerprints differ, another machine is responding at this address",
   });
 }
 
 const noTerminalError = (): Result<never, AppError> =>
-  fail("usage", "nobody is here to compare the fingerprint, so nothing was sent", {
-    hint: "give --fingerprint SHA256:… as the node's console shows it",
+  fail("usage", "the fingerprint needs confirmation and there is no terminal; nothing was sent", {
+    hint: "pass --fingerprint SHA256:… with the value shown on the node's console",
   });
 
 export const isYesReply = (answer: string | undefined): boolean => /^y(es)?$/i.test(answer?.trim() ?? "");

@@ -70,20 +70,24 @@ export async function followOperationUntilGone<Gone = never>(
     lostAtMs ??= nowMs;
     if (!streamed.ok && nowMs - lostAtMs > reconnectTimeoutMs) {
       show(undefined);
-      return fail("unreachable", `${options.name} can't be followed any more`, { cause: streamed.error });
+      return fail("unreachable", `lost the connection while following ${options.name}`, { cause: streamed.error });
     }
     // Nodes of the first release send no heartbeat and are silent during a long step, so reconnect without reporting
     // them as unreachable.
     show(
       streamed.ok || (hasLines && !hasHeartbeats)
         ? formatOperationProgress(last)
-        : `waiting for ${client.label} to answer again`,
+        : `waiting for ${client.label} to respond again`,
     );
     await context.clock.sleep(reconnectIntervalMs, context.io.signal);
     if (context.io.signal.aborted) {
       show(undefined);
       const { hint } = options;
-      return fail("interrupted", `no longer watching; ${options.name} goes on`, hint === undefined ? {} : { hint });
+      return fail(
+        "interrupted",
+        `stopped watching; ${options.name} continues on the node`,
+        hint === undefined ? {} : { hint },
+      );
     }
   }
 }
@@ -160,8 +164,8 @@ export async function listOperations(client: NodeClient): Promise<Result<readonl
 }
 
 const interruptedError = (client: NodeClient, kind: Operation["kind"]): Result<never, AppError> =>
-  fail("interrupted", `no longer watching; if ${client.label} has begun the ${kind} it goes on`, {
-    hint: `cctl operations ${client.name} shows it, and cctl operations ${client.name} ID --follow goes on watching`,
+  fail("interrupted", `stopped watching; if ${client.label} has started the ${kind} operation, it continues`, {
+    hint: `find it with \`cctl operations ${client.name}\`, then resume watching with \`cctl operations ${client.name} ID --follow\``,
   });
 
 /** Lists a node's operations after a lost response, and retries because the node may be unreachable for a while. */
@@ -178,7 +182,7 @@ async function listOperationsWithRetry(
       show(undefined);
       return listed;
     }
-    show(`the answer was lost; waiting for ${client.label} to say what came of it`);
+    show(`the response was lost; waiting for ${client.label} to report the result`);
     await context.clock.sleep(reconnectIntervalMs, context.io.signal);
   }
 }
@@ -215,7 +219,7 @@ export function parseOperation(line: string): Operation | undefined {
 
 export function operationToResult(operation: Operation): Result<Operation, AppError> {
   if (operation.phase === "succeeded") return ok(operation);
-  const outcome = operation.phase === "rolled-back" ? "failed and was undone" : operation.phase;
+  const outcome = operation.phase === "rolled-back" ? "failed and was rolled back" : operation.phase;
   const error = appError(
     operation.phase === "rolled-back" ? "rolled-back" : "operation",
     `${operation.kind} ${operation.id} ${outcome}: ${operation.failureReason ?? "no reason given"}`,

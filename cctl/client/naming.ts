@@ -60,32 +60,34 @@ export async function pinAndNameNode(
   if (previousPin?.name !== undefined && previousPin.fingerprint !== fingerprint) {
     note(
       previousPin.name === pinned.value
-        ? `it keeps the name ${previousPin.name}, which stood for ${previousPin.fingerprint}; for another machine: cctl rename ${previousPin.name} NAME`
-        : `${previousPin.name} was known at this address; if it is elsewhere now: cctl trust ADDR --name ${previousPin.name} --fingerprint ${previousPin.fingerprint}`,
+        ? `the node keeps the name ${previousPin.name} (previous fingerprint: ${previousPin.fingerprint}); if this is a different machine: cctl rename ${previousPin.name} NAME`
+        : `this address used to belong to ${previousPin.name}; if that node has moved: cctl trust ADDR --name ${previousPin.name} --fingerprint ${previousPin.fingerprint}`,
     );
   }
   for (const { address: other, name: previousName } of sameNodePins.filter((each) => each.address !== address)) {
     if (previousName !== undefined && previousName === pinned.value)
       note(`${previousName} has moved from ${other} to ${address}`);
     else if (previousName !== undefined || pinned.value === undefined)
-      note(`it is known at ${other} too; if it has left that address: cctl forget ${other}`);
+      note(`this node is also listed at ${other}; if it no longer uses that address: cctl forget ${other}`);
   }
   // The first release accepted any name, so this only warns about a name that `cctl rename` would refuse.
   if (node.chosen !== undefined && !isValidLocalNodeName(node.chosen)) {
     note(
-      `'${node.chosen}' is hard to use as a name: wanted ${LOCAL_NODE_NAME_RULE}; cctl rename ${address} NAME gives it one`,
+      `'${node.chosen}' is hard to use as a node name: expected ${LOCAL_NODE_NAME_RULE}; to change it: cctl rename ${address} NAME`,
     );
   }
   if (liveHolder !== undefined) {
     note(
-      `${desiredName} stays the node that answers at ${liveHolder.address}; name this one: cctl rename ${address} NAME`,
+      `the name ${desiredName} stays with the node that responds at ${liveHolder.address}; to name this node: cctl rename ${address} NAME`,
     );
     return pinned;
   }
   for (const holder of nameHolders) {
     const unnamed = await store.rename(holder.address, undefined, clock);
     if (!unnamed.ok) return unnamed;
-    note(`${desiredName} was the node at ${holder.address}; if that one is gone: cctl forget ${holder.address}`);
+    note(
+      `the name ${desiredName} used to belong to the node at ${holder.address}; if that node is gone: cctl forget ${holder.address}`,
+    );
   }
   return pinned;
 }

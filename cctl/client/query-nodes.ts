@@ -80,6 +80,6 @@ async function queryNodeStatus(
   const hasTimedOut = response.error.code === "interrupted" && !io.signal.aborted;
   return {
     ...identity,
-    status: hasTimedOut ? fail("unreachable", `${client.value.label} does not answer in time`) : response,
+    status: hasTimedOut ? fail("unreachable", `${client.value.label} did not respond in time`) : response,
   };
 }

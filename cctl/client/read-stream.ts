@@ -69,7 +69,8 @@ export async function readResumableStream(
     const part = await readOneConnection(client, request, progress, onActivity);
     if (signal.aborted) return fail("interrupted", "interrupted");
     if (part.kind === "unmarked" && isFirst) return readFromFirstReleaseNode(client, request, part);
-    if (part.kind === "unmarked") return fail("too-old", `${client.label} runs an earlier release now: ask it again`);
+    if (part.kind === "unmarked")
+      return fail("too-old", `${client.label} now runs an older release; run the command again`);
     if (part.kind === "ended") {
       progress.isCaughtUp = true;
       if (!request.isFollowing) return ok(undefined);
@@ -80,7 +81,9 @@ export async function readResumableStream(
       continue;
     }
     const error =
-      part.kind === "closed" ? appError("unreachable", `${client.label} ended its answer early`) : part.error;
+      part.kind === "closed"
+        ? appError("unreachable", `${client.label} closed the connection before the response was complete`)
+        : part.error;
     if (isFirst && part.kind === "unanswered") return err(error);
     if (PERMANENT_ERROR_CODES.includes(error.code))
       return err(request.isFollowing ? error : incompleteOutputError(error.code, error));
@@ -90,7 +93,7 @@ export async function readResumableStream(
       return err(incompleteOutputError("unreachable", error));
     if (stalledMs > reconnectTimeoutMs) {
       const cause = stripNodeNameFromError(client.label, error);
-      return fail("unreachable", `${client.label} has not answered for ${reconnectTimeoutMs / 60_000} min`, { cause });
+      return fail("unreachable", `${client.label} has not responded for ${reconnectTimeoutMs / 60_000} min`, { cause });
     }
     if (!isLost) request.onContact?.(error);
     isLost = true;
@@ -99,7 +102,7 @@ export async function readResumableStream(
 }
 
 const incompleteOutputError = (code: string, cause: AppError): AppError =>
-  appError(code, "the output is not whole", { cause });
+  appError(code, "the output is incomplete", { cause });
 
 interface Progress {
   /** The stream position of the last line or heartbeat. */
@@ -172,8 +175,8 @@ async function readFromFirstReleaseNode(
 ): Promise<Result<void, AppError>> {
   const unsupportedParam = Object.keys(request.query).find((name) => !FIRST_RELEASE_QUERY_PARAMS.includes(name));
   if (unsupportedParam !== undefined) {
-    return fail("too-old", `${client.label} runs an earlier release, which can't select lines by ${unsupportedParam}`, {
-      hint: "ask without it, or upgrade the node",
+    return fail("too-old", `${client.label} runs an older release that cannot filter by ${unsupportedParam}`, {
+      hint: "retry without that filter, or upgrade the node",
     });
   }
   if (!request.isFollowing) return ok(lines.forEach((line) => request.onLine(line)));

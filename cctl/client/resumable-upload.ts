@@ -25,20 +25,20 @@ export async function uploadWithResume(
     const sent = await send((bytes, remainingBytes) => {
       sentBytes += bytes;
       lastProgressAtMs = clock.monotonicMs();
-      show(`sending to ${client.label}: ${formatSize(sentBytes)} of ${formatSize(sentBytes + remainingBytes)}`);
+      show(`uploading to ${client.label}: ${formatSize(sentBytes)} of ${formatSize(sentBytes + remainingBytes)}`);
     });
     const isLost =
       !sent.ok && sent.error.code === "unreachable" && clock.monotonicMs() - lastProgressAtMs <= reconnectTimeoutMs;
     if (isLost) {
-      show(`waiting for ${client.label} to answer again`);
+      show(`waiting for ${client.label} to respond again`);
       await clock.sleep(reconnectIntervalMs, io.signal);
       if (!io.signal.aborted) continue;
     }
     show(undefined);
     if (sent.ok) return ok(sentBytes);
     if (!io.signal.aborted) return sent;
-    return fail("interrupted", `the upload was interrupted; ${client.name} keeps what it has got`, {
-      hint: "the same command goes on where it was",
+    return fail("interrupted", `the upload was interrupted; ${client.name} keeps the data it has received`, {
+      hint: "run the same command again to resume the upload",
     });
   }
 }

@@ -24,7 +24,7 @@ export type SecretsByName = Readonly<Record<string, string>>;
 export const secretFlag: FlagSpec = {
   name: "secret",
   value: "NAME=FILE",
-  help: `the content of FILE becomes ${secretFilePath("NAME")} on the node; once for each secret`,
+  help: `Send FILE to the node as ${secretFilePath("NAME")} (repeatable)`,
   isRepeatable: true,
 };
 
@@ -39,9 +39,11 @@ export async function readSecretFlags(
     const equals = value.indexOf("=");
     const name = value.slice(0, Math.max(equals, 0));
     // The error must not echo the value, because it may be the secret itself.
-    if (equals === -1) return fail("usage", "--secret wants NAME=FILE: a name, and a file that holds the secret");
-    if (!isSecretName(name)) return fail("usage", `--secret NAME=FILE: NAME is ${SECRET_NAME_RULE_TEXT}`);
-    if (secrets.has(name)) return fail("usage", `--secret ${name} is given twice`);
+    if (equals === -1)
+      return fail("usage", "--secret expects NAME=FILE: a name and the path of a file that contains the secret");
+    if (!isSecretName(name))
+      return fail("usage", `invalid NAME in --secret NAME=FILE: expected ${SECRET_NAME_RULE_TEXT}`);
+    if (secrets.has(name)) return fail("usage", `--secret ${name} was given more than once`);
     const unreferenced = document === undefined ? undefined : unreferencedSecretError(name, document);
     if (unreferenced !== undefined) return { ok: false, error: unreferenced };
     const text = await readSecretFileToSend(context, name, value.slice(equals + 1), `--secret ${name}=FILE`);
@@ -58,9 +60,14 @@ export async function readSecretFlags(
 function unreferencedSecretError(name: string, { text, secretFiles }: DocumentFile): AppError | undefined {
   if (secretFiles.some((file) => file.name === name) || text.includes(secretFilePath(name))) return undefined;
   const names = secretFiles.map((file) => file.name).join(", ");
-  return appError("usage", `the document does not name ${secretFilePath(name)}, so --secret ${name} would do nothing`, {
-    hint: names === "" ? "it names no file there" : `it names ${names}`,
-  });
+  return appError(
+    "usage",
+    `the document does not reference ${secretFilePath(name)}, so --secret ${name} would have no effect`,
+    {
+      hint:
+        names === "" ? "the document references no secret files" : `the document references these secrets: ${names}`,
+    },
+  );
 }
 
 export async function readSecretFileToSend(
@@ -72,12 +79,14 @@ export async function readSecretFileToSend(
   const read = await files.readText(file, { maxBytes: MAX_SECRET_BYTES });
   if (!read.ok) {
     const reasonsByCode: Readonly<Record<string, string>> = {
-      ENOENT: "there is no such file",
-      EISDIR: "it is a folder",
-      EFBIG: `it is larger than ${MAX_SECRET_BYTES / 1024} KiB`,
+      ENOENT: "file not found",
+      EISDIR: "the path is a directory",
+      EFBIG: `the file is larger than ${MAX_SECRET_BYTES / 1024} KiB`,
     };
-    const reason = reasonsByCode[read.error.code] ?? `the file can't be read (${read.error.code})`;
-    return fail("secret", `${label}: ${reason}; nothing was sent`, { hint: "FILE holds the secret, and is not it" });
+    const reason = reasonsByCode[read.error.code] ?? `failed to read the file (${read.error.code})`;
+    return fail("secret", `${label}: ${reason}; nothing was sent`, {
+      hint: "FILE must be the path of a file that contains the secret, not the secret itself",
+    });
   }
   if (read.value.includes("\uFFFD")) return fail("secret", `${label}: the file is not text; nothing was sent`);
   const problem = validateSecretFile(name, read.value);
@@ -125,7 +134,7 @@ export async function collectSecretsNextToDocument(
     if (stats?.ok === true && stats.value !== null) found.push(name);
     else {
       io.err(
-        `cctl: warning: the document wants ${secretFilePath(name)}, which is not on the node\n  hint: --secret ${name}=FILE gives it, or ${SECRETS_SUBDIRECTORY_NAME}/${name} beside the document\n`,
+        `cctl: warning: the document references ${secretFilePath(name)}, which is not on the node\n  hint: pass --secret ${name}=FILE, or put the secret in ${SECRETS_SUBDIRECTORY_NAME}/${name} next to the document\n`,
       );
     }
   }
@@ -134,11 +143,12 @@ export async function collectSecretsNextToDocument(
   if (!isAgreed) {
     if (io.ask === undefined) {
       io.err(
-        `cctl: warning: ${pathList} beside the document is not sent, since nobody is here to agree\n  hint: --yes\n`,
+        `cctl: warning: not sending ${pathList} (found next to the document): confirmation is required and there is no terminal\n  hint: pass --yes to confirm\n`,
       );
       return ok({});
     }
-    if (!isYesReply(await io.ask(`The document wants ${pathList}, found beside it. Send along? [y/N] `))) return ok({});
+    if (!isYesReply(await io.ask(`The document needs ${pathList}, found next to it. Send to the node? [y/N] `)))
+      return ok({});
   }
   const secrets: Record<string, string> = {};
   for (const name of found) {
@@ -163,8 +173,8 @@ export const isSecretsUnsupportedResponse = ({ reason, problems = [] }: Partial<
   problems.some(({ code, message }) => code === "unrecognized_keys" && message.includes('"secrets"'));
 
 export const secretsUnsupportedError = (nodeLabel: string): AppError =>
-  appError("old-node", `${nodeLabel} runs a release that takes no secrets`, {
-    hint: "nothing was changed; install a newer one on it, or write the secret into the document (token instead of tokenFrom)",
+  appError("old-node", `${nodeLabel} runs an older release that does not accept secrets`, {
+    hint: "nothing was changed; install a newer release on the node, or put the secret in the document (token instead of tokenFrom)",
   });
 
 /**

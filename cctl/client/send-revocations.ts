@@ -39,8 +39,8 @@ export async function sendRevocations(
   const response = await client.value.post(REVOKE_CERTIFICATES_ROUTE, body);
   if (response.ok) return ok(response.value.json as RevokeAnswer);
   if (response.error.code !== "http-404") return response;
-  return fail("too-old", "its release takes no revocations", {
-    hint: "upgrade it, or give it another CA with cctl ca rotate",
+  return fail("too-old", "the node's release does not support certificate revocation", {
+    hint: "upgrade the node, or switch it to a new CA with cctl ca rotate",
   });
 }
 
@@ -89,9 +89,9 @@ async function sendMissedRevocations(
     if (["unreachable", "interrupted"].includes(sent.error.code)) return sent;
     if (ERRORS_REPORTED_BY_NEXT_REQUEST.includes(sent.error.code)) return ok(undefined);
     const reason = formatErrorOnOneLine(stripNodeNameFromError(formatNodeLabel(node), sent.error));
-    return report(`warning: ${label} has not heard that these are revoked: ${holders}; ${reason}`);
+    return report(`warning: failed to notify ${label} that these certificates are revoked: ${holders}; ${reason}`);
   }
-  if (sent.value.added > 0) report(`${label} has now heard that these are revoked: ${holders}`);
+  if (sent.value.added > 0) report(`notified ${label} that these certificates are revoked: ${holders}`);
   if (!sent.value.kept) return ok(undefined);
   const recorded = await updateCertificateLedger(context, (now) =>
     withRevocationsDelivered(now, all, [node.fingerprint]),

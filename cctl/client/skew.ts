@@ -11,7 +11,11 @@ export function findVersionSkewError(own: string, node: string | undefined): App
   if (mine === null || theirs === null) return undefined;
   if (mine.prerelease.length > 0 || theirs.prerelease.length > 0) return undefined;
   if (mine.major === theirs.major && Math.abs(mine.minor - theirs.minor) <= 1) return undefined;
-  return appError("skew", `this cctl is ${own}, the node runs ${theirs.version}: too far apart to change it`, {
-    hint: `use a cctl of ${theirs.major}.${theirs.minor}; reading, upgrade and rollback work with this one`,
-  });
+  return appError(
+    "skew",
+    `version mismatch: this client (${own}) is too far from the node's version (${theirs.version}) to make changes`,
+    {
+      hint: `use a ${theirs.major}.${theirs.minor} client; read-only commands, upgrade and rollback still work with this one`,
+    },
+  );
 }

@@ -24,8 +24,8 @@ export async function checkUnitRestartable(client: NodeClient, unit: string): Pr
   if (found?.isRestartable === true) return ok(undefined);
   const hint = restartHint(client, unit, services.value);
   return found === undefined
-    ? fail("unknown-unit", `${client.label} has no service ${unit}`, { hint })
-    : fail("not-authorised", `${unit} can't be restarted on ${client.label}; only k0s can`, { hint });
+    ? fail("unknown-unit", `${client.label} has no service named ${unit}`, { hint })
+    : fail("not-authorised", `cannot restart ${unit} on ${client.label}; only k0s can be restarted`, { hint });
 }
 
 function restartHint({ name }: NodeClient, unit: string, services: readonly ServiceAnswer[]): string {
@@ -36,8 +36,8 @@ function restartHint({ name }: NodeClient, unit: string, services: readonly Serv
   if (near !== undefined) return `did you mean ${near}?`;
   const [own] = restartable;
   return own === undefined
-    ? `cctl services ${name} says which can be restarted`
-    : `its k0s: cctl restart ${name} ${own}`;
+    ? `run \`cctl services ${name}\` to see which services can be restarted`
+    : `to restart k0s on this node: cctl restart ${name} ${own}`;
 }
 
 /** Adds a "did you mean" hint to a node's error about an unknown log unit. */

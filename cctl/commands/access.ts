@@ -21,27 +21,27 @@ const fileFlags: readonly FlagSpec[] = [
   {
     name: "output-file",
     value: "FILE",
-    help: "into this file, which only you may read, instead of standard output",
+    help: "Write to this file (mode 0600) instead of standard output",
   },
-  { name: "to", value: "FILE", help: "the same" },
-  { name: "force", help: "also over a file that is there" },
+  { name: "to", value: "FILE", help: "Write to this file (same as --output-file)" },
+  { name: "force", help: "Overwrite the file if it exists" },
 ];
 const expiryFlag: FlagSpec = {
   name: "expiry",
   value: "TIME",
-  help: "how long the token lets anybody in, 1m to 24h; default 1h",
+  help: "Set how long the token is valid, 1m to 24h (default: 1h)",
 };
 
 export const clusterCredentialCommands: readonly CctlCommand[] = [
   {
     words: ["kubeconfig"],
     operands: "ADDR",
-    summary: "the kubeconfig of the cluster's administrator, from a controller",
+    summary: "Get the cluster's admin kubeconfig from a controller",
     flags: [
       {
         name: "server",
         value: "HOST[:PORT]",
-        help: "where it leads; default the cluster's endpoint, else the controller",
+        help: "Set the API server (default: cluster endpoint, else the controller)",
       },
       ...fileFlags,
     ],
@@ -50,9 +50,9 @@ export const clusterCredentialCommands: readonly CctlCommand[] = [
   {
     words: ["join-token"],
     operands: "ADDR",
-    summary: "a token with which a node joins the cluster, from a controller",
+    summary: "Create a token on a controller for a node to join the cluster",
     flags: [
-      { name: "role", value: "worker|controller", help: "of the node that joins; default worker" },
+      { name: "role", value: "worker|controller", help: "Set the role of the joining node (default: worker)" },
       expiryFlag,
       ...fileFlags,
     ],
@@ -61,10 +61,10 @@ export const clusterCredentialCommands: readonly CctlCommand[] = [
   {
     words: ["worker-config"],
     operands: "ADDR",
-    summary: "a document for a new worker, from a controller: it joins the cluster",
+    summary: "Generate a document for a new worker to join a controller's cluster",
     flags: [
-      { name: "name", value: "NAME", help: "node.name of the worker" },
-      { name: "label", value: "KEY=VALUE,…", help: "labels of its Node object" },
+      { name: "name", value: "NAME", help: "Set the worker's node.name" },
+      { name: "label", value: "KEY=VALUE,…", help: "Set labels on the worker's Kubernetes Node object" },
       expiryFlag,
       ...fileFlags,
     ],
@@ -87,14 +87,16 @@ async function kubeconfig(context: CctlContext, args: ParsedArguments): Promise<
 async function joinToken(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const role = args.flags.get("role") ?? "worker";
   if (role !== "worker" && role !== "controller") {
-    return fail("usage", `'${role}' is no role of a token: wanted worker or controller`);
+    return fail("usage", `invalid token role '${role}': expected worker or controller`);
   }
   const connected = await checkOutputFileAndConnect(context, args);
   if (!connected.ok) return connected;
   const answer = await createJoinToken(connected.value, args, role);
   if (!answer.ok) return answer;
   const { token, id, expiresAt } = answer.value.json as JoinTokenAnswer;
-  context.io.err(`token ${escapeControlChars(id)} lets a ${role} in until ${escapeControlChars(expiresAt)}\n`);
+  context.io.err(
+    `token ${escapeControlChars(id)} lets a ${role} join the cluster until ${escapeControlChars(expiresAt)}\n`,
+  );
   return writeCredential(context, args, { text: `${token}\n`, answer: answer.value });
 }
 
@@ -109,7 +111,7 @@ async function workerConfig(context: CctlContext, args: ParsedArguments): Promis
   const nowMs = context.clock.nowMs();
   const running = (config.value.json as ConfigAnswer).document;
   const { document } = checkDocumentOffline(running, { file: client.label, nowMs: ALREADY_APPLIED_TIME });
-  if (document === undefined) return fail("document", `the document of ${client.label} can't be read by this cctl`);
+  if (document === undefined) return fail("document", `this client cannot parse the document of ${client.label}`);
   const name = args.flags.get("name");
   const workerSettings = { labels: labels.value, ...(name === undefined ? {} : { name }) };
   // Validate a draft before creating the token. If the document were refused later, the unused token would only be a
@@ -130,7 +132,7 @@ async function workerConfig(context: CctlContext, args: ParsedArguments): Promis
   for (const warning of checked.value) context.io.err(`${formatFinding(warning)}\n`);
   if (document.wireguard.some(({ nodeAddress }) => nodeAddress)) {
     context.io.err(
-      "the controllers are reached over WireGuard: give the worker a wireguard block of its own, and a peer's on them\n",
+      "the controllers are reached over WireGuard: add a wireguard block to the worker's document, and add the worker as a peer on the controllers\n",
     );
   }
   return writeCredential(context, args, { text });
@@ -140,7 +142,7 @@ async function workerConfig(context: CctlContext, args: ParsedArguments): Promis
 function validateWorkerDocument(text: string, nowMs: number): Result<readonly Finding[], AppError> {
   const { document, findings } = checkDocumentOffline(text, { file: "the worker's document", nowMs });
   if (document !== undefined && !hasErrors(findings)) return ok(findings);
-  return fail("document", "the worker's document is not valid, so it was not written", {
+  return fail("document", "the generated worker document is invalid and was not written", {
     details: findings.flatMap((finding) => formatFinding(finding).split("\n")),
   });
 }
@@ -175,7 +177,7 @@ function parseLabels(text: string | undefined): Result<Readonly<Record<string, s
   const labels: Record<string, string> = Object.create(null) as Record<string, string>;
   for (const pair of text === undefined ? [] : text.split(",")) {
     const [, key, value] = /^([^=]+)=(.*)$/.exec(pair) ?? [];
-    if (key === undefined || value === undefined) return fail("usage", `'${pair}' is no label: wanted KEY=VALUE`);
+    if (key === undefined || value === undefined) return fail("usage", `invalid label '${pair}': expected KEY=VALUE`);
     labels[key] = value;
   }
   return ok({ ...labels });
@@ -206,7 +208,7 @@ async function checkOutputFileAndConnect(
 }
 
 const fileExistsError = (file: string): Result<never, AppError> =>
-  fail("file", `${file} is there already`, { hint: "--force writes over it" });
+  fail("file", `${file} already exists`, { hint: "pass --force to overwrite it" });
 
 /**
  * Writes the credential to the output file or standard output. JSON and YAML output show `answer`; without it, `text`

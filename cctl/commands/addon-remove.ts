@@ -6,15 +6,16 @@ import type { CctlCommand } from "../cli/context.ts";
 export const addonRemoveCommand: CctlCommand = {
   words: ["addon", "remove"],
   operands: "ADDR NAME",
-  summary: "through a controller: uninstall an add-on, so that it may leave the document; names its volumes, and asks",
+  summary: "Uninstall an add-on so that it can be removed from the document",
   flags: confirmedPlanFlags,
   async run(context, args) {
     const name = args.positionals[1] ?? "";
     return confirmAndRunPlan<RemoveAddonAnswer>(context, args, {
       path: `/v1/addons/${encodeURIComponent(name)}/remove`,
       body: {},
-      question: `uninstall add-on ${name} through`,
-      head: ({ volumes }) => (volumes.length === 0 ? ["no volume claim carries the name of its release"] : volumes),
+      question: `uninstall add-on ${name} through controller`,
+      head: ({ volumes }) =>
+        volumes.length === 0 ? ["no PersistentVolumeClaim carries the name of the add-on's Helm release"] : volumes,
     });
   },
 };

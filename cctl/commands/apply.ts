@@ -34,23 +34,23 @@ import { pendingChangeFromOutcome } from "../client/confirm.ts";
 
 const ownPatchFlag: FlagSpec = {
   name: "own-patch",
-  help: "a k0s patch that overrides what Corium models is meant",
+  help: "Allow a k0s patch that overrides settings managed by Corium",
 };
 
 export const applyCommands: readonly CctlCommand[] = [
   {
     words: ["apply"],
     operands: "ADDR…",
-    summary: "make a document's safe difference true on a node; of several controllers, what is their cluster's",
+    summary: "Apply a document to a node, or its cluster settings to several controllers",
     flags: [
-      { name: "file", short: "f", value: "FILE", help: "the document; - is standard input" },
-      { name: "previous", short: "p", help: "instead of a file: what the node was given before what it runs" },
-      { name: "dry-run", help: "show the plan and stop" },
-      { name: "if-match", value: "ETAG", help: "only if nobody applied since; default what the plan was made against" },
+      { name: "file", short: "f", value: "FILE", help: "Read the document from FILE (- for standard input)" },
+      { name: "previous", short: "p", help: "Apply the node's previous document instead of a file" },
+      { name: "dry-run", help: "Show the plan without applying it" },
+      { name: "if-match", value: "ETAG", help: "Apply only if the node's ETag still matches (default: the plan's)" },
       {
         name: "confirm-within",
         value: "DURATION",
-        help: "from 5s to 1h: once it is made the node takes it back, unless it is confirmed in that time",
+        help: "Roll back unless confirmed within this time (5s to 1h)",
       },
       secretFlag,
       ownPatchFlag,
@@ -60,8 +60,11 @@ export const applyCommands: readonly CctlCommand[] = [
   {
     words: ["diff"],
     operands: "ADDR",
-    summary: "what an apply would do; without --file, whether the node is what was applied, and what differs",
-    flags: [{ name: "file", short: "f", value: "FILE", help: "the document; - is standard input" }, ownPatchFlag],
+    summary: "Show what an apply would change or, without --file, any drift",
+    flags: [
+      { name: "file", short: "f", value: "FILE", help: "Compare with the document in FILE (- for standard input)" },
+      ownPatchFlag,
+    ],
     run: diff,
   },
 ];
@@ -70,7 +73,8 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   const file = args.flags.get("file");
   const isPrevious = args.flags.has("previous");
   if (file === undefined && !isPrevious && args.flags.has("secret")) return applySecrets(context, args);
-  if ((file === undefined) !== isPrevious) return fail("usage", "apply needs either --file FILE or --previous");
+  if ((file === undefined) !== isPrevious)
+    return fail("usage", "apply requires exactly one of --file FILE and --previous");
   const localDocument = file === undefined ? undefined : await readValidatedDocument(context, file, "node in service");
   if (localDocument !== undefined && !localDocument.ok) return localDocument;
   const explicit = await readSecretFlags(context, args, localDocument?.value);
@@ -119,8 +123,8 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   const guarded = listGuardedFieldPaths(plan);
   if (guarded.length > 0 && confirmWithin === undefined) {
     const hint =
-      "--confirm-within 2m: the node takes it back unless you confirm it in that time, over a new connection";
-    return fail("needs-confirmation", `a change of ${guarded.join(", ")} could lock you out; nothing was changed`, {
+      "pass --confirm-within 2m: the node then rolls back unless you confirm in that time over a new connection";
+    return fail("needs-confirmation", `changing ${guarded.join(", ")} could lock you out; nothing was changed`, {
       hint,
     });
   }
@@ -131,7 +135,7 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
     context.io.err(formatApplyPlan(plan, label, context.paint));
   }
   const secretsNote = names.length === 0 ? "" : `, with the secrets ${names.join(", ")},`;
-  const agreed = await confirmWithOperator(context, `Apply this${secretsNote} to ${label}`);
+  const agreed = await confirmWithOperator(context, `Apply this plan${secretsNote} to ${label}`);
   if (!agreed.ok) return agreed;
   const etag = quoteEtag(args.flags.get("if-match")) ?? planned.value.headers.get("etag") ?? plan.etag;
   const headers: Readonly<Record<string, string>> = etag === undefined ? {} : { "If-Match": etag };
@@ -151,7 +155,7 @@ async function apply(context: CctlContext, args: ParsedArguments): Promise<Resul
   }
   if (result.value.kind === "answer") return followAndPrintResult(context, client.value, result.value.answer);
   const { operation } = result.value;
-  context.io.err("cctl: the answer was lost on the way; the operation has succeeded\n");
+  context.io.err("cctl: the response was lost, but the operation succeeded\n");
   context.io.out(
     context.output === "text"
       ? formatOperationDetails(operation)
@@ -167,7 +171,7 @@ const quoteEtag = (etag: string | undefined): string | undefined =>
 /** Sends secrets without a document, for the document that the node already has. */
 async function applySecrets(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const other = ["if-match", "confirm-within", "own-patch"].find((flag) => args.flags.has(flag));
-  if (other !== undefined) return fail("usage", `--${other} is of a document: give --file FILE too`);
+  if (other !== undefined) return fail("usage", `--${other} applies only to a document; also pass --file FILE`);
   const secrets = await readSecretFlags(context, args);
   if (!secrets.ok) return secrets;
   const client = await createNodeClient(context, args.positionals[0] ?? "");
@@ -175,16 +179,18 @@ async function applySecrets(context: CctlContext, args: ParsedArguments): Promis
   const { label } = client.value;
   const names = Object.keys(secrets.value).join(", ");
   if (args.flags.has("dry-run")) {
-    context.io.out(`${label} would get: ${names}\n`);
+    context.io.out(`would send these secrets to ${label}: ${names}\n`);
     return ok(exitStatus.done);
   }
-  const agreed = await confirmWithOperator(context, `Give ${names} to ${label}`);
+  const agreed = await confirmWithOperator(context, `Send the secrets ${names} to ${label}`);
   if (!agreed.ok) return agreed;
   const body: ApplyBody = { secrets: secrets.value };
   const result = await client.value.post("/v1/config", body);
   if (!result.ok) return { ok: false, error: explainIfSecretsUnsupported(result.error, label) };
   printResponse<ApplyAnswer>(context, result.value, ({ status }) =>
-    status === "applied" ? `taken: ${names}; the node goes on with it\n` : `taken: ${names}\n`,
+    status === "applied"
+      ? `secrets stored: ${names}; the node now continues with them\n`
+      : `secrets stored: ${names}\n`,
   );
   return ok(exitStatus.done);
 }

@@ -15,8 +15,8 @@ import { escapeControlChars } from "../output/printable.ts";
 export const arrayStartCommand: CctlCommand = {
   words: ["array", "start"],
   operands: "ADDR NAME",
-  summary: "start a RAID 5 or 6 that lost power while degraded; says what may be lost, and asks",
-  flags: [{ name: "dry-run", help: "only show the members, and what may be lost" }],
+  summary: "Force-start a RAID 5 or 6 array that lost power while degraded",
+  flags: [{ name: "dry-run", help: "Only show the array's members and what data may be lost" }],
   run: startArray,
 };
 
@@ -33,11 +33,12 @@ async function startArray(
   if (!stopped.ok) return stopped;
   const array = (stopped.value.json as StoppedArraysAnswer).arrays.find((each) => each.name === name);
   if (array === undefined) {
-    const hint = `cctl status ${node} shows its arrays`;
-    return fail("not-stopped", `${client.value.label} has no RAID 5 or 6 '${name}' that waits to be started`, { hint });
+    const hint = `run \`cctl status ${node}\` to list the node's arrays`;
+    return fail("not-stopped", `${client.value.label} has no stopped RAID 5 or 6 array named '${name}'`, { hint });
   }
   (context.output === "text" ? context.io.out : context.io.err)(formatLines(array.explanation));
-  if (array.start === "impossible") return fail("too-few-members", `array ${name} can't be started`);
+  if (array.start === "impossible")
+    return fail("too-few-members", `cannot start array ${name}: too few usable members`);
   if (flags.has("dry-run")) {
     if (context.output !== "text") printJsonOrYaml(context, array);
     return ok(exitStatus.done);
@@ -48,6 +49,8 @@ async function startArray(
   const response = await client.value.post(`/v1/arrays/${encodeURIComponent(name)}/start`, { confirmation });
   if (!response.ok) return response;
   const { message, next, problems } = response.value.json as ArrayStartAnswer;
-  printResponse(context, response.value, () => formatLines([message, next, ...problems.map((text) => `but: ${text}`)]));
+  printResponse(context, response.value, () =>
+    formatLines([message, next, ...problems.map((text) => `warning: ${text}`)]),
+  );
   return ok(problems.length === 0 ? exitStatus.done : exitStatus.failed);
 }

@@ -30,18 +30,18 @@ const FILE_FLAG = {
   name: "file",
   short: "f",
   value: "FILE",
-  help: "where it is put; default: under its own name, here",
+  help: "Save the backup to FILE (default: its name, in the current directory)",
 };
-const KEY_FLAG = { name: "key", value: "FILE", help: "the age key that opens it; default: the store's" };
+const KEY_FLAG = { name: "key", value: "FILE", help: "Decrypt with this age key file (default: your backup key)" };
 const SENDER_FLAG = {
   name: "sender",
   value: "NAME",
-  help: "one that it keeps for this other node; default: one of its own",
+  help: "Fetch a backup held for this other node (default: the node's own)",
 };
 const RECIPIENT_FLAG = {
   name: "recipient",
   value: "KEY",
-  help: "another operator's public key that shall open it; may be repeated",
+  help: "Also encrypt to another operator's public key (repeatable)",
   isRepeatable: true,
 } as const;
 
@@ -50,35 +50,35 @@ export const backupCommands: readonly CctlCommand[] = [
   {
     words: ["backup", "key"],
     operands: "",
-    summary: "print your public key, for backup.recipients; the first use makes it",
+    summary: "Print your public key for backup.recipients (created on first use)",
     flags: [],
     run: printKey,
   },
   {
     words: ["backup", "run"],
     operands: "ADDR",
-    summary: "make the backup that the document schedules, now",
+    summary: "Run the document's scheduled backup now",
     flags: [],
     run: runScheduled,
   },
   {
     words: ["backup", "list"],
     operands: "ADDR",
-    summary: "the backups in a node's places, and those that it keeps for other nodes",
+    summary: "List a node's backups, including those it holds for other nodes",
     flags: [],
     run: listBackups,
   },
   {
     words: ["backup", "fetch"],
     operands: "ADDR [NAME]",
-    summary: "fetch one of those, by default the newest, and check it",
+    summary: "Download and verify a stored backup (default: the newest)",
     flags: [FILE_FLAG, KEY_FLAG, SENDER_FLAG],
     run: fetchStored,
   },
   {
     words: ["backup", "check"],
     operands: "FILE",
-    summary: "open a backup, judge it and say what it holds, offline",
+    summary: "Decrypt and verify a backup file offline, and show its contents",
     flags: [KEY_FLAG],
     async run(context, { positionals: [file = ""], flags }) {
       const key = await readBackupKey(context, flags.get("key"));
@@ -88,7 +88,7 @@ export const backupCommands: readonly CctlCommand[] = [
   {
     words: ["backup"],
     operands: "ADDR",
-    summary: "make a backup of a controller, encrypted to your key, fetch it and check it",
+    summary: "Back up a controller, then download and verify the encrypted backup",
     flags: [FILE_FLAG, RECIPIENT_FLAG],
     run: createAndFetch,
   },
@@ -120,7 +120,8 @@ async function runScheduled(context: CctlContext, { positionals: [node = ""] }: 
   const client = await createNodeClient(context, node);
   const name = client.ok ? await createBackup(context, client.value, { scheduled: true }) : client;
   if (!name.ok) return name;
-  if (context.output === "text") context.io.out(`${escapeControlChars(name.value)} is stored, and was read back\n`);
+  if (context.output === "text")
+    context.io.out(`backup ${escapeControlChars(name.value)} was stored and verified by reading it back\n`);
   else printJsonOrYaml(context, { name: name.value });
   return ok(exitStatus.done);
 }
@@ -132,7 +133,7 @@ async function createAndFetch(
   const others = repeated?.get("recipient") ?? [];
   // The error does not echo the value, because it may be a private key.
   if (!others.every(isAgeRecipient))
-    return fail("usage", "--recipient takes a public key, as `cctl backup key` prints it");
+    return fail("usage", "--recipient must be a public key, as printed by `cctl backup key`");
   const file = flags.get("file");
   const available = file === undefined ? ok(undefined) : await refuseExistingFile(context, file);
   if (!available.ok) return available;
@@ -142,7 +143,7 @@ async function createAndFetch(
   const certificate = await context.store.readText("certificate");
   if (!certificate.ok) return certificate;
   if (certificate.value === undefined || readUnverifiedRole(certificate.value) !== "admin")
-    return fail("not-authorised", "a backup needs the role admin, which your certificate does not have");
+    return fail("not-authorised", "creating a backup requires the admin role, which your certificate does not have");
   const key = await readOrCreateBackupKey(context);
   if (!key.ok) return key;
   const ownRecipients = await deriveAgeRecipients(key.value);
@@ -169,7 +170,9 @@ async function findNewestBackup(client: NodeClient, sender: string | undefined):
   const senders = [...new Set(backups.flatMap((each) => each.sender ?? []))].map((name) => escapeControlChars(name));
   return fail("no-backup", `${client.label} has no backup of ${sender ?? "its own"}`, {
     details: problems,
-    ...(senders.length === 0 ? {} : { hint: `it keeps some for other nodes: give --sender ${senders.join(" or ")}` }),
+    ...(senders.length === 0
+      ? {}
+      : { hint: `the node holds backups for other nodes: pass --sender ${senders.join(" or ")}` }),
   });
 }
 
@@ -189,7 +192,7 @@ async function fetchStored(
   const saved = name.ok ? await downloadBackup(context, client.value, name.value, flags.get("file"), sender) : name;
   if (!saved.ok) return saved;
   if (key.ok) return verifyBackup(context, saved.value, key.value);
-  context.io.err(`cctl: warning: it was not checked: ${key.error.message}\n`);
+  context.io.err(`cctl: warning: the backup was downloaded but not verified: ${key.error.message}\n`);
   if (context.output === "text") context.io.out(`${saved.value}\n`);
   else printJsonOrYaml(context, { file: saved.value });
   return ok(exitStatus.done);
@@ -202,7 +205,7 @@ async function refuseExistingFile(context: CctlContext, file: string): Promise<R
   if (!existing.ok) return existing;
   return existing.value === null
     ? ok(undefined)
-    : fail("exists", `${file} is there already`, { hint: "give another --file" });
+    : fail("exists", `${file} already exists`, { hint: "pass a different --file" });
 }
 
 /** Downloads a backup and returns the path of the local file. */
@@ -214,7 +217,7 @@ async function downloadBackup(
   sender?: string,
 ): Promise<Result<string, AppError>> {
   // The name comes from the node and becomes a local path, so it must be validated.
-  if (parseBackupFileName(name) === undefined) return fail("no-backup", `'${name}' is not the name of a backup`);
+  if (parseBackupFileName(name) === undefined) return fail("no-backup", `'${name}' is not a valid backup name`);
   const file = outputFile ?? name;
   const available = await refuseExistingFile(context, file);
   if (!available.ok) return available;
@@ -222,7 +225,7 @@ async function downloadBackup(
   const chunks = client.download(`/v1/backup/${name}${query}`, MAX_BACKUP_BYTES);
   const written = await context.files.write(file, chunks, { mode: 0o600 });
   if (written.ok) return ok(file);
-  const hint = `\`cctl backup fetch ${client.name} ${name}${sender === undefined ? "" : ` --sender ${sender}`}\` tries again`;
+  const hint = `to retry, run \`cctl backup fetch ${client.name} ${name}${sender === undefined ? "" : ` --sender ${sender}`}\``;
   return written.error.code === "unreachable" ? { ok: false, error: { ...written.error, hint } } : written;
 }
 
@@ -234,6 +237,8 @@ async function verifyBackup(context: CctlContext, file: string, key: Secret): Co
   const { manifest } = opened.value;
   if (context.output !== "text") printJsonOrYaml(context, { file, sizeBytes, manifest });
   else
-    context.io.out(`${escapeControlChars(file)} (${formatSize(sizeBytes)}) is good\n${formatBackupManifest(manifest)}`);
+    context.io.out(
+      `${escapeControlChars(file)} (${formatSize(sizeBytes)}) is a valid backup\n${formatBackupManifest(manifest)}`,
+    );
   return ok(exitStatus.done);
 }

@@ -15,17 +15,22 @@ import { readValidatedDocument } from "../cli/document-file.ts";
 export const baselineCommand: CctlCommand = {
   words: ["baseline", "adopt"],
   operands: "ADDR",
-  summary: "record what a node runs that lost the record of it: if its files are what the document renders",
+  summary: "Restore a node's lost record of the document that it runs",
   flags: [
-    { name: "file", short: "f", value: "FILE", help: "the document that was applied last; - is standard input" },
-    { name: "dry-run", help: "compare and stop" },
+    {
+      name: "file",
+      short: "f",
+      value: "FILE",
+      help: "Read the last applied document from FILE (- for standard input)",
+    },
+    { name: "dry-run", help: "Only compare the document with the node's files" },
   ],
   run: adoptBaseline,
 };
 
 async function adoptBaseline(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const file = args.flags.get("file");
-  if (file === undefined) return fail("usage", "baseline adopt needs --file FILE");
+  if (file === undefined) return fail("usage", "baseline adopt requires --file FILE");
   const document = await readValidatedDocument(context, file, "node in service");
   if (!document.ok) return document;
   const client = await createNodeClient(context, args.positionals[0] ?? "");
@@ -35,7 +40,9 @@ async function adoptBaseline(context: CctlContext, args: ParsedArguments): Promi
   const response = await client.value.post(`/v1/baseline${isDryRun ? "?dryRun=true" : ""}`, body);
   if (!response.ok) return response;
   printResponse<AdoptAnswer>(context, response.value, ({ status }) =>
-    status === "planned" ? "the node runs this document\n" : "recorded: the node runs this document\n",
+    status === "planned"
+      ? "the node's files match this document\n"
+      : "baseline recorded: the node's files match this document\n",
   );
   return ok(exitStatus.done);
 }

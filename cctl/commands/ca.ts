@@ -29,8 +29,8 @@ import { openCctlStore, type CctlStore } from "../store/store.ts";
 export const caRotateCommand: CctlCommand = {
   words: ["ca", "rotate"],
   operands: "[ADDR…]",
-  summary: "have these nodes, or all known here, obey another operator CA; the old one's certificates end with it",
-  flags: [{ name: "to", value: "FOLDER", help: "the store of the new CA, with an admin's certificate: cctl pki init" }],
+  summary: "Switch nodes (default: all) to a new CA; old certificates stop working",
+  flags: [{ name: "to", value: "FOLDER", help: "Use the new CA and admin certificate in FOLDER (see cctl pki init)" }],
   run: rotateCa,
 };
 
@@ -50,8 +50,8 @@ async function readNewCa(context: CctlContext, directory: string): Promise<Resul
   const key = await store.readKey("key");
   if (!key.ok) return key;
   if (operatorCA.value === undefined || certificate.value === undefined || key.value === undefined) {
-    return fail("no-ca", `there is no CA with a certificate of its own in ${directory}`, {
-      hint: `cctl --dir ${directory} pki init makes both`,
+    return fail("no-ca", `the CA, client certificate or client key is missing from ${directory}`, {
+      hint: `run \`cctl --dir ${directory} pki init\` to create them`,
     });
   }
   const [ca, own] = [operatorCA.value, certificate.value];
@@ -60,7 +60,8 @@ async function readNewCa(context: CctlContext, directory: string): Promise<Resul
 
 async function rotateCa(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const directory = args.flags.get("to");
-  if (directory === undefined) return fail("usage", "ca rotate needs --to FOLDER, the store of the new CA");
+  if (directory === undefined)
+    return fail("usage", "ca rotate requires --to FOLDER, the directory that holds the new CA");
   const newCa = await readNewCa(context, directory);
   if (!newCa.ok) return newCa;
   const nodes = await resolveTargetNodes(context, args.positionals);
@@ -80,7 +81,7 @@ async function rotateCa(context: CctlContext, args: ParsedArguments): Promise<Re
   const responses = new Map<KnownNode, ApiResponse>();
   const changes = queried.value.there.map(({ node, found: { address, isDone } }): NodeChange => {
     const report = (when: string): void => {
-      if (isText) context.io.out(`${escapeControlChars(node.label)} obeys the CA of ${directory} ${when}\n`);
+      if (isText) context.io.out(`${escapeControlChars(node.label)} ${when} trusts the CA in ${directory}\n`);
     };
     if (isDone) report("already");
     const make = async (): Promise<Result<unknown, AppError>> => {
@@ -95,12 +96,12 @@ async function rotateCa(context: CctlContext, args: ParsedArguments): Promise<Re
     return isDone ? { node } : { node, make };
   });
   const question = (labels: string): string =>
-    `Have ${labels} obey the CA of ${directory}, and no certificate of the old one`;
+    `Switch ${labels} to the CA in ${directory} and reject all certificates of the old CA`;
   const changed = await confirmAndChangeEachNode(context, { changes, away: queried.value.away }, question);
   const pinned = changed.ok ? await copyPinsToNewStore(context, newCa.value, nodes.value) : changed;
   if (!pinned.ok) return pinned;
   if (!isText) printRotated(context, args.positionals.length === 1, changes, responses);
-  const allReached = failIfNodesUnreachable(queried.value, "still under the old CA, whose store you need for them");
+  const allReached = failIfNodesUnreachable(queried.value, "still using the old CA, so keep the old CA's directory");
   if (!allReached.ok) return allReached;
   if (isText) context.io.out(`Next: ${["cctl --dir", directory, "status", ...args.positionals].join(" ")}\n`);
   return ok(exitStatus.done);
@@ -181,9 +182,9 @@ async function rotateOne(context: CctlContext, newCa: NewCa, address: string): P
   const { operation = "" } = result.value.json as ApplyAnswer;
   const confirmed = await confirmWithNewCa(withNewCaCredentials(context, newCa), address, operation);
   if (confirmed.ok) return result;
-  return fail(confirmed.error.code, `${client.value.label} could not be reached with the new CA`, {
+  return fail(confirmed.error.code, `failed to connect to ${client.value.label} with the new CA`, {
     cause: stripNodeNameFromError(client.value.label, confirmed.error),
-    hint: `it obeys the old one again within ten minutes; cctl cancel ${client.value.name} undoes it at once`,
+    hint: `the node rolls back to the old CA within ten minutes; to roll back now: cctl cancel ${client.value.name}`,
   });
 }
 

@@ -11,15 +11,20 @@ import { readValidatedDocument } from "../cli/document-file.ts";
 export const diskAddCommand: CctlCommand = {
   words: ["disk", "add"],
   operands: "ADDR",
-  summary: "give a node in service the new disks, arrays and volumes of its document; shows each disk, and asks",
+  summary: "Add a document's new disks, arrays and volumes to a running node",
   flags: [
-    { name: "file", short: "f", value: "FILE", help: "its document with the new entries; - is standard input" },
+    {
+      name: "file",
+      short: "f",
+      value: "FILE",
+      help: "Read the document with the new entries from FILE (- for standard input)",
+    },
     ...confirmedPlanFlags,
-    { name: "wipe-own", help: "what a Corium made on the new disks may be lost too, where their entry says wipe" },
+    { name: "wipe-own", help: "Also erase Corium's data on new disks whose entry allows wiping" },
   ],
   async run(context, args) {
     const file = args.flags.get("file");
-    if (file === undefined) return fail("usage", "disk add needs --file FILE");
+    if (file === undefined) return fail("usage", "disk add requires --file FILE");
     const document = await readValidatedDocument(context, file, "node in service");
     if (!document.ok) return document;
     return confirmAndRunPlan<AddStorageAnswer>(context, args, {

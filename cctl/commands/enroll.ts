@@ -28,20 +28,24 @@ import { parseJson } from "../../lib/core/json.ts";
 export const enrollCommand: CctlCommand = {
   words: ["enroll"],
   operands: "ADDR",
-  summary: "claim a node that waits for it, optionally with its document",
+  summary: "Claim an unclaimed node, and optionally send its document",
   flags: [
-    { name: "code", value: "XXXX-XXXX", help: "from the node's console" },
-    { name: "fingerprint", value: "SHA256:…", help: "from the node's console; without it you are asked to compare" },
-    { name: "config", value: "FILE", help: "the document it shall become; - is standard input" },
-    { name: "file", short: "f", value: "FILE", help: "the same, as apply calls it" },
+    { name: "code", value: "XXXX-XXXX", help: "Use this pairing code from the node's console" },
+    {
+      name: "fingerprint",
+      value: "SHA256:…",
+      help: "Expect this fingerprint from the node's console (default: prompt)",
+    },
+    { name: "config", value: "FILE", help: "Send the document in FILE to the node (- for standard input)" },
+    { name: "file", short: "f", value: "FILE", help: "Send the document in FILE (same as --config)" },
     secretFlag,
     {
       name: "name",
       value: "NAME",
-      help: "what you call it here; default the name in the document, else the one it had",
+      help: "Set the local name (default: from the document, else its previous name)",
     },
-    { name: "own-patch", help: "a k0s patch that overrides what Corium models is meant" },
-    { name: "wipe-own", help: "what this node itself made may be lost, once, where its document says wipe" },
+    { name: "own-patch", help: "Allow a k0s patch that overrides settings managed by Corium" },
+    { name: "wipe-own", help: "Erase the node's own data, once, where its document allows wiping" },
   ],
   run: enroll,
 };
@@ -54,9 +58,10 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
   const authority = await context.store.readText("ca");
   if (!authority.ok) return authority;
   if (authority.value === undefined) {
-    return fail("no-ca", `there is no operator CA in ${context.store.dir}`, { hint: "cctl pki init makes one" });
+    return fail("no-ca", `no operator CA found in ${context.store.dir}`, { hint: "run `cctl pki init` to create one" });
   }
-  if (args.flags.has("config") && args.flags.has("file")) return fail("usage", "--file and --config are one flag");
+  if (args.flags.has("config") && args.flags.has("file"))
+    return fail("usage", "--file and --config are the same option; pass only one");
   const file = args.flags.get("file") ?? args.flags.get("config");
   const document = file === undefined ? undefined : await readValidatedDocument(context, file, "new node");
   if (document !== undefined && !document.ok) return document;
@@ -64,7 +69,7 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
   if (!secrets.ok) return secrets;
   const expectedFingerprint = args.flags.get("fingerprint");
   if (expectedFingerprint !== undefined && !isFingerprint(expectedFingerprint)) {
-    return fail("usage", `'${expectedFingerprint}' is no fingerprint: wanted SHA256: and 43 characters`);
+    return fail("usage", `invalid fingerprint '${expectedFingerprint}': expected SHA256: followed by 43 characters`);
   }
 
   const agreed = await confirmWipeOwn(context, args);
@@ -94,7 +99,7 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
   if (response.value.status === 400 && isSecretsUnsupportedResponse(parseJson(response.value.body) ?? {})) {
     const unsupported = secretsUnsupportedError(formattedAddress);
     if (secrets.value.isAskedFor) return { ok: false, error: unsupported };
-    context.io.err(`cctl: warning: ${unsupported.message}; it is claimed without ${names.join(", ")}\n`);
+    context.io.err(`cctl: warning: ${unsupported.message}; claiming the node without ${names.join(", ")}\n`);
     const { secrets: _, ...bodyWithoutSecrets } = body;
     body = bodyWithoutSecrets;
     response = await postEnrollment(
@@ -139,8 +144,8 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
     const sent =
       file === undefined
         ? ""
-        : `it has taken the document of ${file === "-" ? "standard input" : escapeControlChars(file)}\n`;
-    return `${formattedAddress} is yours; it is known by ${fingerprint.value}\n${sent}Next: ${next}\n`;
+        : `the node accepted the document from ${file === "-" ? "standard input" : escapeControlChars(file)}\n`;
+    return `claimed ${formattedAddress} with fingerprint ${fingerprint.value}\n${sent}Next: ${next}\n`;
   });
   return ok(exitStatus.done);
 }
@@ -156,7 +161,7 @@ async function readPairingCode(
   const code = args.flags.get("code");
   if (code !== undefined) return ok(code);
   if (context.io.ask === undefined) return ok(undefined);
-  const answer = await context.io.ask("The code on its console: ");
+  const answer = await context.io.ask("Pairing code from the node's console: ");
   if (answer === undefined) return fail("interrupted", "interrupted");
   return ok(answer.trim() === "" ? undefined : answer.trim());
 }
@@ -185,11 +190,11 @@ async function confirmBootstrap(context: CctlContext, response: NodeHttpResponse
   const { message } = errorFromResponse("the node", response.status, parseJson(response.body));
   if (context.isAgreed) return ok(undefined);
   if (context.io.ask === undefined) {
-    return fail("would-bootstrap", escapeControlChars(message), { hint: "--yes claims it all the same" });
+    return fail("would-bootstrap", escapeControlChars(message), { hint: "pass --yes to claim the node anyway" });
   }
   context.io.err(`${escapeControlChars(message)}\n`);
-  const confirmed = isYesReply(await context.io.ask("Claim it, and let it become that? [y/N] "));
-  return confirmed ? ok(undefined) : fail("declined", "not claimed");
+  const confirmed = isYesReply(await context.io.ask("Claim the node and let it set itself up as described? [y/N] "));
+  return confirmed ? ok(undefined) : fail("declined", "not confirmed; the node was not claimed");
 }
 
 /**
@@ -198,12 +203,14 @@ async function confirmBootstrap(context: CctlContext, response: NodeHttpResponse
 async function confirmWipeOwn(context: CctlContext, args: ParsedArguments): Promise<Result<void, AppError>> {
   if (!args.flags.has("wipe-own") || context.isAgreed) return ok(undefined);
   if (context.io.ask === undefined) {
-    return fail("declined", "nobody is here to agree to --wipe-own, so nothing was sent", { hint: "--yes agrees" });
+    return fail("declined", "--wipe-own needs confirmation and there is no terminal; nothing was sent", {
+      hint: "pass --yes to confirm",
+    });
   }
   const answer = await context.io.ask(
-    "Arrays, filesystems and systems that this node made will be lost. Type wipe-own: ",
+    "Arrays, filesystems and systems that this node created will be erased. Type wipe-own to confirm: ",
   );
-  return answer?.trim() === "wipe-own" ? ok(undefined) : fail("declined", "nothing was sent");
+  return answer?.trim() === "wipe-own" ? ok(undefined) : fail("declined", "not confirmed; nothing was sent");
 }
 
 function reasonOf(response: NodeHttpResponse): unknown {

@@ -19,7 +19,7 @@ import type { CctlStore } from "../store/store.ts";
 export const pkiExportCommand: CctlCommand = {
   words: ["pki", "export"],
   operands: "[ADDR…]",
-  summary: "write the certificates of these nodes, or of all known here, and show how curl and Prometheus verify them",
+  summary: "Export node certificates (default: all) for curl and Prometheus",
   flags: [],
   run: exportNodes,
 };
@@ -51,18 +51,18 @@ async function exportNodes(context: CctlContext, args: ParsedArguments): Promise
   }
   if (ownCertificate.value.role !== "readonly") {
     io.err(
-      `cctl: warning: the certificate in ${store.dir} may do more than look\n` +
-        "  hint: give Prometheus a store of its own: cctl pki issue --to FOLDER --name prometheus --role readonly\n",
+      `cctl: warning: the client certificate in ${store.dir} has more than read-only access\n` +
+        "  hint: issue Prometheus its own certificate: cctl pki issue --to FOLDER --name prometheus --role readonly\n",
     );
   }
   const curl = exported.map((node) => curlLine(store, node));
   const prometheus = { scrape_configs: exported.map((node) => scrapeJob(store, node)) };
   if (context.output === "text") {
-    const files = exported.map(({ file, serverName }) => `# ${file} names ${serverName}\n`).join("");
+    const files = exported.map(({ file, serverName }) => `# ${file} is issued for ${serverName}\n`).join("");
     const yaml = stringify(prometheus, { lineWidth: 0 });
     io.out(escapeControlChars(`${files}\n# curl\n${curl.join("\n")}\n\n# Prometheus\n${yaml}`, "line-feeds"));
   } else printJsonOrYaml(context, { nodes: exported.map((node, at) => ({ ...node, curl: curl[at] })), prometheus });
-  const allReached = failIfNodesUnreachable(queried.value, "left out");
+  const allReached = failIfNodesUnreachable(queried.value, "not exported");
   return allReached.ok ? ok(exitStatus.done) : allReached;
 }
 
@@ -78,20 +78,24 @@ async function fetchCertificate(
   if (!target.ok) return target;
   if (!pins.ok) return pins;
   const { address, pinned } = target.value;
-  if (pinned === undefined) return fail("not-enrolled", `${at} was not enrolled from here`);
+  if (pinned === undefined) return fail("not-enrolled", `${at} is not in the local node list`);
   const { fingerprint, name } = pinned;
   const opened = await openNodeConnection({ address, fingerprint, timeoutMs: connectTimeoutMs, signal: io.signal });
   if (!opened.ok) return opened;
   opened.value.close();
   const certificate = new X509Certificate(opened.value.certificate);
   const serverName = /^DNS:([\w.-]+)(?:,|$)/.exec(certificate.subjectAltName ?? "")?.[1];
-  const hint = "it keeps its certificate until a reset; curl can hold it by --pinnedpubkey, Prometheus can't verify it";
-  if (serverName === undefined)
-    return fail("no-name", `the certificate of ${at} has no name that can be called`, { hint });
+  const hint =
+    "the node keeps its certificate until it is reset; curl can use --pinnedpubkey instead, but Prometheus cannot verify the node";
+  if (serverName === undefined) return fail("no-name", `the certificate of ${at} has no usable DNS name`, { hint });
   const [from, to] = [new Date(certificate.validFrom), new Date(certificate.validTo)];
   if (clock.nowMs() < from.getTime() || clock.nowMs() > to.getTime()) {
     const dates = `from ${from.toISOString()} to ${to.toISOString()}`;
-    return fail("not-valid", `the certificate of ${at} was made by a wrong clock: it is valid ${dates}`, { hint });
+    return fail(
+      "not-valid",
+      `the certificate of ${at} was created while the clock was wrong: it is valid only ${dates}`,
+      { hint },
+    );
   }
   const isUniqueName =
     name !== undefined && pins.value.filter((pin) => sanitizeName(pin.name ?? "") === sanitizeName(name)).length === 1;

@@ -30,9 +30,8 @@ interface PlannedController extends ListedController {
 export const handoverCommand: CctlCommand = {
   words: ["handover"],
   operands: "ADDR…",
-  summary:
-    "let go of the bootstrap CNI, which GitOps has: nothing of it is deleted; of a cluster name every controller",
-  flags: [{ name: "dry-run", help: "show what would be done and stop" }],
+  summary: "Hand the bootstrap CNI over to GitOps, intact (name every controller)",
+  flags: [{ name: "dry-run", help: "Show the plan without executing it" }],
   run: handover,
 };
 
@@ -50,7 +49,7 @@ async function handover(context: CctlContext, args: ParsedArguments): Promise<Re
     return ok(exitStatus.done);
   }
   const names = pending.map(({ hostname }) => escapeControlChars(hostname)).join(", then ");
-  const agreed = await confirmWithOperator(context, `Hand the CNI over on ${names}`);
+  const agreed = await confirmWithOperator(context, `Stop managing the CNI on ${names}`);
   return agreed.ok ? handOverAll(context, nodes, pending) : agreed;
 }
 
@@ -64,7 +63,7 @@ async function planAll(
     const client = await createNodeClient(context, address);
     if (!client.ok) return client;
     const { label } = client.value;
-    if (nodes.some((node) => node.label === label)) return fail("usage", `${label} is named twice`);
+    if (nodes.some((node) => node.label === label)) return fail("usage", `${label} was given more than once`);
     const node = await client.value.get("/v1/node");
     if (!node.ok) return node;
     const answer = await client.value.post(`${HANDOVER_PATH}?dryRun=true`, {});
@@ -89,8 +88,8 @@ async function planAll(
 function formatHandoverPlan({ label, answer: { status, stack, keptAt } }: PlannedController): string {
   const name = escapeControlChars(label);
   if (status === "unchanged")
-    return `${name}: ${escapeControlChars(stack)} was handed over before; kept in ${escapeControlChars(keptAt)}\n`;
-  return `${name}: k0scontroller stops, the files of ${escapeControlChars(stack)} move to ${escapeControlChars(keptAt)}, k0scontroller starts without them\n`;
+    return `${name}: ${escapeControlChars(stack)} was already handed over; its files are kept in ${escapeControlChars(keptAt)}\n`;
+  return `${name}: will stop k0scontroller, move the files of ${escapeControlChars(stack)} to ${escapeControlChars(keptAt)}, and start k0scontroller without them\n`;
 }
 
 async function handOverAll(
@@ -102,7 +101,7 @@ async function handOverAll(
   let remaining = pending;
   for (let next = remaining[0]; next !== undefined; next = remaining[0]) {
     const node = next;
-    if (context.output === "text") context.io.err(`${escapeControlChars(node.label)}: k0s stops and starts\n`);
+    if (context.output === "text") context.io.err(`${escapeControlChars(node.label)}: restarting k0s\n`);
     const answer = await handOverOne(context, node);
     remaining = remaining.filter((one) => one !== node);
     if (!answer.ok)
@@ -146,14 +145,14 @@ function partialFailure(
 ): Result<never, AppError> {
   if (nodes.length === 1) return { ok: false, error };
   const cause = stripNodeNameFromError(node.label, error);
-  return fail(error.code, `${node.label} could not hand over; the others were not touched`, {
+  return fail(error.code, `the CNI handover failed on ${node.label}; the remaining controllers were not changed`, {
     cause,
     details: [
       ...done.map(({ label }) => `${label}: handed over`),
       `${node.label}: ${formatError(cause).split("\n")[0] ?? cause.message}`,
-      ...remaining.map(({ label }) => `${label}: as before`),
+      ...remaining.map(({ label }) => `${label}: unchanged`),
     ],
-    hint: "name all of them again when that is mended: what is handed over stays so",
+    hint: "fix the problem, then run the command again with all controllers; completed handovers are kept",
   });
 }
 

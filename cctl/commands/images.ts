@@ -19,15 +19,15 @@ export const imagesCommands: readonly CctlCommand[] = [
   {
     words: ["images", "push"],
     operands: "ADDR FILE",
-    summary: "send a bundle of container images, which k0s imports",
-    flags: [{ name: "name", value: "NAME", help: "what the node calls it; default: after the file" }],
+    summary: "Upload a bundle of container images for k0s to import",
+    flags: [{ name: "name", value: "NAME", help: "Set the bundle's name on the node (default: from the file name)" }],
     run: push,
   },
-  { words: ["images", "list"], operands: "ADDR", summary: "the image bundles on a node", flags: [], run: list },
+  { words: ["images", "list"], operands: "ADDR", summary: "List the image bundles on a node", flags: [], run: list },
   {
     words: ["images", "remove"],
     operands: "ADDR NAME",
-    summary: "remove the bundles of this name that the document does not name",
+    summary: "Remove the bundles with this name that the document does not list",
     flags: [],
     run: remove,
   },
@@ -48,8 +48,8 @@ async function push(context: CctlContext, { positionals, flags }: ParsedArgument
   const [node = "", path = ""] = positionals;
   const name = flags.get("name") ?? bundleNameFromPath(path);
   if (!isDnsLabel(name))
-    return fail("usage", `'${name}' is no name for a bundle`, {
-      hint: "--name NAME, of a-z, 0-9 and hyphens, at most 63",
+    return fail("usage", `invalid bundle name '${name}'`, {
+      hint: "pass --name NAME with at most 63 characters: a-z, 0-9 and hyphens",
     });
   const client = await createNodeClient(context, node);
   if (!client.ok) return client;
@@ -65,7 +65,9 @@ async function push(context: CctlContext, { positionals, flags }: ParsedArgument
   if (!sent.ok) return sent;
   const { state } = last;
   const stateText =
-    state === "waiting" ? "it waits for a document that names it under images" : "it is where k0s imports it";
+    state === "waiting"
+      ? "k0s imports it once the node's document lists it under images"
+      : "it is in the k0s import directory";
   if (context.output === "text")
     context.io.out(`${client.value.label} has the bundle ${name}; ${stateText}\nsha256: ${sha256}\n`);
   else printJsonOrYaml(context, { name, sha256, sizeBytes, state, sentBytes: sent.value });
@@ -81,7 +83,7 @@ async function hashFile(
   let sizeBytes = 0;
   for (let isAtEnd = false; !isAtEnd && sizeBytes <= MAX_IMAGE_BUNDLE_BYTES;) {
     const read = await largeFiles.readAt(path, sizeBytes, UPLOAD_SLICE_BYTES);
-    if (!read.ok) return fail("bundle", "the bundle can't be read", { cause: read.error });
+    if (!read.ok) return fail("bundle", "failed to read the image bundle", { cause: read.error });
     if (sizeBytes === 0 && !hasTarMagic(read.value)) return notTarError(path);
     hash.update(read.value);
     sizeBytes += read.value.length;
@@ -103,11 +105,13 @@ async function uploadRemainder(
     const { reached, state } = response.value.json as PushAnswer;
     if (state !== "partial") return ok(state);
     if (!(reached >= sentTo && reached < sizeBytes))
-      return fail("protocol", `${client.label} has lost what it was sent`, { hint: "send one bundle at a time" });
+      return fail("protocol", `${client.label} lost the part of the bundle that was already uploaded`, {
+        hint: "upload one bundle at a time",
+      });
     const length = Math.min(UPLOAD_SLICE_BYTES, sizeBytes - reached);
     const read = await context.largeFiles.readAt(path, reached, length);
-    if (!read.ok) return fail("bundle", "the bundle can't be read", { cause: read.error });
-    if (read.value.length < length) return fail("bundle", `${path} has become shorter while it was sent`);
+    if (!read.ok) return fail("bundle", "failed to read the image bundle", { cause: read.error });
+    if (read.value.length < length) return fail("bundle", `${path} was truncated during the upload`);
     response = await client.put(
       `/v1/images/${name}?sha256=${sha256}&sizeBytes=${sizeBytes}&offset=${reached}`,
       read.value,

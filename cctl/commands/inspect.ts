@@ -13,14 +13,14 @@ export const inspectionCommands: readonly CctlCommand[] = [
   {
     words: ["health"],
     operands: "ADDR",
-    summary: "one word: exit 5 unless it is healthy, with what is wrong on standard error",
+    summary: "Print a node's health in one word; if unhealthy, say why and exit 5",
     flags: [],
     run: health,
   },
   {
     words: ["services"],
     operands: "ADDR",
-    summary: "the units that matter",
+    summary: "List a node's main systemd services",
     flags: [],
     run: (context, args) =>
       fetchAndPrint<{ readonly services: readonly ServiceAnswer[] }>(context, args, "/v1/services", ({ services }) =>
@@ -30,7 +30,7 @@ export const inspectionCommands: readonly CctlCommand[] = [
   {
     words: ["disks"],
     operands: "ADDR",
-    summary: "every disk, and why it could or couldn't be used",
+    summary: "List a node's disks and why each can or cannot be used",
     flags: [],
     run: (context, args) =>
       fetchAndPrint<{ readonly disks: readonly DiskAnswer[] }>(context, args, "/v1/disks", ({ disks }) =>

@@ -16,42 +16,42 @@ import { K0S_UNITS, NON_K0S_LOG_SOURCES, withLogUnitSuggestion } from "../client
 const followFlag: FlagSpec = {
   name: "follow",
   short: "f",
-  help: "go on as more comes, also over a restart of the node",
+  help: "Stream new entries, and reconnect if the node restarts",
 };
 const sinceFlag: FlagSpec = {
   name: "since",
   value: "WHEN",
-  help: "all from then on: 15m, 2h, a time as 2026-01-31T12:00:00Z; for events and audit also the number of an entry",
+  help: "Start at 15m, 2h, 2026-01-31T12:00:00Z or an events/audit entry number",
 };
 
 export const logCommands: readonly CctlCommand[] = [
   {
     words: ["events"],
     operands: "ADDR",
-    summary: "what happened on the node",
+    summary: "Show a node's events",
     flags: [followFlag, sinceFlag],
     run: (context, args) => streamLines<EventsLine>(context, args, { path: "/v1/events", query: {} }, formatEventLine),
   },
   {
     words: ["audit"],
     operands: "ADDR",
-    summary: "who did what",
+    summary: "Show a node's audit log",
     flags: [followFlag, sinceFlag],
     run: (context, args) => streamLines<AuditLine>(context, args, { path: "/v1/audit", query: {} }, formatAuditLine),
   },
   {
     words: ["logs"],
     operands: "ADDR [UNIT]",
-    summary: "the journal of its services, of any unit, of the kernel or of a boot",
+    summary: "Show the journal of a node's services, any unit, the kernel or a boot",
     flags: [
-      { name: "unit", short: "u", value: "UNIT", help: "of this one only: one of cctl services, or any other" },
-      { name: "kernel", short: "k", help: "of the kernel" },
-      { name: "boot", short: "b", help: "of this boot; without a unit, all of it" },
-      { name: "previous", short: "p", help: "the same of the boot before, as after a crash" },
-      { name: "level", value: "LEVEL", help: `only this and graver: ${LOG_LEVELS.join(", ")}` },
-      { name: "grep", value: "PATTERN", help: "only what matches; a pattern without capitals matches any case" },
-      { name: "lines", short: "n", value: "N", help: "the last N that match; without --since 200" },
-      { name: "raw", help: "the lines of k0s as it wrote them" },
+      { name: "unit", short: "u", value: "UNIT", help: "Show only this unit (one from `cctl services`, or any other)" },
+      { name: "kernel", short: "k", help: "Show kernel messages" },
+      { name: "boot", short: "b", help: "Show the current boot (all units unless one is given)" },
+      { name: "previous", short: "p", help: "Show the previous boot, for example after a crash" },
+      { name: "level", value: "LEVEL", help: `Set the minimum severity: ${LOG_LEVELS.join(", ")}` },
+      { name: "grep", value: "PATTERN", help: "Show only matching lines (ignores case if PATTERN is all lowercase)" },
+      { name: "lines", short: "n", value: "N", help: "Show the last N matching lines (default: 200 without --since)" },
+      { name: "raw", help: "Show k0s lines exactly as k0s wrote them" },
       sinceFlag,
       followFlag,
     ],
@@ -77,7 +77,8 @@ async function logs(context: CctlContext, args: ParsedArguments): Promise<Result
     ok: false,
     error: {
       ...read.error,
-      hint: read.error.hint ?? "it runs an earlier release: the kernel and other units need an upgrade",
+      hint:
+        read.error.hint ?? "the node runs an older release; upgrade it to read the logs of the kernel and other units",
     },
   };
 }
@@ -85,12 +86,12 @@ async function logs(context: CctlContext, args: ParsedArguments): Promise<Result
 function logQuery({ positionals, flags }: ParsedArguments): Result<StreamRequest["query"], AppError> {
   const named = [positionals[1], flags.get("unit"), flags.has("kernel") ? "kernel" : undefined];
   const [unit, other] = new Set(named.filter((name) => name !== undefined));
-  if (other !== undefined) return fail("usage", `logs shows one unit, not both ${unit} and ${other}`);
+  if (other !== undefined) return fail("usage", `logs can show only one unit, but got ${unit} and ${other}`);
   if (flags.has("previous") && flags.has("follow"))
-    return fail("usage", "the boot before is over: it can't be followed");
+    return fail("usage", "--previous cannot be combined with --follow: the previous boot has ended");
   const level = flags.get("level");
   if (level !== undefined && parseLogLevel(level) === undefined) {
-    return fail("usage", `'${level}' is no level: wanted one of ${LOG_LEVELS.join(", ")}`);
+    return fail("usage", `invalid log level '${level}': expected one of ${LOG_LEVELS.join(", ")}`);
   }
   const isBoot = flags.has("boot") || unit === "boot";
   const query = {
@@ -114,7 +115,10 @@ async function streamLines<T>(
   const when = args.flags.get("since");
   const at = when === undefined ? undefined : parseSinceFlag(when);
   if (when !== undefined && at === undefined) {
-    return fail("usage", `'${when}' is no time: wanted 15m, 2h, or 2026-01-31T12:00:00Z`);
+    return fail(
+      "usage",
+      `invalid --since value '${when}': expected a duration or time such as 15m, 2h or 2026-01-31T12:00:00Z`,
+    );
   }
   const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
@@ -126,7 +130,8 @@ async function streamLines<T>(
       isFollowing: args.flags.has("follow"),
       onLine: (line) => printNdjsonLine<T>(context, line, toText),
       onContact(lost) {
-        const message = lost === undefined ? `${client.value.label} answers again` : `${lost.message}; waiting for it`;
+        const message =
+          lost === undefined ? `reconnected to ${client.value.label}` : `${lost.message}; waiting to reconnect`;
         context.io.err(`cctl: ${escapeControlChars(message)}\n`);
       },
     },

@@ -15,14 +15,14 @@ export const luksCommands: readonly CctlCommand[] = [
   {
     words: ["luks", "recovery"],
     operands: "ADDR NAME",
-    summary: "make a recovery key of an encrypted volume; it is shown once and kept nowhere",
-    flags: [{ name: "replace", help: "although there is one already, which stops working" }],
+    summary: "Create a recovery key for an encrypted volume (shown once, not stored)",
+    flags: [{ name: "replace", help: "Replace the existing recovery key, which then stops working" }],
     run: createRecoveryKey,
   },
   {
     words: ["luks", "unlock"],
     operands: "ADDR NAME",
-    summary: "open an encrypted volume that stayed locked; the key is asked for, or read from standard input",
+    summary: "Unlock an encrypted volume with a key from a prompt or standard input",
     flags: [],
     run: unlockVolume,
   },
@@ -39,7 +39,7 @@ async function createRecoveryKey(context: CctlContext, args: ParsedArguments): P
   if (!response.ok) return response;
   printResponse<RecoveryAnswer>(context, response.value, ({ recoveryKey }) => `${escapeControlChars(recoveryKey)}\n`);
   if (context.output === "text")
-    context.io.err("Keep it away from the machine: it opens the volume, and nobody can show it again.\n");
+    context.io.err("Store this key away from the machine: it unlocks the volume and cannot be shown again.\n");
   return ok(exitStatus.done);
 }
 
@@ -51,17 +51,20 @@ async function unlockVolume(context: CctlContext, args: ParsedArguments): Promis
   const typed =
     io.askSecret === undefined
       ? await io.readStdin()
-      : await io.askSecret(`Passphrase or recovery key of volume ${name}: `);
+      : await io.askSecret(`Passphrase or recovery key for volume ${name}: `);
   if (typed === undefined) return fail("interrupted", "interrupted");
   const key = typed.trim();
-  if (key === "") return fail("usage", "no key was given", { hint: "type it, or pass it on standard input" });
+  if (key === "")
+    return fail("usage", "no passphrase or recovery key was given", {
+      hint: "type it at the prompt, or pass it on standard input",
+    });
   const response = await client.value.post(pathOf(args, "unlock"), { key });
   if (!response.ok) return response;
   printResponse<UnlockAnswer>(context, response.value, ({ boundAnew, problems }) =>
     [
-      `volume ${name} is open`,
-      ...(boundAnew ? ["the TPM opens it again from the next boot on"] : []),
-      ...problems.map((text) => `but: ${escapeControlChars(text)}`),
+      `volume ${name} is unlocked`,
+      ...(boundAnew ? ["the TPM will unlock the volume again from the next boot"] : []),
+      ...problems.map((text) => `warning: ${escapeControlChars(text)}`),
     ]
       .map((line) => `${line}\n`)
       .join(""),

@@ -32,16 +32,21 @@ import { formatApplyPlan } from "../output/plan.ts";
 export const clusterMoveCommand: CctlCommand = {
   words: ["cluster", "move"],
   operands: "ADDR",
-  summary: "move a worker, a single node or a lone controller to another address, in service",
+  summary: "Change the address of a running worker, single node or sole controller",
   flags: [
-    { name: "file", short: "f", value: "FILE", help: "the document with the new links; default the one that it runs" },
-    { name: "address", value: "IP", help: "which of its addresses the cluster is to know it by" },
-    { name: "to", value: "ADDR", help: "where it is reached afterwards, if not at that address or as before" },
-    { name: "dry-run", help: "show the plan and stop" },
+    {
+      name: "file",
+      short: "f",
+      value: "FILE",
+      help: "Read the new network settings from this document (default: the node's)",
+    },
+    { name: "address", value: "IP", help: "Choose which of the node's IP addresses the cluster uses" },
+    { name: "to", value: "ADDR", help: "Connect here after the move (default: the new IP, or as before)" },
+    { name: "dry-run", help: "Show the plan without applying it" },
     {
       name: "confirm-within",
       value: "DURATION",
-      help: "up to 1h, default 5m: the node goes back unless it is reached in that time",
+      help: "Roll back unless reached within this time (default: 5m, at most 1h)",
     },
   ],
   run: move,
@@ -53,7 +58,7 @@ async function move(
 ): Promise<Result<number, AppError>> {
   const [address, to] = [flags.get("address"), flags.get("to")];
   if (address !== undefined && parseIp(address) === undefined) {
-    return fail("usage", `--address: '${address}' is no IP address without a prefix`);
+    return fail("usage", `invalid --address '${address}': expected an IP address without a prefix length`);
   }
   const named = to === undefined ? undefined : parseNodeAddress(to, API_PORT);
   if (named?.ok === false) return fail("usage", `--to: ${named.error}`);
@@ -70,7 +75,7 @@ async function move(
   const plan = planned.value.json as ApplyAnswer;
   const place = named?.value ?? addressAfterMove(target.value.address, plan);
   const isChanged = plan.status !== "unchanged";
-  const note = `it is confirmed at ${formatNodeAddress(place)}; unless it answers there within ${confirmWithin}, the node goes back`;
+  const note = `the move is confirmed by connecting to ${formatNodeAddress(place)}; unless the node responds there within ${confirmWithin}, it rolls back`;
   const text = formatApplyPlan(
     { ...plan, consequences: [...plan.consequences, note] },
     client.value.label,
@@ -87,7 +92,7 @@ async function move(
   if (!moved.ok) return moved;
   const name = await updatePinnedAddress(context, target.value, place, plan);
   if (!name.ok) return name;
-  const reached = `${name.value === undefined ? "it" : name.value} is reached at ${formatNodeAddress(place)}`;
+  const reached = `${name.value === undefined ? "the node" : name.value} is reachable at ${formatNodeAddress(place)}`;
   if (context.output === "text") context.io.out(`${escapeControlChars(`moved to ${plan.move?.to}; ${reached}`)}\n`);
   else printJsonOrYaml(context, { ...plan, status: "reconciled", operation: moved.value });
   return ok(exitStatus.done);
@@ -181,7 +186,7 @@ async function executeMove(context: CctlContext, request: MoveRequest): Promise<
   const path = `/v1/operations/${encodeURIComponent(id.value)}/confirm`;
   const confirmed = await sendConfirmWithProgress(context, there.value, id.value, () => there.value.post(path, {}));
   if (confirmed.ok) return id;
-  const hint = `if it has moved all the same: cctl trust ${formatNodeAddress(place)}`;
+  const hint = `if the node moved anyway: cctl trust ${formatNodeAddress(place)}`;
   return { ok: false, error: { hint, ...confirmed.error } };
 }
 
@@ -211,21 +216,25 @@ async function waitForMovePending(context: CctlContext, search: MoveSearch): Pro
     const operation = listed.ok ? listed.value.find(isOwn) : undefined;
     if (listed.ok) lastContactMs = clock.monotonicMs();
     if (listed.ok && operation === undefined && answer !== undefined) {
-      return end(answer.ok ? fail("protocol", "the node has not begun the move") : answer);
+      return end(answer.ok ? fail("protocol", "the node has not started the move") : answer);
     }
     if (operation !== undefined && isOperationFinished(operation.phase)) {
       const outcome = operationToResult(operation);
       if (outcome.ok)
-        return end(fail("protocol", "somebody else has confirmed the move", { hint: "cctl trust NEW-ADDRESS" }));
+        return end(
+          fail("protocol", "another client has already confirmed the move", { hint: "cctl trust NEW-ADDRESS" }),
+        );
       return end(atNew.ok ? outcome : { ok: false, error: { ...outcome.error, details: [atNew.error.message] } });
     }
     if (atNew.ok && operation?.phase === "awaiting-confirmation") return end(ok(operation.id));
-    const hint = "unless it is confirmed it goes back by itself, at the latest at its next start";
+    const hint = "unless the move is confirmed, the node rolls back automatically, at the latest on its next boot";
     if (!atNew.ok && clock.monotonicMs() - lastContactMs > reconnectTimeoutMs) {
-      return end(fail("unreachable", "the node answers at neither address", { cause: atNew.error, hint }));
+      return end(
+        fail("unreachable", "the node does not respond at its old or its new address", { cause: atNew.error, hint }),
+      );
     }
-    show(atNew.ok ? formatOperationProgress(operation) : `waiting for ${there.label} to answer`);
+    show(atNew.ok ? formatOperationProgress(operation) : `waiting for ${there.label} to respond`);
     await clock.sleep(reconnectIntervalMs, io.signal);
-    if (io.signal.aborted) return end(fail("interrupted", "no longer following the node", { hint }));
+    if (io.signal.aborted) return end(fail("interrupted", "stopped watching the move", { hint }));
   }
 }

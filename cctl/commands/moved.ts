@@ -13,7 +13,7 @@ import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.t
 export const confirmHardwareMoveCommand: CctlCommand = {
   words: ["moved"],
   operands: "ADDR",
-  summary: "say that a node held back on another board moved there and is no clone; it restarts",
+  summary: "Confirm that a node on new hardware is not a clone, and restart it",
   flags: [],
   run: confirmHardwareMove,
 };
@@ -23,7 +23,7 @@ async function confirmHardwareMove(context: CctlContext, args: ParsedArguments):
   if (!client.ok) return client;
   const agreed = await confirmWithOperator(
     context,
-    `No other machine may ever run a copy of its disk. Restart ${client.value.label} as the node itself`,
+    `No other machine may ever run a copy of this node's disk. Restart ${client.value.label} as the original node`,
   );
   if (!agreed.ok) return agreed;
   const response = await client.value.post("/v1/lifecycle/moved", {});
@@ -31,7 +31,7 @@ async function confirmHardwareMove(context: CctlContext, args: ParsedArguments):
   printResponse(
     context,
     response.value,
-    () => "moved: this board is recorded; the node restarts with k0s and the overlay\n",
+    () => "moved: the new machine is recorded; the node restarts with k0s and the overlay\n",
   );
   return ok(exitStatus.done);
 }

@@ -14,77 +14,77 @@ import { checkUnitRestartable, K0S_UNITS } from "../client/units.ts";
 const nodeFlag: FlagSpec = {
   name: "node",
   value: "NAME",
-  help: "as Kubernetes calls it; default the controller itself, where it takes pods",
+  help: "Select the Kubernetes node (default: the controller, if it runs pods)",
 };
 
 export const nodeActionCommands: readonly CctlCommand[] = [
   {
     words: ["restart"],
     operands: "ADDR [UNIT]",
-    summary: "restart k0scontroller or k0sworker",
-    flags: [{ name: "unit", short: "u", value: "UNIT", help: "in place of the operand, as logs takes it" }],
+    summary: "Restart k0scontroller or k0sworker",
+    flags: [{ name: "unit", short: "u", value: "UNIT", help: "Restart this unit (same as the UNIT argument)" }],
     values: () => ({ UNIT: K0S_UNITS }),
     run: restart,
   },
   {
     words: ["reboot"],
     operands: "ADDR",
-    summary: "reboot the node",
+    summary: "Reboot a node",
     flags: [],
     run: (context, args) => runAction(context, args, "/v1/lifecycle/reboot", "reboot"),
   },
   {
     words: ["shutdown"],
     operands: "ADDR",
-    summary: "switch the node off",
+    summary: "Power off a node",
     flags: [],
     run: (context, args) => runAction(context, args, "/v1/lifecycle/shutdown", "shut down"),
   },
   {
     words: ["cordon"],
     operands: "ADDR",
-    summary: "let no new pods come to a node, through a controller",
-    flags: [{ name: "undo", help: "let them come again, as uncordon does" }, nodeFlag],
+    summary: "Mark a node as unschedulable, through a controller",
+    flags: [{ name: "undo", help: "Mark the node as schedulable again (same as uncordon)" }, nodeFlag],
     run: (context, args) => cordon(context, args, args.flags.has("undo")),
   },
   {
     words: ["uncordon"],
     operands: "ADDR",
-    summary: "let new pods come again to a node that was cordoned so",
+    summary: "Mark a node as schedulable again, through a controller",
     flags: [nodeFlag],
     run: (context, args) => cordon(context, args, true),
   },
   {
     words: ["drain"],
     operands: "ADDR",
-    summary: "cordon a node and have its pods go elsewhere; nothing is forced",
+    summary: "Cordon a node and evict its pods, without forcing any",
     flags: [nodeFlag],
     run: drain,
   },
   {
     words: ["free-member"],
     operands: "ADDR",
-    summary: "through a controller in service: let go of another one whose join was cut off",
+    summary: "Remove half-joined etcd members, through a running controller",
     flags: [],
     run: freeMember,
   },
   {
     words: ["disk", "replace"],
     operands: "ADDR ARRAY",
-    summary: "put a new disk in the place of one of an array's, or of a mirrored system's: ARRAY `system`",
+    summary: "Replace a disk in a RAID array or the system mirror (ARRAY `system`)",
     flags: [
-      { name: "old", value: "SERIAL", help: "of the disk that goes; also its WWN or path" },
-      { name: "new", value: "SERIAL|PATH", help: "of the disk that comes" },
-      { name: "wipe", help: "destroy what is on the new disk" },
-      { name: "dry-run", help: "show what would be done" },
+      { name: "old", value: "SERIAL", help: "Select the disk to remove by serial number, WWN or path" },
+      { name: "new", value: "SERIAL|PATH", help: "Select the replacement disk by serial number or path" },
+      { name: "wipe", help: "Erase all data on the new disk" },
+      { name: "dry-run", help: "Show the plan without executing it" },
     ],
     run: replaceDisk,
   },
   {
     words: ["retry"],
     operands: "ADDR [ID]",
-    summary: "go on with a failed installation or bootstrap: the newest, or operation ID",
-    flags: [{ name: "wipe-own", help: "what this node itself made may be lost, once, where its document says wipe" }],
+    summary: "Resume a failed installation or bootstrap (default: the newest)",
+    flags: [{ name: "wipe-own", help: "Erase the node's own data, once, where its document allows wiping" }],
     run: retry,
   },
 ];
@@ -93,11 +93,11 @@ async function restart(context: CctlContext, args: ParsedArguments): Promise<Res
   const [node = "", operand] = args.positionals;
   const unit = args.flags.get("unit") ?? operand ?? "";
   if (unit === "") {
-    const hint = `cctl restart ${node} k0scontroller, or k0sworker; the whole machine: cctl reboot ${node}`;
-    return fail("usage", "restart needs a UNIT", { hint });
+    const hint = `cctl restart ${node} k0scontroller (or k0sworker); to reboot the machine: cctl reboot ${node}`;
+    return fail("usage", "restart requires a UNIT", { hint });
   }
   if (operand !== undefined && operand !== unit)
-    return fail("usage", `restart takes one UNIT, got ${operand} and ${unit}`);
+    return fail("usage", `restart takes only one UNIT, but got ${operand} and ${unit}`);
   const client = await createNodeClient(context, node);
   if (!client.ok) return client;
   // Check the unit first, so the operator is not prompted for a restart that would be refused. A script gets the node's
@@ -125,8 +125,8 @@ async function cordon(context: CctlContext, args: ParsedArguments, isUndo: boole
   const response = await client.value.post(`/v1/lifecycle/cordon${isUndo ? "?undo=true" : ""}`, nodeBody(args));
   if (!response.ok) return response;
   printResponse<CordonAnswer>(context, response.value, ({ node, cordoned, changed }) => {
-    const stateText = cordoned ? "cordoned" : "open to new pods";
-    return `${escapeControlChars(node)} is ${stateText}${changed ? "" : ", as it was"}\n`;
+    const stateText = cordoned ? "cordoned" : "schedulable";
+    return `${escapeControlChars(node)} is ${stateText}${changed ? "" : " (unchanged)"}\n`;
   });
   return ok(exitStatus.done);
 }
@@ -139,8 +139,8 @@ async function freeMember(context: CctlContext, args: ParsedArguments): Promise<
   if (!response.ok) return response;
   printResponse<FreeMemberAnswer>(context, response.value, ({ freed }) =>
     freed.length === 0
-      ? "etcd has no member that is not through with joining\n"
-      : `etcd has let go of ${escapeControlChars(freed.join(", "))}, which joins anew by itself\n`,
+      ? "etcd has no half-joined members\n"
+      : `removed half-joined ${escapeControlChars(freed.join(", "))} from etcd; the join restarts automatically\n`,
   );
   return ok(exitStatus.done);
 }
@@ -158,7 +158,7 @@ async function drain(context: CctlContext, args: ParsedArguments): Promise<Resul
   if (context.output === "json") context.io.out(`${escapeControlCharsInJson(response.value.body.trimEnd())}\n`);
   const operation = operationIdOf(response.value.json);
   return operation === undefined
-    ? printOutcome(context, "asked for")
+    ? printOutcome(context, "request accepted")
     : followToCompletion(context, client.value, operation);
 }
 
@@ -172,7 +172,7 @@ async function retry(context: CctlContext, args: ParsedArguments): Promise<Resul
     context,
     args,
     path,
-    `retry operation ${id}${shouldWipeOwn ? ", losing what it made before," : ""} of`,
+    `retry operation ${id}${shouldWipeOwn ? ", erasing what the node created earlier," : ""} on`,
   );
 }
 
@@ -200,7 +200,7 @@ async function replaceDisk(context: CctlContext, args: ParsedArguments): Promise
   const { flags } = args;
   const [old, replacement] = [flags.get("old"), flags.get("new")];
   if (old === undefined || replacement === undefined) {
-    return fail("usage", "disk replace needs --old and --new", { hint: "cctl disk replace --help" });
+    return fail("usage", "disk replace requires --old and --new", { hint: "cctl disk replace --help" });
   }
   const client = await createNodeClient(context, node);
   if (!client.ok) return client;
@@ -224,7 +224,7 @@ async function replaceDisk(context: CctlContext, args: ParsedArguments): Promise
   if (!isText) context.io.out(`${escapeControlCharsInJson(response.value.body.trimEnd())}\n`);
   const operation = operationIdOf(response.value.json);
   return operation === undefined
-    ? printOutcome(context, "asked for")
+    ? printOutcome(context, "request accepted")
     : followToCompletion(context, client.value, operation);
 }
 
@@ -252,7 +252,7 @@ async function confirmAndPost(
     context.io.out(`${escapeControlCharsInJson(response.value.body.trimEnd())}\n`);
   const operation = operationIdOf(response.value.json);
   return operation === undefined || path.startsWith("/v1/lifecycle/")
-    ? printOutcome(context, "asked for")
+    ? printOutcome(context, "request accepted")
     : followToCompletion(context, client, operation);
 }
 

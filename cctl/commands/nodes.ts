@@ -22,21 +22,21 @@ export const knownNodeCommands: readonly CctlCommand[] = [
   {
     words: ["nodes"],
     operands: "",
-    summary: "the nodes that are known here, a line each",
-    flags: [{ name: "offline", help: "ask none of them: names, addresses and fingerprints" }],
+    summary: "List the nodes in the local list, with their status",
+    flags: [{ name: "offline", help: "Show names, addresses and fingerprints without contacting the nodes" }],
     run: (context, args) => (args.flags.has("offline") ? listPins(context) : list(context)),
   },
   {
     words: ["rename"],
     operands: "ADDR NAME",
-    summary: "call a node otherwise here; its host name stays",
+    summary: "Change a node's local name (its host name is not changed)",
     flags: [],
     run: rename,
   },
   {
     words: ["forget"],
     operands: "ADDR",
-    summary: "know a node no more, by name or address; nothing happens to the node",
+    summary: "Remove a node from the local list (the node is not changed)",
     flags: [],
     run: forget,
   },
@@ -102,14 +102,21 @@ async function findPinnedNode({ store }: CctlContext, text: string): Promise<Res
   if (target.value.pinned !== undefined) return ok(target.value.pinned);
   const known = await store.nodes();
   return known.ok
-    ? err(unknownNodeError(known.value, text, `'${text}' is not known here`, "cctl nodes lists them"))
+    ? err(
+        unknownNodeError(
+          known.value,
+          text,
+          `'${text}' is not in the local node list`,
+          "run `cctl nodes` to list the known nodes",
+        ),
+      )
     : known;
 }
 
 async function rename(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const [text = "", name = ""] = args.positionals;
   if (!isValidLocalNodeName(name)) {
-    return fail("usage", `'${name}' is no name: wanted ${LOCAL_NODE_NAME_RULE}`);
+    return fail("usage", `invalid node name '${name}': expected ${LOCAL_NODE_NAME_RULE}`);
   }
   const node = await findPinnedNode(context, text);
   if (!node.ok) return node;
@@ -117,7 +124,7 @@ async function rename(context: CctlContext, args: ParsedArguments): Promise<Resu
   const renamed = await context.store.rename(address, name, context.clock);
   if (!renamed.ok) return renamed;
   if (context.output !== "text") printJsonOrYaml(context, { address, fingerprint, name });
-  else context.io.out(`${escapeControlChars(formatNodeLabel(node.value))} is called ${name} now\n`);
+  else context.io.out(`renamed ${escapeControlChars(formatNodeLabel(node.value))} to ${name}\n`);
   return ok(exitStatus.done);
 }
 
@@ -132,7 +139,7 @@ async function forget(context: CctlContext, args: ParsedArguments): Promise<Resu
   // The undo command includes the fingerprint, so the operator does not need the node's console again.
   const undoCommand = `cctl trust ${address} --fingerprint ${fingerprint}${nameFlag}`;
   context.io.out(
-    `${escapeControlChars(formatNodeLabel(node.value))} is forgotten\nBack: ${escapeControlChars(undoCommand)}\n`,
+    `removed ${escapeControlChars(formatNodeLabel(node.value))} from the local node list\nTo undo: ${escapeControlChars(undoCommand)}\n`,
   );
   return ok(exitStatus.done);
 }

@@ -13,18 +13,23 @@ const offlineLoaders: Readonly<Record<string, () => Promise<Command>>> = {
 };
 
 export const offlineCommandUsages: readonly CommandUsage[] = [
-  { words: ["validate"], operands: "FILE…", summary: "check documents offline, with the node's own code", flags: [] },
+  {
+    words: ["validate"],
+    operands: "FILE…",
+    summary: "Validate documents offline, with the same checks as a node",
+    flags: [],
+  },
   {
     words: ["render"],
     operands: "FILE",
-    summary: "print every file that a document makes of a node, offline",
+    summary: "Print every file that a document generates on a node, offline",
     flags: [],
   },
-  { words: ["schema"], operands: "", summary: "the JSON Schema of the document, for editors", flags: [] },
+  { words: ["schema"], operands: "", summary: "Print the document's JSON Schema, for editors", flags: [] },
   {
     words: ["explain"],
     operands: "FIELD",
-    summary: "what a field of the document is",
+    summary: "Describe a field of the document",
     flags: [],
     values: async () => ({
       FIELD: (await import("../../config/explain.ts"))

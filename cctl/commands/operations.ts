@@ -13,11 +13,11 @@ import { formatOperationDetails, formatOperationTable } from "../output/lists.ts
 export const operationsCommand: CctlCommand = {
   words: ["operations"],
   operands: "ADDR [ID]",
-  summary: "what was asked of the node and how it went",
+  summary: "List a node's operations, or show one in detail",
   flags: [
-    { name: "follow", short: "f", help: "go on as more comes" },
-    { name: "limit", value: "N", help: "list at most N; default 50" },
-    { name: "after", value: "ID", help: "list those that are older than this one" },
+    { name: "follow", short: "f", help: "Follow operation ID until it finishes" },
+    { name: "limit", value: "N", help: "List at most N operations (default: 50)" },
+    { name: "after", value: "ID", help: "List only operations older than this one" },
   ],
   run: operations,
 };
@@ -25,12 +25,13 @@ export const operationsCommand: CctlCommand = {
 async function operations(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const [node = "", id] = args.positionals;
   const isFollowing = args.flags.has("follow");
-  if (id === undefined && isFollowing) return fail("usage", "--follow needs the ID of an operation");
+  if (id === undefined && isFollowing) return fail("usage", "--follow requires an operation ID");
   const page = new URLSearchParams([...args.flags].filter(([name]) => name === "limit" || name === "after"));
-  if (id !== undefined && page.size > 0) return fail("usage", "--limit and --after are for the list, without an ID");
+  if (id !== undefined && page.size > 0)
+    return fail("usage", "--limit and --after cannot be combined with an operation ID");
   const limit = page.get("limit");
   if (limit !== null && !/^0*[1-9]\d*$/.test(limit))
-    return fail("usage", `'${limit}' is no limit: wanted a number from 1`);
+    return fail("usage", `invalid --limit '${limit}': expected a whole number of at least 1`);
   const client = await createNodeClient(context, node);
   if (!client.ok) return client;
   if (id === undefined) return printOperationList(context, client.value, page);
@@ -50,13 +51,13 @@ async function printOperationList(
   const { operations: listed, next } = response.value.json as OperationsAnswer;
   // A first-release node ignores `limit` and `after`, and lists the newest operations.
   if (listed.length > Number(page.get("limit") ?? Infinity) || listed.some(({ id }) => id === page.get("after"))) {
-    return fail("too-old", `${client.label} runs an earlier release, which lists its newest 50 operations only`, {
-      hint: "ask without --limit and --after, or upgrade the node",
+    return fail("too-old", `${client.label} runs an older release that can list only its newest 50 operations`, {
+      hint: "retry without --limit and --after, or upgrade the node",
     });
   }
   printResponse(context, response.value, formatOperationTable);
   if (next !== undefined && context.output === "text")
-    context.io.err(`older ones: --after ${escapeControlChars(next)}\n`);
+    context.io.err(`to list older operations, pass --after ${escapeControlChars(next)}\n`);
   return ok(exitStatus.done);
 }
 

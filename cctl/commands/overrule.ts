@@ -13,7 +13,7 @@ import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.t
 export const overruleCommand: CctlCommand = {
   words: ["overrule"],
   operands: "ADDR",
-  summary: "have a controller that stood down for a restore elsewhere go on with its old data",
+  summary: "Unfence a controller and keep its pre-restore data",
   flags: [],
   run: overrule,
 };
@@ -23,7 +23,7 @@ async function overrule(context: CctlContext, args: ParsedArguments): Promise<Re
   if (!client.ok) return client;
   const agreed = await confirmWithOperator(
     context,
-    `Unless the restored cluster is off for good there will be two. Start ${client.value.label} with its old data`,
+    `Unless the restored cluster is permanently off, two copies of the cluster will run. Start ${client.value.label} with its pre-restore data`,
   );
   if (!agreed.ok) return agreed;
   const response = await client.value.post("/v1/restore/overrule", {});
@@ -31,7 +31,7 @@ async function overrule(context: CctlContext, args: ParsedArguments): Promise<Re
   printResponse(
     context,
     response.value,
-    () => "overruled: k0s starts; its cluster answers once most controllers run\n",
+    () => "unfenced: k0s is starting; the cluster responds once a majority of its controllers are running\n",
   );
   return ok(exitStatus.done);
 }

@@ -19,33 +19,33 @@ import { buildCertificateReport, formatCertificateReport } from "./revocation/re
 import { openCctlStore } from "../store/store.ts";
 
 const identityFlags: readonly FlagSpec[] = [
-  { name: "name", value: "NAME", help: "whom the certificate names; default $USER" },
-  { name: "lifetime", value: "90d", help: "of the certificate: days (d) or hours (h)" },
+  { name: "name", value: "NAME", help: "Set the certificate holder's name (default: $USER)" },
+  { name: "lifetime", value: "90d", help: "Set the certificate's lifetime in days (d) or hours (h)" },
 ];
 
 export const pkiCommands: readonly CctlCommand[] = [
   {
     words: ["pki", "init"],
     operands: "",
-    summary: "make the operator CA, and your admin certificate",
+    summary: "Create the operator CA and your admin certificate",
     flags: identityFlags,
     run: init,
   },
   {
     words: ["pki", "issue"],
     operands: "",
-    summary: "make a client certificate: for yourself, or with --to for somebody else",
+    summary: "Issue a client certificate for yourself or, with --to, someone else",
     flags: [
       ...identityFlags,
-      { name: "role", value: OPERATOR_ROLES.join("|"), help: "default admin; with --to it must be given" },
-      { name: "to", value: "FOLDER", help: "a new store, to be handed over whole; it lacks the CA key" },
+      { name: "role", value: OPERATOR_ROLES.join("|"), help: "Set the role (default: admin; required with --to)" },
+      { name: "to", value: "FOLDER", help: "Create a store directory for someone else, without the CA key" },
     ],
     run: issue,
   },
   {
     words: ["pki", "show"],
     operands: "",
-    summary: "whose certificates these are, which were issued and revoked, and which nodes have not heard",
+    summary: "Show the CA, issued and revoked certificates, and pending revocations",
     flags: [],
     run: show,
   },
@@ -58,8 +58,8 @@ async function init(context: CctlContext, args: ParsedArguments): Promise<Result
   const key = await store.readKey("caKey");
   if (!key.ok) return key;
   const refuse = (): Result<never, AppError> =>
-    fail("exists", `there is an operator CA in ${store.dir} already`, {
-      hint: "it is never overwritten, nodes obey it; another one goes into another --dir",
+    fail("exists", `an operator CA already exists in ${store.dir}`, {
+      hint: "the CA is never overwritten, because nodes trust it; to create another CA, pass a different --dir",
     });
   if (existingCa.value !== undefined || key.value !== undefined) return refuse();
   const request = readRequest(context, args);
@@ -80,9 +80,9 @@ async function init(context: CctlContext, args: ParsedArguments): Promise<Result
   if (!issued.ok) return issued;
   context.io.out(
     `operator CA   ${fingerprintOfPem(authority.certificate) ?? ""}\n` +
-      `certificate   ${request.value.name} (${request.value.role}), until ${issued.value}\n` +
-      `kept in       ${store.dir}\n\n` +
-      `Back up ${store.path("caKey")}: who has it commands your nodes, and without it they need their console.\n` +
+      `certificate   ${request.value.name} (${request.value.role}), expires ${issued.value}\n` +
+      `stored in     ${store.dir}\n\n` +
+      `Back up ${store.path("caKey")}. Anyone with this key has full control of your nodes. If you lose it, you need console access to each node.\n` +
       "Next: cctl enroll ADDRESS\n",
   );
   return ok(exitStatus.done);
@@ -95,24 +95,24 @@ async function issue(context: CctlContext, args: ParsedArguments): Promise<Resul
   const key = await store.readKey("caKey");
   if (!key.ok) return key;
   if (certificate.value === undefined || key.value === undefined) {
-    return fail("no-ca", `there is no operator CA with its key in ${store.dir}`, {
+    return fail("no-ca", `the operator CA or its key is missing from ${store.dir}`, {
       hint:
         certificate.value === undefined
-          ? "cctl pki init makes one"
-          : "whoever made this store has the key, and issues certificates for it",
+          ? "run `cctl pki init` to create a CA"
+          : "ask the person who created this directory to issue the certificate; they hold the CA key",
     });
   }
   const request = readRequest(context, args);
   if (!request.ok) return request;
   if (args.flags.has("to") && !args.flags.has("role")) {
-    return fail("usage", "what may the other one do?", { hint: `give --role ${OPERATOR_ROLES.join("|")}` });
+    return fail("usage", "--to requires --role", { hint: `pass --role ${OPERATOR_ROLES.join("|")}` });
   }
   const authority = { certificate: certificate.value, privateKey: key.value.reveal() };
   const directory = args.flags.get("to");
   if (directory === undefined) {
     const issued = await issueInto(context, store, authority, request.value);
     if (!issued.ok) return issued;
-    context.io.out(`certificate   ${request.value.name} (${request.value.role}), until ${issued.value}\n`);
+    context.io.out(`certificate   ${request.value.name} (${request.value.role}), expires ${issued.value}\n`);
     return ok(exitStatus.done);
   }
   const other = openCctlStore(context.files, directory);
@@ -120,7 +120,7 @@ async function issue(context: CctlContext, args: ParsedArguments): Promise<Resul
     const found = await context.files.stat(other.path(file));
     if (!found.ok) return found;
     if (found.value !== null)
-      return fail("exists", `${other.path(file)} is there already`, { hint: "name a new folder" });
+      return fail("exists", `${other.path(file)} already exists`, { hint: "pass a new directory to --to" });
   }
   const nodes = await store.readText("config");
   if (!nodes.ok) return nodes;
@@ -140,8 +140,8 @@ async function issue(context: CctlContext, args: ParsedArguments): Promise<Resul
   const issued = await issueInto(context, other, authority, request.value);
   if (!issued.ok) return issued;
   context.io.out(
-    `certificate   ${request.value.name} (${request.value.role}), until ${issued.value}\n` +
-      `kept in       ${directory}\n\nHand it over whole, by a safe way: it holds the private key.\n`,
+    `certificate   ${request.value.name} (${request.value.role}), expires ${issued.value}\n` +
+      `stored in     ${directory}\n\nTransfer the whole directory over a secure channel: it contains the private key.\n`,
   );
   return ok(exitStatus.done);
 }
@@ -169,7 +169,7 @@ async function show(context: CctlContext): Promise<Result<number, AppError>> {
     const line = (label: string, pem: string | undefined): string => {
       if (pem === undefined) return `${label.padEnd(14)}none\n`;
       const { subject, fingerprint, expires } = describeCertificate(pem);
-      return `${label.padEnd(14)}${fingerprint}\n${" ".repeat(14)}${subject}, until ${expires}\n`;
+      return `${label.padEnd(14)}${fingerprint}\n${" ".repeat(14)}${subject}, expires ${expires}\n`;
     };
     const pins = nodes.value.map(({ address, fingerprint, name }) =>
       `${fingerprint}  ${address}  ${name ?? ""}`.trimEnd(),
@@ -190,14 +190,21 @@ interface CertificateRequest {
 
 function readRequest(context: CctlContext, args: ParsedArguments): Result<CertificateRequest, AppError> {
   const name = args.flags.get("name") ?? context.io.env["USER"] ?? "operator";
-  if (!/^[\w.@ -]{1,64}$/.test(name)) return fail("usage", `'${name}' is no name for a certificate`);
+  if (!/^[\w.@ -]{1,64}$/.test(name))
+    return fail(
+      "usage",
+      `invalid certificate name '${name}': expected 1 to 64 letters, digits, spaces, '_', '.', '@' or '-'`,
+    );
   const role = OPERATOR_ROLES.find((known) => known === (args.flags.get("role") ?? "admin"));
   if (role === undefined)
-    return fail("usage", `'${args.flags.get("role") ?? ""}' is no role: wanted ${OPERATOR_ROLES.join(", ")}`);
+    return fail(
+      "usage",
+      `invalid role '${args.flags.get("role") ?? ""}': expected one of ${OPERATOR_ROLES.join(", ")}`,
+    );
   const text = args.flags.get("lifetime");
   if (text === undefined) return ok({ name, role, lifetimeMs: CLIENT_CERTIFICATE_LIFETIME_MS });
   const lifetime = /^([1-9]\d{0,4})([dh])$/.exec(text);
-  if (lifetime === null) return fail("usage", `'${text}' is no lifetime: wanted days or hours, as 90d or 12h`);
+  if (lifetime === null) return fail("usage", `invalid lifetime '${text}': expected days or hours, such as 90d or 12h`);
   return ok({ name, role, lifetimeMs: Number(lifetime[1]) * (lifetime[2] === "d" ? 86_400_000 : 3_600_000) });
 }
 

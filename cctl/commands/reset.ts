@@ -15,13 +15,13 @@ import { formatPlanSection } from "../output/plan-section.ts";
 export const resetCommand: CctlCommand = {
   words: ["reset"],
   operands: "ADDR",
-  summary: "leave the cluster, erase what the node is, and restart it unclaimed",
+  summary: "Remove a node from its cluster, erase its state and reboot it unclaimed",
   flags: [
-    { name: "wipe-disks", help: "wipe its data disks, which are kept otherwise" },
-    { name: "destroy-cluster", help: "also as the only controller, or with etcd's quorum lost" },
-    { name: "clone", help: "make a clone new: another machine id, and the cluster is left alone" },
-    { name: "dry-run", help: "show what would be erased, kept and left" },
-    { name: "confirm", value: "HOSTNAME", help: "the node's name, instead of typing it" },
+    { name: "wipe-disks", help: "Also wipe the node's data disks (default: keep them)" },
+    { name: "destroy-cluster", help: "Reset even if this is the only controller or etcd loses quorum" },
+    { name: "clone", help: "Reset a clone: give it a new machine ID and leave the cluster untouched" },
+    { name: "dry-run", help: "Show what would be erased, kept and left unchanged" },
+    { name: "confirm", value: "HOSTNAME", help: "Confirm with the node's host name instead of at the prompt" },
   ],
   run: reset,
 };
@@ -31,8 +31,8 @@ async function reset(context: CctlContext, args: ParsedArguments): Promise<Resul
   const isDryRun = flags.has("dry-run");
   const confirmed = flags.get("confirm");
   if (context.isAgreed && confirmed === undefined && !isDryRun)
-    return fail("usage", "--yes is not enough for a reset", {
-      hint: "--confirm HOSTNAME names the node that is erased",
+    return fail("usage", "--yes is not enough to confirm a reset", {
+      hint: "pass --confirm HOSTNAME with the host name of the node to erase",
     });
   const client = await createNodeClient(context, args.positionals[0] ?? "");
   if (!client.ok) return client;
@@ -53,12 +53,18 @@ async function reset(context: CctlContext, args: ParsedArguments): Promise<Resul
     if (!isText) context.io.out(`${escapeControlCharsInJson(planned.value.body.trimEnd())}\n`);
     return ok(exitStatus.done);
   }
-  const typed = confirmed ?? (await context.io.ask?.(`type ${escapeControlChars(plan.hostname)} to reset it: `));
-  if (context.io.signal.aborted) return fail("interrupted", "nothing was done");
+  const typed =
+    confirmed ?? (await context.io.ask?.(`type ${escapeControlChars(plan.hostname)} to confirm the reset: `));
+  if (context.io.signal.aborted) return fail("interrupted", "interrupted; nothing was done");
   if (typed === undefined)
-    return fail("declined", "nobody is here to confirm, so nothing was done", { hint: "--confirm HOSTNAME confirms" });
+    return fail("declined", "a reset needs confirmation and there is no terminal; nothing was done", {
+      hint: "pass --confirm HOSTNAME",
+    });
   if (typed.trim() !== plan.hostname)
-    return fail("declined", `that is not ${escapeControlChars(plan.hostname)}, so nothing was done`);
+    return fail(
+      "declined",
+      `the confirmation does not match the host name ${escapeControlChars(plan.hostname)}; nothing was done`,
+    );
   const response = await client.value.post("/v1/lifecycle/reset", { ...body, confirm: typed.trim() });
   if (!response.ok) return response;
   if (!isText) context.io.out(`${escapeControlCharsInJson(response.value.body.trimEnd())}\n`);
@@ -67,7 +73,7 @@ async function reset(context: CctlContext, args: ParsedArguments): Promise<Resul
   if (!followed.ok) return followed;
   if (isText)
     context.io.out(
-      "reset: it restarts, unclaimed, with another fingerprint; its console shows the code to claim it with\n",
+      "reset: the node reboots unclaimed, with a new fingerprint; its console shows the pairing code to claim it\n",
     );
   return ok(exitStatus.done);
 }
@@ -83,7 +89,7 @@ const OVERRIDE_BY_REFUSAL: ReadonlyMap<string, readonly [ResetBody, string]> = n
 
 const wouldBeRefused = (error: AppError): AppError =>
   OVERRIDE_BY_REFUSAL.has(error.code)
-    ? appError(error.code, "as it was asked for, it would be refused", { cause: error })
+    ? appError(error.code, "the node would refuse a reset with these options", { cause: error })
     : error;
 
 /**
@@ -118,8 +124,8 @@ export function formatResetPlan(label: string, { erased, kept, left, skipped }: 
     `reset of ${label}`,
     ...formatPlanSection("erased", erased),
     ...formatPlanSection("kept", kept),
-    ...formatPlanSection("left as it is", left),
-    ...formatPlanSection("not done", skipped),
+    ...formatPlanSection("left unchanged", left),
+    ...formatPlanSection("skipped", skipped),
     "",
   ].join("\n");
 }

@@ -20,10 +20,10 @@ const watchIntervalMs = 2_000;
 export const statusCommand: CctlCommand = {
   words: ["status"],
   operands: "[ADDR…]",
-  summary: "what a node is, how it is, what it is doing; without a name, all that are known here",
+  summary: "Show the role, health and activity of nodes (default: all)",
   flags: [
-    { name: "check", help: "exit 5 unless it is in service, healthy and in-sync; and of several, all of them alike" },
-    { name: "watch", short: "w", help: "show it again every 2 s" },
+    { name: "check", help: "Exit 5 unless all nodes are in service, healthy, in-sync and consistent" },
+    { name: "watch", short: "w", help: "Refresh every 2 seconds" },
   ],
   run: (context, args) => (args.flags.has("watch") ? watch(context, args) : showOnce(context, args)),
 };
@@ -109,7 +109,7 @@ function summarizeFailures({ output }: CctlContext, results: readonly NodeStatus
   if (first === undefined || results.length === 1) return first?.error;
   return {
     code: first.error.code,
-    message: `no status of ${failed.map(({ name }) => name).join(", ")} (${failed.length} of ${results.length} nodes)`,
+    message: `failed to get the status of ${failed.map(({ name }) => name).join(", ")} (${failed.length} of ${results.length} nodes)`,
     details: output === "text" ? [] : failed.flatMap(({ error }) => formatError(error).split("\n")),
   };
 }

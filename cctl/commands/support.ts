@@ -18,10 +18,10 @@ const MAX_BYTES = 64 * 1024 * 1024;
 export const supportCommand: CctlCommand = {
   words: ["support"],
   operands: "ADDR",
-  summary: "one archive for whoever helps you: status, records, journals and files, without secrets",
+  summary: "Download an archive of status, records, logs and files (no secrets)",
   flags: [
-    { name: "file", short: "f", value: "FILE", help: "where it is put; default: support-NODE-TIME.tar.zst, here" },
-    { name: "force", help: "replace that file if it is there" },
+    { name: "file", short: "f", value: "FILE", help: "Save to FILE (default: ./support-NODE-TIME.tar.zst)" },
+    { name: "force", help: "Overwrite the file if it exists" },
   ],
   run: support,
 };
@@ -33,28 +33,30 @@ async function support(
   const { files, clock, io } = context;
   const time = new Date(clock.nowMs()).toISOString().replace(/[-:]|\.\d+/g, "");
   const file = flags.get("file") ?? `support-${node.replace(/[^\w.-]+/g, "_")}-${time}.tar.zst`;
-  if (file === "" || file === "-") return fail("usage", "--file needs the name of a file");
+  if (file === "" || file === "-") return fail("usage", "--file requires a file name");
   const directory = await requireParentDirectory(context, file);
   if (!directory.ok) return directory;
   const isForced = flags.has("force");
-  const existsError = fail("exists", `${file} is there already`, {
-    hint: "give another --file, or --force to replace it",
+  const existsError = fail("exists", `${file} already exists`, {
+    hint: "pass a different --file, or --force to overwrite it",
   });
   const existing = await files.stat(file, { noFollow: true });
   if (!existing.ok) return existing;
   if (existing.value !== null && existing.value.kind !== "file") {
-    return fail("exists", `${file} is there, and is no plain file`, { hint: "give --file the name of a new one" });
+    return fail("exists", `${file} already exists and is not a regular file`, {
+      hint: "pass a new file name to --file",
+    });
   }
   if (existing.value !== null && !isForced) return existsError;
   const client = await createNodeClient(context, node);
   if (!client.ok) return client;
   const show = createProgressLine(context);
-  show(`${client.value.label} gathers it, for two minutes at most`);
+  show(`${client.value.label} is collecting the support archive (up to two minutes)`);
   const bytes = await collectStream(client.value.download("/v1/support", MAX_BYTES)).then(ok, streamErrorToResult);
   show(undefined);
   if (!bytes.ok && bytes.error.code === "http-404") {
-    return fail("too-old", `${client.value.label} runs an earlier release, which makes no support archive`, {
-      hint: "cctl status, operations, events and logs show most of it; or upgrade the node",
+    return fail("too-old", `${client.value.label} runs an older release that cannot create a support archive`, {
+      hint: "cctl status, operations, events and logs show most of the same information; or upgrade the node",
     });
   }
   if (!bytes.ok) return bytes;
@@ -65,7 +67,7 @@ async function support(
   else {
     io.out(`${escapeControlChars(file)}\n`);
     io.err(
-      `${formatSize(sizeBytes)}, without secrets, with names and addresses; CONTENTS.txt in it says what could not be read\n`,
+      `${formatSize(sizeBytes)}; contains names and addresses but no secrets; CONTENTS.txt in the archive lists what could not be read\n`,
     );
   }
   return ok(exitStatus.done);

@@ -16,14 +16,14 @@ export const timeCommands: readonly CctlCommand[] = [
   {
     words: ["time", "set"],
     operands: "ADDR [TIME]",
-    summary: "set the node's clock, where no time server does: to this machine's time, or to 2026-01-31T12:00:00Z",
+    summary: "Set a node's clock without NTP to now or TIME (2026-01-31T12:00:00Z)",
     flags: [],
     run: setTime,
   },
   {
     words: ["time"],
     operands: "ADDR",
-    summary: "what the node's clock says, and this machine's",
+    summary: "Show a node's time and this machine's time",
     flags: [],
     run: showTime,
   },
@@ -37,8 +37,8 @@ async function showTime(context: CctlContext, args: ParsedArguments): Promise<Re
   const response = await client.value.get("/v1/time");
   if (!response.ok) return response;
   printResponse<TimeAnswer>(context, response.value, ({ now, synchronized }) => {
-    const syncText = synchronized ? "kept by a time server" : "no time server keeps it";
-    return `node  ${escapeControlChars(now).replace(/\.\d+Z$/, "Z")}, ${syncText}\nhere  ${iso(context.clock.nowMs())}\n`;
+    const syncText = synchronized ? "synchronized by NTP" : "not synchronized by NTP";
+    return `node   ${escapeControlChars(now).replace(/\.\d+Z$/, "Z")}, ${syncText}\nlocal  ${iso(context.clock.nowMs())}\n`;
   });
   return ok(exitStatus.done);
 }
@@ -47,7 +47,10 @@ async function setTime(context: CctlContext, args: ParsedArguments): Promise<Res
   const [node = "", text] = args.positionals;
   const requestedMs = text === undefined ? undefined : parseZonedTime(text);
   if (text !== undefined && requestedMs === undefined) {
-    return fail("usage", `'${text}' is no time: wanted 2026-01-31T12:00:00Z, or none for this machine's`);
+    return fail(
+      "usage",
+      `invalid time '${text}': expected a time such as 2026-01-31T12:00:00Z; omit it to use this machine's time`,
+    );
   }
   const client = await createNodeClient(context, node);
   if (!client.ok) return client;
@@ -62,7 +65,11 @@ async function setTime(context: CctlContext, args: ParsedArguments): Promise<Res
   if (!agreed.ok) return agreed;
   const response = await client.value.post("/v1/time", { time: targetTime() });
   if (!response.ok) return response;
-  printResponse<TimeAnswer>(context, response.value, (set) => `its clock says ${escapeControlChars(set.now)}\n`);
+  printResponse<TimeAnswer>(
+    context,
+    response.value,
+    (set) => `the node's clock is now ${escapeControlChars(set.now)}\n`,
+  );
   return ok(exitStatus.done);
 }
 

@@ -14,10 +14,14 @@ import { nodeHasName, nodeNameOrAddress } from "../store/pins.ts";
 export const trustCommand: CctlCommand = {
   words: ["trust"],
   operands: "ADDR",
-  summary: "know a node that was claimed from elsewhere with the same CA, or one that has another address now",
+  summary: "Add a node already claimed with your CA, or update a node's address",
   flags: [
-    { name: "fingerprint", value: "SHA256:…", help: "of the node; without it you are asked to compare" },
-    { name: "name", value: "NAME", help: "what you call it here" },
+    {
+      name: "fingerprint",
+      value: "SHA256:…",
+      help: "Expect this fingerprint from the node (default: prompt to compare)",
+    },
+    { name: "name", value: "NAME", help: "Set the node's local name" },
   ],
   run: trust,
 };
@@ -28,7 +32,7 @@ async function trust(context: CctlContext, args: ParsedArguments): Promise<Resul
   if (!target.ok) return target;
   const expectedFingerprint = args.flags.get("fingerprint");
   if (expectedFingerprint !== undefined && !isFingerprint(expectedFingerprint)) {
-    return fail("usage", `'${expectedFingerprint}' is no fingerprint: wanted SHA256: and 43 characters`);
+    return fail("usage", `invalid fingerprint '${expectedFingerprint}': expected SHA256: followed by 43 characters`);
   }
   const known = await context.store.nodes();
   if (!known.ok) return known;
@@ -47,6 +51,8 @@ async function trust(context: CctlContext, args: ParsedArguments): Promise<Resul
     address: formattedAddress,
     ...(pinned.value !== undefined && { name: pinned.value }),
   });
-  context.io.out(`${formattedAddress} is known by ${fingerprint.value}\nNext: cctl status ${displayName}\n`);
+  context.io.out(
+    `trusted ${formattedAddress} with fingerprint ${fingerprint.value}\nNext: cctl status ${displayName}\n`,
+  );
   return ok(exitStatus.done);
 }

@@ -17,7 +17,7 @@ export interface PinnedNode {
 export const isValidLocalNodeName = (text: string): boolean =>
   /^[A-Za-z0-9][\w.-]{0,252}$/.test(text) && isIP(text) === 0;
 
-export const LOCAL_NODE_NAME_RULE = "letters, digits, '-', '_' and '.', and no IP address";
+export const LOCAL_NODE_NAME_RULE = "letters, digits, '-', '_' and '.' (not an IP address)";
 
 export interface ResolvedNode {
   readonly address: NodeAddress;
@@ -42,13 +42,13 @@ export function stripNodeNameFromError(label: string, error: AppError): AppError
     const prefixes = [`${each} `, ...each.split(/ \(|\)$/).map((part) => `${part}: `)];
     const found = prefixes.find((prefix) => error.message.startsWith(prefix));
     if (found === undefined) continue;
-    return { ...error, message: `${found.endsWith(": ") ? "" : "it "}${error.message.slice(found.length)}` };
+    return { ...error, message: `${found.endsWith(": ") ? "" : "the node "}${error.message.slice(found.length)}` };
   }
   return error;
 }
 
-export const NO_KNOWN_NODES_ERROR = appError("usage", "no node is known here yet", {
-  hint: "cctl enroll ADDR claims one",
+export const NO_KNOWN_NODES_ERROR = appError("usage", "the local node list is empty", {
+  hint: "run `cctl enroll ADDR` to claim a node",
 });
 
 /**
@@ -112,8 +112,8 @@ export const joinNodeLabels = (rows: readonly { readonly node: KnownNode }[]): s
 export function formatForgetNodeHint(rows: readonly { readonly node: KnownNode }[]): string {
   const [first, second] = rows;
   return first === undefined || second !== undefined
-    ? "cctl forget ADDR, if one is gone for good"
-    : `cctl forget ${first.node.addresses[0]}, if it is gone for good`;
+    ? "if a node is permanently gone: cctl forget ADDR"
+    : `if the node is permanently gone: cctl forget ${first.node.addresses[0]}`;
 }
 
 const isFormerAddress = (entry: PinnedNode, node: PinnedNode): boolean =>
@@ -130,14 +130,14 @@ export function resolveNodeInPins(known: readonly PinnedNode[], text: string): R
   const isHost = known.some((node) => isAtHost(node, text));
   const named = exact.length > 0 || isHost ? exact : known.filter((node) => nodeHasName(node, text));
   if (named.length > 1) {
-    return fail("usage", `${named.length} nodes are called '${text}'`, {
+    return fail("usage", `${named.length} nodes are named '${text}'`, {
       details: named.map(({ address }) => address),
-      hint: "give the address; cctl rename ADDR NAME tells them apart, cctl forget ADDR forgets one that is gone",
+      hint: "use the address instead; give each node a unique name with `cctl rename ADDR NAME`, or remove an old one with `cctl forget ADDR`",
     });
   }
   const parsed = parseNodeAddress(named[0]?.address ?? text, API_PORT);
   if (!parsed.ok) {
-    return fail("usage", parsed.error, text.includes(",") ? { hint: "several nodes have spaces between them" } : {});
+    return fail("usage", parsed.error, text.includes(",") ? { hint: "separate nodes with spaces, not commas" } : {});
   }
   const key = formatNodeAddress(parsed.value);
   const pinned = known.find(({ address }) => address === key);
@@ -155,15 +155,15 @@ export function withNodeRenamed(
   const others = known.filter((each) => each.address !== address);
   const holder = others.find((each) => name !== undefined && nodeHasName(each, name));
   if (holder !== undefined) {
-    return fail("name-taken", `the node at ${holder.address} is called ${holder.name}`, {
-      hint: `cctl rename ${holder.address} NAME or cctl forget ${holder.address} frees the name`,
+    return fail("name-taken", `the node at ${holder.address} is already named ${holder.name}`, {
+      hint: `to free the name, run \`cctl rename ${holder.address} NAME\` or \`cctl forget ${holder.address}\``,
     });
   }
   const own = known.find((each) => each.address === address)?.fingerprint;
   const host = others.find((each) => name !== undefined && isAtHost(each, name) && each.fingerprint !== own);
   if (host !== undefined) {
     return fail("name-taken", `${name} is the address of another node, ${formatNodeLabel(host)}`, {
-      hint: `if that one is gone: cctl forget ${host.address}`,
+      hint: `if that node is gone: cctl forget ${host.address}`,
     });
   }
   return ok(
@@ -190,7 +190,7 @@ export function unknownNodeError(known: readonly PinnedNode[], text: string, mes
   // Suggest all similar names, because n4 is as close to n1 as it is to n2.
   const near = isValidLocalNodeName(text) ? names.filter((name) => findClosestWord(text, [name]) !== undefined) : [];
   if (near.length === 0) return appError("not-enrolled", message, { hint });
-  return appError("not-enrolled", `no node is called '${text}' here`, {
-    hint: `${near.length > 4 ? "" : `did you mean ${near.join(" or ")}? `}cctl nodes lists them`,
+  return appError("not-enrolled", `no node named '${text}' is in the local node list`, {
+    hint: `${near.length > 4 ? "" : `did you mean ${near.join(" or ")}? `}run \`cctl nodes\` to list the known nodes`,
   });
 }

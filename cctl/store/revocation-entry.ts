@@ -13,11 +13,11 @@ export function ledgerEntryFromPem(pem: string, operatorCA: string): Result<Cert
   const authority = parseOperatorCa(operatorCA);
   if (!authority.ok) return authority;
   const der = pemCertificateToDer(pem);
-  if (der === undefined) return fail("certificate", "it holds no certificate in PEM");
+  if (der === undefined) return fail("certificate", "the file contains no PEM certificate");
   const identity = verifyClientCertificate(der, authority.value);
   if (!identity.ok) {
     const { code, message } = identity.error;
-    return fail("certificate", code === "wrong-ca" ? "it was not issued by the CA of this store" : message);
+    return fail("certificate", code === "wrong-ca" ? "the certificate was not issued by this store's CA" : message);
   }
   const { issuer, serial, name, role, notAfterMs } = identity.value;
   const expires = new Date(notAfterMs).toISOString();

@@ -14,8 +14,8 @@ export async function readCertificateLedger(store: CctlStore): Promise<Result<Ce
   if (text.value === undefined) return ok({ isWhole: false, certificates: [] });
   const ledger = parseJson(text.value.trim());
   if (isLedger(ledger)) return ok(ledger);
-  return fail("store", `${store.path("ledger")} is no list of certificates`, {
-    hint: "repair it, or move it away: nodes keep what they were told",
+  return fail("store", `${store.path("ledger")} is not a valid certificate list`, {
+    hint: "repair the file or move it away; nodes keep the revocations that they have received",
   });
 }
 
@@ -26,8 +26,8 @@ export async function readOwnCertificateEntry(store: CctlStore): Promise<Result<
   if (!certificate.ok) return certificate;
   const own = ledgerEntryFromPem(certificate.value ?? "", ca.value ?? "");
   if (own.ok) return own;
-  return fail("not-authorised", `there is no CA with a client certificate of its own in ${store.dir}`, {
-    hint: "cctl pki init makes both; cctl pki issue makes a certificate from the CA that is there",
+  return fail("not-authorised", `no CA with a matching client certificate found in ${store.dir}`, {
+    hint: "run `cctl pki init` to create both, or `cctl pki issue` to issue a certificate from the existing CA",
   });
 }
 

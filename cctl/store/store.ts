@@ -109,7 +109,9 @@ export function openCctlStore(files: Files, dir: string): CctlStore {
       if (!stat.ok) return stat;
       if (stat.value === null) return ok(undefined);
       if ((stat.value.mode & 0o077) !== 0) {
-        return fail("store", `${path(file)} may be read by others`, { hint: `chmod 600 ${path(file)}` });
+        return fail("store", `private key ${path(file)} is accessible to other users`, {
+          hint: `chmod 600 ${path(file)}`,
+        });
       }
       const text = await files.readText(path(file));
       return text.ok ? ok(new Secret(cctlStoreFileNames[file], text.value)) : text;
@@ -164,19 +166,21 @@ export async function acquireLockFile(
 
 function parseNodes(text: string, file: string): Result<readonly PinnedNode[], AppError> {
   const damaged = (reason: string): Result<never, AppError> =>
-    fail("store", `${file} can't be read: ${reason}`, { hint: "repair it, or move it away and enroll again" });
+    fail("store", `${file} is invalid: ${reason}`, {
+      hint: "repair the file, or move it away and enroll the nodes again",
+    });
   const document = parseDocument(text, { strict: true });
   if (document.errors[0] !== undefined) return damaged(document.errors[0].message.split("\n")[0] ?? "not YAML");
   const root: unknown = document.toJS();
   if (root === null) return ok([]);
   const entries: unknown = typeof root === "object" && "nodes" in root ? root.nodes : undefined;
-  if (typeof entries !== "object" || entries === null) return damaged("wanted a map under 'nodes'");
+  if (typeof entries !== "object" || entries === null) return damaged("expected a map under 'nodes'");
   const nodes: PinnedNode[] = [];
   for (const [address, entry] of Object.entries(entries) as [string, unknown][]) {
     const fields = typeof entry === "object" && entry !== null ? (entry as Record<string, unknown>) : {};
     const { fingerprint, name } = fields;
     if (typeof fingerprint !== "string" || !/^SHA256:[A-Za-z0-9+/]{43}$/.test(fingerprint)) {
-      return damaged(`${address} has no fingerprint`);
+      return damaged(`${address} has no valid fingerprint`);
     }
     nodes.push({ address, fingerprint, ...(typeof name === "string" ? { name } : {}) });
   }

@@ -31,12 +31,12 @@ const FIRST_BOOT_START_TIMEOUT_MS = 5 * 60_000;
 export const restoreCommand: CctlCommand = {
   words: ["restore"],
   operands: "ADDR FILE",
-  summary: "take the cluster back to a backup, on its own node or on a machine that waits for a document",
+  summary: "Restore a backup on its own node or on a machine awaiting a document",
   flags: [
-    { name: "config", value: "FILE", help: "for a machine that waits: its document, instead of the backup's" },
-    { name: "key", value: "FILE", help: "the age key that opens it; default: the store's" },
-    { name: "timeout", value: "DURATION", help: "how long to wait for the workload to run again; default 10m" },
-    { name: "dry-run", help: "show what would be lost, and what has to be switched off" },
+    { name: "config", value: "FILE", help: "Use this document instead of the backup's (unconfigured machines only)" },
+    { name: "key", value: "FILE", help: "Decrypt with this age key file (default: your backup key)" },
+    { name: "timeout", value: "DURATION", help: "Wait this long for the workload to run again (default: 10m)" },
+    { name: "dry-run", help: "Show what would be lost and which nodes must be powered off" },
   ],
   run: restore,
 };
@@ -66,7 +66,7 @@ async function restore(
     ...(document === undefined ? {} : { document: document.value.text }),
   };
   const planned = await client.value.post("/v1/restore?dryRun=true", body);
-  if (!planned.ok) return fail(planned.error.code, `${file} is not restored`, { cause: planned.error });
+  if (!planned.ok) return fail(planned.error.code, `cannot restore ${file}`, { cause: planned.error });
   const plan = planned.value.json as RestoreAnswer;
   const isText = context.output === "text";
   if (isText) context.io.out(formatRestorePlan(client.value.label, plan, context.clock.nowMs()));
@@ -78,7 +78,10 @@ async function restore(
   }
   const noStaleControllers = refuseIfStaleControllersReachable(plan.former.filter(({ isAnswering }) => isAnswering));
   if (!noStaleControllers.ok) return noStaleControllers;
-  const agreed = await confirmWithOperator(context, `take cluster ${plan.backup.cluster} back to ${plan.backup.at}`);
+  const agreed = await confirmWithOperator(
+    context,
+    `restore cluster ${plan.backup.cluster} to its state at ${plan.backup.at}`,
+  );
   if (!agreed.ok) return agreed;
 
   const before = await listOperations(client.value);
@@ -94,7 +97,7 @@ async function restore(
       : ok(answer.operation);
   const followed = id.ok ? await followOperation(context, client.value, id.value) : id;
   if (!followed.ok) return followed;
-  if (isText) context.io.out(`restored: the cluster answers\n${formatRejoinInstructions(node, answer)}`);
+  if (isText) context.io.out(`restored: the cluster is responding\n${formatRejoinInstructions(node, answer)}`);
   // A node with an earlier release does not check the workload.
   if (answer.workloadTimeoutSeconds === undefined) return ok(exitStatus.done);
   const waitMs = timeoutMs ?? answer.workloadTimeoutSeconds * 1000;
@@ -118,7 +121,7 @@ async function verifyAndDecrypt(
   const { files } = context;
   const found = await files.stat(file);
   if (!found.ok) return found;
-  if (found.value === null) return fail("ENOENT", `${file} is not there`);
+  if (found.value === null) return fail("ENOENT", `backup file not found: ${file}`);
   const key = await readBackupKey(context, keyFile);
   if (!key.ok) return key;
   if (found.value.kind !== "other") {
@@ -165,7 +168,7 @@ async function waitForFirstBootOperation(
     if (started !== undefined) return ok(started.id);
     await clock.sleep(reconnectIntervalMs, io.signal);
   }
-  return fail("not-begun", `${client.label} has the backup, and its first boot was not seen to begin`, {
-    hint: `cctl status ${client.name} says what it waits for`,
+  return fail("not-begun", `${client.label} received the backup, but its first-boot setup was not seen to start`, {
+    hint: `run \`cctl status ${client.name}\` to see what the node is waiting for`,
   });
 }

@@ -8,19 +8,19 @@ const formatAge = (ms: number): string =>
 
 export function formatRestorePlan(label: string, plan: RestoreAnswer, nowMs: number): string {
   const { backup, former } = plan;
-  const origin = `${backup.hostname} made ${backup.at}, ${formatAge(nowMs - Date.parse(backup.at))}`;
+  const origin = `${backup.hostname} created at ${backup.at}, ${formatAge(nowMs - Date.parse(backup.at))}`;
   const toShutDown = former.map(
     ({ name, address, isAnswering }) =>
-      `${name} (${address}) ${isAnswering ? `answers: cctl shutdown ${address}` : "does not answer; make sure that it is off, not cut off"}`,
+      `${name} (${address}) ${isAnswering ? `is still running: cctl shutdown ${address}` : "does not respond; make sure it is powered off, not just unreachable"}`,
   );
   return [
-    `restore of ${label}, ${plan.onto === "in-service" ? "over its data" : `as the first boot of ${escapeControlChars(plan.hostname)}`}`,
+    `restore of ${label}, ${plan.onto === "in-service" ? "overwriting its data" : `as the first boot of ${escapeControlChars(plan.hostname)}`}`,
     escapeControlChars(`  from the backup of cluster ${backup.cluster} that ${origin}`),
     ...formatPlanSection("lost", plan.lost),
     ...formatPlanSection("kept", plan.kept),
-    ...formatPlanSection("to be switched off first", toShutDown),
+    ...formatPlanSection("power off first", toShutDown),
     ...formatPlanSection(
-      "mind",
+      "warnings",
       plan.warnings.map((warning) => warning.replaceAll(/\n\s*/g, "; ")),
     ),
     "",
@@ -42,12 +42,12 @@ export function formatRejoinInstructions(node: string, plan: RestoreAnswer): str
     : [];
   const lines = isJoinable
     ? [
-        "The former controllers still have the old cluster. Each stands down as soon as it and this node reach each other.",
-        "Keep this node on, switch them on, and reset them; ONE at a time if the network between them is in doubt.",
+        "The stale controllers still hold the old cluster's data. Each is fenced as soon as it and this node can reach each other.",
+        "Keep this node on, then power them on and reset them; ONE at a time if the network between them is unreliable.",
         ...disks,
-        "Each one's document needs  join: { tokenFrom: { file: /etc/corium/secrets/join-token } }",
+        "Each controller's document needs  join: { tokenFrom: { file: /etc/corium/secrets/join-token } }",
         ...(former.some(({ name }) => name === hostname)
-          ? [`That of the former ${hostname} needs another node.name.`]
+          ? [`The document of the old ${hostname} needs a different node.name.`]
           : []),
         ...secrets.map((name) => `The file ${name} must hold the secret ${name}, as on the other controllers.`),
         `  cctl join-token ${node} --role controller --expiry 24h --output-file join-token`,
@@ -57,7 +57,7 @@ export function formatRejoinInstructions(node: string, plan: RestoreAnswer): str
         ]),
       ]
     : [
-        "The former node still has the old cluster, with the same keys. Reset it if it is ever switched on again.",
+        "The old node still holds the old cluster's data and the same keys. Reset it if it is ever powered on again.",
         ...disks,
         ...former.map(({ address }) => reset(address)),
       ];

@@ -15,7 +15,7 @@ export async function waitForRestoredWorkload(
   const { clock, io } = context;
   const show = createProgressLine(context);
   const untilMs = clock.monotonicMs() + timeoutMs;
-  const hint = `the node goes on checking, and \`cctl status ${client.name}\` is degraded until the workload runs`;
+  const hint = `the node keeps checking, and \`cctl status ${client.name}\` reports degraded until the workload runs`;
   for (;;) {
     const response = await client.get("/v1/restore");
     const { state, missing, hints }: RestoreProgress = response.ok
@@ -24,7 +24,8 @@ export async function waitForRestoredWorkload(
     const shouldStop = state === "finished" || io.signal.aborted || clock.monotonicMs() >= untilMs;
     show(shouldStop ? undefined : ["waiting for the workload", ...missing].join("; "));
     if (state === "finished") return ok(undefined);
-    if (io.signal.aborted) return fail("interrupted", "no longer waiting; the data is restored", { hint });
+    if (io.signal.aborted)
+      return fail("interrupted", "stopped waiting for the workload; the data is restored", { hint });
     if (shouldStop) {
       const message = `the data is restored, but the workload is not running after ${formatShortDuration(timeoutMs / 1000)}`;
       return fail("workload-missing", message, { details: [...missing, ...hints], hint });

@@ -24,7 +24,8 @@ export interface RevocationContext {
   readonly ledger: CertificateLedger;
 }
 
-const UNLISTED_HINT = "--file FILE or --serial HEX revokes one that is not listed; without either, cctl ca rotate";
+const UNLISTED_HINT =
+  "revoke an unlisted certificate with --file FILE or --serial HEX; if you have neither, run `cctl ca rotate`";
 
 /**
  * Returns the selected certificates, using their ledger entries where they exist. The list is empty if no selector was
@@ -37,7 +38,7 @@ export async function selectCertificatesToRevoke(
 ): Promise<Result<readonly CertificateLedgerEntry[], AppError>> {
   const [file, serial] = [flags.get("file"), flags.get("serial")];
   if ([name, file, serial].filter((selector) => selector !== undefined).length > 1) {
-    return fail("usage", "pki revoke takes one of NAME, --file FILE and --serial HEX");
+    return fail("usage", "pki revoke takes only one of NAME, --file FILE and --serial HEX");
   }
   let found: Result<readonly CertificateLedgerEntry[], AppError> = ok([]);
   if (name !== undefined) found = byName(context, name, revoker);
@@ -46,13 +47,13 @@ export async function selectCertificatesToRevoke(
   if (!found.ok) return found;
   const others = found.value.filter((entry) => !isSameLedgerEntry(entry, revoker.own));
   if (others.length < found.value.length) {
-    const ownDescription = "the certificate that you come with";
+    const ownDescription = "the client certificate that you are using";
     if (others.length === 0) {
-      return fail("own-certificate", `that is ${ownDescription}; nothing was revoked`, {
-        hint: "cctl pki issue makes you another one, and then this one can be revoked",
+      return fail("own-certificate", `cannot revoke ${ownDescription}; nothing was revoked`, {
+        hint: "run `cctl pki issue` to get a new certificate, then revoke this one",
       });
     }
-    context.io.err(`cctl: ${ownDescription} stays: ${revoker.own.serial}\n`);
+    context.io.err(`cctl: not revoking ${ownDescription}: ${revoker.own.serial}\n`);
   }
   return ok(others.map((entry) => revoker.ledger.certificates.find((one) => isSameLedgerEntry(one, entry)) ?? entry));
 }
@@ -66,14 +67,14 @@ function byName(
   const exact = all.filter((entry) => entry.name === name);
   const named = exact.length > 0 ? exact : all.filter((entry) => entry.name?.toLowerCase() === name.toLowerCase());
   if (named.length === 0) {
-    return fail("no-such-name", `no certificate of '${name}' is known here; nothing was revoked`, {
-      details: [`known: ${formatCertificateHolders(all)}`, ...(ledger.isWhole ? [] : [INCOMPLETE_LEDGER_NOTE])],
+    return fail("no-such-name", `no certificate found for '${name}'; nothing was revoked`, {
+      details: [`known names: ${formatCertificateHolders(all)}`, ...(ledger.isWhole ? [] : [INCOMPLETE_LEDGER_NOTE])],
       hint: UNLISTED_HINT,
     });
   }
   if (!ledger.isWhole) {
     io.err(
-      `cctl: warning: ${escapeControlChars(name)} may have more: ${INCOMPLETE_LEDGER_NOTE}\n  hint: ${UNLISTED_HINT}\n`,
+      `cctl: warning: ${escapeControlChars(name)} may have more certificates: ${INCOMPLETE_LEDGER_NOTE}\n  hint: ${UNLISTED_HINT}\n`,
     );
   }
   return ok(named);
@@ -87,14 +88,17 @@ async function byFile(
   const text = file === "-" ? ok(await context.io.readStdin()) : await context.files.readText(file);
   const entry = text.ok ? ledgerEntryFromPem(text.value, revoker.operatorCA) : text;
   if (entry.ok) return ok([entry.value]);
-  return fail("certificate", `${file} can't be revoked`, {
+  return fail("certificate", `cannot revoke ${file}`, {
     cause: entry.error,
-    hint: "wanted the client.crt of the other one's store",
+    hint: "pass the client.crt file from the certificate holder's store directory",
   });
 }
 
 function bySerial(text: string, { own }: RevocationContext): Result<readonly CertificateLedgerEntry[], AppError> {
   const serial = normalizeCertificateSerial(text);
   if (serial !== undefined) return ok([{ issuer: own.issuer, serial }]);
-  return fail("usage", `'${text}' is no serial number: wanted hex, as cctl pki show or openssl x509 -serial prints it`);
+  return fail(
+    "usage",
+    `invalid serial number '${text}': expected hexadecimal, as printed by \`cctl pki show\` or \`openssl x509 -serial\``,
+  );
 }

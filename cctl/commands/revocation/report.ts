@@ -39,7 +39,7 @@ export function buildCertificateReport(
 }
 
 export const INCOMPLETE_LEDGER_NOTE =
-  "certificates that were issued by an earlier release, or from another store, are not listed here";
+  "certificates issued by an older release or from another store directory are not listed";
 
 const day = (time: string | undefined): string => time?.slice(0, 10) ?? "?";
 
@@ -54,18 +54,18 @@ export function formatCertificateTable(
     revoked === undefined ? state : `revoked on ${day(revoked)}`,
   ]);
   const hasState = rows.some((row) => row.at(-1) !== "");
-  return formatAlignedTable(["NAME", "ROLE", "SERIAL", "UNTIL", hasState ? "STATE" : ""], rows);
+  return formatAlignedTable(["NAME", "ROLE", "SERIAL", "EXPIRES", hasState ? "STATE" : ""], rows);
 }
 
 export function formatCertificateReport({ issued, isListWhole, unheard }: CertificateReport): string {
   if (issued.length === 0) return "";
   const lines = [
     ...(isListWhole ? [] : [INCOMPLETE_LEDGER_NOTE]),
-    ...unheard.map(({ node, of }) => `${node} has not heard that these are revoked: ${of}`),
+    ...unheard.map(({ node, of }) => `${node} has not been notified that these certificates are revoked: ${of}`),
     ...(unheard.length === 0 ? [] : ["Next: cctl pki revoke"]),
   ];
   if (unheard.length === 0 && issued.some(({ state }) => state === "revoked")) {
-    lines.push("every node known here has heard of what is revoked");
+    lines.push("all known nodes have received the revocations");
   }
   return `\n${formatCertificateTable(issued)}${lines.length === 0 ? "" : "\n"}${lines.map((line) => `${escapeControlChars(line)}\n`).join("")}`;
 }

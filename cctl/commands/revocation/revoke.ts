@@ -44,10 +44,10 @@ import { formatCertificateTable } from "./report.ts";
 export const pkiRevokeCommand: CctlCommand = {
   words: ["pki", "revoke"],
   operands: "[NAME]",
-  summary: "shut the certificates of a name out of all nodes known here; without one, tell all nodes again",
+  summary: "Revoke NAME's certificates on all nodes, or resend all revocations",
   flags: [
-    { name: "file", short: "f", value: "FILE", help: "instead of a name: this certificate; - is standard input" },
-    { name: "serial", value: "HEX", help: "instead of a name: the certificate with this serial number" },
+    { name: "file", short: "f", value: "FILE", help: "Revoke the certificate in FILE (- for standard input)" },
+    { name: "serial", value: "HEX", help: "Revoke the certificate with this serial number" },
   ],
   values: revocableCompletions,
   run: revoke,
@@ -82,8 +82,8 @@ async function readRevocationContext({ store }: CctlContext): Promise<Result<Rev
   if (!own.ok) return own;
   if (!ledger.ok) return ledger;
   if (own.value.role !== "admin") {
-    return fail("not-authorised", `revoking takes an admin's certificate, and there is none in ${store.dir}`, {
-      hint: "cctl pki issue makes one, with the CA key",
+    return fail("not-authorised", `revoking requires an admin certificate, and there is none in ${store.dir}`, {
+      hint: "run `cctl pki issue` to issue one (requires the CA key)",
     });
   }
   return ok({ operatorCA: ca.value ?? "", own: own.value, ledger: ledger.value });
@@ -100,10 +100,17 @@ async function revoke(context: CctlContext, args: ParsedArguments): Promise<Resu
   const at = new Date(context.clock.nowMs()).toISOString();
   const ledger = withCertificatesRevoked(revoker.value.ledger, newlyRevoked, at);
   const all = listRevokedCertificates(ledger);
-  if (all.length === 0) return fail("usage", "nothing is revoked yet: give NAME, --file FILE or --serial HEX");
+  if (all.length === 0)
+    return fail(
+      "usage",
+      "there are no revocations to resend; to revoke a certificate, pass NAME, --file FILE or --serial HEX",
+    );
   if (newlyRevoked.length > 0) {
     (context.output === "text" ? context.io.out : context.io.err)(formatCertificateTable(newlyRevoked));
-    const agreed = await confirmWithOperator(context, `Revoke ${newlyRevoked.length === 1 ? "it" : "them"} for good`);
+    const agreed = await confirmWithOperator(
+      context,
+      `Permanently revoke ${newlyRevoked.length === 1 ? "this certificate" : "these certificates"}`,
+    );
     const written = agreed.ok
       ? await updateCertificateLedger(context, (now) => withCertificatesRevoked(now, newlyRevoked, at))
       : agreed;
@@ -141,12 +148,12 @@ function formatOutcome({ node, told, lacks }: Outcome): string {
   if (!told.ok) {
     const error = stripNodeNameFromError(node.label, told.error);
     const reason = error.code === "unreachable" ? error.message : formatErrorOnOneLine(error);
-    return `${lacks.length === 0 ? "was told before; now" : "NOT told:"} ${reason}`;
+    return `${lacks.length === 0 ? "notified earlier, but this attempt failed:" : "NOT notified:"} ${reason}`;
   }
   const { added, ended, kept } = told.value;
-  if (!kept) return "told, but only until it is installed: it runs the live system";
-  if (ended > 0) return `told; ${ended} open ${ended === 1 ? "connection" : "connections"} ended`;
-  return added === 0 ? "knew it already" : "told";
+  if (!kept) return "notified, but the node runs the live system and loses the revocations when it is installed";
+  if (ended > 0) return `notified; closed ${ended} open ${ended === 1 ? "connection" : "connections"}`;
+  return added === 0 ? "already notified" : "notified";
 }
 
 function summarizeOutcomes(
@@ -163,14 +170,15 @@ function summarizeOutcomes(
         ...(told.ok ? { answer: told.value } : { error: told.error.message }),
       })),
     });
-  } else if (outcomes.length === 0) context.io.out("no node is known here; each hears of it when it is enrolled\n");
+  } else if (outcomes.length === 0)
+    context.io.out("the local node list is empty; each node receives the revocations when it is enrolled\n");
   const outstanding = outcomes.filter(({ lacks }) => lacks.length > 0);
   if (outstanding.length === 0) return ok(exitStatus.done);
   const areAllUnreachable = outstanding.every(({ told }) => !told.ok && told.error.code === "unreachable");
   const holders = formatCertificateHolders(outstanding.flatMap(({ lacks }) => lacks));
   const code = context.io.signal.aborted ? "interrupted" : areAllUnreachable ? "unreachable" : "not-all";
-  return fail(code, `${holders} may still get into ${joinNodeLabels(outstanding)}`, {
-    hint: `cctl pki revoke tells them again, as does your next command to each; ${formatForgetNodeHint(outstanding)}`,
+  return fail(code, `the revoked certificates of ${holders} may still be accepted by ${joinNodeLabels(outstanding)}`, {
+    hint: `run \`cctl pki revoke\` to resend the revocations (your next command to each node also does); ${formatForgetNodeHint(outstanding)}`,
   });
 }
 
@@ -185,6 +193,6 @@ export async function sendRevocationsAfterClaim(context: CctlContext, node: Pinn
   const sent = reset.ok ? await createRevocationSyncHook(context, node, clientFactoryFor(node.address))("") : reset;
   if (sent.ok) return;
   context.io.err(
-    `cctl: warning: it has not heard what is revoked: ${escapeControlChars(formatErrorOnOneLine(sent.error))}\n`,
+    `cctl: warning: failed to send the certificate revocations to the node: ${escapeControlChars(formatErrorOnOneLine(sent.error))}\n`,
   );
 }

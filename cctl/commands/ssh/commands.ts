@@ -32,29 +32,38 @@ import {
   withSshKeysRemoved,
 } from "./keys.ts";
 
-const fileFlag: FlagSpec = { name: "file", short: "f", value: "FILE", help: "a .pub file; - is standard input" };
-const dryRunFlag: FlagSpec = { name: "dry-run", help: "show the plan and stop" };
+const fileFlag: FlagSpec = {
+  name: "file",
+  short: "f",
+  value: "FILE",
+  help: "Read the public key from a .pub file (- for standard input)",
+};
+const dryRunFlag: FlagSpec = { name: "dry-run", help: "Show the plan without applying it" };
 
 export const sshAccessCommands: readonly CctlCommand[] = [
   {
     words: ["access", "ssh", "add"],
     operands: "ADDR…",
-    summary: "let a key log in as root on these nodes",
-    flags: [fileFlag, { name: "key", value: "LINE", help: "instead of a file: its line" }, dryRunFlag],
+    summary: "Authorize an SSH key to log in as root on these nodes",
+    flags: [fileFlag, { name: "key", value: "LINE", help: "Use this public key line instead of a file" }, dryRunFlag],
     run: add,
   },
   {
     words: ["access", "ssh", "list"],
     operands: "[ADDR…]",
-    summary: "the keys that log in on these nodes, or on all known here",
+    summary: "List the authorized SSH keys on nodes (default: all)",
     flags: [],
     run: list,
   },
   {
     words: ["access", "ssh", "revoke"],
     operands: "[ADDR…]",
-    summary: "take a key from these nodes, or from all known here; their SSH sessions end",
-    flags: [{ name: "key", value: "KEY", help: "its fingerprint (SHA256:…) or its comment" }, fileFlag, dryRunFlag],
+    summary: "Remove an SSH key from nodes (default: all) and end their SSH sessions",
+    flags: [
+      { name: "key", value: "KEY", help: "Select the key by fingerprint (SHA256:…) or comment" },
+      fileFlag,
+      dryRunFlag,
+    ],
     run: revoke,
   },
 ];
@@ -64,13 +73,14 @@ async function readKeysFromFlags(
   { flags }: ParsedArguments,
 ): Promise<Result<readonly SshKey[], AppError>> {
   const [file, line] = [flags.get("file"), flags.get("key")];
-  if ((file === undefined) === (line === undefined)) return fail("usage", "give either --file FILE or --key KEY");
+  if ((file === undefined) === (line === undefined))
+    return fail("usage", "pass exactly one of --file FILE and --key KEY");
   if (file === undefined) return parseSshPublicKeys(line ?? "", "--key");
   if (file === "-") return parseSshPublicKeys(await context.io.readStdin(), "standard input");
   const text = await context.files.readText(file);
   return text.ok
     ? parseSshPublicKeys(text.value, file)
-    : fail("ssh-key", `${file} can't be read`, { cause: text.error });
+    : fail("ssh-key", `failed to read ${file}`, { cause: text.error });
 }
 
 async function add(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
@@ -148,13 +158,16 @@ async function planKeyChange(
   }
   const isSshUnsupported = planned.error.details?.some((line) => /: error: access: /.test(line)) === true;
   return isSshUnsupported
-    ? fail("too-old", `the release of ${client.label} has no SSH`, { hint: "upgrade it first" })
+    ? fail("too-old", `${client.label} runs an older release that does not support SSH access`, {
+        hint: "upgrade the node first",
+      })
     : planned;
 }
 
 const LOCAL_COPY_REMINDERS = {
-  add: "add it to access.ssh in your own copies of their documents: an apply of one without it takes it away again\n",
-  revoke: "take it out of access.ssh in your own copies of their documents: an apply of one with it lets it in again\n",
+  add: "also add the key to access.ssh in your copies of the nodes' documents, or the next apply removes it again\n",
+  revoke:
+    "also remove the key from access.ssh in your copies of the nodes' documents, or the next apply authorizes it again\n",
 };
 
 async function changeKeys(
@@ -171,8 +184,10 @@ async function changeKeys(
   const { there, away } = queried.value;
   const hasChanges = there.some(({ found }) => found.apply !== undefined);
   if (keyChange.verb === "revoke" && !hasChanges && away.length === 0) {
-    const details = [...new Set(there.flatMap(({ found }) => found.had.map((key) => `there is ${formatSshKey(key)}`)))];
-    return fail("no-such-key", "none of the nodes has that key; nothing was changed", { details });
+    const details = [
+      ...new Set(there.flatMap(({ found }) => found.had.map((key) => `existing key: ${formatSshKey(key)}`))),
+    ];
+    return fail("no-such-key", "none of the nodes has that SSH key; nothing was changed", { details });
   }
   const [isText, isDryRun] = [context.output === "text", args.flags.has("dry-run")];
   const show = isText ? context.io.out : context.io.ask === undefined || context.isAgreed ? undefined : context.io.err;
@@ -183,7 +198,11 @@ async function changeKeys(
       const write = () => client.post("/v1/config", apply.body, { "If-Match": apply.etag });
       return { node, make: () => sendWriteWithProgress(context, client, { kind: "apply", write }) };
     });
-    const changed = await confirmAndChangeEachNode(context, { changes, away }, (labels) => `Change ${labels}`);
+    const changed = await confirmAndChangeEachNode(
+      context,
+      { changes, away },
+      (labels) => `Change the SSH keys on ${labels}`,
+    );
     if (!changed.ok) return changed;
     if (isText && hasChanges) context.io.out(`applied; ${LOCAL_COPY_REMINDERS[keyChange.verb]}`);
   }
@@ -205,7 +224,7 @@ function formatNodePlan(
   { client: { label }, keys, apply }: NodePlan,
 ): string {
   if (apply === undefined)
-    return `${escapeControlChars(label)} ${verb === "add" ? "has it already" : "does not have it"}\n`;
+    return `${escapeControlChars(label)} ${verb === "add" ? "already has the key" : "does not have the key"}\n`;
   const lines = keys.map((key) => `  ${verb === "add" ? "+" : "-"} ${escapeControlChars(formatSshKey(key))}`);
   // The key lines replace the `access` field and its file in the plan. Everything else that the apply would do stays
   // visible.
@@ -227,7 +246,7 @@ async function list(context: CctlContext, args: ParsedArguments): Promise<Result
   );
   if (context.output === "text") {
     const rows = all.flatMap(({ node: { label }, keys }) => {
-      if (!keys.ok) return [[label, `not known: ${keys.error.message}`]];
+      if (!keys.ok) return [[label, `unknown: ${keys.error.message}`]];
       if (keys.value.length === 0) return [[label, "none"]];
       return keys.value.map(({ fingerprint, type, comment }) => [label, fingerprint, type, comment]);
     });

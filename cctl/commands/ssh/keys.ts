@@ -30,17 +30,17 @@ export const includesSshKey = (keys: readonly SshKey[], { fingerprint }: SshKey)
 
 /** Parses a .pub file, or several concatenated. Errors never quote the input, because it may be a secret. */
 export function parseSshPublicKeys(text: string, source: string): Result<readonly SshKey[], AppError> {
-  const hint = "wanted the line of a .pub file, as ssh-ed25519 AAAA… ann@example.net, without options";
-  if (hasPrivateKey(text)) return fail("ssh-key", `${source} holds a private key; nothing was sent`, { hint });
+  const hint = "expected a line from a .pub file, without options, such as ssh-ed25519 AAAA… ann@example.net";
+  if (hasPrivateKey(text)) return fail("ssh-key", `${source} contains a private key; nothing was sent`, { hint });
   const keys: SshKey[] = [];
   for (const [at, line] of text.split("\n").map(normalizeSshKeyLine).entries()) {
     if (line === "" || line.startsWith("#")) continue;
     if (!isSshPublicKey(line)) {
-      return fail("ssh-key", `line ${at + 1} of ${source} is no public SSH key; nothing was sent`, { hint });
+      return fail("ssh-key", `line ${at + 1} of ${source} is not a valid SSH public key; nothing was sent`, { hint });
     }
     if (!includesSshKey(keys, parseKeyLine(line))) keys.push(parseKeyLine(line));
   }
-  return keys.length > 0 ? ok(keys) : fail("ssh-key", `${source} holds no key`, { hint });
+  return keys.length > 0 ? ok(keys) : fail("ssh-key", `${source} contains no SSH public key`, { hint });
 }
 
 /** Reads the list from the raw YAML, so that it also works for a redacted document or one from a later release. */
