@@ -39,8 +39,8 @@ export async function applyToControllers(
   const { flags, positionals } = args;
   const file = flags.get("file");
   if (file === undefined || ["previous", "if-match", "confirm-within", "secret"].some((flag) => flags.has(flag))) {
-    const excludedFlags = "none of --previous, --if-match, --confirm-within and --secret";
-    return fail("usage", `apply of several controllers takes --file FILE, and ${excludedFlags}`);
+    const excludedFlags = "--previous, --if-match, --confirm-within or --secret";
+    return fail("usage", `applying to several controllers requires --file FILE and does not accept ${excludedFlags}`);
   }
   const document = await readValidatedDocument(context, file, "node in service");
   if (!document.ok) return document;
@@ -92,7 +92,7 @@ async function planAll(
     const client = await createNodeClient(context, address);
     if (!client.ok) return client;
     if (clients.some(({ label }) => label === client.value.label)) {
-      return fail("usage", `${client.value.label} is named twice`);
+      return fail("usage", `node ${client.value.label} is listed twice`);
     }
     clients.push(client.value);
   }
@@ -137,7 +137,7 @@ async function planAll(
 }
 
 const queryFailedError = (client: NodeClient, cause: AppError): Result<never, AppError> =>
-  fail(cause.code, `${client.label} can't be asked; nothing was changed on any node`, {
+  fail(cause.code, `failed to query ${client.label}; nothing was changed on any node`, {
     cause: stripNodeNameFromError(client.label, cause),
   });
 
@@ -157,9 +157,12 @@ function formatPlans(context: CctlContext, nodes: readonly PlannedController[]):
   const changed = nodes.filter(({ plan }) => plan.status !== "unchanged");
   const leader = findLeaderName(nodes);
   const order = orderLeaderLast(changed, leader).map(
-    ({ hostname }) => `${escapeControlChars(hostname)}${isLeaderHostname(hostname, leader) ? " (leads)" : ""}`,
+    ({ hostname }) => `${escapeControlChars(hostname)}${isLeaderHostname(hostname, leader) ? " (leader)" : ""}`,
   );
-  const last = changed.length === 0 ? [] : [`written on all, then one at a time: ${order.join(", ")}\n`];
+  const last =
+    changed.length === 0
+      ? []
+      : [`the files are written on all nodes, then applied one node at a time: ${order.join(", ")}\n`];
   return [...texts, ...last].join("");
 }
 
@@ -196,19 +199,21 @@ async function writeAll(
       written.push({ node, operation });
       continue;
     }
-    const cause = answer.ok ? appError("protocol", `it answers ${status}`) : answer.error;
+    const cause = answer.ok
+      ? appError("protocol", `the node responded with the unexpected status ${status}`)
+      : answer.error;
     const isUnknown = cause.code === "unreachable";
     const states = [
       ...(await rollBackStaged(written)),
       isUnknown
-        ? `${node.label}: not known; if it was written, it is put back within the hour, or by cctl cancel`
-        : `${node.label}: as before`,
-      ...nodes.slice(nodes.indexOf(node) + 1).map(({ label }) => `${label}: as before`),
+        ? `${node.label}: unknown; if the change was written, it rolls back within an hour, or run cctl cancel`
+        : `${node.label}: unchanged`,
+      ...nodes.slice(nodes.indexOf(node) + 1).map(({ label }) => `${label}: unchanged`),
     ];
-    return fail(cause.code, `${node.label} could not write it, so no k0s was restarted`, {
+    return fail(cause.code, `failed to write the change on ${node.label}, so k0s was not restarted on any node`, {
       cause,
       details: states,
-      hint: "apply to all of them again",
+      hint: "run the same command again for all controllers",
     });
   }
   return ok(written);
@@ -221,8 +226,8 @@ async function rollBackStaged(written: readonly StagedChange[]): Promise<readonl
     const answer = await node.client.post(`/v1/operations/${encodeURIComponent(operation)}/cancel`, {});
     lines.push(
       answer.ok
-        ? `${node.label}: as before, k0s was not restarted`
-        : `${node.label}: has the new files, which its k0s has not read; it puts them back within the hour (${stripNodeNameFromError(node.label, answer.error).message})`,
+        ? `${node.label}: rolled back; k0s was not restarted`
+        : `${node.label}: has the new files, but k0s has not read them; they roll back within an hour (${stripNodeNameFromError(node.label, answer.error).message})`,
     );
   }
   return lines;
@@ -230,8 +235,8 @@ async function rollBackStaged(written: readonly StagedChange[]): Promise<readonl
 
 /** Messages for failures that leave the document applied, keyed by reason code. */
 const APPLIED_BUT_FAILED_MESSAGES: Readonly<Record<string, string>> = {
-  "manifests-refused": "not all of its manifests are in the cluster",
-  "chart-failed": "helm failed to release an add-on",
+  "manifests-refused": "some of its manifests were not applied to the cluster",
+  "chart-failed": "Helm failed to install or upgrade an add-on",
 };
 
 async function restartAll(
@@ -256,7 +261,7 @@ async function restartAll(
     if (next === undefined) break;
     const { node, operation } = next;
     remaining = remaining.filter((one) => one.operation !== operation || one.node !== node);
-    if (context.output === "text") context.io.err(`${escapeControlChars(node.label)}: k0s restarts\n`);
+    if (context.output === "text") context.io.err(`${escapeControlChars(node.label)}: restarting k0s\n`);
     const path = `/v1/operations/${encodeURIComponent(operation)}/confirm${remaining.length === 0 ? "?last=true" : ""}`;
     const answer = await sendConfirmWithProgress(context, node.client, operation, () => node.client.post(path, {}));
     if (!answer.ok && Object.hasOwn(APPLIED_BUT_FAILED_MESSAGES, answer.error.code)) {
@@ -270,9 +275,13 @@ async function restartAll(
     leader = value?.controlPlane?.leader ?? leader;
   }
   if (refused !== undefined) {
-    return fail(refused.code, `all of them have it, but ${APPLIED_BUT_FAILED_MESSAGES[refused.code]}`, {
-      cause: refused,
-    });
+    return fail(
+      refused.code,
+      `the document was applied on all controllers, but ${APPLIED_BUT_FAILED_MESSAGES[refused.code]}`,
+      {
+        cause: refused,
+      },
+    );
   }
   if (context.output !== "text") {
     printJsonOrYaml(
@@ -292,9 +301,9 @@ async function restartAll(
 }
 
 const NODE_STATE_BY_ERROR: Readonly<Record<string, string>> = {
-  "rolled-back": "failed, and has its old files again",
-  stuck: "failed, and could not be put back; its next start tries again",
-  "not-waiting": "was put back before it could restart",
+  "rolled-back": "failed and was rolled back",
+  stuck: "failed, and so did the rollback; the node retries at its next start",
+  "not-waiting": "rolled back before k0s could restart",
 };
 
 async function rollBackRestAndFail({
@@ -310,19 +319,23 @@ async function rollBackRestAndFail({
 }): Promise<Result<number, AppError>> {
   const { node, error } = failed;
   const failedState =
-    NODE_STATE_BY_ERROR[error.code] ?? "does not answer, so what it has is not known; cctl operations says it later";
+    NODE_STATE_BY_ERROR[error.code] ?? "not responding, so its state is unknown; check later with cctl operations";
   const states = [
-    ...nodes.filter(({ plan }) => plan.status === "unchanged").map(({ label }) => `${label}: has it, as before`),
-    ...done.map((one) => `${one.node.label}: has it`),
+    ...nodes.filter(({ plan }) => plan.status === "unchanged").map(({ label }) => `${label}: already had the change`),
+    ...done.map((one) => `${one.node.label}: applied`),
     `${node.label}: ${failedState}`,
     ...(await rollBackStaged(left)),
   ];
   const isSplit = done.length > 0 || nodes.some(({ plan }) => plan.status === "unchanged");
-  return fail(error.code, `${node.label} did not come back with it; the others were not restarted`, {
-    cause: stripNodeNameFromError(node.label, error),
-    details: states,
-    hint: isSplit
-      ? "until all have the same, what the cluster runs depends on who leads: correct the file and apply it to all again, or apply to all what they had before"
-      : "correct the file and apply it to all again",
-  });
+  return fail(
+    error.code,
+    `${node.label} did not come back up with the change; the remaining controllers were not restarted`,
+    {
+      cause: stripNodeNameFromError(node.label, error),
+      details: states,
+      hint: isSplit
+        ? "the controllers now differ, so the cluster's settings depend on which one is the leader; fix the file and apply it to all controllers again, or apply the previous settings to all of them"
+        : "fix the file and apply it to all controllers again",
+    },
+  );
 }

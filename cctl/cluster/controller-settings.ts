@@ -20,8 +20,8 @@ import {
 import { type RolloutNode, runRollout, type RolloutStep, ROLLOUT_FLAGS } from "./rollout.ts";
 
 const listFlags = (value: string): readonly FlagSpec[] => [
-  { name: "add", value, help: "one more; may be repeated", isRepeatable: true },
-  { name: "remove", value, help: "one less; may be repeated", isRepeatable: true },
+  { name: "add", value, help: "Add an entry to the list (repeatable)", isRepeatable: true },
+  { name: "remove", value, help: "Remove an entry from the list (repeatable)", isRepeatable: true },
 ];
 
 export const createFileFlag = (help: string): FlagSpec => ({ name: "file", short: "f", value: "FILE", help });
@@ -30,22 +30,22 @@ export const controllerSettingCommands: readonly CctlCommand[] = [
   {
     words: ["cluster", "names"],
     operands: "ADDR…",
-    summary: "change the names in the API server's certificate, on all controllers",
+    summary: "Change the names in the API server certificate on all controllers",
     flags: [...listFlags("NAME"), ...ROLLOUT_FLAGS],
     run: changeNames,
   },
   {
     words: ["cluster", "peers"],
     operands: "ADDR…",
-    summary: "change the unicast peers of the shared address, on all controllers",
+    summary: "Change the virtual IP's unicast peers on all controllers",
     flags: [...listFlags("IP"), ...ROLLOUT_FLAGS],
     run: changePeers,
   },
   {
     words: ["cluster", "password"],
     operands: "ADDR…",
-    summary: "rotate the VRRP password, on all controllers",
-    flags: [createFileFlag("holds the new password"), ...ROLLOUT_FLAGS],
+    summary: "Rotate the VRRP password on all controllers",
+    flags: [createFileFlag("Read the new password from this file"), ...ROLLOUT_FLAGS],
     run: changePassword,
   },
 ];
@@ -66,9 +66,9 @@ const containsEntry = (list: readonly string[], entry: string): boolean =>
 
 function parseListChange({ repeated }: ParsedArguments): Result<ListChange, AppError> {
   const [add, remove] = [repeated?.get("add") ?? [], repeated?.get("remove") ?? []];
-  if (add.length + remove.length === 0) return fail("usage", "say what changes: --add, --remove, or both");
+  if (add.length + remove.length === 0) return fail("usage", "nothing to change; pass --add, --remove or both");
   const both = add.find((entry) => containsEntry(remove, entry));
-  return both === undefined ? ok({ add, remove }) : fail("usage", `'${both}' is both added and removed`);
+  return both === undefined ? ok({ add, remove }) : fail("usage", `cannot both add and remove '${both}'`);
 }
 
 function buildListSteps(
@@ -119,9 +119,9 @@ export async function rollOutUnicastPeers(
   if (activeController !== undefined) {
     return fail(
       "peer-at-work",
-      `${activeController.unicastSourceIp} is ${activeController.label}, which would take the shared address`,
+      `cannot remove peer ${activeController.unicastSourceIp}: it belongs to the running controller ${activeController.label}, which would take over the virtual IP`,
       {
-        hint: "remove a controller's address after it has left the cluster",
+        hint: "remove a controller's address only after the controller has left the cluster",
       },
     );
   }
@@ -141,7 +141,7 @@ async function loadVipControllers(
   const withoutHa = members.ok ? members.value.find(({ document }) => !document.ha.enabled) : undefined;
   return withoutHa === undefined
     ? members
-    : fail("no-ha", `${withoutHa.label} shares no address: its ha.enabled is off`);
+    : fail("no-ha", `${withoutHa.label} has no virtual IP: ha.enabled is false in its document`);
 }
 
 /** Reads the new secret from the file named by `--file`. */
@@ -150,7 +150,7 @@ export async function readNewSecretFromFileFlag(
   { flags }: ParsedArguments,
 ): Promise<Result<string, AppError>> {
   const file = flags.get("file");
-  if (file === undefined) return fail("usage", "--file FILE is needed, which holds the new secret");
+  if (file === undefined) return fail("usage", "--file FILE is required; the file must contain the new secret");
   const text = await readSecretFileToSend(context, "new", file, "--file FILE");
   return text.ok ? ok(text.value.trim()) : text;
 }
@@ -196,7 +196,7 @@ async function changePassword(context: CctlContext, args: ParsedArguments): Prom
   }
   const hooks = controllerRestartHooks(members.value);
   const twoHoldersNote =
-    "until the last has it two controllers hold the shared address; connections to it may break and be made anew";
+    "until all controllers have the new password, two of them hold the virtual IP; connections to it may drop and reconnect";
   const notes = [...hooks.notes, ...(steps.length > 1 ? [twoHoldersNote] : [])];
   return runRollout(context, args, steps, {
     ...hooks,

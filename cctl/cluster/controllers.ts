@@ -25,18 +25,21 @@ export function checkControllerRoles(
       const roleText = node.role === undefined ? "not in service yet" : `a ${node.role}`;
       return fail(
         "not-a-controller",
-        `${label} is ${roleText}; only controllers of one cluster are applied to together`,
+        `${label} is ${roleText}; this command works only on the controllers of one cluster`,
       );
     }
     if (node.cluster !== first?.node.cluster) {
       return fail(
         "other-cluster",
-        `${label} is of cluster ${node.cluster ?? "?"}, ${first?.label} of ${first?.node.cluster ?? "?"}`,
+        `${label} belongs to cluster ${node.cluster ?? "?"}, but ${first?.label} belongs to cluster ${first?.node.cluster ?? "?"}`,
       );
     }
   }
   if (cluster !== undefined && first !== undefined && cluster !== first.node.cluster) {
-    return fail("other-cluster", `the file is of cluster ${cluster}, the nodes are of ${first.node.cluster ?? "?"}`);
+    return fail(
+      "other-cluster",
+      `the document is for cluster ${cluster}, but the nodes belong to cluster ${first.node.cluster ?? "?"}`,
+    );
   }
   return ok(undefined);
 }
@@ -52,14 +55,20 @@ export function checkAllControllersListed(nodes: readonly ListedController[]): R
   const known = nodes.flatMap(({ controlPlane }) => (controlPlane === undefined ? [] : [controlPlane.members]));
   const [members] = known;
   if (members === undefined) {
-    return fail("no-answer", "none of the nodes can say who the controllers are: k0s does not answer", {
-      hint: "cctl status and cctl logs say why",
+    return fail("no-answer", "failed to list the controllers: k0s is not responding on any of the nodes", {
+      hint: "check cctl status and cctl logs for the cause",
     });
   }
   if (known.some((other) => other.join() !== members.join())) {
-    return fail("other-cluster", "the nodes do not name the same controllers: they are of different clusters", {
-      details: nodes.map(({ label, controlPlane }) => `${label}: ${controlPlane?.members.join(", ") ?? "no answer"}`),
-    });
+    return fail(
+      "other-cluster",
+      "the nodes report different sets of controllers, so they belong to different clusters",
+      {
+        details: nodes.map(
+          ({ label, controlPlane }) => `${label}: ${controlPlane?.members.join(", ") ?? "no response"}`,
+        ),
+      },
+    );
   }
   const duplicateIndex = memberNames.findIndex((name, at) => memberNames.indexOf(name) < at);
   const first = nodes[memberNames.indexOf(memberNames[duplicateIndex] ?? "")];
@@ -68,21 +77,21 @@ export function checkAllControllersListed(nodes: readonly ListedController[]): R
       "usage",
       `${first.label} and ${nodes[duplicateIndex]?.label ?? "?"} are the same controller, ${memberNames[duplicateIndex] ?? "?"}`,
       {
-        hint: "name each of them once",
+        hint: "list each controller only once",
       },
     );
   }
   const nonMember = nodes.find((_, at) => !members.includes(memberNames[at] ?? ""));
   if (nonMember !== undefined) {
-    return fail("other-cluster", `${nonMember.label} is none of the controllers ${members.join(", ")}`);
+    return fail("other-cluster", `${nonMember.label} is not one of the cluster's controllers (${members.join(", ")})`);
   }
   const missing = members.filter((member) => !memberNames.includes(member));
   if (missing.length > 0) {
     return fail(
       "not-all",
-      `${missing.join(", ")} of this cluster's controllers ${missing.length === 1 ? "is" : "are"} not named`,
+      `all controllers of the cluster must be listed, but ${missing.join(", ")} ${missing.length === 1 ? "is" : "are"} missing`,
       {
-        hint: "name all of them: what one is not given is undone when it leads; one that is gone for good must leave etcd first",
+        hint: "list every controller, because one that is left out reverts the change when it becomes the leader; remove a permanently lost controller from etcd first",
       },
     );
   }

@@ -83,8 +83,8 @@ export async function queryEachNode<T>(
   const { node, error } = refused;
   const [reason, cause] =
     error.code === "unreachable"
-      ? ["none of the nodes answers", error]
-      : [`${node.label} is in the way`, stripNodeNameFromError(node.label, error)];
+      ? ["none of the nodes is reachable", error]
+      : [`the check failed on ${node.label}`, stripNodeNameFromError(node.label, error)];
   return fail(error.code, `nothing was changed on any node; ${reason}`, { cause });
 }
 
@@ -99,10 +99,10 @@ export async function fetchRunningDocument(client: NodeClient): Promise<Result<C
   const node = status.value.json as NodeAnswer;
   if (!node.bootstrapped) {
     const nextStep = isAwaitingDocument(node)
-      ? `give it its document first: cctl apply ${client.name} --file FILE`
-      : `its first boot has to end first: cctl status ${client.name} says how far it is`;
+      ? `apply its document first: cctl apply ${client.name} --file FILE`
+      : `wait for its first boot to finish (cctl status ${client.name} shows the progress)`;
     return fail("not-in-service", `${client.label} is not in service yet`, {
-      hint: `${nextStep}; or name the other nodes`,
+      hint: `${nextStep}; or list only the other nodes`,
     });
   }
   const config = await client.get("/v1/config");
@@ -126,7 +126,7 @@ export async function confirmAndChangeEachNode(
 ): Promise<Result<void, AppError>> {
   for (const { node, error } of away) {
     const reason = stripNodeNameFromError(node.label, error).message;
-    context.io.err(`cctl: warning: ${escapeControlChars(node.label)} is left out: ${escapeControlChars(reason)}\n`);
+    context.io.err(`cctl: warning: skipping ${escapeControlChars(node.label)}: ${escapeControlChars(reason)}\n`);
   }
   const pending = changes.filter(({ make }) => make !== undefined);
   const agreed =
@@ -137,14 +137,14 @@ export async function confirmAndChangeEachNode(
     if (result.ok) continue;
     if (changes.length + away.length === 1) return result;
     const stateOf = (other: NodeChange, index: number): string =>
-      index < at || other.make === undefined ? "has it" : index === at ? "failed" : "as before";
-    return fail(result.error.code, `stopped at ${node.label}`, {
+      index < at || other.make === undefined ? "up to date" : index === at ? "failed" : "unchanged";
+    return fail(result.error.code, `stopped because the change failed on ${node.label}`, {
       cause: stripNodeNameFromError(node.label, result.error),
       details: [
         ...changes.map((other, index) => `${other.node.label}: ${stateOf(other, index)}`),
-        ...away.map((other) => `${other.node.label}: away`),
+        ...away.map((other) => `${other.node.label}: unreachable`),
       ],
-      hint: "the same command goes on from there",
+      hint: "run the same command again to resume",
     });
   }
   return ok(undefined);
@@ -159,7 +159,7 @@ export function failIfNodesUnreachable(
   consequence: string,
 ): Result<void, AppError> {
   if (away.length === 0) return ok(undefined);
-  return fail("unreachable", `away, and ${consequence}: ${joinNodeLabels(away)}`, {
-    hint: `give the same command again when they are back; ${formatForgetNodeHint(away)}`,
+  return fail("unreachable", `these nodes are unreachable and ${consequence}: ${joinNodeLabels(away)}`, {
+    hint: `run the same command again when they are reachable; ${formatForgetNodeHint(away)}`,
   });
 }

@@ -25,15 +25,19 @@ export const overlayKeyCommands: readonly CctlCommand[] = [
   {
     words: ["cluster", "private-key"],
     operands: "ADDR…",
-    summary: "rotate the overlay key of the first node; the others are its peers, and get the public half",
-    flags: [createFileFlag("holds the new key; not for a node that makes its own"), overlayFlag, ...ROLLOUT_FLAGS],
+    summary: "Rotate the first node's overlay key and update its listed peers",
+    flags: [
+      createFileFlag("Read the new key from this file (omit if the node generates its key)"),
+      overlayFlag,
+      ...ROLLOUT_FLAGS,
+    ],
     run: changePrivateKey,
   },
   {
     words: ["cluster", "preshared-key"],
     operands: "ADDR PEER",
-    summary: "rotate the preshared key of two nodes of an overlay",
-    flags: [createFileFlag("holds the new key"), overlayFlag, ...ROLLOUT_FLAGS],
+    summary: "Rotate the preshared key between two nodes of an overlay",
+    flags: [createFileFlag("Read the new key from this file"), overlayFlag, ...ROLLOUT_FLAGS],
     run: changePresharedKey,
   },
 ];
@@ -75,7 +79,7 @@ function selectInterface(member: RolloutNode, args: ParsedArguments): Result<Ove
   if (!chosen.ok) return chosen;
   const { spec } = chosen.value;
   const publicKey = overlayStatusOf(member.node, spec)?.publicKey;
-  if (publicKey === undefined) return fail("overlay-down", `${spec.name} of ${member.label} is not up`);
+  if (publicKey === undefined) return fail("overlay-down", `overlay ${spec.name} on ${member.label} is not up`);
   return ok({ ...chosen.value, member, publicKey });
 }
 
@@ -116,8 +120,8 @@ function keyRotationHooks(
   const unproven = links.filter(({ wasUp }) => !wasUp).map(({ member }) => member.label);
   return {
     notes: [
-      "between two nodes nothing passes from the turn of the first until that of the second, and a handshake",
-      ...unproven.map((label) => `${label} does not hear that peer now, so no handshake will prove the new key there`),
+      "traffic between two nodes stops until both have the new key and complete a handshake",
+      ...unproven.map((label) => `${label} is not connected to that peer now, so the new key cannot be verified there`),
     ],
     async prove() {
       for (const link of links.filter(({ wasUp }) => wasUp)) {
@@ -128,7 +132,7 @@ function keyRotationHooks(
           handshakeIn(now) === old ? undefined : handshakeIn(now),
         );
         if (newHandshake === undefined)
-          return fail("no-handshake", `${link.member.label} has had no handshake with the new key`);
+          return fail("no-handshake", `${link.member.label} did not complete a WireGuard handshake with the new key`);
       }
       return ok(undefined);
     },
@@ -139,7 +143,8 @@ async function changePrivateKey(context: CctlContext, args: ParsedArguments): Pr
   const members = await loadRolloutNodes(context, args.positionals);
   if (!members.ok) return members;
   const [member, ...peers] = members.value;
-  const end = member === undefined ? fail("usage", "name the node") : selectInterface(member, args);
+  const end =
+    member === undefined ? fail("usage", "specify the node whose key to rotate") : selectInterface(member, args);
   if (!end.ok) return end;
   const own = await buildPrivateKeyStep(context, args, end.value);
   if (!own.ok) return own;
@@ -152,10 +157,14 @@ async function changePrivateKey(context: CctlContext, args: ParsedArguments): Pr
   }
   const unlistedPeers = end.value.spec.peers.filter((peer) => !links.some((link) => link.publicKey === peer.publicKey));
   if (unlistedPeers.length > 0) {
-    return fail("not-all", `these peers of ${end.value.member.label} are not named, and would lose it`, {
-      details: unlistedPeers.map((peer) => peer.publicKey),
-      hint: "name all of them; where one is no Corium node, apply the new key to each with --confirm-within",
-    });
+    return fail(
+      "not-all",
+      `these peers of ${end.value.member.label} are not listed and would lose their connection to it`,
+      {
+        details: unlistedPeers.map((peer) => peer.publicKey),
+        hint: "list all peers; if a peer is not a Corium node, apply the new key to each node with --confirm-within instead",
+      },
+    );
   }
   const steps = [own.value.turn];
   // If the node has yet to generate its key, the dry run uses a random placeholder key.
@@ -172,13 +181,15 @@ async function changePrivateKey(context: CctlContext, args: ParsedArguments): Pr
       publicKey ??= await pollOverlayStatus(context, end.value, (now) =>
         isNew(now?.publicKey) ? now?.publicKey : undefined,
       );
-      return publicKey === undefined ? fail("no-key", "the new public key can't be asked for") : bodyWith(publicKey);
+      return publicKey === undefined ? fail("no-key", "failed to read the node's new public key") : bodyWith(publicKey);
     };
     steps.push({ member: peer, body: body.value, lateBody });
   }
   const hooks = keyRotationHooks(context, links, () => publicKey);
   const generatedKeyNotes =
-    publicKey === undefined ? ["the node makes its key in its turn: the public key above stands in for it"] : [];
+    publicKey === undefined
+      ? ["the node generates its new key during the rollout; the public key above is a placeholder"]
+      : [];
   return runRollout(context, args, steps, { ...hooks, notes: [...generatedKeyNotes, ...hooks.notes] });
 }
 
@@ -193,14 +204,17 @@ async function buildPrivateKeyStep(
 ): Promise<Result<{ readonly turn: RolloutStep; readonly publicKey: string | undefined }, AppError>> {
   const field = `wireguard[${spec.name}].privateKey`;
   if (spec.generateKey) {
-    if (args.flags.has("file")) return fail("usage", `${member.label} makes its key itself: leave --file out`);
+    if (args.flags.has("file")) return fail("usage", `${member.label} generates its own key; omit --file`);
     return ok({ turn: { member, body: { document: member.text, rotate: { [field]: null } } }, publicKey: undefined });
   }
   const key = await readNewSecretFromFileFlag(context, args);
   if (!key.ok) return key;
   const publicKey = deriveWireguardPublicKey(key.value);
   if (publicKey === undefined)
-    return fail("secret", "--file FILE holds no key, as `wg genkey` prints it; nothing was sent");
+    return fail(
+      "secret",
+      "the file passed to --file does not contain a private key in `wg genkey` format; nothing was sent",
+    );
   const isInline = spec.privateKey !== undefined;
   const turn = buildSecretRotationStep(member, key.value, [{ field, path: ["wireguard", at, "privateKey"], isInline }]);
   return turn.ok ? ok({ turn: turn.value, publicKey }) : turn;
@@ -212,7 +226,7 @@ async function changePresharedKey(context: CctlContext, args: ParsedArguments): 
   const members = await loadRolloutNodes(context, args.positionals);
   if (!members.ok) return members;
   const [first, second] = members.value;
-  if (first === undefined || second === undefined) return fail("usage", "name the two nodes that share it");
+  if (first === undefined || second === undefined) return fail("usage", "specify the two nodes that share the key");
   const end = selectInterface(first, args);
   if (!end.ok) return end;
   const reverseLink = findPeerLink(second, [end.value.publicKey]);

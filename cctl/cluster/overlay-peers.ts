@@ -10,20 +10,29 @@ import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
 import type { CctlCommand, CctlContext } from "../cli/context.ts";
 import { type RolloutNode, loadRolloutNodes, runRollout, type RolloutStep, ROLLOUT_FLAGS } from "./rollout.ts";
 
-export const overlayFlag: FlagSpec = { name: "overlay", value: "NAME", help: "which one, where a node has several" };
-const keyFlag: FlagSpec = { name: "key", value: "KEY", help: "the peer's public key" };
-const endpointFlag: FlagSpec = { name: "endpoint", value: "HOST:PORT", help: "where it is called" };
+export const overlayFlag: FlagSpec = {
+  name: "overlay",
+  value: "NAME",
+  help: "Select the overlay, if a node has more than one",
+};
+const keyFlag: FlagSpec = { name: "key", value: "KEY", help: "Identify the peer by its public key" };
+const endpointFlag: FlagSpec = { name: "endpoint", value: "HOST:PORT", help: "Connect to the peer at this address" };
 
 export const overlayPeerCommands: readonly CctlCommand[] = [
   {
     words: ["peer", "add"],
     operands: "ADDR…",
-    summary: "give the overlay of these nodes another peer",
+    summary: "Add a WireGuard peer to the overlay on these nodes",
     flags: [
       keyFlag,
-      { name: "allowed-ip", value: "CIDR", help: "what is routed to it; may be repeated", isRepeatable: true },
+      {
+        name: "allowed-ip",
+        value: "CIDR",
+        help: "Route this address range to the peer (repeatable)",
+        isRepeatable: true,
+      },
       endpointFlag,
-      { name: "keepalive", value: "SECONDS", help: "for a node behind NAT" },
+      { name: "keepalive", value: "SECONDS", help: "Send keepalives at this interval (for a node behind NAT)" },
       overlayFlag,
       ...ROLLOUT_FLAGS,
     ],
@@ -32,11 +41,11 @@ export const overlayPeerCommands: readonly CctlCommand[] = [
   {
     words: ["peer", "endpoint"],
     operands: "ADDR…",
-    summary: "have these nodes call a peer of their overlay at another endpoint",
+    summary: "Change the endpoint of an overlay peer on these nodes",
     flags: [keyFlag, endpointFlag, overlayFlag, ...ROLLOUT_FLAGS],
     async run(context, args) {
       const endpoint = args.flags.get("endpoint");
-      if (endpoint === undefined) return fail("usage", "peer endpoint needs --endpoint HOST:PORT");
+      if (endpoint === undefined) return fail("usage", "peer endpoint requires --endpoint HOST:PORT");
       return changePeer(context, args, ({ member, key, path }) =>
         path === undefined
           ? peerNotFoundError(member, key)
@@ -47,7 +56,7 @@ export const overlayPeerCommands: readonly CctlCommand[] = [
   {
     words: ["peer", "remove"],
     operands: "ADDR…",
-    summary: "take a peer out of the overlay of these nodes",
+    summary: "Remove a peer from the overlay on these nodes",
     flags: [keyFlag, overlayFlag, ...ROLLOUT_FLAGS],
     run: (context, args) =>
       changePeer(context, args, ({ member, key, path }) =>
@@ -73,7 +82,9 @@ export function selectOverlayFromFlags(
   const overlayNames = all.map(({ spec }) => spec.name).join(", ");
   return fail(
     "usage",
-    overlayNames === "" ? `${label} has no overlay` : `--overlay names one of ${overlayNames}, on ${label}`,
+    overlayNames === ""
+      ? `${label} has no overlay`
+      : `--overlay must name one of the overlays on ${label}: ${overlayNames}`,
   );
 }
 
@@ -95,7 +106,7 @@ async function changePeer(
 ): Promise<Result<number, AppError>> {
   const key = args.flags.get("key") ?? "";
   if (!isWireguardKey(key))
-    return fail("usage", "--key takes the peer's public key, as `cctl status` or `wg pubkey` prints it");
+    return fail("usage", "--key must be the peer's public key, as printed by `cctl status` or `wg pubkey`");
   const members = await loadRolloutNodes(context, args.positionals);
   if (!members.ok) return members;
   const steps: RolloutStep[] = [];
@@ -113,7 +124,7 @@ async function changePeer(
 
 async function addPeer(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const allowedIPs = args.repeated?.get("allowed-ip") ?? [];
-  if (allowedIPs.length === 0) return fail("usage", "peer add needs --allowed-ip CIDR");
+  if (allowedIPs.length === 0) return fail("usage", "peer add requires --allowed-ip CIDR");
   const [endpoint, keepalive] = [args.flags.get("endpoint"), args.flags.get("keepalive")];
   const persistentKeepalive = /^\d+$/.test(keepalive ?? "") ? Number(keepalive) : keepalive;
   return changePeer(context, args, ({ member, key, spec: { peers }, at }) => {
@@ -126,9 +137,9 @@ async function addPeer(context: CctlContext, args: ParsedArguments): Promise<Res
     if (isSameJson(known, peer)) return ok(member.text);
     return fail(
       "peer-exists",
-      `${member.label} has that peer already, with other fields; nothing was changed on any node`,
+      `the peer already exists on ${member.label} with different settings; nothing was changed on any node`,
       {
-        hint: "`cctl peer endpoint` changes its endpoint, `cctl apply --confirm-within` all else",
+        hint: "use `cctl peer endpoint` to change its endpoint, or `cctl apply --confirm-within` for other settings",
       },
     );
   });

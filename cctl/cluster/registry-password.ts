@@ -11,15 +11,15 @@ import { type RolloutNode, loadRolloutNodes, runRollout, type RolloutStep, ROLLO
 export const registryPasswordCommand: CctlCommand = {
   words: ["cluster", "registry-password"],
   operands: "ADDR…",
-  summary: "rotate the password of a registry, on these nodes",
+  summary: "Rotate a container registry's password on these nodes",
   flags: [
     {
       name: "registry",
       value: "HOST",
-      help: "as in registries; each of those that share one file",
+      help: "Select a registry by host; repeat for all that share a password file",
       isRepeatable: true,
     },
-    createFileFlag("holds the new password"),
+    createFileFlag("Read the new password from this file"),
     ...ROLLOUT_FLAGS,
   ],
   run: changePassword,
@@ -27,7 +27,7 @@ export const registryPasswordCommand: CctlCommand = {
 
 async function changePassword(context: CctlContext, args: ParsedArguments): Promise<Result<number, AppError>> {
   const hosts = args.repeated?.get("registry") ?? [];
-  if (hosts.length === 0) return fail("usage", "--registry HOST is needed");
+  if (hosts.length === 0) return fail("usage", "--registry HOST is required");
   const password = await readNewSecretFromFileFlag(context, args);
   if (!password.ok) return password;
   const members = await loadRolloutNodes(context, args.positionals);
@@ -39,7 +39,10 @@ async function changePassword(context: CctlContext, args: ParsedArguments): Prom
     for (const host of hosts) {
       const at = registries.findIndex((one) => one.host === host && one.user !== undefined);
       if (at === -1)
-        return fail("no-login", `${member.label} has no login for ${host}; nothing was changed on any node`);
+        return fail(
+          "no-login",
+          `${member.label} has no credentials for registry ${host}; nothing was changed on any node`,
+        );
       const isInline = registries[at]?.password !== undefined;
       fields.push({ field: `registries[${host}].password`, path: ["registries", at, "password"], isInline });
     }
@@ -48,7 +51,7 @@ async function changePassword(context: CctlContext, args: ParsedArguments): Prom
     steps.push(turn.value);
   }
   return runRollout(context, args, steps, {
-    notes: ["each node then tries the new password, so the registry must take it already"],
+    notes: ["each node then tests the new password, so the registry must already accept it"],
     prove: () => tryLogins(context, members.value, hosts),
   });
 }
@@ -69,15 +72,16 @@ async function tryLogins(
         ? (response.value.json as LoginAnswer)
         : ({ verdict: "unknown", why: response.error.message } as const);
       if (login.verdict === "refused") {
-        return fail("login-refused", `${host} refuses the new password from ${label}: ${login.why}`, {
-          hint: "check the file, and give the registry the new password first",
+        return fail("login-refused", `registry ${host} rejected the new password from ${label}: ${login.why}`, {
+          hint: "check the password file, and set the new password on the registry first",
         });
       }
       if (login.verdict === "unknown")
         io.err(
-          `cctl: warning: ${escapeControlChars(`${label} could not try the new password at ${host}: ${login.why}`)}\n`,
+          `cctl: warning: ${escapeControlChars(`${label} could not test the new password with registry ${host}: ${login.why}`)}\n`,
         );
-      else if (output === "text") io.err(`${escapeControlChars(`${label}: ${host} takes the new password`)}\n`);
+      else if (output === "text")
+        io.err(`${escapeControlChars(`${label}: registry ${host} accepts the new password`)}\n`);
     }
   }
   return ok(undefined);

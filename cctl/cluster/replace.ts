@@ -26,13 +26,13 @@ import { type RolloutNode, loadRolloutNodes, ROLLOUT_FLAGS } from "./rollout.ts"
 export const clusterReplaceCommand: CctlCommand = {
   words: ["cluster", "replace"],
   operands: "OLD NEW",
-  summary: "take the dead controller or worker of the name OLD out of its cluster, and let the claimed node NEW join",
+  summary: "Replace the dead node named OLD with the claimed node NEW",
   flags: [
-    createFileFlag("the document of NEW, with join.tokenFrom"),
+    createFileFlag("Read NEW's document from this file (must set join.tokenFrom)"),
     {
       name: "via",
       value: "ADDR",
-      help: "a controller at work; each of them where there are unicast peers",
+      help: "Use this running controller; with unicast peers, repeat for each one",
       isRepeatable: true,
     },
     secretFlag,
@@ -66,7 +66,7 @@ async function replaceNode(context: CctlContext, args: ParsedArguments): Promise
   if (!isDryRun) {
     const agreed = await confirmWithOperator(
       context,
-      `Replace ${old}, which must never start again as it is, by ${client.label}`,
+      `Replace ${old} with ${client.label} (${old} must never start again with its current data)`,
     );
     const joined = agreed.ok ? await removeOldAndJoinNew(context, planned.value) : agreed;
     if (!joined.ok) return joined;
@@ -81,12 +81,12 @@ async function replaceNode(context: CctlContext, args: ParsedArguments): Promise
 async function planReplacement(context: CctlContext, args: ParsedArguments): Promise<Result<Replacement, AppError>> {
   const [old = "", next = ""] = args.positionals;
   const [file, addresses] = [args.flags.get("file"), args.repeated?.get("via") ?? []];
-  if (file === undefined || addresses.length === 0) return fail("usage", "replace needs --file FILE and --via ADDR");
+  if (file === undefined || addresses.length === 0) return fail("usage", "replace requires --file FILE and --via ADDR");
   const document = await readValidatedDocument(context, file, "new node");
   if (!document.ok) return document;
   const tokenName = document.value.secretFiles.find(({ field }) => field.startsWith("join.token"))?.name;
   if (tokenName === undefined) {
-    return fail("document", `${file} names no file for its join token; nothing was sent`, {
+    return fail("document", `${file} does not specify a file for the join token; nothing was sent`, {
       hint: "join: { tokenFrom: { file: /etc/corium/secrets/join-token } }",
     });
   }
@@ -97,7 +97,7 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
   const roles = checkControllerRoles(members.value, document.value.cluster);
   if (!roles.ok) return roles;
   const [via] = members.value;
-  if (via === undefined) throw new Error("no controller was opened");
+  if (via === undefined) throw new Error("no controller was loaded for --via");
   const client = await createNodeClient(context, next);
   if (!client.ok) return client;
   const role = await checkNewNode(client.value, document.value, [tokenName, ...Object.keys(secrets.value)]);
@@ -106,29 +106,32 @@ async function planReplacement(context: CctlContext, args: ParsedArguments): Pro
   if (!removalPlan.ok) return removalPlan;
   const { isMember, hasNode, controllers } = removalPlan.value.json as RemoveNodeAnswer;
   if ((isMember || hasNode) && isMember !== (role.value === "controller")) {
-    return fail("other-role", `${old} was a ${isMember ? "controller" : "worker"}, and ${file} is of a ${role.value}`);
+    return fail(
+      "other-role",
+      `${old} was a ${isMember ? "controller" : "worker"}, but ${file} describes a ${role.value}`,
+    );
   }
   const hasPeers = role.value === "controller" && via.document.ha.unicastPeers.length > 0;
   if (hasPeers && members.value.length !== controllers.length) {
     return fail(
       "not-all",
-      `all controllers get other unicast peers: name each of ${controllers.join(", ")} with --via`,
+      `the unicast peers must be updated on all controllers; pass --via for each of ${controllers.join(", ")}`,
     );
   }
   if (
     hasPeers &&
     parseDocument(document.value.text, { nowMs: ALREADY_APPLIED_TIME }).document?.ha.unicastPeers.length === 0
   ) {
-    return fail("no-peers", `the controllers talk by unicast, and ${file} names none of them in ha.unicastPeers`, {
-      hint: "a node that has joined without can't be given peers, and holds the shared address beside the others",
+    return fail("no-peers", `the controllers use unicast VRRP, but ${file} lists none of them in ha.unicastPeers`, {
+      hint: "list them now: a node that joins without peers cannot get them later, and would hold the virtual IP at the same time as another controller",
     });
   }
   const steps = [
-    ...(hasNode ? [`the Node ${old} is deleted, and its pods are made anew elsewhere`] : []),
-    ...(isMember ? [`${old} is taken out of etcd, which can't be undone`] : []),
-    ...(hasNode || isMember ? [] : [`the cluster knows no ${old}: nothing is taken out`]),
-    `${client.value.label} gets its document and a token, and joins as a ${role.value}`,
-    ...(hasPeers ? ["the controllers get each other as unicast peers, with a plan of its own"] : []),
+    ...(hasNode ? [`delete the Kubernetes Node ${old}; its pods are recreated on other nodes`] : []),
+    ...(isMember ? [`remove ${old} from etcd (cannot be undone)`] : []),
+    ...(hasNode || isMember ? [] : [`${old} was not found in the cluster, so there is nothing to remove`]),
+    `send ${client.value.label} its document and a join token; it joins as a ${role.value}`,
+    ...(hasPeers ? ["update the unicast peers on all controllers (a separate plan follows)"] : []),
   ];
   const common = { old, via, tokenName, hasPeers, steps };
   return ok({ ...common, client: client.value, document: document.value, secrets: secrets.value, role: role.value });
@@ -147,8 +150,8 @@ async function checkNewNode(
   if (!status.ok) return status;
   const { bootstrapped, phase } = status.value.json as NodeAnswer;
   if (bootstrapped || phase === "live") {
-    return fail("not-new", `${client.label} is ${bootstrapped ? "in service already" : "not installed yet"}`, {
-      hint: "the new one is installed and claimed, and has joined nothing; if only the peers are left: `cctl cluster peers`",
+    return fail("not-new", `${client.label} is ${bootstrapped ? "already in service" : "not installed yet"}`, {
+      hint: "the new node must be installed and claimed, and must not have joined a cluster; if only the unicast peers remain to be updated, run `cctl cluster peers`",
     });
   }
   const planned = await client.post("/v1/config?dryRun=true", { document: text });
@@ -156,7 +159,9 @@ async function checkNewNode(
   const { role, missingSecrets = [] } = planned.value.json as ApplyAnswer;
   const missing = missingSecrets.filter((name) => !suppliedSecrets.includes(name));
   if (missing.length === 0) return ok(role === "worker" ? "worker" : "controller");
-  return fail("secret", `${client.label} lacks the secrets ${missing.join(", ")}`, { hint: "--secret NAME=FILE" });
+  return fail("secret", `${client.label} is missing these secrets: ${missing.join(", ")}`, {
+    hint: "pass each one with --secret NAME=FILE",
+  });
 }
 
 async function removeOldAndJoinNew(context: CctlContext, replacement: Replacement): Promise<Result<unknown, AppError>> {
@@ -164,9 +169,9 @@ async function removeOldAndJoinNew(context: CctlContext, replacement: Replacemen
   const removed = await via.client.post("/v1/lifecycle/remove-node", { node: old });
   if (!removed.ok) return removed;
   const partialFailure = (cause: AppError): Result<never, AppError> =>
-    fail(cause.code, `${old} is out of the cluster, but ${client.label} is not in service`, {
+    fail(cause.code, `${old} was removed from the cluster, but ${client.label} is not in service`, {
       cause: stripNodeNameFromError(client.label, cause),
-      hint: "the same command goes on from here",
+      hint: "run the same command again to resume",
     });
   const [minted, before] = [await via.client.post("/v1/join-token", { role }), await listOperations(client)];
   if (!minted.ok) return partialFailure(minted.error);
@@ -200,7 +205,9 @@ async function followBootstrap(
     if (bootstrap !== undefined) return followOperation(context, client, bootstrap.id);
     await clock.sleep(reconnectIntervalMs, io.signal);
   }
-  return fail("no-bootstrap", "it was not seen to begin its bootstrap", { hint: `cctl status ${client.name}` });
+  return fail("no-bootstrap", "timed out or was interrupted while waiting for the node's bootstrap to start", {
+    hint: `cctl status ${client.name}`,
+  });
 }
 
 /**
@@ -218,8 +225,12 @@ async function updateUnicastPeers(context: CctlContext, args: ParsedArguments): 
   const remove = listed.filter((peer) => !add.some((own) => isSameAddress(own, peer)));
   const result = members.ok ? await rollOutUnicastPeers(context, args, all, { add, remove }) : members;
   if (result.ok) return result;
-  return fail(result.error.code, "the new controller is in service, but the others do not have it as a peer", {
-    cause: result.error,
-    hint: "two may hold the shared address until `cctl cluster peers` adds its address and removes the old one",
-  });
+  return fail(
+    result.error.code,
+    "the new controller is in service, but the other controllers do not have it as a unicast peer",
+    {
+      cause: result.error,
+      hint: "add its address and remove the old one with `cctl cluster peers`; until then, two controllers may hold the virtual IP",
+    },
+  );
 }

@@ -46,7 +46,10 @@ export async function loadClusterControllers(
  */
 export function controllerRestartHooks(all: readonly RolloutNode[]): RolloutHooks {
   return {
-    notes: all.length === 2 ? ["etcd needs both of two controllers: the cluster has no API during each restart"] : [],
+    notes:
+      all.length === 2
+        ? ["with two controllers, etcd needs both for quorum: the Kubernetes API is down during each restart"]
+        : [],
     before: ({ client, node }) => client.post("/v1/upgrade/spare", { controller: node.hostname }),
     async next(remaining) {
       for (const member of remaining) {

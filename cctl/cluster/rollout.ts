@@ -20,11 +20,11 @@ import { escapeControlChars } from "../output/printable.ts";
 import { formatApplyPlan } from "../output/plan.ts";
 
 export const ROLLOUT_FLAGS: readonly FlagSpec[] = [
-  { name: "dry-run", help: "show the plan and stop" },
+  { name: "dry-run", help: "Show the plan without changing anything" },
   {
     name: "confirm-within",
     value: "DURATION",
-    help: "up to 1h, default 30m: a node goes back by itself unless all have it in that time",
+    help: "Roll back unless all nodes finish in this time (default 30m, max 1h)",
   },
 ];
 
@@ -73,18 +73,19 @@ export async function loadRolloutNodes(
     const client = opened.value;
     const { label } = client;
     const [status, config] = [await client.get("/v1/node"), await client.get("/v1/config")];
-    if (!status.ok) return nothingChangedError(label, "can't be asked", status.error);
-    if (!config.ok) return nothingChangedError(label, "can't be asked", config.error);
+    if (!status.ok) return nothingChangedError(label, "could not be queried", status.error);
+    if (!config.ok) return nothingChangedError(label, "could not be queried", config.error);
     const node = status.value.json as NodeAnswer;
-    if (members.some((other) => other.node.hostname === node.hostname)) return fail("usage", `${label} is named twice`);
+    if (members.some((other) => other.node.hostname === node.hostname))
+      return fail("usage", `node ${label} is listed twice`);
     if (!node.bootstrapped) return fail("not-in-service", `${label} is not in service yet`);
     const noPendingChange = await refuseIfChangePending(client);
     if (!noPendingChange.ok) return noPendingChange;
     const { document: text, etag } = config.value.json as ConfigAnswer;
     const { document } = parseDocument(text, { nowMs: ALREADY_APPLIED_TIME });
     if (document === undefined) {
-      return fail("document", `the document of ${label} can't be read here; nothing was changed on any node`, {
-        hint: "this takes the role admin, and a client of a release no older than the node",
+      return fail("document", `failed to parse the document of ${label}; nothing was changed on any node`, {
+        hint: "this command requires the admin role and a client at least as new as the node",
       });
     }
     members.push({ client, label, node, text, document, etag });
@@ -105,7 +106,7 @@ export async function dryRunRolloutStep(
   const response = await member.client.post("/v1/config?dryRun=true", request);
   return response.ok
     ? ok(response.value.json as ApplyAnswer)
-    : nothingChangedError(member.label, "does not take it", response.error);
+    : nothingChangedError(member.label, "did not accept the change", response.error);
 }
 
 interface PlannedStep extends RolloutStep {
@@ -132,7 +133,10 @@ export async function runRollout(
     all.push({ ...step, plan: plan.value });
   }
   const changed = all.filter(({ plan }) => plan.status !== "unchanged");
-  const notes = [...hooks.notes, `one after another; unless all have it within ${within}, all go back`];
+  const notes = [
+    ...hooks.notes,
+    `the nodes change one at a time; all roll back unless every node has the change within ${within}`,
+  ];
   const text = [
     ...all.map(({ member, plan }) => formatApplyPlan(plan, member.label, context.paint)),
     ...(changed.length === 0 ? [] : notes.map((note) => `${escapeControlChars(note)}\n`)),
@@ -148,7 +152,7 @@ export async function runRollout(
     const result = agreed.ok ? await executeRollout(context, changed, hooks, within) : agreed;
     if (!result.ok) return result;
     if (context.output === "text") {
-      context.io.out("all have it; change your own copies of their documents and secrets alike\n");
+      context.io.out("applied on all nodes; make the same change in your own copies of their documents and secrets\n");
     }
   }
   if (context.output !== "text") {
@@ -200,26 +204,30 @@ async function executeRollout(
   }
   if (failed === undefined) return confirmAll(context, pending);
   const { member, error } = failed;
-  const states = new Map(steps.map((step) => [step.member, "as before"]));
+  const states = new Map(steps.map((step) => [step.member, "unchanged"]));
   if (member !== undefined && ["unreachable", "interrupted", "stuck"].includes(error.code)) {
-    states.set(member, `not known; it goes back by itself within ${within}, or at its next start`);
+    states.set(member, `unknown; rolls back automatically within ${within}, or at its next start`);
   }
   const others = pending.filter((one) => one.member !== member);
   await forEachInHookOrder(others, hooks, async (one) => {
-    reportProgress(context, one.member, "goes back");
+    reportProgress(context, one.member, "rolling back");
     const rolledBack = await one.member.client.post(pathOf(one, "cancel"), {});
     states.set(
       one.member,
       rolledBack.ok
-        ? "as before again"
-        : `goes back by itself within ${within} (${stripNodeNameFromError(one.member.label, rolledBack.error).message})`,
+        ? "rolled back"
+        : `rolls back automatically within ${within} (${stripNodeNameFromError(one.member.label, rolledBack.error).message})`,
     );
     return true;
   });
-  return fail(error.code, `${member === undefined ? "it does not work" : `${member.label} failed`}, so none keeps it`, {
-    cause: member === undefined ? error : stripNodeNameFromError(member.label, error),
-    details: [...states].map(([{ label }, state]) => `${label}: ${state}`),
-  });
+  return fail(
+    error.code,
+    `${member === undefined ? "the change failed verification" : `the change failed on ${member.label}`}, so no node keeps it`,
+    {
+      cause: member === undefined ? error : stripNodeNameFromError(member.label, error),
+      details: [...states].map(([{ label }, state]) => `${label}: ${state}`),
+    },
+  );
 }
 
 const pathOf = ({ id }: PendingStep, verb: "confirm" | "cancel"): string =>
@@ -239,7 +247,7 @@ async function applyStep(
   const { client } = member;
   const body = (await step.lateBody?.()) ?? ok(step.body);
   if (!body.ok) return body;
-  reportProgress(context, member, plan.restarted.length === 0 ? "changes" : "k0s restarts");
+  reportProgress(context, member, plan.restarted.length === 0 ? "applying the change" : "restarting k0s");
   const write = () =>
     client.post("/v1/config", { ...body.value, inTurn: true, confirmWithin }, { "If-Match": member.etag });
   const result = await sendWriteWithProgress(context, client, {
@@ -249,7 +257,7 @@ async function applyStep(
   });
   if (!result.ok) return result;
   const id = pendingChangeFromOutcome(result.value, plan)?.id;
-  return id === undefined ? fail("protocol", "it does not wait to be confirmed") : ok(id);
+  return id === undefined ? fail("protocol", "the node did not report a change awaiting confirmation") : ok(id);
 }
 
 /**
@@ -263,8 +271,8 @@ async function findRolledBackNode(
     if (!listed.ok) return { member, error: listed.error };
     const operation = listed.value.find((one) => one.id === id);
     if (operation?.phase === "awaiting-confirmation") continue;
-    const reason = operation?.failureReason ?? "it waits no longer";
-    return { member, error: { code: "rolled-back", message: `it has gone back meanwhile: ${reason}` } };
+    const reason = operation?.failureReason ?? "the change is no longer awaiting confirmation";
+    return { member, error: { code: "rolled-back", message: `the node has already rolled back: ${reason}` } };
   }
   return undefined;
 }
@@ -283,8 +291,8 @@ async function confirmAll(context: CctlContext, pending: readonly PendingStep[])
     if (!confirmed.ok) details.push(`${label}: ${stripNodeNameFromError(label, confirmed.error).message}`);
   }
   if (details.length === 0) return ok(undefined);
-  return fail("not-all", "these could not be confirmed and go back, while the others keep it", {
+  return fail("not-all", "failed to confirm the change on these nodes, so they roll back while the others keep it", {
     details,
-    hint: "`cctl confirm` one that still waits; else give the same command again",
+    hint: "run `cctl confirm` on any node that is still awaiting confirmation; otherwise run the same command again",
   });
 }

@@ -21,13 +21,13 @@ export function formatArrayRepairHint(
   node: string,
 ): string | undefined {
   if (awaitsStart !== undefined) return undefined;
-  if (state === "rebuilding") return "it mends itself, and stays in use meanwhile";
+  if (state === "rebuilding") return "the array rebuilds automatically and stays in use meanwhile";
   if (state !== "degraded")
-    return escapeControlChars(`connect its disks again, and reboot; cctl disks ${node} shows which are there`);
+    return escapeControlChars(`reconnect the array's disks and reboot; cctl disks ${node} lists the detected disks`);
   const lost = members.filter((member) => ["failed", "detached", "missing"].includes(member.state));
   const old = lost.find(({ serial = "" }) => /^[\w.:-]+$/.test(serial))?.serial ?? "SERIAL";
   const replace = `cctl disk replace ${node} ${name} --old ${old} --new SERIAL`;
-  return escapeControlChars(`put in a new disk, then: ${replace} (cctl disks ${node} shows serials)`);
+  return escapeControlChars(`install a new disk, then run: ${replace} (cctl disks ${node} shows serials)`);
 }
 
 export const formatPercent = (done: number | undefined): string => (done === undefined ? "" : `${done.toFixed(0)} %`);

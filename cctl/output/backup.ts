@@ -11,18 +11,19 @@ export function formatBackupList({ backups, problems }: BackupsAnswer): string {
   const rows = backups.map(({ name, sizeBytes, place, sender = "-" }) =>
     row(name, formatSize(sizeBytes), place, sender),
   );
-  const listed = rows.length === 0 ? "no backups\n" : formatAlignedTable(row("NAME", "SIZE", "PLACE", "SENDER"), rows);
-  return listed + problems.map((problem) => `not looked at: ${escapeControlChars(problem)}\n`).join("");
+  const listed =
+    rows.length === 0 ? "no backups\n" : formatAlignedTable(row("NAME", "SIZE", "DESTINATION", "SENDER"), rows);
+  return listed + problems.map((problem) => `not listed: ${escapeControlChars(problem)}\n`).join("");
 }
 
 export function formatBackupManifest(manifest: BackupManifest): string {
   const { at, hostname, role, cluster, datastore, release, k0sVersion, controllers, nodes } = manifest;
   const rows = [
-    ["made", `${formatTimestamp(Date.parse(at))} by ${hostname} (${role})`],
+    ["created", `${formatTimestamp(Date.parse(at))} by ${hostname} (${role})`],
     ["cluster", `${cluster.name} (${cluster.id.slice(0, 8)}), ${datastore}`],
     ["release", `${release}, k0s ${k0sVersion}`],
     ["controllers", controllers.map(({ name }) => name).join(", ")],
-    ["nodes", nodes === undefined ? "not known" : nodes.join(", ") || "none"],
+    ["nodes", nodes === undefined ? "unknown" : nodes.join(", ") || "none"],
   ] as const;
   return rows.map(([label, text]) => `  ${label.padEnd(13)}${escapeControlChars(text)}\n`).join("");
 }

@@ -35,7 +35,7 @@ const scrubParts = ({ array, last, dueAt, problem }: ScrubAnswer): Parts => [
 ];
 
 function trimParts({ mount, state, last, dueAt, problem }: TrimAnswer): Parts {
-  if (state === "unsupported") return [mount, "its device takes no discards"];
+  if (state === "unsupported") return [mount, "the device does not support discard"];
   return [
     mount,
     last === undefined ? "none yet" : `last ${day(last.at)}: ${formatSize(last.trimmedBytes)}`,
@@ -47,7 +47,7 @@ function trimParts({ mount, state, last, dueAt, problem }: TrimAnswer): Parts {
 function diskParts({ device, serial, last, silence }: SmartAnswer): Parts {
   const name = serial === undefined ? device : `serial ${serial} ${device}`;
   const noDataReason =
-    silence && { unsupported: "no SMART", asleep: "asleep", "no-answer": "SMART does not answer" }[silence];
+    silence && { unsupported: "no SMART", asleep: "asleep", "no-answer": "no SMART response" }[silence];
   if (last === undefined) return [name, noDataReason];
   const counted = (count: number | undefined, what: string): string | false => (count ?? 0) > 0 && `${count} ${what}`;
   return [

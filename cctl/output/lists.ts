@@ -12,7 +12,7 @@ export const formatTimestamp = (atMs: number): string => new Date(atMs).toISOStr
 export function formatRequester(requester: Requester): string {
   if (requester.kind !== "operator") return requester.kind;
   // A client that is claiming the node has no certificate yet, so only its address is known.
-  const who = requester.name === "" ? "somebody" : requester.name;
+  const who = requester.name === "" ? "anonymous" : requester.name;
   return `${who} (${requester.role}, ${requester.address})`;
 }
 
@@ -26,7 +26,7 @@ export function formatServiceTable(services: readonly ServiceAnswer[]): string {
   return formatAlignedTable(["UNIT", "STATE", "RESTARTS", "RESTARTABLE"], rows);
 }
 
-export const DISK_COLUMNS = ["DISK", "SIZE", "KIND", "MODEL", "SERIAL", "USABLE", "WHY"];
+export const DISK_COLUMNS = ["DISK", "SIZE", "KIND", "MODEL", "SERIAL", "USABLE", "REASON"];
 
 export const formatDiskCells = (disk: DiskAnswer): readonly string[] => [
   disk.path,
@@ -55,7 +55,7 @@ export function formatOperationTable({ operations }: OperationsAnswer): string {
     formatRequester(operation.requester),
     (operation.failureReason ?? operation.message ?? "").split("\n", 1)[0] ?? "",
   ]);
-  const [head, first, ...others] = formatAlignedTable(["ID", "BEGAN", "KIND", "PHASE", "ASKED BY", ""], rows).split(
+  const [head, first, ...others] = formatAlignedTable(["ID", "STARTED", "KIND", "PHASE", "REQUESTER", ""], rows).split(
     "\n",
   );
   const details = (newest?.failureReason ?? "").split("\n").slice(1);
@@ -67,10 +67,10 @@ export function formatOperationDetails(operation: Operation): string {
     ["operation", operation.id],
     ["kind", operation.kind],
     ["phase", operation.phase],
-    ["asked by", formatRequester(operation.requester)],
-    ["began", formatTimestamp(operation.createdAtMs)],
+    ["requester", formatRequester(operation.requester)],
+    ["started", formatTimestamp(operation.createdAtMs)],
     ["ended", operation.endedAtMs === undefined ? undefined : formatTimestamp(operation.endedAtMs)],
-    ["doing", operation.message],
+    ["progress", operation.message],
     ["failed", operation.failureReason],
     ["version", operation.version],
   ];

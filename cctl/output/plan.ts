@@ -39,10 +39,10 @@ export function formatApplyResult(answer: ApplyAnswer): string {
       ? "nothing restarted"
       : `restarted ${escapeControlChars(answer.restarted.join(", "))}`;
   const { secrets = [] } = answer;
-  const secretsLine = secrets.length === 0 ? "" : `secrets taken: ${escapeControlChars(secrets.join(", "))}\n`;
-  if (answer.status === "applied") return `${secretsLine}taken: the node bootstraps with this document\n`;
+  const secretsLine = secrets.length === 0 ? "" : `secrets stored: ${escapeControlChars(secrets.join(", "))}\n`;
+  if (answer.status === "applied") return `${secretsLine}accepted: the node will bootstrap with this document\n`;
   if (answer.status !== "unchanged") return `${secretsLine}applied: ${restarted}\n`;
-  return secretsLine === "" ? "unchanged: nothing was written\n" : `${secretsLine}unchanged otherwise\n`;
+  return secretsLine === "" ? "unchanged: nothing was written\n" : `${secretsLine}everything else is unchanged\n`;
 }
 
 function fieldLine({ path, class: kind, old, new: newValue }: FieldChange, paint: Colorizer): string {

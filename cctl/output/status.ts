@@ -24,7 +24,7 @@ export function formatStatusUnavailable(localName: string, error: AppError, pain
   const [reason = "", ...more] = escapeControlChars(formatError(error), "line-feeds").split("\n");
   return formatRows([
     ["node", paint(escapeControlChars(localName), "bold")],
-    ["health", paint(`not known: ${reason}`, "red")],
+    ["health", paint(`unknown: ${reason}`, "red")],
     ...more.map((line): Row => ["", line.trim()]),
   ]);
 }
@@ -57,7 +57,7 @@ export function buildStatusRows(
     node.cluster === undefined ? undefined : `cluster ${escapeControlChars(node.cluster)}`,
     node.phase,
   ];
-  const localNameNote = isAmongSeveral && localName !== node.hostname && `called ${escapeControlChars(localName)} here`;
+  const localNameNote = isAmongSeveral && localName !== node.hostname && `local name ${escapeControlChars(localName)}`;
   add("node", paint(escapeControlChars(node.hostname), "bold"), localNameNote, ...identity);
   add("health", formatVerdict(node, paint), `up ${formatShortDuration(node.health.uptimeSeconds)}`);
   const failed = node.health.checks.filter(({ ok }) => !ok);
@@ -80,7 +80,7 @@ export function buildStatusRows(
       escapeControlChars(kubernetes.version),
       `${escapeControlChars(kubernetes.service)} ${kubernetes.active ? "active" : paint("not active", "red")}`,
       formatNodeReadiness(kubernetes, paint),
-      kubernetes.standIn === true && paint("STAND-IN for tests, not Kubernetes", "yellow"),
+      kubernetes.standIn === true && paint("SIMULATOR for tests, not Kubernetes", "yellow"),
     );
   }
   add("etcd", node.etcd === undefined ? undefined : escapeControlChars(describeEtcdQuorum(node.etcd)));
@@ -104,7 +104,7 @@ export function buildStatusRows(
   const { claimedBy, unauthenticated } = node.management;
   add(
     "managed by",
-    claimedBy === undefined ? paint("nobody yet", "yellow") : escapeControlChars(claimedBy),
+    claimedBy === undefined ? paint("not claimed yet", "yellow") : escapeControlChars(claimedBy),
     unauthenticated === true && paint("claimed without a code", "yellow"),
   );
   const driftReasons = driftReasonsNotInHealthChecks(node);
@@ -114,7 +114,7 @@ export function buildStatusRows(
   add("backup", node.backup !== undefined && formatBackupStatus(node.backup));
   const { handover } = node;
   if (handover !== undefined) {
-    add("hand-over", `${escapeControlChars(handover.reason)}: ${escapeControlChars(handover.message)}`);
+    add("handover", `${escapeControlChars(handover.reason)}: ${escapeControlChars(handover.message)}`);
     if (handover.warning !== undefined) add("", paint(escapeControlChars(handover.warning), "yellow"));
   }
   for (const { name: addon, state, namespace, version, problem } of node.addons ?? []) {
@@ -150,7 +150,7 @@ export function buildStatusRows(
     add(
       "volume",
       `${escapeControlChars(volume)} ${state === "open" ? "open" : paint(escapeControlChars(state), "red")}`,
-      unlock === "tpm2" ? "opened by the TPM" : "opened by its passphrase",
+      unlock === "tpm2" ? "unlocked by TPM" : "unlocked by passphrase",
       unlock === "tpm2" && hasRecoveryKey === false && paint("no recovery key", "yellow"),
     );
   }
@@ -191,18 +191,19 @@ export function buildStatusRows(
           : `received ${formatSize(peer.receivedBytes)}, sent ${formatSize(peer.sentBytes)}`;
       add("", `peer ${escapeControlChars(peer.publicKey)}`, at, handshakeText, traffic);
       if (peer.cause !== undefined) {
-        const text = `${escapeControlChars(peer.state ?? "not heard")}: ${escapeControlChars(peer.cause)}`;
+        const text = `${escapeControlChars(peer.state ?? "no contact")}: ${escapeControlChars(peer.cause)}`;
         add("", `  ${isBenignPeerState(peer.state) ? text : paint(text, "red")}`);
       }
     }
   }
   if (node.ha !== undefined) {
-    add("address", `${escapeControlChars(node.ha.vip)}`, formatVipHolder(node.ha, paint));
+    add("virtual IP", `${escapeControlChars(node.ha.vip)}`, formatVipHolder(node.ha, paint));
   }
   for (const text of formatExpiringCertificates(node)) add("certificate", paint(text, "yellow"));
   add(
     "next",
-    isAwaitingDocument(node) && `it has no document yet: cctl apply ${escapeControlChars(localName)} --file FILE`,
+    isAwaitingDocument(node) &&
+      `the node has no document yet; run cctl apply ${escapeControlChars(localName)} --file FILE`,
   );
   return rows;
 }
@@ -241,7 +242,7 @@ function formatExpiringCertificates({ certificates = [] }: NodeAnswer): readonly
   const groups = new Map<string, string[]>();
   for (const { name, notAfter, daysLeft, renewal } of certificates) {
     if (daysLeft >= EXPIRY_WARNING_DAYS || name === "api") continue;
-    const when = daysLeft < 0 ? "ended" : `in ${daysLeft} days`;
+    const when = daysLeft < 0 ? "expired" : `expiring in ${daysLeft} days`;
     const key = `${when} (${escapeControlChars(notAfter.slice(0, 10))}): ${escapeControlChars(renewal)}`;
     groups.set(key, [...(groups.get(key) ?? []), escapeControlChars(name)]);
   }
@@ -256,10 +257,10 @@ function formatVipHolder(
   if (state === "contested") {
     return paint(`MORE THAN ONE HOLDER: ${holder === true ? `this node and ${machines}` : machines}`, "red");
   }
-  if (state === "unheld") return paint("held by nobody", "red");
+  if (state === "unheld") return paint("not held by any node", "red");
   if (holder === undefined) return undefined;
-  if (holder) return "held here";
-  return machines === "" ? "not held here" : `held by ${machines}`;
+  if (holder) return "held by this node";
+  return machines === "" ? "not held by this node" : `held by ${machines}`;
 }
 
 /**
@@ -306,7 +307,7 @@ export function describeControllerMismatches(nodes: readonly NodeAnswer[]): read
     if (digests.size < 2) return [];
     const groups = [...digests.values()].map((names) => names.join(", ")).join("; ");
     return [
-      `the controllers of cluster ${escapeControlChars(cluster)} do not say the same of it (alike: ${groups}): what it runs depends on who leads; cctl apply to all of them`,
+      `the controllers of cluster ${escapeControlChars(cluster)} have different cluster-wide settings (matching groups: ${groups}), so the active settings depend on which one is the leader; cctl apply to all of them together fixes this`,
     ];
   });
 }

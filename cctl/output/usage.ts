@@ -20,7 +20,7 @@ export function formatResourceUsageRows(
   const percent = (value: number): string => `${Math.round(value)} % busy`;
   const rows: [string, readonly (string | undefined | false)[]][] = [
     [
-      "processor",
+      "CPU",
       [
         processor && escapeControlChars(`${processor.count} ${processor.count === 1 ? "thread" : "threads"}`),
         processor?.busyPercent !== undefined &&
@@ -29,7 +29,10 @@ export function formatResourceUsageRows(
       ],
     ],
     ["memory", [memory && free("", memory.availableBytes, memory.totalBytes)]],
-    ["space", filesystems.map(({ path, availableBytes, sizeBytes }) => free(`${path} `, availableBytes, sizeBytes))],
+    [
+      "disk space",
+      filesystems.map(({ path, availableBytes, sizeBytes }) => free(`${path} `, availableBytes, sizeBytes)),
+    ],
     [
       "disk load",
       disks.map(

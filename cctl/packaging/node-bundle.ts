@@ -17,8 +17,8 @@ const OLDEST_NODE = own.engines.node.replace(">=", "");
 const LAUNCHER = `#!/usr/bin/env node
 if (process.versions.node.localeCompare("${OLDEST_NODE}", "en", { numeric: true }) >= 0) import("./standalone.main.js");
 else {
-  console.error("cctl: needs Node ${OLDEST_NODE} or later, and this is " + process.version + " (" + process.execPath + ")");
-  console.error("  hint: install a newer Node, or the cctl that is one file and needs none");
+  console.error("cctl: requires Node ${OLDEST_NODE} or later, but found " + process.version + " (" + process.execPath + ")");
+  console.error("  hint: install a newer Node, or use the standalone binary, which does not need Node");
   process.exitCode = 1;
 }
 `;
@@ -40,7 +40,7 @@ export function writeNodeBundle(directory: string, version: string): string {
   const { inputs } = JSON.parse(readFileSync(metafile, "utf8")) as { inputs: object };
   rmSync(metafile);
   const other = readdirSync(directory).find((name) => !name.endsWith(".js"));
-  if (other !== undefined) throw new BuildError(`cctl imports ${other}, which is no JavaScript`);
+  if (other !== undefined) throw new BuildError(`the bundle imports ${other}, which is not JavaScript`);
   writeFileSync(join(directory, "cctl.js"), LAUNCHER, { mode: 0o755 });
   // Preact is added by hand, because the `cctl ui` page is bundled separately and embedded here as a string.
   const notices = collectLicenses([...Object.keys(inputs), "node_modules/preact"]);

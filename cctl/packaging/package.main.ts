@@ -13,11 +13,11 @@ import { buildSingleFileBinary } from "./single-file.ts";
 
 const KINDS = ["npm", ...Object.keys(CCTL_PLATFORMS)];
 
-const USAGE = `usage: ./dev package [--release] [--out FOLDER] [KIND…]
+const USAGE = `usage: ./dev package [--release] [--out DIR] [KIND…]
 
-  KIND           ${KINDS.join(", ")}; default: all
-  --release      the version of package.json, without -dev
-  --out FOLDER   default: out/package
+  KIND           Build only these: ${KINDS.join(", ")} (default: all)
+  --release      Use the version from package.json without the -dev suffix
+  --out DIR      Write the packages to this directory (default: out/package)
 `;
 
 function buildPackages(kinds: readonly string[], build: PackageBuildOptions): void {
@@ -34,7 +34,8 @@ function buildPackages(kinds: readonly string[], build: PackageBuildOptions): vo
     const program = recordArtifact(buildSingleFileBinary(platform, build));
     const { debian } = CCTL_PLATFORMS[platform];
     if (debian === undefined) continue;
-    if (Bun.which("dpkg-deb") === null) logBuildProgress(`no Debian package for ${debian}: dpkg-deb is not installed`);
+    if (Bun.which("dpkg-deb") === null)
+      logBuildProgress(`skipping the Debian package for ${debian}: dpkg-deb is not installed`);
     else recordArtifact(buildDebianPackage({ program, architecture: debian, notices }, build));
   }
   writeFileSync(join(build.out, "LICENSES"), notices);
@@ -55,7 +56,7 @@ function readArguments(args: readonly string[]) {
   try {
     const { values, positionals } = parseArgs({ args: [...args], options, allowPositionals: true });
     const unknown = positionals.find((kind) => !KINDS.includes(kind));
-    if (unknown !== undefined) return `no kind '${unknown}'`;
+    if (unknown !== undefined) return `unknown package kind '${unknown}'`;
     return { ...values, kinds: positionals.length === 0 ? KINDS : [...new Set(positionals)] };
   } catch (error) {
     return (error as Error).message;

@@ -31,7 +31,8 @@ export function buildSingleFileBinary(platform: CctlPlatform, { version, out }: 
  */
 function unsign(path: string): void {
   const unsigned = stripMachOSignature(readFileSync(path));
-  if (unsigned === undefined) throw new BuildError(`${path} is no Mach-O file that ends with its signature`);
+  if (unsigned === undefined)
+    throw new BuildError(`failed to remove the signature of ${path}: not a Mach-O file that ends with its signature`);
   writeFileSync(path, unsigned);
 }
 

@@ -42,7 +42,7 @@ const withValidatedBody =
   ) =>
   async (body: unknown, abortSignal: AbortSignal): AsyncResult<T> => {
     const parsed = z.strictObject(shape).safeParse(body);
-    return parsed.success ? handler(parsed.data, abortSignal) : fail("usage", "the call is not as the page makes it");
+    return parsed.success ? handler(parsed.data, abortSignal) : fail("usage", "invalid request body for this call");
   };
 
 export function createUiBackend(context: CctlContext, fleet: NodeStatusCache): UiBackend {
@@ -56,7 +56,7 @@ export function createUiBackend(context: CctlContext, fleet: NodeStatusCache): U
     const all = await fleet.known();
     if (!all.ok) return all;
     const seen = all.value.find((each) => each.address === address);
-    if (seen === undefined) return fail("not-offered", "that is no node of this page");
+    if (seen === undefined) return fail("not-offered", "node not found among the nodes on this page");
     const requestContext = createSilentContext(context, abortSignal);
     const client = await createNodeClient(requestContext, address);
     return client.ok ? handler({ context: requestContext, client: client.value, seen, all: all.value }) : client;
@@ -65,7 +65,7 @@ export function createUiBackend(context: CctlContext, fleet: NodeStatusCache): U
   const asAdmin = async <T>(address: string, handler: (visit: NodeCallContext) => AsyncResult<T>): AsyncResult<T> =>
     (await readRole()) === "admin"
       ? visit(address, undefined, handler)
-      : fail("not-authorised", "that takes a certificate with the role admin");
+      : fail("not-authorised", "this action requires a certificate with the admin role");
   const write = <T>(address: string, handler: (visit: NodeCallContext) => AsyncResult<T>): AsyncResult<T> =>
     asAdmin(address, (found) => {
       fleet.stir(address);
@@ -102,7 +102,7 @@ export function createUiBackend(context: CctlContext, fleet: NodeStatusCache): U
     call: async (name, body, abortSignal) =>
       Object.hasOwn(calls, name)
         ? calls[name as keyof UiCalls](body, abortSignal)
-        : fail("not-offered", "there is no such call"),
+        : fail("not-offered", "unknown call"),
     feed: (body, onLine, abortSignal) =>
       withValidatedBody({ node, of: z.enum(["logs", "events"]), unit: text }, (request) =>
         visit(request.node, abortSignal, (found) => streamNodeFeed(found, request, onLine)),

@@ -47,7 +47,7 @@ export function createUiChangeHandlers(): ChangeHandlers {
       const checked = checkDocumentOffline(document, { file: "document", nowMs: ALREADY_APPLIED_TIME });
       const findings = attachSourceLines(checked.findings, document);
       if (checked.document === undefined || hasErrors(checked.findings))
-        return ok({ findings, listing: [], obstacle: "The document is not valid; nothing was sent." });
+        return ok({ findings, listing: [], obstacle: "The document is invalid; nothing was sent to the node." });
       const body = {
         document,
         ...(confirmWithin !== "" && { confirmWithin }),
@@ -71,14 +71,15 @@ export function createUiChangeHandlers(): ChangeHandlers {
       }
       const guarded = listGuardedFieldPaths(answer);
       if (guarded.length > 0 && confirmWithin === "")
-        return ok({ ...plan, obstacle: `A change of ${guarded.join(", ")} could lock you out: ${CHOOSE_TIME}.` });
+        return ok({ ...plan, obstacle: `Changing ${guarded.join(", ")} could lock you out: ${CHOOSE_TIME}.` });
       const id = context.random.uuid();
       shown.set(seen.address, { id, body, answer });
       return ok({ ...plan, id });
     },
     async apply(visit, { plan: id, typed }) {
       const plan = shown.get(visit.seen.address);
-      if (plan?.id !== id) return fail("no-plan", "this plan was used or replaced; nothing was changed: plan again");
+      if (plan?.id !== id)
+        return fail("no-plan", "this plan was already applied or replaced, so nothing was changed; create a new plan");
       const confirmed = checkTypedNodeName(visit, typed);
       if (!confirmed.ok) return confirmed;
       shown.delete(visit.seen.address);
@@ -95,11 +96,11 @@ export function createUiChangeHandlers(): ChangeHandlers {
   };
 }
 
-const CHOOSE_TIME = "choose a time to confirm within, and plan again";
+const CHOOSE_TIME = 'select a time under "Confirm within" and plan again';
 
 function checkTypedNodeName({ seen: { name } }: NodeCallContext, typed: string): Result<void, AppError> {
   if (typed.trim().toLowerCase() === name.toLowerCase()) return ok(undefined);
-  return fail("declined", `that is not the node's name, ${name}; nothing was changed`);
+  return fail("declined", `the text you typed does not match the node's name, ${name}; nothing was changed`);
 }
 
 async function applyShownPlan(
@@ -115,8 +116,10 @@ async function applyShownPlan(
       : written;
   }
   const waits = pendingChangeFromOutcome(written.value, answer)?.id;
-  if (waits !== undefined) return ok({ said: "made: the node takes it back unless it is kept in time", waits });
-  if (written.value.kind === "operation") return ok({ said: "the answer was lost; the operation has succeeded" });
+  if (waits !== undefined)
+    return ok({ said: "applied; the node rolls the change back unless you confirm it in time", waits });
+  if (written.value.kind === "operation")
+    return ok({ said: "the node's response was lost, but the operation succeeded" });
   const applied = written.value.answer.json as ApplyAnswer;
   const outcome =
     applied.operation === undefined ? ok(undefined) : await followOperation(context, client, applied.operation);

@@ -3,10 +3,10 @@ import type { CctlCommand } from "../cli/context.ts";
 export const uiCommand: CctlCommand = {
   words: ["ui"],
   operands: "[ADDR…]",
-  summary: "a page in your browser for these nodes, or for all that are known here",
+  summary: "Open a web UI for the given nodes, or for all known nodes",
   flags: [
-    { name: "port", value: "PORT", help: "of 127.0.0.1; default any free one" },
-    { name: "no-open", help: "start no browser; only write the file that leads to the page" },
+    { name: "port", value: "PORT", help: "Listen on this port of 127.0.0.1 (default: any free port)" },
+    { name: "no-open", help: "Write the login file without opening a browser" },
   ],
   // Import lazily, so that only this command loads the page and its server.
   run: async (context, args) => (await import("./ui.main.ts")).serveUi(context, args),

@@ -32,21 +32,21 @@ export async function handleUiRequest(
   const { headers, method, url = "" } = request;
   const refuse = (status: number, problem: string): void =>
     sendJsonResponse(response, status, { problem } satisfies UiErrorBody);
-  if (!guards.isOwnHost(headers)) return refuse(403, `this page is served as ${guards.origin} only`);
+  if (!guards.isOwnHost(headers)) return refuse(403, `this page is only available at ${guards.origin}`);
   if (method === "GET") {
     const asset = uiStaticAssets.get(url);
-    if (asset === undefined) return refuse(404, "there is no such page");
+    if (asset === undefined) return refuse(404, "page not found");
     return void writeHeaders(response, 200, asset.type).end(asset.text);
   }
-  if (method !== "POST") return refuse(405, "wanted GET or POST");
-  if (!guards.isOwnOrigin(headers)) return refuse(403, "only the page itself may call");
-  if (url !== "/session" && !guards.hasSession(headers)) return refuse(401, "this browser has no session");
+  if (method !== "POST") return refuse(405, "method not allowed; use GET or POST");
+  if (!guards.isOwnOrigin(headers)) return refuse(403, "requests from other origins are not allowed");
+  if (url !== "/session" && !guards.hasSession(headers)) return refuse(401, "this browser is not logged in");
   const text = await readBody(request);
-  if (text === undefined) return refuse(413, "that is too large: a document has at most 1 MiB");
+  if (text === undefined) return refuse(413, "request too large: a document must be at most 1 MiB");
   const body = parseJson(text);
   if (url === "/session") {
     const session = typeof body === "string" ? guards.admit(body) : undefined;
-    if (session === undefined) return refuse(401, "this link was used already, or is of another run");
+    if (session === undefined) return refuse(401, "this login link was already used or belongs to another session");
     await server.onAdmitted();
     return sendJsonResponse(response.setHeader("set-cookie", session.cookie), 200, session.key);
   }

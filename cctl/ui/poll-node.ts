@@ -32,7 +32,9 @@ export async function pollNode(
     const options = { names: [address], withinMs: POLL_TIMEOUT_MS, onWarning: (text: string) => (warning = text) };
     const results = await queryNodeStatuses(createSilentContext(context), options);
     onWarning(warning);
-    const status = results.ok ? (results.value[0]?.status ?? fail("store", "it is not known any more")) : results;
+    const status = results.ok
+      ? (results.value[0]?.status ?? fail("store", "the node is no longer in the local node list"))
+      : results;
     if (!status.ok) return { status, watched: previous?.watched, ...now() };
     const { node } = status.value;
     const last = previous?.watched;
@@ -44,7 +46,7 @@ export async function pollNode(
       (isUnfinished ? node.operation !== undefined : now().atMs - last.atMs < FINISHED_OPERATION_RETENTION_MS);
     return { status: ok(node), watched: read ?? (isKept ? last : undefined), ...now() };
   } catch {
-    return { status: fail("protocol", "its status is not understood"), ...now() };
+    return { status: fail("protocol", "failed to parse the node's status"), ...now() };
   }
 }
 

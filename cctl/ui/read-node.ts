@@ -56,7 +56,8 @@ export async function readNodeView(
 ): Promise<Result<readonly PageSection[], AppError>> {
   if (view === "disks") return fetchAndMap(client, "/v1/disks", ({ disks }: DisksAnswer) => buildDiskSections(disks));
   const status = seen.look?.status;
-  if (status?.ok !== true) return ok([{ title: "No status", note: styledLine("The node has given none.", "quiet") }]);
+  if (status?.ok !== true)
+    return ok([{ title: "No status", note: styledLine("The node has not reported a status.", "quiet") }]);
   switch (view) {
     case "status":
       return ok(buildStatusSections(status.value, seen.name));

@@ -23,7 +23,7 @@ export async function serveUi(
   const { io, files } = context;
   const portFlag = flags.get("port");
   if (portFlag !== undefined && !(/^[1-9]\d*$/.test(portFlag) && Number(portFlag) <= 65_535))
-    return fail("usage", `'${portFlag}' is no port: wanted a number from 1 to 65535`);
+    return fail("usage", `invalid port '${portFlag}': expected a number from 1 to 65535`);
   const fleet = await createNodeStatusCache(context, positionals);
   if (!fleet.ok) return fleet;
   const server = createServer();
@@ -36,13 +36,15 @@ export async function serveUi(
   server.on("request", (request, response) => {
     handleUiRequest(serverContext, request, response).catch((thrown: unknown) => {
       if (response.headersSent) response.destroy();
-      else sendJsonResponse(response, 500, { problem: `the answer is not understood: ${String(thrown)}` });
+      else sendJsonResponse(response, 500, { problem: `failed to process the response: ${String(thrown)}` });
     });
   });
   try {
     const written = await writeLink();
     if (!written.ok) return written;
-    io.out(`the page is served on ${guards.origin} until Ctrl-C; this file lets a browser in:\n${file}\n`);
+    io.out(
+      `serving the web UI on ${guards.origin} (Ctrl-C to stop); open this file in a browser to log in:\n${file}\n`,
+    );
     if (!flags.has("no-open")) openInBrowser(context, file);
     if (!io.signal.aborted) await once(io.signal, "abort");
     return ok(exitStatus.done);
@@ -56,10 +58,10 @@ export async function serveUi(
 function listen(server: Server, port: number): Promise<Result<number, AppError>> {
   return new Promise((settle) => {
     server.once("error", ({ code }: NodeJS.ErrnoException) => {
-      const reason = code === "EADDRINUSE" ? "is in use" : `can't be listened on (${code})`;
+      const reason = code === "EADDRINUSE" ? "is already in use" : `cannot be opened for listening (${code})`;
       settle(
-        fail("listen", `port ${port} of ${UI_LOOPBACK_ADDRESS} ${reason}`, {
-          hint: "without --port a free one is taken",
+        fail("listen", `port ${port} on ${UI_LOOPBACK_ADDRESS} ${reason}`, {
+          hint: "omit --port to use any free port",
         }),
       );
     });
@@ -76,7 +78,8 @@ const linkPage = (link: string): string =>
  */
 function openInBrowser({ io }: CctlContext, file: string): void {
   const program = process.platform === "darwin" ? "open" : "xdg-open";
-  const warn = (): void => io.err(`cctl: ${program} has started no browser; open that file in one\n`);
+  const warn = (): void =>
+    io.err(`cctl: ${program} failed to start a browser; open the login file in a browser yourself\n`);
   spawn(program, [file], { env: { ...io.env }, stdio: "ignore", detached: true })
     .on("error", warn)
     .on("exit", (status) => status === 0 || warn())

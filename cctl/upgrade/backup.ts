@@ -49,6 +49,6 @@ export async function reportPreUpgradeBackup(
   printNodeMessage(
     context,
     client,
-    `has a backup of ${backup.version}; keep it elsewhere: cctl backup fetch ${client.name} ${name}`,
+    `created a backup of ${backup.version}; copy it off the node with cctl backup fetch ${client.name} ${name}`,
   );
 }

@@ -30,7 +30,7 @@ export async function loadUpgradeNodes(
     const client = await createNodeClient({ ...context, output: "text" }, address, { isUpgrading: true });
     if (!client.ok) return client;
     const { label } = client.value;
-    if (nodes.some((one) => one.client.label === label)) return fail("usage", `${label} is named twice`);
+    if (nodes.some((one) => one.client.label === label)) return fail("usage", `node ${label} is listed twice`);
     const inspected = await inspectNode(client.value);
     if (!inspected.ok) return inspected;
     nodes.push(inspected.value);
@@ -49,8 +49,8 @@ export async function fetchUpgradeStatus(client: NodeClient): Promise<Result<Upg
   const response = await client.get("/v1/upgrade");
   if (response.ok) return ok(response.value.json as UpgradeAnswer);
   if (response.error.code !== "http-404") return response;
-  return fail("too-old", `${client.label} runs a release that can't upgrade itself`, {
-    hint: "renew it once from the ISO of the new release, which keeps its claim, state and data: docs/guides/renew.md",
+  return fail("too-old", `${client.label} runs a release that does not support upgrades`, {
+    hint: "renew the node once from the new release's ISO, which keeps its claim, state and data; see docs/guides/renew.md",
   });
 }
 
@@ -62,7 +62,7 @@ export async function fetchUpgradePlan(
   const response = await client.post(`${route}?dryRun=true`, body);
   if (!response.ok) return response;
   const { plan } = response.value.json as UpgradeBegun;
-  return plan === undefined ? fail("protocol", `${client.label} answers without a plan`) : ok(plan);
+  return plan === undefined ? fail("protocol", `the response from ${client.label} contains no upgrade plan`) : ok(plan);
 }
 
 /** Waits for an operation that an interrupted command left running, and returns the node's state afterwards. */
@@ -77,7 +77,11 @@ export async function waitForRunningUpgrade(
   } = inspected;
   // A rollback does not wait and is refused instead, because its target depends on how the trial boot ends.
   if (operation === undefined || options.isDryRun || options.way === "rollback") return ok(inspected);
-  printNodeMessage(context, client, `operation ${operation.id} (${operation.kind}) is under way; waiting for its end`);
+  printNodeMessage(
+    context,
+    client,
+    `operation ${operation.id} (${operation.kind}) is in progress; waiting for it to finish`,
+  );
   const finished = await followUpgradeOperation(context, client, operation.id, trialBootTimeoutMs(options));
   return finished.ok ? inspectNode(client) : finished;
 }
@@ -119,9 +123,13 @@ export async function checkNodesAcceptRelease(
   }
   const [first] = refusals;
   if (first === undefined) return ok(checked);
-  return fail(first[1].code, `${refusals.map(([label]) => label).join(", ")} can't take it; no node was changed`, {
-    details: refusals.flatMap(([, error]) => formatError(error).split("\n")),
-  });
+  return fail(
+    first[1].code,
+    `${refusals.map(([label]) => label).join(", ")} did not accept the release; no node was changed`,
+    {
+      details: refusals.flatMap(([, error]) => formatError(error).split("\n")),
+    },
+  );
 }
 
 /**
@@ -135,7 +143,7 @@ async function deliverBundle(
   file: UpgradeBundleFile | undefined,
 ): Promise<Result<UpgradePlan, AppError>> {
   if (file === undefined) {
-    printNodeMessage(context, client, "downloads the bundle");
+    printNodeMessage(context, client, "downloading the bundle");
     const body = { ...consent, url: bundle };
     const fetched = await startAndFollowUpgradeOperation(context, client, {
       kind: "stage",

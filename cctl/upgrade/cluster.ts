@@ -49,7 +49,7 @@ export async function findUpgradeCluster(
 ): Promise<Result<UpgradeCluster | undefined, AppError>> {
   const nonController = via.find((one) => !isControllerNode(one));
   if (nonController !== undefined)
-    return fail("not-a-controller", `--via ${nonController.client.label} is no controller of a cluster`);
+    return fail("not-a-controller", `--via ${nonController.client.label} is not a cluster controller`);
   const members = nodes.filter(isClusteredNode);
   const others = via.filter(({ client }) => !nodes.some((one) => one.client.label === client.label));
   const controllers = [...others, ...members.filter(isControllerNode)];
@@ -70,9 +70,9 @@ export async function findUpgradeCluster(
     });
   }
   if (first === undefined) {
-    return fail("no-answer", "no controller can say how the cluster stands", {
+    return fail("no-answer", "failed to get the cluster's state from any controller", {
       ...(firstError && { cause: firstError }),
-      hint: "name one that works with --via; --ignore-cluster goes on without the Lease, a drain and a look at etcd",
+      hint: "pass a working controller with --via, or use --ignore-cluster to continue without the upgrade Lease, draining or etcd checks",
     });
   }
   const membership = checkAllControllersListed(reports);
@@ -82,7 +82,7 @@ export async function findUpgradeCluster(
     (one) => isWorkerNode(one) && !known.some(({ name }) => name === kubernetesNodeNameOf(one)),
   );
   if (foreign !== undefined) {
-    return fail("other-cluster", `${foreign.client.label} is no node of the cluster of ${reports[0]?.label}`);
+    return fail("other-cluster", `${foreign.client.label} is not a member of the same cluster as ${reports[0]?.label}`);
   }
   const labels = nodes.map(({ client }) => client.label).toSorted();
   const run = sha256Of(JSON.stringify([nodes[0]?.client.own, labels])).slice(0, 8);
@@ -101,7 +101,7 @@ async function callAnyController<T>(
   const { clock, io } = context;
   const untilMs = clock.monotonicMs() + retryForMs;
   const show = createProgressLine(context);
-  let last: Result<T, AppError> = fail("no-answer", "no controller is named");
+  let last: Result<T, AppError> = fail("no-answer", "no controller was specified");
   try {
     for (;;) {
       for (const { client } of controllers) {
@@ -157,7 +157,7 @@ export const checkControllerCanReboot = (
 export async function drainForUpgrade(cluster: UpgradeCluster, one: UpgradeNode): Promise<Result<unknown, AppError>> {
   const { context } = cluster;
   const body = { node: kubernetesNodeNameOf(one) };
-  printNodeMessage(context, one.client, "is being drained");
+  printNodeMessage(context, one.client, "draining");
   const cordoned = await post(cluster, "/v1/lifecycle/cordon?upgrade=true", body);
   if (!cordoned.ok) return cordoned;
   return callAnyController(cluster, async (client) => {
@@ -177,7 +177,7 @@ export function waitForVipHolder(cluster: UpgradeCluster, vip: string): Promise<
     if (state !== "contested" && (holder === true || state === "elsewhere")) return ok(undefined);
     return fail(
       "address-unheld",
-      `the virtual address ${vip} has ${state === "contested" ? "several holders" : "no holder"}`,
+      `the virtual IP ${vip} has ${state === "contested" ? "several holders" : "no holder"}`,
     );
   });
 }
@@ -194,7 +194,7 @@ export async function removeUpgradeCordons(
     if (!now.value.nodes.some(({ name, cordon }) => name === node && cordon === "upgrade")) continue;
     const uncordoned = await post(cluster, "/v1/lifecycle/cordon?undo=true", { node });
     if (!uncordoned.ok) return uncordoned;
-    printNodeMessage(cluster.context, one.client, "takes pods again");
+    printNodeMessage(cluster.context, one.client, "uncordoned");
   }
   return ok(undefined);
 }
@@ -210,7 +210,7 @@ export async function releaseClusterAfterUpgrade(
   for (const { client } of possiblyInTrial) {
     const status = await fetchUpgradeStatus(client);
     if (!status.ok) return status;
-    if (status.value.operation?.kind === "upgrade") return fail("busy", `${client.label} is in its trial`);
+    if (status.value.operation?.kind === "upgrade") return fail("busy", `${client.label} is still in its trial boot`);
   }
   const held = await acquireUpgradeLease(cluster);
   // Another run now holds the Lease, so the cordons may be its own.

@@ -13,34 +13,34 @@ import type { UpgradeCommandOptions } from "./model.ts";
 import { runUpgradeRollout } from "./rollout.ts";
 
 const STAGE_FLAGS: readonly FlagSpec[] = [
-  { name: "stage-only", help: "write it to the other slot and start nothing" },
-  { name: "kubernetes", help: "consent to the next minor version of Kubernetes" },
-  { name: "retry-failed", help: "take a release that has failed on the node before" },
-  { name: "allow-downgrade", help: "take a release that is older than the running one" },
+  { name: "stage-only", help: "Write the release to the other slot without booting it" },
+  { name: "kubernetes", help: "Allow an upgrade to the next minor version of Kubernetes" },
+  { name: "retry-failed", help: "Allow a release that previously failed on the node" },
+  { name: "allow-downgrade", help: "Allow a release that is older than the running one" },
 ];
 const TRIAL_FLAGS: readonly FlagSpec[] = [
-  { name: "dry-run", help: "check and show the plan; no slot is written" },
-  { name: "settle", value: "DURATION", help: "how long the release may take to prove itself; default 15m" },
+  { name: "dry-run", help: "Run the checks and show the plan without writing a slot" },
+  { name: "settle", value: "DURATION", help: "Wait this long for the release to become healthy (default 15m)" },
   {
     name: "via",
     value: "ADDR",
     isRepeatable: true,
-    help: "a controller that speaks for the cluster and is not changed",
+    help: "Reach the cluster through this controller, which is not changed",
   },
-  { name: "no-drain", help: "reboot with the pods in place" },
-  { name: "ignore-cluster", help: "for a broken cluster: no Lease, no drain, no look at the other controllers" },
+  { name: "no-drain", help: "Reboot without draining the node's pods" },
+  { name: "ignore-cluster", help: "Skip the Lease, drain and controller checks (for a broken cluster)" },
 ];
 
 export const upgradeCommands: readonly CctlCommand[] = [
   {
     words: ["upgrade"],
     operands: "ADDR… [FILE|URL]",
-    summary: "move nodes to the release in a .raucb bundle; without one, to the release that is staged",
+    summary: "Upgrade nodes to a .raucb bundle, or to the staged release",
     flags: [
       ...TRIAL_FLAGS,
       ...STAGE_FLAGS,
-      { name: "no-backup", help: "make no backup before the next minor version of Kubernetes" },
-      { name: "status", help: "show the running, staged, previous and failed releases" },
+      { name: "no-backup", help: "Skip the backup before a Kubernetes minor version upgrade" },
+      { name: "status", help: "Show the running, staged, previous and failed releases" },
     ],
     run: (context, args) =>
       args.flags.has("status") ? printUpgradeStatus(context, args) : changeRelease(context, args, "apply"),
@@ -48,7 +48,7 @@ export const upgradeCommands: readonly CctlCommand[] = [
   {
     words: ["rollback"],
     operands: "ADDR",
-    summary: "go back to the release that the node ran before",
+    summary: "Roll a node back to its previous release",
     flags: TRIAL_FLAGS,
     run: (context, args) => changeRelease(context, args, "rollback"),
   },
@@ -74,18 +74,22 @@ function parseUpgradeOptions(
   const last = positionals.at(-1) ?? "";
   const bundle = way === "apply" && isBundle(last) ? last : undefined;
   const addresses = bundle === undefined ? positionals : positionals.slice(0, -1);
-  const hint = "cctl upgrade ADDR… FILE|URL; a FILE ends in .raucb or has a slash in it";
+  const hint = "usage: cctl upgrade ADDR… FILE|URL; FILE must end in .raucb or contain a slash";
   if (way === "apply" && (addresses.length === 0 || addresses.some(isBundle))) {
-    return fail("usage", "upgrade takes the nodes first, and then one bundle", { hint });
+    return fail("usage", "upgrade expects one or more nodes, followed by at most one bundle", { hint });
   }
-  if (flags.has("via") && flags.has("ignore-cluster")) return fail("usage", "--ignore-cluster has no use for --via");
+  if (flags.has("via") && flags.has("ignore-cluster"))
+    return fail("usage", "--via cannot be combined with --ignore-cluster");
   const flagWithoutBundle = STAGE_FLAGS.find(({ name }) => bundle === undefined && flags.has(name));
-  if (flagWithoutBundle !== undefined) return fail("usage", `--${flagWithoutBundle.name} needs a bundle`, { hint });
+  if (flagWithoutBundle !== undefined) return fail("usage", `--${flagWithoutBundle.name} requires a bundle`, { hint });
   const settle = flags.get("settle");
   const { least, usual, most } = TRIAL_SETTLE_SECONDS;
   const settleSeconds = settle === undefined ? usual : (parseDuration(settle) ?? 0) / 1000;
   if (settleSeconds < least || settleSeconds > most) {
-    return fail("usage", `--settle is '${settle}': wanted a duration from ${least}s to ${most / 3600}h, like 15m`);
+    return fail(
+      "usage",
+      `invalid --settle '${settle}': expected a duration from ${least}s to ${most / 3600}h, such as 15m`,
+    );
   }
   return ok({
     way,
@@ -112,7 +116,7 @@ async function printUpgradeStatus(
 ): Promise<Result<number, AppError>> {
   const isAllowedFlag = (flag: string): boolean => flag === "status" || globalFlags.some(({ name }) => name === flag);
   if (positionals.some(isBundle) || ![...flags.keys()].every(isAllowedFlag)) {
-    return fail("usage", "upgrade --status takes nodes, and neither a bundle nor other flags");
+    return fail("usage", "upgrade --status accepts only nodes, not a bundle or other flags");
   }
   const errors: AppError[] = [];
   for (const address of positionals) {

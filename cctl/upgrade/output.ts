@@ -31,17 +31,19 @@ export function formatUpgradeRolloutPlan(
   const plans = [...groups].map(
     ([text, nodes]) => `plan for ${escapeControlChars(nodes.map(({ client }) => client.label).join(", "))}\n${text}`,
   );
-  if (wish.isStageOnly) return `${plans.join("")}it is only staged now: nothing restarts until it is started\n`;
+  if (wish.isStageOnly)
+    return `${plans.join("")}the release is only staged: nothing restarts until you start the upgrade\n`;
   const names = order.map(({ node: { hostname } }) =>
-    isLeaderHostname(hostname, cluster?.controlPlane.leader) ? `${hostname} (leads)` : hostname,
+    isLeaderHostname(hostname, cluster?.controlPlane.leader) ? `${hostname} (leader)` : hostname,
   );
   const backups = makers.map(
     ({ node, plan }) =>
-      `${node.hostname} makes a backup first, into ${plan.backupFolder}, for your key and the document's`,
+      `${node.hostname} first creates a backup in ${plan.backupFolder}, encrypted to your key and any keys in its document`,
   );
   if (makers.length === 0 && order.some(({ plan }) => plan.backupFolder !== undefined)) {
-    const reason = wish.trial.skipBackup === true ? "as was asked for" : "a controller has that minor version already";
-    backups.push(`no backup is made: ${reason}`);
+    const reason =
+      wish.trial.skipBackup === true ? "--no-backup was passed" : "a controller already runs that minor version";
+    backups.push(`skipping the backup: ${reason}`);
   }
   const lines = [...plans, ...backups.map((line) => `${escapeControlChars(line)}\n`)];
   return `${lines.join("")}${order.length === 1 ? "" : `one at a time: ${escapeControlChars(names.join(", "))}\n`}`;
@@ -53,7 +55,7 @@ function formatNodePlan(
   paint: Colorizer,
 ): string {
   const versions =
-    k0s === "same" ? `${to.k0sVersion}, as before` : `${from.k0sVersion} → ${to.k0sVersion}, another ${k0s} version`;
+    k0s === "same" ? `${to.k0sVersion}, unchanged` : `${from.k0sVersion} → ${to.k0sVersion}, a ${k0s} version change`;
   const lines = [
     `release ${describeRelease(from)} → ${describeRelease(to)}`,
     `k0s ${versions}`,
@@ -62,7 +64,7 @@ function formatNodePlan(
   ];
   return [
     ...lines.map((line) => `  ${escapeControlChars(line)}\n`),
-    ...oneWay.map((line) => `  ${paint(`can't be taken back: ${escapeControlChars(line)}`, "yellow")}\n`),
+    ...oneWay.map((line) => `  ${paint(`cannot be rolled back: ${escapeControlChars(line)}`, "yellow")}\n`),
   ].join("");
 }
 
@@ -73,13 +75,14 @@ function clusterLines(
 ): readonly string[] {
   const lines: string[] = [];
   const drain = decideDrain(one, cluster, options);
-  if (drain !== undefined) lines.push(drain === true ? "it is drained first" : `it is not drained: ${drain}`);
+  if (drain !== undefined)
+    lines.push(drain === true ? "the node is drained first" : `the node is not drained: ${drain}`);
   if (isClusteredNode(one) && cluster === undefined)
-    lines.push("no Lease keeps others from upgrading its cluster meanwhile");
+    lines.push("no upgrade Lease is taken, so nothing prevents a concurrent upgrade of the cluster");
   const count = cluster?.controlPlane.members.length;
   if (isControllerNode(one) && count !== undefined && count < 3) {
     lines.push(
-      `the cluster has no API while it reboots: it has ${count === 1 ? "one controller" : "two controllers, and needs both"}`,
+      `the Kubernetes API is down while the node reboots: the cluster has ${count === 1 ? "only one controller" : "two controllers and needs both for quorum"}`,
     );
   }
   return lines;

@@ -38,13 +38,13 @@ export function decideDrain(
   options: Pick<UpgradeCommandOptions, "mayDrain" | "isClusterIgnored">,
 ): true | string | undefined {
   if (!isClusteredNode(one) || one.node.role === "controller") return undefined;
-  if (!options.mayDrain || options.isClusterIgnored) return "as was asked for";
-  if (cluster === undefined) return "no controller is named, which --via would do";
+  if (!options.mayDrain || options.isClusterIgnored) return "--no-drain or --ignore-cluster was passed";
+  if (cluster === undefined) return "no controller was specified (use --via)";
   const name = kubernetesNodeNameOf(one);
   // Pods cannot terminate on a node whose kubelet is down, so a drain would hang.
-  if (!cluster.nodes.some((node) => node.name === name && node.ready)) return "it is not ready";
+  if (!cluster.nodes.some((node) => node.name === name && node.ready)) return "its Kubernetes Node is not Ready";
   const hasOtherReadyNode = cluster.nodes.some((node) => node.name !== name && node.ready && node.cordon !== "other");
-  return hasOtherReadyNode || "no other node could take its pods";
+  return hasOtherReadyNode || "no other node can run its pods";
 }
 
 /**
@@ -63,17 +63,17 @@ export function checkWorkersNotNewer(
     for (const controller of controllers) {
       const controllerVersion = (controller.plan?.to ?? controller.status.running).k0sVersion;
       if (!isNewer(targetVersion, controllerVersion)) continue;
-      const message = `${client.label} would run k0s ${targetVersion}, and its controller ${controller.client.label} has ${controllerVersion}`;
+      const message = `worker ${client.label} would run k0s ${targetVersion}, which is newer than ${controllerVersion} on its controller ${controller.client.label}`;
       return fail("worker-newer", message, {
-        hint: "a worker is never newer than its controllers: upgrade them first",
+        hint: "a worker must not be newer than its controllers; upgrade the controllers first",
       });
     }
     if (plan.k0s === "minor" && (unlistedCount > 0 || controllers.length === 0)) {
       return fail(
         "worker-newer",
-        `${client.label} would run k0s ${targetVersion}, and not all of its controllers are known to`,
+        `worker ${client.label} would run k0s ${targetVersion}, but not all of its controllers are listed, so their versions cannot be checked`,
         {
-          hint: "name every controller of its cluster, among the nodes or each with --via",
+          hint: "list every controller of the cluster, either as a node to upgrade or with --via",
         },
       );
     }

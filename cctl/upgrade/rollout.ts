@@ -73,18 +73,20 @@ export async function runUpgradeRollout(
     return result;
   }
   const details = rows.map(({ node, outcome }) => `${node}: ${OUTCOME_LABELS[outcome]}`);
-  const hint = "the same command leaves out those that are done";
-  return err(appError(result.error.code, "the upgrade has stopped", { cause: result.error, details, hint }));
+  const hint = "run the same command again to resume; finished nodes are skipped";
+  return err(
+    appError(result.error.code, "the upgrade stopped before it finished", { cause: result.error, details, hint }),
+  );
 }
 
 const OUTCOME_LABELS: Readonly<Record<NodeUpgradeOutcome, string>> = {
-  unchanged: "done before",
-  untouched: "untouched",
-  staged: "has it staged, and runs its old release",
+  unchanged: "already up to date",
+  untouched: "not changed",
+  staged: "release staged; still running the old release",
   good: "done",
-  back: "failed, and is back on its old release",
+  back: "failed and rolled back to the old release",
   failed: "failed",
-  unknown: "not known; it goes on by itself",
+  unknown: "unknown; the node continues on its own",
 };
 
 async function executeRollout(
@@ -119,10 +121,10 @@ async function executeRollout(
   if (released.ok) return result;
   const cleanupError = appError(
     released.error.code,
-    "the Lease is still held, and a node that was drained stays cordoned",
+    "failed to clean up: the upgrade Lease is still held, and any drained node is still cordoned",
     {
       cause: released.error,
-      hint: "cctl upgrade of the same nodes takes both back",
+      hint: "run cctl upgrade on the same nodes to release the Lease and uncordon them",
     },
   );
   if (result.ok) return err(cleanupError);
@@ -163,7 +165,7 @@ async function planAndUpgrade(
   progress.nodes = checked.value;
   for (const { client } of checked.value.filter(({ plan }) => plan === undefined)) {
     progress.outcomes.set(client.label, "unchanged");
-    printNodeMessage(context, client, "runs this release already, nothing to do");
+    printNodeMessage(context, client, "already runs this release, nothing to do");
   }
   const planned = checked.value.filter((one): one is PlannedUpgradeNode => one.plan !== undefined);
   const order = sortForUpgrade(planned, cluster?.first.controlPlane.leader);
@@ -176,7 +178,7 @@ async function planAndUpgrade(
   if (context.output === "text") context.io.out(text);
   else if (context.io.ask !== undefined && !context.isAgreed && !wish.isDryRun) context.io.err(text);
   if (wish.isDryRun) return ok(undefined);
-  const verb = wish.way === "rollback" ? "Roll back" : wish.isStageOnly ? "Stage this on" : "Upgrade";
+  const verb = wish.way === "rollback" ? "Roll back" : wish.isStageOnly ? "Stage this release on" : "Upgrade";
   const agreed = await confirmWithOperator(context, `${verb} ${order.map(({ client }) => client.label).join(", ")}`);
   return agreed.ok
     ? upgradeEachNode(wish.isStageOnly ? { ...rollout, cluster: undefined } : rollout, order, makers)

@@ -84,7 +84,7 @@ async function stage(
   if (stagedRelease?.digest !== plan.to.digest) {
     const stagedText = stagedRelease === undefined ? "no release" : describeRelease(stagedRelease);
     return fail("overtaken", `${client.label} has ${stagedText} in its other slot, not ${describeRelease(plan.to)}`, {
-      hint: `somebody else upgrades it too: cctl audit ${client.name} says who`,
+      hint: `another upgrade is changing this node; run cctl audit ${client.name} to see who started it`,
     });
   }
   if (options.bundle !== undefined) printNodeMessage(context, client, `${describeRelease(plan.to)} is staged`);
@@ -99,11 +99,11 @@ async function trialBoot(
   { client, plan }: PlannedUpgradeNode,
   options: UpgradeCommandOptions,
 ): Promise<Result<void, AppError>> {
-  printNodeMessage(context, client, `reboots into ${describeRelease(plan.to)}`);
+  printNodeMessage(context, client, `rebooting into ${describeRelease(plan.to)}`);
   const request = { kind: "upgrade", path: TRIAL_BOOT_ROUTES[options.way], body: options.trial } as const;
   const tried = await startAndFollowUpgradeOperation(context, client, request, trialBootTimeoutMs(options));
   if (!tried.ok && tried.error.code === "rolled-back") {
-    return fail("rolled-back", `${client.label} is back on ${describeRelease(plan.from)}`, { cause: tried.error });
+    return fail("rolled-back", `${client.label} rolled back to ${describeRelease(plan.from)}`, { cause: tried.error });
   }
   if (!tried.ok) return tried;
   const status = await fetchUpgradeStatus(client);
@@ -111,9 +111,9 @@ async function trialBoot(
   const { running } = status.value;
   if (running.digest !== plan.to.digest) {
     return fail("overtaken", `${client.label} runs ${describeRelease(running)}, not ${describeRelease(plan.to)}`, {
-      hint: `cctl operations ${client.name} and cctl audit ${client.name} say how that came`,
+      hint: `check cctl operations ${client.name} and cctl audit ${client.name} for the cause`,
     });
   }
-  printNodeMessage(context, client, `runs ${describeRelease(running)}, marked good`);
+  printNodeMessage(context, client, `running ${describeRelease(running)}, marked good`);
   return ok(undefined);
 }

@@ -21,11 +21,11 @@ export interface UpgradeBundleFile {
 export async function readBundleFile(context: CctlContext, path: string): Promise<Result<UpgradeBundleFile, AppError>> {
   // The size limit keeps a device that was named by mistake from being read to its end.
   const chunks = await readChunks(context.largeFiles, path, MAX_BUNDLE_BYTES + 1);
-  if (!chunks.ok) return fail("bundle", "the bundle can't be read", { cause: chunks.error });
+  if (!chunks.ok) return fail("bundle", "failed to read the bundle", { cause: chunks.error });
   const size = totalChunkBytes(chunks.value);
   if (size > 0 && size <= MAX_BUNDLE_BYTES) return ok({ path, pieces: chunks.value });
   const problem = size === 0 ? "empty" : `larger than ${formatSize(MAX_BUNDLE_BYTES)}`;
-  return fail("bundle", `${path} is no bundle: it is ${problem}`);
+  return fail("bundle", `${path} is not a valid bundle: the file is ${problem}`);
 }
 
 /** Uploads the missing parts of a bundle, and returns the number of bytes that the node accepted. */
@@ -47,14 +47,14 @@ async function sendMissing(
   const { missing } = offered.value.json as OfferAnswer;
   const size = totalChunkBytes(pieces);
   if (!missing.every(([offset, length]) => offset >= 0 && offset + length <= size)) {
-    return fail("protocol", `${client.label} asks for bytes that the bundle does not have`);
+    return fail("protocol", `${client.label} requested a byte range outside the bundle`);
   }
   const slices = planUploadSlices(missing);
   let remainingBytes = slices.reduce((sum, [, length]) => sum + length, 0);
   for (const [offset, length] of slices) {
     const read = await context.largeFiles.readAt(path, offset, length);
-    if (!read.ok) return fail("bundle", "the bundle can't be read", { cause: read.error });
-    if (read.value.length < length) return fail("bundle", `${path} has become shorter while it was sent`);
+    if (!read.ok) return fail("bundle", "failed to read the bundle", { cause: read.error });
+    if (read.value.length < length) return fail("bundle", `${path} was truncated during the upload`);
     const put = await client.put(`/v1/upgrade/stage?offset=${offset}`, read.value);
     if (!put.ok) return put;
     remainingBytes -= length;

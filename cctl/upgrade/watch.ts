@@ -42,7 +42,7 @@ export async function followUpgradeOperation(
 ): Promise<Result<Operation, AppError>> {
   const { clock, io } = context;
   const show = createProgressLine(context);
-  const hint = `cctl upgrade --status ${client.name} says how it stands, and cctl upgrade of the same nodes goes on watching`;
+  const hint = `run cctl upgrade --status ${client.name} to see the progress, or cctl upgrade on the same nodes to resume watching`;
   let lastContactAtMs = clock.monotonicMs();
   try {
     for (;;) {
@@ -59,17 +59,17 @@ export async function followUpgradeOperation(
       );
       if (last !== undefined && isOperationFinished(last.phase)) return operationToResult(last);
       if (io.signal.aborted) {
-        return fail("interrupted", `no longer watching; ${client.label} goes on by itself`, { hint });
+        return fail("interrupted", `stopped watching; the operation continues on ${client.label}`, { hint });
       }
       if (!response.ok && response.error.code !== "unreachable") return response;
       if (last === undefined && clock.monotonicMs() - lastContactAtMs > unreachableTimeoutMs) {
-        const message = `${client.label} has not answered for ${Math.round(unreachableTimeoutMs / 60_000)} min`;
+        const message = `${client.label} has not responded for ${Math.round(unreachableTimeoutMs / 60_000)} min`;
         return fail("unreachable", message, {
           ...(!response.ok && { cause: stripNodeNameFromError(client.label, response.error) }),
-          hint: `look at its console; ${hint}`,
+          hint: `check the node's console; ${hint}`,
         });
       }
-      if (last === undefined) show(`waiting for ${client.label} to answer again`);
+      if (last === undefined) show(`waiting for ${client.label} to respond again`);
       await clock.sleep(RECONNECT_DELAY_MS, io.signal);
     }
   } finally {

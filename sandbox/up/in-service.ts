@@ -37,7 +37,7 @@ export async function followFirstBoot(
       if (reason !== undefined) throw new Error(`the first boot of ${name} failed: ${reason}`);
     }
     check();
-    if (performance.now() > deadlineMs) throw new Error(`${name} is not in service after ${limitSeconds} s`);
+    if (performance.now() > deadlineMs) throw new Error(`timed out: ${name} is not in service after ${limitSeconds} s`);
     await Bun.sleep(everyMs);
   }
 }

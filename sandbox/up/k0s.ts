@@ -33,7 +33,7 @@ export const REAL_K0S_MEMORY_MIB = 6144;
 
 const SIMULATOR: ChosenK0s = {
   argv: ["--k0s", "sim"],
-  name: "a STAND-IN for k0s, made for tests: it is not Kubernetes and runs nothing",
+  name: "a k0s SIMULATOR for tests, which is not Kubernetes and runs no workloads",
 };
 
 /** Chooses the k0s to run. If it falls back to the simulator, it reports the reason through `say`. */
@@ -41,9 +41,9 @@ export function chooseK0s(options: ChooseK0sOptions, say: (text: string) => void
   const { given, memoryMiB, limitSeconds = DOWNLOAD_TIMEOUT_SECONDS } = options;
   if (given === "sim") return SIMULATOR;
   const isLowOnMemory = memoryMiB < REAL_K0S_MEMORY_MIB;
-  const memory = `k0s wants ${REAL_K0S_MEMORY_MIB} MiB of memory for its machine, and ${memoryMiB} are free here`;
+  const memory = `a VM with real k0s needs ${REAL_K0S_MEMORY_MIB} MiB of memory, but only ${memoryMiB} MiB are free on this host`;
   if (given !== undefined) {
-    if (isLowOnMemory) throw new Error(`${memory}; --k0s sim takes a stand-in that does with less`);
+    if (isLowOnMemory) throw new Error(`${memory}; pass --k0s sim to use the simulator, which needs less`);
     return chooseK0sFile(resolve(given));
   }
   if (isLowOnMemory) {
@@ -59,11 +59,11 @@ export function chooseK0s(options: ChooseK0sOptions, say: (text: string) => void
       limitSeconds,
       ...(options.releases === undefined ? {} : { releases: options.releases }),
     });
-    return { argv: ["--k0s", "download"], program: join(tree, "usr/bin/k0s"), name: "k0s as it was released" };
+    return { argv: ["--k0s", "download"], program: join(tree, "usr/bin/k0s"), name: "the official k0s release" };
   } catch (error) {
     if (!(error instanceof BuildError)) throw error;
     const [why] = error.message.split("\n");
-    say(`k0s can't be downloaded here (${why}); --k0s PATH takes it from a file`);
+    say(`failed to download k0s (${why}); pass --k0s PATH to use a local file`);
     return SIMULATOR;
   }
 }
@@ -77,7 +77,8 @@ function chooseK0sFile(path: string): ChosenK0s {
     // The file cannot be executed on this host; the version check below reports that.
   }
   const version = parseK0sVersion(printed);
-  if (!version.ok) throw new Error(`--k0s ${path} is no k0s for this machine: \`${path} version\` names no version`);
-  if (version.value.endsWith("-sim")) throw new Error(`--k0s ${path} is the stand-in of the tests: --k0s sim takes it`);
+  if (!version.ok)
+    throw new Error(`--k0s ${path} is not a k0s binary for this machine: \`${path} version\` printed no version`);
+  if (version.value.endsWith("-sim")) throw new Error(`--k0s ${path} is the k0s simulator; use --k0s sim instead`);
   return { argv: ["--k0s", path, "--unlocked-k0s"], program: path, name: `k0s ${version.value} from ${path}` };
 }

@@ -24,7 +24,7 @@ export async function fetchNodeTable({ k0s, kubePort }: DevVm): Promise<string |
     DEV_UP_KUBECONFIG,
     "--force",
   ]);
-  if (exported.status !== 0) return `no kubeconfig was to be had: cctl exited with ${exported.status}`;
+  if (exported.status !== 0) return `failed to get a kubeconfig: cctl exited with ${exported.status}`;
   const deadlineMs = performance.now() + LIMIT_SECONDS * 1000;
   const waitForRegistration = async (): Promise<string> => {
     for (;;) {
@@ -34,9 +34,10 @@ export async function fetchNodeTable({ k0s, kubePort }: DevVm): Promise<string |
       );
       // Until a node has registered, kubectl prints nothing, not even the table header.
       if (result.status === 0 && result.out.trim() !== "") return result.out;
-      if (performance.now() > deadlineMs) return `none after ${LIMIT_SECONDS} s; kubectl exited with ${result.status}`;
+      if (performance.now() > deadlineMs)
+        return `no node registered after ${LIMIT_SECONDS} s; kubectl exited with ${result.status}`;
       await Bun.sleep(4_000);
     }
   };
-  return waitWithProgress("its node in the cluster", LIMIT_SECONDS, waitForRegistration(), () => "");
+  return waitWithProgress("the node to register with Kubernetes", LIMIT_SECONDS, waitForRegistration(), () => "");
 }

@@ -137,7 +137,7 @@ export async function attachConsole({ directory }: DevVm): Promise<void> {
   socket.on("data", (chunk) => process.stdout.write(chunk));
   const isTerminal = process.stdin.isTTY === true;
   if (isTerminal) process.stdin.setRawMode(true);
-  process.stderr.write("the serial console; ctrl-] leaves it\r\n");
+  process.stderr.write("connected to the serial console; press ctrl-] to exit\r\n");
   process.stdin.on("data", (chunk: Buffer) => {
     const leave = chunk.indexOf(0x1d);
     if (leave === -1) socket.write(chunk);

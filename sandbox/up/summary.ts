@@ -24,9 +24,9 @@ Next:
   ${cctl} status node1
   ${cctl} operations node1
   ${cctl} diff node1 --file ${document}
-${pods}  ./dev console          its serial console (leave with ctrl-])
-  ./dev up --stop        end it
+${pods}  ./dev console          open the serial console (ctrl-] to exit)
+  ./dev up --stop        stop the VM
 
-Its API answers at 127.0.0.1:${machine.apiPort}; process ${machine.pid}.
+The node's API is at 127.0.0.1:${machine.apiPort}; QEMU runs as process ${machine.pid}.
 `;
 }

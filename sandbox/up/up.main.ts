@@ -69,29 +69,29 @@ async function buildIso(k0s: ChosenK0s): Promise<string> {
   argv.push("--args", NTP_SERVER_KERNEL_ARGUMENT, "--out", DEV_UP_DIRECTORY);
   // The build's output is passed through, so that the user sees its progress.
   const child = Bun.spawn(argv, { cwd: REPOSITORY_ROOT, stdin: "ignore", stdout: "inherit", stderr: "inherit" });
-  if ((await child.exited) !== 0) throw new Error("the image was not built");
+  if ((await child.exited) !== 0) throw new Error("failed to build the ISO");
   const isos = readdirSync(DEV_UP_DIRECTORY).filter((name) => name.endsWith(".iso"));
   const newest = isos.sort(
     (a, b) => statSync(join(DEV_UP_DIRECTORY, b)).mtimeMs - statSync(join(DEV_UP_DIRECTORY, a)).mtimeMs,
   )[0];
-  if (newest === undefined) throw new Error(`there is no ISO in ${DEV_UP_DIRECTORY}`);
+  if (newest === undefined) throw new Error(`no ISO found in ${DEV_UP_DIRECTORY}`);
   return join(DEV_UP_DIRECTORY, newest);
 }
 
 async function up(k0sOption: string | undefined): Promise<void> {
   const runningVm = findRunningDevVm();
   if (runningVm !== undefined) {
-    printProgress("it runs already; ./dev up --stop ends it");
+    printProgress("the VM is already running; ./dev up --stop stops it");
     return printSummary(runningVm);
   }
   stopDevVm();
   const k0s = chooseK0s({ given: k0sOption, memoryMiB: Math.floor(freemem() / 1024 / 1024) }, printProgress);
   if (k0s.program !== undefined && (await chooseQemuAccelerator()) !== "kvm") {
-    printProgress("without KVM the real k0s is emulated, and needs about 20 minutes to start");
-    printProgress("`./dev up --container` skips the installation and starts it in under a minute");
+    printProgress("KVM is not available, so the real k0s runs under emulation and takes about 20 minutes to start");
+    printProgress("`./dev up --container` skips the installation and starts k0s in under a minute");
   }
   const iso = await buildIso(k0s);
-  printProgress("booting it on a virtual machine: one empty system disk, two empty data disks");
+  printProgress("booting the ISO in a VM with one empty system disk and two empty data disks");
   // The NTP server runs until this process exits, which happens once the node is in service.
   await startNtpServer();
   const attempt = (): Promise<DevVm | EmulatorFaultError> =>
@@ -102,7 +102,7 @@ async function up(k0sOption: string | undefined): Promise<void> {
   const machine = await retryOnEmulatorFault(attempt, {
     isBroken: (outcome) => outcome instanceof EmulatorFaultError,
     again: () => {
-      printProgress("QEMU broke this machine by itself; a new one");
+      printProgress("the VM failed because of a QEMU emulation fault; retrying with a new VM");
       stopDevVm();
     },
   });
@@ -119,7 +119,7 @@ async function withConsole<T>({ qemu }: StartedDevVm, work: (lastLine: () => str
     return await work(() => qemu.console.tail(1).trim());
   } catch (error) {
     if (await qemu.wasBroken()) throw new EmulatorFaultError();
-    process.stderr.write(`\nthe last lines of its console:\n${qemu.console.tail(30)}\n\n`);
+    process.stderr.write(`\nlast lines of the VM's console:\n${qemu.console.tail(30)}\n\n`);
     throw error;
   } finally {
     qemu.console.close();
@@ -138,10 +138,10 @@ async function bringUp(iso: string, k0s: ChosenK0s): Promise<DevVm> {
     // The console shows a failure immediately. Without this check, the wait would run until its timeout.
     const failed = serial.expect(/^error: (.*)/m, 1_200_000).then(([line]) => Promise.reject(new Error(line)));
     const installed = Promise.race([reboot, failed]);
-    await waitWithProgress("the installation onto the system disk, and its reboot", 1200, installed, lastLine);
+    await waitWithProgress("the VM to install to its system disk and reboot", 1200, installed, lastLine);
     failed.catch(() => undefined);
   });
-  printProgress("installed; it boots from its disk");
+  printProgress("installed; booting from the system disk");
   await waitForDevVmExit(installing.machine);
   const started = await startDevVm(iso, "run", k0s);
   const { machine, qemu } = started;
@@ -155,13 +155,13 @@ async function bringUp(iso: string, k0s: ChosenK0s): Promise<DevVm> {
       lastLine,
     );
     const [, code = "", fingerprint = ""] = claimLine;
-    printProgress(`read from the console: ${code}, ${fingerprint}`);
+    printProgress(`read the claim code and fingerprint from the console: ${code}, ${fingerprint}`);
     await claim(machine, qemu, code, fingerprint);
     const poll = {
       // Each request takes time from the emulated machine's own work.
       everyMs: 4_000,
       check: () => {
-        if (qemu.isGone()) throw new Error(`QEMU has ended: ${join(DEV_UP_DIRECTORY, "qemu.log")}`);
+        if (qemu.isGone()) throw new Error(`QEMU exited; see ${join(DEV_UP_DIRECTORY, "qemu.log")}`);
       },
     };
     const seconds = k0s.program === undefined ? 1200 : 3600;
@@ -179,7 +179,7 @@ async function bringUp(iso: string, k0s: ChosenK0s): Promise<DevVm> {
 async function claim({ apiPort }: DevVm, qemu: QemuProcess, code: string, fingerprint: string): Promise<void> {
   const address = `127.0.0.1:${apiPort}`;
   await runDevCommandOrThrow([DEV_UP_CCTL_PATH, "pki", "init", "--name", "dev"]);
-  printProgress(`claiming it: cctl enroll ${address}`);
+  printProgress(`claiming the node: cctl enroll ${address}`);
   const argv = [
     DEV_UP_CCTL_PATH,
     "enroll",
@@ -197,7 +197,7 @@ async function claim({ apiPort }: DevVm, qemu: QemuProcess, code: string, finger
     if (status === 0) return;
     // Exit code 3 means unreachable. It is retried because a VM without KVM can be that slow on a busy host.
     if (status !== 3 || tries === 5 || qemu.isGone()) throw new Error(`cctl enroll exited with ${status}`);
-    printProgress("it is not reachable yet; once more");
+    printProgress("the node is not reachable yet; retrying");
   }
 }
 
@@ -278,7 +278,7 @@ async function upInVirtualMachine({ k0s, images, nodes }: Options): Promise<numb
   } catch (error) {
     printProgress(`failed: ${messageOf(error)}`);
     if (existsSync(join(DEV_UP_DIRECTORY, "console.log")))
-      printProgress(`its whole console: ${join(DEV_UP_DIRECTORY, "console.log")}`);
+      printProgress(`full console log: ${join(DEV_UP_DIRECTORY, "console.log")}`);
     stopDevVm();
     rmSync(DEV_UP_CCTL_STORE, { recursive: true, force: true });
     return 1;
@@ -289,7 +289,7 @@ async function main(argv: readonly string[]): Promise<number> {
   const options = parse(argv);
   if (options.stop === true) {
     const wasRunning = [stopDevVm(), await stopContainers()].includes(true);
-    process.stderr.write(wasRunning ? "stopped\n" : "nothing runs\n");
+    process.stderr.write(wasRunning ? "stopped\n" : "nothing is running\n");
     return 0;
   }
   if (options.console === true) {

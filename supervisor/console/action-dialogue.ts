@@ -26,12 +26,12 @@ export type PowerOrRetryDialogueStep = DialogueStep<PowerOrRetryDialogueState, C
 
 export const startPowerDialogue = (name: string): PowerOrRetryDialogueStep => ({
   state: { at: "power", name },
-  lines: ["power:", "  r  restart the machine", "  s  switch it off", "r, s, or q to go back:"],
+  lines: ["power:", "  r  reboot the machine", "  s  shut down the machine", "r, s, or q to go back:"],
 });
 
 export const startRetryDialogue = (name: string): PowerOrRetryDialogueStep => ({
   state: { at: "looking", name },
-  lines: ["looking at the operations"],
+  lines: ["checking for a failed installation or bootstrap"],
   request: { method: "GET", path: "/v1/operations" },
 });
 
@@ -49,34 +49,40 @@ export function advancePowerOrRetryDialogue(
       return { state, lines: [] };
     case "power":
       if (text === "r") {
-        return promptForConfirmation(name, name, "restart the machine", "/v1/lifecycle/reboot", "the machine restarts");
+        return promptForConfirmation(
+          name,
+          name,
+          "reboot the machine",
+          "/v1/lifecycle/reboot",
+          "the machine is rebooting",
+        );
       }
       if (text === "s") {
         return promptForConfirmation(
           name,
           name,
-          "switch the machine off",
+          "shut down the machine",
           "/v1/lifecycle/shutdown",
-          "the machine is switched off",
+          "the machine is shutting down",
         );
       }
       return startPowerDialogue(name);
     case "retry": {
       const path = `/v1/operations/${encodeURIComponent(state.id)}/retry`;
-      const done = "it goes on; its steps are shown here";
-      if (text === "r") return promptForConfirmation(name, name, "go on where it failed", path, done);
+      const done = "retrying; progress is shown on this console";
+      if (text === "r") return promptForConfirmation(name, name, "retry from the failed step", path, done);
       if (text === "w") {
-        const effect = "go on, and lose what this node made before wherever its document says wipe: true";
+        const effect = "retry, and ERASE data that this node created earlier wherever its document has wipe: true";
         return promptForConfirmation(name, `wipe-own ${name}`, effect, `${path}?wipeOwn=true`, done);
       }
       return promptForRetry(name, state.id, []);
     }
     case "confirm":
       if (!matchesTypedPhrase(input, state.words))
-        return endDialogue(`that is not ${state.words}`, NOTHING_CHANGED_MESSAGE);
+        return endDialogue(`the input does not match "${state.words}"`, NOTHING_CHANGED_MESSAGE);
       return {
         state: { at: "sent", name, done: state.done },
-        lines: ["asking the node"],
+        lines: ["sending the request"],
         request: { method: "POST", path: state.path },
       };
   }
@@ -92,20 +98,20 @@ function handleResponse(
   const { operations } = answer.json as OperationsAnswer;
   const newest = operations.find(({ kind }) => kind === "bootstrap" || kind === "install");
   if (newest?.phase !== "failed")
-    return endDialogue("no installation and no bootstrap has failed", NOTHING_CHANGED_MESSAGE);
+    return endDialogue("there is no failed installation or bootstrap to retry", NOTHING_CHANGED_MESSAGE);
   return promptForRetry(state.name, newest.id, [
     `${newest.kind} ${newest.id} failed: ${firstLine(newest.failureReason)}`,
   ]);
 }
 
-const firstLine = (text = "no reason is recorded"): string => text.split("\n")[0] ?? "";
+const firstLine = (text = "no reason recorded"): string => text.split("\n")[0] ?? "";
 
 const promptForRetry = (name: string, id: string, lines: readonly string[]): PowerOrRetryDialogueStep => ({
   state: { at: "retry", name, id },
   lines: formatForTerminal([
     ...lines,
-    "  r  go on where it failed",
-    "  w  the same, and what this node made before may be lost where its document says wipe",
+    "  retry from the failed step",
+    "  retry, and allow erasing this node's data where the document sets wipe",
     "r, w, or q to go back:",
   ]),
 });

@@ -23,7 +23,7 @@ export type ArrayStartDialogueStep = DialogueStep<ArrayStartDialogueState, Conso
 
 export const startArrayDialogue = (): ArrayStartDialogueStep => ({
   state: { at: "looking" },
-  lines: ["looking for arrays that do not run"],
+  lines: ["checking for stopped RAID arrays"],
   request: { method: "GET", path: "/v1/arrays/stopped" },
 });
 
@@ -41,10 +41,10 @@ export function advanceArrayDialogue(state: ArrayStartDialogueState, input: Dial
     case "confirm": {
       const { name, confirmation } = state.array;
       if (!matchesTypedPhrase(input, `start ${name}`))
-        return endDialogue(`that is not start ${name}`, NOTHING_CHANGED_MESSAGE);
+        return endDialogue(`the input does not match "start ${name}"`, NOTHING_CHANGED_MESSAGE);
       return {
         state: { at: "sent" },
-        lines: ["starting it"],
+        lines: ["starting the array"],
         request: { method: "POST", path: `/v1/arrays/${encodeURIComponent(name)}/start`, body: { confirmation } },
       };
     }
@@ -56,21 +56,21 @@ function handleResponse(state: ArrayStartDialogueState, response: DialogueRespon
   if (!response.ok) return endDialogue(...response.lines, ...(state.at === "sent" ? [] : [NOTHING_CHANGED_MESSAGE]));
   if (state.at === "sent") {
     const { message, next, problems } = response.json as ArrayStartAnswer;
-    return endDialogue(message, next, ...problems.map((text) => `but: ${text}`));
+    return endDialogue(message, next, ...problems.map((text) => `warning: ${text}`));
   }
   if (state.at !== "looking") return { state, lines: [] };
   const { arrays } = response.json as StoppedArraysAnswer;
   const [first] = arrays;
-  if (first === undefined) return endDialogue("no RAID 5 or 6 waits to be started", NOTHING_CHANGED_MESSAGE);
+  if (first === undefined) return endDialogue("no RAID 5 or 6 array is waiting to be started", NOTHING_CHANGED_MESSAGE);
   return arrays.length === 1 ? explainRiskAndConfirm(first) : promptForArray(arrays);
 }
 
 const promptForArray = (arrays: readonly StoppedArrayAnswer[]): ArrayStartDialogueStep => ({
   state: { at: "choosing", arrays },
   lines: formatForTerminal([
-    "not running:",
+    "stopped arrays:",
     ...arrays.map(({ name }) => `  ${name}`),
-    "type the name of one, or q to go back:",
+    "type the name of an array, or q to go back:",
   ]),
 });
 

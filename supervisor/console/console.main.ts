@@ -116,7 +116,9 @@ async function runConsoleLoop(tty: Tty, io: CommandIo): Promise<void> {
     const lines = key === "" ? undefined : await loadDetailView(key, get);
     if (lines === undefined) return;
     await tty.write(
-      tty.isScreen ? renderFullRepaint([...lines.slice(0, 22), "", "Enter goes back"]) : renderSerialOutput(lines),
+      tty.isScreen
+        ? renderFullRepaint([...lines.slice(0, 22), "", "press Enter to go back"])
+        : renderSerialOutput(lines),
     );
     // On a screen, the detail view stays until the next line is typed. A serial console keeps scrolling.
     if (tty.isScreen) await waitForLine();

@@ -167,7 +167,7 @@ function renderReleases(node: NodeAnswer | undefined): string[] {
 
 function renderClaim({ enrolment, node, addresses }: ConsoleView): string[] {
   if (node?.management.unauthenticated === true) {
-    return ["claimed by: somebody who showed no code (api.insecure); whoever reached it first owns it"];
+    return ["claimed by: the first client to connect, without a code (api.insecure)"];
   }
   if (node?.management.claimedBy !== undefined || enrolment === undefined) return [];
   const { code, fingerprint } = enrolment;
@@ -175,7 +175,7 @@ function renderClaim({ enrolment, node, addresses }: ConsoleView): string[] {
   const host = address?.includes(":") === true ? `[${address}]` : address;
   return [
     ...(code === undefined
-      ? ["claim code: NONE IS ASKED FOR (api.insecure): anyone on this network can claim this node"]
+      ? ["claim code: NOT REQUIRED (api.insecure): anyone on this network can claim this node"]
       : [`claim code: ${code}`]),
     ...(fingerprint === undefined ? [] : [`fingerprint: ${fingerprint}`]),
     ...(host === undefined || fingerprint === undefined
@@ -193,8 +193,8 @@ function renderKubernetes(node: NodeAnswer | undefined): string[] {
     `k0s: ${kubernetes.version} ${kubernetes.active ? "active" : "not active"}${nodeStarting === true ? ", node starting" : ready}`,
     ...(nodeStarting === true && nodeMessage !== undefined ? [`node: ${nodeMessage}`] : []),
     ...(kubernetes.held === undefined ? [] : [`k0s: held back: ${kubernetes.held}`]),
-    ...(kubernetes.ended === undefined ? [] : [`k0s: it ended and is started again (${kubernetes.ended})`]),
-    ...(kubernetes.standIn === true ? ["k0s: THIS IS THE STAND-IN FOR TESTS, NOT KUBERNETES"] : []),
+    ...(kubernetes.ended === undefined ? [] : [`k0s: exited and is restarting (${kubernetes.ended})`]),
+    ...(kubernetes.standIn === true ? ["k0s: THIS IS A SIMULATOR FOR TESTS, NOT KUBERNETES"] : []),
   ];
 }
 
@@ -212,7 +212,7 @@ function renderArrays(node: NodeAnswer | undefined): string[] {
     .map((array) => {
       const doing = array.state === "checking" ? "scrubbed" : "rebuilding";
       const progress = array.progressPercent === undefined ? "" : `, ${doing} ${Math.floor(array.progressPercent)} %`;
-      const waits = array.awaitsStart === undefined ? "" : "; waits for a confirmed start: key a";
+      const waits = array.awaitsStart === undefined ? "" : "; needs confirmation to start: press a";
       return `array: ${array.name} ${array.level} ${array.state} ${array.active}/${array.expected || "?"}${progress}${waits}`;
     });
 }
@@ -225,7 +225,7 @@ const renderMounts = (node: NodeAnswer | undefined): string[] =>
 const renderVolumes = (node: NodeAnswer | undefined): string[] =>
   (node?.storage.volumes ?? [])
     .filter((volume) => volume.state !== "open")
-    .map(({ name, state }) => `volume: ${name} is ${state}${state === "locked" ? "; u opens it with its key" : ""}`);
+    .map(({ name, state }) => `volume: ${name} is ${state}${state === "locked" ? "; press u to unlock it" : ""}`);
 
 /** Renders a failed health check that keeps k0s from starting. Its message tells the operator what to do. */
 const renderCheck = (node: NodeAnswer | undefined, check: "address" | "stood down"): string[] =>
@@ -246,7 +246,7 @@ function renderNetwork(node: NodeAnswer | undefined): string[] {
       ({ state, cause }) => cause !== undefined && !INACTIVE_PEER_STATES.has(state ?? ""),
     );
     return [
-      `overlay: ${link.name} ${link.up ? "up" : "down"} ${link.addresses.join(" ")}, heard ${heard} of ${link.peers.length} peers`,
+      `overlay: ${link.name} ${link.up ? "up" : "down"} ${link.addresses.join(" ")}, ${heard} of ${link.peers.length} peers connected`,
       // The network view (key `n`) lists the remaining peers.
       ...troubled.slice(0, 2).map((peer) => `peer: ${peer.endpoint ?? peer.publicKey} ${peer.cause ?? ""}`),
     ];
@@ -259,10 +259,10 @@ export function formatVipHolder({ holder, others = [], state }: NonNullable<Node
   const machines = others.join(" and ");
   if (state === "contested")
     return `, MORE THAN ONE HOLDER: ${holder === true ? `this node and ${machines}` : machines}`;
-  if (state === "unheld") return ", held by nobody";
+  if (state === "unheld") return ", not held by any node";
   if (holder === undefined) return "";
-  if (holder) return ", held here";
-  return machines === "" ? ", not held here" : `, held by ${machines}`;
+  if (holder) return ", held by this node";
+  return machines === "" ? ", not held by this node" : `, held by ${machines}`;
 }
 
 const formatTimeOfDay = (atMs: number): string => new Date(atMs).toISOString().slice(11, 19);

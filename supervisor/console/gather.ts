@@ -31,9 +31,9 @@ export const createSocketGetter =
         signal: AbortSignal.timeout(20_000),
       });
       const text = await response.text();
-      return response.ok ? { text } : { problem: `${path} answered with status ${response.status}` };
+      return response.ok ? { text } : { problem: `${path} returned HTTP status ${response.status}` };
     } catch {
-      return { problem: "not answering yet" };
+      return { problem: "not responding yet" };
     }
   };
 
@@ -66,7 +66,7 @@ export const createSocketApiCaller =
     };
     const pendingResponse = send().catch((): DialogueResponse => ({
       ok: false,
-      lines: ["the API does not answer"],
+      lines: ["the node's API is not responding"],
       isBegun: true,
     }));
     if (isLong !== true) return pendingResponse;

@@ -30,7 +30,7 @@ const DISKS_PER_PAGE = 6;
 
 export const startInstallDialogue = (): InstallDialogueStep => ({
   state: { at: "looking" },
-  lines: ["looking at the disks"],
+  lines: ["scanning the disks"],
   request: { method: "GET", path: "/v1/install" },
 });
 
@@ -46,10 +46,11 @@ export function advanceInstallDialogue(state: InstallDialogueState, input: Dialo
       return handleDiskChoice(state, input);
     case "confirm": {
       const words = installConfirmationPhrase(state);
-      if (!matchesTypedPhrase(input, words)) return endDialogue(`that is not ${words}`, NOTHING_CHANGED_MESSAGE);
+      if (!matchesTypedPhrase(input, words))
+        return endDialogue(`the input does not match "${words}"`, NOTHING_CHANGED_MESSAGE);
       return {
         state: { at: "sent" },
-        lines: ["asking the node"],
+        lines: ["sending the request"],
         request: { method: "POST", path: "/v1/install", body: buildInstallBody(state) },
       };
     }
@@ -62,10 +63,10 @@ function handleResponse(
 ): InstallDialogueStep {
   const { answer } = input;
   if (!answer.ok) return endDialogue(...answer.lines, NOTHING_CHANGED_MESSAGE);
-  if (state.at === "sent") return endDialogue("the installation begins; its steps are shown here");
+  if (state.at === "sent") return endDialogue("installation started; progress is shown on this console");
   if (state.at !== "looking") return { state, lines: [] };
   const offers = answer.json as InstallOffersAnswer;
-  if (offers.disks.length === 0) return endDialogue("no disk was found at all", NOTHING_CHANGED_MESSAGE);
+  if (offers.disks.length === 0) return endDialogue("no disks found", NOTHING_CHANGED_MESSAGE);
   return listDisks({ at: "disk", offers, page: 0 });
 }
 
@@ -79,14 +80,15 @@ function handleDiskChoice(state: DiskChoiceState, input: DialogueInput): Install
   }
   if (text === "-" && state.at === "mirror") return promptForConfirmation({ at: "confirm", disk: state.disk });
   const offer = /^[1-9]\d{0,3}$/.test(text) ? disks[Number(text) - 1] : undefined;
-  if (offer === undefined) return listDisks(state, "that is no number of this list");
+  if (offer === undefined) return listDisks(state, "invalid choice; type a number from the list");
   if (!offer.isAccepted || offer.ref === undefined)
-    return listDisks(state, `disk ${text} is not accepted: ${offer.reason}`);
+    return listDisks(state, `disk ${text} cannot be used: ${offer.reason}`);
   if (state.at === "disk") {
     if (state.offers.canMirror) return listDisks({ at: "mirror", offers: state.offers, page: 0, disk: offer });
     return promptForConfirmation({ at: "confirm", disk: offer });
   }
-  if (offer.path === state.disk.path) return listDisks(state, "that is the disk itself; name another one, or -");
+  if (offer.path === state.disk.path)
+    return listDisks(state, "that is the first disk; choose a different one, or - for no mirror");
   return promptForConfirmation({ at: "confirm", disk: state.disk, mirror: offer });
 }
 
@@ -94,7 +96,7 @@ function listDisks(state: DiskChoiceState, errorLine?: string): InstallDialogueS
   const { disks } = state.offers;
   const from = state.page * DISKS_PER_PAGE;
   const page = disks.slice(from, from + DISKS_PER_PAGE);
-  const head = state.at === "disk" ? "install Corium; disks of this machine:" : "mirror it on a second disk:";
+  const head = state.at === "disk" ? "install Corium; disks in this machine:" : "mirror the system on a second disk:";
   const foot = state.at === "disk" ? "number of the disk to install on" : "number of the second disk, - for none";
   return {
     state,
@@ -103,7 +105,7 @@ function listDisks(state: DiskChoiceState, errorLine?: string): InstallDialogueS
       ...page.flatMap((disk, at) => offerLines(disk, from + at + 1)),
       ...formatForTerminal([
         ...(errorLine === undefined ? [] : [errorLine]),
-        `${foot}${disks.length > DISKS_PER_PAGE ? `, m for more of the ${disks.length}` : ""}, q to go back:`,
+        `${foot}${disks.length > DISKS_PER_PAGE ? `, m for more (${disks.length} disks)` : ""}, q to go back:`,
       ]),
     ],
   };
@@ -118,7 +120,7 @@ export const describeInstallDisk = ({ path, sizeBytes, model, serial, wwn }: Ins
   ].join("  ");
 
 function offerLines(offer: InstallOffer, number: number): readonly string[] {
-  const description = offer.isAccepted ? describeDiskContents(offer) : `not accepted: ${offer.reason}`;
+  const description = offer.isAccepted ? describeDiskContents(offer) : `cannot be used: ${offer.reason}`;
   return [
     ...wrapAndTruncate(`${String(number).padStart(2)}  ${describeInstallDisk(offer)}`, 1),
     ...wrapAndTruncate(description, 2, "    "),
@@ -128,11 +130,11 @@ function offerLines(offer: InstallOffer, number: number): readonly string[] {
 function describeDiskContents({ consent, content }: InstallOffer): string {
   switch (consent) {
     case "none":
-      return content === "" ? "blank" : `begun before, is gone on with: ${content}`;
+      return content === "" ? "blank" : `interrupted installation, will be resumed: ${content}`;
     case "wipe":
       return `holds data, which will be lost: ${content === "" ? "in use by an idle array or mapping" : content}`;
     case "wipe-own":
-      return "holds an installed Corium, which will be lost with all it kept";
+      return "holds a Corium installation, which will be lost with all its data";
   }
 }
 
@@ -151,11 +153,11 @@ function promptForConfirmation(state: InstallDialogueState & { readonly at: "con
   return {
     state,
     lines: formatForTerminal([
-      `install Corium on ${disks.length === 1 ? "this disk" : "these two disks, which mirror each other"}:`,
+      `install Corium on ${disks.length === 1 ? "this disk" : "these two disks as a mirror"}:`,
       ...disks.map((disk) => `  ${describeInstallDisk(disk)}`),
-      ...(lost.length === 0 ? ["nothing is on it that could be lost"] : ["all of this will be lost:"]),
+      ...(lost.length === 0 ? ["no data will be lost"] : ["all of this data will be lost:"]),
       ...lost.map((disk) => `  ${disk.path}: ${describeDiskContents(disk)}`),
-      "then the machine restarts from it",
+      "the machine then reboots into the installed system",
       formatTypePrompt(installConfirmationPhrase(state)),
       "(or q to go back)",
     ]),

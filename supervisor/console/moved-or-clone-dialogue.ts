@@ -25,17 +25,17 @@ export type MovedOrCloneDialogueStep = DialogueStep<MovedOrCloneDialogueState, M
 export const startMovedOrCloneDialogue = (name: string): MovedOrCloneDialogueStep => ({
   state: { at: "choice", name },
   lines: formatForTerminal([
-    `the disk of ${name} ran on another board before:`,
-    "  m  moved: this is the node itself, and it runs nowhere else",
-    "  c  a clone: make it a new machine, and keep its data disks",
-    "  w  a clone: make it a new machine, and wipe its data disks",
+    `the disk of ${name} last ran in a different machine; was it moved or cloned?`,
+    "  m  moved: this is the original node, and it runs nowhere else",
+    "  c  clone: reset it to a new machine, and keep its data disks",
+    "  w  clone: reset it to a new machine, and wipe its data disks",
     "m, c, w, or q to go back:",
   ]),
 });
 
 const SUCCESS_MESSAGES = {
-  moved: "this board is recorded; the node restarts with k0s and the overlay",
-  clone: "the clone is reset; it restarts unclaimed, and shows a new code",
+  moved: "the move is recorded; the node reboots and starts k0s and the overlay",
+  clone: "the clone is being reset; it reboots unclaimed and shows a new claim code",
 } as const;
 
 export function advanceMovedOrCloneDialogue(
@@ -49,13 +49,14 @@ export function advanceMovedOrCloneDialogue(
   if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
   if (state.at === "choice") return handleChoice(state.name, input.kind === "text" ? input.text.toLowerCase() : "");
   const { words, request } = state;
-  if (!matchesTypedPhrase(input, words)) return endDialogue(`that is not ${words}`, NOTHING_CHANGED_MESSAGE);
-  return { state: { at: "sent", request }, lines: ["asking the node"], request };
+  if (!matchesTypedPhrase(input, words))
+    return endDialogue(`the input does not match "${words}"`, NOTHING_CHANGED_MESSAGE);
+  return { state: { at: "sent", request }, lines: ["sending the request"], request };
 }
 
 function handleChoice(name: string, key: string): MovedOrCloneDialogueStep {
   if (key === "m") {
-    const warning = `this will restart the machine as ${name}; no other machine may ever run a copy of its disk`;
+    const warning = `this will reboot the machine as ${name}; no other machine may ever run a copy of its disk`;
     return promptForConfirmation(`moved ${name}`, { is: "moved" }, [warning]);
   }
   if (key !== "c" && key !== "w") return startMovedOrCloneDialogue(name);
@@ -64,10 +65,10 @@ function handleChoice(name: string, key: string): MovedOrCloneDialogueStep {
     `${isWipingDisks ? "wipe" : "erase"} clone ${name}`,
     { is: "clone", name, isWipingDisks },
     [
-      "this will erase k0s with its data, the document, the claim, the keys and the machine id on this machine; the cluster is not told",
+      "this will erase the k0s data, document, claim, keys and machine ID on this machine; the cluster is not notified",
       isWipingDisks
-        ? "its data disks are wiped, also those that it shares with the original"
-        : "its data disks are kept; one that was mounted at /var/lib/k0s still holds the original's keys, and must be wiped",
+        ? "the data disks are wiped, including any shared with the original node"
+        : "the data disks are kept; a disk that was mounted at /var/lib/k0s still holds the original node's keys and must be wiped",
     ],
   );
 }

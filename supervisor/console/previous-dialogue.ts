@@ -23,14 +23,14 @@ export type PreviousDocumentDialogueState = { readonly name: string } & (
 
 export type PreviousDocumentDialogueStep = DialogueStep<PreviousDocumentDialogueState, ConsoleApiRequest>;
 
-const OUTCOME_UNKNOWN_MESSAGE = "what came of it: c shows whether the node is what its document says";
+const OUTCOME_UNKNOWN_MESSAGE = "press c on the status screen to check whether the node matches its document";
 
 /** This many plan lines fill one screen together with the header and the prompt. */
 const MAX_PLAN_LINES = 16;
 
 export const startPreviousDocumentDialogue = (name: string): PreviousDocumentDialogueStep => ({
   state: { at: "looking", name },
-  lines: ["looking for the document before this one"],
+  lines: ["loading the previous document"],
   request: { method: "GET", path: "/v1/config/previous" },
 });
 
@@ -42,10 +42,11 @@ export function advancePreviousDocumentDialogue(
   if (isCancelInput(input)) return endDialogue(NOTHING_CHANGED_MESSAGE);
   if (state.at !== "confirm") return { state, lines: [] };
   const { name, previous, etag } = state;
-  if (!matchesTypedPhrase(input, name)) return endDialogue(`that is not ${name}`, NOTHING_CHANGED_MESSAGE);
+  if (!matchesTypedPhrase(input, name))
+    return endDialogue(`the input does not match "${name}"`, NOTHING_CHANGED_MESSAGE);
   return {
     state: { at: "sent", name },
-    lines: ["asking the node"],
+    lines: ["sending the request"],
     request: {
       method: "POST",
       path: "/v1/config",
@@ -82,7 +83,9 @@ function handleResponse(
       return { state, lines: [] };
     case "sent": {
       const { status } = answer.json as Partial<ApplyAnswer>;
-      return endDialogue(status === undefined ? "it goes on; its steps are shown here" : `done: ${status}`);
+      return endDialogue(
+        status === undefined ? "still applying; progress is shown on this console" : `done: ${status}`,
+      );
     }
   }
 }
@@ -92,9 +95,9 @@ function promptForConfirmation(
   previous: PreviousAnswer,
   plan: ApplyAnswer,
 ): PreviousDocumentDialogueStep {
-  const head = `the document of ${previous.at}, given by ${previous.by}`;
+  const head = `previous document: applied ${previous.at} by ${previous.by}`;
   if (plan.status === "unchanged")
-    return endDialogue(head, "it says what this node runs already", NOTHING_CHANGED_MESSAGE);
+    return endDialogue(head, "the node already runs the same configuration", NOTHING_CHANGED_MESSAGE);
   const changes = formatForTerminal([
     ...plan.fields.map(({ path, class: kind, old, new: wanted }) =>
       old === undefined
@@ -112,7 +115,7 @@ function promptForConfirmation(
     state: { at: "confirm", name, previous, ...(etag === undefined ? {} : { etag }) },
     lines: [
       ...formatForTerminal([head]),
-      ...(omittedLines > 0 ? [...changes.slice(0, MAX_PLAN_LINES), `  and ${omittedLines} lines more`] : changes),
+      ...(omittedLines > 0 ? [...changes.slice(0, MAX_PLAN_LINES), `  and ${omittedLines} more lines`] : changes),
       ...formatForTerminal([formatTypePrompt(name), "(or q to go back)"]),
     ],
   };

@@ -27,7 +27,7 @@ export type RenewDialogueStep = DialogueStep<RenewDialogueState, RenewDialogueRe
 
 export const startRenewDialogue = (): RenewDialogueStep => ({
   state: { at: "looking" },
-  lines: ["looking at what is installed"],
+  lines: ["searching for Corium installations"],
   request: { do: "list" },
 });
 
@@ -50,34 +50,38 @@ export function advanceRenewDialogue(state: RenewDialogueState, input: DialogueI
     }
     case "confirm":
       if (!matchesTypedPhrase(input, state.words))
-        return endDialogue(`that is not ${state.words}`, NOTHING_CHANGED_MESSAGE);
+        return endDialogue(`the input does not match "${state.words}"`, NOTHING_CHANGED_MESSAGE);
       return { state: { at: "sent" }, lines: ["renewing"], request: state.request };
   }
 }
 
 function promptForInstallation(offers: readonly RenewalCandidate[]): RenewDialogueStep {
   const [first, ...more] = offers;
-  if (first === undefined) return endDialogue("no installed Corium is found", NOTHING_CHANGED_MESSAGE);
+  if (first === undefined) return endDialogue("no Corium installation found", NOTHING_CHANGED_MESSAGE);
   if (more.length === 0) return promptForConfirmation(first);
   return {
     state: { at: "choosing", offers },
     lines: formatForTerminal([
-      "renew which one?",
+      "which installation do you want to renew?",
       ...offers.map(({ disks, plan }, at) => `  ${at + 1}  ${plan.ok ? plan.value.node : "(refused)"} on ${disks}`),
-      "its number, or q to go back:",
+      "type its number, or q to go back:",
     ]),
   };
 }
 
 function promptForConfirmation({ disks, plan }: RenewalCandidate): RenewDialogueStep {
   if (!plan.ok)
-    return endDialogue(`${disks} can't be renewed:`, ...formatError(plan.error).split("\n"), NOTHING_CHANGED_MESSAGE);
+    return endDialogue(
+      `cannot renew the installation on ${disks}:`,
+      ...formatError(plan.error).split("\n"),
+      NOTHING_CHANGED_MESSAGE,
+    );
   const { installation, node, summary } = plan.value;
   const words = `renew ${node}`;
   return {
     state: { at: "confirm", words, request: { do: "renew", installation, agreed: summary } },
     lines: formatForTerminal([
-      "the system is replaced; claim, state and data stay",
+      "this will replace the system; the claim, state and data are kept",
       ...summary,
       formatTypePrompt(words),
       "(or q to go back)",
@@ -87,5 +91,5 @@ function promptForConfirmation({ disks, plan }: RenewalCandidate): RenewDialogue
 
 const reportOutcome = ({ node, isChanged }: RenewalResult): RenewDialogueStep =>
   isChanged
-    ? endDialogue(`${node} is renewed: take the medium out, and restart the machine`)
-    : endDialogue(`${node} has this release already`, NOTHING_CHANGED_MESSAGE);
+    ? endDialogue(`${node} was renewed; remove the boot media and reboot the machine`)
+    : endDialogue(`${node} already has this release`, NOTHING_CHANGED_MESSAGE);

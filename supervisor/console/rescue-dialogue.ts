@@ -77,8 +77,8 @@ export function advanceRescueMenu(state: RescueMenuState, input: DialogueInput):
     case "key": {
       const { name } = state;
       if (input.kind !== "text") return promptForKey(name);
-      const sent: RescueMenuState = { at: "sent", done: `volume ${name} is open` };
-      return { state: sent, lines: ["opening it"], request: { do: "unlock", name, key: input.text } };
+      const sent: RescueMenuState = { at: "sent", done: `volume ${name} is unlocked` };
+      return { state: sent, lines: ["unlocking the volume"], request: { do: "unlock", name, key: input.text } };
     }
     case "systems": {
       const system = state.systems[number - 1];
@@ -95,7 +95,7 @@ export function advanceRescueMenu(state: RescueMenuState, input: DialogueInput):
     }
     case "confirm":
       if (!matchesTypedPhrase(input, state.words))
-        return startRescueMenu([`that is not ${state.words}`, NOTHING_CHANGED_MESSAGE]);
+        return startRescueMenu([`the input does not match "${state.words}"`, NOTHING_CHANGED_MESSAGE]);
       return {
         state: { at: state.request.do === "leave" ? "leaving" : "sent", done: state.done },
         lines: ["working"],
@@ -127,22 +127,22 @@ function showMenu(sight: RescueInspection, before: readonly string[]): RescueMen
       ...before,
       ...formatForTerminal([
         "Corium rescue menu",
-        ...(systems.length === 0 ? ["system: no installed Corium is found"] : []),
+        ...(systems.length === 0 ? ["system: no Corium installation found"] : []),
         ...systems.map(
           ({ name, disk, problem }) => `system: ${name} on ${disk}${problem === undefined ? "" : `: ${problem}`}`,
         ),
         ...(addresses.length === 0 ? ["address: none"] : addresses.map((line) => `address: ${line}`)),
         ...problems.map((line) => `problem: ${line}`),
-        ...(isLive ? ["  w  renew: the system is replaced by this medium's; claim, state and data stay"] : []),
-        "  k  re-key: the node shows a new claim code; its cluster is kept",
-        "  x  reset: the node forgets what it is, and can be claimed anew",
-        "  n  network: ask for addresses again",
-        "  f  file systems: check and repair",
+        ...(isLive ? ["  w  renew: replace the system from this boot media; keep claim, state and data"] : []),
+        "  k  re-key: get a new claim code; the node stays in its cluster",
+        "  x  reset: erase the node's identity and k0s data so it can be claimed again",
+        "  n  network: request IP addresses again",
+        "  f  filesystems: check and repair",
         ...(isLive ? [] : ["  u  unlock an encrypted volume"]),
         `  s  start the ${isLive ? "live system" : "node"}`,
-        "  r  restart the machine",
-        "  o  switch it off",
-        "a letter, then Enter:",
+        "  r  reboot the machine",
+        "  o  power off the machine",
+        "type a letter, then press Enter:",
       ]),
     ],
   };
@@ -152,27 +152,33 @@ function handleMenuKey(sight: RescueInspection, input: DialogueInput): RescueMen
   if (input.kind === "timeout" || input.kind === "junk") return { state: { at: "menu", sight }, lines: [] };
   const name = sight.systems.length === 1 ? (sight.systems[0]?.name ?? "corium") : sight.hostname || "corium";
   const leave = (way: "start" | "reboot" | "poweroff", what: string): RescueMenuStep =>
-    promptForConfirmation(sight, name, [`this will ${what}`], { do: "leave", way }, "asked for");
+    promptForConfirmation(sight, name, [`this will ${what}`], { do: "leave", way }, "request sent");
   switch (input.kind === "text" ? input.text.toLowerCase() : "") {
     case "w":
-      if (!sight.isLive) return startRescueMenu(["a node is renewed from the rescue menu of a medium"]);
+      if (!sight.isLive) return startRescueMenu(["to renew a node, use the rescue menu of the boot media"]);
       return { state: { at: "sent", done: "" }, lines: [], request: { do: "ask-about-renewal" } };
     case "k":
       return chooseSystem(sight, sight.systems, "re-key");
     case "x":
       return chooseSystem(sight, sight.systems, "reset");
     case "n":
-      return promptForConfirmation(sight, name, ["all links ask for their addresses again"], { do: "addresses" }, "");
+      return promptForConfirmation(
+        sight,
+        name,
+        ["this will request new IP addresses on all network interfaces"],
+        { do: "addresses" },
+        "",
+      );
     case "f":
       return chooseFilesystem(sight);
     case "u":
-      return { state: { at: "seeking" }, lines: ["looking for locked volumes"], request: { do: "volumes" } };
+      return { state: { at: "seeking" }, lines: ["checking for locked volumes"], request: { do: "volumes" } };
     case "s":
-      return leave("start", `start the ${sight.isLive ? "live system" : "node"} as if nobody had asked for this menu`);
+      return leave("start", `leave the rescue menu and start the ${sight.isLive ? "live system" : "node"} normally`);
     case "r":
-      return leave("reboot", "restart the machine");
+      return leave("reboot", "reboot the machine");
     case "o":
-      return leave("poweroff", "switch the machine off");
+      return leave("poweroff", "power off the machine");
     default:
       return startRescueMenu();
   }
@@ -184,14 +190,14 @@ function chooseSystem(
   to: "re-key" | "reset",
 ): RescueMenuStep {
   const [first] = systems;
-  if (first === undefined) return startRescueMenu([`there is nothing to ${to}`, NOTHING_CHANGED_MESSAGE]);
+  if (first === undefined) return startRescueMenu([`no Corium installation found to ${to}`, NOTHING_CHANGED_MESSAGE]);
   if (systems.length === 1) return to === "reset" ? chooseDisks(sight, first) : confirmReKey(sight, first);
   return {
     state: { at: "systems", sight, systems, to },
     lines: formatForTerminal([
-      `${to} which one?`,
-      ...systems.map(({ name, disk, device }, at) => `  ${at + 1}  ${name}: ${device} of ${disk}`),
-      "its number, or q to go back:",
+      `which installation do you want to ${to}?`,
+      ...systems.map(({ name, disk, device }, at) => `  ${at + 1}  ${name}: ${device} on ${disk}`),
+      "type its number, or q to go back:",
     ]),
   };
 }
@@ -199,14 +205,14 @@ function chooseSystem(
 function chooseDisks(sight: RescueInspection, system: InstalledSystem): RescueMenuStep {
   const { name, problem } = system;
   if (problem !== undefined)
-    return startRescueMenu(formatForTerminal([`${name} can't be reset: ${problem}`, NOTHING_CHANGED_MESSAGE]));
+    return startRescueMenu(formatForTerminal([`cannot reset ${name}: ${problem}`, NOTHING_CHANGED_MESSAGE]));
   return {
     state: { at: "disks", sight, system },
     lines: formatForTerminal([
-      `reset ${name}: what about its data disks?`,
-      "  1  keep them, with what is on them",
+      `reset ${name}: keep or wipe its data disks?`,
+      "  1  keep them and their data",
       "  2  wipe them",
-      "a number, or q to go back:",
+      "type a number, or q to go back:",
     ]),
   };
 }
@@ -217,20 +223,20 @@ function confirmReset(
   isWipingDisks: boolean,
 ): RescueMenuStep {
   const lines = [
-    `reset ${name}: k0s with its data, documents, keys and claim are erased`,
-    `its data disks are ${isWipingDisks ? "WIPED" : "kept"}; the installed system stays`,
+    `reset ${name}: this will erase its k0s data, documents, keys and claim`,
+    `its data disks are ${isWipingDisks ? "WIPED" : "kept"}; the installed system is kept`,
   ];
-  const done = `${name} is reset at its next start from its own disk`;
+  const done = `${name} will be reset the next time it boots from its own disk`;
   return promptForConfirmation(sight, name, lines, { do: "reset", device, isWipingDisks }, done);
 }
 
 function confirmReKey(sight: RescueInspection, { name, device, problem }: InstalledSystem): RescueMenuStep {
   if (problem !== undefined)
-    return startRescueMenu(formatForTerminal([`${name} can't be re-keyed: ${problem}`, NOTHING_CHANGED_MESSAGE]));
-  const done = "re-keyed: started normally, it shows a new claim code on every console";
+    return startRescueMenu(formatForTerminal([`cannot re-key ${name}: ${problem}`, NOTHING_CHANGED_MESSAGE]));
+  const done = "re-keyed: after a normal boot, every console shows a new claim code";
   const lines = [
-    `re-key ${name}: its operator CA commands it no more, and it can be claimed again`,
-    "cluster, disks and documents are kept",
+    `re-key ${name}: the node stops trusting its operator CA and can be claimed again`,
+    "its cluster membership, disks and documents are kept",
   ];
   return promptForConfirmation(sight, name, lines, { do: "re-key", device }, done);
 }
@@ -244,7 +250,7 @@ function chooseVolume(names: readonly string[]): RescueMenuStep {
     lines: formatForTerminal([
       "locked volumes:",
       ...names.map((name, at) => `  ${at + 1}  ${name}`),
-      "number of the one to open, or q to go back:",
+      "number of the volume to unlock, or q to go back:",
     ]),
   };
 }
@@ -258,29 +264,29 @@ const promptForKey = (name: string): RescueMenuStep => ({
 function chooseFilesystem(sight: RescueInspection): RescueMenuStep {
   const { filesystems } = sight;
   if (filesystems.length === 0)
-    return startRescueMenu(["no file system of an installed Corium is found", NOTHING_CHANGED_MESSAGE]);
+    return startRescueMenu(["no filesystem of a Corium installation found", NOTHING_CHANGED_MESSAGE]);
   return {
     state: { at: "filesystems", sight, filesystems },
     lines: formatForTerminal([
-      "file systems of installed systems:",
+      "filesystems of Corium installations:",
       ...filesystems.map(
         (each, at) =>
           `  ${at + 1}  ${each.device}  ${each.what} on ${each.disk}: ${repairBlocker(each) ?? "not mounted"}`,
       ),
-      "number of the one to check and repair, or q to go back:",
+      "number of the filesystem to check and repair, or q to go back:",
     ]),
   };
 }
 
 const repairBlocker = ({ isMounted, problem }: RescueFilesystem): string | undefined =>
-  isMounted ? "mounted, checked before that" : problem;
+  isMounted ? "mounted, already checked before mounting" : problem;
 
 function confirmRepair(sight: RescueInspection, found: RescueFilesystem): RescueMenuStep {
   const blocker = repairBlocker(found);
   if (blocker !== undefined)
     return startRescueMenu(formatForTerminal([`${found.device}: ${blocker}`, NOTHING_CHANGED_MESSAGE]));
   const words = found.device.replace(/^\/dev\//, "");
-  const lines = [`check ${found.device} and repair whatever is found; what is damaged may be lost`];
+  const lines = [`this will check and repair ${found.device}; damaged data may be lost`];
   return promptForConfirmation(
     sight,
     words,

@@ -41,7 +41,7 @@ async function serveMenu(tty: Tty, io: CommandIo): Promise<void> {
   const host = realHost();
   const paths = nodePaths();
   const boot = (await tryReadBootFacts(host, paths)) ?? { mode: "disk" as const };
-  const stopped = waitForAbort(io.signal).then(() => fail("stopped", "the rescue menu is ending"));
+  const stopped = waitForAbort(io.signal).then(() => fail("stopped", "the rescue menu is shutting down"));
   // Shutdown does not wait for the disk probe. The probe is read-only, and while the node is starting it can take
   // longer than systemd's stop timeout.
   const readDisks: RenewalPorts["readInventory"] = () => Promise.race([readDiskInventory(host, boot), stopped]);
@@ -78,7 +78,10 @@ async function openState(statePaths: Pick<Paths, "database" | "marker">): Promis
     const { openState: open } = await import("../../state/open.ts");
     return open(statePaths);
   } catch (error) {
-    return fail("state-unreadable", `the database can't be opened: ${error instanceof Error ? error.message : "?"}`);
+    return fail(
+      "state-unreadable",
+      `failed to open the state database: ${error instanceof Error ? error.message : "?"}`,
+    );
   }
 }
 

@@ -32,7 +32,7 @@ export async function runDialogue<S, R>(
   while (signal?.aborted !== true) {
     const isOver = current.state === undefined;
     // On a screen, the final message would be overwritten immediately, so the dialogue waits for Enter.
-    const lines = isOver && terminal.isScreen ? [...current.lines, "", "Enter goes back"] : current.lines;
+    const lines = isOver && terminal.isScreen ? [...current.lines, "", "press Enter to go back"] : current.lines;
     if (lines.length > 0) {
       await terminal.write(terminal.isScreen ? renderFullRepaint(lines.slice(-ROWS)) : renderSerialOutput(lines));
     }

@@ -25,7 +25,7 @@ export type SetTimeDialogueStep = DialogueStep<SetTimeDialogueState, ConsoleApiR
 
 export const startSetTimeDialogue = (name: string): SetTimeDialogueStep => ({
   state: { at: "looking", name },
-  lines: ["looking at the clock"],
+  lines: ["reading the clock"],
   request: { method: "GET", path: "/v1/time" },
 });
 
@@ -50,7 +50,8 @@ export function advanceSetTimeDialogue(state: SetTimeDialogueState, input: Dialo
       };
     }
     case "confirm":
-      if (!matchesTypedPhrase(input, name)) return endDialogue(`that is not ${name}`, NOTHING_CHANGED_MESSAGE);
+      if (!matchesTypedPhrase(input, name))
+        return endDialogue(`the input does not match "${name}"`, NOTHING_CHANGED_MESSAGE);
       return {
         state: { at: "sent", name },
         lines: ["setting the clock"],
@@ -65,15 +66,15 @@ function handleResponse(
 ): SetTimeDialogueStep {
   if (!answer.ok) return endDialogue(...answer.lines);
   const { now, synchronized, latest } = answer.json as TimeAnswer;
-  if (state.at === "sent") return endDialogue(`the clock says ${formatUtcMinute(now)}`);
+  if (state.at === "sent") return endDialogue(`the clock is now ${formatUtcMinute(now)}`);
   if (!synchronized) return promptForTime(state.name, now);
-  const synchronizedMessage = `a time server keeps the clock, which says ${formatUtcMinute(now)}`;
+  const synchronizedMessage = `the clock is synchronized by NTP and reads ${formatUtcMinute(now)}`;
   if (latest === undefined) return endDialogue(synchronizedMessage, NOTHING_CHANGED_MESSAGE);
   return {
     state: { at: "confirm", name: state.name, now, time: now },
     lines: formatForTerminal([
-      `${synchronizedMessage}; certificates are judged by ${formatUtcMinute(latest)}, which was confirmed once`,
-      "if that was wrong, they are judged by the clock again:",
+      `${synchronizedMessage}; certificates are checked against ${formatUtcMinute(latest)}, a time that was confirmed earlier`,
+      "if that time was wrong, confirm to check certificates against the clock again:",
       formatTypePrompt(state.name),
       "(or q to go back)",
     ]),
@@ -83,8 +84,8 @@ function handleResponse(
 const promptForTime = (name: string, now: string): SetTimeDialogueStep => ({
   state: { at: "time", name, now },
   lines: formatForTerminal([
-    `the clock says ${formatUtcMinute(now)}, and no time server keeps it`,
-    "type the right time in UTC, like 2026-01-31 12:00 (or q to go back):",
+    `the clock reads ${formatUtcMinute(now)} and is not synchronized by NTP`,
+    "type the correct time in UTC, such as 2026-01-31 12:00 (or q to go back):",
   ]),
 });
 

@@ -17,7 +17,7 @@ export type UnlockDialogueStep = DialogueStep<UnlockDialogueState, ConsoleApiReq
 
 export const startUnlockDialogue = (): UnlockDialogueStep => ({
   state: { at: "looking" },
-  lines: ["looking for locked volumes"],
+  lines: ["checking for locked volumes"],
   request: { method: "GET", path: "/v1/node" },
 });
 
@@ -37,7 +37,7 @@ export function advanceUnlockDialogue(state: UnlockDialogueState, input: Dialogu
       if (input.kind !== "text") return promptForKey(name);
       return {
         state: { at: "sent", name },
-        lines: ["opening it"],
+        lines: ["unlocking the volume"],
         request: { method: "POST", path: `/v1/luks/${encodeURIComponent(name)}/unlock`, body: { key: input.text } },
       };
     }
@@ -52,9 +52,9 @@ function handleResponse(
   if (state.at === "sent") {
     const { boundAnew, problems } = answer.json as UnlockAnswer;
     return endDialogue(
-      `volume ${state.name} is open`,
-      ...(boundAnew ? ["the TPM opens it again from the next boot on"] : []),
-      ...problems.map((text) => `but: ${text}`),
+      `volume ${state.name} is unlocked`,
+      ...(boundAnew ? ["the TPM will unlock it automatically again from the next boot"] : []),
+      ...problems.map((text) => `warning: ${text}`),
     );
   }
   if (state.at !== "looking") return { state, lines: [] };
@@ -67,11 +67,15 @@ function handleResponse(
 
 const promptForVolume = (names: readonly string[]): UnlockDialogueStep => ({
   state: { at: "choosing", names },
-  lines: formatForTerminal(["locked:", ...names.map((name) => `  ${name}`), "type the name of one, or q to go back:"]),
+  lines: formatForTerminal([
+    "locked volumes:",
+    ...names.map((name) => `  ${name}`),
+    "type the name of a volume, or q to go back:",
+  ]),
 });
 
 export const formatVolumeKeyPrompt = (name: string): readonly string[] =>
-  formatForTerminal([`passphrase or recovery key of volume ${name}, which is not shown (or q to go back):`]);
+  formatForTerminal([`passphrase or recovery key for volume ${name} (input is hidden; q to go back):`]);
 
 const promptForKey = (name: string): UnlockDialogueStep => ({
   state: { at: "typing", name },

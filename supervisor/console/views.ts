@@ -10,7 +10,7 @@ const views: Readonly<Record<string, DetailView>> = {
     const text = await fetchText(get, "/v1/logs?unit=corium-bootstrap.service&lines=18");
     if (typeof text !== "string") return text.lines;
     const lines = parseNdjson<LogLine>(text).map((line) => `${line.at.slice(11, 19)} ${line.message}`);
-    return ["log of corium-bootstrap:", ...(lines.length === 0 ? ["nothing yet"] : lines)];
+    return ["log of corium-bootstrap:", ...(lines.length === 0 ? ["no entries yet"] : lines)];
   },
   d: async (get) => {
     const text = await fetchText(get, "/v1/disks");
@@ -34,12 +34,12 @@ const views: Readonly<Record<string, DetailView>> = {
       ...node.overlay.flatMap((link) => [
         `${link.name} ${link.up ? "up" : "down"} ${link.addresses.join(" ")} public key ${link.publicKey ?? "unknown"}`,
         ...link.peers.flatMap((peer) => [
-          `  peer ${peer.publicKey} ${peer.endpoint ?? ""} heard ${peer.lastHandshake ?? "never"}`,
-          ...(peer.cause === undefined ? [] : [`    ${peer.state ?? "not heard"}: ${peer.cause}`]),
+          `  peer ${peer.publicKey} ${peer.endpoint ?? ""} handshake ${peer.lastHandshake ?? "never"}`,
+          ...(peer.cause === undefined ? [] : [`    ${peer.state ?? "no contact"}: ${peer.cause}`]),
         ]),
       ]),
-      ...(node.ha === undefined ? [] : [`virtual address ${node.ha.vip}${formatVipHolder(node.ha)}`]),
-      ...(node.overlay.length === 0 && node.ha === undefined ? ["no overlay and no virtual address"] : []),
+      ...(node.ha === undefined ? [] : [`virtual IP ${node.ha.vip}${formatVipHolder(node.ha)}`]),
+      ...(node.overlay.length === 0 && node.ha === undefined ? ["no overlay or virtual IP is configured"] : []),
     ];
   },
   c: async (get) => {
@@ -57,7 +57,7 @@ export async function loadDetailView(key: string, get: LocalApiGetter): Promise<
   try {
     return (await view(get)).map(toPrintableAscii);
   } catch {
-    return ["the API gave an answer that is not understood"];
+    return ["failed to parse the API response"];
   }
 }
 

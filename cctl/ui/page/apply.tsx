@@ -26,7 +26,7 @@ export function ApplyTab({ node: { address: node, name, canChange } }: { node: O
   const mayReplace = (): boolean =>
     draft.isTyped !== true || document === "" || confirm("Replace what you have typed?");
   const load = (which: "running" | "previous") =>
-    runBusy("asking…", async () => {
+    runBusy("loading…", async () => {
       if (!mayReplace()) return {};
       const response = await callUiServer("document", { node, which });
       return response.ok ? { document: response.value, isTyped: false } : { outcome: response };
@@ -37,10 +37,10 @@ export function ApplyTab({ node: { address: node, name, canChange } }: { node: O
     if (file === undefined || !mayReplace()) return;
     await runBusy("reading…", async () => {
       if (file.size > MAX_DOCUMENT_BYTES)
-        return { outcome: err(`${file.name} is larger than a document may be, 1 MiB`) };
+        return { outcome: err(`${file.name} is too large: a document must be at most 1 MiB`) };
       return file.text().then(
         (text) => ({ document: text, isTyped: false }),
-        () => ({ outcome: err(`${file.name} can't be read`) }),
+        () => ({ outcome: err(`failed to read ${file.name}`) }),
       );
     });
   };
@@ -50,22 +50,22 @@ export function ApplyTab({ node: { address: node, name, canChange } }: { node: O
       return response.ok ? { plan: response.value } : { outcome: response };
     });
   const apply = (id: string) => (typed: string) =>
-    runBusy("applying… the node goes on if this page is closed", async () => {
+    runBusy("applying… the node continues even if you close this page", async () => {
       const response = await callUiServer("apply", { node, plan: id, typed });
       return response.ok
         ? { outcome: ok(response.value.said), waits: response.value.waits, isTyped: false }
         : { outcome: response };
     });
-  if (!canChange && document === "") return <p class="quiet">{name} can't be changed from here now.</p>;
+  if (!canChange && document === "") return <p class="quiet">{name} cannot be changed from this page right now.</p>;
   return (
     <div class="apply">
       <section>
         <div class="controls">
           <button aria-disabled={isBusy} onClick={() => void load("running")}>
-            Load what it runs
+            Load running document
           </button>
           <button aria-disabled={isBusy} onClick={() => void load("previous")}>
-            Load the previous
+            Load previous document
           </button>
           <label class="button">
             Open a file
@@ -74,7 +74,7 @@ export function ApplyTab({ node: { address: node, name, canChange } }: { node: O
         </div>
         <textarea
           aria-label="Document"
-          placeholder="The node's whole document, as YAML"
+          placeholder="The node's complete document, in YAML"
           ref={editor}
           value={document}
           readOnly={isBusy}
@@ -97,14 +97,14 @@ export function ApplyTab({ node: { address: node, name, canChange } }: { node: O
               ))}
             </select>
           </label>
-          <label title="A k0s patch that overrides what Corium models is meant">
+          <label title="Confirm that a k0s patch is meant to override settings that Corium manages">
             <input
               type="checkbox"
               checked={ownsPatch}
               disabled={isBusy}
               onChange={() => edit({ ownsPatch: !ownsPatch })}
             />
-            Own the patch
+            Allow k0s patch overrides
           </label>
           <button
             class={plan?.id === undefined ? "primary" : ""}
@@ -123,7 +123,7 @@ export function ApplyTab({ node: { address: node, name, canChange } }: { node: O
         {outcome && <ActionOutcome of={outcome} />}
         {!plan && !outcome && (
           <p class="quiet" role="status">
-            {busyWith ?? "Plan shows what would change, and changes nothing."}
+            {busyWith ?? "Press Plan to preview the changes without applying them."}
           </p>
         )}
       </section>

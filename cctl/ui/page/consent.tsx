@@ -23,7 +23,7 @@ export function TypeNameToConfirmForm({ name, verb, isBusy, onTyped, children }:
     <form class="controls" onSubmit={submit}>
       <label>
         <span>
-          Type <b>{name}</b> to {verb.toLowerCase()} it
+          Type <b>{name}</b> to {verb.toLowerCase()} the change
         </span>
         <input
           value={typed}

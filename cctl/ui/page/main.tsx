@@ -74,7 +74,7 @@ function App() {
   );
 }
 
-const OUTDATED = { word: "No verdict: what stands below is no longer kept up.", tone: "quiet" } as const;
+const OUTDATED = { word: "Status unknown: the information below is no longer being updated.", tone: "quiet" } as const;
 
 // Pasting a login link into a tab that already shows the page does not reload it, so handle the hash change.
 addEventListener("hashchange", () => void redeemLoginToken());

@@ -8,8 +8,8 @@ const COLUMNS = [
   ["release", "release"],
   ["kubernetes", "k0s"],
   ["load", "load"],
-  ["sharedAddress", "shared address"],
-  ["up", "up"],
+  ["sharedAddress", "virtual IP"],
+  ["up", "uptime"],
 ] as const;
 
 export function NodeTable({ nodes }: { nodes: readonly OverviewNodeRow[] }) {

@@ -28,7 +28,9 @@ export function PlanPanel({ plan, within, editor }: Props) {
         </div>
       ))}
       {plan.listing.length > 0 && <PreformattedLines lines={plan.listing} />}
-      {plan.id !== undefined && within !== "" && <p>The node takes it back unless it is kept within {within}.</p>}
+      {plan.id !== undefined && within !== "" && (
+        <p>The node rolls the change back unless you confirm it within {within}.</p>
+      )}
     </>
   );
 }

@@ -62,14 +62,14 @@ function OperationBanner({
   };
   const rollbackButton = running.canTakeBack && (
     <button type="button" aria-disabled={isBusy} onClick={() => void runAction(() => callUiServer("undo", request))}>
-      Take back
+      Roll back
     </button>
   );
   return (
     <section
       ref={section}
       class={`notice running ${running.leftMs === undefined ? "" : "is-warn"}`}
-      aria-label={`Operation of ${node.name}`}
+      aria-label={`Operation on ${node.name}`}
     >
       <p>
         <a href={nodeTabHref(node, "operations")}>{node.name}</a>: {running.text}
@@ -78,7 +78,7 @@ function OperationBanner({
       {running.canKeep ? (
         <TypeNameToConfirmForm
           name={node.name}
-          verb="Keep"
+          verb="Confirm"
           isBusy={isBusy}
           onTyped={(typed) => runAction(() => callUiServer("keep", { ...request, typed }))}
         >
@@ -93,6 +93,6 @@ function OperationBanner({
 
 function formatTimeLeft(ms: number): string {
   const seconds = Math.floor(ms / 1000);
-  if (seconds === 0) return "The time is over.";
-  return `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, "0")} until it is taken back`;
+  if (seconds === 0) return "The time to confirm has expired.";
+  return `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, "0")} until rollback`;
 }

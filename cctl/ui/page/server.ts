@@ -9,8 +9,8 @@ import {
 } from "../model.ts";
 
 const SESSION_STORAGE_KEY = "key";
-const SERVER_GONE_MESSAGE = "cctl ui does not answer: it has ended. Start it again.";
-const NO_SESSION_MESSAGE = "This browser is not let in. Open the file that cctl ui has named.";
+const SERVER_GONE_MESSAGE = "cctl ui is not responding and has probably exited. Start it again.";
+const NO_SESSION_MESSAGE = "This browser is not logged in. Open the login file whose path cctl ui printed.";
 
 /** Exchanges the login link's token for a session, and removes the token from the address bar. */
 export async function redeemLoginToken(): Promise<void> {
@@ -63,7 +63,7 @@ export async function followLogFeed(
       const problem = rows.find((row) => "problem" in row);
       if (problem !== undefined) return problem.problem;
     }
-    return "the node has ended the stream";
+    return "the node closed the stream";
   } catch {
     return SERVER_GONE_MESSAGE;
   }

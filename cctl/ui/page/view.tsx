@@ -19,7 +19,7 @@ export function NodeViewSections({ node, view, cause }: { node: string; view: No
     },
     [cause],
   );
-  if (result === undefined) return <p class="quiet">asking…</p>;
+  if (result === undefined) return <p class="quiet">loading…</p>;
   if (!result.ok) return <ErrorNotice text={result.error} />;
   return (
     <>

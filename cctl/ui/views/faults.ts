@@ -10,20 +10,29 @@ import { styledLine, styledLineWithCommands } from "./lines.ts";
 
 type NextStep = readonly [tab: NodeTabName, cure: string];
 
-const DEFAULT_STEP: NextStep = ["events", "its events say when it began; `cctl logs NODE` says more"];
+const DEFAULT_STEP: NextStep = [
+  "events",
+  "check the node's events for when this started, and `cctl logs NODE` for details",
+];
 
 /** The next step for a failed health check, keyed by the first word of the check's name. */
 const NEXT_STEP_BY_CHECK = new Map<string, NextStep>([
-  ["k0s", ["logs", "its log says why it ended; then `cctl restart NODE UNIT`"]],
-  ["node", ["logs", "the log of k0s says what the kubelet waits for"]],
-  ["array", ["storage", "its members say which disk it lacks"]],
+  ["k0s", ["logs", "check the k0s log for why it stopped, then run `cctl restart NODE UNIT`"]],
+  ["node", ["logs", "check the k0s log for what the kubelet is waiting for"]],
+  ["array", ["storage", "check the array's members to see which disk is missing"]],
   ["disk", ["storage", "replace the disk before it fails"]],
-  ["volume", ["storage", "bring back the disk or array that it lies on"]],
-  ["mount", ["storage", "bring back the disk, array or volume below it, then `cctl reboot NODE`"]],
-  ["overlay", ["network", "the log of systemd-networkd says why the link is not up"]],
-  ["virtual", ["network", "k0s must run on a controller, and the controllers must reach each other on that link"]],
-  ["add-on", ["status", "correct the add-on in the document, and apply it"]],
-  ["bootstrap", ["operations", "`cctl retry NODE` goes on"]],
+  ["volume", ["storage", "restore the disk or array that holds this volume"]],
+  ["mount", ["storage", "restore the underlying disk, array or volume, then run `cctl reboot NODE`"]],
+  ["overlay", ["network", "check the systemd-networkd log for why the link is down"]],
+  [
+    "virtual",
+    [
+      "network",
+      "check that k0s is running on a controller and that the controllers can reach each other on the virtual IP's interface",
+    ],
+  ],
+  ["add-on", ["status", "fix the add-on in the document and apply it again"]],
+  ["bootstrap", ["operations", "run `cctl retry NODE` to resume the bootstrap"]],
 ]);
 
 export function listNodeFaults(node: NodeAnswer, name: string): readonly FaultWithHint[] {
@@ -52,7 +61,7 @@ export function listNodeFaults(node: NodeAnswer, name: string): readonly FaultWi
   });
   const { state } = node.config;
   if (isAwaitingDocument(node))
-    return [...faults, fault("configuration", "it has no document yet", ["status", NO_DOCUMENT_HINT])];
+    return [...faults, fault("configuration", "the node has no document yet", ["status", NO_DOCUMENT_HINT])];
   // A change awaiting confirmation also makes the configuration pending. It is shown as an operation, so it is left out
   // here.
   const driftReasons = driftReasonsNotInHealthChecks(node).filter(
@@ -63,14 +72,14 @@ export function listNodeFaults(node: NodeAnswer, name: string): readonly FaultWi
   return [...faults, fault(`configuration ${state}`, driftReasons.join("; "), ["configuration", hint])];
 }
 
-const NO_DOCUMENT_HINT = "`cctl apply NODE --file FILE` gives it one";
-const DRIFTED_HINT = "undo it on the node; a file below /etc that is no unit comes back with `cctl reboot NODE`";
-const PENDING_HINT = "apply the document that is meant; what no apply takes is marked as such";
+const NO_DOCUMENT_HINT = "apply one with `cctl apply NODE --file FILE`";
+const DRIFTED_HINT = "undo the change on the node; `cctl reboot NODE` restores files under /etc, except systemd units";
+const PENDING_HINT = "apply the intended document; changes that cannot be applied to a running node are marked";
 
 export const faultFromError = (subject: string, { message, details = [], hint }: AppError): FaultWithHint => ({
   subject,
   what: styledLine([message, ...details].join("; ").replace(/\s+/g, " ")),
-  cure: styledLine((hint ?? "look at its console").replace(/\n\s*/g, " ")),
+  cure: styledLine((hint ?? "check the node's console").replace(/\n\s*/g, " ")),
 });
 
 /**
@@ -82,6 +91,6 @@ export const faultFromFailedOperation = (
 ): FaultWithHint => ({
   subject: escapeControlChars(`${kind} ${phase}`),
   what: styledLine(failureReason.split("\n", 1)[0]),
-  cure: styledLineWithCommands(`\`cctl operations NODE ${id}\` says how far it came`, name),
+  cure: styledLineWithCommands(`run \`cctl operations NODE ${id}\` to see which steps completed`, name),
   tab: "operations",
 });

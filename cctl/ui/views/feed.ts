@@ -29,6 +29,6 @@ export const feedLineFromEvent = ({ atMs, kind, severity, message }: EventsLine)
  */
 export function feedLineForConnectionChange(lost: AppError | undefined, nowMs: number): LogFeedLine {
   const at = new Date(nowMs).toISOString();
-  if (lost === undefined) return feedLine(at, "cctl", "info", "the node answers again");
-  return feedLine(at, "cctl", "warning", `${lost.message}; it is waited for`);
+  if (lost === undefined) return feedLine(at, "cctl", "info", "the node is responding again");
+  return feedLine(at, "cctl", "warning", `${lost.message}; waiting to reconnect`);
 }

@@ -46,15 +46,15 @@ export function buildNetworkSections(node: NodeAnswer, all: readonly CachedNodeS
       ]),
     ),
   ]);
-  const vipFacts = selectStatusFacts(node, (label) => label === "address");
+  const vipFacts = selectStatusFacts(node, (label) => label === "virtual IP");
   const holder = namesWhere(
     ({ ha, cluster }) => ha?.holder === true && ha.vip === node.ha?.vip && cluster === node.cluster,
   );
   const holderFacts = holder === "" ? [] : [["holder", [styledLine(holder, "strong")]] as const];
   return [
     vipFacts.length > 0
-      ? { title: "Shared address", facts: [...vipFacts, ...holderFacts] }
-      : tableSection("Shared address", [], []),
+      ? { title: "Virtual IP", facts: [...vipFacts, ...holderFacts] }
+      : tableSection("Virtual IP", [], []),
     ...(overlays.length > 0 ? overlays : [tableSection("Overlay", [], [])]),
   ];
 }

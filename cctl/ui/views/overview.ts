@@ -12,7 +12,7 @@ import { styledLine } from "./lines.ts";
 import { type CachedNodeStatus, isFailedOrRolledBack } from "./snapshot.ts";
 import { describeRunningOperation } from "./running.ts";
 
-const LOADING_BADGE: StatusBadge = { word: "asking…", tone: "quiet" };
+const LOADING_BADGE: StatusBadge = { word: "loading…", tone: "quiet" };
 
 interface EvaluatedNode {
   readonly row: OverviewNodeRow;
@@ -72,15 +72,17 @@ function evaluateNode(seen: CachedNodeStatus, isAdmin: boolean): EvaluatedNode {
   } catch {
     // A malformed response from one node must not break the rows of the others.
     return withoutStatus(
-      appError("protocol", "its status is not understood", { hint: "is it of a much newer version?" }),
+      appError("protocol", "failed to parse the node's status", {
+        hint: "check whether the node runs a much newer version than this client",
+      }),
     );
   }
 }
 
 const STATE_BY_ERROR = new Map([
   ["unreachable", "unreachable"],
-  ["wrong-peer", "another machine"],
-  ["not-authorised", "not let in"],
+  ["wrong-peer", "identity mismatch"],
+  ["not-authorised", "not authorized"],
 ]);
 
 function stateOf({ phase, health: { verdict } }: NodeAnswer): StatusBadge {
@@ -96,7 +98,7 @@ function factsOf(node: NodeAnswer): NonNullable<OverviewNodeRow["facts"]> {
     config: { word: escapeControlChars(config.state), tone: config.state === "in-sync" ? "good" : "warn" },
     release: escapeControlChars(node.os.booted.version),
     ...(automatic?.available && { update: escapeControlChars(automatic.available.version) }),
-    kubernetes: escapeControlChars(`${kubernetes?.version ?? ""}${kubernetes?.standIn === true ? " (stand-in)" : ""}`),
+    kubernetes: escapeControlChars(`${kubernetes?.version ?? ""}${kubernetes?.standIn === true ? " (simulator)" : ""}`),
     load: loadOf(node),
     sharedAddress: ha?.holder === true ? escapeControlChars(`holds ${ha.vip}`) : "",
     up: formatShortDuration(node.health.uptimeSeconds),
@@ -127,23 +129,23 @@ function verdictOf(all: readonly EvaluatedNode[], doClustersDiffer: boolean): St
   const needingAttention = notHealthy.filter(({ row }) => row.faults.length > 0 || row.running === undefined);
   const busy = notHealthy.filter((each) => !needingAttention.includes(each) && !waiting.includes(each));
   const clauses = [
-    clause(silent, "gives no status", "give no status"),
+    clause(silent, "is not reporting a status", "are not reporting a status"),
     clause(needingAttention, "needs attention", "need attention"),
-    clause(waiting, "waits for a confirmation", "wait for a confirmation"),
-    clause(busy, "is still at work", "are still at work"),
-    doClustersDiffer ? "the controllers of a cluster disagree" : undefined,
+    clause(waiting, "has a change awaiting confirmation", "have changes awaiting confirmation"),
+    clause(busy, "is running an operation", "are running operations"),
+    doClustersDiffer ? "the controllers of a cluster have different settings" : undefined,
   ].filter((text) => text !== undefined);
-  const loadingClause = clause(loading, "has not answered yet", "have not answered yet");
+  const loadingClause = clause(loading, "has not responded yet", "have not responded yet");
   if (clauses.length > 0) {
     const tone = known.some(({ row }) => row.state.tone === "bad") ? "bad" : "warn";
     return {
-      word: `Not all is well: ${[...clauses, ...(loadingClause === undefined ? [] : [loadingClause])].join(", ")}.`,
+      word: `Warning: ${[...clauses, ...(loadingClause === undefined ? [] : [loadingClause])].join(", ")}.`,
       tone,
     };
   }
-  if (loadingClause !== undefined) return { word: `No verdict so far: ${loadingClause}.`, tone: "quiet" };
-  if (all.length === 0) return { word: "No node is known here any more.", tone: "quiet" };
-  return { word: `All is well: ${clause(all, "is", "are")} healthy and in sync.`, tone: "good" };
+  if (loadingClause !== undefined) return { word: `Loading: ${loadingClause}.`, tone: "quiet" };
+  if (all.length === 0) return { word: "There are no nodes left in the local node list.", tone: "quiet" };
+  return { word: `OK: ${clause(all, "is", "are")} healthy and in sync.`, tone: "good" };
 }
 
 function clause(nodes: readonly EvaluatedNode[], one: string, several: string): string | undefined {

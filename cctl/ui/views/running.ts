@@ -12,17 +12,16 @@ export function describeRunningOperation(
   const { status, atMs } = look;
   const { operation, doing, confirmation: waiting, atMs: readAtMs } = look.watched;
   const id = escapeControlChars(operation.id);
-  const withStaleNote = (text: string): string =>
-    escapeControlChars(status.ok ? text : `when it last answered: ${text}`);
+  const withStaleNote = (text: string): string => escapeControlChars(status.ok ? text : `last known state: ${text}`);
   const isPending = operation.phase === "awaiting-confirmation";
   // A pending operation without a deadline is part of a multi-controller apply, where the cctl that started it decides
   // when k0s restarts.
   if (waiting === undefined)
     return { id, text: withStaleNote(doing), canKeep: false, canTakeBack: isPending && canChange };
-  const caNote = waiting.needsNewCa ? " with a certificate of the new CA" : "";
+  const caNote = waiting.needsNewCa ? " with a certificate from the new CA" : "";
   return {
     id,
-    text: withStaleNote(`a change is made, and waits to be confirmed${caNote}`),
+    text: withStaleNote(`a change was applied and is awaiting confirmation${caNote}`),
     leftMs: Math.max(0, waiting.leftMs - (atMs + ageMs - readAtMs)),
     canKeep: canChange && !waiting.needsNewCa,
     canTakeBack: canChange,

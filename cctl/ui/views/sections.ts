@@ -18,7 +18,7 @@ import { isFailedOrRolledBack } from "./snapshot.ts";
 
 /** The `cctl status` row labels that belong on the Storage tab. */
 const STORAGE_LABELS = ["volume", "mount", "scrub", "trim", "disk"];
-const LABELS_ON_OTHER_TABS = [...STORAGE_LABELS, "array", "overlay", "address"];
+const LABELS_ON_OTHER_TABS = [...STORAGE_LABELS, "array", "overlay", "virtual IP"];
 
 /** Returns the `cctl status` rows whose label is wanted. A row without a label is merged into the previous one. */
 export function selectStatusFacts(
@@ -79,10 +79,11 @@ export function buildDiskSections(disks: readonly DiskAnswer[]): readonly PageSe
 }
 
 export function buildConfigurationSections(answer: ConfigStatusAnswer): readonly PageSection[] {
-  if (answer.state === "in-sync") return [{ title: "In sync", note: styledLine("The node is what was last applied.") }];
+  if (answer.state === "in-sync")
+    return [{ title: "In sync", note: styledLine("The node matches the last applied document.") }];
   if (answer.state === "unconfigured")
-    return [{ title: "Unconfigured", note: styledLine("The node runs no document yet.") }];
-  return [{ title: "What differs", listing: ansiToStyledLines(formatConfigStatus(answer, ansiColor)) }];
+    return [{ title: "Unconfigured", note: styledLine("No document has been applied to the node yet.") }];
+  return [{ title: "Differences", listing: ansiToStyledLines(formatConfigStatus(answer, ansiColor)) }];
 }
 
 export function buildOperationSections(operations: readonly Operation[]): readonly PageSection[] {
@@ -98,7 +99,7 @@ export function buildOperationSections(operations: readonly Operation[]): readon
   return [
     ...operations
       .slice(0, 1)
-      .map((latest) => ({ title: "The latest", listing: ansiToStyledLines(formatOperationDetails(latest)) })),
-    tableSection("Operations", ["began", "kind", "phase", "asked by", "says"], rows),
+      .map((latest) => ({ title: "Latest operation", listing: ansiToStyledLines(formatOperationDetails(latest)) })),
+    tableSection("Operations", ["started", "kind", "phase", "requester", "message"], rows),
   ];
 }
