@@ -47,7 +47,7 @@ export async function adoptBaseline(dependencies: ApplyDependencies, request: Ad
   // Expiry dates are ignored: the document describes what already runs, even if something in it has expired since.
   const { findings, document } = dependencies.parse(request.text, ALREADY_APPLIED_TIME);
   if (document === undefined) {
-    return applyRefusal(400, "invalid-document", "the document is not valid, and nothing was recorded; see problems", {
+    return applyRefusal(400, "invalid-document", "the document is invalid, so nothing was recorded; see problems", {
       problems: findings,
     });
   }
@@ -55,22 +55,26 @@ export async function adoptBaseline(dependencies: ApplyDependencies, request: Ad
     return applyRefusal(
       409,
       "differs",
-      "role: the document gives the node none, so it is not what it runs; name the document that was applied last",
+      "role: the document sets no role, so it cannot be the one this node runs; pass the document that was last applied",
     );
   // api.enabled is not rendered into any file, so the comparison below would not notice it.
   if (request.requester.kind === "operator" && document.api?.enabled === false)
     return applyRefusal(
       409,
       "closes-api",
-      "api.enabled: that document turns off the API that you ask through, and whoever lost the record would be locked out; name the document that was applied last, or adopt this one on the node's console",
+      "api.enabled: this document disables the API that you are using, so adopting it would lock you out; pass the document that was last applied, or adopt this one on the node's console",
     );
   const found = await compareNodeWithDocument(dependencies, document);
   if (!found.ok)
-    return applyRefusal(503, found.error.code, `the node could not be compared: ${formatError(found.error)}`);
+    return applyRefusal(
+      503,
+      found.error.code,
+      `failed to compare the node with the document: ${formatError(found.error)}`,
+    );
   const { differences } = found.value;
   if (differences.length > 0) {
     const names = differences.map(({ path, message }) => path ?? message).join(", ");
-    const error = `this node does not run that document; what it would render differs in ${names}; name the document that was applied last`;
+    const error = `this node does not run that document: the rendered files differ in ${names}; pass the document that was last applied`;
     return applyRefusal(409, "differs", error, { differences });
   }
   if (request.isDryRun) return { kind: "answer", answer: { status: "planned", warnings: findings } };
@@ -81,9 +85,10 @@ export async function adoptBaseline(dependencies: ApplyDependencies, request: Ad
   if (!recorded.ok) {
     const failureReason = formatError(recorded.error);
     run.value.fail(failureReason);
-    return applyRefusal(503, recorded.error.code, `nothing was recorded: ${failureReason}`, { operation });
+    return applyRefusal(503, recorded.error.code, `failed to record the baseline: ${failureReason}`, { operation });
   }
-  const message = "what this node runs is recorded again: the document that was named matches its files";
+  const message =
+    "baseline restored: the given document matches the node's files and is now recorded as the running document";
   run.value.succeed({ kind: "baseline-adopted", severity: "warning", message });
   return { kind: "answer", answer: { status: "adopted", operation, warnings: findings } };
 }
@@ -126,7 +131,7 @@ async function compareNodeWithDocument(
     const compared = { ...found, node, k0sVersion: version.value };
     if (best === undefined || compared.differences.length < best.differences.length) best = compared;
   }
-  return best === undefined ? fail("adopt", "nothing to compare with") : ok(best);
+  return best === undefined ? fail("adopt", "found no node address to compare the document with") : ok(best);
 }
 
 /**
@@ -178,7 +183,7 @@ async function compareRenderedFiles(
     const { path } = file;
     const found = await host.files.readText(path);
     if (!found.ok) {
-      differences.push({ code: "file-missing", message: `${path} is not there, or can't be read`, path });
+      differences.push({ code: "file-missing", message: `${path} is missing or unreadable`, path });
       continue;
     }
     rendered[path] = sha256Of(found.value);
@@ -197,7 +202,7 @@ async function compareRenderedFiles(
       secretFingerprints: fingerprints,
       fingerprintKey,
     });
-    const message = `${path} differs from what that document renders`;
+    const message = `${path} differs from the file that the document renders`;
     differences.push({ code: "file-changed", message, path, ...(diff === undefined ? {} : { diff }) });
   }
   return { differences: [...differences, ...(await findUnitDifference(host, document, expected))], rendered, secrets };
@@ -212,7 +217,7 @@ async function findUnitDifference(
   const text = await host.files.readText(path);
   const command = text.ok ? parseK0sUnitCommand(text.value) : undefined;
   if (k0s !== undefined && command?.ok === true && isSameUnitCommand(command.value, k0s)) return [];
-  const message = `${path} does not start k0s as that document has it (role, labels, taints, address, token)`;
+  const message = `${path} does not start k0s with the document's settings (role, labels, taints, address, token)`;
   return [{ code: "unit-changed", message, path }];
 }
 

@@ -192,10 +192,11 @@ export async function concludeApply(
   if (!recorded.ok) return rollBack(ports, input, before, recorded.error);
   const finished = await finishApply(change.text, ports, record);
   // The change is recorded and can no longer be rolled back. The next start finishes any remaining cleanup.
-  if (!finished.ok) ports.report(`recorded, but not yet tidied up: ${finished.error.message}`);
+  if (!finished.ok) ports.report(`the change was recorded, but cleanup failed: ${finished.error.message}`);
   if (change.moved?.hasPeerAddress === true && ports.tellEtcd !== undefined) {
     const etcdResult = await runStep(ports, APPLY_STEPS.etcd, ports.tellEtcd);
-    const hint = "the node tries again by itself, and says so in an event; let no controller join before";
+    const hint =
+      "the node retries automatically and reports the result in an event; do not join a controller until it succeeds";
     if (!etcdResult.ok) return { status: "etcd-untold", error: { ...etcdResult.error, hint } };
   }
   const { names } = change.charts;
@@ -256,7 +257,9 @@ export async function withStoredVrrpPassword(
   try {
     config = parse(text.value, { uniqueKeys: false });
   } catch {
-    return fail("k0s-config", `${K0S_CONFIG} on this node is no YAML`, { hint: "it was changed by hand: put it back" });
+    return fail("k0s-config", `${K0S_CONFIG} on this node is not valid YAML`, {
+      hint: "the file was edited by hand; restore its previous content",
+    });
   }
   const instances = valueAt(config, ["spec", "network", "controlPlaneLoadBalancing", "keepalived", "vrrpInstances"]);
   const pass = Array.isArray(instances) ? valueAt(instances[0], ["authPass"]) : undefined;
@@ -339,7 +342,9 @@ async function checkConfigPath(host: Host, path: string): Promise<Result<void, A
   const found = await host.files.stat(path, { noFollow: true });
   if (!found.ok) return found;
   if (found.value?.kind !== "directory") return ok(undefined);
-  return fail("source", `${path} is a folder, and the document is written there`, { hint: "move it away" });
+  return fail("source", `cannot write the document to ${path}: the path is a directory`, {
+    hint: "move the directory away",
+  });
 }
 
 export interface PreApplyState {
@@ -362,7 +367,7 @@ async function readMainPids(host: Host, units: readonly K0sUnit[]): Promise<Read
 }
 
 const ROLLBACK_RETRY_HINT =
-  "the next apply, or the next start of the node, tries again first; until then nothing is applied";
+  "the rollback is retried at the next apply or node start; no change is applied until it succeeds";
 
 async function rollBack(
   ports: ApplyPorts,
@@ -372,7 +377,7 @@ async function rollBack(
 ): Promise<ApplyDocumentResult> {
   const { host, paths } = ports;
   const { record } = before;
-  ports.report("putting the files back");
+  ports.report("rolling back: restoring the previous files");
   // Mark the record first, so that a start in the middle of the rollback does not wait for confirmation of a
   // half-restored change. If the disk is too full for the mark, restoring the files matters more.
   if (ports.confirm !== undefined) await setUndoRecordConfirmation(host, paths.stateDir, record);
@@ -380,12 +385,12 @@ async function rollBack(
   if (undone.ok) {
     const closed = await closeUndoRecord(host, paths.stateDir, record, "undone");
     if (closed.ok) return { status: "rolled-back", error: cause };
-    const message = `the change failed (${cause.message}) and was taken back, which could not be recorded`;
+    const message = `the change failed (${cause.message}) and was rolled back, but the rollback could not be recorded`;
     return { status: "stuck", error: appError("undo", message, { cause: closed.error, hint: ROLLBACK_RETRY_HINT }) };
   }
   return {
     status: "stuck",
-    error: appError("undo", `the change failed (${cause.message}) and could not be taken back`, {
+    error: appError("undo", `the change failed (${cause.message}) and could not be rolled back`, {
       cause: undone.error,
       hint: ROLLBACK_RETRY_HINT,
     }),
@@ -406,7 +411,7 @@ async function restoreFilesAndRestart(
     const wait = { unit, ...(input.timeoutMs === undefined ? {} : { timeoutMs: input.timeoutMs }) };
     const back = await (record.wasHeld ? restartK0sWithoutWaiting(ports.host, unit) : restartK0sAndWait(ports, wait));
     // The files are restored and nothing more can be done here. k0s keeps retrying by itself.
-    if (!back.ok) ports.report(`${unit} does not answer with the old files either: ${back.error.message}`);
+    if (!back.ok) ports.report(`${unit} does not respond with the previous files either: ${back.error.message}`);
   }
   return ok(undefined);
 }
@@ -420,6 +425,7 @@ export async function finishRecordedApply(
   document: { readonly text: string; readonly sha256: string },
   record: UndoRecord,
 ): Promise<Result<void, AppError>> {
-  if (document.sha256 !== record.documentSha256) return err(appError("undo", "the recorded document is another one"));
+  if (document.sha256 !== record.documentSha256)
+    return err(appError("undo", "the recorded document does not match the document of the interrupted apply"));
   return replaceConfigFile({ host, paths }, record, document.text);
 }

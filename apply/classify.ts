@@ -73,19 +73,23 @@ export interface DiffOptions {
 }
 
 const OBJECT_REMOVAL_HINT =
-  "k0s would delete it, with what depends on it: keep it in the document; a workload that is not wanted can be scaled to 0";
+  "k0s would delete this resource and its dependents, so keep it in the document; you can scale an unwanted workload to 0";
 
-function chartHint(name: string, presence: ChartPresence | undefined, then = "the document may drop it"): string {
+function chartHint(
+  name: string,
+  presence: ChartPresence | undefined,
+  then = "you can remove it from the document",
+): string {
   const uninstall = `kubectl delete chart -n kube-system k0s-addon-chart-${name}`;
   switch (presence?.is) {
     case "leaving":
-      return `its uninstall is under way (${uninstall} was called): apply again when its Chart object is gone`;
+      return `the add-on is being uninstalled (${uninstall} was run); apply again when its Chart object is gone`;
     case "unknown":
-      return `whether it is uninstalled is not known (${presence.why}), so it counts as there: ${uninstall}; once that is proven gone ${then}`;
+      return `cannot tell whether the add-on is uninstalled (${presence.why}), so it is treated as installed; run ${uninstall}; once it is verified as gone, ${then}`;
     case "gone":
     case "there":
     case undefined:
-      return `uninstall it first: cctl addon remove ADDR ${name} (or ${uninstall}); once it is gone ${then}`;
+      return `uninstall the add-on first: cctl addon remove ADDR ${name} (or ${uninstall}); once it is gone, ${then}`;
     default:
       return presence satisfies never;
   }
@@ -209,7 +213,7 @@ const toPublicChange = (
 
 function hintOf(path: string, fieldClass: FieldClass, { standings }: DiffOptions): Pick<FieldChange, "hint"> {
   const name = fieldClass === "immutable" ? movedAddonName(path) : undefined;
-  return name === undefined ? {} : { hint: chartHint(name, standings?.get(name), "this apply installs it anew") };
+  return name === undefined ? {} : { hint: chartHint(name, standings?.get(name), "this apply reinstalls it") };
 }
 
 /**

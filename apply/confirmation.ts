@@ -12,7 +12,7 @@ import type { UnconfirmedChange, UndoRecord } from "./undo/model.ts";
 export const CONFIRM_WITHIN_RANGE = {
   minMs: 5_000,
   maxMs: 3_600_000,
-  words: "from 5s to 1h, e.g. 30s, 2m, 1m30s",
+  words: "between 5s and 1h, e.g. 30s, 2m, 1m30s",
 } as const;
 
 /** Parses a `confirmWithin` duration into milliseconds. Returns undefined if it is invalid or out of range. */
@@ -25,8 +25,8 @@ export function parseConfirmWithin(text: string): number | undefined {
 export const NOT_CONFIRMED_CODE = "not-confirmed";
 
 export const notConfirmedError = (): AppError =>
-  appError(NOT_CONFIRMED_CODE, "it was not confirmed in time", {
-    hint: "apply it again, and confirm it over a new connection: cctl confirm ADDR ID",
+  appError(NOT_CONFIRMED_CODE, "the change was not confirmed in time", {
+    hint: "apply the change again and confirm it over a new connection: cctl confirm ADDR ID",
   });
 
 export interface BootClockReading {
@@ -77,8 +77,8 @@ export function checkConfirmerNetworkAccess(
     return undefined;
   return appError(
     "not-in-reach",
-    "this change is confirmed over the network, at an address of the new api.listen and from one of the new api.allowFrom",
-    { hint: "if the node has no such address, cancel it or let its time run out" },
+    "this change must be confirmed over the network, to an address in the new api.listen and from an address in the new api.allowFrom",
+    { hint: "if the node has no such address, cancel the change or wait for it to roll back" },
   );
 }
 
@@ -95,10 +95,13 @@ export function checkConfirmerConnection(
   if (newCa !== undefined && !isOfNewCa) {
     return appError(
       "old-ca",
-      "this change is confirmed with a certificate of the new operator CA; the old one ends with it",
-      { hint: "cctl --dir FOLDER confirm ADDR ID, where FOLDER holds the new CA's certificate" },
+      "this change must be confirmed with a certificate from the new operator CA, because it revokes trust in the old CA",
+      { hint: "cctl --dir DIR confirm ADDR ID, where DIR holds the new CA's certificate" },
     );
   }
   if (connection > lastConnectionBeforeChange) return undefined;
-  return appError("old-connection", "this connection is older than the change; confirm it over a new one");
+  return appError(
+    "old-connection",
+    "this connection was opened before the change; confirm the change over a new connection",
+  );
 }

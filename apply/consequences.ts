@@ -20,10 +20,10 @@ function describeAddon(addon: Addon, before: Addon | undefined): string | undefi
     return `helm installs ${name}${version} (${addon.chart}) in namespace ${addon.namespace}`;
   }
   if (addon.namespace !== before.namespace || addon.chart !== before.chart) {
-    return `helm installs ${name} anew (${addon.chart}) in namespace ${addon.namespace}; the old release is uninstalled already`;
+    return `helm reinstalls ${name} (${addon.chart}) in namespace ${addon.namespace}; the old release is already uninstalled`;
   }
   if (addon.version !== before.version) {
-    return `helm moves ${name} from ${before.version ?? "the newest version"} to ${addon.version ?? "the newest version"}`;
+    return `helm changes ${name} from ${before.version ?? "the newest version"} to ${addon.version ?? "the newest version"}`;
   }
   return isSameJson(addon, before) ? undefined : `helm upgrades ${name} with its changed settings`;
 }
@@ -44,7 +44,7 @@ export const describeLockoutRisks = (parts: readonly NodeConfigPart[]): readonly
     .filter(({ mayCutOff }) => mayCutOff)
     .map(
       ({ name }) =>
-        `a change of the ${name} may cut the node off: it is taken back unless somebody confirms it (--confirm-within)`,
+        `changing the ${name} may make the node unreachable; the change rolls back unless confirmed (--confirm-within)`,
     );
 
 function describeUpgrades(running: Document, proposal: Document): readonly string[] {
@@ -52,29 +52,29 @@ function describeUpgrades(running: Document, proposal: Document): readonly strin
   if (isSameJson(running.upgrades, proposal.upgrades)) return [];
   const duty = getAutoUpgradeAction(proposal.upgrades);
   if (duty === undefined)
-    return getAutoUpgradeAction(running.upgrades) === undefined ? [] : ["the upgrade timer goes away"];
+    return getAutoUpgradeAction(running.upgrades) === undefined ? [] : ["the upgrade timer is removed"];
   const action = {
-    look: "says which release it would take",
-    download: "stages the newest release that it may take",
-    apply: "stages the newest release that it may take, and restarts into it",
+    look: "reports which release it would upgrade to",
+    download: "stages the newest allowed release",
+    apply: "stages the newest allowed release and reboots into it",
   }[duty === "apply" && proposal.role === "worker" ? "download" : duty];
   return [
-    `the upgrade timer runs at "${schedule}": the node ${source === undefined ? "has no source to look at" : action}`,
+    `the upgrade timer runs at "${schedule}": the node ${source === undefined ? "has no release source to check" : action}`,
   ];
 }
 
 function describeBackups(running: Document, { backup }: Document): readonly string[] {
   if (isSameJson(running.backup, backup)) return [];
-  if (backup === undefined) return ["no more backups are made; those that are there stay"];
+  if (backup === undefined) return ["backups are disabled; existing backups are kept"];
   const { length } = usableAgeRecipients(backup.recipients);
-  if (length === 0) return ["no backup is made: backup.recipients has no operator's key"];
+  if (length === 0) return ["no backups are made: backup.recipients has no operator key"];
   const { path, s3, receiver } = backup;
   const destinations = [path, s3 && `the bucket ${s3.bucket}`, receiver && `the node ${receiver.address}`]
     .filter(Boolean)
     .join(" and ");
   const keys = length === 1 ? "1 key" : `${length} keys`;
   return [
-    `backups for ${keys} go to ${destinations} at "${backup.schedule}", and all but the newest ${backup.keep} are removed`,
+    `backups are encrypted for ${keys} and sent to ${destinations} on schedule "${backup.schedule}"; only the newest ${backup.keep} are kept`,
   ];
 }
 
@@ -82,18 +82,18 @@ function describeImages(running: Document, proposal: Document): readonly string[
   const onlyIn = (one: Document, other: Document) =>
     listBundlesToImport(one).filter((bundle) => !listBundlesToImport(other).some((each) => isSameBundle(each, bundle)));
   return [
-    ...onlyIn(proposal, running).map(
-      ({ name }) => `image bundle ${name} is fetched unless it is there, and k0s imports it`,
+    ...onlyIn(proposal, running).map(({ name }) => `image bundle ${name} is downloaded if missing, and k0s imports it`),
+    ...onlyIn(running, proposal).map(
+      ({ name }) => `the old image bundle ${name} stays on the node until you run cctl images remove`,
     ),
-    ...onlyIn(running, proposal).map(({ name }) => `the former image bundle ${name} stays until cctl images remove`),
   ];
 }
 
 function describeBackupStore(running: Document, { backupStore }: Document): readonly string[] {
   if (isSameJson(running.backupStore, backupStore)) return [];
   const senders = backupStore?.senders.map(({ name }) => name).join(", ") ?? "";
-  if (senders === "") return ["no other node may keep backups here; those that are there stay"];
-  return [`backups of ${senders} are taken and kept in ${backupStore?.path}`];
+  if (senders === "") return ["this node stops accepting backups from other nodes; existing backups are kept"];
+  return [`backups from ${senders} are accepted and stored in ${backupStore?.path}`];
 }
 
 function describeRegistries(running: Document, proposal: Document, { fields }: DocumentDiff): readonly string[] {
@@ -102,24 +102,26 @@ function describeRegistries(running: Document, proposal: Document, { fields }: D
   const isSwitched = [running, proposal].some(({ registries = [] }) => registries.length === 0);
   return [
     ...(isSwitched
-      ? ["k0s starts containerd anew, for the first registry and after the last; running pods go on"]
+      ? ["k0s restarts containerd when the first registry is added or the last is removed; pods keep running"]
       : []),
-    "containerd goes by the changed registries from its next pull on",
+    "containerd uses the changed registries from its next image pull",
   ];
 }
 
 function describeHost(running: Document, { node, access, logs }: Document): readonly string[] {
   const gone = (running.node.modules ?? []).filter((name) => node.modules?.includes(name) !== true);
-  const lines = gone.map((name) => `the module ${name} stays loaded until the next boot`);
+  const lines = gone.map((name) => `kernel module ${name} stays loaded until the next boot`);
   if (!isSameJson(running.access?.ssh, access?.ssh)) {
     lines.push(
       access?.ssh === undefined
         ? "the SSH daemon stops, and its sessions end"
-        : "the keys of access.ssh log in as root on port 22; if a key is taken away, all sessions end",
+        : "the keys in access.ssh can log in as root on port 22; removing a key ends all SSH sessions",
     );
   }
   if (running.logs?.upload !== logs?.upload)
-    lines.push(logs?.upload === undefined ? "the journal is sent nowhere" : `the journal is sent to ${logs.upload}`);
+    lines.push(
+      logs?.upload === undefined ? "the journal is no longer uploaded" : `the journal is uploaded to ${logs.upload}`,
+    );
   return lines;
 }
 
@@ -129,8 +131,8 @@ export function describeApplyEffects(running: Document, proposal: Document, diff
   if (diff.restarts.length > 0) {
     lines.push(
       proposal.role === "worker"
-        ? "k0sworker restarts: the kubelet is away for a moment, running pods go on"
-        : "k0scontroller restarts: the Kubernetes API of this node does not answer for about a minute, running pods go on",
+        ? "k0sworker restarts: the kubelet is briefly unavailable; pods keep running"
+        : "k0scontroller restarts: this node's Kubernetes API is unavailable for about a minute; pods keep running",
     );
   }
   for (const addon of proposal.addons) {
@@ -139,7 +141,9 @@ export function describeApplyEffects(running: Document, proposal: Document, diff
   }
   for (const { name } of running.addons) {
     if (findByName(proposal.addons, name) === undefined) {
-      lines.push(`${name} leaves k0s.yaml; it is uninstalled already, so the cluster loses nothing`);
+      lines.push(
+        `add-on ${name} is removed from k0s.yaml; it is already uninstalled, so nothing is deleted from the cluster`,
+      );
     }
   }
   for (const stack of proposal.manifests) {
@@ -152,12 +156,14 @@ export function describeApplyEffects(running: Document, proposal: Document, diff
   lines.push(...describeImages(running, proposal));
   lines.push(...describeHost(running, proposal));
   for (const override of diff.overrides) {
-    lines.push(`k0s.patch now decides ${override}: what becomes of the running cluster is yours to know`);
+    lines.push(`k0s.patch now overrides ${override}; you are responsible for the effect on the running cluster`);
   }
   for (const field of diff.fields) {
-    if (field.class === "spent") lines.push(`${field.path} has no effect: it was for the first boot`);
+    if (field.class === "spent") lines.push(`${field.path} has no effect: it applies only to the first boot`);
     if (field.path.startsWith("manifests[") && field.new === undefined) {
-      lines.push(`${field.path} leaves the document; it was handed over, so the node has nothing of it to lose`);
+      lines.push(
+        `${field.path} is removed from the document; it was handed over to GitOps, so nothing is deleted from the node`,
+      );
     }
   }
   lines.push(...describeApi(diff, proposal));
@@ -170,18 +176,20 @@ export function describeRollback(
 ): readonly string[] {
   const doesRestart = diff.restarts.length > 0;
   if (!doesRestart && !isConfirmed) return [];
-  const when = [doesRestart ? "k0s does not come back" : "", isConfirmed ? "nobody confirms it in time" : ""];
+  const when = [doesRestart ? "k0s fails to restart" : "", isConfirmed ? "the change is not confirmed in time" : ""];
   const files =
-    fileCount === 0 ? "everything is as before" : `${fileCount} ${fileCount === 1 ? "file is" : "files are"} put back`;
-  const restart = doesRestart ? ` and ${diff.restarts.join(", ")} starts with the old ones` : "";
+    fileCount === 0
+      ? "the previous state is restored"
+      : `${fileCount} ${fileCount === 1 ? "file is" : "files are"} restored`;
+  const restart = doesRestart ? ` and ${diff.restarts.join(", ")} starts with the previous files` : "";
   const lines = [`if ${when.filter((part) => part !== "").join(", or ")}, ${files}${restart}`];
   for (const field of diff.fields) {
     const [, name] = /^addons\[([^\]]+)\]$/.exec(field.path) ?? [];
     if (name === undefined) continue;
     lines.push(
       field.new === undefined
-        ? `that would install ${name} again`
-        : `that would uninstall ${name} again, with the data it made meanwhile`,
+        ? `a rollback would reinstall ${name}`
+        : `a rollback would uninstall ${name} and delete any data it has created`,
     );
   }
   return lines;
@@ -189,14 +197,14 @@ export function describeRollback(
 
 function describeApi({ fields }: DocumentDiff, { api }: Document): readonly string[] {
   if (!fields.some(({ path }) => path.startsWith("api."))) return [];
-  const lines = ["a change of api is taken back by the node itself unless somebody confirms it (--confirm-within)"];
+  const lines = ["the node rolls back a change to api unless you confirm it (--confirm-within)"];
   if (api?.enabled === false) {
     lines.push(
-      "once that is confirmed the node has no API any more: only its console is left, and a reset brings it back",
+      "once confirmed, the node's API is disabled: only the console remains, and a reset enables the API again",
     );
   } else if (fields.some(({ path }) => path.startsWith("api.operatorCA"))) {
     lines.push(
-      "a new operator CA is confirmed with a certificate of its own; until then both are obeyed, and then it alone",
+      "confirm with a certificate from the new operator CA; both CAs are trusted until then, and only the new one afterward",
     );
   }
   return lines;

@@ -49,11 +49,11 @@ export function findDriftReasons(
     if (!mounted) reasons.push({ code: "mount-changed", message: `${path} is not mounted`, path });
   }
   for (const { name, up } of found.links) {
-    const message = `overlay ${name} is down, or has other addresses than it was given`;
+    const message = `overlay ${name} is down, or its addresses differ from the configured ones`;
     if (!up) reasons.push({ code: "link-changed", message, path: name });
   }
   if (found.hostname !== undefined && found.hostname !== "" && found.hostname !== recorded.hostname) {
-    const message = `the hostname is ${found.hostname}, it was set to ${recorded.hostname}`;
+    const message = `the hostname is ${found.hostname}, expected ${recorded.hostname}`;
     reasons.push({ code: "hostname", message });
   }
   return reasons;
@@ -67,15 +67,15 @@ function fileReason({ path, is, diff }: ObservedFile): readonly ConfigReason[] {
       return [
         {
           code: "file-changed",
-          message: `${path} was changed since it was applied`,
+          message: `${path} was modified after it was applied`,
           path,
           ...(diff === undefined ? {} : { diff }),
         },
       ];
     case "missing":
-      return [{ code: "file-missing", message: `${path} is gone: it was written by Corium`, path }];
+      return [{ code: "file-missing", message: `${path} is managed by Corium but is missing`, path }];
     case "unreadable":
-      return [{ code: "file-missing", message: `${path} can't be read: it was written by Corium`, path }];
+      return [{ code: "file-missing", message: `${path} is managed by Corium but cannot be read`, path }];
     default:
       return is satisfies never;
   }
@@ -91,9 +91,11 @@ function unitReason(unit: ObservedUnit): readonly ConfigReason[] {
 
 function describeUnitDrift({ status, isOther, mayBeStopped }: ObservedUnit): string | undefined {
   const { loadState, activeState, unitFileState } = status;
-  if (loadState === "not-found") return "is gone";
+  if (loadState === "not-found") return "is missing";
   if (loadState === "masked") return "is masked";
-  if (isOther === true) return "runs another command than it was installed with";
-  if (unitFileState !== "enabled") return `is ${unitFileState || "not enabled"}, it was enabled`;
-  return NOT_STOPPED_STATES.has(activeState) || mayBeStopped === true ? undefined : `is ${activeState}, it was active`;
+  if (isOther === true) return "runs a different command than it was installed with";
+  if (unitFileState !== "enabled") return `is ${unitFileState || "not enabled"}, expected enabled`;
+  return NOT_STOPPED_STATES.has(activeState) || mayBeStopped === true
+    ? undefined
+    : `is ${activeState}, expected active`;
 }

@@ -15,9 +15,9 @@ export function checkUnicastPeersChange(
   if (unicastPeers.length === 0 || isSameJson(running.ha.unicastPeers.toSorted(), unicastPeers.toSorted()))
     return undefined;
   if (ownAddress === undefined) {
-    return "ha.unicastPeers: this node entered service with multicast, and has recorded no address to send from; it stays with multicast, where a new controller needs no entry";
+    return "ha.unicastPeers: cannot switch to unicast, because this node was bootstrapped with multicast and has no recorded source address; keep multicast, which needs no entry for a new controller";
   }
   return unicastPeers.some((peer) => isSameAddress(peer, ownAddress))
-    ? `ha.unicastPeers: '${ownAddress}' is the address of this node itself; name the other controllers only`
+    ? `ha.unicastPeers: '${ownAddress}' is this node's own address; list only the other controllers`
     : undefined;
 }

@@ -73,11 +73,11 @@ export function createApplyHold(onWait: (run: OperationHandle) => void): ApplyHo
       // A rollback can take minutes, and an operator who arrives too late must not see the operation as still waiting.
       run.phase("running");
       return err(
-        decision === "late" ? wait.late : appError(CANCELLED_BY_OPERATOR_CODE, "it was taken back on request"),
+        decision === "late" ? wait.late : appError(CANCELLED_BY_OPERATOR_CODE, "the change was canceled on request"),
       );
     },
     tell(decision, sender) {
-      if (current === undefined) return fail(NOT_WAITING_CODE, "it does not wait");
+      if (current === undefined) return fail(NOT_WAITING_CODE, "the operation is not waiting for confirmation");
       const objection = decision === "confirm" ? current.objection?.(sender) : undefined;
       if (objection !== undefined) return err(objection);
       current = undefined;

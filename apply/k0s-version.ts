@@ -8,12 +8,13 @@ import { requestsOtherK0sVersion, normalizeK0sVersion } from "./same-meaning.ts"
  * Returns a hint on how to get a k0s version, naming the releases that include it according to the last fetched index.
  */
 export function formatK0sUpgradeHint(wanted: string, index: CachedReleaseIndex | undefined): string {
-  if (index === undefined) return `k0s comes with the image: cctl upgrade to a release that has ${wanted}`;
+  if (index === undefined)
+    return `k0s is part of the OS image: use cctl upgrade to install a release that includes ${wanted}`;
   const matchingReleases = index.releases.filter(({ k0sVersion }) => normalizeK0sVersion(k0sVersion) === wanted);
   const versions = [...new Set(matchingReleases.map(({ version }) => version))];
   return versions.length === 0
-    ? `k0s comes with the image, and no newer release in the index of ${index.issuedAt} has ${wanted}`
-    : `${wanted} comes with release ${versions.join(" or ")}: cctl upgrade to it`;
+    ? `k0s is part of the OS image, and no newer release in the index dated ${index.issuedAt} includes ${wanted}`
+    : `${wanted} is included in release ${versions.join(" or ")}: use cctl upgrade to install it`;
 }
 
 /**
@@ -28,8 +29,8 @@ export function lintOutdatedK0sVersion(proposal: Document, k0sVersion: string): 
       severity: "warning",
       code: "k0s-version",
       path: "kubernetes.version",
-      message: `the node runs ${runningVersion} since its image was changed, not ${proposal.kubernetes.version ?? ""}`,
-      hint: `write ${runningVersion}, or take it out: a first boot of this image would refuse it`,
+      message: `the node has run ${runningVersion} since its image changed, but the document specifies ${proposal.kubernetes.version ?? ""}`,
+      hint: `set it to ${runningVersion} or remove it: a first boot of this image would refuse the document`,
     },
   ];
 }

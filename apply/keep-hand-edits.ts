@@ -94,5 +94,5 @@ async function pruneOldestCopies(
 export const describeHandEdits = (edits: readonly OverwrittenHandEdit[]): readonly string[] =>
   edits.map(
     ({ path, copy }) =>
-      `${path} was changed by hand since it was applied: that is replaced, and kept on the node as ${copy}`,
+      `${path} was edited by hand after it was applied; the edit is overwritten, and a copy is saved on the node as ${copy}`,
   );

@@ -30,6 +30,6 @@ export async function checkLinkChanges(
     ...lintNodeAddressesKept({ running, proposal, recorded, network }),
   ];
   if (problems.length === 0) return undefined;
-  const error = "this node can't have these links, and nothing was changed; see problems";
+  const error = "these links are invalid for this node, so nothing was changed; see problems";
   return applyRefusal(400, "invalid-document", error, { problems });
 }

@@ -81,9 +81,8 @@ export async function findSecretChanges(host: Host, input: SecretComparison): Pr
     const overlay = proposal.wireguard.find((one) => one.generateKey && name === `wireguard[${one.name}].privateKey`);
     if (newValue === null && overlay !== undefined) taken.push(generateOverlayKey(host, overlay.name));
     else if (newValue === null || !after.some(({ path }) => rotationNameOf(path) === name)) {
-      const what =
-        newValue === null ? "no key that the node makes itself" : "no secret that the node is given and uses";
-      return fail("not-rotated", `${JSON.stringify(name.slice(0, 80))} is ${what}`);
+      const what = newValue === null ? "not a key that the node generates" : "not a supplied secret that the node uses";
+      return fail("not-rotated", `cannot rotate ${JSON.stringify(name.slice(0, 80))}: it is ${what}`);
     }
   }
   for (const field of after) {
@@ -124,7 +123,7 @@ export async function findSecretChanges(host: Host, input: SecretComparison): Pr
 
 function checkSecretFormat({ clock }: Host, { path, usedIn }: UsedSecret, secret: Secret): Result<unknown, AppError> {
   if (usedIn === K0S_CONFIG && /^[#!]/.test(secret.reveal()))
-    return fail("secret-form", `${path} begins with # or !, a comment to keepalived`);
+    return fail("secret-form", `${path} must not begin with # or !, which keepalived reads as a comment`);
   return checkResolvedSecret(path, secret, { nowMs: clock.nowMs() });
 }
 
@@ -138,14 +137,15 @@ async function findSkipReason(
   if (isOutboundPasswordField(path)) return undefined;
   if (usedIn !== K0S_CONFIG) {
     if (input.confirmWithinMs !== undefined) return undefined;
-    return { message: "another key could lock you out", hint: "an apply with --confirm-within 2m takes it" };
+    return { message: "a new key could lock you out", hint: "to use the new key, apply with --confirm-within 2m" };
   }
   if (!canHaveMultipleControllers(input.proposal)) return undefined;
   const found = await readControlPlane(host, controllerIdentityOf(input.baseline));
   if (found.ok && found.value.members.length < 2) return undefined;
   return {
-    message: "with another password than the other controllers this one would hold the shared address beside them",
-    hint: "give it to all of them with `cctl cluster password N1 N2 N3 --file FILE`, or put the old one back",
+    message:
+      "if its VRRP password differed from the other controllers', this controller would hold the virtual IP at the same time as another",
+    hint: "set the password on all controllers with `cctl cluster password N1 N2 N3 --file FILE`, or restore the old password in the file",
   };
 }
 
@@ -153,7 +153,7 @@ const skippedSecretWarning = ({ path, source }: SecretField, { message, hint }: 
   severity: "warning",
   code: "secret-changed",
   path,
-  message: `${source?.file} holds another secret than the node uses, and it is not taken: ${message}`,
+  message: `the secret in ${source?.file} differs from the one in use and is not applied: ${message}`,
   ...(hint === undefined ? {} : { hint }),
 });
 
@@ -209,16 +209,16 @@ async function rotatedSecret(
   if (file === undefined) {
     const current = await readSecretWithoutWaiting(host, field, input);
     if (!current.ok || current.value?.reveal().trim() === newValue.trim()) return current;
-    return fail("not-rotated", `${field.path} holds another secret than the new one`, {
-      hint: `the node writes only below ${NODE_SECRETS_DIRECTORY}: put the new one into its source first`,
+    return fail("not-rotated", `the value of ${field.path} does not match the new secret`, {
+      hint: `the node writes secrets only under ${NODE_SECRETS_DIRECTORY}: put the new secret in the field's source first`,
     });
   }
   const other = listSecretFields(input.proposal).find(
     ({ path, source }) => source?.file === file && input.rotate?.[rotationNameOf(path)] !== newValue,
   );
   if (other === undefined) return ok(new Secret(field.path, newValue));
-  return fail("not-rotated", `${file} is also the source of ${other.path}, which would change unasked`, {
-    hint: "apply a document first in which each has a file of its own",
+  return fail("not-rotated", `${file} is also the source of ${other.path}, which would change too`, {
+    hint: "first apply a document that gives each secret its own file",
   });
 }
 

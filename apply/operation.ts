@@ -56,7 +56,7 @@ export async function runApplyOperation(
   const outcome = endOperation(run.value, result, planned.answer);
   if (planned.isInTurn === true && result.status === "reconciled") {
     const { host, state } = dependencies;
-    const message = `changed in turn with other nodes: ${planned.answer.fields.map(({ path }) => path).join(", ")}`;
+    const message = `changed as part of a rolling cluster change: ${planned.answer.fields.map(({ path }) => path).join(", ")}`;
     state.events.add({ atMs: host.clock.nowMs(), kind: "cluster-changed", severity: "info", message });
   }
   return outcome;
@@ -74,7 +74,10 @@ async function recoverAndApply(
   if (!recovered.ok) return { status: "failed", error: recovered.error };
   // Recovery may have just finished an earlier apply, which replaces the baseline that this plan was made for.
   if (state.baseline.get()?.document.id !== baseline.document.id) {
-    return { status: "failed", error: appError("changed-in-between", "somebody applied in between; plan again") };
+    return {
+      status: "failed",
+      error: appError("changed-in-between", "another change was applied in the meantime; plan the change again"),
+    };
   }
   const ports = {
     ...createApplyPorts(dependencies, run, planned),
@@ -139,11 +142,11 @@ function createWaitingPorts(
   const { host, state, paths, holdFor } = dependencies;
   const { requester, confirmWithinMs } = planned;
   if (confirmWithinMs === undefined) {
-    const late = appError("given-up", "nobody said that k0s may restart with it", {
-      hint: "the other controllers may have it already: apply to all of them again",
+    const late = appError("given-up", "timed out waiting for the signal to restart k0s with the new files", {
+      hint: "the other controllers may already have the change: apply to all of them again",
     });
     const sleep = holdFor ?? ((signal) => host.clock.sleep(COORDINATED_WAIT_TIMEOUT_MS, signal));
-    const message = "written; waiting until every controller has it";
+    const message = "files written; waiting until every controller has the change";
     return { hold: () => hold.wait(run, { sleep, late, message }), isLast: hold.isLast };
   }
   return {
@@ -255,7 +258,7 @@ function recordBaseline(
     if (moved !== undefined) recordAddressMove(state, baseline.addresses, moved, atMs);
     if (newCa === undefined) return;
     state.claim.replace({ ...newCa, atMs, by: "document" });
-    const message = `the operator CA ${newCa.fingerprint} is obeyed from now on, and no other`;
+    const message = `the node now trusts only the operator CA ${newCa.fingerprint}`;
     state.events.add({ atMs, kind: "ca-rotated", severity: "warning", message });
   });
 }
@@ -277,7 +280,7 @@ function endOperation(run: OperationHandle, result: ApplyDocumentResult, answer:
       return applyRefusal(
         409,
         isCancelled ? CANCELLED_BY_OPERATOR_CODE : "rolled-back",
-        `the change was taken back: ${failureReason}`,
+        `the change was rolled back: ${failureReason}`,
         {
           operation,
         },

@@ -60,14 +60,14 @@ export function describeConfigFileEdit(path: string, source: ConfigFileState): C
   switch (source.is) {
     case "deleted":
       return reason(
-        `${path} was deleted since it was applied; the next apply that changes something writes it again`,
+        `${path} was deleted after it was applied; the next apply that changes something recreates it`,
         "reboot-free",
       );
     case "unreadable":
-      return reason(`${path} was changed since it was applied, and can't be read: ${source.why}`, "unsupported");
+      return reason(`${path} was modified after it was applied and cannot be read: ${source.why}`, "unsupported");
     case "invalid": {
       const problem = source.first === undefined ? "" : `: ${formatFinding(source.first).split("\n")[0] ?? ""}`;
-      return reason(`${path} was edited since it was applied and is not valid${problem}`, "unsupported");
+      return reason(`${path} was edited after it was applied and is invalid${problem}`, "unsupported");
     }
     case "edited": {
       const { diff } = source;
@@ -75,7 +75,7 @@ export function describeConfigFileEdit(path: string, source: ConfigFileState): C
       if (names.length === 0 && diff.reason === undefined) return undefined;
       const shown =
         names.length > 6 ? `${names.slice(0, 6).join(", ")} and ${names.length - 6} more` : names.join(", ");
-      const message = `${path} was edited since it was applied (${shown}); \`cctl apply\` it, or put the old one back`;
+      const message = `${path} was edited after it was applied (${shown}); apply it with \`cctl apply\`, or revert the edit`;
       return reason(message, effectOf(diff));
     }
     default:
@@ -97,16 +97,16 @@ export const listFileBackedSecrets = (
  */
 export function secretChangedReason(field: string, file: string): ConfigReason {
   if (isOutboundPasswordField(field)) {
-    const message = `${field}: ${file} holds another password than the node works with; \`cctl apply\` the document again`;
+    const message = `${field}: the password in ${file} differs from the one in use; apply the document again with \`cctl apply\``;
     return { code: "secret-changed", message, path: file, class: effectOfFile(passwordFileForField(field)) };
   }
   const isOverlay = field.startsWith("wireguard");
   const what = isOverlay
-    ? "the overlay keeps its key until an apply with --confirm-within"
-    : "k0s keeps its password until the next apply, or `cctl cluster password` where there are several controllers";
+    ? "the overlay keeps its old key until you apply with --confirm-within"
+    : "k0s keeps its old password until the next apply (with several controllers, use `cctl cluster password`)";
   return {
     code: "secret-changed",
-    message: `${field}: ${file} holds another secret than the node uses; ${what}`,
+    message: `${field}: the secret in ${file} differs from the one in use; ${what}`,
     path: file,
     class: isOverlay ? "reboot-free" : "restarts-k0s",
   };
@@ -114,13 +114,13 @@ export function secretChangedReason(field: string, file: string): ConfigReason {
 
 export const addressChangedReason = (addresses: readonly string[]): ConfigReason => ({
   code: "address-changed",
-  message: `this node entered service with ${addresses.join(", ")} and does not have it now: give it back to the machine, or move the node (\`cctl cluster move\`)`,
+  message: `this node was bootstrapped with ${addresses.join(", ")}, which it no longer has: restore the address on the machine, or move the node (\`cctl cluster move\`)`,
   class: "unsupported",
 });
 
 export const k0sVersionChangedReason = (now: string, recorded: string): ConfigReason => ({
   code: "k0s-version",
-  message: `k0s is ${now}, the configuration was rendered for ${recorded}`,
+  message: `k0s is ${now}, but the configuration was rendered for ${recorded}`,
   class: "restarts-k0s",
 });
 
@@ -130,7 +130,7 @@ export const k0sVersionChangedReason = (now: string, recorded: string): ConfigRe
  */
 export const documentRejectedReason = (first: Finding): ConfigReason => ({
   code: "renderer-changed",
-  message: `this release does not take the document that the node runs (${formatFinding(first).split("\n")[0] ?? ""}); k0s goes on with the files as they are; start the release that took it, and apply one there that is valid for both`,
+  message: `the node's running document is invalid for this release (${formatFinding(first).split("\n")[0] ?? ""}); k0s keeps running with the existing files; boot the release that accepted the document, and apply one that is valid for both releases`,
   class: "unsupported",
 });
 
@@ -145,10 +145,10 @@ export const handoverPendingReason = (message: string): ConfigReason => ({
  * Reports that this release has a different render version. `paths` lists the files that it would write differently.
  */
 export function rendererChangedReason(now: number, recorded: number, paths: readonly string[]): ConfigReason {
-  const what = paths.length === 0 ? "and writes the same" : `and writes ${paths.toSorted().join(", ")} otherwise`;
+  const what = paths.length === 0 ? "but produces the same files" : `and would change ${paths.toSorted().join(", ")}`;
   return {
     code: "renderer-changed",
-    message: `this release renders in another way (${now}, was ${recorded}) ${what}`,
+    message: `this release uses a different configuration renderer (version ${now}, was ${recorded}) ${what}`,
     class: mostDisruptive(paths.map(effectOfFile)),
   };
 }

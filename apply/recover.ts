@@ -82,26 +82,26 @@ function endInterruptedOperation(
       ? "unseen"
       : "applied";
   const [phase, explanation] = OUTCOMES_BY_STATE[record?.state === "applied" ? applied : (record?.state ?? "open")];
-  const why = wasAwaited ? "it was not confirmed before the node or its program stopped" : INTERRUPTED_REASON;
+  const why = wasAwaited ? "the change was not confirmed before the node or its daemon stopped" : INTERRUPTED_REASON;
   const outcome = phase === "succeeded" ? { phase } : { phase, failureReason: `${why}; ${explanation}` };
-  const message = `the ${kind} ${id} was cut off; ${explanation}`;
+  const message = `${kind} operation ${id} was interrupted; ${explanation}`;
   takeOverOperation(dependencies, id).end(outcome, { kind: "apply-recovered", severity: "warning", message });
 }
 
-const INTERRUPTED_REASON = "the node or its program stopped in the middle";
+const INTERRUPTED_REASON = "the operation was interrupted because the node or its daemon stopped";
 
 const OUTCOMES_BY_STATE = {
-  applied: ["succeeded", "it had been recorded and was finished"],
+  applied: ["succeeded", "the change was already recorded and is now complete"],
   // An apply succeeds only once the release is installed. The process that waited for it has died, and Helm continues
   // unobserved.
   unreleased: [
     "failed",
-    "it had been recorded and is what the node runs, but nobody waited for helm any more; what became of the add-ons: `cctl status`",
+    "the change is recorded and in effect, but the helm result is unknown; check the add-ons with `cctl status`",
   ],
   unseen: [
     "failed",
-    "it had been recorded and is what the node runs, but nobody waited for k0s to apply the manifests any more; `cctl status` says whether it refuses any",
+    "the change is recorded and in effect, but k0s may not have applied the manifests; check for rejected ones with `cctl status`",
   ],
-  undone: ["rolled-back", "everything was put back"],
+  undone: ["rolled-back", "all changes were rolled back"],
   open: ["failed", "nothing had been changed"],
 } as const;

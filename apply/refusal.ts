@@ -26,7 +26,7 @@ export function findPlanRefusal({ diff, files }: ApplyPlan, context: RefusalCont
   const { isDryRun, confirmWithinMs, isCoordinated } = context;
   if (diff.reason === "handed-over") {
     const at = `manifests[${context.handedOver}]`;
-    const error = `${at} was handed over to GitOps and is no longer read here: change it there; this document may only leave it as it was, or drop it`;
+    const error = `${at} was handed over to GitOps and is no longer read from the document: make the change in GitOps; in the document, leave the stack unchanged or remove it`;
     const fields = diff.fields.filter(({ path }) => path.startsWith(at));
     return applyRefusal(409, "handed-over", error, { refused: { fields, removed: diff.removed } });
   }
@@ -36,42 +36,42 @@ export function findPlanRefusal({ diff, files }: ApplyPlan, context: RefusalCont
   });
   const [first] = fields;
   if (first?.class === "own-verb" && fields.length === 1 && diff.removed.length === 0) {
-    const error = `${first.path} moves with an upgrade, and no apply changes it`;
+    const error = `${first.path} can only be changed by an upgrade, not by an apply`;
     return applyRefusal(409, "immutable", error, { refused: { fields, removed: [] } });
   }
   if (fields.length > 0 && diff.removed.length === 0 && fields.every(isMovedAddon)) {
     const names = fields.map(({ path }) => path).join(", ");
-    const error = `helm moves no release to another namespace or chart, so ${names} stays as it is while the old release is there`;
+    const error = `cannot change ${names} while the old release is installed: helm cannot move a release to another namespace or chart`;
     return applyRefusal(409, "immutable", error, { refused: { fields, removed: [] } });
   }
   if (fields.length > 0 && diff.removed.length === 0 && fields.every(isNewStorage)) {
     const names = fields.map(({ path }) => path).join(", ");
-    const error = `no apply writes to a disk: ${names} is added with \`cctl disk add ADDR --file FILE\`, from a document that changes nothing else`;
+    const error = `an apply never sets up disks: add ${names} with \`cctl disk add ADDR --file FILE\`, using a document that changes nothing else`;
     return applyRefusal(409, "immutable", error, { refused: { fields, removed: [] } });
   }
   if (fields.length > 0 || diff.removed.length > 0) {
     const names = [
       ...fields.map(({ path }) => path),
-      ...diff.removed.map(({ path, name }) => `${path} (${name} is gone)`),
+      ...diff.removed.map(({ path, name }) => `${path} (${name} is removed)`),
     ];
-    const error = `this node has already bootstrapped, so its configuration is no longer a question it can answer: ${names.join(", ")}; what a node is changes only with \`cctl reset\`, and what is gone is removed with kubectl first`;
+    const error = `this node is already bootstrapped, so these changes cannot be applied: ${names.join(", ")}; changing an immutable field requires \`cctl reset\`, and removed resources must first be deleted with kubectl`;
     return applyRefusal(409, "immutable", error, { refused: { fields, removed: diff.removed } });
   }
   if (diff.reason === "patch-overrides") {
-    const error = `k0s.patch changes what Corium keeps fixed on a running node: ${diff.overrides.join(", ")}; if that is what you mean, own it with --own-patch`;
+    const error = `k0s.patch changes settings that are immutable on a running node: ${diff.overrides.join(", ")}; if this is intended, pass --own-patch`;
     return applyRefusal(409, "patch-overrides", error);
   }
   if (isCoordinated === true && confirmWithinMs !== undefined) {
     return applyRefusal(
       400,
       "not-together",
-      "an apply to several controllers is confirmed by each restart; leave confirmWithin out",
+      "confirmWithin cannot be used in an apply to several controllers, where each restart confirms the change; omit it",
     );
   }
   const isGuarded = diff.result === "guarded";
   const mayLockOut = isGuarded || listPartsForFiles(files).some((part) => part.mayCutOff);
   if (!mayLockOut || isDryRun || confirmWithinMs !== undefined) return undefined;
   const guarded = diff.fields.filter((field) => !isGuarded || field.class === "guarded");
-  const error = `a change of ${guarded.map(({ path }) => path).join(", ")} could lock you out, so it is taken back unless somebody confirms it: say within which time with --confirm-within 2m (confirmWithin, ${CONFIRM_WITHIN_RANGE.words}); nothing was changed`;
+  const error = `changing ${guarded.map(({ path }) => path).join(", ")} could lock you out, so the change must be confirmed or it rolls back: set a time limit with --confirm-within 2m (confirmWithin, ${CONFIRM_WITHIN_RANGE.words}); nothing was changed`;
   return applyRefusal(409, "needs-confirmation", error, { refused: { fields: guarded, removed: [] } });
 }

@@ -4,15 +4,15 @@ import type { OperationStep } from "../state/model.ts";
 import type { ApplyPlan } from "./plan.ts";
 
 export const APPLY_STEPS = {
-  check: { id: "apply:check", title: "check what was rendered" },
-  snapshot: { id: "apply:snapshot", title: "keep what will be replaced" },
-  write: { id: "apply:write", title: "write what changed" },
-  hold: { id: "apply:hold", title: "wait until every controller has it" },
-  confirm: { id: "apply:confirm", title: "wait until somebody confirms it" },
-  etcd: { id: "apply:etcd", title: "tell etcd the new address" },
+  check: { id: "apply:check", title: "validate the rendered files" },
+  snapshot: { id: "apply:snapshot", title: "save the current files for rollback" },
+  write: { id: "apply:write", title: "write the changed files" },
+  hold: { id: "apply:hold", title: "wait until every controller has the change" },
+  confirm: { id: "apply:confirm", title: "wait for confirmation" },
+  etcd: { id: "apply:etcd", title: "update the peer address in etcd" },
   charts: { id: "apply:charts", title: "wait for helm" },
   manifests: { id: "apply:manifests", title: "wait until k0s has applied the manifests" },
-  record: { id: "apply:record", title: "record what the node runs" },
+  record: { id: "apply:record", title: "record the running configuration" },
 } as const;
 
 /** Lists the steps that an apply operation shows from its start. */

@@ -11,6 +11,9 @@ export function runStateTransaction(
     state.transaction(work);
     return ok(undefined);
   } catch (error) {
-    return fail("state", `it could not be recorded: ${error instanceof Error ? error.message : "unknown"}`);
+    return fail(
+      "state",
+      `failed to write to the state database: ${error instanceof Error ? error.message : "unknown"}`,
+    );
   }
 }

@@ -54,9 +54,14 @@ export async function confirmOrCancelApply(
   }
   if (apply === undefined || delivered?.ok !== true) {
     const phase = state.operations.get(operation)?.phase ?? "unknown";
-    return applyRefusal(409, NOT_WAITING_CODE, `operation ${operation} does not wait to be confirmed: it is ${phase}`, {
-      operation,
-    });
+    return applyRefusal(
+      409,
+      NOT_WAITING_CODE,
+      `operation ${operation} is not waiting for confirmation: its phase is ${phase}`,
+      {
+        operation,
+      },
+    );
   }
   apply.run.phase("running");
   apply.run.report(undefined);

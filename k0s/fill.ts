@@ -40,7 +40,7 @@ export function fillK0sSecrets(
           replaceWith((token) => token.replace(/\s+/g, "")),
         );
   const [first] = missing;
-  if (first !== undefined) return fail("secret-missing", `the secret of ${first} is not known`);
+  if (first !== undefined) return fail("secret-missing", `the secret value of ${first} is not available`);
   return ok({ ...file, content });
 }
 

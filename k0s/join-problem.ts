@@ -13,15 +13,15 @@ interface KnownProblem extends Omit<JoinProblem, "message"> {
   readonly message: string | ((found: readonly string[]) => string);
 }
 
-export const JOIN_TOKEN_REFUSED_MESSAGE = "the cluster refuses the join token (401): it has expired, or was revoked";
+export const JOIN_TOKEN_REFUSED_MESSAGE = "the cluster rejected the join token (401): it has expired or was revoked";
 export const JOIN_TOKEN_REFUSED_HINT =
-  "make a new one on a controller (`cctl join-token`), give it to this node in its document, and `cctl retry`; check its clock too";
+  "create a new token on a controller (`cctl join-token`), put it in this node's document, and run `cctl retry`; also check this node's clock";
 
 export const JOIN_VERSION_HINT =
-  "install this node with an image of the controllers' minor version; controllers are upgraded first, workers after them";
+  "install this node from an image with the controllers' Kubernetes minor version; upgrade controllers first, then workers";
 
 const NEW_TOKEN_HINT =
-  "make a new one on a controller (`cctl join-token`) and give it to this node in its document, whole";
+  "create a new token on a controller (`cctl join-token`) and put the complete token in this node's document";
 
 const KNOWN_PROBLEMS: readonly KnownProblem[] = [
   {
@@ -36,26 +36,26 @@ const KNOWN_PROBLEMS: readonly KnownProblem[] = [
     code: "join-untrusted",
     // The pattern requires a join context, because an image registry can cause the same certificate error.
     says: /(?:join|apiserver|bootstrap).*certificate signed by unknown authority/i,
-    message: "the join token is of another cluster than the one that answers: its certificate is of another authority",
-    hint: "make a new token on a controller of this cluster (`cctl join-token`); check where cluster.endpoint leads",
+    message: "the join token belongs to a different cluster: the server's certificate is signed by another CA",
+    hint: "create a new token on a controller of this cluster (`cctl join-token`); check where cluster.endpoint points",
   },
   {
     code: "join-role",
     says: /wrong token type (\w+)-bootstrap, expected type: (\w+)-bootstrap/,
     message: ([, actual = "", wanted = ""]) =>
-      `the join token is for a ${roleOf(actual)}, and this node is a ${roleOf(wanted)}`,
-    hint: "make one for its role (`cctl join-token CONTROLLER --role controller`, or worker) and give it to this node",
+      `the join token is for a ${roleOf(actual)}, but this node is a ${roleOf(wanted)}`,
+    hint: "create a token for this node's role (`cctl join-token CONTROLLER --role controller`, or worker) and give it to this node",
   },
   {
     code: "join-damaged",
     says: /failed to decode (?:join )?token/,
-    message: "the join token is damaged: k0s can't read it",
+    message: "the join token is damaged: k0s cannot decode it",
     hint: NEW_TOKEN_HINT,
   },
   {
     code: "join-damaged",
     says: /token file "[^"]*" is empty/,
-    message: "the join token's file is empty",
+    message: "the join token file is empty",
     hint: NEW_TOKEN_HINT,
   },
   {
@@ -63,29 +63,29 @@ const KNOWN_PROBLEMS: readonly KnownProblem[] = [
     isPassing: true,
     says: /Peer URLs already exists/,
     message:
-      "etcd has a member with this node's address already, and this node has no data of it: an earlier join was cut off",
-    hint: "`cctl free-member CONTROLLER` on a controller in service lets go of what is unfinished; then this node joins by itself, or with `cctl retry` where it has given up",
+      "etcd already has a member with this node's address, but this node has no etcd data: an earlier join was interrupted",
+    hint: "run `cctl free-member CONTROLLER` on a running controller to remove the half-joined member; this node then joins automatically, or after `cctl retry` if it has given up",
   },
   {
     code: "member-joining",
     isPassing: true,
     says: /too many learner members in cluster/,
-    message: "etcd takes one new controller at a time, and another one has begun to join and is not through",
-    hint: "it goes on by itself when that one is; if its join was cut off, `cctl free-member CONTROLLER` on a controller in service lets go of it",
+    message: "another controller is still joining, and etcd accepts only one new controller at a time",
+    hint: "this node continues automatically when the other has joined; if that join was interrupted, run `cctl free-member CONTROLLER` on a running controller to remove it",
   },
   {
     code: "join-version",
     says: /worker-config-\S+-(\d+\.\d+)"? (?:is forbidden|not found)/,
     message: ([, minor = ""]) =>
-      `the cluster has nothing for workers of Kubernetes ${minor}, which this node's k0s is: its controllers are of another minor version`,
+      `the cluster has no worker configuration for this node's Kubernetes ${minor}: the controllers run a different minor version`,
     hint: JOIN_VERSION_HINT,
   },
   {
     code: "join-silent",
     isPassing: true,
     says: /failed to join existing cluster via (\S+): .*(?:context deadline exceeded|connection refused|no route to host)/,
-    message: ([, server = ""]) => `the controller at ${server} does not answer`,
-    hint: "look whether its k0s runs (`cctl status`); of two controllers, one that was emptied without leaving etcd stops the other as well",
+    message: ([, server = ""]) => `the controller at ${server} is not responding`,
+    hint: "check that k0s is running on it (`cctl status`); with two controllers, wiping one without removing it from etcd also stops the other",
   },
 ];
 

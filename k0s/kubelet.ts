@@ -63,12 +63,14 @@ export function checkKubeletReservations(
   const reservedMiB = sizes.reduce((sum, size) => sum + (parseMebibytes(size) ?? 0), 0);
   const [, millicores = "0"] = /cpu=(\d+)m/.exec(dropIn) ?? [];
   const refuse = (what: string): Result<void, AppError> =>
-    fail("k0s-config", `node.kubelet leaves too little for pods: ${what}`, { hint: "keep less" });
+    fail("k0s-config", `node.kubelet leaves too few resources for pods: ${what}`, {
+      hint: "reduce the reserved amounts or the eviction threshold",
+    });
   if (Number(millicores) >= processors * 1000)
-    return refuse(`it reserves ${millicores}m of processors, and this machine has ${processors}`);
+    return refuse(`it reserves ${millicores}m of CPU, and this machine's CPU count is ${processors}`);
   if (reservedMiB > memoryMiB - MIN_POD_MEMORY_MIB)
     return refuse(
-      `it keeps ${reservedMiB}Mi of this machine's ${memoryMiB}Mi, and ${MIN_POD_MEMORY_MIB}Mi must be left`,
+      `it reserves ${reservedMiB}Mi of this machine's ${memoryMiB}Mi of memory, and at least ${MIN_POD_MEMORY_MIB}Mi must remain`,
     );
   return ok(undefined);
 }

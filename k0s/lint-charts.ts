@@ -55,19 +55,19 @@ export function lintHelmCharts(config: unknown, patch: unknown): readonly Findin
       )
         continue;
       const shown = JSON.stringify(value);
-      const message = `k0s does not read ${shown} as text, and then installs, upgrades and removes no add-on at all`;
+      const message = `k0s does not parse ${shown} as a string, which stops it from installing, upgrading or removing any add-on`;
       const hint =
         key === "version" || key === "chartname"
-          ? `quotes within quotes: '${shown}'`
-          : "another name, with a letter that makes it a word";
+          ? `use nested quotes: '${shown}'`
+          : "choose a name that YAML reads as a string, for example by adding a letter";
       warn(key, { code: "chart-not-text", message, hint });
     }
     const version = chart["version"];
     const read = typeof version === "string" && !isVersionUnset(version) ? parsePastedString(version) : undefined;
     if (isVersionUnset(version) || (read !== undefined && !EXACT_VERSION.test(read))) {
       const what = read === undefined ? "no version" : `no exact version (${read})`;
-      const message = `${what}: k0s upgrades ${String(chart["name"])} at each of its starts, to whatever is there by then`;
-      const hint = "give the whole version that the chart has, e.g. 1.2.3";
+      const message = `${what}: each time k0s starts, it upgrades ${String(chart["name"])} to the newest matching version`;
+      const hint = "set the chart's full version, e.g. 1.2.3";
       warn("version", { code: "chart-version", message, hint });
     }
   }
@@ -92,9 +92,8 @@ export function lintHelmRepositories(config: unknown, { addons, k0s }: Document)
         severity: "warning",
         code: "chart-not-text",
         path: formatDocumentPath([...start, key]),
-        message: `k0s does not read this ${key} as the text that it is, which can stop every add-on of the cluster`,
-        hint:
-          key === "url" ? "an address without spaces, and without a colon at its end" : `quotes within quotes: '"…"'`,
+        message: `k0s does not parse this ${key} as a plain string, which can block every add-on in the cluster`,
+        hint: key === "url" ? "use a URL with no spaces and no trailing colon" : "use nested quotes: '\"…\"'",
       });
     }
   }

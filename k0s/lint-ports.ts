@@ -29,9 +29,9 @@ function listenersOf(config: unknown): readonly (readonly Listener[])[] {
   });
   const controllers = [
     listener("the API server", ["spec", "api", "port"], 6443),
-    listener("the API that controllers join by", ["spec", "api", "k0sApiPort"], 9443),
+    listener("the controller join API", ["spec", "api", "k0sApiPort"], 9443),
     listener("konnectivity", ["spec", "konnectivity", "agentPort"], 8132),
-    listener("the administration of konnectivity", ["spec", "konnectivity", "adminPort"], 8133),
+    listener("the konnectivity admin server", ["spec", "konnectivity", "adminPort"], 8133),
   ];
   if (valueAt(config, [...BALANCER, "enabled"]) !== true) return [controllers];
   const proxy = [...BALANCER, valueAt(config, [...BALANCER, "type"]) === "Traefik" ? "traefik" : "envoyProxy"];
@@ -60,14 +60,14 @@ export function lintK0sPorts(config: unknown, patch: unknown): readonly Finding[
       const first = taken.get(current.port);
       // When two ports collide, the finding points at the one that the patch changed.
       const at = first !== undefined && getValueAtPath(patch, current.at) === undefined ? first.at : current.at;
-      const owner = first?.what ?? "the API of the node";
+      const owner = first?.what ?? "the node's Corium API";
       return [
         {
           severity: "warning",
           code: "port-taken",
           path: pathIn(patch, at),
-          message: `${current.what} would listen on ${String(current.port)}, where ${owner} is`,
-          hint: "give another port, for example 7445",
+          message: `${current.what} would listen on port ${String(current.port)}, which is already used by ${owner}`,
+          hint: "choose another port, for example 7445",
         },
       ];
     });

@@ -66,7 +66,7 @@ function toFinding(patch: unknown, violation: K0sSchemaViolation): Finding {
     return { severity: "warning", code: "k0s-schema", path, message, ...(hint === undefined ? {} : { hint }) };
   }
   const hint = hintFor(String(violation.path.at(-1)), violation.known ?? []);
-  const effect = violation.isRejected === true ? "k0s will refuse it" : "k0s drops it without a word";
+  const effect = violation.isRejected === true ? "k0s will refuse it" : "k0s silently ignores it";
   return {
     severity: "warning",
     code: "k0s-unknown-key",
@@ -101,8 +101,8 @@ function lintPodRange(config: unknown): readonly Finding[] {
       severity: "warning",
       code: "pod-range",
       path: formatDocumentPath(["k0s", "patch", ...at, "IPv6podCIDR"]),
-      message: `no node gets addresses out of ${range}: each takes a /${mask}, and there may be ${NODE_BITS} bits between the two`,
-      hint: `a range from /${mask - NODE_BITS} to /${mask}, e.g. ${network}/${mask - 9}; or node-cidr-mask-size-ipv6 in spec.controllerManager.extraArgs`,
+      message: `cannot allocate node ranges from ${range}: each node gets a /${mask}, and the pod range must be 0 to ${NODE_BITS} bits larger`,
+      hint: `use a range from /${mask - NODE_BITS} to /${mask}, e.g. ${network}/${mask - 9}, or set node-cidr-mask-size-ipv6 in spec.controllerManager.extraArgs`,
     },
   ];
 }
@@ -121,8 +121,8 @@ export function lintControllerLoadBalancing(document: Document, config: unknown)
         severity: "warning",
         code: "no-balancer",
         path: formatDocumentPath(["k0s", "patch", ...network, "controlPlaneLoadBalancing"]),
-        message: `ha is on, and the patch turns off what gives its address to a controller: nobody has ${document.ha.virtualIP ?? "it"}`,
-        hint: "take it out of the patch, or set ha.enabled: false",
+        message: `ha is enabled, but the patch disables control plane load balancing, so no controller holds ${document.ha.virtualIP ?? "the virtual IP"}`,
+        hint: "remove this setting from the patch, or set ha.enabled: false",
       },
     ];
   }
@@ -135,8 +135,8 @@ export function lintControllerLoadBalancing(document: Document, config: unknown)
       code: "no-balancer",
       path: "cluster.endpoint",
       message:
-        "several controllers and nothing in front of them: workers, and what asks for logs, reach one of them only",
-      hint: "ha; or cluster.endpoint of a load balancer for 6443, 9443 and 8132; or nodeLocalLoadBalancing in k0s.patch",
+        "the cluster has several controllers but no load balancer: workers and pod log requests reach only one of them",
+      hint: "enable ha, point cluster.endpoint at a load balancer for ports 6443, 9443 and 8132, or enable nodeLocalLoadBalancing in k0s.patch",
     },
   ];
 }

@@ -12,18 +12,19 @@ export function parseK0sVersion(stdout: string): Result<string, AppError> {
   const text = stdout.trim();
   return VERSION.test(text)
     ? ok(text)
-    : fail("k0s-version", `k0s version printed ${JSON.stringify(text.slice(0, 80))}`);
+    : fail("k0s-version", `unexpected output from k0s version: ${JSON.stringify(text.slice(0, 80))}`);
 }
 
 /** Parses the output of `k0s status -o json`. */
 export function parseK0sStatus(stdout: string): Result<K0sStatus, AppError> {
   const json = parseJson(stdout);
-  if (json === undefined) return fail("k0s-status", "k0s status printed no JSON");
+  if (json === undefined) return fail("k0s-status", "k0s status did not print valid JSON");
   if (!isMap(json) || typeof json["Version"] !== "string" || typeof json["Pid"] !== "number") {
     return fail("k0s-status", "k0s status printed JSON without Version and Pid");
   }
   const role = readRole(json["Role"], json["Workloads"] === true, json["SingleNode"] === true);
-  if (role === undefined) return fail("k0s-status", `k0s status names an unknown role ${JSON.stringify(json["Role"])}`);
+  if (role === undefined)
+    return fail("k0s-status", `k0s status reported an unknown role ${JSON.stringify(json["Role"])}`);
   const connection = json["WorkerToAPIConnectionStatus"];
   const hasKubelet = role !== "controller";
   return ok({
@@ -50,10 +51,14 @@ function readRole(role: unknown, hasWorkloads: boolean, isSingle: boolean): K0sS
  */
 export function parseK0sUnitCommand(text: string): Result<K0sUnitCommand, AppError> {
   const words = parseSystemdCommandLine(EXEC_START_PATTERN.exec(text)?.[1] ?? "");
-  if (words === undefined) return fail("k0s-unit", "the unit of k0s has an argument that systemd fills in");
+  if (words === undefined)
+    return fail(
+      "k0s-unit",
+      "the k0s unit has an argument with a systemd specifier or variable, which cannot be resolved",
+    );
   const [binary, command, ...args] = words;
   if (binary === undefined || binary === "" || command === undefined) {
-    return fail("k0s-unit", "the unit of k0s has no ExecStart that starts k0s");
+    return fail("k0s-unit", "the k0s unit has no ExecStart line that starts k0s");
   }
   return ok({ binary, command, flags: parseK0sFlags(args) });
 }

@@ -19,7 +19,7 @@ export function planK0s(document: Document, rendered: RenderedK0s): readonly K0s
   steps.push(
     { kind: "k0s:install", id: "k0s:install", title: `install the ${unit} service`, unit, argv, files },
     { kind: "k0s:start", id: "k0s:start", title: `start ${unit}`, unit, isJoining },
-    { kind: "k0s:ready", id: "k0s:ready", title: "wait until k0s answers", unit, isJoining },
+    { kind: "k0s:ready", id: "k0s:ready", title: "wait until k0s responds", unit, isJoining },
   );
   return steps;
 }

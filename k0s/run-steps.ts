@@ -57,9 +57,9 @@ export async function validateK0sConfig(
     .split("\n")
     .map((line) => line.replace(/^Error: /, ""))
     .toSorted();
-  return fail("k0s-config", "k0s refuses its configuration", {
+  return fail("k0s-config", "k0s rejected its configuration", {
     details: problems,
-    hint: "most often k0s.patch holds a value that k0s does not take",
+    hint: "the usual cause is an invalid value in k0s.patch",
   });
 }
 
@@ -174,7 +174,7 @@ async function start(step: K0sStartStep, context: StepContext): Promise<Result<v
           isJoining: step.isJoining,
         });
       }
-      return ok(`it is ${now.value.activeState}`);
+      return ok(`the unit is ${now.value.activeState}`);
     },
   });
 }

@@ -57,7 +57,8 @@ export interface K0sSchemaViolation {
   readonly isRejected?: boolean;
 }
 
-const EXTERNAL_ADDRESS_CONFLICT_HINT = "take one of the two out: each is a way to reach the controllers";
+const EXTERNAL_ADDRESS_CONFLICT_HINT =
+  "remove either the external address or node-local load balancing: they are alternative ways to reach the controllers";
 
 const root = clusterConfigSchema as unknown as K0sJsonSchema;
 
@@ -83,30 +84,30 @@ function resolve(schema: K0sJsonSchema): K0sJsonSchema {
 
 function validate(schema: K0sJsonSchema, value: unknown, path: SchemaPath): K0sSchemaViolation[] {
   const found: K0sSchemaViolation[] = [];
-  const ignored = schema["x-k0s-ignores"] === true ? { effect: "k0s does not look at it" } : {};
+  const ignored = schema["x-k0s-ignores"] === true ? { effect: "k0s ignores it" } : {};
   const invalid = (message: string, hint?: string): void =>
     void found.push({ kind: "invalid", path, message, ...ignored, ...(hint === undefined ? {} : { hint }) });
   if (schema.$ref !== undefined) found.push(...validate(resolve(schema), value, path));
   if (schema.type !== undefined) {
     const wanted = typeof schema.type === "string" ? [schema.type] : schema.type;
     if (!wanted.some((type) => hasType(value, type))) {
-      invalid(`wanted ${wanted.join(" or ")}, got ${typeOf(value)}`);
+      invalid(`expected ${wanted.join(" or ")}, got ${typeOf(value)}`);
       return found;
     }
   }
   if (schema.const !== undefined && !isEqual(value, schema.const)) {
     // Only node-local load balancing requires an empty value: k0s rejects it together with an external address.
     if (schema.const === "")
-      invalid("is an address that node-local load balancing does not go with", EXTERNAL_ADDRESS_CONFLICT_HINT);
-    else invalid(`wanted ${JSON.stringify(schema.const)}`);
+      invalid("an external address cannot be combined with node-local load balancing", EXTERNAL_ADDRESS_CONFLICT_HINT);
+    else invalid(`expected ${JSON.stringify(schema.const)}`);
   }
   if (schema.enum !== undefined && !schema.enum.some((one) => isEqual(one, value))) {
-    invalid(`wanted one of ${schema.enum.map((one) => JSON.stringify(one)).join(", ")}`);
+    invalid(`expected one of ${schema.enum.map((one) => JSON.stringify(one)).join(", ")}`);
   }
   if (typeof value === "string") found.push(...validateString(schema, value, path));
   if (typeof value === "number") {
-    if (schema.minimum !== undefined && value < schema.minimum) invalid(`wanted at least ${schema.minimum}`);
-    if (schema.maximum !== undefined && value > schema.maximum) invalid(`wanted at most ${schema.maximum}`);
+    if (schema.minimum !== undefined && value < schema.minimum) invalid(`must be at least ${schema.minimum}`);
+    if (schema.maximum !== undefined && value > schema.maximum) invalid(`must be at most ${schema.maximum}`);
   }
   if (Array.isArray(value)) found.push(...validateList(schema, value, path));
   else if (isMap(value)) found.push(...validateMap(schema, value, path));
@@ -119,15 +120,15 @@ function validateString(schema: K0sJsonSchema, value: string, path: SchemaPath):
   const invalid = (message: string): void => void found.push({ kind: "invalid", path, message });
   const length = [...value].length;
   if (schema.minLength !== undefined && length < schema.minLength)
-    invalid(`wanted ${schema.minLength} characters or more`);
+    invalid(`must be at least ${schema.minLength} characters long`);
   if (schema.maxLength !== undefined && length > schema.maxLength)
-    invalid(`wanted ${schema.maxLength} characters at most`);
+    invalid(`must be at most ${schema.maxLength} characters long`);
   if (schema.pattern !== undefined && !new RegExp(schema.pattern, "u").test(value)) {
     const hint = schema["x-hint"];
     found.push({
       kind: "invalid",
       path,
-      message: "is not in the form k0s wants",
+      message: "has an invalid format",
       ...(hint === undefined ? {} : { hint }),
     });
   }
@@ -138,11 +139,11 @@ function validateList(schema: K0sJsonSchema, value: readonly unknown[], path: Sc
   const found: K0sSchemaViolation[] = [];
   const invalid = (message: string): void => void found.push({ kind: "invalid", path, message });
   if (schema.minItems !== undefined && value.length < schema.minItems)
-    invalid(`wanted ${schema.minItems} entries or more`);
+    invalid(`must have at least ${schema.minItems} entries`);
   if (schema.maxItems !== undefined && value.length > schema.maxItems)
-    invalid(`wanted ${schema.maxItems} entries at most`);
+    invalid(`must have at most ${schema.maxItems} entries`);
   if (schema.uniqueItems === true && new Set(value.map((item) => JSON.stringify(item))).size < value.length) {
-    invalid("an entry is there twice");
+    invalid("has a duplicate entry");
   }
   const { items } = schema;
   if (items !== undefined) found.push(...value.flatMap((item, index) => validate(items, item, [...path, index])));
@@ -152,8 +153,8 @@ function validateList(schema: K0sJsonSchema, value: readonly unknown[], path: Sc
 /** The violation for a null value, such as `spec:` with everything below it commented out. */
 const EMPTY_VALUE_VIOLATION = {
   message: "is empty",
-  effect: "k0s takes its own defaults, and nothing that the document says of it",
-  hint: "give it a value, or take the key out",
+  effect: "k0s uses its own defaults and ignores the document's settings for it",
+  hint: "set a value, or remove the key",
 };
 
 function allowsNull(schema: K0sJsonSchema): boolean {
@@ -202,13 +203,11 @@ function validateCombined(schema: K0sJsonSchema, value: unknown, path: SchemaPat
   const holds = (one: K0sJsonSchema): boolean => validate(one, value, path).length === 0;
   for (const one of schema.allOf ?? []) found.push(...validate(one, value, path));
   if (schema.anyOf !== undefined && !schema.anyOf.some(holds)) {
-    found.push({ kind: "invalid", path, message: "is in none of the forms k0s knows" });
+    found.push({ kind: "invalid", path, message: "does not match any format that k0s accepts" });
   }
   if (schema.not !== undefined && holds(schema.not)) {
     const refused = schema.not.enum?.some((one) => isEqual(one, value)) === true;
-    const message = refused
-      ? `is ${JSON.stringify(value)}, which is no address to be reached at`
-      : "has keys that k0s sets itself";
+    const message = refused ? `${JSON.stringify(value)} is not a reachable address` : "has keys that k0s sets itself";
     found.push({ kind: "invalid", path, message });
   }
   if (schema.if !== undefined && schema.then !== undefined && holds(schema.if)) {

@@ -29,9 +29,9 @@ import { handedOverStackDirectory, stackDirectory } from "./model.ts";
 const UNIT = "k0scontroller";
 const STEPS = {
   stop: { id: "handover:stop", title: `stop ${UNIT}` },
-  move: { id: "handover:move", title: "move the stack out of its sight" },
-  start: { id: "handover:start", title: `start ${UNIT} and wait until it answers` },
-  record: { id: "handover:record", title: "record that GitOps has it" },
+  move: { id: "handover:move", title: "move the stack out of the k0s manifests directory" },
+  start: { id: "handover:start", title: `start ${UNIT} and wait until it responds` },
+  record: { id: "handover:record", title: "record the handover to GitOps" },
 } as const;
 
 export const HANDOVER_STEPS = Object.values(STEPS);
@@ -54,7 +54,7 @@ export function startHandover(
   const run = begun.value;
   // The plan is rechecked here because only a running operation keeps others from changing the node.
   if (state.baseline.get()?.document.id !== plan.document || state.handover.done() !== undefined) {
-    run.fail("somebody changed the node in between; nothing was done");
+    run.fail("the node changed after the handover was planned; nothing was done");
     return { kind: "changed", operation: run.id };
   }
   return { kind: "begun", operation: run.id, ended: executeHandover({ ...dependencies, run }, plan) };
@@ -76,13 +76,18 @@ async function executeHandover(handover: HandoverContext, plan: HandoverPlan): P
   const rollback = await rollBackHandover(handover, plan);
   const error = rollback.ok
     ? done.error
-    : appError("stuck", `${done.error.message}, and it could not be put back`, { cause: rollback.error });
+    : appError("stuck", `${done.error.message}, and the rollback failed`, { cause: rollback.error });
   const phase = rollback.ok && rollback.value === "was-out" ? "rolled-back" : "failed";
   const atMs = host.clock.nowMs();
   run.end({ phase, failureReason: formatError(error) });
-  const message = `the hand-over ${run.id} came to nothing: ${error.message}`;
+  const message = `handover ${run.id} failed: ${error.message}`;
   // The condition stays Failed until an operator retries, because each automatic retry would stop k0s.
-  state.handover.set({ status: "False", reason: "Failed", message: `${message}; \`cctl handover\` tries again`, atMs });
+  state.handover.set({
+    status: "False",
+    reason: "Failed",
+    message: `${message}; run \`cctl handover\` to retry`,
+    atMs,
+  });
   state.events.add({ atMs, kind: "handover-failed", severity: "error", message });
 }
 
@@ -111,8 +116,8 @@ async function stopK0s(handover: HandoverContext): Promise<Result<void, AppError
   if (!status.ok) return status;
   const { activeState, mainPid } = status.value;
   return isUnitActiveOrStarting(status.value) || mainPid !== 0
-    ? fail("not-stopped", `${UNIT} was told to stop and is ${activeState}`, {
-        hint: `cctl logs NODE --unit ${UNIT} says why`,
+    ? fail("not-stopped", `failed to stop ${UNIT}: the unit is still ${activeState}`, {
+        hint: `check the logs: cctl logs NODE --unit ${UNIT}`,
       })
     : ok(undefined);
 }
@@ -134,7 +139,7 @@ function recordHandover(
   { stack, to }: Pick<HandoverPlan, "stack" | "to">,
 ): Result<void, AppError> {
   const node = readRecordedNode({ state, parse });
-  if (node === undefined) return fail("state", "the recorded document of this node can't be read by this release");
+  if (node === undefined) return fail("state", "this release cannot parse the node's recorded document");
   const atMs = host.clock.nowMs();
   return runStateTransaction(state, () => {
     state.handover.finish({ stack, keptAt: to, atMs });
@@ -155,14 +160,14 @@ async function rollBackHandover(
   const location = await findStackLocation(host, plan.from, plan.to);
   if (!location.ok) return location;
   if (location.value === "out") {
-    report("putting the stack back");
+    report("rolling back: restoring the stack's manifests");
     const stopped = await stopK0s(handover);
     if (!stopped.ok) return stopped;
     const moved = await host.files.rename(plan.to, plan.from);
     if (!moved.ok) return moved;
   }
   const restarted = await startK0s(handover, plan);
-  if (!restarted.ok) report(`${UNIT} does not answer with the old files either: ${restarted.error.message}`);
+  if (!restarted.ok) report(`${UNIT} does not respond with the previous files either: ${restarted.error.message}`);
   return ok(location.value === "out" ? "was-out" : "was-in");
 }
 
@@ -182,9 +187,9 @@ export async function recoverHandover(dependencies: HandoverDependencies): Promi
   if (missing.value !== undefined) {
     return fail(
       NOT_MOUNTED_CODE,
-      `the hand-over ${interrupted.id} was cut off, and what k0s reads is on ${missing.value}, which is not mounted`,
+      `handover ${interrupted.id} was interrupted and cannot be recovered yet: the k0s manifests are on ${missing.value}, which is not mounted`,
       {
-        hint: "it is looked at, and k0s started, as soon as it is",
+        hint: "recovery resumes and k0s starts as soon as the filesystem is mounted",
       },
     );
   }
@@ -193,12 +198,14 @@ export async function recoverHandover(dependencies: HandoverDependencies): Promi
   const wasMoved = location.value === "out";
   const recorded = wasMoved ? recordHandover(dependencies, { stack, to }) : ok(undefined);
   if (!recorded.ok) return recorded;
-  const outcome = wasMoved ? "it had been done, and is recorded now" : "nothing had been changed";
-  const message = `the hand-over ${interrupted.id} was cut off; ${outcome}`;
+  const outcome = wasMoved
+    ? "the stack had already been moved, so the handover is now recorded as complete"
+    : "nothing had been changed";
+  const message = `handover ${interrupted.id} was interrupted; ${outcome}`;
   const event = { kind: "handover-recovered", severity: "warning", message } as const;
   const run = takeOverOperation(dependencies, interrupted.id);
   if (wasMoved) run.succeed(event);
-  else run.fail(`the node or its program stopped in the middle; ${outcome}`, event);
+  else run.fail(`the handover was interrupted because the node or its daemon stopped; ${outcome}`, event);
   // The daemon may have died between stopping and starting k0s.
   return host.systemd.start(k0sServiceName(UNIT), { noBlock: true });
 }

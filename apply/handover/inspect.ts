@@ -95,7 +95,7 @@ async function readCondition(
   const command = `\`cctl handover ${members.join(" ")}\``;
   return {
     ...condition,
-    message: `${condition.message}: ${command} hands the CNI over, one controller after the other`,
+    message: `${condition.message}: run ${command} to hand the CNI over, one controller at a time`,
   };
 }
 
@@ -131,7 +131,7 @@ export async function planHandover(
 ): Promise<HandoverPlanResult> {
   const { host, state } = dependencies;
   const node = readRecordedNode(dependencies);
-  if (node === undefined) return refused(409, "not-in-service", "this node is in no cluster yet");
+  if (node === undefined) return refused(409, "not-in-service", "this node is not part of a cluster yet");
   const controlPlaneResult = canHaveMultipleControllers(node.document)
     ? await readControlPlane(host, controllerIdentityOf(node.baseline))
     : undefined;
@@ -143,34 +143,34 @@ export async function planHandover(
     return refused(
       409,
       "no-handover",
-      "the document of this node has no network.handover, so there is nothing to hand over",
+      "this node's document has no network.handover, so there is nothing to hand over",
     );
   }
   if (wish.mode === "disabled") {
     return refused(
       409,
       "handover-disabled",
-      "network.handover.mode is disabled; apply a document with manual or automatic first",
+      "network.handover.mode is disabled; first apply a document that sets it to manual or automatic",
     );
   }
   if (controlPlaneResult?.ok === false) {
     return refused(
       503,
       controlPlaneResult.error.code,
-      `who else is a controller can't be asked, and they go one at a time: ${controlPlaneResult.error.message}; ask again when k0s answers`,
+      `failed to list the controllers, which must hand over one at a time: ${controlPlaneResult.error.message}; retry when k0s responds`,
     );
   }
   if (wish.mode === "automatic") {
     const { status, message } = knownCondition ?? (await readCondition(host, node, wish));
     if (status !== "True") {
-      return refused(409, "not-synced", `${message}; with network.handover.mode manual it is yours to decide`);
+      return refused(409, "not-synced", `${message}; to hand over anyway, set network.handover.mode to manual`);
     }
   }
   const [from, to] = [stackDirectory(wish.stack), handedOverStackDirectory(wish.stack)];
   const location = await findStackLocation(host, from, to);
   if (!location.ok) return refused(503, location.error.code, location.error.message);
   if (location.value === "both") {
-    const error = `${to} is there already, and the files of ${wish.stack} would be kept there: move it away`;
+    const error = `cannot move the files of stack ${wish.stack} to ${to}: the path already exists; move it away`;
     return refused(409, "kept-before", error);
   }
   const plan = { document: node.baseline.document.id, stack: wish.stack, from, to, ...controlPlane };

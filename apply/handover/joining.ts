@@ -17,7 +17,7 @@ export function createJoinHandoverPorts(
     record(stack) {
       const atMs = host.clock.nowMs();
       handover.finish({ stack, keptAt: handedOverStackDirectory(stack), atMs });
-      const message = `the cluster had handed ${stack} over before this controller joined`;
+      const message = `the cluster handed stack ${stack} over to GitOps before this controller joined`;
       handover.set({ status: "True", reason: "HandedOver", message, atMs });
     },
     async setStackAside() {

@@ -39,7 +39,7 @@ export const handoverConditionForMode = (mode: "disabled" | "manual"): HandoverC
     : {
         status: "False",
         reason: "Manual",
-        message: "network.handover.mode is manual: `cctl handover NODE` hands the CNI over",
+        message: "network.handover.mode is manual: run `cctl handover NODE` to hand the CNI over",
       };
 
 const textAt = (value: unknown, ...path: readonly string[]): string => {
@@ -67,9 +67,9 @@ export function evaluateArgoApplication(
     case "no-such-kind":
       return notReady("WaitingForArgoCD", "Argo CD is not installed in this cluster yet");
     case "absent":
-      return notReady("WaitingForArgoCD", `there is no ${label} yet`);
+      return notReady("WaitingForArgoCD", `${label} does not exist yet`);
     case "unknown":
-      return notReady("NoAnswer", `the cluster does not say how ${label} stands: ${found.why}`);
+      return notReady("NoAnswer", `failed to read the status of ${label}: ${found.why}`);
     case "there":
       break;
     default:
@@ -79,12 +79,12 @@ export function evaluateArgoApplication(
   if (valueAt(object, ["metadata", "deletionTimestamp"]) !== undefined) {
     return notReady("NotSynced", `${label} is being deleted`);
   }
-  const sync = textAt(object, "status", "sync", "status") || "not looked at by Argo CD yet";
+  const sync = textAt(object, "status", "sync", "status") || "not yet evaluated by Argo CD";
   const health = textAt(object, "status", "health", "status") || "unknown";
   if (sync !== "Synced") {
     if (hasAutomatedSync(object) || isSyncing(object)) return notReady("NotSynced", `${label} is ${sync}`);
-    const hint = `set its spec.syncPolicy.automated, or sync it by hand (argocd app sync ${name})`;
-    return notReady("WillNeverSync", `${label} is ${sync} and has no automated sync, so it stays so: ${hint}`);
+    const hint = `set its spec.syncPolicy.automated, or sync it manually (argocd app sync ${name})`;
+    return notReady("WillNeverSync", `${label} is ${sync} and will not sync, because automated sync is off: ${hint}`);
   }
   if (health !== "Healthy") return notReady("NotHealthy", `${label} is Synced, but its health is ${health}`);
   return { status: "True", reason: "Synced", message: `${label} is Synced and Healthy` };

@@ -64,7 +64,9 @@ export async function prepareAddressMove(
 type MoveCheckResult = Promise<Result<never, AppError> | undefined>;
 
 export const failWithOtherControllers = (what: string): Result<never, AppError> =>
-  fail(CANNOT_MOVE_CODE, `${what}, and the others would go on calling the old address`, { hint: MOVE_BY_REJOIN_HINT });
+  fail(CANNOT_MOVE_CODE, `${what}, and the other controllers would keep using its old address`, {
+    hint: MOVE_BY_REJOIN_HINT,
+  });
 
 /**
  * etcd cannot be queried while k0s is waiting for a missing address. On the cluster's first controller, the check is
@@ -75,17 +77,19 @@ async function checkEtcdAllowsMove(host: Host, document: Document, { isHeld }: A
   const members = await readEtcdMembers(host);
   if (!members.ok) {
     if (isHeld)
-      return joinsExistingCluster(document) ? failWithOtherControllers("this controller has joined others") : undefined;
-    return fail("etcd", "whether there are other controllers is not known", { cause: members.error });
+      return joinsExistingCluster(document)
+        ? failWithOtherControllers("this controller joined an existing cluster")
+        : undefined;
+    return fail("etcd", "failed to check whether the cluster has other controllers", { cause: members.error });
   }
   if (members.value.length > 1) {
     return failWithOtherControllers(
-      `this is one of the controllers ${members.value.map(({ name }) => name).join(", ")}`,
+      `this node is one of several controllers (${members.value.map(({ name }) => name).join(", ")})`,
     );
   }
   const own = await readOwnEtcdMember(host);
   if (own.ok) return undefined;
-  return fail(CANNOT_MOVE_CODE, "etcd could not be told the new address", {
+  return fail(CANNOT_MOVE_CODE, "cannot update the peer address in etcd", {
     cause: own.error,
     hint: MOVE_BY_RESTORE_HINT,
   });
@@ -106,11 +110,11 @@ async function checkWorkersAllowMove(
     return undefined;
   if (isHeld || from === undefined || isSameAddress(from, to)) return undefined;
   const nodes = await readClusterNodes(host);
-  if (!nodes.ok) return fail("kubernetes", "whether there are workers is not known", { cause: nodes.error });
+  if (!nodes.ok) return fail("kubernetes", "failed to check whether the cluster has workers", { cause: nodes.error });
   const others = nodes.value.map(({ name }) => name).filter((name) => name !== hostname.toLowerCase());
   if (others.length === 0) return undefined;
-  return fail(CANNOT_MOVE_CODE, `workers know this controller by ${from} alone: ${others.join(", ")}`, {
-    hint: "reset them, which keeps their data disks, delete their Nodes, move it, and let them join again",
+  return fail(CANNOT_MOVE_CODE, `these workers can reach this controller only at ${from}: ${others.join(", ")}`, {
+    hint: "reset the workers (their data disks are kept), delete their Node objects, move the controller, then rejoin the workers",
   });
 }
 
@@ -127,5 +131,5 @@ async function checkAddressIsFree(
   );
   const [other] = (link && (await probeAddressOwners(host, { device: link.name, address: to }))) ?? [];
   if (other === undefined) return undefined;
-  return fail(CANNOT_MOVE_CODE, `the machine ${other} answers for ${to} already`, { hint: "choose another address" });
+  return fail(CANNOT_MOVE_CODE, `${to} is already in use by the machine ${other}`, { hint: "choose another address" });
 }

@@ -34,13 +34,13 @@ export async function waitForNewNodeAddress(
   }
   if (document.role === "controller") return ok(undefined);
   return waitForCondition(context, {
-    what: `its Node to have ${to}`,
+    what: `the Kubernetes Node to report address ${to}`,
     timeoutMs: NEW_ADDRESS_TIMEOUT_MS,
     probe: async () => {
       const found = await queryNodeAddresses(host, hostname.toLowerCase());
       if (!found.ok) return ok(found.error.message);
       const hasNewAddress = found.value.some((address) => isSameAddress(address, to));
-      return ok(hasNewAddress ? undefined : `it has ${found.value.join(", ") || "no address"}`);
+      return ok(hasNewAddress ? undefined : `the Node reports ${found.value.join(", ") || "no address"}`);
     },
   });
 }
@@ -56,7 +56,7 @@ export function recordAddressMove(
   atMs: number,
 ): void {
   if (hasPeerAddress && peerAddress !== undefined) meta.set("peer-address-due", peerAddress);
-  const message = `the cluster knows this node by ${nodeIp} now, in the place of ${before.nodeIp ?? "k0s's own choice"}`;
+  const message = `the node's cluster address changed to ${nodeIp} (was ${before.nodeIp ?? "chosen by k0s"})`;
   events.add({ atMs, kind: "moved", severity: "info", message });
 }
 

@@ -54,8 +54,8 @@ export interface AddressMoveInput {
 }
 
 export const CANNOT_MOVE_CODE = "cannot-move";
-export const MOVE_BY_RESTORE_HINT = "make a backup, reset the node, and restore onto it with --config";
-export const MOVE_BY_REJOIN_HINT = "reset it, which keeps its data disks, and let it join at the new address";
+export const MOVE_BY_RESTORE_HINT = "make a backup, reset the node, and restore the backup onto it with --config";
+export const MOVE_BY_REJOIN_HINT = "reset the node (its data disks are kept) and rejoin it at the new address";
 
 const refuseMove = (message: string, hint: string): Result<never, AppError> =>
   fail(CANNOT_MOVE_CODE, message, { hint });
@@ -80,10 +80,10 @@ export function planAddressMove(input: AddressMoveInput): Result<AddressMove | u
     findAddressChosenByK0s(predicted);
   const target = findAddress(candidates, wanted);
   if (target === undefined) {
-    const available = candidates.map(({ address }) => address).join(", ") || "none that is known beforehand";
+    const available = candidates.map(({ address }) => address).join(", ") || "none known in advance";
     return refuseMove(
-      `${wanted === undefined ? "these links do not say which address is the node's" : `these links do not give the node ${wanted}`}; it would have ${available}`,
-      "name one with --address; a lease has to be there first, so apply dhcp4 beside the old address, and move then",
+      `${wanted === undefined ? "cannot determine the node's address from these links" : `these links do not assign the address ${wanted}`}; available addresses: ${available}`,
+      "choose one with --address; a DHCP lease must already exist, so first apply dhcp4 alongside the old address, then move",
     );
   }
   const to = target.address;
@@ -116,21 +116,24 @@ function checkDocumentAllowsMove(document: Document): Result<never, AppError> | 
   const overlay = overlayNodeAddress(document);
   if (overlay !== undefined) {
     return refuseMove(
-      `the cluster knows this node by ${overlay} of its overlay, which stays`,
-      "its links change with `cctl apply --confirm-within`",
+      `the node's cluster address is its overlay address ${overlay}, which cannot be moved`,
+      "to change the node's links, use `cctl apply --confirm-within`",
     );
   }
   if (document.ha.enabled && document.role !== "worker") {
     return refuseMove(
-      "this controller shares an address, which lives beside its own",
-      `${MOVE_BY_REJOIN_HINT}; if it is alone, ${MOVE_BY_RESTORE_HINT}`,
+      "cannot move a controller that has a virtual IP, which is tied to the network of its own address",
+      `${MOVE_BY_REJOIN_HINT}; if it is the only controller, ${MOVE_BY_RESTORE_HINT}`,
     );
   }
   const patched = ["spec.api.address", "spec.storage.etcd.peerAddress"].find(
     (path) => valueAt(document.k0s.patch, path.split(".")) !== undefined,
   );
   if (patched === undefined || document.role === "worker") return undefined;
-  return refuseMove(`k0s.patch sets ${patched}, which would not follow`, "take it out first: cctl apply --own-patch");
+  return refuseMove(
+    `k0s.patch sets ${patched}, which would keep the old address`,
+    "remove that setting first: cctl apply --own-patch",
+  );
 }
 
 function checkTargetAddress(
@@ -139,19 +142,23 @@ function checkTargetAddress(
 ): Result<never, AppError> | undefined {
   if (from !== undefined && getIpFamily(from) !== getIpFamily(to)) {
     return refuseMove(
-      `${to} is of another family than ${from}`,
-      `name an IPv${getIpFamily(from)} address with --address`,
+      `${to} is not in the same IP family as the current address ${from}`,
+      `pass an IPv${getIpFamily(from)} address with --address`,
     );
   }
   if (isDualStack(document) && addresses.secondNodeIp === undefined) {
-    return refuseMove(`the link of ${to} has no address of the other family, which the kubelet needs`, "give it one");
+    return refuseMove(
+      `the link with ${to} has no address in the other IP family, which the kubelet needs for dual stack`,
+      "add such an address to the link",
+    );
   }
   const range = (["podCIDR", "serviceCIDR"] as const).find((field) => rangesOverlap(document.network[field], to));
-  if (range !== undefined) return refuseMove(`${to} lies in network.${range}`, "choose an address outside it");
+  if (range !== undefined)
+    return refuseMove(`${to} is inside network.${range}`, "choose an address outside that range");
   const endpoint = controllerEndpointOf(document);
   const isEndpoint = from !== undefined && parseIp(endpoint ?? "") !== undefined && isSameAddress(endpoint ?? "", from);
   if (!isEndpoint || isSameAddress(from, to)) return undefined;
-  return refuseMove(`${from} is cluster.endpoint, which can't change`, MOVE_BY_RESTORE_HINT);
+  return refuseMove(`the current address ${from} is cluster.endpoint, which cannot be changed`, MOVE_BY_RESTORE_HINT);
 }
 
 /** Returns the endpoint that workers and kubeconfigs use for a controller, or undefined if they use its own address. */
@@ -176,14 +183,14 @@ export function describeAddressMove(document: Document, { to, isLeased }: Addres
   const endpoint = controllerEndpointOf(document);
   const controllerNote =
     endpoint === undefined
-      ? "kubeconfigs, join tokens and workers that name another address lead nowhere: `cctl kubeconfig` makes a new one"
-      : `${endpoint} has to lead to ${to}: until then workers and kubeconfigs do not reach this controller`;
+      ? "kubeconfigs, join tokens and workers that use another address stop working; get a new kubeconfig with `cctl kubeconfig`"
+      : `${endpoint} must point to ${to}; until then, workers and kubeconfigs cannot reach this controller`;
   return [
-    `the cluster knows this node by ${to} from then on, and k0s is not started without it`,
-    ...(isLeased ? [`${to} is leased: reserve it in the DHCP server`] : []),
+    `the node's cluster address becomes ${to}, and k0s does not start without that address`,
+    ...(isLeased ? [`${to} is a DHCP lease: reserve it on the DHCP server`] : []),
     ...(document.role === "worker" ? [] : [controllerNote]),
     ...(document.role === "controller"
       ? []
-      : ["pods that run, those of the CNI too, keep the address that they read at their start: reboot afterwards"]),
+      : ["running pods, including the CNI's, keep using the old node address: reboot the node afterward"]),
   ];
 }

@@ -40,7 +40,7 @@ export async function recordChangedK0sVersion({ host, state, parse }: ApplyDepen
       isHandedOver: state.handover.done() !== undefined,
     });
     state.baseline.set({ ...next, inputHash: hash });
-    const message = `k0s is ${version.value} with this image; it was ${recorded}`;
+    const message = `this image changed k0s from ${recorded} to ${version.value}`;
     state.events.add({ atMs: next.atMs, kind: "k0s-changed", severity: "info", message });
   });
 }

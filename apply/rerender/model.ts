@@ -10,9 +10,9 @@ import type { Operation, RenderedDigests } from "../../state/model.ts";
 import { findPartForPath } from "../../provision/parts/table.ts";
 
 export const RERENDER_STEPS = [
-  { id: "render:check", title: "render anew, and check it" },
-  { id: "render:write", title: "write what changed" },
-  { id: "render:record", title: "record what the node runs" },
+  { id: "render:check", title: "re-render and validate the configuration" },
+  { id: "render:write", title: "write the changed files" },
+  { id: "render:record", title: "record the running configuration" },
 ] as const;
 
 /** The operation and render version of the last completed re-render. Stored next to the baseline. */

@@ -94,7 +94,7 @@ export async function rerenderIfNeeded(
     run.succeed(renderedEvent(done.value));
     return "succeeded";
   }
-  const message = `this release renders otherwise, and that could not be made true: ${done.error.message}`;
+  const message = `failed to re-render the configuration for this release: ${done.error.message}`;
   run.fail(formatError(done.error), { kind: "render-failed", severity: "error", message });
   return "failed";
 }
@@ -122,11 +122,11 @@ export async function rerenderOnTrialBoot(
 }
 
 function renderedEvent(left: readonly string[]): NewEvent {
-  const later = left.length === 0 ? "" : `; left for a later change: ${left.join(", ")}`;
+  const later = left.length === 0 ? "" : `; files left pending: ${left.join(", ")}`;
   return {
     kind: "rendered",
     severity: "info",
-    message: `the configuration was rendered anew for this release${later}`,
+    message: `the configuration was re-rendered for this release${later}`,
   };
 }
 

@@ -47,7 +47,7 @@ export async function handleApplyRequest(
     return applyRefusal(
       409,
       "no-baseline",
-      "the node has no record of what it runs, so nothing can be compared with it",
+      "the node has no baseline (the record of its running document) to compare the change with",
     );
   }
   // Expiry dates are ignored for the baseline: the node runs it even if a certificate has expired since.
@@ -55,13 +55,13 @@ export async function handleApplyRequest(
   const running = recorded.document;
   if (running === undefined) {
     const error =
-      "what the node runs was recorded from a document that is not valid for this release, so nothing can be compared with it; see problems; start the release that took it, and apply one there that is valid for both";
+      "the node's running document is invalid for this release, so the change cannot be compared with it; see problems; boot the release that accepted the document, and apply one that is valid for both releases";
     return applyRefusal(503, "baseline-unreadable", error, { problems: recorded.findings });
   }
   const nowMs = host.clock.nowMs();
   const { findings, document: proposal } = parseProposal(dependencies.parse, request.text, { running, nowMs });
   if (proposal === undefined) {
-    return applyRefusal(400, "invalid-document", "the document is not valid, and nothing was changed; see problems", {
+    return applyRefusal(400, "invalid-document", "the document is invalid, so nothing was changed; see problems", {
       problems: findings,
     });
   }
@@ -95,7 +95,7 @@ export async function handleApplyRequest(
   });
   if (planRefusal !== undefined) return planRefusal;
   if (request.move !== undefined && move === undefined && basePlan.diff.result !== "unchanged") {
-    const error = `with this document the node keeps ${baseline.addresses.nodeIp}: give it with \`cctl apply\`, or name another of its addresses with --address; nothing was changed`;
+    const error = `this document does not change the node's address ${baseline.addresses.nodeIp}: apply it with \`cctl apply\`, or choose another of the node's addresses with --address; nothing was changed`;
     return applyRefusal(409, CANNOT_MOVE_CODE, error);
   }
   const linksRefusal = await checkLinkChanges(host, running, proposal, move?.addresses ?? baseline.addresses);
@@ -105,7 +105,7 @@ export async function handleApplyRequest(
     return applyRefusal(
       400,
       "invalid-document",
-      "these peers would cut the node off, and nothing was changed; see problems",
+      "these WireGuard peers would make the node unreachable, so nothing was changed; see problems",
       { problems },
     );
   }
@@ -188,7 +188,7 @@ async function readNewCa(
   const claim = state.claim.get();
   if (claim === undefined) {
     const error =
-      "nobody has claimed this node, and a document can't do that once it is in service; nothing was changed";
+      "this node is unclaimed, and a document cannot claim a node that is already bootstrapped; nothing was changed";
     return applyRefusal(409, "unclaimed", error);
   }
   const { pem: operatorCA, fingerprint } = checked.value;
@@ -218,13 +218,13 @@ async function checkControllerCoordination(
     return { kind: "several", ...(found.ok && isMultiNode ? { controlPlane: found.value } : {}) };
   }
   const situation = found.ok
-    ? `this is one of the controllers ${found.value.members.join(", ")}`
-    : `this may be one of several controllers (it can't be asked: ${found.error.message})`;
+    ? `this node is one of several controllers (${found.value.members.join(", ")})`
+    : `this node may be one of several controllers (failed to list them: ${found.error.message})`;
   if (isVrrpPasswordChange) {
-    const error = `${situation}, and with another VRRP password than the others it would hold the shared address beside them: give it to all of them with \`cctl cluster password N1 N2 N3 --file FILE\``;
+    const error = `${situation}; if its VRRP password differed from theirs, two controllers would hold the virtual IP at once: set it on all of them with \`cctl cluster password N1 N2 N3 --file FILE\``;
     return applyRefusal(409, "coordinated", error);
   }
-  const error = `${situation}, and k0s's leader applies its own add-ons and manifests: a change on one alone is undone at the next election; give it to all of them with \`cctl apply N1 N2 N3 --file FILE\``;
+  const error = `${situation}; the k0s leader applies its own add-ons and manifests, so a change on only one controller is lost at the next leader election; apply it to all of them with \`cctl apply N1 N2 N3 --file FILE\``;
   return applyRefusal(409, "coordinated", error);
 }
 

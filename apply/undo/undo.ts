@@ -68,7 +68,8 @@ export async function takeUndoSnapshot(host: Host, input: SnapshotInput): Promis
   for (const [index, change] of plan.files.entries()) {
     const { path } = change;
     const kept = await saveFileCopy(host, change, `${undoDirectory(stateDir)}/${operation}/${index}`);
-    if (!kept.ok) return err(appError("snapshot", `${path} can't be kept for an undo`, { cause: kept.error }));
+    if (!kept.ok)
+      return err(appError("snapshot", `failed to save a copy of ${path} for rollback`, { cause: kept.error }));
     files.push(kept.value);
     if (kept.value.before !== null) continue;
     const directory = await host.files.stat(parentDirectory(path));
@@ -152,9 +153,9 @@ export async function readUndoRecords(host: Host, stateDir: string): Promise<Res
     if (record === undefined) {
       return fail(
         "undo-record",
-        `${undoRecordPath(stateDir, name)} is damaged: what the apply ${name} replaced can't be put back`,
+        `cannot roll back apply ${name}: the undo record ${undoRecordPath(stateDir, name)} is damaged`,
         {
-          hint: `copies of it are beside that file; move the folder ${undoDirectory(stateDir)}/${name} away once they are where they belong`,
+          hint: `copies of the replaced files are next to the record; restore them, then move the directory ${undoDirectory(stateDir)}/${name} away`,
         },
       );
     }
@@ -227,7 +228,7 @@ export async function restoreUndoSnapshotWithRetry(
   for (;;) {
     const restored = await restoreUndoSnapshot({ host, reason: "undo", warn: report }, stateDir, record);
     if (restored.ok || host.clock.monotonicMs() >= untilMs) return restored;
-    report(`the files can't be put back yet, and it is tried again: ${restored.error.message}`);
+    report(`failed to restore the previous files, retrying: ${restored.error.message}`);
     await host.clock.sleep(RESTORE_RETRY_INTERVAL_MS);
   }
 }
@@ -283,14 +284,16 @@ export async function recoverOpenUndoRecords(
     if (missing.value !== undefined) {
       return fail(
         NOT_MOUNTED_CODE,
-        `the apply ${record.operation} was cut off, and some of what it replaced is on ${missing.value}, which is not mounted`,
-        { hint: "everything is put back, and k0s started, as soon as it is" },
+        `apply ${record.operation} was interrupted and cannot be rolled back yet: some of its files are on ${missing.value}, which is not mounted`,
+        { hint: "the rollback runs and k0s starts as soon as the filesystem is mounted" },
       );
     }
     const done = isRecorded ? await ports.finish(record) : await rollBackRecord(ports, record);
     if (!done.ok) {
-      const what = isRecorded ? "is recorded and can't be finished" : "was cut off and can't be undone";
-      return err(appError("undo", `the apply ${record.operation} ${what}`, { cause: done.error }));
+      const what = isRecorded
+        ? "was recorded but could not be completed"
+        : "was interrupted and could not be rolled back";
+      return err(appError("undo", `apply ${record.operation} ${what}`, { cause: done.error }));
     }
     const closed = await closeUndoRecord(host, stateDir, record, isRecorded ? "applied" : "undone");
     if (!closed.ok) return closed;

@@ -34,7 +34,7 @@ export async function createK0sJoinToken(
   const [, refusalReason] = /refusing to create token: (.+)/.exec(failure) ?? [];
   return refusalReason === undefined
     ? fail("token", `k0s token create: ${failure}`)
-    : fail(NOT_JOINABLE_CODE, `nothing can join: k0s says ${refusalReason}`);
+    : fail(NOT_JOINABLE_CODE, `no node can join this cluster; k0s reports: ${refusalReason}`);
 }
 
 /** Reads the PEM certificate that the Kubernetes API server presents. Returns undefined until k0s has created it. */

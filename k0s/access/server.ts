@@ -42,7 +42,7 @@ export function replaceKubeconfigServer(
   const server = isMap(cluster) ? cluster.get("server", true) : undefined;
   const original = isScalar(server) ? parseApiServerUrl(String(server.value)) : undefined;
   if (original === undefined || !isMap(cluster)) {
-    return fail("kubeconfig", "k0s kubeconfig admin printed something that is no kubeconfig");
+    return fail("kubeconfig", "k0s kubeconfig admin did not print a valid kubeconfig");
   }
   const chosen = choose(original);
   cluster.set("server", formatApiServerUrl(chosen));

@@ -10,9 +10,9 @@ export function replaceJoinTokenServer(token: Secret, choose: (original: URL) =>
   try {
     kubeconfig = new Secret(token.field, gunzipSync(Buffer.from(token.reveal(), "base64")).toString("utf8"));
   } catch {
-    return fail("token", "k0s token create printed something that is no token");
+    return fail("token", "k0s token create did not print a valid token");
   }
   const replaced = replaceKubeconfigServer(kubeconfig, choose);
-  if (!replaced.ok) return fail("token", "k0s token create printed a token without a server");
+  if (!replaced.ok) return fail("token", "k0s token create printed a token without a server URL");
   return ok(new Secret(token.field, gzipSync(replaced.value.kubeconfig.reveal()).toString("base64")));
 }

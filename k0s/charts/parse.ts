@@ -68,7 +68,7 @@ export function chartPresenceOf(found: ObjectLookupResult): ChartPresence {
     case "no-such-kind":
       // k0s creates the Chart resource type at each start, so its absence points to a cluster problem and does not
       // prove an uninstall.
-      return { is: "unknown", why: "the cluster knows no charts" };
+      return { is: "unknown", why: "the cluster has no Chart resource type" };
     case "unknown":
       return found;
     default:

@@ -33,7 +33,7 @@ export async function readChartStates(host: Host): Promise<Result<ReadonlyMap<st
   const result = await callK0s(host, ["kubectl", "get", resource, "-n", namespace, "-o", "json"]);
   if (result.exitCode !== 0) return fail("charts", `k0s kubectl get charts: ${describeK0sFailure(result)}`);
   const charts = parseChartStates(result.stdout);
-  return charts === undefined ? fail("charts", "k0s kubectl get charts printed something else") : ok(charts);
+  return charts === undefined ? fail("charts", "failed to parse the output of k0s kubectl get charts") : ok(charts);
 }
 
 /**
@@ -79,7 +79,7 @@ export async function waitForCharts(context: WaitContext, wanted: WantedCharts):
   const checkChart = createChartChecker(host, wanted.before, await readConfiguredCharts(host));
   let repairedAtMs = Number.NEGATIVE_INFINITY;
   return waitForCondition(context, {
-    what: `helm to release ${wanted.names.join(", ")}`,
+    what: `helm to deploy ${wanted.names.join(", ")}`,
     timeoutMs: HELM_WAIT_TIMEOUT_MS,
     probe: async () => {
       const nowMs = host.clock.monotonicMs();
@@ -121,18 +121,18 @@ function createChartChecker(
     if (progress.is === "released") return ok(undefined);
     if (isBlocked) {
       if (shouldRepair) await clearAbandonedHelmOperation(host, name, now);
-      return ok(`${name} waits for an earlier upgrade of it, which is cleared away if it was cut off`);
+      return ok(`${name} is blocked by an earlier upgrade, which is cleared automatically if it was interrupted`);
     }
     if (progress.is !== "failing") return ok(`${name} is pending`);
     const nowMs = host.clock.monotonicMs();
     const since = failingSince.get(name) ?? nowMs;
     failingSince.set(name, since);
-    if (nowMs - since < CHART_ERROR_GRACE_MS) return ok(`${name} fails (${progress.error})`);
-    return fail("chart-failed", `chart ${name} fails: ${progress.error}`, { hint: CHART_FAILED_HINT });
+    if (nowMs - since < CHART_ERROR_GRACE_MS) return ok(`${name} is failing (${progress.error})`);
+    return fail("chart-failed", `chart ${name} failed: ${progress.error}`, { hint: CHART_FAILED_HINT });
   };
 }
 
-const CHART_FAILED_HINT = "the document is applied and nothing was undone; correct the add-on and apply again";
+const CHART_FAILED_HINT = "the document is applied and was not rolled back; fix the add-on and apply again";
 
 /**
  * Waits up to two minutes for Helm to finish before k0s restarts. A restart would interrupt an upgrade, which blocks
@@ -143,7 +143,7 @@ export async function waitForHelmIdle(context: WaitContext): Promise<void> {
   let busy: readonly string[] = [];
   const repaired = new Set<string>();
   const waited = await waitForCondition(context, {
-    what: "helm before k0s restarts, two minutes at most",
+    what: "helm to finish before k0s restarts (up to two minutes)",
     timeoutMs: PRE_RESTART_WAIT_MS,
     probe: async () => {
       busy = [];
@@ -157,13 +157,13 @@ export async function waitForHelmIdle(context: WaitContext): Promise<void> {
         await unblockChartDeletion(host, name, state);
       }
       busy = [...charts.value].flatMap(([name, state]) => {
-        if (state.leavingSinceMs !== undefined) return [`uninstalls ${name}`];
+        if (state.leavingSinceMs !== undefined) return [`uninstalling ${name}`];
         return !isBlockedByHelmOperation(state) && records.some((record) => isHelmOperationOfChart(record, state))
-          ? [`upgrades ${name}`]
+          ? [`upgrading ${name}`]
           : [];
       });
-      return ok(busy.length === 0 ? undefined : `it ${busy.join(", ")}`);
+      return ok(busy.length === 0 ? undefined : `helm is ${busy.join(", ")}`);
     },
   });
-  if (!waited.ok) context.report(`helm still ${busy.join(", ")}; k0s restarts all the same`);
+  if (!waited.ok) context.report(`helm is still ${busy.join(", ")}; restarting k0s anyway`);
 }

@@ -51,4 +51,4 @@ const withoutCredentials = (reason: string): string =>
 const MAX_REASON_LENGTH = 300;
 
 export const formatChartRejection = ({ name, reason }: ChartRejection): string =>
-  `k0s refuses add-on ${name} (${reason}), and until that is corrected no add-on of the cluster is installed, upgraded or removed`;
+  `k0s rejected add-on ${name} (${reason}); until that is fixed, no add-on in the cluster can be installed, upgraded or removed`;

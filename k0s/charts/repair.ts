@@ -80,7 +80,7 @@ export async function readPendingHelmOperations(
   );
   if (result.exitCode !== 0) return fail("charts", `k0s kubectl get secrets: ${describeK0sFailure(result)}`);
   const records = parsePendingHelmOperations(result.stdout);
-  return records === undefined ? fail("charts", "k0s kubectl get secrets printed something else") : ok(records);
+  return records === undefined ? fail("charts", "failed to parse the output of k0s kubectl get secrets") : ok(records);
 }
 
 /**

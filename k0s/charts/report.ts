@@ -52,17 +52,18 @@ function stateOf(
   const { leavingSinceMs, error, released, wanted } = chart;
   if (leavingSinceMs !== undefined) {
     const isLate = nowMs - leavingSinceMs > UNINSTALL_LIMIT_MS && !isChartDeletionStuck(chart);
-    const problem = `it was deleted ${new Date(leavingSinceMs).toISOString()} and helm can't uninstall it: \`cctl logs NODE --unit k0scontroller\` says why`;
+    const problem = `the add-on was deleted at ${new Date(leavingSinceMs).toISOString()}, but helm has not been able to uninstall it; see \`cctl logs NODE --unit k0scontroller\``;
     return { state: "leaving", ...(isLate ? { problem } : {}) };
   }
   if (isBlockedByHelmOperation(chart)) {
-    const problem = "an earlier upgrade of it is not over; if it was cut off, its record is cleared away by itself";
+    const problem =
+      "an earlier upgrade of this add-on has not finished; if it was interrupted, its helm record is cleared automatically";
     return { state: "failing", problem };
   }
   if (error !== "") return { state: "failing", problem: error.slice(0, MAX_ERROR_LENGTH) };
   if (released === undefined) return { state: "pending" };
   if (wanted !== undefined && released.namespace !== wanted.namespace) {
-    const problem = `it is installed in ${released.namespace}, and helm moves nothing to ${wanted.namespace}: uninstall it first (kubectl delete chart -n kube-system k0s-addon-chart-${wanted.name}), then restart k0s`;
+    const problem = `the add-on is installed in namespace ${released.namespace}, and helm cannot move it to ${wanted.namespace}: uninstall it first (kubectl delete chart -n kube-system k0s-addon-chart-${wanted.name}), then restart k0s`;
     return { state: "released", problem };
   }
   const isSpecCurrent = configured === undefined || configured.release.version === wanted?.version;

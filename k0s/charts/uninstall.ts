@@ -17,7 +17,7 @@ async function listObjects(
   const result = await callK0s(host, ["kubectl", "get", kind, ...extraArgs, "-o", "json"]);
   if (result.exitCode !== 0) return fail("kubernetes", `k0s kubectl get ${kind}: ${describeK0sFailure(result)}`);
   const items = parseKubectlListItems(result.stdout);
-  return items === undefined ? fail("kubernetes", `k0s kubectl get ${kind} printed something else`) : ok(items);
+  return items === undefined ? fail("kubernetes", `failed to parse the output of k0s kubectl get ${kind}`) : ok(items);
 }
 
 export async function readReleaseVolumes(
@@ -54,7 +54,7 @@ export function waitForAddonUninstalled(
 ): Promise<Result<void, AppError>> {
   const { host } = context;
   return waitForCondition(context, {
-    what: `add-on ${name} to be gone`,
+    what: `add-on ${name} to be uninstalled`,
     timeoutMs: HELM_WAIT_TIMEOUT_MS,
     probe: async () => {
       const charts = await readChartStates(host);
@@ -62,14 +62,14 @@ export function waitForAddonUninstalled(
       const chart = charts.value.get(name);
       if (chart !== undefined) {
         if (chart.leavingSinceMs === undefined)
-          return fail("installed-anew", `k0s has made add-on ${name} anew, as it does when it starts`);
+          return fail("installed-anew", `k0s recreated add-on ${name}, as it does whenever it starts`);
         const repaired = isChartDeletionStuck(chart) ? await unblockChartDeletion(host, name, chart) : ok(undefined);
-        return ok(repaired.ok ? "helm uninstalls it" : repaired.error.message);
+        return ok(repaired.ok ? "helm is uninstalling it" : repaired.error.message);
       }
       const volumes = await readReleaseVolumes(host, release);
       if (!volumes.ok) return ok(volumes.error.message);
       const remaining = volumes.value.filter(({ claimFate }) => claimFate === "deleted").map(({ claim }) => claim);
-      return ok(remaining.length === 0 ? undefined : `volume claim ${remaining.join(", ")} is still there`);
+      return ok(remaining.length === 0 ? undefined : `volume claim ${remaining.join(", ")} still exists`);
     },
   });
 }

@@ -52,7 +52,7 @@ export function findReleaseVolumes(
 }
 
 export function describeVolumeAfterUninstall({ claim, claimFate, isRetained }: ReleaseVolume): string {
-  if (claimFate === "kept") return `volume claim ${claim} stays, with its data`;
-  const fate = claimFate === "deleted" ? "is deleted" : "is deleted if its owner is";
-  return `volume claim ${claim} ${fate}, and ${isRetained ? "its volume is retained" : "its data is then LOST FOR GOOD"}`;
+  if (claimFate === "kept") return `volume claim ${claim} and its data are kept`;
+  const fate = claimFate === "deleted" ? "is deleted" : "is deleted if its owner is deleted";
+  return `volume claim ${claim} ${fate}, and ${isRetained ? "its volume is retained" : "its data is then PERMANENTLY LOST"}`;
 }

@@ -74,8 +74,8 @@ export async function releaseUpgradeLease(
 
 export function failWithLeaseHeld({ holder, untilMs }: UpgradeLease): Result<never, AppError> {
   const until = new Date(untilMs).toISOString().replace(/\.\d+/, "");
-  return fail("lease-held", `${holder} upgrades this cluster, and holds its Lease until ${until}`, {
-    hint: `wait for that; if it was given up and no node is on trial: kubectl delete lease -n ${NAMESPACE} ${NAME}`,
+  return fail("lease-held", `${holder} is upgrading this cluster and holds the upgrade Lease until ${until}`, {
+    hint: `wait for that upgrade to finish; if it was abandoned and no node is in a trial boot, run: kubectl delete lease -n ${NAMESPACE} ${NAME}`,
   });
 }
 
@@ -96,7 +96,7 @@ async function compareAndSwap(
     const result = await writeLease(host, resourceVersion, change);
     if (result.exitCode === 0) return ok(undefined);
     if (attempt === MAX_ATTEMPTS || !LOST_RACE.test(result.stderr)) {
-      return fail("kubernetes", `the Lease ${NAME} can't be written: ${describeK0sFailure(result)}`);
+      return fail("kubernetes", `failed to write the Lease ${NAME}: ${describeK0sFailure(result)}`);
     }
   }
 }
@@ -122,11 +122,12 @@ export async function readUpgradeLeaseRecord(host: LeaseHost): Promise<Result<Ve
     const isAbsent = result.stderr.includes(`"${NAME}" not found`);
     return isAbsent
       ? ok({ failed: [] })
-      : fail("kubernetes", `the Lease ${NAME} can't be read: ${describeK0sFailure(result)}`);
+      : fail("kubernetes", `failed to read the Lease ${NAME}: ${describeK0sFailure(result)}`);
   }
   const object = parseJson(result.stdout);
   const resourceVersion = valueAt(object, ["metadata", "resourceVersion"]);
-  if (typeof resourceVersion !== "string") return fail("kubernetes", "k0s kubectl get lease printed something else");
+  if (typeof resourceVersion !== "string")
+    return fail("kubernetes", "failed to parse the output of k0s kubectl get lease");
   const spec = (key: string): unknown => valueAt(object, ["spec", key]);
   const holder = spec("holderIdentity");
   const annotation = (key: string): unknown => valueAt(object, ["metadata", "annotations", key]);

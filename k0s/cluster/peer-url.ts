@@ -34,7 +34,7 @@ async function callEtcdMemberApi(
   const pems: string[] = [];
   for (const path of [ETCD_CLIENT_TLS_FILES.authority, ETCD_CLIENT_TLS_FILES.certificate, ETCD_CLIENT_TLS_FILES.key]) {
     const text = await host.files.readText(path);
-    if (!text.ok) return fail("etcd", `etcd can't be asked: ${text.error.message}`);
+    if (!text.ok) return fail("etcd", `failed to query etcd: ${text.error.message}`);
     pems.push(text.value);
   }
   const [trust = "", certificate = "", key = ""] = pems;
@@ -47,10 +47,10 @@ async function callEtcdMemberApi(
     timeoutMs: 15_000,
     maxBytes: 65_536,
   });
-  if (!response.ok) return fail("etcd", `etcd can't be asked: ${response.error.message}`);
+  if (!response.ok) return fail("etcd", `failed to query etcd: ${response.error.message}`);
   const text = new TextDecoder().decode(response.value.body);
   if (response.value.status === 200) return ok(parseJson(text));
-  return fail("etcd", `etcd answers ${response.value.status} to member ${verb}: ${text.trim().slice(0, 200)}`);
+  return fail("etcd", `etcd member ${verb} failed with status ${response.value.status}: ${text.trim().slice(0, 200)}`);
 }
 
 /** Returns the ID of this node's etcd member and the total number of members. */
@@ -60,7 +60,7 @@ export async function readOwnEtcdMember(
   const response = await callEtcdMemberApi(host, "list", {});
   if (!response.ok) return response;
   const list = memberList.safeParse(response.value).data;
-  if (list === undefined) return fail("etcd", "etcd answered with something that is no list of members");
+  if (list === undefined) return fail("etcd", "the response from etcd is not a member list");
   return ok({ id: list.header.member_id, count: list.members.length });
 }
 

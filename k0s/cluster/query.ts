@@ -49,7 +49,7 @@ async function listMembers(host: Host): Promise<Result<readonly EtcdMember[], Ap
   const result = await callK0s(host, ["etcd", "member-list"], { timeoutMs: QUERY_TIMEOUT_MS });
   if (result.exitCode !== 0) return fail("etcd", `k0s etcd member-list: ${describeK0sFailure(result)}`);
   const members = parseEtcdMembers(result.stdout);
-  return members === undefined ? fail("etcd", "k0s etcd member-list printed something else") : ok(members);
+  return members === undefined ? fail("etcd", "failed to parse the output of k0s etcd member-list") : ok(members);
 }
 
 /** Returns kubectl's JSON for the Leases of the controllers, their leader and the kubelets. */
@@ -90,7 +90,7 @@ export function waitForEtcdMembers(context: WaitContext, wanted: readonly string
       const members = await readEtcdMembers(context.host);
       if (!members.ok) return ok(members.error.message);
       const missing = wanted.filter((name) => !members.value.some((member) => member.name === name));
-      return ok(missing.length === 0 ? undefined : `${missing.join(", ")} not there`);
+      return ok(missing.length === 0 ? undefined : `missing: ${missing.join(", ")}`);
     },
   });
 }

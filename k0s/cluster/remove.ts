@@ -37,19 +37,19 @@ export async function planLostNodeRemoval(
   const isNamed = (one: { readonly name: string }): boolean => one.name.toLowerCase() === name;
   const [member, node] = [members.value.find(isNamed), nodes.value.find(isNamed)];
   const others = members.value.filter((one) => one !== member).map((one) => one.name);
-  const hint = "a node that runs leaves by `cctl reset`";
-  if (node?.isReady === true) return fail("alive", `${name} is Ready`, { hint });
+  const hint = "use `cctl reset` to remove a node that is still running";
+  if (node?.isReady === true) return fail("alive", `node ${name} is still Ready`, { hint });
   if (member === undefined) return ok({ name, hasNode: node !== undefined, others });
   // Without an address, `k0s etcd leave` would remove this node itself.
-  if (hostOfPeerUrl(member.url) === "") return fail("etcd", `etcd names no address of ${name}`);
+  if (hostOfPeerUrl(member.url) === "") return fail("etcd", `etcd has no peer address for ${name}`);
   const alive = await findLiveControllers(host);
   if (!alive.ok) return alive;
   // The counts are compared too, because k0s.patch may give members names that differ from their hostnames.
   if (alive.value.includes(name) || alive.value.length > others.length)
-    return fail("alive", `${name} is at work`, { hint });
+    return fail("alive", `controller ${name} is still running`, { hint });
   if (alive.value.length < others.length) {
-    const message = `${name} is not the only controller without a sign of life: at work are ${alive.value.join(", ")}`;
-    return fail("members-silent", message, { hint: "bring the others back first" });
+    const message = `other controllers besides ${name} are also down; still running: ${alive.value.join(", ")}`;
+    return fail("members-silent", message, { hint: "bring the other controllers back first" });
   }
   return ok({ name, member, hasNode: node !== undefined, others });
 }

@@ -77,15 +77,16 @@ async function callNodesApi(
     maxBytes: MAX_NODE_LIST_BYTES,
     ...(patch && { post: JSON.stringify(patch), isPatch: true }),
   });
-  if (response === undefined) return fail("kubernetes", `Kubernetes can't be asked: no credentials in ${kubeconfig}`);
-  if (!response.ok) return fail("kubernetes", "Kubernetes does not answer", { cause: response.error });
+  if (response === undefined)
+    return fail("kubernetes", `cannot query the Kubernetes API: no credentials in ${kubeconfig}`);
+  if (!response.ok) return fail("kubernetes", "the Kubernetes API is not responding", { cause: response.error });
   const { status, body } = response.value;
   const json = parseJson(new TextDecoder().decode(body));
   if (status === 200) return ok(json);
   const apiMessage = valueAt(json, ["message"]);
   return fail(
     ERROR_CODES[status] ?? "kubernetes",
-    `Kubernetes answers ${status}${typeof apiMessage === "string" ? `: ${apiMessage}` : ""}`,
+    `the Kubernetes API responded with status ${status}${typeof apiMessage === "string" ? `: ${apiMessage}` : ""}`,
   );
 }
 

@@ -39,8 +39,8 @@ export async function checkOtherControllersAlive(host: Host, hostname: string): 
       const silent = members.value
         .map(({ name }) => name)
         .filter((name) => ![leaving, ...alive].includes(name.toLowerCase()));
-      const message = `the cluster can't spare ${hostname} now: no sign of life from ${silent.join(", ")} for ${WATCH_MS / 1000} s`;
-      const hint = `bring that back first; one that is gone for good leaves etcd by ${formatEtcdLeaveCommand("NAME")}`;
+      const message = `cannot safely take ${hostname} down now: no heartbeat from ${silent.join(", ")} for ${WATCH_MS / 1000} s`;
+      const hint = `bring the unresponsive controllers back first; remove a permanently lost one from etcd with ${formatEtcdLeaveCommand("NAME")}`;
       return fail("members-silent", message, { hint });
     }
     await host.clock.sleep(POLL_INTERVAL_MS);

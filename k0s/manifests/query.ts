@@ -106,7 +106,7 @@ export async function areMissingKindsAvailable(
 }
 
 const MANIFESTS_REFUSED_HINT =
-  "the document is applied and nothing was undone; correct what is refused, and apply again";
+  "the document is applied and was not rolled back; fix the rejected objects and apply again";
 /** k0s's ten attempts take a minute, and after a restart it needs another minute to become the leader. */
 const STACKS_TIMEOUT_MS = 5 * 60_000;
 
@@ -120,7 +120,7 @@ export async function waitForManifestStacks(
   /** Seeing an object once is enough, because a Job may finish and be deleted quickly. */
   const seen = new Set<string>();
   return waitForCondition(context, {
-    what: `k0s to apply the manifests ${stacks.join(", ")}`,
+    what: `k0s to apply the manifests of ${stacks.join(", ")}`,
     timeoutMs: STACKS_TIMEOUT_MS,
     probe: async () => {
       const refusals = await readManifestRejections(host, afterMs);
@@ -148,7 +148,9 @@ export async function waitForManifestStacks(
         }
         const missing = unseen.filter((object) => !seen.has(keyOf(object)));
         if (missing.length > 0)
-          unfinished.push(rejectionMessage ?? `${missing.slice(0, 5).map(formatObjectName).join(", ")} not there yet`);
+          unfinished.push(
+            rejectionMessage ?? `not applied yet: ${missing.slice(0, 5).map(formatObjectName).join(", ")}`,
+          );
       }
       return ok(unfinished.length === 0 ? undefined : unfinished.join("; "));
     },

@@ -69,7 +69,7 @@ export function formatManifestRejection(
   // Kubernetes quotes submitted values in its errors, and anyone with read access to the node sees this message.
   const secrets = new Map(wanted.flatMap((object) => [...secretsOf(object)]));
   const formatted = reasons.map((reason) => formatReason(reason, wanted, (text) => redactKnownSecrets(text, secrets)));
-  return `k0s refuses of the manifests ${stack}: ${[...new Set(formatted)].join("; ")}`;
+  return `k0s failed to apply objects in manifest stack ${stack}: ${[...new Set(formatted)].join("; ")}`;
 }
 
 function formatReason(reason: string, wanted: readonly ManifestObject[], redact: (text: string) => string): string {
@@ -77,13 +77,13 @@ function formatReason(reason: string, wanted: readonly ManifestObject[], redact:
   if (unknown !== undefined) {
     const names = wanted.filter((object) => apiKindKey(object) === unknown).map(formatObjectName);
     const [apiVersion, kind] = unknown.split(" ");
-    return `${names.length === 0 ? `a ${kind}` : names.join(", ")} (the cluster has no kind ${kind} in ${apiVersion} yet; it is tried again once it is there)`;
+    return `${names.length === 0 ? `a ${kind}` : names.join(", ")} (the cluster has no kind ${kind} in ${apiVersion} yet; retried once the kind exists)`;
   }
   const [, name, why = ""] = /^cannot create resource (\S+): ([\s\S]*)$/.exec(reason) ?? [];
   const object = wanted.filter((each) => each.name === name);
   // For an object without a namespace, Kubernetes says only that the method is not allowed.
   const lacksNamespace = why.includes("does not allow this method") && object.some(({ namespace }) => namespace === "");
   if (name === undefined) return redact(reason).slice(0, MAX_REASON_LENGTH);
-  const what = lacksNamespace ? "it names no metadata.namespace" : redact(why).slice(0, MAX_REASON_LENGTH);
+  const what = lacksNamespace ? "metadata.namespace is missing" : redact(why).slice(0, MAX_REASON_LENGTH);
   return `${object.length === 1 && object[0] !== undefined ? formatObjectName(object[0]) : name} (${what})`;
 }

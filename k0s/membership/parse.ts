@@ -100,11 +100,11 @@ const nodeObject = z.looseObject({
  */
 export function parseNodeReport(status: number, text: string, bootId: string): NodeReadinessReport {
   if (status === 404) {
-    return { isReady: false, why: "the cluster has no Node of this name", isAbsent: true };
+    return { isReady: false, why: "the cluster has no Node with this name", isAbsent: true };
   }
-  if (status !== 200) return { why: `the API server answered with status ${status}` };
+  if (status !== 200) return { why: `the API server responded with status ${status}` };
   const parsed = nodeObject.safeParse(parseJson(text));
-  if (!parsed.success) return { why: "the API server answered with something that is no Node" };
+  if (!parsed.success) return { why: "the API server's response is not a Node object" };
   if ((parsed.data.status?.nodeInfo?.bootID ?? bootId) !== bootId) {
     return { isReady: false, why: "the kubelet has not reported since this boot" };
   }
@@ -115,7 +115,7 @@ export function parseNodeReport(status: number, text: string, bootId: string): N
   const conditionMessage = ready?.message.trim() ?? "";
   return {
     isReady: false,
-    why: conditionMessage === "" ? "the kubelet has not said why" : conditionMessage,
+    why: conditionMessage === "" ? "the kubelet reported no reason" : conditionMessage,
     ...current,
   };
 }

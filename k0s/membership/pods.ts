@@ -159,7 +159,7 @@ const STARTING = new Set(["ContainerCreating", "PodInitializing", ""]);
 export function describeWaitingContainer({ name, initContainers, containers }: NodePod): string | undefined {
   const waiting = [...initContainers, ...containers].find(({ waitingReason }) => waitingReason !== undefined);
   if (waiting?.waitingReason === undefined) return undefined;
-  const what = STARTING.has(waiting.waitingReason) ? "is being started" : `has ${waiting.waitingReason}`;
+  const what = STARTING.has(waiting.waitingReason) ? "is starting" : `is in ${waiting.waitingReason}`;
   return `${name} ${what}${waiting.image === "" ? "" : ` (image ${waiting.image})`}`;
 }
 

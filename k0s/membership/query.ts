@@ -88,10 +88,10 @@ export async function queryNodePods(host: Host, node: string): Promise<readonly 
 /** Returns the internal IP addresses on the cluster's Node object for this node. */
 export async function queryNodeAddresses(host: Host, node: string): Promise<Result<readonly string[], AppError>> {
   const response = await requestAsKubelet(host, nodePath(node), MEMBERSHIP_TIMEOUT_MS);
-  if (response === undefined) return fail("kubernetes", "the kubelet has not joined");
+  if (response === undefined) return fail("kubernetes", "the kubelet has not joined a cluster");
   if (!response.ok) return response;
   const { status, body } = response.value;
-  if (status !== 200) return fail("kubernetes", `the API server answered with status ${status}`);
+  if (status !== 200) return fail("kubernetes", `the API server responded with status ${status}`);
   return ok(parseNodeInternalIps(new TextDecoder().decode(body)));
 }
 

@@ -29,7 +29,7 @@ export async function readClusterNodes(host: Host): Promise<Result<readonly Clus
   const result = await callK0s(host, args, { timeoutMs: QUERY_TIMEOUT_MS, maxOutputBytes: MAX_NODE_LIST_BYTES });
   if (result.exitCode !== 0) return fail("kubernetes", `k0s kubectl get nodes: ${describeK0sFailure(result)}`);
   const nodes = parseClusterNodes(result.stdout);
-  return nodes === undefined ? fail("kubernetes", "k0s kubectl get nodes printed something else") : ok(nodes);
+  return nodes === undefined ? fail("kubernetes", "failed to parse the output of k0s kubectl get nodes") : ok(nodes);
 }
 
 /**
@@ -63,12 +63,12 @@ export async function drainNode(
     const run = await drainOnce(host, node);
     if (run.kind === "drained") return ok(undefined);
     if (run.kind === "gone") {
-      return fail("no-node", `the cluster has no node ${node} any more`, {
-        hint: "somebody deleted its Node object; a machine that still runs makes it again when its k0s starts",
+      return fail("no-node", `node ${node} no longer exists in the cluster`, {
+        hint: "its Node object was deleted; if the machine is still running, it registers again when k0s restarts",
       });
     }
     if (run.kind === "refused") {
-      return fail("drain-refused", `${node} is not drained: ${run.said}`, { hint: run.cure });
+      return fail("drain-refused", `cannot drain ${node}: ${run.said}`, { hint: run.cure });
     }
     const isKubeletDown = run.pods.length > 0 && (await isNotReady(host, node));
     const blockers = [
@@ -76,14 +76,18 @@ export async function drainNode(
       ...(isKubeletDown ? [`the kubelet of ${node} is not ready`] : []),
     ];
     const what = blockers.length === 0 ? run.said : blockers.join("; ");
-    report(`waiting for the pods of ${node} to go: ${what}`);
+    report(`waiting for the pods on ${node} to be evicted: ${what}`);
     if (host.clock.monotonicMs() >= until) {
-      return fail("drain-blocked", `${node} still has pods after ${limitMs / 60_000} min: ${run.said}`, {
-        details: blockers,
-        hint: isKubeletDown
-          ? `without its kubelet no pod ends there: bring it back or, if that machine is gone for good, \`kubectl delete node ${node}\``
-          : "give the budget's application another replica, or loosen the budget, and drain again; nothing is forced",
-      });
+      return fail(
+        "drain-blocked",
+        `timed out draining ${node}: it still has pods after ${limitMs / 60_000} min: ${run.said}`,
+        {
+          details: blockers,
+          hint: isKubeletDown
+            ? `pods cannot terminate while the kubelet is down: bring the node back or, if the machine is permanently lost, run \`kubectl delete node ${node}\``
+            : "add a replica to the application or relax its PodDisruptionBudget, then drain again; evictions are never forced",
+        },
+      );
     }
     // The pause avoids a busy loop when kubectl, or its fake, fails immediately.
     await host.clock.sleep(1000);
@@ -117,9 +121,9 @@ async function describeEvictionBlockers(host: Host, pods: readonly UnevictedPod[
       const holding = budgets.filter(
         (one) => one.namespace === namespace && labels !== undefined && matchesLabelSelector(one.selector, labels),
       );
-      const by = holding.map((one) => `budget ${one.namespace}/${one.name} (${one.state})`).join(" and ");
-      const otherwise = why === undefined ? "has not ended yet" : `may not go: ${why}`;
-      lines.push(`pod ${namespace}/${name} ${by === "" ? otherwise : `is kept by ${by}`}`);
+      const by = holding.map((one) => `PodDisruptionBudget ${one.namespace}/${one.name} (${one.state})`).join(" and ");
+      const otherwise = why === undefined ? "has not terminated yet" : `cannot be evicted: ${why}`;
+      lines.push(`pod ${namespace}/${name} ${by === "" ? otherwise : `is protected by ${by}`}`);
     }
   }
   return lines;

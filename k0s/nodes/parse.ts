@@ -61,7 +61,7 @@ export function parseBlockingBudgets(stdout: string): readonly BlockingDisruptio
       const count = valueAt(item, ["status", key]);
       return typeof count === "number" ? String(count) : "?";
     });
-    const state = `${healthy} of ${expected} healthy, ${wanted} wanted`;
+    const state = `${healthy} of ${expected} healthy, ${wanted} required`;
     return [{ ...nameOf(item), selector: valueAt(item, ["spec", "selector"]), state }];
   });
 }
@@ -106,7 +106,7 @@ export function matchesLabelSelector(selector: unknown, labels: Readonly<Record<
 /** Matches the drain errors that only `--force` or a similar flag would overcome. */
 const NEEDS_FORCE = /cannot delete (?:cannot delete )?((?:Pods|DaemonSet-managed Pods)[^\n]*)/;
 const NEEDS_FORCE_HINT =
-  "nothing would start these again elsewhere, and a drain is never forced: move or delete them yourself";
+  "no controller would recreate these pods elsewhere, and a drain is never forced: move or delete them yourself";
 /** Kubernetes never evicts a pod with several budgets, whatever they allow. */
 const MULTIPLE_BUDGETS_ERROR = "This pod has more than one PodDisruptionBudget";
 const NODE_NOT_FOUND = /^Error from server \(NotFound\): nodes "[^"]*" not found$/m;
@@ -145,8 +145,8 @@ export function parseDrainResult(result: {
   if (multiBudgetPods.length > 0) {
     return {
       kind: "refused",
-      said: `Kubernetes evicts no pod that more than one PodDisruptionBudget is for: ${multiBudgetPods.join(", ")}`,
-      cure: "change or delete budgets so that one alone is for each pod, and drain again",
+      said: `Kubernetes cannot evict pods that match more than one PodDisruptionBudget: ${multiBudgetPods.join(", ")}`,
+      cure: "change or delete PodDisruptionBudgets so that at most one matches each pod, then drain again",
     };
   }
   const last = result.stderr.trim().split("\n").at(-1) ?? "";

@@ -23,8 +23,8 @@ export function parseObjectLookup(
   result: Pick<ExecResult, "exitCode" | "stdout" | "stderr" | "timedOut" | "failure">,
 ): ObjectLookupResult {
   if (result.exitCode === 0) return parseFound(name, result.stdout);
-  if (result.timedOut) return { is: "unknown", why: "it gave no answer in time" };
-  if (result.failure !== undefined) return { is: "unknown", why: `k0s could not be run (${result.failure})` };
+  if (result.timedOut) return { is: "unknown", why: "kubectl timed out" };
+  if (result.failure !== undefined) return { is: "unknown", why: `failed to run k0s (${result.failure})` };
   // kubectl may print unrelated errors before its final one, for example about an unresponsive aggregated API.
   const lines = result.stderr.trim().split("\n");
   if (lines.includes(`Error from server (NotFound): ${resource} "${name}" not found`)) return { is: "absent" };
@@ -34,7 +34,8 @@ export function parseObjectLookup(
     .at(-1)
     ?.replace(/^error: /i, "")
     .slice(0, MAX_REASON_LENGTH);
-  const exitDescription = result.exitCode === null ? "kubectl was killed" : `kubectl exited with ${result.exitCode}`;
+  const exitDescription =
+    result.exitCode === null ? "kubectl was killed" : `kubectl exited with code ${result.exitCode}`;
   return { is: "unknown", why: last || exitDescription };
 }
 
@@ -43,10 +44,10 @@ const MAX_REASON_LENGTH = 300;
 
 function parseFound(name: string, stdout: string): ObjectLookupResult {
   const object = parseJson(stdout);
-  if (object === undefined) return { is: "unknown", why: "kubectl printed something that is no JSON" };
+  if (object === undefined) return { is: "unknown", why: "kubectl did not print valid JSON" };
   // The name is checked because a proxy or a wrapper may have responded with something else.
   if (!isMap(object) || valueAt(object, ["metadata", "name"]) !== name) {
-    return { is: "unknown", why: "kubectl printed something else than the object it was asked for" };
+    return { is: "unknown", why: "kubectl did not print the requested object" };
   }
   return { is: "there", object };
 }

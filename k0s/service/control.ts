@@ -42,12 +42,12 @@ const LOG_LINE = /^(?:[IWEF]\d{4} |time=|\{|Warning: )/;
 
 /** Returns the one line that best explains why a k0s or kubectl command failed. */
 export const describeK0sFailure = (result: ExecResult): string => {
-  if (result.failure !== undefined) return `${result.argv[0]} could not be run (${result.failure})`;
-  if (result.timedOut) return `it gave no answer within ${Math.round(result.durationMs / 1000)} s`;
+  if (result.failure !== undefined) return `failed to run ${result.argv[0]} (${result.failure})`;
+  if (result.timedOut) return `timed out after ${Math.round(result.durationMs / 1000)} s`;
   const lines = result.stderr.trim().split("\n");
   const errorLine =
     lines.find((line) => /^error\b/i.test(line)) ?? lines.find((line) => !LOG_LINE.test(line)) ?? lines.at(-1);
-  return errorLine?.replace(/^error: /i, "") || `it exited with ${result.exitCode}`;
+  return errorLine?.replace(/^error: /i, "") || `exited with code ${result.exitCode}`;
 };
 
 /** The reason why k0s gave up is in its last few lines. Older lines may be about an earlier token. */
@@ -83,7 +83,7 @@ export async function failWithK0sExitReason(
   });
 }
 
-const logsHint = (unit: K0sUnit): string => `\`cctl logs NODE --unit ${unit}\` has the rest`;
+const logsHint = (unit: K0sUnit): string => `see the full log with \`cctl logs NODE --unit ${unit}\``;
 
 export interface WaitCondition {
   /** The text that completes "waiting for …". */
@@ -108,7 +108,7 @@ export async function waitForCondition(context: WaitContext, wait: WaitCondition
     context.report(`waiting for ${wait.what}: ${state.value}`);
     if (clock.monotonicMs() >= until) {
       const minutes = Math.max(1, Math.round(wait.timeoutMs / 60_000));
-      const message = `waited ${minutes} min for ${wait.what}: ${state.value}`;
+      const message = `timed out after ${minutes} min waiting for ${wait.what}: ${state.value}`;
       return fail("timeout", message, wait.unit === undefined ? {} : { hint: logsHint(wait.unit) });
     }
     await clock.sleep(POLL_MS);
@@ -140,7 +140,7 @@ export async function explainK0sNotReady(host: Host): Promise<string | undefined
   if (api.exitCode === 0) return undefined;
   // The API server lists all of its thirty or so checks, each as `[+]NAME ok` or `[-]NAME failed: …`.
   const failing = [...api.stderr.matchAll(/\[-\](?:poststarthook\/)?(\S+) failed/g)].map(([, name]) => name);
-  return `the API server is not ready: ${failing.length === 0 ? describeK0sFailure(api) : `it waits for ${failing.join(", ")}`}`;
+  return `the API server is not ready: ${failing.length === 0 ? describeK0sFailure(api) : `failing checks: ${failing.join(", ")}`}`;
 }
 
 /**
@@ -161,7 +161,7 @@ export async function waitUntilK0sReady(
   /** The exit reason is read between two runs, before the next run fills the journal. */
   let reason: string | undefined;
   return waitForCondition(context, {
-    what: "k0s to answer",
+    what: "k0s to respond",
     unit,
     timeoutMs: options.timeoutMs ?? READY_TIMEOUT_MS,
     probe: async () => {
@@ -170,7 +170,7 @@ export async function waitUntilK0sReady(
       const refusal = await join?.();
       if (refusal?.ok === false) return refusal;
       if (now.value.activeState === "failed") {
-        const how = `failed (${now.value.result}) and is not started again`;
+        const how = `failed (${now.value.result}) and systemd will not restart it`;
         return failWithK0sExitReason(host, unit, { how, isJoining });
       }
       const isBetween = isAwaitingAutoRestart(now.value);
@@ -183,14 +183,15 @@ export async function waitUntilK0sReady(
       // A transient join problem is not a crash loop: k0s joins as soon as the cluster allows it.
       const mayJoin = isJoining && reason !== undefined && findJoinProblem([reason])?.isPassing === true;
       if (isCrashLoop(exits, atMs) && !mayJoin) {
-        const how = "ends and is started again and again";
+        const how = "is in a crash loop";
         return failWithK0sExitReason(host, unit, { how, isJoining, ...(reason === undefined ? {} : { reason }) });
       }
-      if (isBetween) return ok(`it ended and is started again${reason === undefined ? "" : ` (${explain(reason)})`}`);
+      if (isBetween)
+        return ok(`k0s exited and is being restarted${reason === undefined ? "" : ` (${explain(reason)})`}`);
       if (!isUnitActiveOrStarting(now.value)) return ok(`${unit} is ${now.value.activeState}`);
       const missing = await explainK0sNotReady(host);
       if (missing === undefined) return ok(undefined);
-      const before = exits.count === 0 || reason === undefined ? "" : `; before, it ended (${explain(reason)})`;
+      const before = exits.count === 0 || reason === undefined ? "" : `; k0s exited earlier (${explain(reason)})`;
       return ok(refusal?.value ?? `${missing}${before}`);
     },
   });

@@ -40,7 +40,7 @@ const KILLED = /: Main process exited, code=(?:killed|dumped), status=(\S+)/;
 export function findK0sExitReason(journal: readonly string[]): string | undefined {
   const line = journal.findLast((each) => FATAL_LINE.test(each) || KILLED.test(each)) ?? "";
   const killed = KILLED.exec(line)?.[1];
-  return killed === undefined ? FATAL_LINE.exec(line)?.[1]?.trim() : `it was killed (${killed})`;
+  return killed === undefined ? FATAL_LINE.exec(line)?.[1]?.trim() : `the process was killed (${killed})`;
 }
 
 /** Compares exit reasons without their numbers, because ports, times and counters differ between attempts. */

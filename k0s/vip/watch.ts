@@ -43,8 +43,8 @@ export function updateVipHolding(memory: VipWatchState, isHeld: boolean, vip: st
   if (memory.isHeld === isHeld) return { memory, events: [] };
   const shouldReport = memory.isHeld !== undefined || isHeld;
   const event: VipEvent = isHeld
-    ? { kind: "vip-held", severity: "info", message: `this node holds the virtual address ${vip} now` }
-    : { kind: "vip-left", severity: "info", message: `this node does not hold the virtual address ${vip} any more` };
+    ? { kind: "vip-held", severity: "info", message: `this node now holds the virtual IP ${vip}` }
+    : { kind: "vip-left", severity: "info", message: `this node no longer holds the virtual IP ${vip}` };
   // The earlier probe results are stale after the change.
   const { others: _, seen: __, ...rest } = memory;
   return { memory: { ...rest, isHeld }, events: shouldReport ? [event] : [] };
@@ -76,18 +76,18 @@ function eventsForChange(
   vip: string,
 ): readonly VipEvent[] {
   const machines = observation.others.join(" and ");
-  const what = `the virtual address ${vip}`;
+  const what = `the virtual IP ${vip}`;
   if (now === "contested") {
     const who = observation.isHeld ? `this node and ${machines}` : machines;
-    const message = `${what} has more than one holder: ${who}; VRRP does not pass between them, or somebody else uses the address`;
+    const message = `${what} is held by more than one machine: ${who}; VRRP traffic is blocked between them, or another machine uses the address`;
     return [{ kind: "vip-contested", severity: "error", message }];
   }
   if (now === "unheld") {
-    return [{ kind: "vip-unheld", severity: "warning", message: `nobody answers for ${what}` }];
+    return [{ kind: "vip-unheld", severity: "warning", message: `no machine responds for ${what}` }];
   }
   if (before !== "contested" && before !== "unheld") return [];
   const holder = now === "held" ? "this node" : machines;
-  return [{ kind: "vip-settled", severity: "info", message: `${what} has one holder again: ${holder}` }];
+  return [{ kind: "vip-settled", severity: "info", message: `${what} has a single holder again: ${holder}` }];
 }
 
 /**
