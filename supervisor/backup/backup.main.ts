@@ -16,7 +16,8 @@ export const backupCommand: Command = async (argv, io) => {
   };
   if (argv.length > 0) return reportError("usage: corium backup", 2);
   const [host, paths] = [realHost(), nodePaths()];
-  if ((await tryReadBootFacts(host, paths))?.mode !== "disk") return reportError("this is no installed node", 1);
+  if ((await tryReadBootFacts(host, paths))?.mode !== "disk")
+    return reportError("this machine is not an installed Corium node", 1);
   const opened = openState(paths);
   if (!opened.ok) return reportError(formatError(opened.error), 1);
   try {

@@ -21,7 +21,7 @@ export interface BackupDirectoryFacts {
 
 const GIB = 1024 ** 3;
 const CHOOSE_OTHER_PATH_HINT =
-  "set backup.path (on a receiver backupStore.path) to a folder of a data disk, or to /var/corium/backups";
+  "set backup.path (backupStore.path on a receiver) to a directory on a data disk, or to /var/corium/backups";
 
 const isWithin = (path: string, directory: string): boolean =>
   directory === "/" || `${path}/`.startsWith(`${directory}/`);
@@ -38,9 +38,9 @@ const findContainingMount = (
  */
 export function checkBackupDirectory(facts: BackupDirectoryFacts): Result<MountedFilesystem, AppError> {
   const { folder, stateDir, declared, mounts } = facts;
-  if (mounts.length === 0) return fail("backup-folder", "what is mounted can't be read");
+  if (mounts.length === 0) return fail("backup-folder", "failed to list the mounted filesystems");
   const absent = declared.find((point) => isWithin(folder, point) && !mounts.some((mount) => mount.point === point));
-  if (absent !== undefined) return fail("backup-folder", `its disk is not mounted at ${absent}`);
+  if (absent !== undefined) return fail("backup-folder", `the backup directory's disk is not mounted at ${absent}`);
   // These directories are emptied by a boot, a restore or a reset, or are included in every backup.
   const reservedDirectory = [
     ...RESERVED_STATE_DIRECTORIES.map((name) => `${stateDir}/${name}`),
@@ -50,11 +50,13 @@ export function checkBackupDirectory(facts: BackupDirectoryFacts): Result<Mounte
     ...["etcd", "db", "pki", "manifests", "helmhome", "images"].map((name) => `${K0S_DATA}/${name}`),
   ].find((own) => isWithin(folder, own));
   if (reservedDirectory !== undefined)
-    return fail("backup-folder", `${reservedDirectory} has another use`, { hint: CHOOSE_OTHER_PATH_HINT });
+    return fail("backup-folder", `${reservedDirectory} is reserved and cannot hold backups`, {
+      hint: CHOOSE_OTHER_PATH_HINT,
+    });
   const containingMount = findContainingMount(folder, mounts);
   // The root filesystem is the OS image, and any writable path under it that has no disk of its own is in memory.
   if (containingMount === undefined || containingMount.point === "/") {
-    return fail("backup-folder", "it lies on no disk, and would be gone with the next boot", {
+    return fail("backup-folder", "the backup directory is not on a disk, so backups would be lost at the next boot", {
       hint: CHOOSE_OTHER_PATH_HINT,
     });
   }
@@ -80,9 +82,13 @@ export function checkBackupFreeSpace(
   );
   if (availableBytes - requiredBytes >= reserve) return ok(undefined);
   const [required, free, reserved] = [requiredBytes, availableBytes, reserve].map(formatSize);
-  return fail("backup-room", `${required} do not fit: ${point} has ${free} free, and ${reserved} must stay so`, {
-    hint: isState ? CHOOSE_OTHER_PATH_HINT : "make room there",
-  });
+  return fail(
+    "backup-room",
+    `not enough space for the backup: ${required} needed, ${point} has ${free} free, and ${reserved} must stay free`,
+    {
+      hint: isState ? CHOOSE_OTHER_PATH_HINT : "free some space on that filesystem",
+    },
+  );
 }
 
 /**
@@ -100,7 +106,7 @@ export function checkStagingFreeSpace(
   const [required, free, reserved] = [2 * datastoreBytes, filesystem.freeBytes, reserve].map(formatSize);
   return fail(
     "backup-room",
-    `making the backup takes up to ${required} in ${directory}, where ${free} are free and ${reserved} must stay free`,
+    `not enough space to create the backup: up to ${required} needed in ${directory}, which has ${free} free, and ${reserved} must stay free`,
     {
       hint: "free some space on that filesystem",
     },

@@ -55,10 +55,10 @@ export interface CreatedBackup {
 }
 
 const COLLECT_STEP = { id: "backup:gather", title: "save k0s's datastore and the node's state" };
-const ENCRYPT_STEP = { id: "backup:seal", title: "encrypt it" };
+const ENCRYPT_STEP = { id: "backup:seal", title: "encrypt the backup" };
 const storeStep = ({ name }: BackupDestination) => ({
   id: `backup:store:${name}`,
-  title: `put it into ${name}, and read it back`,
+  title: `write the backup to ${name} and verify it`,
 });
 
 export const listBackupSteps = ({ places }: BackupPlan) => [COLLECT_STEP, ENCRYPT_STEP, ...places.map(storeStep)];
@@ -85,12 +85,15 @@ export async function planBackup(ports: BackupPorts, options: BackupOptions): Pr
   const { isScheduled } = options;
   const [baseline, document] = [state.baseline.get(), createCurrentDocumentReader(state)()?.document];
   if (baseline === undefined || document?.role === undefined) {
-    return fail("not-in-service", "this node is in no cluster yet");
+    return fail("not-in-service", "this node is not in a cluster yet");
   }
   const { role, backup } = document;
-  if (role === "worker") return fail("not-a-controller", "a worker has nothing to back up: ask a controller");
+  if (role === "worker")
+    return fail("not-a-controller", "a worker has nothing to back up; run the backup on a controller");
   if (isScheduled && backup === undefined) {
-    return fail("not-scheduled", "the document schedules no backups", { hint: "set backup.enabled: true" });
+    return fail("not-scheduled", "scheduled backups are not enabled in the document", {
+      hint: "set backup.enabled: true",
+    });
   }
   const recipients = usableAgeRecipients([...(backup?.recipients ?? []), ...(options.recipients ?? [])]);
   if (recipients.length === 0) return err({ code: "no-recipients", ...NO_BACKUP_RECIPIENTS_PROBLEM });
@@ -220,17 +223,21 @@ async function storeAndVerify(
   const put = await destination.put(name, encrypted);
   if (!put.ok) return put;
   const chunks = destination.get(name, encrypted.sizeBytes);
-  const verified = await verifyStoredBackup({ name: "what was read back", chunks }, encrypted.opener);
+  const verified = await verifyStoredBackup({ name: "the stored backup", chunks }, encrypted.opener);
   if (!verified.ok) {
     if (!CORRUPTION_CODES.includes(verified.error.code)) {
-      return fail("backup-unread", "it was written, and can't be read back", { cause: verified.error });
+      return fail("backup-unread", "the backup was written but could not be read back for verification", {
+        cause: verified.error,
+      });
     }
     // Delete the corrupt copy, or retention would count it and drop a good backup instead.
     await destination.remove(name);
     return fail(verified.error.code, verified.error.message);
   }
   const pruned = await deleteExpiredBackups(destination, name, keep);
-  return pruned.ok ? pruned : fail("backup-retention", "it is good, but older ones stay", { cause: pruned.error });
+  return pruned.ok
+    ? pruned
+    : fail("backup-retention", "the backup succeeded, but deleting older backups failed", { cause: pruned.error });
 }
 
 async function deleteExpiredBackups(

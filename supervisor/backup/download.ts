@@ -26,7 +26,9 @@ export async function openBackupDownload(
       const done = value.length === 0;
       if (done ? reader.position === sizeBytes : reader.position <= sizeBytes) return { done, value };
       await reader.close();
-      throw new StreamError(appError("backup-unread", `${name} does not have the ${sizeBytes} bytes that are listed`));
+      throw new StreamError(
+        appError("backup-unread", `the size of backup ${name} differs from the listed ${sizeBytes} bytes`),
+      );
     },
     return: async () => ({ done: true, value: await reader.close() }),
   };

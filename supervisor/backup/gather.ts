@@ -101,7 +101,7 @@ async function snapshotDatabase(
     state.snapshotTo(path);
   } catch (thrown) {
     if (!isSqliteError(thrown)) throw thrown;
-    return fail("state", `the database can't be copied: ${thrown.message}`);
+    return fail("state", `failed to copy the state database: ${thrown.message}`);
   }
   const measured = await hashWhileReading(host.files, path, (chunks) =>
     drainStream(chunks).then(ok, streamErrorToResult),

@@ -51,6 +51,6 @@ export interface BackupDestination {
 }
 
 export const NO_BACKUP_RECIPIENTS_PROBLEM = {
-  message: "no backup is made, since there is no key to encrypt it to",
-  hint: "put what `cctl backup key` prints into backup.recipients, in place of the examples' key if that is there",
+  message: "cannot create a backup: no encryption key is configured",
+  hint: "add the public key from `cctl backup key` to backup.recipients, replacing the example key if it is there",
 } as const;

@@ -45,7 +45,9 @@ export function createNodeBackupDestination(ports: BackupPorts, receiver: Receiv
       );
       if (!response.ok) return response;
       const listed = listSchema.safeParse(parseJson(response.value)).data;
-      return listed === undefined ? fail("protocol", "its answer is no list of backups") : ok(listed.backups);
+      return listed === undefined
+        ? fail("protocol", "the receiver's response is not a valid list of backups")
+        : ok(listed.backups);
     },
     put(name, { sizeBytes, read }) {
       const headers = { "Content-Type": "application/octet-stream" };
@@ -83,8 +85,13 @@ async function requestReceiver(
   if (!address.ok) return fail("backup-node", address.error);
   const identity = await readServerIdentity(host, paths);
   if (!identity.ok) {
-    const hint = "it is made when the API first starts, so a node whose API was never on can't send";
-    return fail(identity.error.code, "this node has no key to show", { cause: identity.error, hint });
+    const hint =
+      "the key is created when the API first starts, so a node whose API was never enabled cannot send backups";
+    return fail(
+      identity.error.code,
+      "failed to read this node's API key, which authenticates it to the backup receiver",
+      { cause: identity.error, hint },
+    );
   }
   const connection = await openNodeConnection({
     address: address.value,
@@ -107,22 +114,23 @@ async function requestReceiver(
   const { status, body } = response.value;
   if (status < 300) return ok(body);
   if (status === 401) {
-    const hint = `put the fingerprint ${identity.value.fingerprint} among backupStore.senders of its document`;
-    return fail("not-a-sender", "it keeps no backups for this node", { hint });
+    const hint = `add the fingerprint ${identity.value.fingerprint} to backupStore.senders in the receiver's document`;
+    return fail("not-a-sender", "the receiver does not accept backups from this node", { hint });
   }
   const reason = errorBodySchema.safeParse(parseJson(body)).data?.error.slice(0, 500) ?? "no reason given";
   // The receiver's message already states its size limit. This release never creates a backup that a receiver of the
   // same release would reject as too large.
   const hint = "the receiver runs an older release with a lower limit; upgrade it";
-  return fail("backup-node", `it answers ${status}: ${reason}`, status === 413 ? { hint } : {});
+  return fail("backup-node", `the receiver responded with HTTP ${status}: ${reason}`, status === 413 ? { hint } : {});
 }
 
 /** Replaces the hint of a connection error, because the default hints are written for cctl users. */
 function unreachableFailure({ code, message, details = [] }: AppError, timeoutMs: number): Result<never, AppError> {
-  if (code === "interrupted") return fail("unreachable", `it was not done within ${timeoutMs / 1000} s`);
+  if (code === "interrupted")
+    return fail("unreachable", `the request to the backup receiver timed out after ${timeoutMs / 1000} s`);
   const hint =
     code === "wrong-peer"
-      ? "if that node was reset or replaced, set backup.receiver.fingerprint to what `cctl pki show` lists for it"
-      : "is that node on, with its API, and is backup.receiver.address its address?";
+      ? "if the receiver was reset or replaced, set backup.receiver.fingerprint to the fingerprint that `cctl pki show` lists for it"
+      : "check that the receiver is running with its API enabled and that backup.receiver.address is correct";
   return fail(code, message, { details, hint });
 }

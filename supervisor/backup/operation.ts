@@ -28,7 +28,7 @@ export function startBackupOperation(ports: BackupPorts, plan: BackupPlan, reque
     const created = await executeBackupPlan(ports, run, plan);
     if (!created.ok) return run.fail(formatErrorOnOneLine(created.error), failedEvent(created.error));
     const { name, sizeBytes, places } = created.value;
-    const message = `${name} (${formatSize(sizeBytes)}) is in ${places.join(" and ")}`;
+    const message = `saved backup ${name} (${formatSize(sizeBytes)}) to ${places.join(" and ")}`;
     run.succeed({ kind: "backup", severity: "info", message });
   };
   return { kind: "begun", operation: run.id, ended: execute() };
@@ -45,7 +45,7 @@ export async function runScheduledBackup(ports: BackupPorts, signal: AbortSignal
   const { host, state } = ports;
   // Mark interrupted backups as failed here, because the daemon does so only when it starts and it may be disabled.
   for (const { id } of listInterruptedOperations(state).filter(({ kind }) => kind === "backup")) {
-    getOperationHandle(ports, id).fail("the machine or the program stopped in the middle");
+    getOperationHandle(ports, id).fail("interrupted: the machine or the backup process stopped");
   }
   // Remove leftover plaintext now, because the wait below may take an hour. If the removal fails, the backup retries it
   // and reports the error.
@@ -67,7 +67,7 @@ export async function runScheduledBackup(ports: BackupPorts, signal: AbortSignal
       if (isPastDeadline) return recordStartFailure(ports, { code: "busy", message: started.message });
     }
     await host.clock.sleep(POLL_INTERVAL_MS, signal);
-    if (signal.aborted) return fail("stopped", "stopped before it began");
+    if (signal.aborted) return fail("stopped", "the scheduled backup was stopped before it started");
   }
 }
 

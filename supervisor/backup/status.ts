@@ -43,15 +43,19 @@ export function createBackupStatusReader({ host, state, paths }: Pick<BackupPort
     const scheduledMs = (timer.ok ? timer.value?.mtimeMs : undefined) ?? baseline.atMs;
     const due = await findNextDueTime(schedule, Math.max(scheduledMs, good === undefined ? 0 : Date.parse(good.at)));
     const isOverdue = due !== undefined && host.clock.nowMs() > Date.parse(due) + OVERDUE_GRACE_MS;
-    const overdue = isOverdue ? `one was due at ${due}, and none was made` : undefined;
+    const overdue = isOverdue ? `the backup due at ${due} was not created` : undefined;
     if (due === undefined && failed === undefined) {
-      return { ...status, problem: "the schedule has no time to come; correct backup.schedule and apply it" };
+      return {
+        ...status,
+        problem: "the backup schedule has no future run time; correct backup.schedule and apply the document",
+      };
     }
-    const problem = failed === undefined ? overdue : `failed at ${stripMilliseconds(failed.at)}: ${failed.reason}`;
+    const problem =
+      failed === undefined ? overdue : `backup failed at ${stripMilliseconds(failed.at)}: ${failed.reason}`;
     return {
       ...status,
       ...(due && { due }),
-      ...(problem && { problem: `${problem}; \`cctl backup run NODE\` makes one now` }),
+      ...(problem && { problem: `${problem}; run \`cctl backup run NODE\` to create a backup now` }),
     };
   };
 }

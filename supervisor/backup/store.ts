@@ -51,7 +51,10 @@ export async function listSenderBackupDestinations(
 
 export function validateBackupFileName(name: string): Result<void, AppError> {
   if (name.length <= MAX_NAME_LENGTH && parseBackupFileName(name) !== undefined) return ok(undefined);
-  return fail("backup-name", `wanted a name corium-HOST-CLUSTER-TIME.tar.age of at most ${MAX_NAME_LENGTH} characters`);
+  return fail(
+    "backup-name",
+    `invalid backup name: expected corium-HOST-CLUSTER-TIME.tar.age with at most ${MAX_NAME_LENGTH} characters`,
+  );
 }
 
 /** Maps each sender that has a transfer in progress to the disk space reserved for it. */
@@ -72,7 +75,8 @@ function beginTransfer(
   { sender, transfers }: BackupStoreRequestContext,
   reservedBytes: number,
 ): Result<() => void, AppError> {
-  if (transfers.has(sender)) return fail("busy", "another backup of this sender is on its way; wait for it");
+  if (transfers.has(sender))
+    return fail("busy", "another backup transfer for this sender is in progress; wait for it to finish");
   transfers.set(sender, reservedBytes);
   return ok(() => void transfers.delete(sender));
 }
@@ -94,8 +98,10 @@ export async function receiveBackupFromSender(
     if (!listed.ok) return listed;
     const { length } = listed.value.filter((other) => other.name !== name);
     if (length >= document.backupStore.maxPerSender) {
-      const hint = `set backupStore.maxPerSender of the receiver above ${length}, and above the sender's backup.keep`;
-      return fail("backup-count", `it has ${length} backups of ${sender}, and takes no more`, { hint });
+      const hint = `set the receiver's backupStore.maxPerSender higher than ${length} and higher than the sender's backup.keep`;
+      return fail("backup-count", `the receiver already has ${length} backups from ${sender} and accepts no more`, {
+        hint,
+      });
     }
     return await writeBackupToDirectory(ports, document, { folder: destination.name, name, reservedBytes }, backup);
   } finally {
@@ -116,7 +122,7 @@ export async function streamBackupToSender(
   const listed = await destination.list();
   if (!listed.ok) return listed;
   const found = listed.value.find((each) => each.name === name);
-  if (found === undefined) return fail("no-backup", "there is no backup of that name");
+  if (found === undefined) return fail("no-backup", "backup not found");
   const endTransfer = beginTransfer(context, 0);
   if (!endTransfer.ok) return endTransfer;
   try {

@@ -59,8 +59,8 @@ export async function openStoredBackup(
     if (read.ok) return read;
     details.push(`${destination.name}: ${formatErrorOnOneLine(read.error)}`);
   }
-  if (details.length > 0) return fail("backup-unread", "no place gives that backup", { details });
-  return fail("no-backup", "there is no backup of that name", {
-    hint: "`cctl backup list NODE` says which there are; one that has a sender there takes --sender",
+  if (details.length > 0) return fail("backup-unread", "failed to read the backup from any destination", { details });
+  return fail("no-backup", "backup not found", {
+    hint: "list the backups with `cctl backup list NODE`; pass --sender for a backup that is listed with a sender",
   });
 }

@@ -127,9 +127,9 @@ async function bootstrapFromDisk(services: BootstrapServices): Promise<Bootstrap
 async function completeInterruptedInstall({ host, boot, state, reporter }: BootstrapServices): Promise<void> {
   for (const partition of await listStatePartitions(host, boot)) {
     const completed = await finishInterruptedInstall(host, partition, () => ensureBootEnvExists(host, boot));
-    if (!completed.ok) reporter.warn(`the installation could not be completed: ${completed.error.message}`);
+    if (!completed.ok) reporter.warn(`failed to complete the interrupted installation: ${completed.error.message}`);
     else if (completed.value) {
-      const message = "the installation was completed: power was lost in its last act";
+      const message = "completed the installation, which lost power during its last step";
       state.events.add({ atMs: host.clock.nowMs(), kind: "install-completed", severity: "info", message });
     }
   }
@@ -148,7 +148,7 @@ async function provision(
   run: OperationHandle,
 ): Promise<Result<void, AppError>> {
   const { host, state, reporter } = services;
-  reporter.say({ state: "running", message: "looking at the machine" });
+  reporter.say({ state: "running", message: "inspecting the machine" });
   const hasBackup = await checkStagedBackupAvailable(services);
   if (!hasBackup.ok) return hasBackup;
   const secrets = listSecretFields(document);
@@ -318,7 +318,8 @@ function createNodePorts(
       isRecorded: (step) => isRecorded(services, step),
       record: (step, rendered) => {
         const stored = state.documents.list().find(({ sha256 }) => sha256 === step.documentSha256);
-        if (stored === undefined) return fail("document-gone", "the document is not among those that are kept");
+        if (stored === undefined)
+          return fail("document-gone", "the document was not found in the node's document history");
         const fingerprintKey = ensureFingerprintKey(state.meta, host.random);
         const atMs = host.clock.nowMs();
         const { hostname, machineId, addresses } = step;

@@ -72,7 +72,10 @@ export function createLiveStateCopier({
       const inCopy = { host, state: copy };
       for (const { id } of listInterruptedOperations(copy))
         if (id !== operation)
-          getOperationHandle(inCopy, id).end({ phase: "cancelled", failureReason: "the live system was left" });
+          getOperationHandle(inCopy, id).end({
+            phase: "cancelled",
+            failureReason: "the live system was replaced by the installed system",
+          });
       if (copy.operations.running()?.id === operation) getOperationHandle(inCopy, operation).succeed();
     } finally {
       copy.close();

@@ -25,7 +25,7 @@ export async function printBootstrapDryRun(services: BootstrapServices, io: Comm
   for (const note of source.notes) io.err(`warning: ${note}\n`);
   if (source.kind === "failed") return reportError(io, source.error);
   if (source.kind === "none") {
-    io.out("no document: this node would wait to be claimed and given one\n");
+    io.out("no document found: this node would wait to be claimed and given one\n");
     for (const location of source.looked ?? []) io.out(`  ${location}\n`);
     return 0;
   }
@@ -47,7 +47,7 @@ async function printFirstBootPlan(
   io: CommandIo,
 ): Promise<number> {
   const obstacle = findProvisioningBlocker(services, { document, found });
-  if (obstacle !== undefined) io.out(`first: ${obstacle}\n`);
+  if (obstacle !== undefined) io.out(`before the first step: ${obstacle}\n`);
   const planned = await inspectAndPlanBootstrap(services, document, found.sha256, listSecretFields(document), {
     isDry: true,
   });
@@ -77,7 +77,7 @@ async function printInstallPlan(
   io: CommandIo,
 ): Promise<number> {
   if (obtained.document.install === undefined) {
-    io.out("the document has no install; a live system never becomes a node\n");
+    io.out("the document has no install section, and a live system cannot run as a node\n");
     return 0;
   }
   const planned = await inspectAndPlanInstall(services, obtained);

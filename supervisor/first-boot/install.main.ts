@@ -11,7 +11,7 @@ export const installCommand: Command = async (argv, io) => {
   const at = argv.indexOf("--run-dir");
   const boot = await readBootFacts(realHost(), nodePaths(undefined, at === -1 ? undefined : argv[at + 1]));
   if (boot.mode !== "live") {
-    io.err("corium: only a live system installs; start this machine from the ISO or by PXE\n");
+    io.err("corium: installation requires a live system; boot this machine from the ISO or by PXE\n");
     return 1;
   }
   return bootstrapCommand(argv, io);

@@ -38,11 +38,15 @@ export async function installFromLive(services: BootstrapServices): Promise<Boot
   if (!obtained.ok) return bootstrapFailure(obtained.error);
   if (obtained.value.document === undefined) {
     const { looked } = obtained.value;
-    reporter.say({ state: "idle", message: "waiting to be claimed and given a document with install", looked });
+    reporter.say({
+      state: "idle",
+      message: "waiting to be claimed and given a document with an install section",
+      looked,
+    });
     return { ok: true };
   }
   if (obtained.value.document.install === undefined) {
-    const message = `the document from ${obtained.value.found.origin} has no install; a live system never becomes a node`;
+    const message = `the document from ${obtained.value.found.origin} has no install section, and a live system cannot run as a node`;
     reporter.say({ state: "idle", message });
     return { ok: true };
   }
@@ -51,7 +55,7 @@ export async function installFromLive(services: BootstrapServices): Promise<Boot
   const installed = await install(services, obtained.value, run.value);
   if (!installed.ok) return bootstrapFailure(installed.error, run.value);
   run.value.succeed();
-  reporter.say({ state: "done", message: "installed; restarting from the disk" });
+  reporter.say({ state: "done", message: "installed; rebooting from the disk" });
   await reporter.flush();
   await services.host.exec({ argv: ["systemctl", "--no-block", "reboot"] });
   return { ok: true };
@@ -63,7 +67,7 @@ async function install(
   run: OperationHandle,
 ): Promise<Result<void, AppError>> {
   const { host, state, reporter, paths } = services;
-  reporter.say({ state: "running", message: "looking at the machine" });
+  reporter.say({ state: "running", message: "inspecting the machine" });
   await unmountInstallLeftovers(host);
   const kept = await persistSiteCa(services);
   if (!kept.ok) return kept;
@@ -109,7 +113,8 @@ async function install(
  */
 async function persistSiteCa({ host, boot, cmdline }: BootstrapServices): Promise<Result<void, AppError>> {
   const authority = await readKernelArgumentCa(host, { boot, cmdline });
-  if (!authority.ok) return fail("site-authority", "corium.config.ca= can't be read", { cause: authority.error });
+  if (!authority.ok)
+    return fail("site-authority", "failed to read the CA given in corium.config.ca=", { cause: authority.error });
   return authority.value === undefined
     ? ok(undefined)
     : host.files.write(SITE_CA_PATH, authority.value, { mode: 0o644 });
@@ -153,18 +158,18 @@ export async function readLiveImage({
 }: Pick<BootstrapServices, "host" | "boot">): Promise<Result<InstallImageSource, AppError>> {
   const { image, rootHash } = boot;
   if (image === undefined || rootHash === undefined) {
-    return fail("no-image", "this live system does not know its own image", {
-      hint: "start it from the ISO or by PXE",
+    return fail("no-image", "cannot locate the OS image of this live system", {
+      hint: "boot the machine from the ISO or by PXE",
     });
   }
   for (const name of ["vmlinuz", "initrd"]) {
     const stat = await host.files.stat(`${image.directory}/${name}`);
     if (!stat.ok) return stat;
-    if (stat.value === null) return fail("no-image", `${image.directory}/${name} is not there`);
+    if (stat.value === null) return fail("no-image", `OS image file ${image.directory}/${name} not found`);
   }
   const root = await host.files.stat(`${image.directory}/root.img`);
   if (!root.ok) return root;
-  if (root.value === null) return fail("no-image", `${image.directory}/root.img is not there`);
+  if (root.value === null) return fail("no-image", `OS image file ${image.directory}/root.img not found`);
   const { sizeBytes } = root.value;
   return ok({ directory: image.directory, rootBytes: sizeBytes, rootHash, hashOffsetBytes: image.hashOffsetBytes });
 }

@@ -34,7 +34,7 @@ export interface DocumentNotFound {
 const pollMs = 1_000;
 const retryMs = 10_000;
 
-export const RESET_HOLD_MESSAGE = "waiting for a claim together with a document: this node was reset";
+export const RESET_HOLD_MESSAGE = "waiting for a claim with a new document: this node was reset";
 
 /**
  * Returns true if the node was reset and has not been given a new document. Document sources 2 to 4 are not even
@@ -86,9 +86,9 @@ export function validateFoundDocument(
   }
   if (document !== undefined) return ok({ document, found });
   const problems = findings.filter((finding) => finding.severity === "error");
-  return fail("invalid-document", `the document from ${found.origin} is refused, nothing was changed`, {
+  return fail("invalid-document", `the document from ${found.origin} is invalid; nothing was changed`, {
     details: problems.flatMap((finding) => formatFinding(finding).split("\n")),
-    hint: "correct it, then 'cctl apply' it or start the node again",
+    hint: "correct the document, then run 'cctl apply' or reboot the node",
   });
 }
 
@@ -124,7 +124,7 @@ export async function waitUntilProvisioningAllowed(
     hasWaited = true;
     reporter.say({ state: "waiting", message: blocker });
     await host.clock.sleep(pollMs, signal);
-    if (signal?.aborted === true) return fail("stopped", "stopped while waiting for claim or document");
+    if (signal?.aborted === true) return fail("stopped", "stopped while waiting for a claim or a document");
     const currentText = await readConfigText();
     if (currentText === lastText) continue;
     lastText = currentText;
@@ -142,7 +142,7 @@ async function reloadDocument(
   const reloaded = await findAndValidateDocument(services);
   if (!reloaded.ok) return reloaded;
   if (reloaded.value.document === undefined)
-    return fail("document-gone", `the document from ${current.found.origin} is gone`);
+    return fail("document-gone", `the document from ${current.found.origin} is no longer available`);
   // An unchanged document has already passed the checks. A different one may have to wait for its own reasons.
   if (reloaded.value.found.sha256 === current.found.sha256) return ok(reloaded.value);
   const isNetworkSet = [current, reloaded.value].some(({ document }) => hasNetworkSettings(document));
@@ -159,7 +159,7 @@ async function findTimeSyncBlocker(
   { document }: ValidatedBootstrapDocument,
 ): Promise<string | undefined> {
   if (document.time?.wait !== true || (await isClockSynced(host))) return undefined;
-  return "waiting until a time server answers, for the document says time.wait";
+  return "waiting for an NTP server to respond (time.wait is set)";
 }
 
 export const createBootstrapNetworkPorts = ({
@@ -231,7 +231,7 @@ async function claimByDocument(services: BootstrapServices, document: Document):
     atMs,
     kind: "claimed",
     severity: "info",
-    message: `claimed by the document: operator CA ${fingerprint}`,
+    message: `node claimed by operator CA ${fingerprint} from the document`,
   });
   return ok(undefined);
 }
@@ -247,11 +247,11 @@ export const planFindingsToError = (
 ): AppError =>
   appError(
     "refused",
-    `this machine can't be made what the document says, nothing ${isNetworkSet ? "but its network " : ""}was changed`,
+    `cannot apply the document to this machine; nothing ${isNetworkSet ? "but the network " : ""}was changed`,
     {
       details: findings
         .filter((finding) => finding.severity === "error")
         .flatMap((finding) => formatFinding(finding).split("\n")),
-      hint: "correct the document or the machine, then 'cctl retry'",
+      hint: "correct the document or the machine, then run 'cctl retry'",
     },
   );

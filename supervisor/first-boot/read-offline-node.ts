@@ -38,10 +38,14 @@ export async function readOfflineNodeState(
     const node = copied.ok ? await readCopy(ports, directory) : copied;
     if (node.ok) return node;
     const { code, message } = node.error;
-    return fail("state-unreadable", `the state on ${device} does not say what the node ran`, {
-      cause: { code, message },
-      hint: "check and repair it at the rescue menu; a node whose state is lost has to be installed anew",
-    });
+    return fail(
+      "state-unreadable",
+      `failed to read the node's release and document from the state partition ${device}`,
+      {
+        cause: { code, message },
+        hint: "check and repair the partition from the rescue menu; if the state is lost, reinstall the node",
+      },
+    );
   } finally {
     await host.files.remove(directory, { recursive: true });
   }
@@ -70,7 +74,7 @@ async function readCopy(
   const copy = nodePaths(directory);
   // Opening a missing database would create an empty one, which would pass every release compatibility check.
   const databaseStat = await host.files.stat(copy.database);
-  if (!databaseStat.ok || databaseStat.value === null) return fail("no-state", "there is no database");
+  if (!databaseStat.ok || databaseStat.value === null) return fail("no-state", "state database not found");
   const opened = await openState(copy);
   if (!opened.ok) return opened;
   const state = opened.value;

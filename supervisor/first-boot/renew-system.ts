@@ -113,7 +113,7 @@ async function executeRenewal(
   const planned = await prepareRenewal(ports, name, confirmedSummary);
   if (!planned.ok)
     return err(
-      appError(planned.error.code, "the renewal is refused, and nothing was written", { cause: planned.error }),
+      appError(planned.error.code, "cannot renew the installation; nothing was written", { cause: planned.error }),
     );
   const { steps, node, summary } = planned.value;
   if (confirmedSummary === undefined) for (const line of summary) report(line);
@@ -155,7 +155,7 @@ async function prepareRenewal(
   const plan = await planForInstallation(ports, chosen.value, inventory.value);
   if (!plan.ok || confirmedSummary === undefined || plan.value.summary.join("\n") === confirmedSummary.join("\n"))
     return plan;
-  return fail("changed", "the disks are no longer as they were shown", { details: plan.value.summary });
+  return fail("changed", "the disks have changed since the renewal plan was shown", { details: plan.value.summary });
 }
 
 async function planForInstallation(

@@ -27,10 +27,13 @@ export async function renewFromLive(services: BootstrapServices, name: string): 
   if (!renewed.ok) return bootstrapFailure(renewed.error);
   const { node, isChanged } = renewed.value;
   if (!isChanged) {
-    reporter.say({ state: "idle", message: `${node} has this ${version} already; start the machine from its disk` });
+    reporter.say({
+      state: "idle",
+      message: `${node} already has this build of ${version}; boot the machine from its disk`,
+    });
     return { ok: true };
   }
-  reporter.say({ state: "done", message: `${node} is renewed to ${version}; restarting` });
+  reporter.say({ state: "done", message: `renewed ${node} to ${version}; rebooting` });
   await reporter.flush();
   await host.exec({ argv: ["systemctl", "--no-block", "reboot"] });
   return { ok: true };

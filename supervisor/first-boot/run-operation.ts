@@ -53,7 +53,7 @@ export async function startOrResumeBootstrapOperation(
         ? beginOperation(services, kind, { kind: "document" })
         : ok(takeOverOperation(services, interrupted.id));
     if (run.ok) return run;
-    reporter.say({ state: "waiting", message: `waiting for operation ${run.error.id} (${run.error.kind}) to end` });
+    reporter.say({ state: "waiting", message: `waiting for operation ${run.error.id} (${run.error.kind}) to finish` });
     await host.clock.sleep(pollMs, signal);
     if (signal?.aborted === true) return fail("stopped", "stopped while waiting for another operation");
   }

@@ -51,7 +51,9 @@ export const bootstateCommand: Command = async (argv, io) => {
   const text = await host.files.readText(path);
   const facts = text.ok ? parseBootFacts(text.value) : undefined;
   if (facts === undefined) {
-    io.err(`corium: ${text.ok ? `${path} is not what the initramfs writes` : formatError(text.error)}\n`);
+    io.err(
+      `corium: ${text.ok ? `${path} is not a valid boot facts file from the initramfs` : formatError(text.error)}\n`,
+    );
     return 1;
   }
   const result = await runBootStateRequest(host, facts, request);

@@ -44,7 +44,7 @@ export function createWriteBufferedState(state: NodeStateStore, { clock, say }: 
         next.work();
       } catch (thrown) {
         if (isSqliteError(thrown)) return false;
-        say(`left out of the record: ${String(thrown)}`);
+        say(`dropped a buffered write to the state database: ${String(thrown)}`);
       }
       pending.shift();
     }
@@ -55,7 +55,7 @@ export function createWriteBufferedState(state: NodeStateStore, { clock, say }: 
     while (!closing.signal.aborted) {
       await clock.sleep(RETRY_MS, closing.signal);
       if (closing.signal.aborted || !flush()) continue;
-      say("the state database can be written again");
+      say("the state database is writable again");
       return;
     }
   }
@@ -68,7 +68,9 @@ export function createWriteBufferedState(state: NodeStateStore, { clock, say }: 
         return work();
       } catch (thrown) {
         if (!isSqliteError(thrown)) throw thrown;
-        say(`the state database can't be written (${thrown.code}): what happens is recorded as soon as it can be`);
+        say(
+          `cannot write to the state database (${thrown.code}): events and progress are buffered until it is writable`,
+        );
         void retry();
       }
     }
@@ -107,7 +109,7 @@ export function createWriteBufferedState(state: NodeStateStore, { clock, say }: 
       });
       if (ended !== undefined) return ended;
       const before = operations.get(id);
-      if (before === undefined) throw new Error(`no operation ${id}`);
+      if (before === undefined) throw new Error(`operation ${id} not found`);
       return withPendingChanges(before);
     },
     get(id) {

@@ -22,12 +22,13 @@ export interface CertificateExpiry {
 
 /** For each kind of certificate, explains how it is renewed or what to do when it expires. */
 export const CERTIFICATE_RENEWAL_HINTS: Readonly<Record<CertificateKind, string>> = {
-  api: "clients pin it and do not look at its end",
-  "operator-ca": "nobody can command this node over the network afterwards: pin a new operator CA at its console",
-  k0s: "k0s renews it when it starts: `cctl restart NODE k0scontroller`",
-  "cluster-ca": "k0s never renews it: the cluster has to be made anew before",
+  api: "clients pin this certificate and ignore its expiry date",
+  "operator-ca":
+    "once it has expired, nobody can manage this node over the network: pin a new operator CA at the node's console",
+  k0s: "k0s renews it at startup: run `cctl restart NODE k0scontroller`",
+  "cluster-ca": "k0s never renews it: rebuild the cluster before it expires",
   kubelet:
-    "the kubelet renews it by itself, as long as it runs and reaches the cluster; after its end `cctl reset` and a new join token bring the node back",
+    "the kubelet renews it automatically while it runs and can reach the cluster; if it has expired, run `cctl reset` and rejoin the node with a new join token",
 };
 
 const MAX_BYTES = 64 * 1024;
@@ -92,7 +93,7 @@ export function formatCertificateExpiries(expiries: readonly CertificateExpiry[]
     const days = daysUntilExpiry(first, nowMs);
     const names = group.map(({ name }) => name).join(", ");
     const when =
-      days < 0 ? `ended on ${formatExpiryDate(first)}` : `ends on ${formatExpiryDate(first)}, in ${days} days`;
+      days < 0 ? `expired on ${formatExpiryDate(first)}` : `expires on ${formatExpiryDate(first)}, in ${days} days`;
     return [`${names}: ${when}; ${CERTIFICATE_RENEWAL_HINTS[first.kind]}`];
   });
 }

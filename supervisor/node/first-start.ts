@@ -91,9 +91,9 @@ export async function readOwnNodeReadiness(
 }
 
 function describeWaitReason(readiness: KubernetesNodeReadiness | undefined): string {
-  if (readiness === undefined) return "waiting for its kubelet to join the cluster";
-  if (readiness.isAbsent === true) return "waiting for its kubelet to register";
+  if (readiness === undefined) return "waiting for the kubelet to join the cluster";
+  if (readiness.isAbsent === true) return "waiting for the kubelet to register";
   const reason = readiness.why ?? "";
   if (readiness.isReady === undefined) return `waiting for the API server: ${reason}`;
-  return /\bcni\b|network ?plugin/i.test(reason) ? "waiting for the network plug-in" : `waiting: ${reason}`;
+  return /\bcni\b|network ?plugin/i.test(reason) ? "waiting for the network plugin" : `waiting: ${reason}`;
 }

@@ -13,7 +13,7 @@ export async function readK0sHoldReason({ files }: Pick<Host, "files">, paths: P
   const written = await files.readText(k0sHoldFilePath(paths.runDir));
   if (written.ok) return written.value.trim() || "an interrupted change is being rolled back";
   for (const [path, reason] of [
-    [restoreHoldFilePath(paths), "a restore is replacing its data"],
+    [restoreHoldFilePath(paths), "a restore is replacing the k0s data"],
     [paths.resetErasing, "a reset is erasing this node"],
   ] as const) {
     const stat = await files.stat(path);

@@ -8,10 +8,10 @@ export interface MachineChange {
 }
 
 export const formatMachineChangeHold = ({ recorded, found }: MachineChange): string =>
-  `k0s and the overlay are held back: this disk ran on board ${recorded}, and this is ${found}`;
+  `k0s and the overlay are blocked: this disk last ran in machine ${recorded} and is now in machine ${found}`;
 
 export const MACHINE_CHANGE_HINT =
-  "if the node moved here and runs nowhere else: `cctl moved NODE`; if this is a clone: `cctl reset NODE --clone` makes it new; the key b of the console does either";
+  "if the node was moved here and runs nowhere else, run `cctl moved NODE`; if this is a clone, run `cctl reset NODE --clone` to make it a new node; or press b on the console for either";
 
 export const machineChangeError = (change: MachineChange): AppError => ({
   code: "other-board",
@@ -21,6 +21,6 @@ export const machineChangeError = (change: MachineChange): AppError => ({
 
 export const NO_MACHINE_CHANGE_ERROR: AppError = {
   code: "same-board",
-  message: "this node is not held back for being on another board, so nothing was changed",
-  hint: "a clone has the name and the fingerprint of its original: use the address that its console shows",
+  message: "this node is not blocked by a move to another machine; nothing was changed",
+  hint: "a clone has the same name and fingerprint as the original: use the address shown on the clone's console",
 };

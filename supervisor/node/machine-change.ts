@@ -33,7 +33,9 @@ export async function recordMoveToNewMachine(host: Files, paths: Paths): Promise
   const change = await readMachineChange(host, paths);
   if (change === undefined) return { ok: false, error: NO_MACHINE_CHANGE_ERROR };
   if (await isResetInProgress(host, paths))
-    return fail("resetting", "a reset of this machine has begun", { hint: "wait for it; a restart goes on with it" });
+    return fail("resetting", "a reset of this machine is in progress", {
+      hint: "wait for the reset to finish; it resumes after a reboot",
+    });
   const written = await host.files.write(paths.board, `uuid=${change.found}\nstanding=moved\n`, { mode: 0o600 });
   return written.ok ? ok(change) : written;
 }
@@ -41,7 +43,7 @@ export async function recordMoveToNewMachine(host: Files, paths: Paths): Promise
 export async function rebootAfterMove({ exec }: Pick<Host, "exec">): Promise<Result<void, AppError>> {
   const result = await exec({ argv: ["systemctl", "--no-block", "reboot"], timeoutMs: 30_000 });
   if (result.exitCode === 0) return ok(undefined);
-  return fail("reboot", "the move is recorded, but systemctl could not restart the machine", {
-    hint: "switch it off and on",
+  return fail("reboot", "the move was recorded, but systemctl failed to reboot the machine", {
+    hint: "power-cycle the machine",
   });
 }

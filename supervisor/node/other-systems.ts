@@ -44,7 +44,7 @@ export async function warnAboutOtherInstallations(ports: OtherInstallationCheckP
 function describeOtherInstallation(disk: Disk, { partUuids }: BootFacts): string | undefined {
   const own = new Set(Object.values(partUuids ?? {}).map((each) => each.toLowerCase()));
   if (disk.partitions.some(({ partUuid }) => partUuid !== undefined && own.has(partUuid.toLowerCase())))
-    return `disk ${describeDisk(disk)} has the same partitions as the disk of this system: a copy of it; take it out, or the next start may mix the two`;
+    return `disk ${describeDisk(disk)} is a clone of the system disk (same partition UUIDs); remove it, or the next boot may mix partitions from both disks`;
   if (getDiskInstallState(disk) !== "installed") return undefined;
-  return `disk ${describeDisk(disk)} holds another installed Corium; nothing of it is used`;
+  return `disk ${describeDisk(disk)} holds another Corium installation, which is not used`;
 }

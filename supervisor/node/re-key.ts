@@ -20,13 +20,13 @@ export const isAwaitingClaimAfterReKey = ({ meta }: Pick<NodeStateStore, "meta">
 export function unpinOperatorCa(state: NodeStateStore, atMs: number): Result<string, AppError> {
   const claim = state.claim.get();
   if (claim === undefined) {
-    return fail("unclaimed", "nobody has claimed this node", { hint: "started normally it shows its code" });
+    return fail("unclaimed", "this node is not claimed", { hint: "boot the node normally to see its claim code" });
   }
   const { fingerprint } = claim;
   state.transaction(() => {
     state.claim.forget();
     state.meta.set("re-keyed", String(atMs));
-    const message = `re-keyed at the rescue menu: operator CA ${fingerprint} commands this node no more`;
+    const message = `re-keyed from the rescue menu: operator CA ${fingerprint} no longer has access to this node`;
     state.events.add({ atMs, kind: "re-keyed", severity: "warning", message });
     state.audit.add({ atMs, requester: { kind: "console" }, route: "rescue re-key", status: 200, outcome: "done" });
   });

@@ -57,8 +57,8 @@ function parseIdentity(text: string, path: string): Result<ServerIdentity, AppEr
     fingerprint === undefined ||
     !keyMatchesCertificate(certificate, privateKey)
   ) {
-    return fail("server-identity", `${path} does not hold a certificate with its key`, {
-      hint: "restore it from a backup; remove it only if all operators will pin the new fingerprint",
+    return fail("server-identity", `${path} does not contain a certificate and its matching private key`, {
+      hint: "restore the file from a backup; remove it only if all operators will pin the new fingerprint",
     });
   }
   return ok({ certificate, privateKey, fingerprint });

@@ -21,5 +21,5 @@ export async function findStateDiskSpaceProblems(
   if (free.ok && free.value >= MIN_FREE_BYTES) return [];
   const [mount] = await readMountReports(host, [stateDir]);
   if (mount?.availableBytes === undefined || mount.availableBytes >= MIN_FREE_BYTES) return [];
-  return [`the disk that holds the state is full, so that nothing can be recorded: make room in ${stateDir}`];
+  return [`the state partition is full, so nothing can be recorded: free some space in ${stateDir}`];
 }

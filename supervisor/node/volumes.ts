@@ -56,7 +56,12 @@ export function createEncryptedVolumeService(host: Host, state: NodeStateStore):
     async recovery(volume, isReplacing) {
       const minted = await createLuksRecoveryKey(host, volume, isReplacing);
       read.forget();
-      if (minted.ok) addEvent("recovery-key", "info", `a recovery key of volume ${volume.name} was made and given out`);
+      if (minted.ok)
+        addEvent(
+          "recovery-key",
+          "info",
+          `a recovery key for volume ${volume.name} was created and returned to the client`,
+        );
       return minted;
     },
     async unlock(volume, key) {
@@ -64,8 +69,13 @@ export function createEncryptedVolumeService(host: Host, state: NodeStateStore):
       if (!opened.ok) return opened;
       read.forget();
       const { isBoundAnew, problem } = opened.value;
-      addEvent("volume-unlocked", "info", `volume ${volume.name} was opened by hand`);
-      if (isBoundAnew) addEvent("volume-bound", "info", `volume ${volume.name} is bound to the TPM as it measures now`);
+      addEvent("volume-unlocked", "info", `volume ${volume.name} was unlocked manually`);
+      if (isBoundAnew)
+        addEvent(
+          "volume-bound",
+          "info",
+          `volume ${volume.name} was bound to the TPM again, using the current measurements`,
+        );
       const started = await startDependentUnits(host, readDocument()?.document, volume.name);
       const problems = [...(problem === undefined ? [] : [problem]), ...started];
       for (const each of problems) addEvent("volume-problem", "warning", each.message);
@@ -115,7 +125,7 @@ export async function warnAboutMissingRecoveryKeys(
   state.meta.set("reminded-of-recovery", state.bootId);
   for (const { name, unlock, hasRecoveryKey } of reports) {
     if (unlock !== "tpm2" || hasRecoveryKey !== false) continue;
-    const message = `volume ${name} has no recovery key: new firmware, or a new board, would lock it for good; \`cctl luks recovery NODE ${name}\` makes one`;
+    const message = `volume ${name} has no recovery key: a firmware update or a new mainboard could lock it permanently; create one with \`cctl luks recovery NODE ${name}\``;
     state.events.add({ atMs: host.clock.nowMs(), kind: "no-recovery-key", severity: "warning", message });
   }
 }

@@ -25,8 +25,10 @@ export type WipeOwnConsent = z.infer<typeof schema>;
 export function recordWipeOwnConsent({ meta, events }: ConsentStore, consent: WipeOwnConsent): void {
   meta.set("wipe-own", JSON.stringify(consent));
   const scope =
-    consent.disks === undefined ? "what this node made, where its document says wipe" : "an installed Corium";
-  const message = `${consent.by} agreed that ${scope} may be lost, once (--wipe-own)`;
+    consent.disks === undefined
+      ? "storage that this node created and that its document marks with wipe"
+      : "an existing Corium installation";
+  const message = `${consent.by} gave one-time consent to erase ${scope} (--wipe-own)`;
   events.add({ atMs: consent.atMs, kind: "wipe-own-given", severity: "warning", message });
 }
 
@@ -58,6 +60,6 @@ export function createWipeConsentPredicate(state: Pick<NodeStateStore, "meta">):
 export function consumeWipeOwnConsent({ meta, events }: ConsentStore, atMs: number): void {
   if (meta.get("wipe-own") === undefined) return;
   meta.remove("wipe-own");
-  const message = "the consent to lose what this node made (--wipe-own) is used up";
+  const message = "the one-time consent to erase this node's own storage (--wipe-own) has been used";
   events.add({ atMs, kind: "wipe-own-spent", severity: "info", message });
 }

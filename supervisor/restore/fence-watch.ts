@@ -61,10 +61,15 @@ export function createFenceWatcher(ports: FenceWatchPorts): FenceWatcher {
   function formatRecoveryHint(): string {
     const currentDocument = document();
     const flags = `--destroy-cluster${currentDocument !== undefined && isK0sDataOnDataDisk(currentDocument) ? " --wipe-disks" : ""}`;
-    return `\`cctl reset NODE ${flags}\` and have it join anew; if the restore was the mistake, switch that node off and \`cctl overrule NODE\``;
+    return `run \`cctl reset NODE ${flags}\` and rejoin this node; if the restore was a mistake, power off the restored node and run \`cctl overrule NODE\``;
   }
 
-  const loop = createWatcher(ports, { look, pollMs: POLL_MS, isSlow: true, failure: "a former controller may go on" });
+  const loop = createWatcher(ports, {
+    look,
+    pollMs: POLL_MS,
+    isSlow: true,
+    failure: "fencing failed, so a stale controller may still be running",
+  });
   return {
     ...loop,
     troubles: () =>
@@ -75,7 +80,7 @@ export function createFenceWatcher(ports: FenceWatchPorts): FenceWatcher {
       return response;
     },
     async overrule(who) {
-      if (k0s === "stopping") return fail("busy", "k0s is still being stopped", { hint: "ask again in a minute" });
+      if (k0s === "stopping") return fail("busy", "k0s is still being stopped", { hint: "try again in a minute" });
       return unfenceController(ports, who).finally(loop.wake);
     },
   };

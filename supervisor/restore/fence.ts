@@ -40,7 +40,7 @@ export async function readFenceOrder({ host, paths }: DatastoreSwapPorts): Promi
 }
 
 export const formatFenceReason = ({ by, restoredAtMs }: FenceOrder): string =>
-  `the cluster was restored on ${by} at ${new Date(restoredAtMs).toISOString()}, so k0s is held back here, with its data untouched`;
+  `the cluster was restored on ${by} at ${new Date(restoredAtMs).toISOString()}, so this controller is fenced (k0s is blocked and its data is untouched)`;
 
 /**
  * Writes the fence file. The fence watch then stops a running k0s. If the file cannot be written, the restored node
@@ -49,7 +49,7 @@ export const formatFenceReason = ({ by, restoredAtMs }: FenceOrder): string =>
 export async function fenceController(node: FencePorts, order: FenceOrder): Promise<void> {
   if ((await readFenceOrder(node)) !== undefined) return;
   const held = await node.host.files.write(fenceFilePath(node.paths), JSON.stringify(order), { mode: 0o644 });
-  if (!held.ok) throw new Error(`this former controller can't stand down: ${formatError(held.error)}`);
+  if (!held.ok) throw new Error(`failed to fence this stale controller: ${formatError(held.error)}`);
   emitWatchEvents(node, { kind: "stood-down", severity: "error", message: formatFenceReason(order) });
 }
 
@@ -60,11 +60,11 @@ export async function fenceController(node: FencePorts, order: FenceOrder): Prom
 export async function unfenceController(node: FencePorts, requesterName: string): StepResult {
   const { host, paths, state } = node;
   const order = await readFenceOrder(node);
-  if (order === undefined) return fail("not-stood-down", "this node has not stood down, so nothing was changed");
+  if (order === undefined) return fail("not-stood-down", "this node is not fenced; nothing was changed");
   recordUnfenceTime(state.meta, Math.max(host.clock.nowMs(), order.restoredAtMs));
   const released = await host.files.remove(fenceFilePath(paths));
   if (!released.ok) return released;
-  const message = `${requesterName} overrules the restore on ${order.by}: k0s goes on with the data that it had`;
+  const message = `${requesterName} unfenced this controller, overruling the restore on ${order.by}: k0s resumes with its pre-restore data`;
   emitWatchEvents(node, { kind: "overruled", severity: "warning", message });
   return startK0sController(host);
 }

@@ -49,11 +49,11 @@ import type { PlannedRestore } from "./model.ts";
 import { deleteSetAsideFenceFile, restoreFenceFile, setFenceFileAside } from "./fence.ts";
 
 const STEPS = {
-  aside: { id: "restore:aside", title: `stop ${RESTORE_K0S_UNIT} and set its data aside` },
+  aside: { id: "restore:aside", title: `stop ${RESTORE_K0S_UNIT} and move its data aside` },
   unpack: RESTORE_UNPACK_STEP,
-  start: { id: "restore:start", title: `start ${RESTORE_K0S_UNIT} and wait until it answers` },
+  start: { id: "restore:start", title: `start ${RESTORE_K0S_UNIT} and wait until it responds` },
   tidy: RESTORE_CLEANUP_STEP,
-  discard: { id: "restore:discard", title: "delete the data that was set aside" },
+  discard: { id: "restore:discard", title: "delete the pre-restore data" },
 } as const;
 
 interface NodePorts extends DatastoreSwapPorts {
@@ -110,7 +110,7 @@ async function executeRestore(
   ]);
   await removeStaged();
   if (done.ok) return finish(node, run);
-  run.report("putting the old data back");
+  run.report("rolling back to the pre-restore data");
   await rollBack(node, run, done.error);
 }
 
@@ -120,7 +120,7 @@ async function finish(node: NodePorts, run: OperationHandle): Promise<void> {
     runInSequence([() => deleteSetAsideFenceFile(node), () => deleteOldDatastore(node)]),
   );
   if (!discarded.ok) {
-    const message = `the data from before the restore takes up room until the next one: ${discarded.error.message}`;
+    const message = `failed to delete the pre-restore data, which uses disk space until the next restore: ${discarded.error.message}`;
     emitWatchEvents(node, { kind: "restore", severity: "warning", message });
   }
   run.succeed({ kind: "restored", severity: "info", message: `the cluster was restored from a backup (${run.id})` });
@@ -134,11 +134,11 @@ async function rollBack(node: NodePorts, run: OperationHandle | undefined, cause
   ]);
   const error = rolledBack.ok
     ? cause
-    : appError("stuck", `${cause.message}, and k0s could not be started with its old data`, {
+    : appError("stuck", `${cause.message}, and the rollback failed to start k0s with its pre-restore data`, {
         cause: rolledBack.error,
-        hint: "nothing of the old data was deleted; restore again, or `cctl reboot` the node, which puts it back",
+        hint: "the pre-restore data was not deleted; restore again, or run `cctl reboot` to retry the rollback",
       });
-  const message = `the restore came to nothing: ${error.message}${rolledBack.ok ? "; k0s has its old data" : ""}`;
+  const message = `the restore failed: ${error.message}${rolledBack.ok ? "; rolled back to the pre-restore data" : ""}`;
   const event = { kind: "restore-failed", severity: "error", message } as const;
   if (run === undefined) emitWatchEvents(node, event);
   else run.end({ phase: rolledBack.ok ? "rolled-back" : "failed", failureReason: formatError(error) }, event);
@@ -151,7 +151,7 @@ async function rollBack(node: NodePorts, run: OperationHandle | undefined, cause
 export async function checkK0sDataMounted(host: Host, document: Document): Promise<Result<void, AppError>> {
   const missing = await findMissingMount(host, K0S_PATHS_REPLACED_BY_RESTORE, listMountPoints(document));
   if (!missing.ok || missing.value === undefined) return missing.ok ? ok(undefined) : missing;
-  return fail(NOT_MOUNTED_CODE, `the data of k0s is on ${missing.value}, which is not mounted`);
+  return fail(NOT_MOUNTED_CODE, `the k0s data is on ${missing.value}, which is not mounted`);
 }
 
 /**
@@ -175,6 +175,6 @@ export async function recoverInterruptedRestore(node: NodePorts): Promise<Result
   // Before the tidy step, a commit marker can only come from an earlier restore.
   const isPastCommit = stateOf(STEPS.tidy) === "done" || (stateOf(STEPS.tidy) === "running" && committed.value);
   if (run !== undefined && isPastCommit) await finish(node, run);
-  else await rollBack(node, run, appError("cut-off", "the node or its program stopped in the middle"));
+  else await rollBack(node, run, appError("cut-off", "interrupted: the node or its daemon stopped"));
   return ok(undefined);
 }

@@ -57,8 +57,8 @@ export async function inspectAndPlanRestore(
   const backup = opened.value;
   const baseline = state.baseline.get();
   if (baseline !== undefined && documentText !== undefined) {
-    return fail("in-service", "a node in service keeps its document when it is restored", {
-      hint: "leave --config out, and `cctl apply` it afterwards",
+    return fail("in-service", "a restore cannot replace the document of a node that is in service", {
+      hint: "omit --config, and run `cctl apply` with that document after the restore",
     });
   }
   const inspection = await (baseline === undefined
@@ -81,21 +81,21 @@ async function inspectInService(ports: RestorePorts, backup: ValidatedBackup, ba
   const { host, state } = ports;
   const { manifest } = backup;
   const document = createCurrentDocumentReader(state)()?.document;
-  if (document === undefined) return fail("state", "the recorded document of this node can't be read by this release");
+  if (document === undefined) return fail("state", "this release cannot read the node's applied document");
   const before = parseBackupDocument(backup);
   const findings = [...lintRestore(document, manifest), ...lintRestoreCniChange(before, document)];
-  if (hasErrors(findings)) return unfitFailure(findings, "restore it onto another machine");
+  if (hasErrors(findings)) return unfitFailure(findings, "restore the backup onto another machine");
   const mounted = await checkK0sDataMounted(host, document);
   if (!mounted.ok) return mounted;
   const ca = await host.files.readText(`${K0S_DATA}/pki/ca.crt`);
   // If the node has lost its certificates, only the cluster name can be compared.
   if (ca.ok ? computeClusterId(ca.value) !== manifest.cluster.id : document.cluster.name !== manifest.cluster.name) {
-    const backupCluster = `${manifest.cluster.name} of ${manifest.hostname}`;
+    const backupCluster = `${manifest.cluster.name}, taken on ${manifest.hostname}`;
     return fail(
       "other-cluster",
-      `the backup is of another cluster (${backupCluster}) than this node's, with other keys`,
+      `the backup is from a different cluster (${backupCluster}): its CA does not match this node's cluster`,
       {
-        hint: "if this one is to go: `cctl reset` the node, `cctl enroll` it without a document, and restore onto that",
+        hint: "to replace this node's cluster, run `cctl reset`, then `cctl enroll` without a document, then restore again",
       },
     );
   }
@@ -140,7 +140,7 @@ async function inspectBeforeFirstBoot(
 ): InspectionResult {
   const { manifest, database } = backup;
   const text = withoutJoinBlock(documentText);
-  const hint = "give it another document with --config";
+  const hint = "pass a different document with --config";
   const { document, findings } = ports.parse(text, ports.host.clock.nowMs());
   if (document === undefined || hasErrors(findings)) return unfitFailure(findings, hint);
   const before = parseBackupDocument(backup);
@@ -158,7 +158,7 @@ async function inspectBeforeFirstBoot(
   if (!planned.ok) return planned;
   const { plan } = planned.value;
   if (hasErrors(plan.findings))
-    return unfitFailure(plan.findings, `switch off what is left of the cluster, or ${hint}`);
+    return unfitFailure(plan.findings, `power off the remaining nodes of the old cluster, or ${hint}`);
   const { machineId } = await readMachineInfo(ports.host);
   const former = await listStaleControllers(ports.host, manifest, { machineId, addresses: plan.addresses });
   if (!former.ok) return former;
@@ -220,7 +220,7 @@ async function listStaleControllers(
 }
 
 const unfitFailure = (findings: readonly Finding[], hint: string): Result<never, AppError> =>
-  fail("restore-unfit", "this node can't take the backup", {
+  fail("restore-unfit", "the backup cannot be restored onto this node", {
     details: findings.filter(({ severity }) => severity === "error").flatMap((each) => formatFinding(each).split("\n")),
     hint,
   });
@@ -235,5 +235,8 @@ async function checkFreeSpace({ freeBytes }: RestorePorts, { k0s }: ValidatedBac
   const neededBytes = 2 * k0s.unpackedBytes;
   if (free.value >= neededBytes) return ok(undefined);
   const mib = (bytes: number): string => `${Math.ceil(bytes / 2 ** 20)} MiB`;
-  return fail("no-room", `it takes ${mib(neededBytes)} in ${K0S_DATA}, which has ${mib(free.value)} free`);
+  return fail(
+    "no-room",
+    `not enough space for the restore: ${mib(neededBytes)} needed in ${K0S_DATA}, which has ${mib(free.value)} free`,
+  );
 }

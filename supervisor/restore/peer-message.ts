@@ -26,7 +26,7 @@ const peerMessageSchema = z.object({ from: peerIdentitySchema, standDown: dataGe
 
 export const signedPeerMessageSchema = z.strictObject({
   text: z.string(),
-  mac: z.string().meta({ description: "HMAC-SHA-256 of the text, by the key of k0s's CA" }),
+  mac: z.string().meta({ description: "HMAC-SHA-256 of `text`, keyed with the private key of the k0s CA" }),
 });
 
 export type PeerIdentity = Readonly<z.infer<typeof peerIdentitySchema>>;

@@ -21,50 +21,47 @@ export function describeRestore(planned: PlannedRestore): Omit<RestoreAnswer, "s
     hostname,
     backup: { at: manifest.at, hostname: manifest.hostname, cluster: manifest.cluster.name },
     lost: [
-      `every change to the cluster's objects since ${manifest.at}: what was made since is gone, what was deleted is back`,
+      `every change to the cluster's objects since ${manifest.at}: objects created since then disappear, and deleted ones return`,
       ...removals.lost,
       ...when(
         newerNodes.length > 0,
-        `the Nodes that joined since, until \`cctl restart WORKER k0sworker\`: ${newerNodes.join(", ")}`,
+        `the Nodes that joined after the backup, until you run \`cctl restart WORKER k0sworker\`: ${newerNodes.join(", ")}`,
       ),
       ...when(
         deleted.length > 0,
-        `the Nodes of the former controllers, and their pods, which Kubernetes replaces if they have an owner: ${deleted.join(", ")}`,
+        `the Nodes of the old controllers and their pods (Kubernetes recreates pods that have an owner): ${deleted.join(", ")}`,
       ),
-      ...when(
-        !isInService,
-        `whatever datastore, certificates and manifests k0s has left in ${K0S_DATA} or on a disk for it`,
-      ),
+      ...when(!isInService, `any k0s datastore, certificates and manifests left in ${K0S_DATA} or on its data disk`),
     ],
     kept: isInService
       ? [
           "the node's document, secrets, claim and disks",
-          "the files in volumes, as they are now: they are in no backup",
+          "the files in volumes, unchanged (backups do not include them)",
         ]
-      : ["the machine's own claim, fingerprint and record of its disks"],
+      : ["the machine's own claim, fingerprint and disk records"],
     warnings: [
       ...when(
         isInService && !isSameDocument,
-        "the node's document is not the backup's: its add-ons and manifests are applied to the restored cluster",
+        "the node's document differs from the backup's: the node's add-ons and manifests are applied to the restored cluster",
       ),
       ...removals.warnings,
-      ...when(isInService, "every container on this node is killed; those of the backup's pods are started again"),
-      ...when(!isInService, "the files in volumes, and image bundles, are in no backup"),
+      ...when(isInService, "every container on this node is killed; the pods in the backup are then started again"),
+      ...when(!isInService, "backups do not include the files in volumes or image bundles"),
       ...when(
         !isInService && hostname !== manifest.hostname,
-        `it will be called ${hostname}, not ${manifest.hostname}: what is bound to that name, as local volumes are, stays pending`,
+        `the node will be named ${hostname}, not ${manifest.hostname}: pods tied to the old name, for example by local volumes, stay pending`,
       ),
       ...when(
         !isInService && document.role !== "single" && document.cluster.endpoint === undefined && !document.ha.enabled,
-        "without cluster.endpoint workers and kubeconfigs lead to the former address; at another one workers have to join anew",
+        "cluster.endpoint is not set, so workers and kubeconfigs use the old controller's address; if this machine's address differs, workers must rejoin",
       ),
       ...when(
         !isInService && manifest.controllers.some(({ address }) => address === undefined),
-        `the backup does not say where ${manifest.hostname} was, so it was not asked: make sure that it is off`,
+        `the backup has no address for ${manifest.hostname}, so it is unknown whether that node is still running: make sure that it is powered off`,
       ),
       ...when(
         !isInService,
-        "the controllers that the backup is of stand down once they reach this machine: after a rehearsal, reset it before it leaves its own network",
+        "the backed-up cluster's controllers fence themselves (stop k0s) once they can reach this machine: after a test restore, reset this machine before it leaves its isolated network",
       ),
       ...findings.map(formatFinding),
     ],

@@ -30,8 +30,8 @@ export function formatMissingWorkerHints(
   workers: readonly { readonly name: string; readonly address: string | undefined }[],
 ): readonly string[] {
   return workers.flatMap(({ name, address = name }) => [
-    `switch ${name} on, or if it is on: cctl restart ${address} k0sworker`,
-    `if ${name} knows the cluster only by a former controller's address, join it again: cctl join-token ${controller} --role worker --output-file join-token, then cctl reset ${address}, then cctl enroll ${address} --config ${name}.yaml --secret join-token=join-token`,
-    `if ${name} is gone for good: kubectl delete node ${name}`,
+    `power on ${name}, or if it is already on: cctl restart ${address} k0sworker`,
+    `if ${name} reaches the cluster only through an old controller's address, rejoin it: cctl join-token ${controller} --role worker --output-file join-token, then cctl reset ${address}, then cctl enroll ${address} --config ${name}.yaml --secret join-token=join-token`,
+    `if ${name} is permanently gone: kubectl delete node ${name}`,
   ]);
 }

@@ -49,7 +49,7 @@ interface Received {
 }
 
 const uploadMissingFailure = () =>
-  fail("upload", "the node does not have this backup: it has forgotten it, or was sent another since", {
+  fail("upload", "the uploaded backup is no longer on the node: it expired, or another upload replaced it", {
     hint: "run the command again",
   });
 
@@ -71,7 +71,7 @@ export function createRestoreUploadReceiver({ files, large, random }: Host): Res
 
   async function write(received: Received, chunk: Uint8Array): Promise<Result<void, AppError>> {
     if (received.sizeBytes + chunk.length > MAX_BACKUP_BYTES) {
-      return fail("backup-too-large", `a backup has at most ${MAX_BACKUP_BYTES} bytes`);
+      return fail("backup-too-large", `the backup is too large: the limit is ${MAX_BACKUP_BYTES} bytes`);
     }
     const free = await large.freeBytes(RESTORE_UPLOAD_DIRECTORY);
     if (!free.ok) return free;
@@ -79,7 +79,7 @@ export function createRestoreUploadReceiver({ files, large, random }: Host): Res
       const [sent, kept] = [received.sizeBytes, RESERVE_BYTES].map(formatSize);
       return fail(
         "no-room",
-        `${RESTORE_UPLOAD_DIRECTORY} has no space for more than ${sent} of the backup; ${kept} must stay free`,
+        `not enough space in ${RESTORE_UPLOAD_DIRECTORY} after receiving ${sent} of the backup; ${kept} must stay free`,
       );
     }
     return large.writeAt(
@@ -102,7 +102,10 @@ export function createRestoreUploadReceiver({ files, large, random }: Host): Res
     }
     const received = current;
     if (received?.sizeBytes !== offset) {
-      return fail("upload", `the node has ${received?.sizeBytes ?? 0} bytes of a backup, not ${offset}`);
+      return fail(
+        "upload",
+        `invalid upload offset ${offset}: the node has received ${received?.sizeBytes ?? 0} bytes of the backup`,
+      );
     }
     const written = await write(received, chunk);
     if (!written.ok) {

@@ -47,7 +47,7 @@ export function createRestoredWorkloadWatcher(
   let runningSinceMs: number | undefined;
 
   async function inspect({ sinceMs, notRunning }: WorkloadRecovery, untilMs: number): Promise<Findings> {
-    const balancer = (await ports.isBalancerDown()) ? ["this node's load balancer reaches no controller"] : [];
+    const balancer = (await ports.isBalancerDown()) ? ["this node's load balancer cannot reach any controller"] : [];
     const snapshot = await readClusterSnapshot(host);
     if (!snapshot.ok) return { missing: [`the Kubernetes API: ${snapshot.error.message}`], hints: [] };
     const name = ports.node()?.name;

@@ -79,8 +79,8 @@ function selectTrialSlots(
   const running = releases.slots[releases.good];
   if (running === undefined || other.release === undefined || releases.isStaged === isRollback) {
     return isRollback
-      ? fail("no-previous", "the other slot holds no previous release to go back to", {
-          hint: "an older bundle is taken with `cctl upgrade NODE FILE --allow-downgrade`",
+      ? fail("no-previous", "the other slot has no previous release to roll back to", {
+          hint: "to install an older bundle, run `cctl upgrade NODE FILE --allow-downgrade`",
         })
       : fail("not-staged", "no release is staged", { hint: "cctl upgrade NODE FILE" });
   }
@@ -114,7 +114,7 @@ async function rebootIntoTrial(
   const { slot, release } = parameters.to;
   const armed = await run.step(UPGRADE_STEPS.arm, () => runBootStateRequest(host, boot, { kind: "set-primary", slot }));
   if (armed.ok) {
-    const message = `restarting into release ${release.version}, on trial`;
+    const message = `rebooting into release ${release.version} for a trial boot`;
     run.onStep(UPGRADE_STEPS.reboot, "running");
     run.report(message);
     state.events.add({ atMs: host.clock.nowMs(), kind: "upgrade-trial", severity: "info", message });

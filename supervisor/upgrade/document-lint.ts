@@ -29,7 +29,7 @@ function findSchemaErrors(schema: JsonSchema, raw: unknown): ReadonlyMap<string,
   return new Map(
     issues.flatMap((issue): [string, string][] =>
       issue.code === "unrecognized_keys"
-        ? issue.keys.map((key) => [formatIssuePath([...issue.path, key]), "it knows no such field"])
+        ? issue.keys.map((key) => [formatIssuePath([...issue.path, key]), "unknown field in that release"])
         : [[formatIssuePath(issue.path), issue.message.charAt(0).toLowerCase() + issue.message.slice(1)]],
     ),
   );

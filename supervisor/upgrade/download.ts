@@ -36,7 +36,7 @@ interface Download {
 
 /** The error code for a chunk list that does not match its bundle. */
 const CHUNK_LIST_MISMATCH = "other-file";
-const chunkListMismatch = () => fail(CHUNK_LIST_MISMATCH, "the list of pieces is of another file");
+const chunkListMismatch = () => fail(CHUNK_LIST_MISMATCH, "the chunk list does not match the bundle");
 
 export async function downloadBundle(
   ports: UpgradePorts,

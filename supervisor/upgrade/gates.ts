@@ -43,7 +43,7 @@ async function checkPreStartHealth({ ports, trial }: TrialGateContext, document:
   if (daemon.ok && daemon.value.restarts >= LOOP_RESTARTS) {
     const logOutput = await systemd.journalTail(API_UNIT, 40);
     const last = logOutput.ok ? logOutput.value.findLast((line) => /^corium( serve)?: /.test(line)) : undefined;
-    return fail("daemon-loops", `the API ends and is started again and again${last === undefined ? "" : `: ${last}`}`);
+    return fail("daemon-loops", `the API daemon is crash-looping${last === undefined ? "" : `: ${last}`}`);
   }
   // Wait for the daemon even if the document disables the API, because its startup recovers from a power loss.
   if (daemon.ok && daemon.value.activeState === "activating") return ok(["the API is starting"]);
@@ -92,10 +92,7 @@ export async function waitForKubernetesHealthGate(
     const k0s = await host.systemd.status(k0sServiceName(unit));
     if (k0s.ok && k0s.value.restarts >= LOOP_RESTARTS && trial.before.cluster.silence === undefined) {
       const logOutput = await readK0sExitReason(host, unit);
-      return fail(
-        "k0s-loops",
-        `k0s ends and is started again and again${logOutput === undefined ? "" : `: ${logOutput}`}`,
-      );
+      return fail("k0s-loops", `k0s is crash-looping${logOutput === undefined ? "" : `: ${logOutput}`}`);
     }
     const preStart = await checkPreStartHealth(context, document);
     if (!preStart.ok) return preStart;
@@ -143,10 +140,10 @@ async function waitForGate(
     healthySinceMs = summary === "" ? (healthySinceMs ?? nowMs) : undefined;
     if (healthySinceMs !== undefined && nowMs - healthySinceMs >= steadyMs) return ok(undefined);
     if (summary !== "" && nowMs >= trial.settleMs) {
-      return fail("timeout", `gate ${gate} was not passed within ${trial.settleMs / 1000} s of the boot: ${summary}`);
+      return fail("timeout", `health gate ${gate} timed out ${trial.settleMs / 1000} s after boot: ${summary}`);
     }
     run.report(
-      `gate ${gate}: ${summary === "" ? `all is as before, and has to stay so for ${steadyMs / 1000} s` : summary}`,
+      `gate ${gate}: ${summary === "" ? `as healthy as before; must stay stable for ${steadyMs / 1000} s` : summary}`,
     );
     // Poll quickly, because most regressions clear within moments, but spend at most a quarter of a slow machine's time
     // on checks.

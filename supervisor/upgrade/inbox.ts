@@ -51,9 +51,13 @@ export async function checkBundleFreeSpace({ host }: UpgradePorts, moreBytes: nu
   if (!free.ok) return free;
   const needed = moreBytes + RESERVED_BYTES;
   if (free.value >= needed) return ok(undefined);
-  return fail("no-room", `/var has ${formatSize(free.value)} free, and the bundle needs ${formatSize(needed)}`, {
-    hint: "make room there: most often container images and logs of pods fill it",
-  });
+  return fail(
+    "no-room",
+    `not enough space for the bundle: ${formatSize(needed)} needed, /var has ${formatSize(free.value)} free`,
+    {
+      hint: "free some space in /var; container images and pod logs usually use the most",
+    },
+  );
 }
 
 /**
@@ -73,7 +77,7 @@ export async function appendToBundleInbox(
   return spaceCheck;
 }
 
-const tooLarge = () => fail("too-large", `a bundle has at most ${formatSize(MAX_BUNDLE_BYTES)}`);
+const tooLarge = () => fail("too-large", `the bundle is too large: the limit is ${formatSize(MAX_BUNDLE_BYTES)}`);
 
 /**
  * Resizes the inbox for this bundle, fills in the chunks that the node already has and returns the ranges that are
@@ -181,7 +185,7 @@ export function withCachedBundleCheck(ports: UpgradePorts): BundleInboxPorts {
       if (!found.ok) return found;
       const stat = found.value;
       if (stat === null || stat.sizeBytes === 0) {
-        return fail("no-bundle", "no bundle was sent to this node", { hint: "cctl upgrade NODE FILE" });
+        return fail("no-bundle", "no bundle has been uploaded to this node", { hint: "cctl upgrade NODE FILE" });
       }
       if (cached?.stat.mtimeMs === stat.mtimeMs && cached.stat.sizeBytes === stat.sizeBytes) return ok(cached.info);
       const checked = await verifyBundle(host, large, { path: BUNDLE_INBOX_PATH, sizeBytes: stat.sizeBytes });

@@ -87,7 +87,7 @@ export async function readNodeKubernetesSnapshot(
   return {
     ...(pods && { pods }),
     ...(report?.postedAtMs !== undefined && { isKubeletReporting: true }),
-    ...(report?.isReady === true ? {} : { notReady: report?.why ?? "its kubelet has not joined" }),
+    ...(report?.isReady === true ? {} : { notReady: report?.why ?? "the kubelet has not joined the cluster" }),
   };
 }
 

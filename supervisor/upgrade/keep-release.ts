@@ -31,9 +31,9 @@ export async function finishKeptTrial(
   await clearBundleInbox(ports);
   const releases = { ...withoutFailedRelease(readSlotReleases(state, to), to.release), good: to.slot, isStaged: false };
   const isOldReleaseAbandoned = isRollback || lt(to.release.version, from.release.version);
-  const reason = `it was left by a ${isRollback ? "rollback" : "downgrade"}`;
+  const reason = `it was replaced by a ${isRollback ? "rollback" : "downgrade"}`;
   const abandoned = { release: from.release, atMs: host.clock.nowMs(), reason };
-  const message = `release ${to.release.version} ${gateFailure === undefined ? "is marked good" : `has to stay, although ${gateFailure.message}`}`;
+  const message = `release ${to.release.version} ${gateFailure === undefined ? "is marked good" : `failed its trial boot but cannot be rolled back: ${gateFailure.message}`}`;
   const outcome: OperationOutcome =
     gateFailure === undefined ? { phase: "succeeded" } : { phase: "failed", failureReason: message };
   state.transaction(() => {
@@ -65,6 +65,9 @@ export async function finishInterruptedKeptTrial(ports: UpgradeNodePorts): Promi
     ports,
     trial,
     run,
-    appError("cut", "gate B was cut off by a crash of the trial's program, a panic, a hang or a power cut"),
+    appError(
+      "cut",
+      "health gate B was interrupted by a crash of the trial process, a kernel panic, a hang or a power loss",
+    ),
   );
 }

@@ -23,8 +23,8 @@ export const findDatastoreToConvert = (
   k0sMinorDistance(from, to) === 0 || document.role === "worker" ? undefined : (document.storage.type ?? "etcd");
 
 const IRREVERSIBLE_EFFECTS = {
-  sqlite: "once the release is marked good, Kubernetes can't go back to its older minor version",
-  etcd: "once the newer k0s has started, this controller can't go back, by itself or by a rollback",
+  sqlite: "once the release is marked good, Kubernetes cannot be rolled back to the older minor version",
+  etcd: "once the newer k0s has started, this controller cannot be rolled back, automatically or manually",
 } as const;
 
 interface PlanInput {
@@ -39,13 +39,14 @@ export function planUpgrade({ document, from, to, overwritten }: PlanInput): Upg
   const converts = findDatastoreToConvert(document, from, to);
   const pods = document.role === "controller" ? "" : " and its pods";
   const effects = [
-    `the machine restarts; k0s${pods} stop until it is up again`,
-    to.renderVersion !== from.renderVersion && "the configuration is rendered anew, before k0s starts",
-    to.stateSchema > from.stateSchema && "the state database is added to; the older release still opens it",
-    converts === "sqlite" && "the datastore is copied first; should the node go back, what was written since is lost",
+    `the machine reboots; k0s${pods} will be down until it is back up`,
+    to.renderVersion !== from.renderVersion && "the configuration files are rendered again before k0s starts",
+    to.stateSchema > from.stateSchema && "the state database schema is extended; the older release can still open it",
+    converts === "sqlite" &&
+      "the datastore is copied first; if the node rolls back, changes made after the copy are lost",
   ];
   const oneWay = [
-    overwritten !== undefined && `the previous release, ${overwritten.version}, is written over`,
+    overwritten !== undefined && `the previous release, ${overwritten.version}, is overwritten`,
     converts !== undefined && IRREVERSIBLE_EFFECTS[converts],
   ];
   return {

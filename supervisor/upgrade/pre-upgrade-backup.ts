@@ -17,13 +17,17 @@ const toBackupOptions = ({ backupRecipients = [] }: TrialBootBody): BackupOption
   recipients: backupRecipients,
 });
 
-const BACKUPS_UNAVAILABLE = appError("no-backups", "only the API makes one");
+const BACKUPS_UNAVAILABLE = appError("no-backups", "a pre-upgrade backup can only be created through the API");
 
 const backupFailure = (cause: AppError) =>
-  fail("backup", "nothing was started, since no backup could be made before another minor version of k0s", {
-    cause,
-    hint: "mend that and ask again, or go without this way back: --no-backup",
-  });
+  fail(
+    "backup",
+    "the upgrade was not started: failed to create the backup required before a k0s minor version change",
+    {
+      cause,
+      hint: "fix the cause and try again, or pass --no-backup to upgrade without a backup to return to",
+    },
+  );
 
 /** Fails if the backup is already known to be impossible, for example because there is no encryption key. */
 export async function checkPreUpgradeBackupPossible(
@@ -53,7 +57,7 @@ export async function createPreUpgradeBackup(
   const backup = { path: `${ON_DEMAND_BACKUP_DIR}/${created.value.name}`, atMs: host.clock.nowMs(), version };
   const releases = { ...node.releases, backup };
   writeSlotReleases(state, releases);
-  const message = `the way back to release ${version} is the backup ${backup.path}`;
+  const message = `created the pre-upgrade backup ${backup.path}, which you need to return to release ${version}`;
   state.events.add({ atMs: backup.atMs, kind: "upgrade-backup", severity: "info", message });
   return ok(releases);
 }

@@ -62,14 +62,14 @@ const findMissing = (before: readonly string[], now: readonly string[]): readonl
  * Gate A: returns a message for each part of the API, network or mounts that worked before the reboot and does not now.
  */
 export const findPreStartRegressions = (before: PreStartHealth, now: PreStartHealth): readonly string[] => [
-  ...(before.hasDaemon && !now.hasDaemon ? ["the API does not answer"] : []),
-  ...(before.hostname === now.hostname ? [] : [`the node is called ${now.hostname}, not ${before.hostname}`]),
-  ...findMissing(before.links, now.links).map((link) => `${link} is not up with an address`),
+  ...(before.hasDaemon && !now.hasDaemon ? ["the API is not responding"] : []),
+  ...(before.hostname === now.hostname ? [] : [`the hostname changed from ${before.hostname} to ${now.hostname}`]),
+  ...findMissing(before.links, now.links).map((link) => `interface ${link} is down or has no address`),
   ...findMissing(before.addresses, now.addresses).map((address) => `the address ${address} is missing`),
   ...(before.hasDefaultRoute && !now.hasDefaultRoute ? ["there is no default route"] : []),
-  ...(before.hasNameServer && !now.hasNameServer ? ["there is no name server"] : []),
+  ...(before.hasNameServer && !now.hasNameServer ? ["there is no DNS server"] : []),
   ...findMissing(before.mounts, now.mounts).map((mountPoint) => `${mountPoint} is not mounted`),
-  ...findMissing(before.arguments, now.arguments).map((argument) => `the kernel was not given ${argument}`),
+  ...findMissing(before.arguments, now.arguments).map((argument) => `the kernel argument ${argument} is missing`),
   ...findMissing(now.problems, before.problems),
 ];
 
@@ -82,15 +82,15 @@ export function findKubernetesRegressions(
   bootedAtMs: number,
 ): readonly string[] {
   if (before.silence !== undefined) return [];
-  if (now.silence !== undefined) return [`k0s does not answer: ${now.silence}`];
+  if (now.silence !== undefined) return [`k0s is not responding: ${now.silence}`];
   const hasLostKubelet = before.isKubeletReporting === true && now.isKubeletReporting !== true;
   if (now.notReady !== undefined && (before.notReady === undefined || hasLostKubelet)) {
     return [`the Node is not ready: ${now.notReady}`];
   }
   if (before.waitingPods === undefined) return [];
-  if (now.pods === undefined) return ["the pods of this node can't be listed"];
+  if (now.pods === undefined) return ["failed to list this node's pods"];
   const stopped = findStoppedPods(before.pods ?? [], now.pods, bootedAtMs);
   if (stopped.length === 0) return [];
-  const count = stopped.length === 1 ? "1 pod that ran before does" : `${stopped.length} pods that ran before do`;
-  return [`${count} not run: ${stopped.slice(0, PODS_SHOWN).join(", ")}`];
+  const count = stopped.length === 1 ? "1 previously running pod is" : `${stopped.length} previously running pods are`;
+  return [`${count} not running: ${stopped.slice(0, PODS_SHOWN).join(", ")}`];
 }

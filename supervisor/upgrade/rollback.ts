@@ -27,7 +27,7 @@ import { readInServiceConfig } from "./status.ts";
 
 type TrialWithVerdict = TrialRecord & Required<Pick<TrialRecord, "verdict">>;
 
-const REBOOT_CAUSES = "a panic, a hang or a power cut";
+const REBOOT_CAUSES = "a kernel panic, a hang or a power loss";
 
 /**
  * Returns the trial that no process will continue. When the trial slot boots, its unit continues the trial, except in
@@ -59,7 +59,7 @@ export async function recoverInterruptedTrial(ports: UpgradeNodePorts): Promise<
       ports,
       trial,
       "failed",
-      "the system was renewed from the outside before the trial had ended",
+      "the OS was renewed from boot media before the trial boot had finished",
     );
   }
   const lastMessage = state.operations.get(trial.operation)?.message;
@@ -85,13 +85,16 @@ async function findVerdict(
   if (note.ok && note.value !== "") return blameRelease(note.value);
   if (reached !== undefined) {
     return blameRelease(
-      `the machine restarted during the trial (${REBOOT_CAUSES})${lastMessage === undefined ? "" : `, at ${lastMessage}`}`,
+      `the machine rebooted during the trial boot (${REBOOT_CAUSES})${lastMessage === undefined ? "" : `, last status: ${lastMessage}`}`,
     );
   }
   const env = await readBootEnv(ports);
   if (!env.ok) return env;
-  if (env.value.tried !== to.slot) return ok({ reason: "the node stopped before that slot booted", isBlameless: true });
-  return blameRelease(`it did not boot as far as its program: a root that was not found, ${REBOOT_CAUSES}`);
+  if (env.value.tried !== to.slot)
+    return ok({ reason: "the node stopped before the trial slot booted", isBlameless: true });
+  return blameRelease(
+    `the release did not boot far enough to start Corium (possible causes: a missing root filesystem, ${REBOOT_CAUSES})`,
+  );
 }
 
 async function restoreFilesAndDatastore(ports: UpgradeNodePorts, trial: TrialRecord): Promise<Result<void, AppError>> {
@@ -139,13 +142,18 @@ export async function rollBackTrial(ports: UpgradeNodePorts, trial: TrialWithVer
     );
   }
   if (verdict.isBlameless && reached === undefined) {
-    return endTrialOperation(ports, trial, "failed", `release ${to.release.version} was not tried: ${verdict.reason}`);
+    return endTrialOperation(
+      ports,
+      trial,
+      "failed",
+      `the trial boot of release ${to.release.version} did not start: ${verdict.reason}`,
+    );
   }
   const dataLossNote =
     trial.converts === "sqlite" && reached === "k0s"
-      ? `; what Kubernetes wrote during the trial is set aside in ${FAILED_TRIAL_DATASTORE_PATH}`
+      ? `; the data that Kubernetes wrote during the trial was moved to ${FAILED_TRIAL_DATASTORE_PATH}`
       : "";
-  const message = `back on ${from.release.version}, since ${to.release.version} failed its trial: ${verdict.reason}${dataLossNote}`;
+  const message = `rolled back to ${from.release.version} because ${to.release.version} failed its trial boot: ${verdict.reason}${dataLossNote}`;
   return endTrialOperation(ports, trial, "rolled-back", message);
 }
 

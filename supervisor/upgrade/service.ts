@@ -23,7 +23,8 @@ export function createUpgradeService(basePorts: UpgradePorts): UpgradeService {
    * writes it.
    */
   async function runExclusively<T>(work: () => Promise<Result<T, UpgradeRefusal>>): Promise<Result<T, UpgradeRefusal>> {
-    if (isInUse) return fail("busy", "a bundle is being sent or checked right now", { hint: "try again in a moment" });
+    if (isInUse)
+      return fail("busy", "a bundle is currently being uploaded or verified", { hint: "try again in a moment" });
     isInUse = true;
     try {
       const booted = await readBootedRelease(ports);
@@ -53,7 +54,9 @@ export function createUpgradeService(basePorts: UpgradePorts): UpgradeService {
         if (isStream) return appendToBundleInbox(ports, offset, bytes);
         if (offset + bytes.length <= (await readBundleInboxSize(ports)))
           return ports.host.large.writeAt(BUNDLE_INBOX_PATH, offset, bytes);
-        return fail("not-offered", "these bytes lie beyond the bundle that was offered", { hint: "offer it again" });
+        return fail("not-offered", "the uploaded bytes are beyond the end of the offered bundle", {
+          hint: "offer the bundle again",
+        });
       }),
     stage: (request) => runExclusively(() => stageBundle(ports, request)),
     apply: (request) => runExclusively(() => startTrialBoot(ports, request, false)),

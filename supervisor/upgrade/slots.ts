@@ -24,12 +24,15 @@ type BootPorts = Pick<UpgradePorts, "host" | "boot">;
 export async function readBootedRelease({ host, boot }: BootPorts): Promise<Result<ReleaseInSlot, AppError>> {
   const { slot, rootHash } = boot;
   if (boot.mode !== "disk" || slot === undefined || rootHash === undefined) {
-    return fail("not-installed", "this system runs from a medium, and has no slots", { hint: "boot the newer medium" });
+    return fail("not-installed", "a live system has no slots and cannot be upgraded", {
+      hint: "boot from media with the newer release",
+    });
   }
   const text = await host.files.readText(RELEASE_METADATA_FILE);
   if (!text.ok) return text;
   const release = imageReleaseSchema.safeParse(parseJson(text.value)).data;
-  if (release === undefined) return fail("no-release", `${RELEASE_METADATA_FILE} does not say which release this is`);
+  if (release === undefined)
+    return fail("no-release", `${RELEASE_METADATA_FILE} does not contain valid release metadata`);
   return ok({ slot, release: { ...release, digest: rootHash } });
 }
 
@@ -60,8 +63,8 @@ export async function findSlotDevices({ host, boot }: BootPorts): Promise<Result
     },
   );
   if (bootA === undefined || bootB === undefined || rootA === undefined || rootB === undefined) {
-    return fail("no-slot", "the partitions of the two slots are not all found on the disk that this system runs from", {
-      hint: "`cctl disks` shows what is there",
+    return fail("no-slot", "some partitions of slots A and B were not found on the system disk", {
+      hint: "run `cctl disks` to inspect the disks",
     });
   }
   return ok({ A: { root: rootA, boot: bootA }, B: { root: rootB, boot: bootB } });
@@ -106,8 +109,8 @@ export async function verifySlotHoldsRelease(
     ports.host.files.readText(`${root}/slot.env`),
   );
   if (env.ok && env.value.includes(`\nroothash=${digest}\n`)) return ok(undefined);
-  return fail("slot-changed", `slot ${slot} does not hold release ${version} any more`, {
-    hint: "stage its bundle: `cctl upgrade NODE FILE`",
+  return fail("slot-changed", `slot ${slot} no longer holds release ${version}`, {
+    hint: "stage that release again with `cctl upgrade NODE FILE`",
     ...(!env.ok && { cause: env.error }),
   });
 }

@@ -47,7 +47,7 @@ export async function checkTrialMountsPresent(
   const missing = await findMissingMount(host, paths, listMountPoints(document));
   if (!missing.ok) return missing;
   if (missing.value === undefined) return ok(undefined);
-  return fail(NOT_MOUNTED_CODE, `${missing.value} is not mounted, and holds what a trial may change`);
+  return fail(NOT_MOUNTED_CODE, `${missing.value} is not mounted, but it holds files that a trial boot may change`);
 }
 
 async function readSnapshotContent(
@@ -117,7 +117,7 @@ async function copyDatabase({ host, paths, state }: UpgradePorts, directory: str
   if (!free.ok) return free;
   const needed = (database.value?.sizeBytes ?? 0) + RESERVED_BYTES;
   if (free.value < needed) {
-    const message = `${paths.stateDir} has ${formatSize(free.value)} free, and a snapshot needs ${formatSize(needed)}`;
+    const message = `not enough space for the pre-upgrade snapshot: ${formatSize(needed)} needed, ${paths.stateDir} has ${formatSize(free.value)} free`;
     return fail("no-room", message, { hint: "keep backups on another disk" });
   }
   const emptied = await host.files.remove(directory, { recursive: true });
@@ -128,7 +128,7 @@ async function copyDatabase({ host, paths, state }: UpgradePorts, directory: str
     return ok(undefined);
   } catch (thrown) {
     if (!isSqliteError(thrown)) throw thrown;
-    return fail("snapshot", `the database could not be copied: ${thrown.message}`);
+    return fail("snapshot", `failed to copy the state database: ${thrown.message}`);
   }
 }
 
@@ -146,7 +146,7 @@ export async function restorePreUpgradeSnapshot(
   const text = await host.files.readText(contentFilePath(directory), { maxBytes: RESERVED_BYTES });
   if (!text.ok && text.error.code !== "ENOENT") return text;
   if (!text.ok) {
-    warn(`${directory} is gone, so the files stay as the other release rendered them`);
+    warn(`the pre-upgrade snapshot ${directory} is missing, so the configuration files were not rolled back`);
     state.baseline.set({ ...baseline, k0sVersion: from.release.k0sVersion });
     return ok(undefined);
   }

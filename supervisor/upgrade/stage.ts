@@ -29,9 +29,9 @@ import { upgradeBusyFailure, findDatastoreK0sVersion, type NodeSlotState, readNo
 
 const STEPS = {
   download: { id: "stage:download", title: "download the bundle" },
-  check: { id: "stage:check", title: "check the bundle, and that it fits this node" },
-  write: { id: "stage:write", title: "write it to the other slot" },
-  verify: { id: "stage:verify", title: "read it back" },
+  check: { id: "stage:check", title: "verify the bundle and check that it fits this node" },
+  write: { id: "stage:write", title: "write the release to the inactive slot" },
+  verify: { id: "stage:verify", title: "verify the written slot" },
 } as const;
 
 interface CheckedBundle {
@@ -49,9 +49,13 @@ export async function stageBundle(
   if (!node.ok) return node;
   const { booted, other } = node.value;
   if (booted.slot === other.slot) {
-    return fail("not-good-slot", `slot ${booted.slot} was chosen in the boot menu, for this one boot`, {
-      hint: "`cctl rollback` makes it stay, `cctl reboot` goes to the other one",
-    });
+    return fail(
+      "not-good-slot",
+      `cannot stage a release: slot ${booted.slot} was selected in the boot menu for this boot only`,
+      {
+        hint: "run `cctl rollback` to make this slot the default, or `cctl reboot` to return to the default slot",
+      },
+    );
   }
   const { url, isDryRun, requester } = request;
   if (url !== undefined) {
@@ -105,8 +109,8 @@ async function checkBundleFits(
   if (!compatible.ok) return compatible;
   const details = findDocumentErrorsUnderSchema(baseline.document.text, documentSchema);
   if (details.length > 0) {
-    const hint = "change these with `cctl apply` first";
-    return fail("document", `release ${release.version} would refuse this node's document`, { details, hint });
+    const hint = "change these fields with `cctl apply` first";
+    return fail("document", `this node's document is not valid for release ${release.version}`, { details, hint });
   }
   const slots = await findSlotDevices(ports);
   if (!slots.ok) return slots;
@@ -116,8 +120,8 @@ async function checkBundleFits(
   ] as const) {
     const partitionBytes = slots.value[other.slot][kind].sizeBytes;
     if (partitionBytes >= bytes) continue;
-    const message = `release ${release.version} needs ${formatSize(bytes)} of a ${kind} partition, and this disk's has ${formatSize(partitionBytes)}`;
-    return fail("no-room", message, { hint: "make a backup, install the newer ISO, and restore" });
+    const message = `release ${release.version} needs a ${kind} partition of ${formatSize(bytes)}, but the one on this disk has ${formatSize(partitionBytes)}`;
+    return fail("no-room", message, { hint: "create a backup, reinstall from the newer ISO, then restore the backup" });
   }
   const overwritten = releases.isStaged ? undefined : other.release;
   const plan = planUpgrade({ document, from: booted.release, to: release, overwritten });

@@ -40,7 +40,7 @@ export function readInServiceConfig({ state, parse }: UpgradeNodePorts): Result<
   const baseline = state.baseline.get();
   if (baseline === undefined) {
     return fail("not-in-service", "this node is not in service", {
-      hint: "give it its document first, or install it from the newer ISO",
+      hint: "apply a document first, or install the node from the newer ISO",
     });
   }
   const { document, findings } = parse(baseline.document.text, ALREADY_APPLIED_TIME);
@@ -48,7 +48,7 @@ export function readInServiceConfig({ state, parse }: UpgradeNodePorts): Result<
   const details = findings
     .filter(({ severity }) => severity === "error")
     .map(({ path, message }) => `${path}: ${message}`);
-  return fail("document", "this release can't read the document that the node runs", { details });
+  return fail("document", "this release cannot read the node's applied document", { details });
 }
 
 export async function readNodeSlotState(ports: UpgradePorts): Promise<Result<NodeSlotState, UpgradeRefusal>> {
@@ -82,8 +82,8 @@ export async function checkK0sNotOlderThanDatastore(ports: UpgradeNodePorts): Pr
     return ok(undefined);
   const node = readInServiceConfig(ports);
   if (node.ok && node.value.document.role === "worker") return ok(undefined);
-  const message = `k0s ${booted.value.release.k0sVersion} is not started on a datastore that ${baseline.k0sVersion} has written`;
-  return fail("k0s-older", message, { hint: "start the newer release: restart the machine, or upgrade it" });
+  const message = `refusing to start k0s ${booted.value.release.k0sVersion} on a datastore written by the newer k0s ${baseline.k0sVersion}`;
+  return fail("k0s-older", message, { hint: "boot the newer release: reboot the machine, or upgrade it" });
 }
 
 /**

@@ -5,12 +5,12 @@ import { RERENDER_STEPS } from "../../apply/rerender/model.ts";
  * trial executes the rest.
  */
 export const UPGRADE_STEPS = {
-  backup: { id: "upgrade:backup", title: "make a backup, the way back over a minor version of k0s" },
-  snapshot: { id: "upgrade:snapshot", title: "keep what the other release may change" },
-  arm: { id: "upgrade:arm", title: "have the other slot boot once" },
-  reboot: { id: "upgrade:reboot", title: "restart" },
-  gateA: { id: "upgrade:gate-a", title: "gate A: API, network and disks are as before" },
-  gateB: { id: "upgrade:gate-b", title: "gate B: k0s, Node and pods are as before" },
+  backup: { id: "upgrade:backup", title: "create a backup before changing the k0s minor version" },
+  snapshot: { id: "upgrade:snapshot", title: "snapshot the configuration and the state database" },
+  arm: { id: "upgrade:arm", title: "set the other slot to boot once" },
+  reboot: { id: "upgrade:reboot", title: "reboot" },
+  gateA: { id: "upgrade:gate-a", title: "gate A: check the API, network and disks" },
+  gateB: { id: "upgrade:gate-b", title: "gate B: check k0s, the Node and its pods" },
   good: { id: "upgrade:good", title: "mark the slot good" },
 } as const;
 

@@ -47,7 +47,7 @@ export async function runTrialBoot(ports: TrialPorts): Promise<"over" | "going-b
   }
   const verdict = { reason: formatError(passed.error), isBlameless: passed.error.code === EXTERNAL_FAILURE_CODE };
   writeTrialRecord(state, { ...(readTrialRecord(state) ?? trial), verdict });
-  context.run.report(`going back to ${trial.from.release.version}: ${passed.error.message}`);
+  context.run.report(`rolling back to ${trial.from.release.version}: ${passed.error.message}`);
   const rebooted = await runCommand(host, ["systemctl", "--no-block", "reboot"]);
   // Throwing still leads to a reboot, because the unit reboots the machine when its program fails.
   if (!rebooted.ok) throw new Error(formatError(rebooted.error));

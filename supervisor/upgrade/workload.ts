@@ -125,6 +125,6 @@ function describeStopped(pod: NodePod, bootedAtMs: number): string {
   if (failure !== undefined) return `${namespace}/${name} has failed (${failure})`;
   const waiting = describeWaitingContainer(pod);
   if (waiting !== undefined) return `${namespace}/${waiting}`;
-  if (!meetsExpectation(pod, "started", bootedAtMs)) return `${namespace}/${name} has not started since the boot`;
+  if (!meetsExpectation(pod, "started", bootedAtMs)) return `${namespace}/${name} has not started since the reboot`;
   return `${namespace}/${name} ${containers.every(({ isRunning }) => isRunning) ? "is not ready" : "has exited"}`;
 }

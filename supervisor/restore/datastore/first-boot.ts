@@ -47,9 +47,9 @@ export async function checkStagedBackupAvailable({
   if (!found.ok || found.value !== null) return found.ok ? ok(undefined) : found;
   return fail(
     "backup-gone",
-    "the machine was restarted before the backup was restored, and kept its key in memory only",
+    "the machine rebooted before the backup was restored, and the uploaded backup's key was held only in memory",
     {
-      hint: "`cctl restore` it again; to found a new cluster instead, `cctl reset` it first",
+      hint: "run `cctl restore` again; to create a new cluster instead, run `cctl reset` first",
     },
   );
 }

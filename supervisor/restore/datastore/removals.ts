@@ -41,13 +41,13 @@ function addonRemovals({ before, after, addons }: RestoreDocumentComparison): re
   const wanted = namedAt(after, "extensions", "helm", "charts");
   return [...new Set([...old.keys(), ...addons])].flatMap((name) => {
     if (!wanted.has(name))
-      return [`add-on ${name}, with its volume claims: it is not in the document, so k0s uninstalls it`];
+      return [`add-on ${name} and its volume claims: the add-on is not in the document, so k0s uninstalls it`];
     const changed = ["chartname", "version", "values"].filter(
       (key) => !Bun.deepEquals(valueAt(old.get(name), [key]), valueAt(wanted.get(name), [key])),
     );
     if (changed.length === 0) return [];
     const fields = changed.join(" and ").replace("chartname", "chart");
-    return [`the objects of add-on ${name} that its new release lacks: the document changes its ${fields}`];
+    return [`objects of add-on ${name} that are not in its new Helm release: the document changes its ${fields}`];
   });
 }
 
@@ -67,7 +67,7 @@ const objectsOf = (stack: Document["manifests"][number]): ReadonlyMap<string, st
 
 function stackRemovals({ before, after, handedOver, strayStacks }: RestoreDocumentComparison): RestoreRemovals {
   const lost = strayStacks.map(
-    (name) => `the objects of stack ${name}: this node has its directory, but no longer the stack`,
+    (name) => `the objects of stack ${name}: its directory is still on this node, but the stack is not in the document`,
   );
   const warnings: string[] = [];
   for (const stack of after.manifests.filter(({ name }) => name !== handedOver)) {
@@ -80,7 +80,7 @@ function stackRemovals({ before, after, handedOver, strayStacks }: RestoreDocume
       lost.push(`${pruned.join(", ")}: not in the document's stack ${stack.name}, so k0s deletes them`);
     if (old !== undefined) continue;
     warnings.push(
-      `stack ${stack.name} is not in the backup's document: k0s applies it, and deletes any other object labelled k0s.k0sproject.io/stack=${stack.name}`,
+      `stack ${stack.name} is not in the backup's document: k0s applies it, and deletes any other object labeled k0s.k0sproject.io/stack=${stack.name}`,
     );
   }
   const present = new Set([...after.manifests.map(({ name }) => name), ...strayStacks, handedOver]);
@@ -108,7 +108,7 @@ export function listRestoreRemovals(comparison: RestoreDocumentComparison): Rest
   const stacks = stackRemovals(comparison);
   const unknown =
     comparison.before === undefined
-      ? ["every add-on that is not in the document: the backup's own document can't be read, so they can't be listed"]
+      ? ["every add-on that is not in the document: they cannot be listed because the backup's document cannot be read"]
       : [];
   return {
     lost: [...unknown, ...addonRemovals(comparison), ...stacks.lost, ...componentRemovals(comparison)],
@@ -128,7 +128,7 @@ export function lintRestoreCniChange(before: Document | undefined, after: Docume
       severity: "error",
       code: "restore-unfit",
       path: "network.cni",
-      message: `the backup's cluster uses ${old} and this document has ${String(wanted)}; a restore can't change the CNI`,
+      message: `the backup's cluster uses ${old} but this document uses ${String(wanted)}; a restore cannot change the CNI`,
       hint: `set network.cni to ${old}`,
     },
   ];

@@ -38,9 +38,9 @@ export function refuseIfStaleControllersReachable(reachable: readonly StaleContr
   const names = reachable.map(({ name, address }) => `${name} (${address})`).join(", ");
   return fail(
     "former-answers",
-    `the former cluster is still there: ${names} ${reachable.length > 1 ? "answer" : "answers"}`,
+    `the old cluster is still running: ${names} ${reachable.length > 1 ? "are" : "is"} reachable`,
     {
-      hint: `switch off first: ${reachable.map(({ address }) => `cctl shutdown ${address}`).join("; ")}`,
+      hint: `shut down the old controllers first: ${reachable.map(({ address }) => `cctl shutdown ${address}`).join("; ")}`,
     },
   );
 }
@@ -82,7 +82,7 @@ export async function deleteStaleControllerObjects(
     const result = await callK0s(host, ["kubectl", "delete", ...object, "--ignore-not-found", "--wait=false"]);
     if (result.exitCode === 0) continue;
     failures.push(
-      `the former cluster left an object (${describeK0sFailure(result)}); kubectl delete ${object.join(" ")}`,
+      `failed to delete an object of the old cluster (${describeK0sFailure(result)}); run: kubectl delete ${object.join(" ")}`,
     );
   }
   return failures;

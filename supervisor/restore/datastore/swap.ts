@@ -88,7 +88,7 @@ export async function stopK0sController(host: Host): StepResult {
   const after = await host.systemd.status(k0sServiceName(RESTORE_K0S_UNIT));
   if (!after.ok) return after;
   return isUnitActiveOrStarting(after.value)
-    ? fail("not-stopped", `${RESTORE_K0S_UNIT} was told to stop and still runs`)
+    ? fail("not-stopped", `${RESTORE_K0S_UNIT} is still running after it was asked to stop`)
     : ok(undefined);
 }
 
@@ -173,7 +173,7 @@ async function sync(host: Host): StepResult {
   const result = await host.exec({ argv: ["sync", "--file-system", K0S_DATA], timeoutMs: RESTORE_TIMEOUT_MS });
   return result.exitCode === 0
     ? ok(undefined)
-    : fail("sync", `the data can't be made durable: ${describeK0sFailure(result)}`);
+    : fail("sync", `failed to sync the restored data to disk: ${describeK0sFailure(result)}`);
 }
 
 /** Makes the restore final with a single rename. After this the old data cannot be rolled back to. */

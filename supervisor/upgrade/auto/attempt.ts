@@ -81,7 +81,7 @@ async function stageRelease(
 ): Promise<Outcome> {
   const { state, upgrades } = ports;
   if (alreadyStaged !== undefined && readAutoUpgradeRecord(state).staged?.includes(alreadyStaged.digest) !== true) {
-    const message = `somebody has staged release ${alreadyStaged.version}, which the timer neither starts nor replaces`;
+    const message = `release ${alreadyStaged.version} was staged manually, so the automatic upgrade does not start or replace it`;
     return postponedUpgradeFailure("other-staged", appError("staged", message, { hint: "start it with cctl upgrade" }));
   }
   updateAutoUpgradeRecord(state, {
@@ -99,11 +99,17 @@ async function stageRelease(
   if (target?.digest === release.digest) return ok("staged");
   // The bundle's signature proves only who built it. The index determines whether it should be installed.
   updateAutoUpgradeRecord(state, { staged: target === undefined ? [] : [target.digest] });
-  const message = `${url} is not the bundle that the index lists, and is not started`;
-  return postponedUpgradeFailure("stage", appError("swapped", message, { hint: "publish the folder again" }));
+  const message = `the bundle at ${url} does not match the release index and will not be started`;
+  return postponedUpgradeFailure(
+    "stage",
+    appError("swapped", message, { hint: "publish the release directory again" }),
+  );
 }
 
-const TOO_LATE: AppError = { code: "late", message: "it is staged, and it is too long after the schedule to restart" };
+const TOO_LATE: AppError = {
+  code: "late",
+  message: "the release is staged, but the reboot window after the scheduled time has passed",
+};
 
 async function startUpgrade(
   ports: AutoUpgradePorts,
@@ -117,12 +123,13 @@ async function startUpgrade(
   // the chosen release.
   const apply = async (isDryRun: boolean): Promise<Outcome> => {
     // Do not turn a shutdown that is in progress into a reboot.
-    if (ports.signal.aborted) return postponedUpgradeFailure("late", appError("stopped", "the timer was stopped"));
+    if (ports.signal.aborted)
+      return postponedUpgradeFailure("late", appError("stopped", "the automatic upgrade was stopped"));
     const started = await upgrades.apply({ requester: UPGRADE_TIMER_REQUESTER, isDryRun });
     if (isDryRun && started.ok && started.value.plan?.to.digest !== release.digest) {
       return postponedUpgradeFailure(
         "other-staged",
-        appError("staged", "somebody has staged another release meanwhile"),
+        appError("staged", "a different release was staged in the meantime"),
       );
     }
     return awaitOperation(ports, "start", started);
@@ -131,7 +138,10 @@ async function startUpgrade(
   if (!checked.ok) return checked;
   if (document.role === "single") return apply(false);
   if ((await scheduleUpgradeLockRelease(ports)) === "ending") {
-    return postponedUpgradeFailure("busy", appError("turn", "this node's last turn is not given back yet"));
+    return postponedUpgradeFailure(
+      "busy",
+      appError("turn", "this node has not yet released its previous upgrade lock"),
+    );
   }
   const name = hostname.toLowerCase();
   const lock =

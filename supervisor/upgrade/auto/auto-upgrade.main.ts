@@ -26,7 +26,7 @@ export const autoUpgradeCommand: Command = async (argv, io) => {
   const verb = VERBS.find((known) => known === argv.join(" "));
   if (verb === undefined) {
     io.err(
-      "usage: corium auto-upgrade [stopped|finish|grant] (started by systemd, as `upgrades` of the document says)\n",
+      "usage: corium auto-upgrade [stopped|finish|grant] (started by systemd, as configured by `upgrades` in the document)\n",
     );
     return 2;
   }
@@ -44,7 +44,7 @@ async function runSubcommand(
   const paths = nodePaths();
   const host = realHost({ keptEtc: { folder: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } });
   const boot = await tryReadBootFacts(host, paths);
-  if (boot?.mode !== "disk") return fail("not-installed", "this is no installed node");
+  if (boot?.mode !== "disk") return fail("not-installed", "this machine is not an installed Corium node");
   const opened = openState(paths);
   if (!opened.ok) return opened;
   const ports = { host, paths, state: opened.value, version, signal };

@@ -50,7 +50,7 @@ export function recordUpgradePostponement(
     ...(release && { digest: release.digest }),
     ...(retryAtMs === undefined ? {} : { retryAt: new Date(retryAtMs).toISOString() }),
   };
-  const subject = release === undefined ? "the look for releases" : `the upgrade to ${release.version}`;
+  const subject = release === undefined ? "the check for new releases" : `the upgrade to ${release.version}`;
   // Waiting for another node's upgrade is normal in a cluster, so it is not a warning.
   const severity = reason === "lease" || reason === "busy" ? "info" : "warning";
   const event = { kind: "upgrade-postponed", severity, message: `${subject} is postponed: ${message}` } as const;

@@ -27,11 +27,11 @@ export async function fetchReleaseIndex(
   running: InstalledRelease,
 ): Promise<Result<CachedReleaseIndex, AppError>> {
   const url = sourceFileUrl(source, RELEASE_INDEX_FILE);
-  const refuse = (cause: AppError) => fail("index", `${url} is refused`, { cause });
+  const refuse = (cause: AppError) => fail("index", `the release index ${url} was rejected`, { cause });
   const keyring = await host.files.readText(BUNDLE_KEYRING_FILE);
   if (!keyring.ok) return refuse(keyring.error);
   const text = await fetchText(host, url);
-  if (!text.ok) return fail("source", "the index of releases can't be had", { cause: text.error });
+  if (!text.ok) return fail("source", "failed to download the release index", { cause: text.error });
   // Use the time floor so that setting the clock back cannot make an expired index valid again.
   const nowMs = Math.max(host.clock.nowMs(), state.meta.timeFloorMs());
   const lastIssuedAt = readCachedReleaseIndex(state, source)?.issuedAt;
@@ -48,5 +48,5 @@ async function fetchText(host: Host, url: string): Promise<Result<string, AppErr
   const response = await host.http({ url, timeoutMs: TIMEOUT_MS, maxBytes: MAX_INDEX_BYTES, ...outbound });
   if (!response.ok) return response;
   const { status, body } = response.value;
-  return status === 200 ? ok(new TextDecoder().decode(body)) : fail("status", `${url} answers ${status}`);
+  return status === 200 ? ok(new TextDecoder().decode(body)) : fail("status", `${url} responded with HTTP ${status}`);
 }

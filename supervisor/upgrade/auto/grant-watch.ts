@@ -27,6 +27,6 @@ export function createUpgradeRequestWatcher(
     look,
     pollMs: POLL_MS,
     isSlow: true,
-    failure: "the turns of workers could not be watched",
+    failure: "failed to check for upgrade requests from workers",
   });
 }

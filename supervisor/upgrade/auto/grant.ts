@@ -95,5 +95,5 @@ async function drain(ports: GrantPorts, name: string, holder: string): Promise<U
   if (!lease.ok) return createUpgradeLockRefusal("cluster", formatErrorOnOneLine(lease.error));
   return lease.value?.holder === holder
     ? { state: "granted" }
-    : createUpgradeLockRefusal("lease", "the Lease was lost during the drain");
+    : createUpgradeLockRefusal("lease", "the upgrade Lease was lost during the drain");
 }

@@ -69,8 +69,8 @@ export function checkReleaseFailedElsewhere(
 ): AppError | undefined {
   const trial = failed.find((one) => one.version === version && (one.role === "controller" || role === "worker"));
   if (trial === undefined) return undefined;
-  return appError("failed-elsewhere", `release ${version} has failed its trial on ${trial.node}`, {
-    hint: "cctl upgrade starts it all the same",
+  return appError("failed-elsewhere", `release ${version} failed its trial boot on ${trial.node}`, {
+    hint: "to install it anyway, run cctl upgrade",
   });
 }
 
@@ -132,7 +132,7 @@ function planWhileUnlocked(node: UpgradeRequestingNode, context: UpgradeGrantCon
   const { id } = request;
   const refusal =
     state === "draining"
-      ? createUpgradeLockRefusal("controllers", "its drain was cut off")
+      ? createUpgradeLockRefusal("controllers", "the worker's drain was interrupted")
       : findRefusal(node, request, context);
   if (refusal !== undefined) return change({ answer: { id, ...refusal }, ...settled });
   // A controller with a running operation cannot start a drain, and its k0s version may still be on trial.
@@ -168,14 +168,18 @@ function findRefusal(
   const { lease, last } = record;
   const failed = checkReleaseFailedElsewhere(record, "worker", version);
   if (failed !== undefined) return createUpgradeLockRefusal("failed-elsewhere", formatErrorOnOneLine(failed));
-  if (lease !== undefined) return createUpgradeLockRefusal("lease", `${lease.holder} upgrades this cluster`);
+  if (lease !== undefined)
+    return createUpgradeLockRefusal("lease", `the cluster's upgrade lock is held by ${lease.holder}`);
   if (newerK0s !== undefined && compareK0sVersions(newerK0s, own.k0sVersion) > 0) {
-    const newer = `release ${version} has k0s ${newerK0s}, and the controller ${own.name} runs ${own.k0sVersion}`;
-    return createUpgradeLockRefusal("controllers", `${newer}; a worker is never newer than its controllers`);
+    const newer = `release ${version} has k0s ${newerK0s}, but controller ${own.name} runs ${own.k0sVersion}`;
+    return createUpgradeLockRefusal("controllers", `${newer}; a worker must not be newer than its controllers`);
   }
-  if (!node.isReady) return createUpgradeLockRefusal("cluster", `${node.name} is not Ready, and so can't be drained`);
+  if (!node.isReady) return createUpgradeLockRefusal("cluster", `${node.name} is not Ready, so it cannot be drained`);
   if (last !== undefined && isLockForWorker(node.name, last.holder) && nowMs < last.renewedMs + COOLDOWN_MS) {
-    return createUpgradeLockRefusal("lease", `${node.name} had the last turn, less than an hour ago`);
+    return createUpgradeLockRefusal(
+      "lease",
+      `${node.name} was the last to hold the upgrade lock, less than an hour ago; other nodes go first`,
+    );
   }
   return undefined;
 }

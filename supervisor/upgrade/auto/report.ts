@@ -14,7 +14,7 @@ import { readCachedReleaseIndex, readAutoUpgradeRecord } from "./records.ts";
 
 export const NO_UPGRADE_SOURCE_ERROR: AppError = {
   code: "no-source",
-  message: "neither the document nor the image names a source",
+  message: "no upgrade source is set in the document or the OS image",
   hint: "set upgrades.source.url",
 };
 

@@ -49,7 +49,8 @@ export async function requestWorkerUpgradeLock(
     (response?.state === "draining" ? GRANT_TIMEOUT_MS : RESPONSE_TIMEOUT_MS)
   ) {
     await host.clock.sleep(POLL_INTERVAL_MS, signal);
-    if (signal.aborted) return postponedUpgradeFailure("late", appError("stopped", "the timer was stopped"));
+    if (signal.aborted)
+      return postponedUpgradeFailure("late", appError("stopped", "the automatic upgrade was stopped"));
     const read = await readUpgradeLockResponse(host, node);
     if (read.ok && read.value?.id === id) response = read.value;
     if (response?.state === "granted") return ok(undefined);
@@ -61,12 +62,12 @@ export async function requestWorkerUpgradeLock(
 
 function noResponseError(response: UpgradeLockResponse | undefined, k0sVersion: string): AppError {
   if (response?.state === "draining")
-    return appError("cut", "the controller that drains this worker has fallen silent");
+    return appError("cut", "the controller that was draining this worker stopped responding");
   const summary =
     response?.state === "seen"
-      ? `not every controller has said that it has k0s ${k0sVersion}, only ${response.by.join(", ")}`
-      : "no controller has given this worker a turn";
+      ? `only some controllers (${response.by.join(", ")}) confirmed that they run k0s ${k0sVersion} or newer`
+      : "no controller granted this worker the upgrade lock";
   return appError("unanswered", `${summary} within ${RESPONSE_TIMEOUT_MS / 60_000} min`, {
-    hint: "one that is down, busy, or of a release that gives no turns does not answer; cctl upgrade needs no turn",
+    hint: "a controller does not respond if it is down, busy, or on a release that cannot grant the lock; to upgrade manually, run cctl upgrade",
   });
 }

@@ -151,7 +151,7 @@ export async function releaseUpgradeLockAfterTrial(ports: ReleaseLockPorts): Pro
       const released = lock === undefined ? ok(undefined) : await releaseLock(ports, lock);
       if (released.ok) return host.files.remove(upgradeLockFilePath(ports));
       if ((triesLeft -= 1) === 0) {
-        const message = `this node's turn to upgrade is over, and can't be given back yet: ${released.error.message}`;
+        const message = `this node's upgrade has ended, but it cannot release the cluster's upgrade lock yet: ${released.error.message}`;
         state.events.add({ atMs: host.clock.nowMs(), kind: "upgrade-turn-held", severity: "warning", message });
       }
     }
