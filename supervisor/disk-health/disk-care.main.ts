@@ -16,7 +16,7 @@ export const diskCareCommand: Command = async (argv, io) => {
   const [host, paths] = [realHost(), nodePaths()];
   const boot = await tryReadBootFacts(host, paths);
   if (boot?.mode !== "disk") {
-    io.err("corium disk-care: this is no installed node, so its disks are left alone\n");
+    io.err("corium disk-care: this node is not installed on a disk; skipping disk health checks\n");
     return 0;
   }
   const bootId = await host.files.readText("/proc/sys/kernel/random/boot_id");

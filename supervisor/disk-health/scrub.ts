@@ -82,12 +82,12 @@ export async function advanceRaidScrubs(context: DiskHealthContext, targets: rea
       const event = {
         kind: "array-scrubbing",
         severity: "info",
-        message: `array ${record.array} is being scrubbed`,
+        message: `started scrubbing array ${record.array}`,
       } as const;
       update(index, { ...record, run: withScrubStarted(run, facts, bootId) }, record.run === undefined ? [event] : []);
       return true;
     }
-    const message = `array ${record.array} could not be scrubbed: ${startResult.error.message}; it is tried again every hour`;
+    const message = `failed to scrub array ${record.array}: ${startResult.error.message}; retrying every hour`;
     const event = { kind: "array-scrub-failed", severity: "warning", message } as const;
     update(index, { ...record, problem: startResult.error.message }, problem === undefined ? [event] : []);
   }
@@ -109,7 +109,7 @@ function buildScrubEvents(
 ): readonly DiskHealthEvent[] {
   const counts = `${mismatched} mismatched, ${unreadable} unreadable, ${corrected} corrected sectors`;
   const events: DiskHealthEvent[] = [
-    { kind: "array-scrubbed", severity: "info", message: `array ${array} is scrubbed: ${counts}` },
+    { kind: "array-scrubbed", severity: "info", message: `finished scrubbing array ${array}: ${counts}` },
   ];
   const addEvent = (kind: string, severity: DiskHealthEvent["severity"], text: string): void =>
     void events.push({
@@ -124,21 +124,21 @@ function buildScrubEvents(
     addEvent(
       "array-mismatch",
       "error",
-      `parity and data differ in ${mismatched} sectors, so compare its files with a backup`,
+      `parity does not match the data in ${mismatched} sectors, so compare the array's files with a backup`,
     );
   else if (mismatched > expected)
     addEvent(
       "array-mismatch",
       "warning",
-      `its copies differ in ${mismatched} sectors, which may be free space or damage`,
+      `the mirror copies differ in ${mismatched} sectors, which may be unused space or corruption`,
     );
-  if (unreadable > 0) addEvent("array-unreadable", "error", `${unreadable} sectors of its members can't be read`);
+  if (unreadable > 0) addEvent("array-unreadable", "error", `${unreadable} sectors on its member disks are unreadable`);
   const newlyCorrected = corrected - (previous?.correctedSectors ?? 0);
   if (newlyCorrected > 0)
     addEvent(
       "array-unreadable",
       "warning",
-      `${newlyCorrected} sectors could not be read and were rewritten from other members`,
+      `${newlyCorrected} unreadable sectors were repaired from the other member disks`,
     );
   return events;
 }

@@ -16,7 +16,7 @@ export const formatSmartDiskName = ({ serial, device }: SmartAnswer): string =>
   serial === undefined ? device : `serial ${serial} (${device})`;
 
 export const formatPredictedDiskFailure = (reasons: readonly string[]): string =>
-  `announces its end: ${reasons.join(", ")}; save its data and replace it (in an array: \`cctl disk replace\`)`;
+  `is predicted by SMART to fail: ${reasons.join(", ")}; back up its data and replace it (in an array: \`cctl disk replace\`)`;
 
 /**
  * Finds a disk's record by serial or WWN. The kernel device name is used only for disks that have no identity or share
@@ -74,8 +74,14 @@ function listWarningSigns(disk: SmartAnswer): readonly (readonly [sign: string, 
         { kind: "disk-failing", severity: "error", message: `${subject} ${formatPredictedDiskFailure(last.reasons)}` },
       ],
     ];
-  const reasons = silence === "no-answer" ? ["it no longer answers when asked for its health"] : last.reasons;
-  return reasons.map((reason) => [
+  if (silence === "no-answer") {
+    // The sign is stored to avoid reporting a warning twice, so its text must not change.
+    const sign = "it no longer answers when asked for its health";
+    return [
+      [sign, { kind: "disk-warning", severity: "warning", message: `${subject} no longer responds to SMART queries` }],
+    ];
+  }
+  return last.reasons.map((reason) => [
     reason,
     { kind: "disk-warning", severity: "warning", message: `${subject}: ${reason}` },
   ]);

@@ -32,13 +32,17 @@ export async function runDueTrims(context: DiskHealthContext, mountPoints: reado
       const { trimmedBytes } = outcome;
       const now = new Date(host.clock.nowMs()).toISOString();
       records[at] = { mount, state: "trimmed", last: { at: now, trimmedBytes }, dueAt: nextDueTime() };
-      events.push({ kind: "trimmed", severity: "info", message: `${mount} is trimmed: ${formatSize(trimmedBytes)}` });
+      events.push({
+        kind: "trimmed",
+        severity: "info",
+        message: `trimmed ${formatSize(trimmedBytes)} of unused space on ${mount}`,
+      });
     } else records[at] = { mount, ...outcome, ...(last && { last }), dueAt: nextDueTime() };
     if (outcome.state === "failed")
       events.push({
         kind: "trim-failed",
         severity: "warning",
-        message: `${mount} could not be trimmed: ${outcome.problem}`,
+        message: `failed to trim ${mount}: ${outcome.problem}`,
       });
     writeDiskHealthRecords(context, "trims", records, events);
   }

@@ -60,14 +60,14 @@ async function runJournalctl(
   const result = await host.exec({ argv, timeoutMs: PAGE_TIMEOUT_MS, maxOutputBytes: PAGE_BYTES });
   if (result.exitCode !== 0) {
     if (source.boot !== undefined && source.boot < 0 && /\bboot\b/i.test(result.stderr)) {
-      return fail("no-boot", "the journal has nothing of that boot", {
-        hint: "a node keeps its journal from its first boot from a disk on, and drops the oldest when it is full",
+      return fail("no-boot", "the journal has no entries for the requested boot", {
+        hint: "the journal starts at the node's first boot from disk, and the oldest entries are dropped when it is full",
       });
     }
     const reason = result.timedOut
-      ? `no answer in ${PAGE_TIMEOUT_MS / 1000} s`
+      ? `timed out after ${PAGE_TIMEOUT_MS / 1000} s`
       : (result.failure ?? result.stderr.trim().slice(0, 200));
-    return fail("journal", `the journal can't be read (${reason})`);
+    return fail("journal", `failed to read the journal: ${reason}`);
   }
   const parsedLines = parseJournal(result.stdout);
   const lines = parsedLines.filter(({ cursor }) => cursor === undefined || !isSameJournalEntry(cursor, from));

@@ -69,7 +69,7 @@ function levelFromPriority(priority: number): LogLineLevel {
  */
 function decodeMessage(message: unknown): string {
   if (Array.isArray(message)) return Buffer.from(message).toString("utf8");
-  return message === null ? "(a line that is too long to be shown)" : (stringOrUndefined(message) ?? "");
+  return message === null ? "(log line too long to display)" : (stringOrUndefined(message) ?? "");
 }
 
 const stringOrUndefined = (value: unknown): string | undefined => (typeof value === "string" ? value : undefined);

@@ -12,14 +12,15 @@ const SEARCHED_CHARACTERS = 16_384;
  * pattern is invalid.
  */
 export async function compileLogPattern(pattern: string): Promise<Result<(text: string) => boolean, string>> {
-  if (pattern.length > MAX_LOG_PATTERN_LENGTH) return err(`it has more than ${MAX_LOG_PATTERN_LENGTH} characters`);
+  if (pattern.length > MAX_LOG_PATTERN_LENGTH)
+    return err(`the pattern is longer than ${MAX_LOG_PATTERN_LENGTH} characters`);
   // The import is lazy, so that only a node that receives a search loads the library.
   const { RE2JS, RE2JSException } = await import("re2js");
   const hasCapital = /\p{Lu}/u.test(pattern.replace(/\\./g, ""));
   try {
     const compiled = RE2JS.compile(pattern, hasCapital ? 0 : RE2JS.CASE_INSENSITIVE);
     return compiled.programSize() > MAX_PROGRAM_SIZE
-      ? err("it repeats too much")
+      ? err("the pattern is too complex; use smaller repeat counts")
       : ok((text) => compiled.test(text.slice(0, SEARCHED_CHARACTERS)));
   } catch (thrown) {
     if (thrown instanceof RE2JSException)

@@ -21,12 +21,12 @@ import {
 } from "../../state/runner.ts";
 
 const STEPS = {
-  uninstall: { id: "addon:uninstall", title: "have k0s uninstall it" },
-  gone: { id: "addon:gone", title: "make sure that it is gone" },
+  uninstall: { id: "addon:uninstall", title: "uninstall the add-on through k0s" },
+  gone: { id: "addon:gone", title: "verify that the add-on is removed" },
 } as const;
 
 const NEXT_STEP_HINT =
-  "take it out of the document and apply that, to every controller: until then a start of k0s installs it anew";
+  "remove the add-on from the document and apply it to every controller, or k0s reinstalls the add-on when it next starts";
 
 export interface AddonRemovalPlan {
   readonly name: string;
@@ -40,8 +40,8 @@ export async function planAddonRemoval(host: Host, name: string): Promise<Result
   const chart = charts.value.get(name);
   const release = chart?.released ?? chart?.wanted;
   if (release === undefined) {
-    const hint = `it has: ${[...charts.value.keys()].join(", ") || "none"}`;
-    return fail("no-addon", `the cluster has no add-on ${JSON.stringify(name)}`, { hint });
+    const hint = `installed add-ons: ${[...charts.value.keys()].join(", ") || "none"}`;
+    return fail("no-addon", `add-on ${JSON.stringify(name)} not found in the cluster`, { hint });
   }
   const found = await readReleaseVolumes(host, release);
   if (!found.ok) return found;
@@ -51,9 +51,9 @@ export async function planAddonRemoval(host: Host, name: string): Promise<Result
     volumes,
     steps: Object.values(STEPS),
     consequences: [
-      `helm deletes what release ${release.name} in ${release.namespace} made; with a namespace or a kind of object among that goes all that is in it or of it, also volumes that are not named here`,
-      "it can be installed again by a restart of k0s, but what was deleted does not come back",
-      `afterwards ${NEXT_STEP_HINT}`,
+      `Helm deletes everything that release ${release.name} in ${release.namespace} created; if that includes a namespace or a CRD, all of its objects are deleted too, including volumes not listed here`,
+      "restarting k0s can reinstall the add-on, but deleted data is not restored",
+      `afterward, ${NEXT_STEP_HINT}`,
     ],
     confirmation: sha256Of(JSON.stringify([name, release, volumes])),
   };
@@ -78,7 +78,7 @@ async function remove(host: Host, run: OperationHandle, { name, release }: Addon
     return run.succeed({
       kind: "addon-removed",
       severity: "info",
-      message: `add-on ${name} is gone; ${NEXT_STEP_HINT}`,
+      message: `add-on ${name} was uninstalled; ${NEXT_STEP_HINT}`,
     });
   run.fail(formatError(gone.error), { kind: "addon-remove-failed", severity: "error", message: gone.error.message });
 }

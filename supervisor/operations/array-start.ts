@@ -69,7 +69,9 @@ async function findStopped(
   if (running !== undefined && CONFLICTING_OPERATIONS.has(running.kind))
     return fail("busy", formatOperationBusyMessage(running));
   if (await isRaidAssemblyRunning(host))
-    return fail("busy", "the boot is still waiting for members of its arrays", { hint: "try again in a minute" });
+    return fail("busy", "the node is still booting and waiting for RAID member disks", {
+      hint: "try again in a minute",
+    });
   if (document === undefined) return ok([]);
   let wanted: readonly ExpectedArray[] = state.owned.list().filter(({ kind }) => kind === "raid");
   const unrecorded = document.raid.filter(({ name }) => !wanted.some((each) => each.name === name));
@@ -113,19 +115,19 @@ async function startConfirmed(
   if (!found.ok) return found;
   const array = found.value.find((each) => each.name === name);
   if (array === undefined || document === undefined) {
-    const hint = "`cctl status` shows its arrays";
-    return fail("not-stopped", `this node has no RAID 5 or 6 '${name}' that waits to be started`, { hint });
+    const hint = "`cctl status` lists the node's arrays";
+    return fail("not-stopped", `this node has no stopped RAID 5 or 6 array named '${name}'`, { hint });
   }
   const { plan } = array;
   if (plan.start === "impossible") return fail("too-few-members", toResponse(array).explanation.join("; "));
   if (confirmation !== buildStartConfirmationToken(plan)) {
-    const hint = `\`cctl array start NODE ${name}\` shows them as they are now`;
-    return fail("changed", `the members of array ${name} are not as they were confirmed`, { hint });
+    const hint = `run \`cctl array start NODE ${name}\` again to see the current members`;
+    return fail("changed", `the members of array ${name} have changed since you confirmed the start`, { hint });
   }
   const started = await forceStartArray(host, array, plan);
   if (!started.ok) return started;
   const isAtRisk = plan.start === "at-risk";
-  const risk = isAtRisk ? ", after an unclean stop: data in stripes that were being written may be wrong" : "";
+  const risk = isAtRisk ? ", after an unclean shutdown: stripes that were being written may be corrupt" : "";
   const message = `array ${name} was started with ${plan.current.length} of ${plan.expected} members${risk}`;
   state.events.add({
     atMs: host.clock.nowMs(),
@@ -134,11 +136,11 @@ async function startConfirmed(
     message,
   });
   if (state.baseline.get() === undefined) {
-    const next = "`cctl retry`, or the key t of the console, goes on with the first boot";
+    const next = "to continue the first boot, run `cctl retry` or press t on the console";
     return ok({ array: name, message, next, problems: [] });
   }
   const problems = await startDependentUnits(host, document, name);
-  return ok({ array: name, message, next: "what waited for it is being started", problems });
+  return ok({ array: name, message, next: "starting the mounts and services that depend on the array", problems });
 }
 
 /**
@@ -152,7 +154,8 @@ async function startDependentUnits({ systemd }: Host, document: Document, name: 
   for (const volume of volumes) {
     await systemd.resetFailed(cryptsetupUnitName(volume.name));
     const opened = await systemd.start(cryptsetupUnitName(volume.name));
-    if (!opened.ok) return [`volume ${volume.name} stays locked: \`cctl luks unlock NODE ${volume.name}\` opens it`];
+    if (!opened.ok)
+      return [`volume ${volume.name} is still locked: unlock it with \`cctl luks unlock NODE ${volume.name}\``];
   }
   const arrayMountPoints = [...document.raid.filter((each) => each.name === name), ...volumes].flatMap(
     ({ mountPoint }) => mountPoint ?? [],

@@ -81,9 +81,9 @@ export async function inspectAndPlanDiskReplacement(
       : mirror;
   }
   const baseline = state.baseline.get();
-  if (baseline === undefined) return fail("no-baseline", "this node is not in service, so it has no arrays");
+  if (baseline === undefined) return fail("no-baseline", "this node is not in service yet, so it has no RAID arrays");
   const { document } = ports.parse(baseline.document.text, ALREADY_APPLIED_TIME);
-  if (document === undefined) return fail("baseline-unreadable", "the recorded document can't be read any more");
+  if (document === undefined) return fail("baseline-unreadable", "the node's stored document can no longer be parsed");
   const arrays = await readArrayReports(
     host,
     owned.filter(({ kind }) => kind === "raid").map(toWantedArray),
@@ -101,7 +101,7 @@ export function startDiskReplacement(
 ): OperationStartResult {
   const { host, state } = ports;
   const { replaced } = plan;
-  if (replaced === undefined) throw new Error("a refused plan was begun");
+  if (replaced === undefined) throw new Error("cannot start a disk replacement whose plan was refused");
   const run = beginOperation(ports, "disk-replace", requester);
   if (!run.ok) return operationBusyResult(run.error);
   const { isWipeAllowed } = request;
@@ -130,7 +130,12 @@ export async function resumeDiskReplacement(ports: DiskReplacePorts, signal?: Ab
   const { findings } = planned.value;
   if (hasErrors(findings)) {
     const [first] = findings.filter(({ severity }) => severity === "error");
-    const refusal = fail("refused", first === undefined ? "it is refused now" : formatFinding(first));
+    const refusal = fail(
+      "refused",
+      first === undefined
+        ? "the interrupted disk replacement is no longer allowed and cannot resume"
+        : formatFinding(first),
+    );
     return recordOutcome(ports, run, replacement, refusal);
   }
   await executeReplacement(ports, run, replacement, planned.value);
@@ -208,7 +213,7 @@ function recordOutcome(
   });
   if (result.ok) {
     const oldDiskName = old.sizeBytes === 0 ? (old.serial ?? old.byPath ?? "a disk") : describeDiskIdentity(old);
-    const message = `array ${array}: ${describeDiskIdentity(next)} took the place of ${oldDiskName}`;
+    const message = `array ${array}: replaced ${oldDiskName} with ${describeDiskIdentity(next)}`;
     return run.succeed({ kind: "disk-replaced", severity: "info", message });
   }
   const failureReason = formatError(result.error);

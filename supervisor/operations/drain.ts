@@ -17,8 +17,8 @@ import {
 type DrainPorts = OperationRunnerPorts & { readonly host: Host; readonly version: string };
 
 const STEPS = {
-  cordon: { id: "drain:cordon", title: "let no new pods come" },
-  evict: { id: "drain:evict", title: "evict its pods" },
+  cordon: { id: "drain:cordon", title: "cordon the node" },
+  evict: { id: "drain:evict", title: "evict the node's pods" },
 } as const;
 
 export function startDrainOperation(ports: DrainPorts, node: ClusterNode, requester: Requester): OperationStartResult {
@@ -40,6 +40,6 @@ async function drain(
   const drained = cordoned.ok ? await run.step(STEPS.evict, evict) : cordoned;
   if (drained.ok) return run.succeed({ kind: "drained", severity: "info", message: `${name} was drained` });
   const { error } = drained;
-  const cordonNote = cordoned.ok && error.code !== "no-node" ? "; it stays cordoned" : "";
+  const cordonNote = cordoned.ok && error.code !== "no-node" ? "; the node stays cordoned" : "";
   run.fail(formatError(error), { kind: "drain-failed", severity: "error", message: `${error.message}${cordonNote}` });
 }

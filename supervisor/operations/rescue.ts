@@ -153,11 +153,11 @@ export function createRescueService(input: RescuePorts): RescueService {
     const created = await host.files.mkdir(mountDirectory, { mode: 0o700 });
     if (!created.ok) return created;
     const mounted = await host.exec({ argv: ["mount", "-t", "ext4", "-o", options, device, mountDirectory] });
-    if (mounted.exitCode !== 0) return fail("mount", `${device} can't be mounted: ${lastLine(mounted)}`);
+    if (mounted.exitCode !== 0) return fail("mount", `failed to mount ${device}: ${lastLine(mounted)}`);
     const done = await work();
     const unmounted = await host.exec({ argv: ["umount", mountDirectory] });
     if (done.ok && unmounted.exitCode !== 0)
-      return fail("mount", `${device} can't be unmounted: ${lastLine(unmounted)}`);
+      return fail("mount", `failed to unmount ${device}: ${lastLine(unmounted)}`);
     return done;
   }
 
@@ -167,7 +167,7 @@ export function createRescueService(input: RescuePorts): RescueService {
   ): Promise<Result<T, AppError>> {
     const stat = await host.files.stat(statePaths.database);
     // Opening a missing database would create an empty one, in which the node would look unclaimed.
-    if (!stat.ok || stat.value === null) return fail("no-state", "there is no database of a node");
+    if (!stat.ok || stat.value === null) return fail("no-state", "the node's state database was not found");
     const state = await input.openState(statePaths);
     if (!state.ok) return state;
     try {
@@ -186,8 +186,8 @@ export function createRescueService(input: RescuePorts): RescueService {
   ): Promise<Result<T, AppError>> =>
     isLive
       ? Promise.resolve(
-          fail("live", "from the medium no node's volumes are known", {
-            hint: "take the rescue entry in the boot menu of the node's own disk",
+          fail("live", "encrypted volumes cannot be unlocked when booted from installation media", {
+            hint: "boot from the node's own disk and select the rescue entry in the boot menu",
           }),
         )
       : withState(paths, work);
@@ -211,7 +211,7 @@ export function createRescueService(input: RescuePorts): RescueService {
     const inspection = await inspect();
     if (!inspection.ok) return inspection;
     const system = inspection.value.systems.find((each) => each.device === device);
-    if (system === undefined) return fail("gone", `${device} is not there any more`);
+    if (system === undefined) return fail("gone", `${device} is no longer present`);
     if (system.problem !== undefined) return fail("state", system.problem);
     return isLive ? whileMounted(device, "rw", () => work(nodePaths(mountDirectory))) : work(paths);
   }
@@ -223,7 +223,8 @@ export function createRescueService(input: RescuePorts): RescueService {
   async function requestReset(statePaths: Paths, isWipingDisks: boolean): Promise<Result<readonly string[], AppError>> {
     const stat = await host.files.stat(statePaths.keptEtc);
     // A state partition that failed to mount looks like an empty directory.
-    if (!stat.ok || stat.value === null) return fail("no-state", "there is no state of a node");
+    if (!stat.ok || stat.value === null)
+      return fail("no-state", "no node state found; the state partition may not be mounted");
     const written = await writeResetIntent(host, statePaths, {
       version: 1,
       isWipingDisks,
@@ -236,10 +237,10 @@ export function createRescueService(input: RescuePorts): RescueService {
     if (!marked.ok) return marked;
     if ((await readMachineChange(host, paths)) !== undefined)
       return ok([
-        "this disk ran on another board: it is reset as a clone, and its place in the cluster stays the original's",
+        "this disk came from another machine: it is reset as a clone, and the original keeps its cluster membership",
       ]);
     return ok([
-      `${isLive ? "unless it is a clone, " : ""}other controllers count it still: ${formatEtcdLeaveCommand("NODE")}`,
+      `${isLive ? "unless it is a clone, " : ""}other controllers still list this node as an etcd member: ${formatEtcdLeaveCommand("NODE")}`,
     ]);
   }
 
@@ -252,8 +253,9 @@ export function createRescueService(input: RescuePorts): RescueService {
       const inspection = await inspect();
       if (!inspection.ok) return inspection;
       const found = inspection.value.filesystems.find((each) => each.device === device);
-      if (found === undefined) return fail("gone", `${device} is not there any more`);
-      if (found.isMounted) return fail("mounted", `${device} is mounted; it was checked before that`);
+      if (found === undefined) return fail("gone", `${device} is no longer present`);
+      if (found.isMounted)
+        return fail("mounted", `cannot check ${device} while it is mounted; it was checked before mounting`);
       if (found.problem !== undefined) return fail("check", found.problem);
       const result = await host.exec({ argv: ["e2fsck", "-f", "-y", device], timeoutMs: CHECK_TIMEOUT_MS });
       const outputTail = result.stdout
@@ -264,7 +266,7 @@ export function createRescueService(input: RescuePorts): RescueService {
       // Exit codes 1 and 2 mean that errors were found and corrected (e2fsck(8)).
       if (result.exitCode !== null && result.exitCode < 4)
         return ok([...outputTail, result.exitCode === 0 ? "clean" : "repaired"]);
-      return fail("check", `e2fsck could not repair ${device}: ${lastLine(result)}`, { details: outputTail });
+      return fail("check", `e2fsck failed to repair ${device}: ${lastLine(result)}`, { details: outputTail });
     },
     lockedVolumes: () =>
       withVolumes(async (state) => {
@@ -278,15 +280,15 @@ export function createRescueService(input: RescuePorts): RescueService {
           .volumesOf(state)
           .known()
           .find((each) => each.name === name);
-        if (volume === undefined) return fail("gone", `there is no volume ${name} any more`);
+        if (volume === undefined) return fail("gone", `volume ${name} no longer exists`);
         const opened = await input.unlock(host, volume, key);
         if (!opened.ok) return opened;
-        const message = `volume ${name} was opened at the rescue menu`;
+        const message = `volume ${name} was unlocked from the rescue menu`;
         state.events.add({ atMs: host.clock.nowMs(), kind: "volume-unlocked", severity: "info", message });
         const { isBoundAnew, problem } = opened.value;
         return ok([
-          ...(isBoundAnew ? ["the TPM opens it again from the next boot on"] : []),
-          ...(problem === undefined ? [] : [`but: ${problem.message}`]),
+          ...(isBoundAnew ? ["the TPM will unlock the volume again from the next boot"] : []),
+          ...(problem === undefined ? [] : [`warning: ${problem.message}`]),
         ]);
       }),
     async askForAddresses() {
@@ -351,9 +353,9 @@ function describeFilesystem(disk: Disk, { path }: Partition, what: "state" | "da
   const isMounted = isMountedIn(mounts, path);
   // Writing to a single member of a mirror would make it diverge from the other member.
   const problem = types.some((type) => type !== "ext4")
-    ? `it holds ${types.join(", ")}, not ext4 alone`
+    ? `the partition holds ${types.join(", ")}; expected only ext4`
     : types.length === 0 && !isMounted
-      ? "no filesystem is seen on it"
+      ? "no filesystem found on the partition"
       : undefined;
   return { device: path, what, disk: describeDisk(disk), isMounted, ...(problem === undefined ? {} : { problem }) };
 }

@@ -38,7 +38,7 @@ export async function readClusterMembershipForReset({
   const peerAddress = state?.baseline.get()?.addresses.peerAddress;
   const hostname = state?.baseline.get()?.hostname ?? (await readMachineInfo(host)).hostname;
   // Without the hostname the node's own etcd member would not be found, and it would seem to have left already.
-  if (hostname === "") return fail("hostname", "the host name can't be read");
+  if (hostname === "") return fail("hostname", "failed to read the hostname");
   return readClusterMembership(host, {
     hostname,
     isInService: state?.baseline.get() !== undefined,

@@ -69,7 +69,7 @@ export function createResetService(input: ResetServiceInput): ResetService {
     async begin(request, { plan }, requester) {
       const atMs = host.clock.nowMs();
       if (request.isClone === true) {
-        const failureReason = "the original was at it when its disk was copied";
+        const failureReason = "this operation was running on the original node when its disk was cloned";
         for (const { id } of listInterruptedOperations(state))
           getOperationHandle(input, id).end({ phase: "cancelled", failureReason });
       }
@@ -79,7 +79,7 @@ export function createResetService(input: ResetServiceInput): ResetService {
       const { id } = run.value;
       const failToStart = (error: AppError): Result<never, AppError> => {
         run.value.fail(error.message);
-        return fail("not-begun", `the reset could not be begun: ${error.message}`);
+        return fail("not-begun", `failed to start the reset: ${error.message}`);
       };
       const wasErasing = await isResetErasing(host, paths);
       const written = await writeResetIntent(host, paths, {
@@ -91,7 +91,7 @@ export function createResetService(input: ResetServiceInput): ResetService {
         restarts: 0,
       });
       if (!written.ok) return failToStart(written.error);
-      const message = `${describeRequester(requester)} resets this node${request.isWipingDisks ? ", with its data disks" : ""}`;
+      const message = `${describeRequester(requester)} started a reset of this node${request.isWipingDisks ? ", including its data disks" : ""}`;
       state.events.add({ atMs, kind: "reset-begun", severity: "warning", message });
       // Clear the failed state that an earlier reset may have left on the unit.
       await host.systemd.resetFailed(RESET_UNIT);

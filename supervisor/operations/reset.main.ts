@@ -14,14 +14,14 @@ import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
 
 export const resetCommand: Command = async (argv, io) => {
   if (argv.length > 0) {
-    io.err("usage: corium reset (asked for with `cctl reset`, or at the rescue menu)\n");
+    io.err("usage: corium reset (request a reset with `cctl reset` or from the rescue menu)\n");
     return 2;
   }
   const paths = nodePaths();
   const baseHost = realHost();
   const boot = (await tryReadBootFacts(baseHost, paths)) ?? { mode: "disk" as const };
   if (boot.mode === "live") {
-    io.err("corium: a live system keeps nothing that could be reset\n");
+    io.err("corium: a live system has no persistent state to reset\n");
     return 1;
   }
   const host = realHost({ keptEtc: { folder: paths.keptEtc, paths: PERSISTENT_ETC_PATHS } });

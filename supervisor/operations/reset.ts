@@ -99,7 +99,7 @@ class Reset {
     if (!erased.ok) return this.#tryAfterRestart(erased.error);
     const removed = await removeResetFiles(host, paths);
     if (!removed.ok) return this.#tryAfterRestart(removed.error);
-    say("the node is reset and restarts; it comes back unclaimed and waits for a claim together with a document");
+    say("reset complete; the node reboots unclaimed and then waits to be claimed with a document");
     return this.#reboot();
   }
 
@@ -141,12 +141,10 @@ class Reset {
       const isK0sUp = unit.ok && isUnitActiveOrStarting(unit.value);
       if (!isK0sUp || host.clock.monotonicMs() > deadlineMs) {
         if (isLeaving !== true) return membership;
-        this.#warn(
-          "etcd was told that this node leaves, and its answer was not heard: look with `kubectl get etcdmember`",
-        );
+        this.#warn("etcd did not confirm the request to remove this node: check with `kubectl get etcdmember`");
         return ok({ kind: "gone" });
       }
-      this.#run?.report(`waiting for etcd to answer: ${membership.value.reason}`);
+      this.#run?.report(`waiting for etcd to respond: ${membership.value.reason}`);
       await host.clock.sleep(POLL_MS, signal);
       if (signal?.aborted === true) return fail("stopped", "stopped while waiting for etcd");
     }
@@ -158,7 +156,7 @@ class Reset {
     const read = await inspectAndPlanReset(this.#reading(), { kind: "none" }, isWipingDisks);
     if (!read.ok) return read;
     if (isWipingDisks && this.#records.state === undefined)
-      this.#warn("no data disk is wiped: the records that say which are this node's can't be read");
+      this.#warn("no data disks are wiped: failed to read the records of which disks belong to this node");
     return this.#execute(read.value.plan.erase, createResetEraseExecutors(paths, this.#ports()));
   }
 
@@ -227,7 +225,7 @@ class Reset {
       if (!undone.ok) this.#warn(`${node} stays cordoned: ${undone.error.message}`);
     }
     const removed = await removeResetFiles(host, paths);
-    if (!removed.ok) this.#warn(`the reset goes on at the next boot: ${removed.error.message}`);
+    if (!removed.ok) this.#warn(`failed to cancel the reset, so it resumes at the next boot: ${removed.error.message}`);
     return this.#fail(error);
   }
 
@@ -240,7 +238,7 @@ class Reset {
     const written = await writeResetIntent(host, paths, this.#intent);
     if (!written.ok) return this.#fail(error);
     this.#warn(
-      `${error.message}${error.cause === undefined ? "" : `: ${error.cause.message}`}; the node restarts and goes on`,
+      `${error.message}${error.cause === undefined ? "" : `: ${error.cause.message}`}; the node reboots and resumes the reset`,
     );
     return this.#reboot();
   }
@@ -262,7 +260,7 @@ class Reset {
   async #reboot(): Promise<number> {
     const result = await this.#with.host.exec({ argv: ["systemctl", "--no-block", "reboot"], timeoutMs: 30_000 });
     if (result.exitCode === 0) return 0;
-    this.#with.say("systemctl could not restart the machine: restart it");
+    this.#with.say("systemctl failed to reboot the machine: reboot it manually");
     return 1;
   }
 

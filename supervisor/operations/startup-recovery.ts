@@ -117,7 +117,7 @@ async function attemptRecovery(ports: StartupRecoveryPorts): Promise<"over" | "w
     if (isUnmounted || findAbandonedTrial(ports) !== undefined) {
       reportWaiting(
         ports,
-        `${isUnmounted ? "" : "the way back from a trial is tried again: "}${recovered.error.message}`,
+        `${isUnmounted ? "" : "retrying the rollback of the trial boot: "}${recovered.error.message}`,
       );
       await (isUnmounted || needsTrialRollback(ports) ? holdK0s(ports, recovered.error.message) : releaseK0s(ports));
       return "waits";

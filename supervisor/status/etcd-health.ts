@@ -19,5 +19,5 @@ export function describeDownEtcdMember(
 ): string {
   // Without a quorum etcd can't remove a member.
   const ifGone = etcd.quorumMargin < 0 ? "restore a backup (`cctl restore`)" : "replace it (`cctl cluster replace`)";
-  return `${name} (${address}) has not responded since ${downSince ?? ""}; ${describeEtcdQuorum(etcd)}; start it, or if it is gone for good, ${ifGone}`;
+  return `${name} (${address}) has not responded since ${downSince ?? ""}; ${describeEtcdQuorum(etcd)}; start it, or if it is permanently lost, ${ifGone}`;
 }

@@ -23,7 +23,9 @@ export function readHandoverStatus(
     ...(stack === undefined ? {} : { stack }),
     ...(done === undefined ? {} : { keptAt: done.keptAt }),
     ...(isApplied
-      ? { warning: `each start of k0s applies the bootstrap manifest ${stack} over what GitOps made of it` }
+      ? {
+          warning: `each time k0s starts, it reapplies the bootstrap manifest ${stack} and overwrites changes made by GitOps`,
+        }
       : {}),
   };
 }

@@ -56,7 +56,11 @@ export function evaluateHealthChecks(inputs: NodeHealthInputs): readonly Check[]
   // address.
   const isServing = inputs.isInService && inputs.otherBoard === undefined;
   if (inputs.bootstrap === "failed" && !inputs.isInService) {
-    checks.push({ name: "bootstrap", ok: false, message: "failed; `cctl events` says why, `cctl retry` goes on" });
+    checks.push({
+      name: "bootstrap",
+      ok: false,
+      message: "failed; see `cctl events` for the cause, then resume with `cctl retry`",
+    });
   }
   if (isServing) {
     const { kubernetes } = inputs;
@@ -65,23 +69,26 @@ export function evaluateHealthChecks(inputs: NodeHealthInputs): readonly Check[]
       ...inputs.gone,
       ...inputs.overlay.filter(({ up }) => !up).map(({ name }) => `overlay ${name}`),
     ];
-    const ended = kubernetes?.ended === undefined ? "" : `: it ended and is started again (${kubernetes.ended})`;
-    const held = kubernetes?.held === undefined ? undefined : `: it is held back: ${kubernetes.held}`;
+    const ended = kubernetes?.ended === undefined ? "" : `: it exited and is being restarted (${kubernetes.ended})`;
+    const held = kubernetes?.held === undefined ? undefined : `: startup is blocked: ${kubernetes.held}`;
     const reason =
       held ??
-      (missingPrerequisites.length === 0 ? ended : `: it is not started without ${missingPrerequisites.join(" and ")}`);
+      (missingPrerequisites.length === 0 ? ended : `: it cannot start without ${missingPrerequisites.join(" and ")}`);
     checks.push({
       name: "k0s",
       ok: isActive,
       ...(isActive
         ? {}
         : {
-            message: kubernetes === undefined ? "could not be asked" : `${kubernetes.service} is not active${reason}`,
+            message:
+              kubernetes === undefined
+                ? "failed to query the k0s service"
+                : `${kubernetes.service} is not active${reason}`,
           }),
     });
     const nodeMessage = kubernetes?.nodeMessage;
     if (kubernetes?.nodeReady !== true && nodeMessage !== undefined) {
-      const summary = kubernetes?.nodeReady === false ? "not ready" : "whether it is ready is not known";
+      const summary = kubernetes?.nodeReady === false ? "not ready" : "readiness unknown";
       const isStarting = kubernetes?.nodeStarting === true;
       checks.push({
         name: "node",
@@ -99,7 +106,7 @@ export function evaluateHealthChecks(inputs: NodeHealthInputs): readonly Check[]
   }
   if (!isServing) return checks;
   if (inputs.gone.length > 0) {
-    const message = `this node entered service with ${inputs.gone.join(", ")} and does not have it: k0s is not started without; give it back to the machine (a fixed address, or a reservation), or move the node (cctl cluster move)`;
+    const message = `this node was bootstrapped with ${inputs.gone.join(", ")}, which is no longer assigned to it, so k0s cannot start; restore the address (a static address or a DHCP reservation), or move the node (cctl cluster move)`;
     checks.push({ name: "address", ok: false, message });
   }
   if (inputs.lost !== undefined) checks.push({ name: "cluster", ok: false, message: inputs.lost });
@@ -109,8 +116,8 @@ export function evaluateHealthChecks(inputs: NodeHealthInputs): readonly Check[]
     const isOpen = state === "open";
     const message =
       state === "locked"
-        ? `locked; \`cctl luks unlock NODE ${name}\` opens it`
-        : "the device that it lies on is missing";
+        ? `locked; unlock it with \`cctl luks unlock NODE ${name}\``
+        : "the underlying device is missing";
     checks.push({ name: `volume ${name}`, ok: isOpen, ...(isOpen ? {} : { message }) });
   }
   for (const { path, mounted } of inputs.mounts) {
@@ -130,9 +137,9 @@ export function evaluateHealthChecks(inputs: NodeHealthInputs): readonly Check[]
 }
 
 function describeVipProblem({ vip, holder, others = [], state }: NonNullable<NodeAnswer["ha"]>): string | undefined {
-  if (state === "unheld") return `nobody answers for ${vip}`;
+  if (state === "unheld") return `no controller responds on ${vip}`;
   if (state !== "contested") return undefined;
-  return `${vip} has more than one holder: ${[...(holder === true ? ["this node"] : []), ...others].join(" and ")}`;
+  return `${vip} is held by more than one machine: ${[...(holder === true ? ["this node"] : []), ...others].join(" and ")}`;
 }
 
 export function overallHealthVerdict(checks: readonly Check[]): NodeAnswer["health"]["verdict"] {
@@ -160,6 +167,6 @@ const CLOCK_STEP_TOLERANCE_MS = 60_000;
 export function detectClockSetBack(nowMs: number, confirmedMs: number): readonly HealthProblem[] {
   if (nowMs + CLOCK_STEP_TOLERANCE_MS >= confirmedMs) return [];
   const [now, later] = [nowMs, confirmedMs].map((ms) => new Date(ms).toISOString());
-  const message = `it says ${now}, but it is after ${later}: a time server, \`cctl time set\` or the key s of the console sets it`;
+  const message = `the time ${now} is before the last confirmed time ${later}: correct it with NTP, \`cctl time set\` or the s key on the console`;
   return [{ name: "clock", message }];
 }

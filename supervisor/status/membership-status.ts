@@ -13,9 +13,9 @@ export interface MembershipLoss {
 }
 
 export const MEMBERSHIP_LOSS_MESSAGES: Readonly<Record<Exclude<ClusterMembership, "known">, string>> = {
-  deleted: "the cluster does not know this node any more: its Node object was deleted",
-  refused: "the cluster refuses this node: the kubelet's certificate has ended, or counts no more",
-  foreign: "who answers as the API server can't prove to be of the cluster that this node joined",
+  deleted: "this node is no longer in the cluster: its Node object was deleted",
+  refused: "the cluster rejects this node: the kubelet certificate has expired or is no longer trusted",
+  foreign: "the API server's certificate does not belong to the cluster that this node joined",
 };
 
 /** Formats a membership loss with its start time and recovery hint. Returns undefined if there is none. */

@@ -109,7 +109,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     ...(input.boot?.problems ?? []),
     // The document is from a newer release or is damaged. k0s keeps running, but drift can no longer be detected.
     ...(state.baseline.get() !== undefined && readKnown() === undefined
-      ? ["the recorded document can't be read by this release; what runs is left as it is"]
+      ? ["this release cannot parse the node's stored document; running services are left unchanged"]
       : []),
   ];
   /** An interrupted reset keeps k0s from starting, and nothing else would explain why. */
@@ -117,7 +117,7 @@ export function createNodeStatusService(input: NodeStatusDependencies): NodeStat
     const erasing = await isResetErasing(host, paths);
     const isUnderWay = state.operations.running()?.kind === "reset";
     if (!erasing.ok || !erasing.value || isUnderWay) return [];
-    return ["a reset has begun to erase this node and is not over: `cctl reset` it again, or restart it"];
+    return ["a reset was interrupted while erasing this node: run `cctl reset` again, or reboot the node"];
   };
   const phaseOf = (bootstrap: BootstrapStatus["state"]): Phase => {
     if (problems().length > 0 || input.otherBoard !== undefined) return "degraded";
@@ -311,7 +311,10 @@ const formatConfigReason = ({ message, class: effect }: ConfigStatus["reasons"][
 /** While an apply awaits confirmation, the files differ from the baseline because of that apply, which is not drift. */
 function awaitingConfirmationStatus({ id, message }: Operation): ConfigStatus {
   const detail = message === undefined ? "" : `: ${message}`;
-  return { state: "pending", reasons: [{ code: "awaiting-confirmation", message: `operation ${id} waits${detail}` }] };
+  return {
+    state: "pending",
+    reasons: [{ code: "awaiting-confirmation", message: `operation ${id} is awaiting confirmation${detail}` }],
+  };
 }
 
 function clusterIdentityOf(

@@ -15,7 +15,7 @@ export function formatReleaseLines({
 }: UpgradeAnswer): readonly LabeledReleaseLine[] {
   const withK0s = (release: ReleaseAnswer): string => `${describeRelease(release)}, k0s ${release.k0sVersion}`;
   const lines: LabeledReleaseLine[] = [["running", withK0s(running)]];
-  if (kept !== undefined) lines.push(["kept", `${withK0s(kept)}, which the next boot starts`]);
+  if (kept !== undefined) lines.push(["kept", `${withK0s(kept)}, starts at the next boot`]);
   if (target !== undefined) {
     lines.push(["target", `${withK0s(target)}, ${target.state === "trial" ? "on trial" : "staged"}`]);
   }

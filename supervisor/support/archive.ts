@@ -46,10 +46,10 @@ export async function buildSupportArchive(
   let remainingBytes = limits.wholeBytes;
   for (const part of parts) {
     const name = `${ROOT_DIRECTORY}/${part.name}`;
-    const read = fitsUstarNameFields(name) ? (contents.get(part) ?? "") : "its name is too long for an archive";
+    const read = fitsUstarNameFields(name) ? (contents.get(part) ?? "") : "the file name is too long for a tar archive";
     const content = typeof read === "string" ? undefined : Buffer.from(await renderMasked(read, mask, ports));
     const fits = content !== undefined && content.length <= Math.min(remainingBytes, 2 * SUPPORT_PART_BUDGET_BYTES);
-    const fault = typeof read === "string" ? `missing: ${read}` : fits ? read.note : "missing: it is too large";
+    const fault = typeof read === "string" ? `missing: ${read}` : fits ? read.note : "missing: exceeds the size limit";
     if (fault !== undefined) faults.push(`${part.name}: ${mask(fault).replace(/\s+/g, " ")}`);
     if (!fits) continue;
     remainingBytes -= content.length;
@@ -66,9 +66,9 @@ export async function buildSupportArchive(
 
 /** Returns the part's content, or a string that says why it is missing. */
 async function readPart({ read }: SupportArchivePart, timeMs: number): Promise<SupportPartContent | string> {
-  if (timeMs <= 0) return "no time was left for it";
+  if (timeMs <= 0) return "skipped because the archive's time limit was reached";
   const reading = Promise.try(read).catch((thrown) => (thrown instanceof Error ? thrown.message : String(thrown)));
-  return withDeadline(reading, timeMs, `no answer in ${Math.ceil(timeMs / 1000)} s`);
+  return withDeadline(reading, timeMs, `timed out after ${Math.ceil(timeMs / 1000)} s`);
 }
 
 /** Masking yields to other requests after this many lines. */
@@ -103,10 +103,10 @@ function renderIndex(
   const lines = [
     `Corium ${version}, ${new Date(nowMs).toISOString()} by the node's clock`,
     "",
-    "Secrets are replaced by <secret>. Keys, the join token, manifests, add-on values and patches are left out.",
-    "Names, addresses and serial numbers are not. Journals have their newest lines.",
+    "Secrets are replaced by <secret>. Keys, the join token, manifests, add-on values and patches are omitted.",
+    "Names, addresses and serial numbers are included. Journals contain only their newest lines.",
     "",
-    faults.length === 0 ? "Every part could be read." : "Parts that are missing or incomplete:",
+    faults.length === 0 ? "All parts were collected." : "Parts that are missing or incomplete:",
     ...faults.map((fault) => `  ${fault}`),
     "",
     ...members.map(

@@ -112,7 +112,7 @@ export function renderedFileSupportParts({ host, state }: SupportArchiveDependen
   const read = async (path: string): Promise<SupportPartContent> => {
     const { text } = await fileText(host, path);
     if (path !== K0S_CONFIG) return { text };
-    if (state.operations.running()?.kind === "apply") throw new Error("an apply is changing it");
+    if (state.operations.running()?.kind === "apply") throw new Error("an apply is changing this file");
     return { text: redactK0sConfigForSupport(text, baseline.document.text) };
   };
   return Object.keys(baseline.rendered)
@@ -128,14 +128,14 @@ async function fileText({ files }: Host, path: string): Promise<{ readonly text:
 
 /** Keeps the output of a failing tool, because on a broken node that output is the evidence. */
 function toolText({ argv, stdout, stderr, exitCode, failure, timedOut, truncated }: ExecResult): SupportPartContent {
-  if (failure !== undefined) throw new Error(`${argv[0] ?? ""} can't be run (${failure})`);
+  if (failure !== undefined) throw new Error(`failed to run ${argv[0] ?? ""}: ${failure}`);
   // Drop a truncated last line, because the mask would not recognize half of a secret.
   const completeLines = (text: string): string =>
     truncated || timedOut ? text.slice(0, text.lastIndexOf("\n") + 1) : text;
   const text = completeLines(stdout) + completeLines(stderr);
-  if (timedOut) return { text, note: `no end in ${TOOL_TIMEOUT_MS / 1000} s` };
+  if (timedOut) return { text, note: `timed out after ${TOOL_TIMEOUT_MS / 1000} s` };
   if (exitCode !== 0) return { text, note: `exit status ${exitCode ?? "none"}` };
-  return { text, note: truncated ? "its end is cut off" : undefined };
+  return { text, note: truncated ? "output truncated" : undefined };
 }
 
 /** Reads the newest journal lines, up to the size and time limits. */
@@ -156,6 +156,6 @@ async function journalText(host: Host, source: JournalSource): Promise<SupportPa
     }
     from = page.value.lines.at(-1)?.cursor;
     if (!page.value.hasMore || from === undefined) return toContent();
-    if (host.clock.monotonicMs() > untilMs) return toContent(`only ${lines.length} lines were read in time`);
+    if (host.clock.monotonicMs() > untilMs) return toContent(`timed out after reading ${lines.length} lines`);
   }
 }

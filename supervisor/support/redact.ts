@@ -24,7 +24,7 @@ function maskKeys(value: unknown, keys: readonly string[]): unknown {
  */
 export function redactDocumentForSupport(text: string): string {
   const raw = parseRawDocument(text);
-  if (!isMap(raw)) throw new Error("it can't be read, and so its secrets can't be told from the rest");
+  if (!isMap(raw)) throw new Error("the document cannot be parsed, so its secrets cannot be redacted");
   return stringify(maskKeys(redactRawDocument(raw, { isForReaders: true }), ["content"]), { lineWidth: 0 });
 }
 
@@ -38,7 +38,7 @@ export function redactK0sConfigForSupport(text: string, document: string): strin
     config = parse(text, { logLevel: "error" });
   } catch {
     // The parser's error message is not passed on, because it quotes the file.
-    throw new Error("it is no YAML, and so its secrets can't be told from the rest");
+    throw new Error("the file is not valid YAML, so its secrets cannot be redacted");
   }
   const patch = getValueAtPath(parseRawDocument(document), ["k0s", "patch"]);
   return stringify(maskKeys(maskPatchedValues(config, patch), ["values", "authPass"]), { lineWidth: 0 });

@@ -32,7 +32,7 @@ const FAST_POLL_MS = 20_000;
 const PENDING_TIMEOUT_MS = 15 * 60_000;
 
 const PENDING_TIMEOUT_MESSAGE =
-  "k0s has done nothing for it for a quarter of an hour: it makes what is missing when it starts (`cctl restart CONTROLLER k0scontroller`, of the controller that leads), and its log says what hinders it";
+  "pending for 15 minutes with no progress from k0s: check the k0s log for the cause, or restart k0s on the leading controller so that it creates what is missing (`cctl restart CONTROLLER k0scontroller`)";
 
 function withoutProblem(report: AddonReport): AddonReport {
   const { problem: _, ...known } = report;
@@ -66,7 +66,7 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
     }
     for (const name of memory.value.filter((each) => !confirmed.includes(each))) {
       const isGone = !found.some((report) => report.name === name);
-      emitEvent("info", `add-on ${name} is ${isGone ? "gone" : "well again"}`);
+      emitEvent("info", `add-on ${name} is ${isGone ? "removed" : "healthy again"}`);
     }
     memory.value = confirmed;
     // Save before the repairs, which may take a long time.
@@ -91,12 +91,15 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
     if (isChartDeletionStuck(chart)) {
       const gone = await unblockChartDeletion(host, name, chart);
       if (gone.ok)
-        emitEvent("info", `add-on ${name} never was installed, and k0s could not let go of it: it was helped`);
+        emitEvent(
+          "info",
+          `unblocked the removal of add-on ${name}, which was stuck in k0s because the add-on was never installed`,
+        );
       else say(gone.error.message);
     } else if (isBlockedByHelmOperation(chart)) {
       const freed = await clearAbandonedHelmOperation(host, name, chart);
       if (!freed.ok) say(freed.error.message);
-      else if (freed.value) emitEvent("info", `an upgrade of add-on ${name} was cut off, and is begun anew`);
+      else if (freed.value) emitEvent("info", `the upgrade of add-on ${name} was interrupted and is being retried`);
     }
   };
 
@@ -119,7 +122,7 @@ export function createAddonWatcher(watch: AddonWatchDependencies): AddonWatcher 
     const isHealthy = reports?.every((report) => report.state === "released" && report.problem === undefined) ?? true;
     return isHealthy && suspects.size === 0 ? POLL_MS : FAST_POLL_MS;
   };
-  const loop = createWatcher(watch, { look: poll, memory, pollMs, failure: "add-ons could not be watched" });
+  const loop = createWatcher(watch, { look: poll, memory, pollMs, failure: "failed to check the add-ons" });
   return {
     ...loop,
     addons: () => reports,

@@ -42,7 +42,7 @@ export function createAddressWatcher(watch: AddressWatchDependencies): Watcher {
     reportChanges(watch, reported, next);
     memory.value = next;
   }
-  return createWatcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "addresses could not be watched" });
+  return createWatcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "failed to check the node's addresses" });
 }
 
 async function findMissingAddresses({ host, recorded }: AddressWatchDependencies): Promise<readonly string[]> {
@@ -54,10 +54,14 @@ async function findMissingAddresses({ host, recorded }: AddressWatchDependencies
 
 function reportChanges(watch: AddressWatchDependencies, before: readonly string[], now: readonly string[]): void {
   for (const address of now.filter((each) => !before.includes(each))) {
-    const message = `address ${address} is on no interface; this node was bootstrapped with it, and k0s is not started without`;
+    const message = `address ${address} is not assigned to any interface; this node was bootstrapped with it, and k0s cannot start without it`;
     emitWatchEvents(watch, { kind: "address-gone", severity: "error", message });
   }
   for (const address of before.filter((each) => !now.includes(each))) {
-    emitWatchEvents(watch, { kind: "address-back", severity: "info", message: `address ${address} is there again` });
+    emitWatchEvents(watch, {
+      kind: "address-back",
+      severity: "info",
+      message: `address ${address} is assigned to this node again`,
+    });
   }
 }

@@ -49,7 +49,7 @@ export function createArrayWatcher(watch: ArrayWatchDependencies): Watcher {
     look: inspectIfChanged,
     memory,
     pollMs: POLL_MS,
-    failure: "arrays could not be watched",
+    failure: "failed to check the RAID arrays",
   });
 }
 
@@ -95,7 +95,7 @@ async function runAction(watch: ArrayWatchDependencies, action: ArrayAction): Pr
   emitWatchEvents(watch, {
     kind: "array-member-refused",
     severity: "warning",
-    message: `array ${action.name}: ${action.device} came back but could not be added: ${result.error.details?.at(-1) ?? result.error.message}`,
+    message: `array ${action.name}: ${action.device} reappeared but could not be re-added: ${result.error.details?.at(-1) ?? result.error.message}`,
   });
 }
 

@@ -55,7 +55,7 @@ export function createBalancerReachabilityWatcher(
     if (!reachable.includes(true) || state.operations.running() !== undefined) return;
     memory.value = { ...memory.value, restartedFor };
     await memory.save();
-    const message = `restarting ${unit}: the node-local load balancer has only ${targets.join(", ")}, and the controllers are now at ${restartedFor}`;
+    const message = `restarting ${unit}: the node-local load balancer knows only ${targets.join(", ")}, but the controllers are now at ${restartedFor}`;
     emitWatchEvents(watch, { kind: "balancer", severity: "warning", message });
     const restarted = await host.systemd.restart(k0sServiceName(unit));
     if (!restarted.ok) watch.say(`failed to restart ${unit}: ${restarted.error.message}`);
@@ -69,7 +69,7 @@ export function createBalancerReachabilityWatcher(
         emitWatchEvents(watch, {
           kind: "balancer",
           severity: "info",
-          message: "the node-local load balancer reaches a controller again",
+          message: "the node-local load balancer can reach a controller again",
         });
       }
       // k0s has no balancer while it restarts, which proves nothing yet.
@@ -82,8 +82,8 @@ export function createBalancerReachabilityWatcher(
     failingSinceMs ??= nowMs;
     const targets = await readBalancerTargets(host);
     if (memory.value.message === undefined && nowMs - failingSinceMs >= GRACE_MS) {
-      const known = targets.length === 0 ? "" : ` of ${targets.join(", ")}`;
-      const message = `the node-local load balancer reaches no controller${known} (${probed.error.message}); check the controllers and the pod nllb-* of this node; \`cctl restart NODE ${unit}\` makes k0s read their addresses again`;
+      const known = targets.length === 0 ? "" : ` at ${targets.join(", ")}`;
+      const message = `the node-local load balancer cannot reach any controller${known} (${probed.error.message}); check the controllers and this node's nllb-* pod; \`cctl restart NODE ${unit}\` makes k0s reload the controller addresses`;
       memory.value = { ...memory.value, message };
       emitWatchEvents(watch, { kind: "balancer", severity: "error", message });
     }

@@ -26,8 +26,8 @@ export interface MissingBalancerWatcher extends Watcher {
 const POLL_MS = 60_000;
 
 function describeMissingBalancer(unit: K0sUnit): string {
-  const ordering = unit === "k0scontroller" ? ", one controller after another" : "";
-  return `k0s was started before its cluster had a load balancer on each node, and this one has none: logs, webhooks and Services may fail here; restart it with \`cctl restart NODE ${unit}\`${ordering}`;
+  const ordering = unit === "k0scontroller" ? ", one controller at a time" : "";
+  return `this node has no node-local load balancer because k0s started before the cluster enabled it: logs, webhooks and Services may fail here; restart k0s with \`cctl restart NODE ${unit}\`${ordering}`;
 }
 
 export function createMissingBalancerWatcher(watch: MissingBalancerWatchDependencies): MissingBalancerWatcher {
@@ -57,6 +57,11 @@ export function createMissingBalancerWatcher(watch: MissingBalancerWatchDependen
       memory.value.unit === undefined
         ? []
         : [{ name: "load balancer", message: describeMissingBalancer(memory.value.unit) }],
-    ...createWatcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "the load balancer could not be watched" }),
+    ...createWatcher(watch, {
+      look: poll,
+      memory,
+      pollMs: POLL_MS,
+      failure: "failed to check the node-local load balancer",
+    }),
   };
 }

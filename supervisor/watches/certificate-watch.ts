@@ -59,7 +59,7 @@ export function planCertificateWarnings(
 }
 
 export function createCertificateWatcher(watch: CertificateWatchDependencies): Watcher {
-  const failure = "certificates could not be watched";
+  const failure = "failed to check certificate expiry";
   return createWatcher(watch, { look: () => poll(watch), pollMs: POLL_MS, bootMs: BOOT_GRACE_MS, failure });
 }
 

@@ -25,7 +25,7 @@ export interface CniHandoverWatchDependencies extends HandoverDependencies {
  * the next start.
  */
 export function createCniHandoverWatcher(watch: CniHandoverWatchDependencies): Watcher {
-  const failure = "the hand-over of the CNI could not be looked at";
+  const failure = "failed to check the CNI handover";
   let isPublished = false;
   /**
    * Records a finished handover in the cluster. An earlier release, or a power loss at the end, may have left it

@@ -76,7 +76,7 @@ export function createConfigWatcher(watch: ConfigWatchDependencies): Watcher {
     settleMs: SETTLE_MS,
     bootMs: BOOT_GRACE_MS,
     isSlow: true,
-    failure: "the configuration could not be watched",
+    failure: "failed to check for configuration drift",
   });
   return {
     ...loop,
@@ -100,7 +100,7 @@ async function persistManualEdit({ host, paths, state, keptConfig, say }: Config
   // A deleted config file is restored unchanged at the next boot.
   if (!edited.ok || (kept.ok && kept.value === edited.value)) return;
   const written = await host.files.write(keptConfig, edited.value, { mode: 0o600 });
-  if (!written.ok) say(`${paths.config} was edited and could not be kept: ${written.error.message}`);
+  if (!written.ok) say(`failed to persist the manual edit of ${paths.config}: ${written.error.message}`);
 }
 
 /**
@@ -139,7 +139,7 @@ async function readConfirmedReasons(
 
 function reportChanges(watch: ConfigWatchDependencies, changes: "in-sync" | readonly ConfigReason[]): void {
   if (changes === "in-sync") {
-    const message = "the node is what was applied again";
+    const message = "the node is back in sync with the applied document";
     emitWatchEvents(watch, { kind: "config-in-sync", severity: "info", message });
     return;
   }
@@ -149,6 +149,6 @@ function reportChanges(watch: ConfigWatchDependencies, changes: "in-sync" | read
   }
   const more = changes.length - MAX_EVENTS_PER_CHECK;
   if (more <= 0) return;
-  const message = `and ${more} more differences; \`cctl diff\` shows all of them`;
+  const message = `${more} more configuration differences; \`cctl diff\` shows all of them`;
   emitWatchEvents(watch, { kind: "config-drifted", severity: "warning", message });
 }

@@ -54,6 +54,6 @@ export function createControllerAddressWatcher(watch: ControllerAddressWatchDepe
     look: poll,
     pollMs,
     isSlow: true,
-    failure: "the other controllers could not be written down",
+    failure: "failed to save the addresses of the other controllers",
   });
 }

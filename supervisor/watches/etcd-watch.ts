@@ -85,7 +85,7 @@ export function createEtcdWatcher(watch: EtcdWatchDependencies): EtcdWatcher {
       ownSilentSinceMs = clock.monotonicMs();
     }
     if (memory.value.ownFailure !== undefined || clock.monotonicMs() - ownSilentSinceMs < OWN_LOST_AFTER_MS) return;
-    const ownFailure = `etcd on this node does not respond: ${reason}; see \`cctl logs NODE k0scontroller\``;
+    const ownFailure = `etcd on this node is not responding: ${reason}; see \`cctl logs NODE k0scontroller\``;
     memory.value = { ...memory.value, ownFailure };
     emitWatchEvents(watch, { kind: "etcd", severity: "error", message: ownFailure });
   }
@@ -100,7 +100,7 @@ export function createEtcdWatcher(watch: EtcdWatchDependencies): EtcdWatcher {
     if (!probes.ok) return noteOwnFailure(probes.error.message);
     ownSilentSinceMs = undefined;
     if (memory.value.ownFailure !== undefined) {
-      emitWatchEvents(watch, { kind: "etcd", severity: "info", message: "etcd on this node responds again" });
+      emitWatchEvents(watch, { kind: "etcd", severity: "info", message: "etcd on this node is responding again" });
     }
     const etcd = assess(probes.value);
     // After a boot, a member that has never responded must not be shown as up during its grace period.

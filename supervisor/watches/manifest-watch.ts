@@ -101,7 +101,7 @@ export function createManifestWatcher(watch: ManifestWatchDependencies): Manifes
       const isApplied = wanted.every((object) => findLiveObject(object, found.value) !== undefined);
       // If objects are still missing, another controller may be the leader now and will report them.
       if (isApplied && refused.message !== undefined) {
-        const message = `k0s has applied the manifests ${name}, of which it had refused something`;
+        const message = `k0s has now applied manifest stack ${name}, which it had partly rejected`;
         emitWatchEvents(watch, { kind: "manifests", severity: "info", message });
       }
       return undefined;
@@ -116,7 +116,7 @@ export function createManifestWatcher(watch: ManifestWatchDependencies): Manifes
       : isStackRetryDue(refused, nowMs);
     if (!shouldRetry) return { ...refused, message };
     const retried = await triggerStackRetry(host, name);
-    if (!retried.ok) say(`k0s could not be made to try the manifests ${name} again: ${retried.error.message}`);
+    if (!retried.ok) say(`failed to make k0s retry manifest stack ${name}: ${retried.error.message}`);
     return { ...refused, message, tries: refused.tries + 1, triedMs: host.clock.nowMs() };
   }
 
@@ -125,6 +125,6 @@ export function createManifestWatcher(watch: ManifestWatchDependencies): Manifes
       Object.entries(memory.value.standings).flatMap(([name, { message }]) =>
         message === undefined || !stacks().includes(name) ? [] : [{ name: `manifests ${name}`, message }],
       ),
-    ...createWatcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "the manifests could not be watched" }),
+    ...createWatcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "failed to check the manifests" }),
   };
 }

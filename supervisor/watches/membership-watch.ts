@@ -32,13 +32,13 @@ const POLL_MS = 60_000;
 
 /** A reset is needed, because k0s ignores a new token while the kubelet's kubeconfig exists. */
 const REJOIN_HINT =
-  "`cctl reset NODE`, which keeps the data disks, and a document with a new token (`cctl join-token`) bring it back";
+  "rejoin the node: run `cctl reset NODE`, which keeps the data disks, and apply a document with a new token from `cctl join-token`";
 
 function recoveryHint(membership: Exclude<ClusterMembership, "known">, unit: string): string {
-  if (membership === "deleted") return `the kubelet registers when it starts: \`cctl restart NODE ${unit}\``;
+  if (membership === "deleted") return `restart k0s so that the kubelet registers again: \`cctl restart NODE ${unit}\``;
   return membership === "refused"
     ? REJOIN_HINT
-    : `look where its address leads; if the cluster was made anew, ${REJOIN_HINT}`;
+    : `check that the API server address points to the right cluster; if the cluster was recreated, ${REJOIN_HINT}`;
 }
 
 export function createMembershipWatcher(watch: MembershipWatchDependencies): MembershipWatcher {
@@ -60,7 +60,11 @@ export function createMembershipWatcher(watch: MembershipWatchDependencies): Mem
     if (!isConfirmed || now === (memory.value.is ?? "known")) return;
     if (now === "known") {
       memory.value = {};
-      emitWatchEvents(watch, { kind: "membership", severity: "info", message: "the cluster knows this node again" });
+      emitWatchEvents(watch, {
+        kind: "membership",
+        severity: "info",
+        message: "this node is a member of the cluster again",
+      });
     } else {
       memory.value = { is: now, sinceMs: host.clock.nowMs(), cure: recoveryHint(now, node.unit) };
       const message = `${MEMBERSHIP_LOSS_MESSAGES[now]}; ${memory.value.cure ?? ""}`;
@@ -70,6 +74,6 @@ export function createMembershipWatcher(watch: MembershipWatchDependencies): Mem
 
   return {
     lost: () => memory.value,
-    ...createWatcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "membership could not be watched" }),
+    ...createWatcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "failed to check cluster membership" }),
   };
 }

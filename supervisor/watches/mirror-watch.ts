@@ -35,7 +35,7 @@ export const createSystemMirrorWatcher = (watch: SystemMirrorWatchDependencies &
   createWatcher(watch, {
     look: createSystemMirrorReconciler(watch),
     pollMs: POLL_MS,
-    failure: "the mirror of the system could not be watched",
+    failure: "failed to check the system disk mirror",
   });
 
 /**
@@ -67,10 +67,10 @@ export function createSystemMirrorReconciler({
     const mirror = read.value;
     const isWholeNow = isMirrorFullySynced(mirror);
     if (!isWholeNow && wasWhole)
-      tell("warning", `the system runs without its mirror: ${describeDegradedMirror(mirror)}`);
+      tell("warning", `the system disk mirror is degraded: ${describeDegradedMirror(mirror)}`);
     const { added, problems } = await rejoinMirrorMembers(host, mirror, installation);
     problems.forEach(reportErrorOnce);
-    if (added.length > 0) tell("info", `taken back into the mirror and being copied to: ${added.join(", ")}`);
+    if (added.length > 0) tell("info", `re-added to the system disk mirror and now resyncing: ${added.join(", ")}`);
     if (isWholeNow) {
       const synced = await withEspLock(host, () =>
         syncBootLoaders(host, mirror, tell, unreadable >= MAX_UNREADABLE_CHECKS),
@@ -87,7 +87,7 @@ export function createSystemMirrorReconciler({
 
 const describeDegradedMirror = ({ arrays, disks }: SystemMirror): string => {
   const working = disks.filter(({ isInSync }) => isInSync).map(({ path }) => path);
-  return working.length === 1 ? `${working[0]} alone has everything` : arrays.map(describeArray).join("; ");
+  return working.length === 1 ? `only ${working[0]} is in sync` : arrays.map(describeArray).join("; ");
 };
 
 const describeArray = ({ role, members }: MirrorArray): string =>
@@ -107,7 +107,7 @@ async function syncBootLoaders(
     const copied = await syncBootloader(host, source.value, disk);
     if (!copied.ok) return copied;
     if (copied.value)
-      tell("info", `boot loader and boot environment of ${disk.path} are those of ${source.value.path} again`);
+      tell("info", `copied the boot loader and boot environment from ${source.value.path} to ${disk.path}`);
   }
   return ok(undefined);
 }
@@ -125,5 +125,5 @@ async function findDiskWithNewestEnv(
   const newest = findNewestBootEnv(read.flatMap(({ env }) => (env.ok ? [env.value] : [])));
   const found = read.find(({ env }) => env.ok && env.value === newest);
   if (found !== undefined) return ok(found.disk);
-  return lost?.env.ok === false ? lost.env : fail("mirror", "no disk of the system has everything");
+  return lost?.env.ok === false ? lost.env : fail("mirror", "no system disk is fully in sync");
 }

@@ -14,13 +14,13 @@ export function createEtcdPeerAddressWatcher(watch: Omit<WatchPorts<"meta" | "op
       emitWatchEvents(watch, {
         kind: "moved",
         severity: "info",
-        message: `etcd has this controller at ${address} now`,
+        message: `updated this controller's etcd peer address to ${address}`,
       });
   }
   return createWatcher(watch, {
     look: poll,
     pollMs: POLL_MS,
-    failure: "etcd could not be told of the move",
+    failure: "failed to update this controller's etcd peer address after the move",
     isSlow: true,
   });
 }

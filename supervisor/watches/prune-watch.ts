@@ -22,5 +22,10 @@ export function createDatabasePruneWatcher(
     removed = state.prune({ nowMs: host.clock.nowMs(), named: records.value.map(({ operation }) => operation) });
   }
   const pollMs = (): number => (removed > 0 ? BACKLOG_POLL_MS : POLL_MS);
-  return createWatcher(ports, { look: poll, pollMs, bootMs: BOOT_DELAY_MS, failure: "old entries can't be removed" });
+  return createWatcher(ports, {
+    look: poll,
+    pollMs,
+    bootMs: BOOT_DELAY_MS,
+    failure: "failed to prune old events, audit entries and operations",
+  });
 }

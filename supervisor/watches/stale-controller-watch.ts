@@ -33,7 +33,7 @@ const PROBE_CERTIFICATE_FILES = {
 } as const;
 
 const describeStaleController = ({ name, address }: StaleControllers[number]): string =>
-  `${name} (${address}) is running with the cluster's data from before the restore, and may go on as a second cluster: \`cctl reset ${address} --destroy-cluster\` it, or switch it off`;
+  `${name} (${address}) is still running with the cluster's data from before the restore and may form a second cluster: reset it with \`cctl reset ${address} --destroy-cluster\`, or power it off`;
 
 export function createStaleControllerWatcher(
   watch: WatchPorts<"meta" | "operations"> & Pick<DatastoreSwapPorts, "paths">,
@@ -105,7 +105,7 @@ export function createStaleControllerWatcher(
       memory,
       pollMs: POLL_MS,
       isSlow: true,
-      failure: "former controllers could not be watched",
+      failure: "failed to check for stale controllers",
     }),
   };
 }

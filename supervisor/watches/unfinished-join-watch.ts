@@ -38,7 +38,7 @@ const POLL_MS = 120_000;
 const JOIN_GRACE_MS = 60_000;
 
 const describeUnfinishedJoin = (address: string): string =>
-  `the controller ${address} has begun to join etcd and is not through, and until then no other can join; if its join was cut off, \`cctl free-member NODE\` lets go of it`;
+  `controller ${address} started joining etcd but has not finished, which blocks other controllers from joining; if its join was interrupted, remove its etcd member with \`cctl free-member NODE\``;
 
 export function createUnfinishedJoinWatcher(watch: UnfinishedJoinWatchDependencies): UnfinishedJoinWatcher {
   const { host, isAsked } = watch;
@@ -79,8 +79,8 @@ export function createUnfinishedJoinWatcher(watch: UnfinishedJoinWatchDependenci
       if (!found.ok) return found;
       const stillJoining = found.value.find((address) => !isOverdue(memory.value[address] ?? { sinceMs: Infinity }));
       if (stillJoining !== undefined) {
-        return fail("joining", `the controller ${stillJoining} may be joining right now, and is let be`, {
-          hint: "ask again in a minute",
+        return fail("joining", `controller ${stillJoining} may still be joining etcd, so no member was removed`, {
+          hint: "try again in a minute",
         });
       }
       for (const address of found.value) {
@@ -91,6 +91,11 @@ export function createUnfinishedJoinWatcher(watch: UnfinishedJoinWatchDependenci
       }
       return found;
     },
-    ...createWatcher(watch, { look: poll, memory, pollMs: POLL_MS, failure: "etcd's members could not be watched" }),
+    ...createWatcher(watch, {
+      look: poll,
+      memory,
+      pollMs: POLL_MS,
+      failure: "failed to check for unfinished etcd joins",
+    }),
   };
 }

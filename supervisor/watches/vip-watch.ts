@@ -64,7 +64,7 @@ export function createVipWatcher(watch: VipWatchDependencies): VipWatcher {
       look: poll,
       memory,
       pollMs: POLL_MS,
-      failure: "the virtual address could not be watched",
+      failure: "failed to check the virtual IP",
     }),
   };
 }

@@ -42,9 +42,9 @@ import {
 import { listPassphraseSources, inspectDisksAndPlanAddition } from "./inspect.ts";
 import type { DiskAdditionRecord, DiskAddPorts, PlannedDiskAddition } from "./model.ts";
 
-const SECRETS = { id: "secrets", title: "get the passphrases" };
-const RECORD = { id: "add:record", title: "record what the node runs" };
-const ROLLBACK = { id: "add:take-back", title: "take the new storage out again" };
+const SECRETS = { id: "secrets", title: "fetch the passphrases" };
+const RECORD = { id: "add:record", title: "record the new configuration" };
+const ROLLBACK = { id: "add:take-back", title: "roll back the new storage" };
 /** Disks, arrays and mounts may still appear for this long after a boot. */
 const BOOT_WAIT_MS = 180_000;
 const POLL_MS = 3_000;
@@ -79,7 +79,8 @@ function createContext(
   { runningText, text }: DiskAdditionRecord,
 ): AdditionContext {
   const [running, proposal] = [runningText, text].map((each) => ports.parse(each, ALREADY_APPLIED_TIME).document);
-  if (running === undefined || proposal === undefined) throw new Error("a document that was read can't be read again");
+  if (running === undefined || proposal === undefined)
+    throw new Error("failed to parse a document that was valid earlier");
   return { ...ports, run, running, proposal, added: selectAddedStorage(running, proposal) };
 }
 
@@ -108,7 +109,7 @@ async function begin(
   const recovered = await recoverInterruptedApplies(ports);
   if (!recovered.ok) return failBeforeStart(run, formatError(recovered.error));
   if (ports.state.baseline.get()?.document.id !== baseline.document.id)
-    return failBeforeStart(run, "somebody applied in between");
+    return failBeforeStart(run, "another document was applied in the meantime");
   const addition: DiskAdditionRecord = {
     ...request,
     runningText: baseline.document.text,
@@ -138,7 +139,8 @@ export async function resumeDiskAddition(ports: DiskAddPorts, signal?: AbortSign
   if (interrupted === undefined) return;
   const run = takeOverOperation(ports, interrupted.id);
   const addition = loadAddition(ports);
-  if (addition === undefined) return failBeforeStart(run, "the machine or the program stopped before the first step");
+  if (addition === undefined)
+    return failBeforeStart(run, "the node or the Corium daemon stopped before the first step");
   const job = createContext(ports, run, addition);
   if (state.baseline.get()?.document.text === addition.text) return succeed(job, addition);
   const waitWhile = async (isEarly: () => Promise<boolean>): Promise<void> => {
@@ -180,17 +182,22 @@ async function replanAfterInterruption(
   if (!plan.ok) return plan;
   const { findings, owned, disks } = plan.value;
   const refusal = findings.find(({ severity }) => severity === "error");
-  if (refusal !== undefined) return fail("refused", `it was cut off, and can't go on: ${formatFinding(refusal)}`);
+  if (refusal !== undefined)
+    return fail("refused", `adding storage was interrupted and cannot resume: ${formatFinding(refusal)}`);
   const isAgreed =
     owned.every((each, index) => areSameDisks(each.disks, addition.made[index]?.disks ?? [])) &&
     disks.every(({ entry, isOverwritten }) => !isOverwritten || addition.overwritten.includes(entry));
-  if (!isAgreed) return fail("other-disks", "it was cut off, and the disks are not those that were agreed to");
+  if (!isAgreed)
+    return fail("other-disks", "adding storage was interrupted, and the disks now differ from the confirmed ones");
   const ours = listOwnedUuids({ owned: addition.made, intents: [] });
   const unknownUuid = listUuidsToOverwrite(plan.value).find(
     (uuid) => !addition.shown.includes(uuid) && !ours.includes(toMdadmUuid(uuid)),
   );
   if (unknownUuid === undefined) return plan;
-  return fail("other-data", `it was cut off, and one of the disks has got data since, under the UUID ${unknownUuid}`);
+  return fail(
+    "other-data",
+    `adding storage was interrupted, and one of the disks now holds new data (UUID ${unknownUuid})`,
+  );
 }
 
 const listUuidsToOverwrite = ({ disks }: StorageAdditionPlan): readonly string[] =>
@@ -256,11 +263,11 @@ const conclude = (job: AdditionContext, addition: DiskAdditionRecord, made: Awai
 async function succeed(job: AdditionContext, { text, runningText }: DiskAdditionRecord): Promise<void> {
   const { state, run, added } = job;
   const source = await replaceConfigFile(job, { sourceSha256: sha256Of(runningText) }, text);
-  const message = `${listStorageEntryPaths(added).join(", ")} added to the node`;
+  const message = `added ${listStorageEntryPaths(added).join(", ")} to the node`;
   state.transaction(() => {
     state.meta.remove("disk-add");
     if (source.ok) return run.succeed({ kind: "disk-added", severity: "info", message });
-    const warning = `${message}, but its file still holds the old document: ${source.error.message}`;
+    const warning = `${message}, but failed to update the node's config file, which still holds the old document: ${source.error.message}`;
     run.succeed({ kind: "disk-added", severity: "warning", message: warning });
   });
 }
@@ -272,8 +279,8 @@ async function rollBack(job: AdditionContext, failure: string): Promise<void> {
   const context = { host, secrets: new Map(), report: run.report };
   const undone = await run.step(ROLLBACK, () => rollBackStorageAddition(added, addition?.made ?? [], context));
   const resultingState = undone.ok
-    ? "the node runs the document that it ran; what was overwritten on the new disks stays so"
-    : `it could not be taken out again (${undone.error.message}): give \`cctl disk add\` the same document again`;
+    ? "the node keeps its previous document; data overwritten on the new disks is not restored"
+    : `failed to roll back the new storage (${undone.error.message}): run \`cctl disk add\` again with the same document`;
   const event = {
     kind: "disk-add-failed",
     severity: "error",

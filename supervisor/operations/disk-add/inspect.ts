@@ -45,14 +45,14 @@ export async function previewDiskAddition(
     return applyRefusal(
       409,
       "no-baseline",
-      "this node is not in service: `cctl apply` gives it a document, storage and all",
+      "this node is not in service yet: use `cctl apply` to give it a document that includes the storage",
     );
   const running = parse(baseline.document.text, ALREADY_APPLIED_TIME).document;
   if (running === undefined)
-    return applyRefusal(503, "baseline-unreadable", "the recorded document can't be read any more");
+    return applyRefusal(503, "baseline-unreadable", "the node's stored document can no longer be parsed");
   const { findings, document: proposal } = parseProposal(parse, request.text, { running, nowMs: host.clock.nowMs() });
   if (proposal === undefined) {
-    const error = "the document is not valid, and nothing was changed; see problems";
+    const error = "the document is invalid, and nothing was changed; see problems";
     return applyRefusal(400, "invalid-document", error, { problems: findings });
   }
   const added = selectAddedStorage(running, proposal);
@@ -65,11 +65,11 @@ export async function previewDiskAddition(
   });
   const otherChanges = [...fields, ...removed].map(({ path }) => path).filter((path) => !entries.includes(path));
   if (otherChanges.length > 0) {
-    const error = `the document may differ from the one that the node runs only by new entries of disks, raid and luks, but it also changes ${otherChanges.join(", ")}; leave that for \`cctl apply\`; nothing was changed`;
+    const error = `the document may only add entries under disks, raid and luks, but it also changes ${otherChanges.join(", ")}; make those changes with \`cctl apply\`; nothing was changed`;
     return applyRefusal(409, "not-only-storage", error);
   }
   if (entries.length === 0)
-    return applyRefusal(409, "nothing-new", "the document has no entry of disks, raid or luks that this node lacks");
+    return applyRefusal(409, "nothing-new", "the document has no new entries under disks, raid or luks");
 
   const plan = await inspectDisksAndPlanAddition(ports, {
     running,
@@ -79,7 +79,7 @@ export async function previewDiskAddition(
   });
   if (!plan.ok) return applyRefusal(503, plan.error.code, `nothing was changed: ${formatError(plan.error)}`);
   if (hasErrors(plan.value.findings)) {
-    const error = "the storage is not added, and nothing was changed; see problems";
+    const error = "the storage cannot be added, and nothing was changed; see problems";
     return applyRefusal(409, "refused", error, { problems: plan.value.findings });
   }
   return { kind: "planned", request, baseline, added, plan: plan.value };
@@ -173,12 +173,15 @@ export function toAddStorageResponse({ request, baseline, added, plan }: Planned
     disks: plan.disks.map(formatAddedDisk),
     steps,
     consequences: [
-      "what is overwritten can't be brought back, also when a later step fails",
-      "if a step fails, the new storage is unmounted and stopped again, and the node keeps the document that it runs",
-      "once added, storage leaves the node only with `cctl reset`: `cctl apply --previous` does not take it out",
+      "overwritten data cannot be recovered, even if a later step fails",
+      "if a step fails, the new storage is unmounted and stopped, and the node keeps its current document",
+      "added storage can only be removed with `cctl reset`; `cctl apply --previous` does not remove it",
       ...added.luks
         .filter(({ unlock }) => unlock === "tpm2")
-        .map(({ name }) => `only this TPM opens volume ${name} until \`cctl luks recovery NODE ${name}\` is run`),
+        .map(
+          ({ name }) =>
+            `only this machine's TPM can unlock volume ${name} until you run \`cctl luks recovery NODE ${name}\``,
+        ),
     ],
     warnings: plan.findings,
     confirmation: sha256Of(JSON.stringify([request, baseline.document.id, steps, diskContents])),

@@ -37,7 +37,7 @@ const tokenSchema = z.strictObject({
   expiry: z
     .string()
     .optional()
-    .meta({ description: `how long it lets anybody in: 1m to 24h, default ${DEFAULT_EXPIRY}` }),
+    .meta({ description: `how long the token is valid: 1m to 24h (default ${DEFAULT_EXPIRY})` }),
 });
 type JoinTokenRequest = z.output<typeof tokenSchema>;
 
@@ -47,12 +47,13 @@ export const CLUSTER_CREDENTIAL_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/kubeconfig",
     role: "admin",
-    summary: "on a controller: the kubeconfig of the cluster's administrator",
+    summary: "Get the cluster's admin kubeconfig (controllers only)",
     query: [
       {
         name: "server",
         type: "string",
-        description: "where it leads: host or host:port; default the cluster's endpoint",
+        description:
+          "the API server address to put in the kubeconfig, as host or host:port (default: the cluster's endpoint)",
       },
     ],
     run: handleGetKubeconfig,
@@ -62,7 +63,7 @@ export const CLUSTER_CREDENTIAL_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/join-token",
     role: "admin",
-    summary: "on a controller: a token with which a node joins the cluster",
+    summary: "Create a token for a node to join the cluster (controllers only)",
     schema: tokenSchema,
     limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleCreateJoinToken,
@@ -78,7 +79,7 @@ async function handleGetKubeconfig({
   const serverParam = query.get("server");
   const requestedServer = serverParam === null ? undefined : parseApiServerUrl(serverParam);
   if (serverParam !== null && requestedServer === undefined) {
-    return problem(400, "server is host, host:port or https://host:port", { reason: "invalid-query" });
+    return problem(400, "server must be host, host:port or https://host:port", { reason: "invalid-query" });
   }
   const node = requireController(services);
   if (!node.ok) return node.error;
@@ -103,7 +104,7 @@ async function handleGetKubeconfig({
 }
 
 const missingSanWarning = (host: string, names: string): string =>
-  `the API server's certificate does not name ${host}, so kubectl will refuse it; it names ${names}; cluster.subjectAltNames of each controller's document is where a name is added`;
+  `the API server's certificate is not valid for ${host}, so kubectl will reject it; it is valid for ${names}; add the name to cluster.subjectAltNames in each controller's document`;
 
 /**
  * Prefers an address that outlives this node (the endpoint or the virtual IP). Falls back to the node's own address,
@@ -129,9 +130,13 @@ async function handleCreateJoinToken({
   const expiry = body.expiry ?? DEFAULT_EXPIRY;
   const lifetimeMs = parseDuration(expiry);
   if (lifetimeMs === undefined || lifetimeMs < MIN_TOKEN_LIFETIME_MS || lifetimeMs > MAX_TOKEN_LIFETIME_MS) {
-    return problem(400, `expiry is a time from 1m to 24h, as 90m or 1h30m; it is ${JSON.stringify(expiry)}`, {
-      reason: "invalid-body",
-    });
+    return problem(
+      400,
+      `expiry must be a duration from 1m to 24h, such as 90m or 1h30m; got ${JSON.stringify(expiry)}`,
+      {
+        reason: "invalid-body",
+      },
+    );
   }
   const node = requireController(services);
   if (!node.ok) return node.error;
@@ -139,7 +144,7 @@ async function handleCreateJoinToken({
   if (document.role === "single") {
     return problem(
       409,
-      "this is a single-node cluster: nothing can join it; a cluster that grows begins with a controller",
+      "nodes cannot join a single-node cluster; a multi-node cluster must be created with the controller role",
       {
         reason: NOT_JOINABLE_CODE,
       },
@@ -160,9 +165,9 @@ async function handleCreateJoinToken({
   }
   const token = parseJoinToken(rewritten.value.reveal());
   if (token?.role !== body.role) {
-    return problem(503, `k0s token create printed something that is no token for a ${body.role}`, { reason: "token" });
+    return problem(503, `the output of k0s token create is not a valid ${body.role} token`, { reason: "token" });
   }
-  note(`token ${token.id} for a ${body.role}, ${expiry}`);
+  note(`${body.role} join token ${token.id}, valid for ${expiry}`);
   const response: JoinTokenAnswer = {
     token: rewritten.value.reveal(),
     id: token.id,

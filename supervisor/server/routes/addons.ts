@@ -7,7 +7,10 @@ import type { RouteResult } from "../reply.ts";
 import { type Route, type RouteContext, MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 
 const removeSchema = z.strictObject({
-  confirmation: z.string().optional().meta({ description: "as the dry run gave it; nothing is done without" }),
+  confirmation: z
+    .string()
+    .optional()
+    .meta({ description: "the confirmation token from the dry run; required to uninstall the add-on" }),
 });
 
 export const ADDON_ROUTES: readonly Route[] = [
@@ -16,8 +19,9 @@ export const ADDON_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/addons/:name/remove",
     role: "admin",
-    summary: "on a controller: uninstall an add-on, so that it may leave the document; the plan names its volumes",
-    query: [{ name: "dryRun", type: "boolean", description: "true: only plan" }],
+    summary:
+      "Uninstall an add-on so that it can be removed from the document; the plan lists its volumes (controllers only)",
+    query: [{ name: "dryRun", type: "boolean", description: "if true, return the plan without changing anything" }],
     schema: removeSchema,
     limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleRemoveAddon,

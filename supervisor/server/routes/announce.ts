@@ -15,7 +15,7 @@ export const VIP_ANNOUNCE_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/lifecycle/announce",
     role: "operator",
-    summary: "on a controller that holds the shared IPv4 address: tell its link so, by gratuitous ARP",
+    summary: "Announce the IPv4 virtual IP by gratuitous ARP (only on a controller that holds it)",
     run: handleAnnounce,
   },
 ];

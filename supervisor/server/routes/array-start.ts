@@ -7,7 +7,10 @@ import type { Route } from "../route.ts";
 import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 
 const startSchema = z.strictObject({
-  confirmation: z.string().min(1).meta({ description: "as GET /v1/arrays/stopped gave it for this array" }),
+  confirmation: z
+    .string()
+    .min(1)
+    .meta({ description: "the confirmation token for this array from GET /v1/arrays/stopped" }),
 });
 
 const CONFLICT_CODES = new Set(["busy", "not-stopped", "too-few-members", "changed"]);
@@ -21,7 +24,7 @@ export const ARRAY_START_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/arrays/stopped",
     role: "readonly",
-    summary: "RAID 5 and 6 arrays that do not run, and what starting each may lose",
+    summary: "List stopped RAID 5 and 6 arrays and the risk of data loss from starting each",
     async run({ services }) {
       const found = await services.arrayStarts.stopped();
       return found.ok
@@ -34,12 +37,16 @@ export const ARRAY_START_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/arrays/:name/start",
     role: "admin",
-    summary: "start an array that is degraded and was not shut down cleanly, and what waited for it",
+    summary: "Start a degraded array after an unclean shutdown, and the mounts and services that depend on it",
     schema: startSchema,
     limitBytes: MAX_SMALL_BODY_BYTES,
-    dryRunRefusal: problem(400, "the dry run of a start is GET /v1/arrays/stopped; nothing was done", {
-      reason: "invalid-query",
-    }),
+    dryRunRefusal: problem(
+      400,
+      "dryRun is not supported here; use GET /v1/arrays/stopped to preview the start; nothing was changed",
+      {
+        reason: "invalid-query",
+      },
+    ),
     async run({ services, params, body, note }) {
       const name = params["name"] ?? "";
       const started = await serializeChange(services, () => services.arrayStarts.start(name, body.confirmation));

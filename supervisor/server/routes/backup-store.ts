@@ -26,7 +26,7 @@ export const BACKUP_SENDER_ROUTES: readonly BackupSenderRoute[] = [
     method: "GET",
     path: BACKUP_STORE_ROUTE,
     role: "sender",
-    summary: "the backups that are kept here for the node that asks",
+    summary: "List the backups stored here for the calling node",
     run: senderHandler(async ({ ports, document, sender }) => {
       const listed = await createSenderBackupDestination(ports, document, sender).list();
       return listed.ok ? ok(jsonResponse(200, { backups: listed.value })) : listed;
@@ -37,11 +37,11 @@ export const BACKUP_SENDER_ROUTES: readonly BackupSenderRoute[] = [
     method: "PUT",
     path: `${BACKUP_STORE_ROUTE}/:name`,
     role: "sender",
-    summary: "keep one more of them",
+    summary: "Store a backup for the calling node",
     bytes: "a backup of at most 5 GiB, with Content-Length",
     run: senderHandler(async (visit, name, { header, wire }) => {
       const sizeBytes = Number(header("content-length"));
-      if (!(sizeBytes > 0)) return fail("body", "say by Content-Length how large the backup is");
+      if (!(sizeBytes > 0)) return fail("body", "the Content-Length header must give the size of the backup");
       const kept = await receiveBackupFromSender(visit, name, { sizeBytes, chunks: readBackup(wire, sizeBytes) });
       return kept.ok ? ok(jsonResponse(200, { name, sizeBytes })) : kept;
     }),
@@ -51,8 +51,8 @@ export const BACKUP_SENDER_ROUTES: readonly BackupSenderRoute[] = [
     method: "GET",
     path: `${BACKUP_STORE_ROUTE}/:name`,
     role: "sender",
-    summary: "one of them, as it was sent",
-    refuses: { 404: "there is no such backup" },
+    summary: "Download a backup stored for the calling node",
+    refuses: { 404: "backup not found" },
     run: senderHandler(async (visit, name, { wire }) => {
       const bytes = await streamBackupToSender(visit, name, wire.signal());
       return bytes.ok ? ok(streamedFileResponse(bytes.value)) : bytes;
@@ -63,8 +63,8 @@ export const BACKUP_SENDER_ROUTES: readonly BackupSenderRoute[] = [
     method: "DELETE",
     path: `${BACKUP_STORE_ROUTE}/:name`,
     role: "sender",
-    summary: "remove one of them",
-    refuses: { 404: "there is no such backup" },
+    summary: "Delete a backup stored for the calling node",
+    refuses: { 404: "backup not found" },
     run: senderHandler(async ({ ports, document, sender }, name) => {
       const destination = createSenderBackupDestination(ports, document, sender);
       // Listing first fails if the directory's disk is not mounted.
@@ -95,7 +95,7 @@ function senderHandler<A extends SuccessResponse<unknown, unknown>>(
     const { services, params, sender } = context;
     const [ports, document] = [services.backups, readRunningDocument(services)];
     if (ports === undefined || !hasBackupStore(document)) {
-      return problem(409, "this is no installed node", { reason: "not-a-node" });
+      return problem(409, "this machine is not an installed node", { reason: "not-a-node" });
     }
     const transfers = transfersByServices.getOrInsertComputed(services, createBackupTransferTracker);
     const { name } = params;
@@ -132,9 +132,11 @@ async function* readBackup(wire: RequestContext, sizeBytes: number): ByteStream 
     demand.resolve(false);
   }
   if (!(await reading).ok || receivedBytes < sizeBytes) {
-    throw new StreamError(appError("body", "the backup did not arrive whole"));
+    throw new StreamError(appError("body", "the backup upload is incomplete"));
   }
   if (wire.recheck().kind !== "sender") {
-    throw new StreamError(appError("not-a-sender", "this sender was taken out meanwhile"));
+    throw new StreamError(
+      appError("not-a-sender", "the sending node was removed from backupStore.senders during the upload"),
+    );
   }
 }

@@ -18,18 +18,20 @@ import type { ApiServices } from "../services.ts";
 import { streamedFileResponse } from "../streamed-file.ts";
 
 export const ageRecipientsSchema = z
-  .array(z.string().refine(isAgeRecipient, "wanted a public key of age, `age1…`"))
+  .array(z.string().refine(isAgeRecipient, "expected an age public key (`age1…`)"))
   .max(MAX_AGE_RECIPIENTS)
   .exactOptional();
 
 const backupSchema = z.strictObject({
   recipients: ageRecipientsSchema.meta({
-    description: "public keys of age that it is encrypted to, beside those of the document",
+    description: "age public keys to encrypt the backup to, in addition to those in the document",
   }),
   scheduled: z
     .boolean()
     .exactOptional()
-    .meta({ description: "true: what the schedule does, now; otherwise it stays on the node, to be fetched" }),
+    .meta({
+      description: "if true, run the scheduled backup now; otherwise the backup stays on the node for download",
+    }),
 });
 
 export const BACKUP_ROUTES: readonly Route[] = [
@@ -38,7 +40,7 @@ export const BACKUP_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/backup",
     role: "readonly",
-    summary: "the backups in a controller's places, and those that a node keeps for others",
+    summary: "List the backups in a controller's destinations and those that the node stores for other nodes",
     async run({ services }) {
       const node = requireBackupHolder(services);
       return node.ok ? jsonResponse(200, await listStoredBackups(...node.value)) : node.error;
@@ -49,7 +51,7 @@ export const BACKUP_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/backup",
     role: "admin",
-    summary: "on a controller: make an encrypted backup",
+    summary: "Create an encrypted backup (controllers only)",
     schema: backupSchema,
     limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleCreateBackup,
@@ -59,13 +61,13 @@ export const BACKUP_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/backup/:name",
     role: "admin",
-    summary: "one of those backups, as the encrypted file that it is",
-    refuses: { 404: "there is no such backup" },
+    summary: "Download an encrypted backup file",
+    refuses: { 404: "backup not found" },
     query: [
       {
         name: "sender",
         type: "string",
-        description: "the other node that it is kept for; without it, one of the node's own",
+        description: "the node that sent the backup; omit it for one of this node's own backups",
       },
     ],
     run: handleGetBackup,
@@ -75,7 +77,8 @@ export const BACKUP_ROUTES: readonly Route[] = [
 function requireBackupController(services: ApiServices): Result<readonly [BackupPorts, Document], Problem> {
   const controller = requireController(services);
   if (!controller.ok) return controller;
-  if (services.backups === undefined) return err(problem(409, "this is no installed node", { reason: "not-a-node" }));
+  if (services.backups === undefined)
+    return err(problem(409, "this machine is not an installed node", { reason: "not-a-node" }));
   return ok([services.backups, controller.value.document]);
 }
 

@@ -5,7 +5,7 @@ import type { Route, RouteContext } from "../route.ts";
 import { MAX_DOCUMENT_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 
 const adoptSchema = z.strictObject({
-  document: z.string().meta({ description: "the one that was applied last" }),
+  document: z.string().meta({ description: "the document that was last applied to the node" }),
 });
 
 /** These routes work while the state is incomplete, because they repair it. */
@@ -15,8 +15,14 @@ export const BASELINE_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/baseline",
     role: "admin",
-    summary: "a node that lost the record of what it runs takes a document for it, if its files are what that renders",
-    query: [{ name: "dryRun", type: "boolean", description: "true: only compare" }],
+    summary: "Restore the node's lost record of its applied document, if the node's files match the given document",
+    query: [
+      {
+        name: "dryRun",
+        type: "boolean",
+        description: "if true, compare the files with the document without changing anything",
+      },
+    ],
     schema: adoptSchema,
     limitBytes: MAX_DOCUMENT_BODY_BYTES,
     needsNoState: true,
@@ -33,7 +39,11 @@ async function handleAdoptBaseline(
     if (stateProblem !== undefined) return problem(503, stateProblem.message, { reason: stateProblem.code });
     return state.baseline.get() === undefined
       ? problem(409, "this node is not in service: give it a document with `cctl apply`", { reason: "not-in-service" })
-      : problem(409, "this node has a record of what it runs; `cctl apply` changes it", { reason: "has-baseline" });
+      : problem(
+          409,
+          "this node already has a record of its applied document; use `cctl apply` to change the document",
+          { reason: "has-baseline" },
+        );
   }
   const outcome = await services.adopt({ text: body.document, isDryRun, requester });
   const status = outcome.kind === "refused" ? outcome.status : 200;

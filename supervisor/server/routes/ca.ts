@@ -9,10 +9,10 @@ import type { Route, RouteContext } from "../route.ts";
 import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 
 const rotateSchema = z.strictObject({
-  operatorCA: z.string().meta({ description: "certificate of the new CA, PEM" }),
+  operatorCA: z.string().meta({ description: "the new CA's certificate, in PEM format" }),
   proof: z
     .strictObject({ certificate: z.string(), signature: z.string() })
-    .meta({ description: "an admin's certificate of the new CA, and its signature over the nonce" }),
+    .meta({ description: "an admin certificate issued by the new CA, and its signature over the nonce" }),
 });
 type RotateCaRequest = z.output<typeof rotateSchema>;
 
@@ -25,7 +25,7 @@ export const CA_ROTATION_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/ca/rotate",
     role: "admin",
-    summary: "a nonce for the proof of a new operator CA; good for one try, for ten minutes",
+    summary: "Get a single-use nonce, valid for ten minutes, to prove ownership of a new operator CA",
     run: ({ services }) => jsonResponse(200, { nonce: services.caChallenge.give() } satisfies CaNonceAnswer),
   },
   defineRouteWithBody({
@@ -33,7 +33,8 @@ export const CA_ROTATION_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/ca/rotate",
     role: "admin",
-    summary: "obey a new operator CA; the old one ends with the first connection of the new one, else all is as before",
+    summary:
+      "Rotate the operator CA; the first connection under the new CA confirms the change, otherwise it is rolled back",
     schema: rotateSchema,
     limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleRotateCa,
@@ -48,18 +49,20 @@ async function handleRotateCa({
   const { state, host, caChallenge } = services;
   const nonce = caChallenge.take();
   if (nonce === undefined) {
-    return problem(409, "there is no nonce to be signed; GET /v1/ca/rotate gives one", { reason: "no-nonce" });
+    return problem(409, "no valid nonce for the CA rotation; request one with GET /v1/ca/rotate", {
+      reason: "no-nonce",
+    });
   }
   const nowMs = Math.max(host.clock.nowMs(), state.meta.timeFloorMs());
   const isRevoked = (issuer: string, serial: string): boolean => state.claim.isRevoked(issuer, serial);
   const authority = verifyCaRotationProof({ ...body, nonce }, { nowMs, isRevoked });
   if (!authority.ok) return problem(400, formatErrorForResponse(authority.error), { reason: authority.error.code });
   if (authority.value.fingerprint === state.claim.get()?.fingerprint) {
-    return problem(409, "this node obeys that CA already; nothing was changed", { reason: "same-ca" });
+    return problem(409, "this node already trusts that operator CA; nothing was changed", { reason: "same-ca" });
   }
   const currentText = state.baseline.get()?.document.text;
   if (currentText === undefined) {
-    return problem(409, "this node is in no cluster yet; claim it with the new CA instead", {
+    return problem(409, "this node is not in a cluster yet; claim it with the new CA instead", {
       reason: "not-in-service",
     });
   }

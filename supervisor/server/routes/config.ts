@@ -37,33 +37,43 @@ import type { ApiServices } from "../services.ts";
 const applySchema = z.strictObject({
   document: z.string().optional(),
   blocks: z.string().optional().meta({
-    description: "instead of a document: addons, manifests, k0s, upgrades, backup to put into the node's own",
+    description:
+      "instead of a whole document: the addons, manifests, k0s, upgrades or backup blocks to merge into the node's document",
   }),
   coordinated: z
     .boolean()
     .optional()
-    .meta({ description: "every controller gets it: written now, k0s restarts when the operation is confirmed" }),
-  inTurn: z.boolean().optional().meta({ description: "the nodes that share it get it one after another" }),
+    .meta({
+      description:
+        "the change goes to every controller: files are written now, and k0s restarts when the operation is confirmed",
+    }),
+  inTurn: z
+    .boolean()
+    .optional()
+    .meta({ description: "the change is applied one node at a time to all nodes that share the setting" }),
   rotate: z.record(z.string(), z.string().max(MAX_SECRET_BYTES).nullable()).optional().meta({
     description:
-      "new secrets by field, such as ha.authPass, put back with the change; null: a generated key is made anew",
+      "new secret values by field, such as ha.authPass, which are rolled back with the change; null regenerates a generated key",
   }),
   move: z
     .strictObject({
       address: z
         .string()
-        .refine((text) => parseIp(text) !== undefined, "wanted an IP address without a prefix")
+        .refine((text) => parseIp(text) !== undefined, "expected an IP address without a prefix length")
         .optional(),
     })
     .optional()
-    .meta({ description: "the address by which the cluster knows the node changes with it; needs confirmWithin" }),
+    .meta({ description: "also change the address by which the cluster knows the node; requires confirmWithin" }),
   confirmWithin: z
     .string()
     .optional()
     .meta({
-      description: `taken back once it is made, unless the operation is confirmed in this time: ${CONFIRM_WITHIN_RANGE.words}`,
+      description: `roll the change back unless the operation is confirmed within this time after it is applied: ${CONFIRM_WITHIN_RANGE.words}`,
     }),
-  acknowledge: z.boolean().optional().meta({ description: "own what the patch overrides" }),
+  acknowledge: z
+    .boolean()
+    .optional()
+    .meta({ description: "accept responsibility for the settings that the patch overrides" }),
   secrets: requestSecretsSchema.optional(),
 });
 type ApplyConfigRequest = z.output<typeof applySchema>;
@@ -92,14 +102,17 @@ function checkPreconditions({ services, header }: RouteContext<ApplyConfigReques
   const currentTags = etag === undefined ? [] : [etag, redactedEtag(etag)];
   const ifMatchTags = parseEntityTags(header("if-match") ?? "*");
   if (ifMatchTags.length === 0) {
-    const error = "If-Match holds no ETag; give one as the node gave it, its double quotes included; nothing was done";
+    const error =
+      "If-Match has no valid ETag; send the ETag exactly as the node returned it, including the double quotes; nothing was changed";
     return problem(400, error, { reason: "invalid-header" });
   }
   if (!ifMatchTags.some((tag) => tag === "*" || currentTags.includes(tag))) {
-    return problem(412, "somebody applied in between; look at the plan again", { reason: "changed-in-between" });
+    return problem(412, "another document was applied in the meantime; review the plan again", {
+      reason: "changed-in-between",
+    });
   }
   if (!currentTags.some((tag) => matchesIfNoneMatch(header("if-none-match"), tag))) return undefined;
-  return problem(412, "the node has a document that If-None-Match rules out; nothing was done", {
+  return problem(412, "the node already has a document that matches If-None-Match; nothing was changed", {
     reason: "has-document",
   });
 }
@@ -110,7 +123,7 @@ export const CONFIG_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/config",
     role: "readonly",
-    summary: "the document that the node runs; secrets as fingerprints below admin",
+    summary: "Get the node's current document; non-admin roles see fingerprints instead of secrets",
     refuses: { 404: "the node has no document yet" },
     hasEtag: true,
     run: handleGetConfig,
@@ -120,8 +133,8 @@ export const CONFIG_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/config/previous",
     role: "admin",
-    summary: "the document that the node was given before the one it runs, to apply it again",
-    refuses: { 404: "the node keeps no earlier document" },
+    summary: "Get the node's previous document, so that it can be applied again",
+    refuses: { 404: "the node has no previous document" },
     run: handleGetPreviousConfig,
   },
   {
@@ -129,7 +142,7 @@ export const CONFIG_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/config/status",
     role: "readonly",
-    summary: "in-sync, pending or drifted, with reasons, what they would take, and diffs",
+    summary: "Get the configuration status (in-sync, pending or drifted), with reasons, required actions and diffs",
     run: handleGetConfigStatus,
   },
   {
@@ -137,7 +150,7 @@ export const CONFIG_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/config/schema",
     role: "readonly",
-    summary: "JSON Schema of the document, as this node's version reads it",
+    summary: "Get the document's JSON Schema for this node's version",
     hasEtag: true,
     needsNoState: true,
     run: () => jsonWithEtag(documentJsonSchema()),
@@ -147,10 +160,10 @@ export const CONFIG_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/config",
     role: "admin",
-    summary: "before bootstrap the node's answer, afterwards a gated apply",
-    refuses: { 412: "If-Match or If-None-Match does not hold: somebody applied in between" },
+    summary: "Apply a document: the initial configuration before bootstrap, a gated change afterward",
+    refuses: { 412: "the If-Match or If-None-Match precondition failed: another document was applied in the meantime" },
     hasEtag: true,
-    query: [{ name: "dryRun", type: "boolean", description: "true: only plan" }],
+    query: [{ name: "dryRun", type: "boolean", description: "if true, return the plan without changing anything" }],
     schema: applySchema,
     limitBytes: MAX_DOCUMENT_BODY_BYTES,
     run: handleApplyConfig,
@@ -246,7 +259,7 @@ function handleGetPreviousConfig({ services, requester }: RouteContext): RouteRe
       services.config.parse(text, ALREADY_APPLIED_TIME).document?.role !== undefined,
   );
   if (stored === undefined) {
-    return problem(404, "this node keeps no document from before the one it runs", { reason: "no-previous" });
+    return problem(404, "this node has no previous document", { reason: "no-previous" });
   }
   const atMs = host.clock.nowMs();
   state.audit.add({ atMs, requester, route: "GET /v1/config/previous", status: 200, outcome: "done" });
@@ -267,7 +280,7 @@ async function handleApplyConfig(context: RouteContext<ApplyConfigRequest>): Pro
   if (confirmWithin !== undefined && confirmWithinMs === undefined) {
     return problem(
       400,
-      `confirmWithin: ${JSON.stringify(confirmWithin.slice(0, 40))} is not ${CONFIRM_WITHIN_RANGE.words}`,
+      `confirmWithin must be ${CONFIRM_WITHIN_RANGE.words}; got ${JSON.stringify(confirmWithin.slice(0, 40))}`,
       {
         reason: "invalid-body",
       },
@@ -287,15 +300,21 @@ async function handleApplyConfig(context: RouteContext<ApplyConfigRequest>): Pro
     const { findings, document } = services.config.parse(text.value);
     if (document === undefined || hasErrors(findings)) return invalidDocumentProblem(findings);
     if (body.rotate !== undefined) {
-      return problem(409, "there is nothing to rotate before bootstrap; give it as secrets", { reason: "no-baseline" });
-    }
-    if (body.move !== undefined) {
-      return problem(409, "no cluster knows this node yet; give it its links with cctl apply", {
+      return problem(409, "secrets cannot be rotated before bootstrap; send the values in secrets instead", {
         reason: "no-baseline",
       });
     }
+    if (body.move !== undefined) {
+      return problem(
+        409,
+        "this node is not in a cluster yet, so there is no address to move; set its links with `cctl apply`",
+        {
+          reason: "no-baseline",
+        },
+      );
+    }
     if (confirmWithinMs !== undefined && !isDryRun) {
-      return problem(409, "there is nothing to go back to before bootstrap; leave confirmWithin out", {
+      return problem(409, "there is nothing to roll back to before bootstrap; omit confirmWithin", {
         reason: "no-baseline",
       });
     }
@@ -337,7 +356,7 @@ const isOnlySecrets = ({ secrets = {}, ...others }: ApplyConfigRequest): boolean
   Object.keys(secrets).length > 0 && Object.keys(others).length === 0;
 
 const invalidDocumentProblem = (problems: readonly Finding[]): Problem =>
-  problem(400, "the document is not valid, and nothing was changed; see problems", {
+  problem(400, "the document is invalid, and nothing was changed; see problems", {
     reason: "invalid-document",
     problems,
   });
@@ -346,12 +365,16 @@ const invalidDocumentProblem = (problems: readonly Finding[]): Problem =>
 function resolveDocumentText({ services, body }: RouteContext<ApplyConfigRequest>): Result<string, Problem> {
   const { document, blocks } = body;
   if ((document === undefined) === (blocks === undefined)) {
-    return err(problem(400, "send either a document or blocks", { reason: "invalid-body" }));
+    return err(problem(400, "the request must contain exactly one of document and blocks", { reason: "invalid-body" }));
   }
   if (blocks === undefined) return ok(document ?? "");
   const currentText = services.state.baseline.get()?.document.text;
   if (currentText === undefined) {
-    return err(problem(409, "blocks are for a node in service; give this one a document", { reason: "no-baseline" }));
+    return err(
+      problem(409, "blocks can only be applied to a node in service; send this node a whole document", {
+        reason: "no-baseline",
+      }),
+    );
   }
   const { findings } = services.config.parse(blocks);
   if (hasErrors(findings)) return err(invalidDocumentProblem(findings));
@@ -376,8 +399,8 @@ async function acceptBeforeBootstrap(
   if (lockOut !== undefined) return lockOut;
   const consequence =
     document?.role === undefined
-      ? "the node goes on waiting for its role"
-      : `the node becomes a ${document.role} of cluster ${document.cluster.name}`;
+      ? "the document has no role, so the node keeps waiting for one"
+      : `the node takes the role ${document.role} in cluster ${document.cluster.name}`;
   const response: ApplyAnswer = {
     status: isDryRun ? "planned" : "applied",
     ...(document?.role === undefined ? {} : { role: document.role }),

@@ -17,9 +17,12 @@ import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 const nodeSchema = z.strictObject({
   node: z
     .string()
-    .regex(/^[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?$/, "a node's name is letters, digits, dots and dashes")
+    .regex(
+      /^[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?$/,
+      "a node name may contain only lowercase letters, digits, dots and hyphens",
+    )
     .optional()
-    .meta({ description: "as Kubernetes calls it; default the controller itself, where it has a kubelet" }),
+    .meta({ description: "the Kubernetes node name (default: the controller itself, if it runs a kubelet)" }),
 });
 type NodeRouteContext = RouteContext<z.output<typeof nodeSchema>>;
 
@@ -29,11 +32,19 @@ export const CORDON_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/lifecycle/cordon",
     role: "operator",
-    summary: "on a controller: let no new pods come to a node, or again",
-    refuses: { 404: "the cluster has no such node" },
+    summary: "Cordon or uncordon a node (controllers only)",
+    refuses: { 404: "node not found in the cluster" },
     query: [
-      { name: "undo", type: "boolean", description: "true: let them come again; only to a node that was cordoned so" },
-      { name: "upgrade", type: "boolean", description: "true: note that it is for an upgrade, whose end undoes it" },
+      {
+        name: "undo",
+        type: "boolean",
+        description: "if true, uncordon the node; only a cordon set through this API can be removed",
+      },
+      {
+        name: "upgrade",
+        type: "boolean",
+        description: "if true, mark the cordon as part of an upgrade, which removes it when it finishes",
+      },
     ],
     schema: nodeSchema,
     limitBytes: MAX_SMALL_BODY_BYTES,
@@ -44,8 +55,8 @@ export const CORDON_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/lifecycle/drain",
     role: "operator",
-    summary: "on a controller: cordon a node and have its pods go elsewhere; never forced",
-    refuses: { 404: "the cluster has no such node" },
+    summary: "Cordon a node and evict its pods, never by force (controllers only)",
+    refuses: { 404: "node not found in the cluster" },
     schema: nodeSchema,
     limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleDrain,
@@ -63,7 +74,7 @@ async function findTargetNode({ services, body }: NodeRouteContext): Promise<Res
   const { document, baseline } = controller.value;
   if (body.node === undefined && document.role === "controller") {
     return err(
-      problem(409, "this controller has no kubelet, so it takes no pods; name the node that is meant", {
+      problem(409, "this controller has no kubelet and runs no pods; specify the node to cordon or drain", {
         reason: "no-kubelet",
       }),
     );
@@ -74,7 +85,7 @@ async function findTargetNode({ services, body }: NodeRouteContext): Promise<Res
   const node = all.value.find((one) => one.name === name);
   if (node !== undefined) return ok({ node, all: all.value });
   const names = all.value.map((one) => one.name).join(", ");
-  return err(problem(404, `the cluster has no node ${name}; it has ${names}`, { reason: "unknown-node" }));
+  return err(problem(404, `node ${name} not found in the cluster; its nodes are ${names}`, { reason: "unknown-node" }));
 }
 
 async function handleCordon(context: NodeRouteContext): Promise<RouteResult<"cordon">> {
@@ -89,7 +100,7 @@ async function handleCordon(context: NodeRouteContext): Promise<RouteResult<"cor
   if (isUndo && !node.isOurs) {
     return problem(
       409,
-      `${node.name} was cordoned by somebody else, who may have a reason; they undo it with \`kubectl uncordon ${node.name}\``,
+      `${node.name} was cordoned outside Corium, possibly on purpose; to uncordon it, run \`kubectl uncordon ${node.name}\``,
       { reason: "not-ours" },
     );
   }
@@ -106,7 +117,7 @@ async function handleDrain(context: NodeRouteContext): Promise<RouteResult<"drai
   const { node, all } = target.value;
   const { services, requester, note } = context;
   if (!all.some((one) => one.name !== node.name && one.isReady && !one.isCordoned)) {
-    return problem(409, `no other node is ready to take the pods of ${node.name}, so a drain could never end`, {
+    return problem(409, `cannot drain ${node.name}: no other node is ready and schedulable to take its pods`, {
       reason: "nowhere-to-go",
     });
   }

@@ -19,9 +19,15 @@ const replaceSchema = z.strictObject({
 type ReplaceDiskRequest = z.output<typeof replaceSchema>;
 
 const addSchema = z.strictObject({
-  document: z.string().meta({ description: "the one that the node runs, with new entries of disks, raid or luks" }),
-  wipeOwn: z.boolean().optional().meta({ description: "wipe also covers what a Corium made on the new disks" }),
-  confirmation: z.string().optional().meta({ description: "as the dry run gave it; nothing is done without" }),
+  document: z.string().meta({ description: "the node's current document plus new entries under disks, raid or luks" }),
+  wipeOwn: z
+    .boolean()
+    .optional()
+    .meta({ description: "allow wipe to also erase data that a Corium node created on the new disks" }),
+  confirmation: z
+    .string()
+    .optional()
+    .meta({ description: "the confirmation token from the dry run; required to add the storage" }),
 });
 
 export const DISK_ROUTES: readonly Route[] = [
@@ -30,8 +36,8 @@ export const DISK_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/disks/replace",
     role: "admin",
-    summary: "put one disk in the place of another in an array",
-    query: [{ name: "dryRun", type: "boolean", description: "true: only plan" }],
+    summary: "Replace a disk in a RAID array",
+    query: [{ name: "dryRun", type: "boolean", description: "if true, return the plan without changing anything" }],
     schema: replaceSchema,
     limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleReplaceDisk,
@@ -41,8 +47,8 @@ export const DISK_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/disks/add",
     role: "admin",
-    summary: "add the new disks, arrays and volumes of a document to a node in service",
-    query: [{ name: "dryRun", type: "boolean", description: "true: only plan" }],
+    summary: "Add a document's new disks, arrays and volumes to a node in service",
+    query: [{ name: "dryRun", type: "boolean", description: "if true, return the plan without changing anything" }],
     schema: addSchema,
     limitBytes: MAX_DOCUMENT_BODY_BYTES,
     run: handleAddStorage,
@@ -63,7 +69,7 @@ async function handleReplaceDisk({
     });
   const { findings, steps } = planned.value;
   if (hasErrors(findings))
-    return problem(409, "the disk is not replaced, and nothing was changed; see problems", {
+    return problem(409, "the disk cannot be replaced, and nothing was changed; see problems", {
       reason: "refused",
       problems: findings,
     });
@@ -90,7 +96,7 @@ async function handleAddStorage({
 }: RouteContext<z.output<typeof addSchema>>): Promise<RouteResult<"addStorage">> {
   const { diskAdditions } = services;
   if (diskAdditions === undefined)
-    return problem(409, "storage is added only to a node that runs from its own disk", { reason: "not-a-node" });
+    return problem(409, "storage can only be added to a node that booted from its own disk", { reason: "not-a-node" });
   // A running operation may have left its disks half set up, which would distort the plan.
   const running = services.state.operations.running();
   if (running !== undefined)

@@ -32,7 +32,7 @@ export const ENROLL_PATH = "/v1/enroll";
 
 export const ALREADY_CLAIMED_PROBLEM = problem(
   409,
-  "this node is claimed already; if that was you and the answer was lost, `cctl trust ADDR` makes it known again",
+  "this node is already claimed; if you claimed it and the response was lost, run `cctl trust ADDR` to add it to your node list",
   { reason: "claimed" },
 );
 
@@ -64,7 +64,8 @@ export async function handleEnroll(
   }
   const refusal = refuseIfClaimed(state);
   if (refusal !== undefined) return refusal;
-  if (enrolment === undefined) return problem(409, "this node can't be claimed now", { reason: "not-claimable" });
+  if (enrolment === undefined)
+    return problem(409, "this node is not accepting claims right now", { reason: "not-claimable" });
 
   const rawBody = await readJsonBody(request, wire, MAX_DOCUMENT_BODY_BYTES);
   if (!rawBody.ok) return rawBody.error;
@@ -80,7 +81,7 @@ export async function handleEnroll(
     // Set the clock first, because the validity of the CA and the document depends on it.
     const time = request.header(CLIENT_TIME_HEADER);
     if (time !== undefined && !hasReliedOnClock(state)) {
-      await setClockFromEnrollingClient(services, time, `who claims it from ${wire.address}`);
+      await setClockFromEnrollingClient(services, time, `the client claiming the node from ${wire.address}`);
     }
     return claimNode(services, enrolment, body, wire);
   });
@@ -90,9 +91,13 @@ function refuseIfClaimed(state: ApiServices["state"]): Problem | undefined {
   if (state.claim.get() !== undefined) return ALREADY_CLAIMED_PROBLEM;
   // Invariant 2: a cluster member cannot be claimed over the network unless it was re-keyed at its console.
   if (!isClusterMember(state) || isAwaitingClaimAfterReKey(state)) return undefined;
-  return problem(409, "this node is in service and can't be claimed any more; use its console, or reset it", {
-    reason: "in-service",
-  });
+  return problem(
+    409,
+    "this node is in service and can no longer be claimed over the network; use its console, or reset it",
+    {
+      reason: "in-service",
+    },
+  );
 }
 
 /** Checks the claim code. This must happen before anything else in the body is validated. */
@@ -108,14 +113,14 @@ async function checkCode(
   // A missing code is not counted as a guess, or a script that omits it would use up the attempts of someone who has
   // it.
   if (code.trim() === "")
-    return problem(401, "the code is missing; it is on the node's console", { reason: "no-code" });
+    return problem(401, "the claim code is missing; it is shown on the node's console", { reason: "no-code" });
   const attempt = await enrolment.attempt(code);
   if (attempt.kind === "right") return undefined;
   if (attempt.kind === "throttled") {
     const seconds = Math.ceil(attempt.waitMs / 1000);
     return problem(
       429,
-      `too many wrong codes: one try in ten seconds for everybody together; wait ${seconds} s`,
+      `too many wrong claim codes: the node allows one attempt every 10 s across all clients; retry in ${seconds} s`,
       { reason: "throttled" },
       { "retry-after": String(seconds) },
     );
@@ -123,7 +128,9 @@ async function checkCode(
   const count = (wrongCodeCounts.get(services) ?? 0) + 1;
   wrongCodeCounts.set(services, count);
   if (count <= AUDITED_WRONG_CODES) auditEnrollment(services, anonymousRequester(wire), 401, "wrong-code");
-  return problem(401, "the code is wrong; it is on the node's console", { reason: "wrong-code" });
+  return problem(401, "the claim code is wrong; the correct code is shown on the node's console", {
+    reason: "wrong-code",
+  });
 }
 
 /** A node counts as a cluster member from the first start of k0s, not only once bootstrap has finished. */
@@ -163,15 +170,19 @@ async function claimNode(
   if (body.document !== undefined && (await services.bootstrap.settled()) === "running") {
     return problem(
       409,
-      "this node is being provisioned; claim it without a document, or wait until that ends or fails",
+      "this node is being provisioned; claim it without a document, or wait until provisioning finishes or fails",
       { reason: "busy" },
     );
   }
   const isReclaimed = isClusterMember(state);
   if (isReclaimed && (body.document !== undefined || body.wipeOwn === true || body.secrets !== undefined)) {
-    return problem(409, "this node is in service: claim it without a document, then `cctl apply` one", {
-      reason: "in-service",
-    });
+    return problem(
+      409,
+      "this node is in service: claim it without a document, then apply the document with `cctl apply`",
+      {
+        reason: "in-service",
+      },
+    );
   }
   const refusedSecrets = refuseInvalidSecrets(body.secrets);
   if (refusedSecrets !== undefined) return refusedSecrets;
@@ -209,7 +220,7 @@ async function claimNode(
       atMs: nowMs,
       kind: "claimed",
       severity: isInsecure ? "warning" : "info",
-      message: `claimed by ${fingerprint} from ${wire.address}${isInsecure ? ", without any code" : ""}`,
+      message: `claimed by ${fingerprint} from ${wire.address}${isInsecure ? ", without a claim code" : ""}`,
     });
     return claimed;
   });
@@ -237,7 +248,7 @@ async function checkOwnDocument(services: ApiServices, body: EnrollRequest): Pro
   const name = document.node.name === undefined ? "" : ` named ${document.node.name}`;
   return problem(
     409,
-    `once claimed, this node bootstraps at once from ${own.origin}: a ${document.role}${name} of cluster ${document.cluster.name}; acknowledge that, or send another document`,
+    `once claimed, this node bootstraps immediately from ${own.origin} as a ${document.role} node${name} in cluster ${document.cluster.name}; acknowledge this, or send a different document`,
     { reason: "would-bootstrap" },
   );
 }
@@ -251,7 +262,7 @@ function checkSentDocument(
   const { findings, document } = services.config.parse(body.document);
   if (document === undefined || hasErrors(findings)) {
     return err(
-      problem(400, "the document is not valid, and nothing was changed; see problems", {
+      problem(400, "the document is invalid, and nothing was changed; see problems", {
         reason: "invalid-document",
         problems: findings,
       }),
@@ -262,12 +273,16 @@ function checkSentDocument(
   const other = validateNewOperatorCa(inline, services.host.clock.nowMs());
   if (other.ok && other.value.fingerprint === authority.fingerprint) return ok(document);
   return err(
-    problem(400, "the document names another operator CA than the one that claims; send the same one, or none", {
-      reason: "other-ca",
-      problems: [
-        { severity: "error", code: "conflict", path: "api.operatorCA", message: "is another CA than the claim's" },
-      ],
-    }),
+    problem(
+      400,
+      "the operator CA in the document differs from the one in the claim; use the same CA, or remove it from the document",
+      {
+        reason: "other-ca",
+        problems: [
+          { severity: "error", code: "conflict", path: "api.operatorCA", message: "differs from the CA in the claim" },
+        ],
+      },
+    ),
   );
 }
 

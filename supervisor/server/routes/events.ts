@@ -14,14 +14,22 @@ const PAGE_SIZE = 1_000;
 const MAX_LIMIT = 10_000;
 
 const QUERY: NonNullable<Route["query"]> = [
-  { name: "since", type: "string", description: "all from an age like 15m, a time, or after a sequence number" },
-  { name: "after", type: "integer", description: "all after this sequence number; 0 is before the first" },
+  {
+    name: "since",
+    type: "string",
+    description: "return records since an age such as 15m, since a timestamp, or after a sequence number",
+  },
+  {
+    name: "after",
+    type: "integer",
+    description: "return records after this sequence number; 0 starts at the first record",
+  },
   {
     name: "limit",
     type: "integer",
-    description: `at most 1 to ${MAX_LIMIT}; without since and after the newest, by default ${PAGE_SIZE}`,
+    description: `maximum number of records, 1 to ${MAX_LIMIT}; without since or after, the newest are returned (default ${PAGE_SIZE})`,
   },
-  { name: "follow", type: "boolean", description: "true: go on as more comes" },
+  { name: "follow", type: "boolean", description: "if true, keep streaming new records" },
   HEARTBEAT_QUERY_PARAMETER,
 ];
 
@@ -31,7 +39,7 @@ export const EVENT_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/events",
     role: "readonly",
-    summary: "what happened",
+    summary: "List the node's events",
     query: QUERY,
     run: (context) => streamRecords(context, context.services.state.events),
   },
@@ -40,7 +48,7 @@ export const EVENT_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/audit",
     role: "admin",
-    summary: "who asked for what and what came of it",
+    summary: "List the audit log: who requested what, and the outcome",
     query: QUERY,
     run: (context) => streamRecords(context, context.services.state.audit),
   },
@@ -65,10 +73,11 @@ function parseRecordQuery({ query, services }: RouteContext): Result<RecordQuery
   const [since, after] = [query.get("since"), query.get("after")];
   const fromMs = since === null ? undefined : parseSinceParameter(since, services.host.clock.nowMs());
   if (since !== null && !isSeq(since) && fromMs === undefined) {
-    return invalidQueryError("since is a sequence number, an age like 15m, or a time like 2026-05-01T10:00:00Z");
+    return invalidQueryError(
+      "since must be a sequence number, an age such as 15m, or a timestamp such as 2026-05-01T10:00:00Z",
+    );
   }
-  if (after !== null && !isSeq(after))
-    return invalidQueryError("after is the seq of the last line that was read, or 0");
+  if (after !== null && !isSeq(after)) return invalidQueryError("after must be the seq of the last record read, or 0");
   const limit = readCountParameter(query, "limit", MAX_LIMIT);
   if (!limit.ok) return limit;
   const seq = Math.max(Number(after), isSeq(since) ? Number(since) : 0);

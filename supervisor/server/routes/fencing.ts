@@ -18,7 +18,8 @@ export const UNFENCE_CONTROLLER_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/restore/overrule",
     role: "admin",
-    summary: "on a controller that stood down for a restore elsewhere: start k0s with its old data after all",
+    summary:
+      "Unfence a controller that was fenced by a restore on another node, and start k0s with its pre-restore data",
     run: handleUnfence,
   },
 ];
@@ -35,11 +36,12 @@ export async function handlePeerGreeting(
   const body = await readJsonBody(request, wire, MAX_PEER_MESSAGE_BYTES);
   if (!body.ok) return body.error;
   const reply = await standDown?.answer(body.value);
-  return reply === undefined ? problem(401, "not authorised", { reason: "not-greeted" }) : jsonResponse(200, reply);
+  return reply === undefined ? problem(401, "not authorized", { reason: "not-greeted" }) : jsonResponse(200, reply);
 }
 
 async function handleUnfence({ services, requester }: RouteContext): Promise<RouteResult<"overruleRestore">> {
-  if (services.standDown === undefined) return problem(409, "this is no node in service", { reason: "not-stood-down" });
+  if (services.standDown === undefined)
+    return problem(409, "this node is not in service, so it is not fenced", { reason: "not-stood-down" });
   const result = await services.standDown.overrule(describeRequester(requester));
   if (result.ok) return jsonResponse(202, { starting: true });
   const reason = result.error.code;

@@ -17,8 +17,8 @@ export const HANDOVER_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/handover",
     role: "admin",
-    summary: "on a controller: let go of the bootstrap CNI, which GitOps has; nothing of it is deleted",
-    query: [{ name: "dryRun", type: "boolean", description: "true: only plan" }],
+    summary: "Hand the bootstrap CNI over to GitOps without deleting any of its resources (controllers only)",
+    query: [{ name: "dryRun", type: "boolean", description: "if true, return the plan without changing anything" }],
     schema: handoverSchema,
     limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleHandover,
@@ -56,7 +56,7 @@ async function handleHandover({
   const { operation } = started;
   if (started.kind === "busy") return problem(409, started.message, { reason: "busy", operation });
   if (started.kind === "changed")
-    return problem(409, "somebody changed the node in between; look at the plan again", {
+    return problem(409, "the node's configuration changed in the meantime; review the plan again", {
       reason: "changed-in-between",
       operation,
     });

@@ -27,7 +27,7 @@ import { type Route, type RouteContext, MAX_SMALL_BODY_BYTES, defineRouteWithBod
 import type { ApiServices } from "../services.ts";
 
 const offerSchema = z.strictObject({
-  sha256: z.string().regex(/^[0-9a-f]{64}$/, "wanted 64 hexadecimal digits in lower case"),
+  sha256: z.string().regex(/^[0-9a-f]{64}$/, "expected 64 lowercase hexadecimal digits"),
   sizeBytes: z.int().min(1).max(MAX_IMAGE_BUNDLE_BYTES),
 });
 const partSchema = offerSchema.extend({ offset: z.int().min(0) });
@@ -39,9 +39,11 @@ const requireInstalledNode =
   (context: RouteContext<B>): Problem | Promise<R> => {
     const { name } = context.params;
     if (name !== undefined && !isDnsLabel(name))
-      return problem(400, "the name of a bundle is of a-z, 0-9 and hyphens, at most 63", { reason: "invalid-name" });
+      return problem(400, "a bundle name may contain only a-z, 0-9 and hyphens, and at most 63 characters", {
+        reason: "invalid-name",
+      });
     if (context.services.isInstalled === true) return run(context);
-    return problem(409, "this system was not booted from an installed disk, and keeps no image bundles", {
+    return problem(409, "this system did not boot from an installed disk, so it cannot store image bundles", {
       reason: "not-installed",
     });
   };
@@ -52,7 +54,7 @@ export const IMAGE_BUNDLE_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/images",
     role: "readonly",
-    summary: "the image bundles on the node",
+    summary: "List the node's image bundles",
     run: requireInstalledNode(async ({ services }) => {
       const found = await findBundles(services);
       return found.ok ? bundleListResponse(found.value) : toConflict(found.error);
@@ -63,7 +65,8 @@ export const IMAGE_BUNDLE_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/images/:name/offer",
     role: "admin",
-    summary: "name an image bundle by hash and size; answers how much of it the node has, or that there is no room",
+    summary:
+      "Offer an image bundle by hash and size; returns how much of it the node has, or that there is not enough free space",
     schema: offerSchema,
     limitBytes: MAX_SMALL_BODY_BYTES,
     run: requireInstalledNode((context) => receiveBundle(context, context.body)),
@@ -73,20 +76,20 @@ export const IMAGE_BUNDLE_ROUTES: readonly Route[] = [
     method: "PUT",
     path: "/v1/images/:name",
     role: "admin",
-    summary: "send an image bundle or a part of it; with its last byte it is checked and put in place",
+    summary: "Upload an image bundle or a chunk of it; the bundle is verified and stored after the last byte",
     query: [
-      { name: "sha256", type: "string", isRequired: true, description: "the hash of the whole bundle" },
-      { name: "sizeBytes", type: "integer", isRequired: true, description: "the size of the whole bundle" },
-      { name: "offset", type: "integer", description: "where this part belongs; default 0" },
+      { name: "sha256", type: "string", isRequired: true, description: "the SHA-256 hash of the whole bundle" },
+      { name: "sizeBytes", type: "integer", isRequired: true, description: "the size of the whole bundle in bytes" },
+      { name: "offset", type: "integer", description: "the byte offset of this chunk (default 0)" },
     ],
-    bytes: `a plain tar of at most ${MAX_IMAGE_BUNDLE_BYTES} bytes, or a part of it`,
+    bytes: `an uncompressed tar archive of at most ${MAX_IMAGE_BUNDLE_BYTES} bytes, or a chunk of it`,
     run: requireInstalledNode(async (context) => {
       const { query } = context;
       const [sizeBytes, offset] = ["sizeBytes", "offset"].map((name) => Number(query.get(name)));
       const part = partSchema.safeParse({ sha256: query.get("sha256"), sizeBytes, offset }).data;
       if (part !== undefined && part.offset < part.sizeBytes) return receiveBundle(context, part);
-      const wanted = `sha256 in lower case, sizeBytes from 1 to ${MAX_IMAGE_BUNDLE_BYTES}, and an offset below that`;
-      return problem(400, `wanted ${wanted}`, { reason: "invalid-query" });
+      const wanted = `a lowercase sha256, sizeBytes from 1 to ${MAX_IMAGE_BUNDLE_BYTES}, and an offset less than sizeBytes`;
+      return problem(400, `invalid query: expected ${wanted}`, { reason: "invalid-query" });
     }),
   },
   defineRouteWithBody({
@@ -94,8 +97,8 @@ export const IMAGE_BUNDLE_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/images/:name/remove",
     role: "admin",
-    summary: "remove the image bundles of this name that the document does not name",
-    refuses: { 404: "the node has no such bundle" },
+    summary: "Remove the image bundles with this name that the document does not reference",
+    refuses: { 404: "image bundle not found" },
     schema: z.strictObject({}),
     limitBytes: MAX_SMALL_BODY_BYTES,
     run: requireInstalledNode(handleRemoveBundle),
@@ -132,7 +135,7 @@ async function receiveBundle(
     progress = await advance();
   }
   if (!progress.ok) return toConflict(progress.error);
-  if (progress.value.state !== "partial") note(`image bundle ${bundle.name} with the SHA-256 ${sha256}`);
+  if (progress.value.state !== "partial") note(`image bundle ${bundle.name} with SHA-256 ${sha256}`);
   return jsonResponse(200, progress.value);
 }
 
@@ -140,14 +143,17 @@ async function handleRemoveBundle({ services, params: { name } }: RouteContext):
   const found = await findBundles(services);
   if (!found.ok) return toConflict(found.error);
   const matching = found.value.filter((bundle) => bundle.name === name);
-  if (matching.length === 0) return problem(404, `this node has no image bundle ${name}`, { reason: "no-bundle" });
+  if (matching.length === 0)
+    return problem(404, `image bundle ${name} not found on this node`, { reason: "no-bundle" });
   const unwanted = matching.filter(({ isNamed, state }) => !isNamed || state === "partial");
   if (unwanted.length === 0)
-    return problem(409, `the document names the bundle ${name}; take it out of images first`, { reason: "named" });
+    return problem(409, `the document still references image bundle ${name}; remove it from images first`, {
+      reason: "named",
+    });
   const running = services.state.operations.running();
   // The document that is being applied may be about to reference this bundle.
   if (running !== undefined)
-    return problem(409, `operation ${running.id} (${running.kind}) is running; wait for it`, {
+    return problem(409, `operation ${running.id} (${running.kind}) is running; wait for it to finish`, {
       reason: "busy",
       operation: running.id,
     });

@@ -41,7 +41,8 @@ export const INSTALL_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/install",
     role: "readonly",
-    summary: "live system: the disks it could install itself to, what each holds, and why not the others",
+    summary:
+      "List the disks available for installation, their contents, and why other disks are excluded (live system only)",
     run: handleListInstallOffers,
   },
   defineRouteWithBody({
@@ -49,7 +50,7 @@ export const INSTALL_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/install",
     role: "admin",
-    summary: "live system: install to this disk; its document, if there is one, gets that block",
+    summary: "Install to a disk, and add the install block to the existing document, if any (live system only)",
     schema: installSchema,
     limitBytes: MAX_SMALL_BODY_BYTES,
     run: (context) => serializeChange(context.services, () => handleInstall(context)),
@@ -57,7 +58,7 @@ export const INSTALL_ROUTES: readonly Route[] = [
 ];
 
 const notLive = (): Problem =>
-  problem(409, "only a live system installs; start this machine from the ISO or by PXE", { reason: "not-live" });
+  problem(409, "only a live system can install; boot this machine from the ISO or over PXE", { reason: "not-live" });
 
 async function handleListInstallOffers({ services }: RouteContext): Promise<RouteResult<"listInstallOffers">> {
   if (services.install === undefined) return notLive();
@@ -79,7 +80,7 @@ async function handleInstall({
   if (!checked.ok) return problem(503, formatErrorForResponse(checked.error), { reason: checked.error.code });
   const { findings, givenUp } = checked.value;
   if (hasErrors(findings)) {
-    return problem(409, "this machine can't be installed so, and nothing was changed; see problems", {
+    return problem(409, "this machine cannot be installed as requested, and nothing was changed; see problems", {
       reason: "refused",
       problems: findings,
     });
@@ -90,7 +91,7 @@ async function handleInstall({
   if (!text.ok) return problem(409, formatErrorForResponse(text.error), { reason: text.error.code });
   const composed = services.config.parse(text.value);
   if (composed.document === undefined) {
-    return problem(409, "with this install block the present document is not valid; see problems", {
+    return problem(409, "the existing document is invalid with this install block; see problems", {
       reason: "invalid-document",
       problems: composed.findings,
     });
@@ -116,7 +117,7 @@ async function readExistingDocument({ config }: ApiServices): Promise<Result<str
   const { document, findings } = config.parse(existing.text);
   if (document !== undefined) return ok(existing.text);
   return err(
-    problem(409, `the document from ${existing.origin} is not valid; correct it or take it away, then install`, {
+    problem(409, `the document from ${existing.origin} is invalid; fix or remove it, then install again`, {
       reason: "invalid-document",
       problems: findings,
     }),

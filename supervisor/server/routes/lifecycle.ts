@@ -13,7 +13,7 @@ export const POWER_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/lifecycle/reboot",
     role: "admin",
-    summary: "answer, then restart the machine",
+    summary: "Reboot the machine after responding",
     run: (context) => handlePowerAction(context, "reboot", { rebooting: true } as const),
   },
   {
@@ -21,7 +21,7 @@ export const POWER_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/lifecycle/shutdown",
     role: "admin",
-    summary: "answer, then switch the machine off",
+    summary: "Power off the machine after responding",
     run: (context) => handlePowerAction(context, "shutdown", { shuttingDown: true } as const),
   },
 ];
@@ -30,8 +30,8 @@ export const POWER_ROUTES: readonly Route[] = [
 const BLOCKING_OPERATIONS: readonly OperationKind[] = ["apply", "handover", "disk-add"];
 
 const POWER_ACTIONS = {
-  reboot: { verb: "reboot", says: "restarts", could: "restart" },
-  shutdown: { verb: "poweroff", says: "is switched off", could: "switch off" },
+  reboot: { verb: "reboot", says: "is rebooting", could: "reboot" },
+  shutdown: { verb: "poweroff", says: "is powering off", could: "power off" },
 } as const;
 type PowerAction = keyof typeof POWER_ACTIONS;
 
@@ -66,5 +66,5 @@ async function runPowerActionAfterDelay(
 ): Promise<void> {
   await host.clock.sleep(RESPONSE_DELAY_MS);
   const result = await host.exec({ argv: ["systemctl", "--no-block", POWER_ACTIONS[action].verb], timeoutMs: 30_000 });
-  if (result.exitCode !== 0) run?.fail(`systemctl could not ${POWER_ACTIONS[action].could} the machine`);
+  if (result.exitCode !== 0) run?.fail(`systemctl failed to ${POWER_ACTIONS[action].could} the machine`);
 }

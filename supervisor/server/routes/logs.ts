@@ -30,34 +30,39 @@ export const LOG_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/logs",
     role: "readonly",
-    summary: "the journal of the node's services; for an operator also of the kernel, a boot or any unit",
-    refuses: { 404: "the node has no such unit, or its journal nothing of that boot" },
+    summary:
+      "Read the journal of Corium's services; the operator role can also read the kernel log, a whole boot or any unit",
+    refuses: { 404: "unit not found, or the journal has no entries for the requested boot" },
     query: [
       {
         name: "unit",
         type: "string",
-        description: "a unit, or kernel; default the node's services, and with boot everything",
+        description: "a systemd unit, or kernel (default: Corium's services, or all units if boot is set)",
       },
-      { name: "boot", type: "string", description: "current, previous, or -2 for the one before that" },
-      { name: "level", type: "string", description: `only this and graver: ${LOG_LEVELS.join(", ")}` },
+      {
+        name: "boot",
+        type: "string",
+        description: "the boot to read: current, previous, or a negative offset such as -2",
+      },
+      { name: "level", type: "string", description: `the minimum severity: ${LOG_LEVELS.join(", ")}` },
       {
         name: "grep",
         type: "string",
-        description: `only what matches this RE2 pattern of at most ${MAX_LOG_PATTERN_LENGTH} characters`,
+        description: `return only lines that match this RE2 pattern of at most ${MAX_LOG_PATTERN_LENGTH} characters`,
       },
       {
         name: "lines",
         type: "integer",
-        description: `the last 1 to ${MAX_LINES} that match; without since ${DEFAULT_LINES}`,
+        description: `return the last N matching lines, 1 to ${MAX_LINES} (default ${DEFAULT_LINES}, unless since is set)`,
       },
-      { name: "since", type: "string", description: "all from an age like 15m, or a time" },
-      { name: "after", type: "string", description: "all after the line with this cursor" },
+      { name: "since", type: "string", description: "return lines since an age such as 15m, or since a timestamp" },
+      { name: "after", type: "string", description: "return lines after the one with this cursor" },
       {
         name: "limit",
         type: "integer",
-        description: `at most 1 to ${MAX_LINES}; without since and after the same as lines`,
+        description: `maximum number of lines, 1 to ${MAX_LINES}; without since or after, the same as lines`,
       },
-      { name: "follow", type: "boolean", description: "true: go on for at most an hour" },
+      { name: "follow", type: "boolean", description: "if true, keep streaming new lines for up to an hour" },
       HEARTBEAT_QUERY_PARAMETER,
     ],
     needsNoState: true,
@@ -119,13 +124,13 @@ function parseStart({ query, services }: RouteContext): Result<Pick<JournalSearc
   const since = query.get("since");
   const sinceMs = since === null ? undefined : parseSinceParameter(since, services.host.clock.nowMs());
   if (since !== null && sinceMs === undefined) {
-    return invalidQueryError("since is a time like 2026-05-01T10:00:00Z or an age like 15m");
+    return invalidQueryError("since must be a timestamp such as 2026-05-01T10:00:00Z or an age such as 15m");
   }
   const after = query.get("after") ?? (sinceMs === undefined ? undefined : journalPositionAtTime(sinceMs));
   if (after !== undefined && !isJournalPosition(after))
-    return invalidQueryError("after is the cursor of the last line that was read");
+    return invalidQueryError("after must be the cursor of the last line read");
   if (lines.value !== undefined && (query.has("after") || query.has("limit"))) {
-    return invalidQueryError("lines counts back from the newest line: it goes with neither after nor limit");
+    return invalidQueryError("lines counts back from the newest line and cannot be combined with after or limit");
   }
   if (after !== undefined && lines.value === undefined) return ok({ start: { after }, limit: limit.value });
   return ok({ start: { last: lines.value ?? limit.value ?? DEFAULT_LINES, sinceMs } });
@@ -134,13 +139,13 @@ function parseStart({ query, services }: RouteContext): Result<Pick<JournalSearc
 async function parseFilter(query: URLSearchParams): Promise<Result<JournalSearch["matches"], Problem>> {
   if (!query.has("level") && !query.has("grep")) return ok(undefined);
   const minLevel = parseLogLevel(query.get("level") ?? "debug");
-  if (minLevel === undefined) return invalidQueryError(`level is one of ${LOG_LEVELS.join(", ")}`);
+  if (minLevel === undefined) return invalidQueryError(`level must be one of ${LOG_LEVELS.join(", ")}`);
   const grep = query.get("grep");
   if (grep === null) return ok(({ level }) => isLogLevelAtLeast(level, minLevel));
   const pattern = await compileLogPattern(grep);
   if (!pattern.ok) {
     return invalidQueryError(
-      `grep is a regular expression of RE2, and \\ makes a sign plain; this is none: ${pattern.error}`,
+      `grep must be a valid RE2 regular expression (escape special characters with a backslash): ${pattern.error}`,
     );
   }
   // Match both the raw and the displayed form of the line, because quotes are escaped only in the raw form.
@@ -159,16 +164,16 @@ async function resolveSource(context: RouteContext): Promise<Result<JournalSourc
   const offset =
     bootParam === null ? undefined : Object.hasOwn(BOOT_OFFSETS, bootParam) ? BOOT_OFFSETS[bootParam] : bootParam;
   if (offset !== undefined && !/^(?:0|-[1-9]\d{0,3})$/.test(offset)) {
-    return invalidQueryError("boot is current, previous, or -2 for the one before that");
+    return invalidQueryError("boot must be current, previous, or a negative offset such as -2");
   }
   const boot = offset === undefined ? undefined : Number(offset);
   if (boot !== undefined && boot < 0 && isQueryFlagSet(query.get("follow"))) {
-    return invalidQueryError("an earlier boot is over: it can't be followed");
+    return invalidQueryError("cannot follow the log of an earlier boot");
   }
   const units = name === null ? (boot === undefined ? CORIUM_LOG_UNITS : []) : resolveUnits(name);
   const unknownUnit = problem(
     404,
-    `this node has no unit '${name}', and its journal knows none; \`cctl services\` lists its own`,
+    `unit '${name}' not found in systemd or the journal; \`cctl services\` lists the node's services`,
     {
       reason: "unknown-unit",
     },
@@ -176,8 +181,9 @@ async function resolveSource(context: RouteContext): Promise<Result<JournalSourc
   if (units === undefined) return err(unknownUnit);
   const source: JournalSource = { units, boot };
   if (!mayRead(context.role, source)) {
-    const needs = `the kernel, a whole boot and other units than those of \`cctl services\` need the role operator`;
-    return err(problem(403, `${needs}, and the certificate has ${context.role}`, { reason: "role" }));
+    const needs =
+      "reading the kernel log, a whole boot or a unit not listed by `cctl services` requires the operator role";
+    return err(problem(403, `${needs}, but your certificate has the ${context.role} role`, { reason: "role" }));
   }
   const other = units === KERNEL_LOG_SOURCE ? undefined : units.find((unit) => !CORIUM_LOG_UNITS.includes(unit));
   return other === undefined || (await isKnownUnit(services, other)) ? ok(source) : err(unknownUnit);

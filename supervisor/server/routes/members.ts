@@ -14,7 +14,8 @@ export const FREE_ETCD_MEMBER_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/lifecycle/free-member",
     role: "operator",
-    summary: "on a controller: let go of members of etcd that have begun to join and are not through; never of others",
+    summary:
+      "Remove etcd members that started joining but never finished; other members are not affected (controllers only)",
     run: handleFreeMember,
   },
 ];
@@ -28,6 +29,6 @@ async function handleFreeMember({ services, note }: RouteContext): Promise<Route
       reason: freed.error.code,
     });
   }
-  if (freed.value.length > 0) note(`let go of the unfinished join of ${freed.value.join(", ")}`);
+  if (freed.value.length > 0) note(`removed etcd members that never finished joining: ${freed.value.join(", ")}`);
   return jsonResponse(200, { freed: freed.value } satisfies FreeMemberAnswer);
 }

@@ -9,7 +9,7 @@ export const METRICS_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/metrics",
     role: "readonly",
-    summary: "what the node says of itself, for Prometheus",
+    summary: "Get the node's Prometheus metrics",
     needsNoState: true,
     async run(context) {
       const text = formatPrometheusMetrics(await readNodeStatusForCaller(context));

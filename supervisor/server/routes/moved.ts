@@ -13,7 +13,7 @@ export const RECORD_MACHINE_MOVE_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/lifecycle/moved",
     role: "admin",
-    summary: "record this board as the node's own, then restart with k0s and the overlay",
+    summary: "Record that the node's disk moved to this machine, then reboot with k0s and the overlay enabled",
     run: handleRecordMove,
   },
 ];
@@ -35,7 +35,7 @@ async function handleRecordMove({ services, requester }: RouteContext): Promise<
     const reason = board.error.code;
     return problem(CONFLICT_CODES.includes(reason) ? 409 : 503, formatErrorForResponse(board.error), { reason });
   }
-  const message = `${describeRequester(requester)} says that this node moved from board ${board.value.recorded} to ${board.value.found}`;
+  const message = `${describeRequester(requester)} confirmed that this node moved from machine ${board.value.recorded} to ${board.value.found}`;
   void restartAfterDelay(services);
   state.events.add({ atMs: host.clock.nowMs(), kind: "moved", severity: "info", message });
   return jsonResponse(202, { rebooting: true });

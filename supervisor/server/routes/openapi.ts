@@ -6,7 +6,7 @@ export const OPENAPI_ROUTE: Route = {
   method: "GET",
   path: "/v1/openapi.json",
   role: "readonly",
-  summary: "this page",
+  summary: "Get this OpenAPI document",
   hasEtag: true,
   needsNoState: true,
   async run({ services }) {

@@ -22,15 +22,15 @@ export const OPERATION_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/operations",
     role: "readonly",
-    summary: "what was requested, newest first",
-    refuses: { 404: "after names no operation" },
+    summary: "List operations, newest first",
+    refuses: { 404: "the operation given in after was not found" },
     query: [
       {
         name: "limit",
         type: "integer",
-        description: `at most 1 to ${MAX_LIMIT}, default ${DEFAULT_OPERATION_LIST_LIMIT}`,
+        description: `maximum number of operations, 1 to ${MAX_LIMIT} (default ${DEFAULT_OPERATION_LIST_LIMIT})`,
       },
-      { name: "after", type: "string", description: "the next of the page before: those that are older" },
+      { name: "after", type: "string", description: "the next value from the previous page; returns older operations" },
     ],
     run: handleListOperations,
   },
@@ -39,10 +39,14 @@ export const OPERATION_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/operations/:id",
     role: "readonly",
-    summary: "one operation",
-    refuses: { 404: "there is no such operation" },
+    summary: "Get an operation",
+    refuses: { 404: "operation not found" },
     query: [
-      { name: "follow", type: "boolean", description: "true: a line of NDJSON at each change until it is over" },
+      {
+        name: "follow",
+        type: "boolean",
+        description: "if true, stream one NDJSON line for each change until the operation finishes",
+      },
       HEARTBEAT_QUERY_PARAMETER,
     ],
     run(context) {
@@ -58,15 +62,16 @@ export const OPERATION_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/operations/:id/confirm",
     role: "admin",
-    summary: "keep what an apply did that waits for it; if coordinated, restart k0s with what it wrote",
+    summary: "Confirm a pending apply; a coordinated apply then restarts k0s with the new files",
     query: [
       {
         name: "last",
         type: "boolean",
-        description: "true: the other controllers of a coordinated apply have restarted, so also wait for helm",
+        description:
+          "if true, the other controllers in a coordinated apply have already restarted, so also wait for Helm",
       },
     ],
-    refuses: { 404: "there is no such operation" },
+    refuses: { 404: "operation not found" },
     run: (context) => handleConfirmOrCancel(context, "confirm"),
   },
   {
@@ -74,8 +79,8 @@ export const OPERATION_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/operations/:id/cancel",
     role: "admin",
-    summary: "take an apply back that waits to be confirmed: everything is as before",
-    refuses: { 404: "there is no such operation" },
+    summary: "Roll back an apply that is waiting for confirmation",
+    refuses: { 404: "operation not found" },
     run: (context) => handleConfirmOrCancel(context, "take-back"),
   },
   {
@@ -83,13 +88,13 @@ export const OPERATION_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/operations/:id/retry",
     role: "admin",
-    summary: "go on with a failed installation or bootstrap from its journal",
-    refuses: { 404: "there is no such operation" },
+    summary: "Resume a failed installation or bootstrap from its journal",
+    refuses: { 404: "operation not found" },
     query: [
       {
         name: "wipeOwn",
         type: "boolean",
-        description: "true: what this node itself made may be lost, once, where its document says wipe",
+        description: "if true, allow erasing data that this node created, once, wherever its document sets wipe",
       },
     ],
     run: handleRetry,
@@ -97,7 +102,7 @@ export const OPERATION_ROUTES: readonly Route[] = [
 ];
 
 const unknownOperationProblem = ({ params }: Pick<RouteContext, "params">): Problem =>
-  problem(404, `there is no operation ${params["id"] ?? ""}; \`cctl operations\` lists them`, {
+  problem(404, `operation ${params["id"] ?? ""} not found; \`cctl operations\` lists the node's operations`, {
     reason: "unknown-operation",
   });
 
@@ -155,18 +160,20 @@ async function handleRetry(context: RouteContext): Promise<RouteResult<"retryOpe
   const operation = services.state.operations.get(params["id"] ?? "");
   if (operation === undefined) return unknownOperationProblem(context);
   if (operation.kind !== "bootstrap" && operation.kind !== "install") {
-    return problem(409, `an operation of kind ${operation.kind} is not retried; ask for it again`, {
+    return problem(409, `${operation.kind} operations cannot be retried; send the original request again`, {
       reason: "not-retryable",
     });
   }
   if (operation.phase !== "failed") {
-    return problem(409, `operation ${operation.id} is ${operation.phase}, only a failed one is retried`, {
+    return problem(409, `only a failed operation can be retried; operation ${operation.id} is ${operation.phase}`, {
       reason: isOperationFinished(operation.phase) ? "not-failed" : "busy",
       operation: operation.id,
     });
   }
   if (services.state.meta.get("in-service-at-ms") !== undefined) {
-    return problem(409, "this node has bootstrapped since", { reason: "in-service" });
+    return problem(409, "this node has already finished bootstrapping, so there is nothing to retry", {
+      reason: "in-service",
+    });
   }
   if (isQueryFlagSet(context.query.get("wipeOwn"))) {
     recordWipeOwnConsent(services.state, {

@@ -9,7 +9,9 @@ import type { RouteResult } from "../reply.ts";
 import type { Route, RouteContext } from "../route.ts";
 import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 
-const loginSchema = z.strictObject({ host: z.string().meta({ description: "as in the document's registries" }) });
+const loginSchema = z.strictObject({
+  host: z.string().meta({ description: "the registry host, as listed under registries in the document" }),
+});
 
 export const REGISTRY_LOGIN_ROUTES: readonly Route[] = [
   defineRouteWithBody({
@@ -17,7 +19,7 @@ export const REGISTRY_LOGIN_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/registries/login",
     role: "admin",
-    summary: "try the password that the node pulls with now, at a registry of its document",
+    summary: "Test the node's current password for a registry listed in its document",
     schema: loginSchema,
     limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleRegistryLogin,
@@ -32,6 +34,6 @@ async function handleRegistryLogin({
     ({ host, user }) => host === body.host && user !== undefined,
   );
   if (registry === undefined)
-    return problem(409, "the document that the node runs has no login for this host", { reason: "no-login" });
+    return problem(409, "the node's document has no credentials for this registry host", { reason: "no-login" });
   return jsonResponse(200, (await testRegistryLogin(services.host, registry)) satisfies LoginAnswer);
 }

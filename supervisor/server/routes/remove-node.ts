@@ -17,10 +17,19 @@ export const REMOVE_NODE_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/lifecycle/remove-node",
     role: "admin",
-    summary: "on a controller: take a node without a sign of life out of Kubernetes and etcd; takes up to a minute",
-    query: [{ name: "dryRun", type: "boolean", description: "true: only say what the cluster has of it" }],
+    summary: "Remove a dead node from Kubernetes and etcd; takes up to a minute (controllers only)",
+    query: [
+      {
+        name: "dryRun",
+        type: "boolean",
+        description: "if true, report the node's Kubernetes and etcd membership without changing anything",
+      },
+    ],
     schema: z.strictObject({
-      node: z.string().refine(isDnsName, "no host name").meta({ description: "its host name" }),
+      node: z
+        .string()
+        .refine(isDnsName, "expected a hostname")
+        .meta({ description: "the hostname of the node to remove" }),
     }),
     limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleRemoveNode,
@@ -42,14 +51,14 @@ async function handleRemoveNode({
   const { host, state } = services;
   const name = body.node.toLowerCase();
   if (name === controller.value.baseline.hostname.toLowerCase())
-    return problem(409, `${name} is this node`, { reason: "alive" });
+    return problem(409, `cannot remove ${name}: it is the node handling this request`, { reason: "alive" });
   const found = await planLostNodeRemoval(host, name, canHaveMultipleControllers(controller.value.document));
   if (!found.ok) return toProblemResponse(found.error);
   const { member, hasNode, others } = found.value;
   if (!isDryRun && (hasNode || member !== undefined)) {
     const removed = await removeLostNode(host, found.value);
     if (!removed.ok) return toProblemResponse(removed.error);
-    const message = `${name} was taken out of the cluster${member === undefined ? "" : ", and out of etcd"}`;
+    const message = `${name} was removed from the cluster${member === undefined ? "" : ", including its etcd member"}`;
     state.events.add({ atMs: host.clock.nowMs(), kind: "node-removed", severity: "warning", message });
   }
   return jsonResponse(200, { isMember: member !== undefined, hasNode, controllers: others } satisfies RemoveNodeAnswer);

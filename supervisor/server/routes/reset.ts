@@ -8,13 +8,19 @@ import type { Route, RouteContext } from "../route.ts";
 import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 
 const resetSchema = z.strictObject({
-  confirm: z.string().optional().meta({ description: "the node's host name; not asked for with dryRun" }),
-  wipeDisks: z.boolean().optional().meta({ description: "data disks of this node are wiped, not kept" }),
-  destroyCluster: z.boolean().optional().meta({ description: "the cluster may end with this node" }),
+  confirm: z
+    .string()
+    .optional()
+    .meta({ description: "the node's hostname, as confirmation; not required with dryRun" }),
+  wipeDisks: z.boolean().optional().meta({ description: "wipe the node's data disks instead of keeping them" }),
+  destroyCluster: z.boolean().optional().meta({ description: "allow the reset even if it destroys the cluster" }),
   clone: z
     .boolean()
     .optional()
-    .meta({ description: "it is held back on another board, and is a clone: new machine-id, cluster left alone" }),
+    .meta({
+      description:
+        "reset a cloned disk that booted in a different machine: generate a new machine-id and leave the cluster unchanged",
+    }),
 });
 type ResetRequestBody = z.output<typeof resetSchema>;
 
@@ -24,8 +30,14 @@ export const RESET_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/lifecycle/reset",
     role: "admin",
-    summary: "leave the cluster, erase what the node is, and restart unclaimed",
-    query: [{ name: "dryRun", type: "boolean", description: "true: only say what would be erased, kept and left" }],
+    summary: "Reset the node: leave the cluster, erase its identity and state, and reboot unclaimed",
+    query: [
+      {
+        name: "dryRun",
+        type: "boolean",
+        description: "if true, report what would be erased, kept and left without changing anything",
+      },
+    ],
     schema: resetSchema,
     limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleReset,
@@ -42,14 +54,19 @@ async function handleReset({
   requester,
 }: RouteContext<ResetRequestBody>): Promise<RouteResult<"reset">> {
   const service = services.reset;
-  if (service === undefined) return problem(409, "a live system keeps nothing: restart it", { reason: "live" });
+  if (service === undefined)
+    return problem(409, "a live system has no persistent state to reset; reboot it instead", { reason: "live" });
   const { hostname } = await readMachineInfo(services.host);
-  if (hostname === "") return problem(503, "the host name can't be read; try again", { reason: "hostname" });
+  if (hostname === "") return problem(503, "failed to read the hostname; try again", { reason: "hostname" });
   if (!isDryRun && body.confirm !== hostname) {
     const confirmedName = body.confirm === undefined ? "nothing" : `'${body.confirm}'`;
-    return problem(409, `this node is '${hostname}', and the request confirms ${confirmedName}; nothing was changed`, {
-      reason: "confirm",
-    });
+    return problem(
+      409,
+      `confirm must be this node's hostname '${hostname}', got ${confirmedName}; nothing was changed`,
+      {
+        reason: "confirm",
+      },
+    );
   }
   const request = {
     isWipingDisks: body.wipeDisks === true,

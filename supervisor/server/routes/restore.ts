@@ -27,8 +27,14 @@ import type { ApiServices } from "../services.ts";
 const MAX_CHUNK_BYTES = 8 * 1024 * 1024;
 
 const restoreSchema = z.strictObject({
-  sha256: z.string().meta({ description: "of the whole archive that was sent" }),
-  document: z.string().optional().meta({ description: "for a machine that waits for one, instead of the backup's" }),
+  sha256: z.string().meta({ description: "the SHA-256 hash of the whole uploaded archive" }),
+  document: z
+    .string()
+    .optional()
+    .meta({
+      description:
+        "the document to use instead of the one in the backup, on a machine that is waiting for its first document",
+    }),
 });
 type RestoreRequestBody = z.output<typeof restoreSchema>;
 
@@ -38,16 +44,16 @@ export const RESTORE_ROUTES: readonly Route[] = [
     method: "PUT",
     path: "/v1/restore/backup",
     role: "admin",
-    summary: "a piece of the backup to restore; the node keeps it for half an hour",
+    summary: "Upload a chunk of the backup to restore; the node keeps the upload for 30 minutes",
     query: [
       {
         name: "offset",
         type: "integer",
         isRequired: true,
-        description: "how many bytes were sent before; 0 begins anew",
+        description: "the number of bytes already uploaded; 0 starts a new upload",
       },
     ],
-    bytes: "at most 8 MiB of the tar archive that is in a backup's age file",
+    bytes: "up to 8 MiB of the tar archive from a decrypted backup",
     run: handleUploadRestore,
   },
   {
@@ -55,7 +61,7 @@ export const RESTORE_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/restore",
     role: "readonly",
-    summary: "whether the workload runs again after the last restore, and what is still missing",
+    summary: "Get whether workloads are running again after the last restore, and what is still missing",
     run: async ({ services }): Promise<RouteResult<"getRestore">> =>
       jsonResponse(200, readRestoreProgress(services.state.meta)),
   },
@@ -64,12 +70,12 @@ export const RESTORE_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/restore",
     role: "admin",
-    summary: "restore the backup that was sent: over the node's data, or as its first boot",
+    summary: "Restore the uploaded backup, over the node's existing data or as its first boot",
     query: [
       {
         name: "dryRun",
         type: "boolean",
-        description: "true: only say what would be lost, and what has to be switched off",
+        description: "if true, report what would be lost and what must be powered off, without changing anything",
       },
     ],
     schema: restoreSchema,
@@ -79,7 +85,7 @@ export const RESTORE_ROUTES: readonly Route[] = [
 ];
 
 const liveSystemProblem = (): Problem =>
-  problem(409, "a live system keeps nothing: install it first", { reason: "live" });
+  problem(409, "cannot restore to a live system, which has no persistent state; install it first", { reason: "live" });
 
 const toProblemResponse = (error: AppError): Problem =>
   problem(error.code.startsWith("backup-") ? 400 : 409, formatError(error), { reason: error.code });
@@ -87,7 +93,7 @@ const toProblemResponse = (error: AppError): Problem =>
 async function handleUploadRestore({ services, query, wire }: RouteContext): Promise<RouteResult<"uploadRestore">> {
   if (services.restore === undefined) return liveSystemProblem();
   const offset = query.get("offset") ?? "";
-  if (!/^\d{1,10}$/.test(offset)) return problem(400, "offset is a number of bytes", { reason: "invalid-query" });
+  if (!/^\d{1,10}$/.test(offset)) return problem(400, "offset must be a number of bytes", { reason: "invalid-query" });
   const chunks: Uint8Array[] = [];
   const read = await wire.readBytes(MAX_CHUNK_BYTES, async (chunk) => chunks.push(chunk) > 0);
   if (!read.ok) return bodyErrorResponse(read.error, MAX_CHUNK_BYTES);
@@ -113,7 +119,11 @@ async function handleRestore({
   if (!planned.ok) return toProblemResponse(planned.error);
   const description = describeRestore(planned.value);
   if (description.onto === "first-boot") {
-    const lockOut = refuseIfCallerLockedOut(planned.value.document, wire, "give a document that has it with --config");
+    const lockOut = refuseIfCallerLockedOut(
+      planned.value.document,
+      wire,
+      "pass a document that includes it with --config",
+    );
     if (lockOut !== undefined) return lockOut;
   }
   if (isDryRun) return jsonResponse(200, { status: "planned", ...description } satisfies RestoreAnswer);
@@ -135,7 +145,7 @@ async function handleRestore({
   }
   const started = startInServiceRestore(ports, planned.value, requester);
   if (started.kind === "busy") return problem(409, started.message, { reason: "busy", operation: started.operation });
-  started.ended.catch((thrown: unknown) => ports.say(`the restore broke off: ${String(thrown)}`));
+  started.ended.catch((thrown: unknown) => ports.say(`the restore was interrupted: ${String(thrown)}`));
   return jsonResponse(202, { ...restoring, operation: started.operation } satisfies RestoreAnswer);
 }
 
@@ -145,5 +155,7 @@ async function refuseBusy({ host, paths, state, bootstrap }: ApiServices): Promi
   if (running !== undefined)
     return problem(409, formatOperationBusyMessage(running), { reason: "busy", operation: running.id });
   if (!isProvisioning && !(await isResetInProgress(host, paths))) return undefined;
-  return problem(409, `the node is being ${isProvisioning ? "provisioned" : "reset"}; wait for it`, { reason: "busy" });
+  return problem(409, `the node is being ${isProvisioning ? "provisioned" : "reset"}; wait for that to finish`, {
+    reason: "busy",
+  });
 }

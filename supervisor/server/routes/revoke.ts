@@ -13,7 +13,9 @@ const MAX_CERTIFICATES_PER_REQUEST = 5_000;
 const MAX_AUDITED_SERIALS = 8;
 
 const certificateSchema = z.strictObject({
-  serial: z.string().refine((text) => normalizeCertificateSerial(text) !== undefined, "wanted a serial number in hex"),
+  serial: z
+    .string()
+    .refine((text) => normalizeCertificateSerial(text) !== undefined, "expected a hexadecimal serial number"),
   issuer: z.string().min(1).max(1024).optional(),
 });
 const revokeSchema = z.strictObject({
@@ -22,7 +24,7 @@ const revokeSchema = z.strictObject({
     .min(1)
     .max(MAX_CERTIFICATES_PER_REQUEST)
     .meta({
-      description: `at most ${MAX_CERTIFICATES_PER_REQUEST}, each with serial in hex, and issuer (RFC 4514) unless it is the node's CA`,
+      description: `up to ${MAX_CERTIFICATES_PER_REQUEST} certificates, each with its hexadecimal serial and, unless the node's CA issued it, its issuer (RFC 4514)`,
     }),
 });
 type RevokeRequest = z.output<typeof revokeSchema>;
@@ -33,8 +35,10 @@ export const CERTIFICATE_REVOCATION_ROUTES: readonly Route[] = [
     method: "POST",
     path: REVOKE_CERTIFICATES_ROUTE,
     role: "admin",
-    summary: "let these certificates in no more, and end their connections; never the caller's own",
-    refuses: { 409: "one of them is the certificate of the call (own-certificate), or the node obeys no CA" },
+    summary: "Revoke client certificates and close their connections; callers cannot revoke their own certificate",
+    refuses: {
+      409: "the list includes the caller's own certificate (own-certificate), or the node has no operator CA",
+    },
     schema: revokeSchema,
     limitBytes: MAX_DOCUMENT_BODY_BYTES,
     run: handleRevoke,
@@ -44,7 +48,7 @@ export const CERTIFICATE_REVOCATION_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/ca/revoked",
     role: "admin",
-    summary: "the certificates that were revoked here, and when",
+    summary: "List the certificates revoked on this node, with their revocation times",
     run({ services }) {
       const revoked = services.state.claim
         .revoked()
@@ -66,9 +70,10 @@ function handleRevoke({
   isStillAllowed,
 }: RouteContext<RevokeRequest>): RouteResult<"revokeCertificates"> {
   const { state, host, connections } = services;
-  if (!isStillAllowed()) return problem(401, "the client certificate counts no more", { reason: "revoked" });
+  if (!isStillAllowed())
+    return problem(401, "the client certificate has been revoked or is no longer trusted", { reason: "revoked" });
   const authority = parseOperatorCa(state.claim.get()?.operatorCA ?? "");
-  if (!authority.ok) return problem(409, "this node obeys no CA; claim it first", { reason: "unclaimed" });
+  if (!authority.ok) return problem(409, "this node has no operator CA; claim it first", { reason: "unclaimed" });
   const toRevoke = body.certificates.map(({ serial, issuer = authority.value.subject }) => ({
     issuer,
     serial: normalizeCertificateSerial(serial) ?? serial,
@@ -79,7 +84,8 @@ function handleRevoke({
       toRevoke.some(({ issuer, serial }) => issuer === identity.issuer && serial === identity.serial),
     );
   if (affectedConnections.some(({ number }) => number === wire.connection)) {
-    const error = "one of them is the certificate of this call, so nothing was revoked; come with another admin's";
+    const error =
+      "cannot revoke the certificate used for this request, so nothing was revoked; use another admin certificate";
     return problem(409, error, { reason: "own-certificate" });
   }
   const atMs = host.clock.nowMs();
@@ -89,7 +95,7 @@ function handleRevoke({
   for (const connection of affectedConnections) connection.end();
   const serials = added.slice(0, MAX_AUDITED_SERIALS).map(({ serial }) => serial);
   const more = added.length > MAX_AUDITED_SERIALS ? ` and ${added.length - MAX_AUDITED_SERIALS} more` : "";
-  note(added.length === 0 ? "revoked already" : `revoked ${serials.join(", ")}${more}`);
+  note(added.length === 0 ? "already revoked" : `revoked ${serials.join(", ")}${more}`);
   const kept = services.install === undefined;
   return jsonResponse(200, { added: added.length, ended: affectedConnections.length, kept } satisfies RevokeAnswer);
 }

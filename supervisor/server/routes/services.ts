@@ -35,7 +35,7 @@ export const SERVICE_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/services",
     role: "readonly",
-    summary: "the services that matter on a node",
+    summary: "List the node's main services",
     needsNoState: true,
     run: async ({ services }) => {
       const found = await Promise.all(EXPOSED_SYSTEMD_UNITS.map((known) => readService(services.host.systemd, known)));
@@ -47,8 +47,8 @@ export const SERVICE_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/services/:unit/restart",
     role: "operator",
-    summary: "restart k0s",
-    refuses: { 404: "the node has no such unit" },
+    summary: "Restart a k0s service",
+    refuses: { 404: "unit not found" },
     run: handleRestartService,
   },
 ];
@@ -69,7 +69,7 @@ async function handleRestartService({ services, params }: RouteContext): Promise
   if (known === undefined)
     return problem(404, `${name} is not one of this node's services`, { reason: "unknown-unit" });
   if (!known.isRestartable) {
-    return problem(403, `${known.unit} can't be restarted through the API; only k0s can`, {
+    return problem(403, `${known.unit} cannot be restarted through the API; only k0s can`, {
       reason: "not-restartable",
     });
   }

@@ -30,12 +30,12 @@ export const STATUS_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/health",
     role: "readonly",
-    summary: "whether the node does its job",
+    summary: "Get the node's health",
     query: [
       {
         name: "verdict",
         type: "boolean",
-        description: "true: also look at all parts, as /v1/node does, and say what fails",
+        description: "if true, also run all health checks, as /v1/node does, and list those that fail",
       },
     ],
     needsNoState: true,
@@ -47,7 +47,7 @@ export const STATUS_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/node",
     role: "readonly",
-    summary: "what the node is and how it fares",
+    summary: "Get the node's identity and full status",
     needsNoState: true,
     async run(context) {
       const node = await readNodeStatusForCaller(context);
@@ -59,7 +59,7 @@ export const STATUS_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/disks",
     role: "readonly",
-    summary: "every disk, and why it could or couldn't be used",
+    summary: "List the node's disks, and why each can or cannot be used",
     needsNoState: true,
     async run({ services }) {
       const disks = await services.status.disks();

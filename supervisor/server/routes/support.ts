@@ -14,8 +14,9 @@ export const SUPPORT_ARCHIVE_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/support",
     role: "admin",
-    summary: "a tar.zst of status, records, journals, rendered files and what the node's tools say, without secrets",
-    refuses: { 409: "another one is being made" },
+    summary:
+      "Download a support archive (tar.zst) of status, records, journals, rendered files and tool output, without secrets",
+    refuses: { 409: "another support archive is being created" },
     needsNoState: true,
     run: handleGetSupport,
   },
@@ -25,7 +26,7 @@ const archivesInProgress = new WeakSet<ApiServices>();
 
 async function handleGetSupport({ services, requester }: RouteContext): Promise<RouteResult<"getSupport">> {
   if (archivesInProgress.has(services)) {
-    return problem(409, "another support archive is being made; ask again in two minutes", { reason: "busy" });
+    return problem(409, "another support archive is being created; try again in two minutes", { reason: "busy" });
   }
   archivesInProgress.add(services);
   try {
@@ -76,7 +77,7 @@ async function listSupportParts(services: ApiServices): Promise<readonly Support
   return [
     { name: "status.json", read: async () => ({ json: await status.node() }) },
     ...records,
-    ...(rendered ?? [failingPart("files", "the database does not say which there are")]),
+    ...(rendered ?? [failingPart("files", "failed to read the list of rendered files from the state database")]),
     ...machineSupportParts(services, unit.ok && unit.value !== null),
     { name: "config-status.json", read: async () => ({ json: await status.config() }) },
     { name: "disks.json", read: disks },

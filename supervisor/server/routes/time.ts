@@ -10,7 +10,7 @@ import type { Route, RouteContext } from "../route.ts";
 import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 
 const timeSchema = z.strictObject({
-  time: z.iso.datetime({ offset: true }).meta({ description: "ISO 8601, like 2026-05-01T10:00:00Z" }),
+  time: z.iso.datetime({ offset: true }).meta({ description: "an ISO 8601 timestamp, such as 2026-05-01T10:00:00Z" }),
 });
 
 export const TIME_ROUTES: readonly Route[] = [
@@ -19,7 +19,7 @@ export const TIME_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/time",
     role: "readonly",
-    summary: "what the clock says, and whether a time server keeps it",
+    summary: "Get the node's time and whether it is synchronized by NTP",
     run: async ({ services }) => jsonResponse(200, await readTimeStatus(services)),
   },
   defineRouteWithBody({
@@ -27,7 +27,7 @@ export const TIME_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/time",
     role: "admin",
-    summary: "set the clock, where no time server does",
+    summary: "Set the node's clock, unless it is synchronized by NTP",
     schema: timeSchema,
     limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleSetTime,
@@ -57,9 +57,13 @@ async function handleSetTime({
       recordConfirmedTime(services, nowMs, describeRequester(requester));
       return jsonResponse(200, await readTimeStatus(services));
     }
-    return problem(409, `a time server keeps this clock, which says ${formatIsoMinute(nowMs)}; nothing was changed`, {
-      reason: "synchronized",
-    });
+    return problem(
+      409,
+      `cannot set the clock because it is synchronized by NTP (current time ${formatIsoMinute(nowMs)}); nothing was changed`,
+      {
+        reason: "synchronized",
+      },
+    );
   }
   const checked = await refuseTimeBeforeImageBuild(services, toMs);
   if (!checked.ok) return problem(409, formatErrorForResponse(checked.error), { reason: checked.error.code });
@@ -67,7 +71,7 @@ async function handleSetTime({
   if (!isLocal && toMs < floorMs) {
     return problem(
       409,
-      `it is later than ${formatIsoMinute(toMs)} for this node, which had ${formatIsoMinute(floorMs)} confirmed; the key s of its console sets an earlier time`,
+      `cannot set the clock to ${formatIsoMinute(toMs)}, which is before the node's last confirmed time ${formatIsoMinute(floorMs)}; to set an earlier time, press s on the console`,
       { reason: "time-floor" },
     );
   }

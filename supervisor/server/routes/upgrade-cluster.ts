@@ -20,8 +20,11 @@ import { type Route, type RouteContext, MAX_SMALL_BODY_BYTES, defineRouteWithBod
 
 const runIdSchema = z
   .string()
-  .regex(/^[0-9a-f]{8,32}$/, "a run is 8 to 32 hexadecimal digits")
-  .meta({ description: "tells the upgrades of one operator apart; the holder's name ends in it" });
+  .regex(/^[0-9a-f]{8,32}$/, "a run ID must be 8 to 32 hexadecimal digits")
+  .meta({
+    description:
+      "an ID that distinguishes upgrade runs by the same operator; it is appended to the Lease holder's name",
+  });
 
 export const UPGRADE_CLUSTER_ROUTES: readonly Route[] = [
   {
@@ -29,7 +32,7 @@ export const UPGRADE_CLUSTER_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/upgrade/cluster",
     role: "readonly",
-    summary: "on a controller: the cluster's controllers and nodes, and who holds the Lease of upgrades",
+    summary: "Get the cluster's controllers and nodes, and the holder of the upgrade Lease (controllers only)",
     run: asController(handleGetUpgradeCluster),
   },
   defineRouteWithBody({
@@ -37,10 +40,10 @@ export const UPGRADE_CLUSTER_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/upgrade/lease",
     role: "admin",
-    summary: "on a controller: take the Lease of upgrades, or renew it",
+    summary: "Acquire or renew the upgrade Lease (controllers only)",
     schema: z.strictObject({
       run: runIdSchema,
-      seconds: z.int().min(1).max(172_800).meta({ description: "how long it lasts" }),
+      seconds: z.int().min(1).max(172_800).meta({ description: "the duration of the Lease in seconds" }),
     }),
     limitBytes: MAX_SMALL_BODY_BYTES,
     run: asController(async (context) => {
@@ -53,7 +56,7 @@ export const UPGRADE_CLUSTER_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/upgrade/lease/release",
     role: "admin",
-    summary: "on a controller: give the Lease of upgrades back; somebody else's stays",
+    summary: "Release the upgrade Lease, unless someone else holds it (controllers only)",
     schema: z.strictObject({ run: runIdSchema }),
     limitBytes: MAX_SMALL_BODY_BYTES,
     run: asController(async (context) => {
@@ -66,8 +69,11 @@ export const UPGRADE_CLUSTER_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/upgrade/spare",
     role: "operator",
-    summary: "on a controller: 200 if all controllers but the one named are at work; changes nothing, takes up to 45 s",
-    schema: z.strictObject({ controller: z.string().min(1).max(253).meta({ description: "its host name" }) }),
+    summary:
+      "Check that all controllers except the named one are up; changes nothing and takes up to 45 s (controllers only)",
+    schema: z.strictObject({
+      controller: z.string().min(1).max(253).meta({ description: "the hostname of the controller to take down" }),
+    }),
     limitBytes: MAX_SMALL_BODY_BYTES,
     run: asController(async ({ services, body }, { document }) => {
       const spared = canHaveMultipleControllers(document)

@@ -26,18 +26,21 @@ import { ageRecipientsSchema } from "./backup.ts";
 const LARGEST_PART_BYTES = 16 * 1024 * 1024;
 
 const CONSENTS = {
-  kubernetes: "true: agrees to a k0s of another minor version",
-  retryFailed: "true: also a release that failed here before, or was left by a rollback",
-  allowDowngrade: "true: also a release older than the one that runs",
+  kubernetes: "if true, allow a release with a different k0s minor version",
+  retryFailed: "if true, allow a release that previously failed on this node or was rolled back",
+  allowDowngrade: "if true, allow a release older than the running one",
 } as const;
 const consent = (name: keyof typeof CONSENTS) => z.boolean().exactOptional().meta({ description: CONSENTS[name] });
 
 const stageSchema = z.strictObject({
   url: z
-    .url({ protocol: /^https?$/, error: "wanted an http or https address" })
-    .refine((url) => !/^[^/]*\/\/[^/]*@/.test(url), "wanted an address without user and password")
+    .url({ protocol: /^https?$/, error: "expected an http or https URL" })
+    .refine((url) => !/^[^/]*\/\/[^/]*@/.test(url), "expected a URL without a username or password")
     .exactOptional()
-    .meta({ description: "the node downloads it; for admins. Default: the bundle that came last" }),
+    .meta({
+      description:
+        "the URL from which the node downloads the bundle; requires the admin role (default: the last bundle received)",
+    }),
   kubernetes: consent("kubernetes"),
   retryFailed: consent("retryFailed"),
   allowDowngrade: consent("allowDowngrade"),
@@ -50,19 +53,22 @@ const trialSchema = z.strictObject({
     .max(TRIAL_SETTLE_SECONDS.most)
     .exactOptional()
     .meta({
-      description: `from its boot until it has to be as good as the release before; default ${TRIAL_SETTLE_SECONDS.usual}`,
+      description: `seconds from boot within which the new release must be as healthy as the previous one (default ${TRIAL_SETTLE_SECONDS.usual})`,
     }),
   backupRecipients: ageRecipientsSchema.meta({
     description:
-      "before another minor version of k0s a controller makes a backup: for these keys of age and the document's",
+      "age public keys, in addition to the document's, for the backup that a controller creates before changing the k0s minor version",
   }),
-  skipBackup: z.boolean().exactOptional().meta({ description: "true: it makes none" }),
+  skipBackup: z
+    .boolean()
+    .exactOptional()
+    .meta({ description: "if true, skip the backup before a k0s minor version change" }),
 });
 
 const DRY_RUN: QueryParameter = {
   name: "dryRun",
   type: "boolean",
-  description: "true: check, and answer with the plan; no slot is written or booted",
+  description: "if true, run the checks and return the plan without writing or booting a slot",
 };
 
 const toConflict = (error: UpgradeRefusal): Problem =>
@@ -78,7 +84,9 @@ const withUpgradeService =
   (context: RouteContext<B>): Problem | Promise<R> => {
     const { services, isDryRun, requester } = context;
     return services.upgrades === undefined
-      ? problem(409, "this system was not booted from an installed disk, and has no slots", { reason: "not-installed" })
+      ? problem(409, "this system did not boot from an installed disk, so it has no slots to upgrade", {
+          reason: "not-installed",
+        })
       : run(services.upgrades, context, { requester, isDryRun });
   };
 
@@ -113,7 +121,7 @@ export const UPGRADE_ROUTES: readonly Route[] = [
     method: "GET",
     path: "/v1/upgrade",
     role: "readonly",
-    summary: "the running, target, previous and failed releases, and the snapshots",
+    summary: "Get the running, target, previous and failed releases, and the snapshots",
     run: withUpgradeService(async (upgrades) => {
       const status = await upgrades.status();
       return status.ok ? jsonResponse(200, status.value) : toConflict(status.error);
@@ -124,7 +132,7 @@ export const UPGRADE_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/upgrade/offer",
     role: "operator",
-    summary: "name a bundle by its pieces; answers which of its bytes the node lacks",
+    summary: "Offer an upgrade bundle as a list of chunks; returns the byte ranges that the node is missing",
     schema: z.strictObject({ pieces: chunkListSchema }),
     limitBytes: MAX_CHUNK_LIST_BYTES,
     run: withUpgradeService(async (upgrades, { body }) => {
@@ -139,13 +147,13 @@ export const UPGRADE_ROUTES: readonly Route[] = [
     method: "PUT",
     path: "/v1/upgrade/stage",
     role: "operator",
-    summary: "send a whole bundle and stage it, or send a part of the one that was offered",
+    summary: "Upload and stage a whole upgrade bundle, or upload a chunk of the offered bundle",
     query: [
-      { name: "offset", type: "integer", description: "where this part belongs; nothing is staged then" },
+      { name: "offset", type: "integer", description: "the byte offset of this chunk; if set, nothing is staged" },
       DRY_RUN,
       ...Object.entries(CONSENTS).map(([name, description]) => ({ name, type: "boolean" as const, description })),
     ],
-    bytes: `a bundle of at most ${MAX_BUNDLE_BYTES} bytes, or a part of at most ${LARGEST_PART_BYTES}`,
+    bytes: `a bundle of at most ${MAX_BUNDLE_BYTES} bytes, or a chunk of at most ${LARGEST_PART_BYTES} bytes`,
     run: withUpgradeService(handleUploadUpgrade),
   },
   defineRouteWithBody({
@@ -153,18 +161,22 @@ export const UPGRADE_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/upgrade/stage",
     role: "operator",
-    summary: "check a bundle whole, then write it to the slot that does not run",
+    summary: "Verify an upgrade bundle and write it to the inactive slot",
     query: [DRY_RUN],
     schema: stageSchema,
     limitBytes: MAX_SMALL_BODY_BYTES,
     run: withUpgradeService(async (upgrades, context, requestOptions) =>
       context.body.url !== undefined && !roleSatisfies(context.role, "admin")
-        ? problem(403, `a url needs the role admin, and the certificate has ${context.role}`, { reason: "role" })
+        ? problem(
+            403,
+            `staging from a URL requires the admin role, but your certificate has the ${context.role} role`,
+            { reason: "role" },
+          )
         : respondToStart(context, await upgrades.stage({ ...context.body, ...requestOptions })),
     ),
   }),
-  trialRoute("apply", "restart into the staged release; it stays if it passes both gates"),
-  trialRoute("rollback", "restart into the previous release; it stays if it passes both gates"),
+  trialRoute("apply", "Reboot into the staged release, and keep it if it passes both trial boot checks"),
+  trialRoute("rollback", "Reboot into the previous release, and keep it if it passes both trial boot checks"),
 ];
 
 async function handleUploadUpgrade(
@@ -175,7 +187,7 @@ async function handleUploadUpgrade(
   const { query, wire } = context;
   const offsetParam = query.get("offset");
   if (offsetParam !== null && !/^\d{1,15}$/.test(offsetParam)) {
-    return problem(400, "offset is a number of bytes, 0 or more", { reason: "invalid-query" });
+    return problem(400, "offset must be a number of bytes, 0 or more", { reason: "invalid-query" });
   }
   const isWhole = offsetParam === null;
   const limitBytes = isWhole ? MAX_BUNDLE_BYTES : LARGEST_PART_BYTES;

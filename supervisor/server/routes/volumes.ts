@@ -10,10 +10,10 @@ import type { Route, RouteContext } from "../route.ts";
 import { MAX_SMALL_BODY_BYTES, defineRouteWithBody } from "../route.ts";
 
 const recoverySchema = z.strictObject({
-  replace: z.boolean().optional().meta({ description: "older recovery keys stop working" }),
+  replace: z.boolean().optional().meta({ description: "invalidate the volume's existing recovery keys" }),
 });
 const unlockSchema = z.strictObject({
-  key: z.string().min(1).meta({ description: "a passphrase, or a recovery key" }),
+  key: z.string().min(1).meta({ description: "a passphrase or a recovery key" }),
 });
 
 export const ENCRYPTED_VOLUME_ROUTES: readonly Route[] = [
@@ -22,8 +22,8 @@ export const ENCRYPTED_VOLUME_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/luks/:name/recovery",
     role: "admin",
-    summary: "make a recovery key of an encrypted volume: the answer is the only place where it ever stands",
-    refuses: { 404: "the node has no such volume" },
+    summary: "Create a recovery key for an encrypted volume; the key appears only in this response and is never stored",
+    refuses: { 404: "encrypted volume not found" },
     schema: recoverySchema,
     limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleCreateRecoveryKey,
@@ -33,8 +33,8 @@ export const ENCRYPTED_VOLUME_ROUTES: readonly Route[] = [
     method: "POST",
     path: "/v1/luks/:name/unlock",
     role: "operator",
-    summary: "open an encrypted volume that stayed locked, and start what waited for it",
-    refuses: { 404: "the node has no such volume" },
+    summary: "Unlock an encrypted volume, and start the mounts and services that depend on it",
+    refuses: { 404: "encrypted volume not found" },
     schema: unlockSchema,
     limitBytes: MAX_SMALL_BODY_BYTES,
     run: handleUnlockVolume,
@@ -46,8 +46,11 @@ function findVolume({ services, params }: RouteContext): RecordedLuksVolume | Pr
   const volumes = services.volumes.known();
   const known = volumes.find((volume) => volume.name === name);
   if (known !== undefined) return known;
-  const existing = volumes.length === 0 ? "it has none" : `it has ${volumes.map((volume) => volume.name).join(", ")}`;
-  return problem(404, `this node has no encrypted volume '${name}'; ${existing}`, { reason: "unknown-volume" });
+  const existing =
+    volumes.length === 0
+      ? "the node has no encrypted volumes"
+      : `the node has ${volumes.map((volume) => volume.name).join(", ")}`;
+  return problem(404, `encrypted volume '${name}' not found on this node; ${existing}`, { reason: "unknown-volume" });
 }
 
 /** These errors mean that the machine or the request must change before a retry can succeed. */
