@@ -41,7 +41,10 @@ export interface BootClockReading {
 export const isAwaitingConfirmation = ({ state, awaited }: UndoRecord, now: BootClockReading): boolean =>
   state === "open" && awaited !== undefined && awaited.bootId === now.bootId && awaited.untilMs > now.monotonicMs;
 
-/** Formats the message of an operation that awaits confirmation. `untilMs` is a wall-clock time. */
+/**
+ * Formats the message of an operation that awaits confirmation. `untilMs` is a wall-clock time. Released versions of cctl
+ * parse the words up to the time, and `of the new CA`, so those cannot change.
+ */
 export function formatAwaitingConfirmation(
   operation: string,
   { newCa, isByConnection }: Pick<UnconfirmedChange, "newCa" | "isByConnection">,
@@ -49,9 +52,9 @@ export function formatAwaitingConfirmation(
 ): string {
   const until = new Date(untilMs).toISOString().replace(/\.\d+Z$/, "Z");
   if (isByConnection === true)
-    return `made; it is taken back at ${until} unless somebody comes with a certificate of the new CA`;
+    return `made; it is taken back at ${until} (automatic rollback) unless a client connects with a certificate of the new CA`;
   const how = newCa === undefined ? "over a new connection" : "with a certificate of the new CA";
-  return `made; it is taken back at ${until} unless somebody confirms it ${how}: cctl confirm ADDR ${operation}`;
+  return `made; it is taken back at ${until} (automatic rollback) unless you confirm it ${how}: cctl confirm ADDR ${operation}`;
 }
 
 /**

@@ -84,12 +84,13 @@ export const formatFieldDescription = ({
 }: Pick<FieldMeta, "description" | "notYet">): string =>
   notYet === undefined ? description : `${description} Not implemented yet: ${notYet}.`;
 
+/** These words are the released values of `kind` in `corium explain --output json`. */
 function describeKind(shape: SchemaShape): string {
   switch (shape.kind) {
     case "map":
       return "map";
     case "record":
-      return shape.isFree ? "map of any values" : "map of strings";
+      return shape.isFree ? "map of anything" : "map of text";
     case "list":
       return `list of ${describeKind(getSchemaShape(shape.item))}`;
     case "choice":
@@ -97,9 +98,8 @@ function describeKind(shape: SchemaShape): string {
     case "enum":
       return shape.values.join(", ");
     case "number":
-      return "integer";
+      return "whole number";
     case "text":
-      return "string";
     case "boolean":
     case "anything":
       return shape.kind;

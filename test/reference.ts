@@ -13,7 +13,7 @@ import { explainAllFields, type FieldDocumentation } from "../config/explain.ts"
 import { FINDING_CODES } from "../config/messages/codes.ts";
 import { PLANNING_FINDING_CODES } from "../provision/machine/finding-codes.ts";
 import { UNSUPPORTED_STORAGE_SECTIONS } from "../provision/storage/plan.ts";
-import { FIELD_CLASS_DESCRIPTIONS } from "../supervisor/offline/explain-text.ts";
+import { FIELD_CLASS_DESCRIPTIONS, formatFieldType } from "../supervisor/offline/explain-text.ts";
 import { buildExampleTableRows } from "./support/examples.ts";
 import { sampleProblems } from "./support/message-samples.ts";
 
@@ -62,7 +62,7 @@ ${sections.join("\n\n")}
 
 const describeField = (field: FieldDocumentation): string =>
   [
-    `${field.description} _${field.kind}_${field.isRequired ? ", required" : ""}.`,
+    `${field.description} _${formatFieldType(field)}_${field.isRequired ? ", required" : ""}.`,
     ...(field.rule === undefined ? [] : [`Rule: ${field.rule}.`]),
     `In service: ${field.class ?? "see its fields"}. Since ${field.since}.`,
   ].join(" ");
@@ -73,7 +73,7 @@ const exampleOf = (root: FieldDocumentation): string =>
 function table(root: FieldDocumentation, rows: readonly FieldDocumentation[]): string {
   const cells = rows.map((row) => [
     `\`${row.pattern.slice(root.pattern.length).replace(/^(?:\[\])?\./, "")}\``,
-    row.kind,
+    formatFieldType(row),
     row.isRequired ? "required" : row.default === undefined ? "" : `\`${JSON.stringify(row.default)}\``,
     `${row.rule ?? ""}${row.isSecret ? " (a secret)" : ""}`.trim(),
     row.class ?? "",

@@ -134,12 +134,10 @@ const link = z.strictObject({
       rule: "up to 15 characters of a-z, 0-9, dots and hyphens; must be unique; required with bond and vlan, not allowed with match",
       examples: ["bond0"],
     }),
-  bond: bond
-    .optional()
-    .meta({
-      description: "Combines several physical interfaces into one link.",
-      examples: [{ members: ["eno1", "eno2"] }],
-    }),
+  bond: bond.optional().meta({
+    description: "Combines several physical interfaces into one link.",
+    examples: [{ members: ["eno1", "eno2"] }],
+  }),
   vlan: vlan
     .optional()
     .meta({ description: "Creates a tagged VLAN on another link.", examples: [{ link: "bond0", id: 7 }] }),

@@ -42,21 +42,17 @@ const selector = z
     serial: identity
       .optional()
       .meta({ valueless, description: "Serial number of the disk.", examples: ["EXAMPLE0001"] }),
-    wwn: identity
-      .optional()
-      .meta({
-        valueless,
-        description: "World Wide Name (WWN) of the disk. Quote the value.",
-        examples: ["0x5000c500a0b1c2d3"],
-      }),
-    model: identity
-      .optional()
-      .meta({
-        valueless,
-        description: "Model name of the disk.",
-        rule: "a glob pattern",
-        examples: ["EXAMPLE SSD 9?0*"],
-      }),
+    wwn: identity.optional().meta({
+      valueless,
+      description: "World Wide Name (WWN) of the disk. Quote the value.",
+      examples: ["0x5000c500a0b1c2d3"],
+    }),
+    model: identity.optional().meta({
+      valueless,
+      description: "Model name of the disk.",
+      rule: "a glob pattern",
+      examples: ["EXAMPLE SSD 9?0*"],
+    }),
     type: z
       .enum(["nvme", "ssd", "hdd"])
       .optional()

@@ -5,6 +5,13 @@ import type { FieldDocumentation } from "../../config/explain.ts";
 
 const COLUMNS = 80;
 
+/** Returns a field's type in the usual words. */
+export const formatFieldType = ({ kind }: FieldDocumentation): string =>
+  kind
+    .replaceAll("whole number", "integer")
+    .replaceAll("of text", "of strings")
+    .replaceAll(/\btext\b/g, "string");
+
 /** Describes, for each field class, what `cctl apply` does when such a field changes on a node in service. */
 export const FIELD_CLASS_DESCRIPTIONS: Readonly<Record<FieldClass, string>> = {
   safe: "changes are applied",
@@ -16,7 +23,9 @@ export const FIELD_CLASS_DESCRIPTIONS: Readonly<Record<FieldClass, string>> = {
 };
 
 export function formatFieldExplanation(field: FieldDocumentation): string {
-  const rows: (readonly [string, string])[] = [["type", field.isRequired ? `${field.kind}, required` : field.kind]];
+  const rows: (readonly [string, string])[] = [
+    ["type", `${formatFieldType(field)}${field.isRequired ? ", required" : ""}`],
+  ];
   if (field.default !== undefined) rows.push(["default", JSON.stringify(field.default)]);
   if (field.rule !== undefined) rows.push(["rule", field.rule]);
   if (field.isSecret) rows.push(["secret", "never shown in errors, logs, status or rendered files"]);

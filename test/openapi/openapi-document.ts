@@ -31,34 +31,38 @@ export const DOCUMENTED_ROUTES: readonly DocumentedRoute[] = [
     id: "enroll",
     method: "POST",
     path: ENROLL_PATH,
-    summary: "claim an unowned node; it needs no certificate, and is open only until the node is claimed",
+    summary: "Claim an unclaimed node; needs no client certificate and works only until the node is claimed",
     body: { schema: enrollSchema, limitBytes: MAX_DOCUMENT_BODY_BYTES },
-    refuses: { 401: "the code is missing or wrong", 429: "too many wrong codes" },
+    refuses: { 401: "the claim code is missing or wrong", 429: "too many wrong claim codes" },
   },
   {
     id: "greet",
     method: "POST",
     path: RESTORE_PEER_CHECK_PATH,
-    summary: "between controllers, about a restore; the key of their cluster's CA stands for a certificate",
+    summary:
+      "Exchange restore information between controllers; authenticated with the cluster's CA key instead of a certificate",
     body: { schema: signedPeerMessageSchema, limitBytes: MAX_PEER_MESSAGE_BYTES },
-    refuses: { 401: "it is not sealed with the key of this node's cluster" },
+    refuses: { 401: "the message is not authenticated with the CA key of this node's cluster" },
   },
 ];
 
 const ERROR_RESPONSES = {
-  400: ["BadRequest", "a parameter, a header or the body is wrong; nothing was changed"],
-  401: ["Unauthorized", "no certificate, or one that is of another CA, has ended or is revoked"],
-  403: ["Forbidden", "the role is too low, or api.allowFrom or api.listen keeps the caller out"],
-  405: ["MethodNotAllowed", "the path takes other methods"],
-  408: ["RequestTimeout", "the body did not arrive in time"],
-  409: ["Conflict", "not now, or never on this node; an unclaimed one has the reason claim-first"],
-  413: ["ContentTooLarge", "the body is larger than this route takes"],
-  414: ["UriTooLong", "the path and its query are too long"],
+  400: ["BadRequest", "a parameter, a header or the body is invalid; nothing was changed"],
+  401: ["Unauthorized", "the client certificate is missing, expired, revoked or from another CA"],
+  403: ["Forbidden", "the caller's role is insufficient, or api.allowFrom or api.listen excludes the request"],
+  405: ["MethodNotAllowed", "the path does not support this method"],
+  408: ["RequestTimeout", "timed out reading the request body"],
+  409: [
+    "Conflict",
+    "the request conflicts with the node's state or role; an unclaimed node gives the reason claim-first",
+  ],
+  413: ["ContentTooLarge", "the request body exceeds this route's limit"],
+  414: ["UriTooLong", "the path and query are too long"],
   415: ["UnsupportedMediaType", "the body is not application/json"],
-  429: ["TooManyRequests", "too many requests of this client at once"],
-  431: ["HeadersTooLarge", `the head of the request has more than ${DEFAULT_LISTENER_LIMITS.headBytes} bytes`],
-  500: ["InternalError", "something unexpected; the journal of corium-apid says what"],
-  503: ["Unavailable", "the state database, systemd or k0s does not answer, and may later"],
+  429: ["TooManyRequests", "this client has too many concurrent requests"],
+  431: ["HeadersTooLarge", `the request line and headers exceed ${DEFAULT_LISTENER_LIMITS.headBytes} bytes`],
+  500: ["InternalError", "internal error; see the journal of corium-apid for details"],
+  503: ["Unavailable", "the state database, systemd or k0s is unavailable; try again later"],
 } as const;
 
 function commonErrorStatuses({ method, body }: DocumentedRoute): readonly (keyof typeof ERROR_RESPONSES)[] {
@@ -70,16 +74,16 @@ const TEXT = { type: "string" };
 const BYTES = { type: "string", format: "binary" };
 
 const HEADERS = {
-  "Corium-Version": { description: "the release that answers", required: true, schema: TEXT },
-  ETag: { description: "for If-None-Match; that of the document also for If-Match", schema: TEXT },
-  Allow: { description: "the methods that the path takes", required: true, schema: TEXT },
-  "Retry-After": { description: "seconds to wait", schema: { type: "integer" } },
+  "Corium-Version": { description: "the node's Corium version", required: true, schema: TEXT },
+  ETag: { description: "use it in If-None-Match; the document's ETag also works in If-Match", schema: TEXT },
+  Allow: { description: "the methods that the path supports", required: true, schema: TEXT },
+  "Retry-After": { description: "seconds to wait before retrying", schema: { type: "integer" } },
 };
 
 const PARAMETERS = {
-  "If-Match": "ETags or `*`: go on only if the node's document is one of these",
-  "If-None-Match": "ETags or `*`: if one is the present one, a GET is answered 304 and any other 412",
-  "Corium-Time": "the time on the claimer's clock, ISO 8601, for a node whose own is wrong",
+  "If-Match": "ETags or `*`: proceed only if the node's document matches one of them",
+  "If-None-Match": "ETags or `*`: if one matches, a GET returns 304 and any other method 412",
+  "Corium-Time": "the client's time in ISO 8601, which the node uses if its own clock is wrong",
 };
 
 const ref = (kind: string, name: string): object => ({ $ref: `#/components/${kind}/${name}` });
@@ -99,7 +103,7 @@ export function buildOpenApiDocument(routes: readonly DocumentedRoute[], { answe
   for (const route of routes) {
     const responseSchema = answers[route.id];
     if (responseSchema === undefined)
-      throw new Error(`${route.method} ${route.path}: its id is no row of api/responses.ts`);
+      throw new Error(`${route.method} ${route.path}: its id is missing from api/responses.ts`);
     if (ids.has(route.id)) throw new Error(`${route.method} ${route.path}: another route has the id ${route.id}`);
     ids.add(route.id);
     (paths[route.path.replaceAll(/:(\w+)/g, "{$1}")] ??= {})[route.method.toLowerCase()] = buildOperation(
@@ -115,7 +119,7 @@ export function buildOpenApiDocument(routes: readonly DocumentedRoute[], { answe
       title: "Corium",
       // A node replaces this with its own release version.
       version: "v1",
-      description: `TLS 1.3 on port ${API_PORT} with client certificates of the operator CA, or the root-only socket /run/corium/api.sock. Answers gain fields and values from release to release, and lose none. A request with dryRun=true never acts: an operation whose x-corium-dry-run is false refuses it with 400. Times are ISO 8601 in UTC; a field that ends in Ms counts milliseconds.`,
+      description: `TLS 1.3 on port ${API_PORT} with client certificates of the operator CA, or the root-only socket /run/corium/api.sock. Later releases may add fields and values to responses, but never remove any. A request with dryRun=true never acts: an operation whose x-corium-dry-run is false refuses it with 400. Times are ISO 8601 in UTC; a field that ends in Ms counts milliseconds.`,
       license: { name: "MIT", identifier: "MIT" },
     },
     servers: [{ url: `https://{node}:${API_PORT}`, variables: { node: { default: "localhost" } } }],
@@ -217,14 +221,15 @@ function buildSuccessResponses(
   const sent = hasEtag === true ? headers("ETag") : headers();
   for (const [form, schema] of Object.entries(forms)) {
     const status = form in MEDIA_TYPES ? "200" : form;
-    const done = "lines" in forms ? "done; as application/x-ndjson each line is one value of the schema" : "done";
+    const done =
+      "lines" in forms ? "success; as application/x-ndjson, each line is one value of the schema" : "success";
     const content = { [MEDIA_TYPES[form] ?? "application/json"]: { schema: form === "bytes" ? BYTES : schema } };
     responses[status] = {
-      description: status === "202" ? "begun; it goes on after the answer" : done,
+      description: status === "202" ? "accepted; the operation continues after the response" : done,
       headers: sent,
       content: { ...responses[status]?.content, ...content },
     };
   }
-  if (hasEtag === true && method === "GET") responses[304] = { description: "as the client holds it", headers: sent };
+  if (hasEtag === true && method === "GET") responses[304] = { description: "not modified", headers: sent };
   return responses;
 }

@@ -26,12 +26,9 @@ const backupSchema = z.strictObject({
   recipients: ageRecipientsSchema.meta({
     description: "age public keys to encrypt the backup to, in addition to those in the document",
   }),
-  scheduled: z
-    .boolean()
-    .exactOptional()
-    .meta({
-      description: "if true, run the scheduled backup now; otherwise the backup stays on the node for download",
-    }),
+  scheduled: z.boolean().exactOptional().meta({
+    description: "if true, run the scheduled backup now; otherwise the backup stays on the node for download",
+  }),
 });
 
 export const BACKUP_ROUTES: readonly Route[] = [

@@ -40,13 +40,10 @@ const applySchema = z.strictObject({
     description:
       "instead of a whole document: the addons, manifests, k0s, upgrades or backup blocks to merge into the node's document",
   }),
-  coordinated: z
-    .boolean()
-    .optional()
-    .meta({
-      description:
-        "the change goes to every controller: files are written now, and k0s restarts when the operation is confirmed",
-    }),
+  coordinated: z.boolean().optional().meta({
+    description:
+      "the change goes to every controller: files are written now, and k0s restarts when the operation is confirmed",
+  }),
   inTurn: z
     .boolean()
     .optional()

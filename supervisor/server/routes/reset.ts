@@ -14,13 +14,10 @@ const resetSchema = z.strictObject({
     .meta({ description: "the node's hostname, as confirmation; not required with dryRun" }),
   wipeDisks: z.boolean().optional().meta({ description: "wipe the node's data disks instead of keeping them" }),
   destroyCluster: z.boolean().optional().meta({ description: "allow the reset even if it destroys the cluster" }),
-  clone: z
-    .boolean()
-    .optional()
-    .meta({
-      description:
-        "reset a cloned disk that booted in a different machine: generate a new machine-id and leave the cluster unchanged",
-    }),
+  clone: z.boolean().optional().meta({
+    description:
+      "reset a cloned disk that booted in a different machine: generate a new machine-id and leave the cluster unchanged",
+  }),
 });
 type ResetRequestBody = z.output<typeof resetSchema>;
 

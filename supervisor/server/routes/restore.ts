@@ -28,13 +28,10 @@ const MAX_CHUNK_BYTES = 8 * 1024 * 1024;
 
 const restoreSchema = z.strictObject({
   sha256: z.string().meta({ description: "the SHA-256 hash of the whole uploaded archive" }),
-  document: z
-    .string()
-    .optional()
-    .meta({
-      description:
-        "the document to use instead of the one in the backup, on a machine that is waiting for its first document",
-    }),
+  document: z.string().optional().meta({
+    description:
+      "the document to use instead of the one in the backup, on a machine that is waiting for its first document",
+  }),
 });
 type RestoreRequestBody = z.output<typeof restoreSchema>;
 
