@@ -61,7 +61,7 @@ export const createInitialBootEnv = (installation: string): BootEnv => ({
 });
 
 export function encodeBootEnv(env: BootEnv): Uint8Array {
-  if (!/^[0-9a-f]{32}$/.test(env.id)) throw new Error(`not an installation id: ${env.id}`);
+  if (!/^[0-9a-f]{32}$/.test(env.id)) throw new Error(`invalid installation id: ${env.id}`);
   if (env.generation < FIRST_BOOT_ENV_GENERATION || env.generation > LAST_BOOT_ENV_GENERATION) {
     throw new Error(`generation out of range: ${env.generation}`);
   }
@@ -81,12 +81,12 @@ export function encodeBootEnv(env: BootEnv): Uint8Array {
 export function decodeBootEnv(bytes: Uint8Array): Result<BootEnv, AppError> {
   const invalid = (reason: string) =>
     fail("boot-environment", `the boot environment is unusable: ${reason}`, {
-      hint: "the node still boots its last good slot; a renewal from the medium repairs it (docs/guides/renew.md)",
+      hint: "the node still boots its last good slot; to repair it, renew the system from the boot media (docs/guides/renew.md)",
     });
-  if (bytes.length !== BOOT_ENV_BYTES) return invalid(`${bytes.length} bytes instead of ${BOOT_ENV_BYTES}`);
+  if (bytes.length !== BOOT_ENV_BYTES) return invalid(`the file is ${bytes.length} bytes, expected ${BOOT_ENV_BYTES}`);
   const text = new TextDecoder("latin1").decode(bytes);
-  if (!text.startsWith(SIGNATURE)) return invalid("no GRUB signature");
-  if (!/^#+$/.test(text.slice(SECTOR_BYTES))) return invalid("variables in the second sector");
+  if (!text.startsWith(SIGNATURE)) return invalid("the GRUB signature is missing");
+  if (!/^#+$/.test(text.slice(SECTOR_BYTES))) return invalid("the second sector contains variables instead of padding");
   const values = new Map<string, string>();
   for (const line of text.slice(SIGNATURE.length).split("\n")) {
     const [name, value] = line.split("=", 2);
@@ -94,13 +94,13 @@ export function decodeBootEnv(bytes: Uint8Array): Result<BootEnv, AppError> {
   }
   const id = values.get("id") ?? "";
   const generation = Number(values.get("gen"));
-  if (!/^[0-9a-f]{32}$/.test(id)) return invalid("no installation id");
+  if (!/^[0-9a-f]{32}$/.test(id)) return invalid("the installation id is missing or invalid");
   if (
     !Number.isInteger(generation) ||
     generation < FIRST_BOOT_ENV_GENERATION ||
     generation > LAST_BOOT_ENV_GENERATION
   ) {
-    return invalid("no generation");
+    return invalid("the generation number is missing or invalid");
   }
   const slot = (name: string): Slot | undefined => {
     const value = values.get(name);
@@ -111,8 +111,8 @@ export function decodeBootEnv(bytes: Uint8Array): Result<BootEnv, AppError> {
     return value === "good" || value === "fail" || value === "void" ? value : undefined;
   };
   const [good, trial, tried, stateA, stateB] = [slot("good"), slot("try"), slot("tried"), state("stA"), state("stB")];
-  if (good === undefined) return invalid("no good slot");
-  if (stateA === undefined || stateB === undefined) return invalid("no slot state");
+  if (good === undefined) return invalid("the default slot is missing or invalid");
+  if (stateA === undefined || stateB === undefined) return invalid("the state of a slot is missing or invalid");
   return ok({
     id,
     generation,

@@ -34,8 +34,9 @@ export function withPrimarySlot(env: BootEnv, slot: Slot): BootEnv {
 export function withSlotMarkedBad(env: BootEnv, slot: Slot): Result<BootEnv, AppError> {
   if (env.good === slot) {
     const other = otherSlot(slot);
-    return fail("last-good-slot", `slot ${slot} is the one that boots, it can't be marked bad`, {
-      hint: env.state[other] === "good" ? `make slot ${other} the good one first` : "there is no other good slot",
+    return fail("last-good-slot", `cannot mark slot ${slot} as bad because it is the default boot slot`, {
+      hint:
+        env.state[other] === "good" ? `make slot ${other} the default boot slot first` : "there is no other good slot",
     });
   }
   const kept: BootEnv = env.try === slot ? withoutArmedTrial(env) : env;

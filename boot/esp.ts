@@ -36,7 +36,11 @@ export async function withEspLock<T>(
     if (acquired.error.code !== "EEXIST") return acquired;
     const lockedAt = await host.files.readText(LOCK_FILE);
     if (lockedAt.ok && now - Number(lockedAt.value) > LOCK_STALE_MS) await host.files.remove(LOCK_FILE);
-    else if (now > deadlineMs) return fail("boot-environment", "the ESPs are being written by another program");
+    else if (now > deadlineMs)
+      return fail(
+        "boot-environment",
+        "timed out waiting for another program to release the lock on the EFI system partitions",
+      );
     await host.clock.sleep(500);
   }
   try {
@@ -69,7 +73,7 @@ const UNMOUNT_RETRY_MS = 200;
  */
 async function unmount(host: BootHost, mountPoint: string): Promise<Result<void, AppError>> {
   for (let attempt = 1; ; attempt += 1) {
-    const result = await runBootCommand(host, ["umount", mountPoint], "the ESP can't be unmounted");
+    const result = await runBootCommand(host, ["umount", mountPoint], "failed to unmount the EFI system partition");
     if (result.ok || attempt >= MAX_UNMOUNT_ATTEMPTS || !result.error.message.includes("busy")) return result;
     await host.clock.sleep(UNMOUNT_RETRY_MS);
   }
@@ -92,7 +96,7 @@ export async function withMountedEsp<T>(
   const mounted = await runBootCommand(
     host,
     ["mount", "-t", "vfat", "-o", options, device, mountPoint],
-    "the ESP can't be mounted",
+    "failed to mount the EFI system partition",
   );
   if (!mounted.ok) return mounted;
   const result = await use(mountPoint);
@@ -121,11 +125,14 @@ export const writeEspBootEnv = (host: BootHost, device: string, env: BootEnv): P
       "conv=notrunc,fsync",
       "status=none",
     ];
-    const written = await runBootCommand(host, argv, "the boot environment can't be written", encodeBootEnv(env));
+    const written = await runBootCommand(host, argv, "failed to write the boot environment", encodeBootEnv(env));
     if (!written.ok) return written;
     const readBack = await readMountedBootEnv(host, mountPoint);
     if (!readBack.ok) return readBack;
     return readBack.value.generation === env.generation
       ? ok(undefined)
-      : fail("boot-environment", "the boot environment was written but reads back otherwise");
+      : fail(
+          "boot-environment",
+          "failed to verify the boot environment: the data read back differs from what was written",
+        );
   });

@@ -136,13 +136,19 @@ export function minimumDiskSizeBytes(rootImageBytes: number, sectorBytes: number
 export function planDiskLayout(input: DiskLayoutInput): Result<DiskLayout, AppError> {
   const { diskSizeBytes, sectorBytes, rootImageBytes } = input;
   if (sectorBytes !== 512 && sectorBytes !== 4096) {
-    return fail("sector-size", `sectors of ${sectorBytes} bytes are not supported`, { hint: "use 512 or 4096" });
+    return fail("sector-size", `unsupported sector size: ${sectorBytes} bytes`, {
+      hint: "use a disk with 512-byte or 4096-byte sectors",
+    });
   }
   const needed = minimumDiskSizeBytes(rootImageBytes, sectorBytes);
   if (diskSizeBytes < needed) {
-    return fail("disk-too-small", `the disk has ${diskSizeBytes} bytes, ${needed} are needed`, {
-      hint: "choose a larger disk",
-    });
+    return fail(
+      "disk-too-small",
+      `the disk is too small: it has ${diskSizeBytes} bytes, but at least ${needed} are required`,
+      {
+        hint: "choose a larger disk",
+      },
+    );
   }
   const endBytes = roundDown(diskSizeBytes - gptTableSizeBytes(sectorBytes));
   let startBytes = PARTITION_ALIGNMENT_BYTES;
@@ -157,7 +163,7 @@ export function planDiskLayout(input: DiskLayoutInput): Result<DiskLayout, AppEr
 
 export function getPartitionByRole(layout: DiskLayout, role: PartitionRole): LayoutPartition {
   const found = layout.partitions.find((partition) => partition.role === role);
-  if (found === undefined) throw new Error(`layout without ${role}`);
+  if (found === undefined) throw new Error(`the disk layout has no ${role} partition`);
   return found;
 }
 

@@ -39,9 +39,12 @@ export function patchBiosBootImages(
   biosStartBytes: number,
   biosSizeBytes: number,
 ): Result<BiosBootImages, AppError> {
-  if (bootImage.length !== SECTOR_BYTES) return fail("loader", `boot.img has ${bootImage.length} bytes instead of 512`);
+  if (bootImage.length !== SECTOR_BYTES) return fail("loader", `boot.img is ${bootImage.length} bytes, expected 512`);
   if (coreImage.length > biosSizeBytes) {
-    return fail("loader", `core.img has ${coreImage.length} bytes, the BIOS boot partition ${biosSizeBytes}`);
+    return fail(
+      "loader",
+      `core.img (${coreImage.length} bytes) does not fit in the BIOS boot partition (${biosSizeBytes} bytes)`,
+    );
   }
   const firstSector = BigInt(biosStartBytes / SECTOR_BYTES);
   const bootCode = bootImage.slice(0, MBR_BOOT_CODE_BYTES);

@@ -25,7 +25,7 @@ export async function runBootStateRequest(
   const { slot } = facts;
   const booted = facts.partUuids?.esp;
   if (facts.mode !== "disk" || slot === undefined || booted === undefined) {
-    return fail("not-installed", "this system runs from a medium, there is no boot environment", {
+    return fail("not-installed", "there is no boot environment because this system is running from boot media", {
       hint: "boot from the installed disk",
     });
   }
@@ -69,9 +69,12 @@ async function executeRequest(
   // rewrites it.
   const [first] = read;
   if (found === undefined)
-    return first?.ok === false ? first : fail("boot-environment", "there is no boot environment");
+    return first?.ok === false ? first : fail("boot-environment", "no boot environment was found");
   if (found.id !== installation) {
-    return fail("boot-environment", `the boot environment belongs to installation ${found.id}, not to ${installation}`);
+    return fail(
+      "boot-environment",
+      `the boot environment belongs to installation ${found.id}, not to this installation (${installation})`,
+    );
   }
   const outcome = evaluateBootStateRequest(found, request, slot);
   if (!outcome.ok) return outcome;
@@ -99,7 +102,7 @@ async function listWritableEsps(
   if (!mirror.ok) return mirror;
   const devices = listInSyncEspPaths(mirror.value);
   if (devices.length > 0) return ok(devices);
-  return fail("boot-environment", "no disk of the mirrored system is in sync as a whole", {
-    hint: "wait until the copy is complete; `cctl status` shows it",
+  return fail("boot-environment", "no disk of the system mirror is fully in sync", {
+    hint: "wait for the rebuild to finish; `cctl status` shows its progress",
   });
 }

@@ -53,7 +53,7 @@ export function describeDiskSignature(signature: Signature): string {
 function describeSimilarSignatures(signatures: readonly Signature[]): readonly string[] {
   const [first] = signatures;
   if (first === undefined || signatures.length <= 2) return signatures.map(describeDiskSignature);
-  return [`${describeDiskSignature(first)} and ${signatures.length - 1} other places`];
+  return [`${describeDiskSignature(first)} and at ${signatures.length - 1} other offsets`];
 }
 
 export function describeDiskContent(disk: Disk): string {

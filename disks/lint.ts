@@ -35,8 +35,8 @@ function lintDuplicateClaims(claims: readonly DiskClaim[]): Finding[] {
   return claims.flatMap((claim, index) => {
     const earlier = claims.slice(0, index).find((other) => other.disk === claim.disk);
     if (earlier === undefined) return [];
-    const message = `disk ${describeDisk(claim.disk)} is claimed already by ${earlier.field}`;
-    return [error("claimed-twice", claim.field, message, "name another disk")];
+    const message = `disk ${describeDisk(claim.disk)} is already used by ${earlier.field}`;
+    return [error("claimed-twice", claim.field, message, "select a different disk")];
   });
 }
 
@@ -45,21 +45,38 @@ function lintClaim(claim: DiskClaim, claims: readonly DiskClaim[], inventory: Di
   const findings: Finding[] = [];
   const readProblems = inventory.unknown.filter((line) => isMessageAboutDisk(line, disk));
   if (readProblems.length > 0) {
-    const message = `disk ${describeDisk(disk)} can't be judged: ${readProblems.join("; ")}`;
+    const message = `failed to inspect disk ${describeDisk(disk)}: ${readProblems.join("; ")}`;
     findings.push(
       claim.isKept === true
-        ? { ...error("unreadable", field, message, "it is used as it is: replace it soon"), severity: "warning" }
-        : error("unreadable", field, message, "nothing is done on a guess: check the disk and its cabling"),
+        ? {
+            ...error("unreadable", field, message, "the disk stays in use and its data is kept; replace it soon"),
+            severity: "warning",
+          }
+        : error(
+            "unreadable",
+            field,
+            message,
+            "a disk that cannot be inspected is never changed; check the disk and its cabling",
+          ),
     );
   }
   if (claim.isOurs) return findings;
   for (const user of disk.users.filter((each) => each.isBusy)) {
     const message = `disk ${describeDisk(disk)} is in use by ${describeDiskUser(user, inventory)}`;
-    findings.push(error("in-use", field, message, "a disk in use is never touched, whatever wipe says: free it first"));
+    findings.push(
+      error(
+        "in-use",
+        field,
+        message,
+        "a disk that is in use is never changed, even with wipe: true; stop using it first",
+      ),
+    );
   }
   if (diskHoldsData(disk) && !claim.wipe) {
-    const message = `disk ${describeDisk(disk)} holds data: ${describeDiskContent(disk)}${describeArrayMembership(disk, inventory)}`;
-    findings.push(error("holds-data", field, message, "wipe: true destroys it; or name another disk"));
+    const message = `disk ${describeDisk(disk)} contains data: ${describeDiskContent(disk)}${describeArrayMembership(disk, inventory)}`;
+    findings.push(
+      error("holds-data", field, message, "use wipe: true to erase all data on this disk, or select a different disk"),
+    );
   }
   for (const user of disk.users.filter((each) => !each.isBusy)) {
     findings.push(...lintHolder(user, claim, claims, inventory));
@@ -77,7 +94,7 @@ function lintHolder(
   const { disk, field } = claim;
   const held = `disk ${describeDisk(disk)} is held by ${describeDiskUser(user, inventory)}`;
   if (user.kind !== "md" && user.kind !== "dm")
-    return [error("held", field, `${held}, which is not taken down from here`, "take it down by hand")];
+    return [error("held", field, `${held}, which Corium cannot stop`, "stop it manually")];
   const others = inventory.disks.filter(
     (other) =>
       other !== disk &&
@@ -85,11 +102,18 @@ function lintHolder(
       !claims.some((each) => each.disk === other && each.wipe && !each.isOurs),
   );
   if (others.length > 0) {
-    const message = `${held}, together with ${others.map(describeDisk).join(", ")}`;
-    return [error("held", field, message, "it is taken down only when every member has wipe: true")];
+    const message = `${held}, which also uses ${others.map(describeDisk).join(", ")}`;
+    return [
+      error(
+        "held",
+        field,
+        message,
+        "the array or mapping is stopped and erased only if all of its disks have wipe: true",
+      ),
+    ];
   }
   if (claim.wipe) return [];
-  return [error("held", field, held, "wipe: true takes it down and destroys what is on it")];
+  return [error("held", field, held, "use wipe: true to stop the array or mapping and erase its data")];
 }
 
 /**
@@ -103,7 +127,7 @@ function describeArrayMembership(disk: Disk, inventory: DiskInventory): string {
     .filter((array) => isMember(disk, array))
     .map((array) => {
       const others = inventory.disks.filter((other) => other !== disk && isMember(other, array)).map(describeDisk);
-      const rest = others.length === 0 ? "whose other members are not here" : `together with ${others.join(", ")}`;
+      const rest = others.length === 0 ? "whose other members were not found" : `together with ${others.join(", ")}`;
       return `; it is a member of array ${array.name ?? array.uuid}, ${rest}`;
     })
     .join("");

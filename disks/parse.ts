@@ -46,7 +46,7 @@ const lsblkNodeSchema = z.looseObject({
 export function parseLsblk(stdout: string): Result<readonly BlockNode[], AppError> {
   const parsed = parseJson(stdout);
   const top = z.looseObject({ blockdevices: z.array(z.unknown()) }).safeParse(parsed);
-  if (!top.success) return fail("lsblk", "lsblk printed something else than a list of block devices");
+  if (!top.success) return fail("lsblk", "unexpected output from lsblk: expected a list of block devices");
   return ok(top.data.blockdevices.flatMap((each) => toNode(each) ?? []));
 }
 
@@ -96,7 +96,7 @@ const wipefsSignatureSchema = z.looseObject({
 export function parseWipefs(stdout: string): Result<readonly ProbedSignature[], AppError> {
   if (stdout.trim() === "") return ok([]);
   const parsed = z.looseObject({ signatures: z.array(wipefsSignatureSchema) }).safeParse(parseJson(stdout));
-  if (!parsed.success) return fail("wipefs", "wipefs printed something else than a list of signatures");
+  if (!parsed.success) return fail("wipefs", "unexpected output from wipefs: expected a list of signatures");
   return ok(
     parsed.data.signatures.map(({ offset, type, uuid, label }) => ({
       type,

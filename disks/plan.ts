@@ -13,7 +13,7 @@ export function planDiskWipeStep(id: string, disk: Disk): DiskWipeStep {
   return {
     kind: "disk:wipe",
     id,
-    title: `wipe ${describeDisk(disk)}${content === "" ? "" : `, which holds ${content}`}`,
+    title: `wipe ${describeDisk(disk)}${content === "" ? "" : `, erasing ${content}`}`,
     device: toStepDevice(disk),
     destroys: [disk.identity],
   };

@@ -29,8 +29,8 @@ export async function probeDiskSignatures(
 ): Promise<Result<readonly ProbedSignature[], AppError>> {
   const { signatures, doubt } = await probeBlockDevice(host, path);
   if (doubt === undefined) return ok(signatures);
-  return fail("unreadable", `${path} can't be judged: ${doubt}`, {
-    hint: "nothing is done on a guess: check the disk and its cabling, or replace it",
+  return fail("unreadable", `failed to inspect ${path}: ${doubt}`, {
+    hint: "a disk that cannot be inspected is never changed; check the disk and its cabling, or replace it",
   });
 }
 
@@ -75,7 +75,7 @@ async function findReadError(host: Host, path: string): Promise<string | undefin
   const measured = await host.exec({ argv: ["blockdev", "--getsize64", path], timeoutMs });
   const size = Number(measured.stdout.trim());
   if (measured.exitCode !== 0 || !Number.isSafeInteger(size) || size <= 0)
-    return `its size can't be read: ${describeExecFailure(measured)}`;
+    return `failed to read the device size: ${describeExecFailure(measured)}`;
   for (const [where, from] of [
     ["first", 0],
     ["last", Math.max(0, size - MIB)],
@@ -84,14 +84,14 @@ async function findReadError(host: Host, path: string): Promise<string | undefin
     const read = await host.exec({ argv, timeoutMs });
     if (read.exitCode === 0) continue;
     const reason = /: ([^:\n]+)$/m.exec(read.stderr)?.[1] ?? describeExecFailure(read);
-    return `its ${where} MiB can't be read: ${read.timedOut ? describeExecFailure(read) : reason}`;
+    return `failed to read the ${where} MiB of the device: ${read.timedOut ? describeExecFailure(read) : reason}`;
   }
   return undefined;
 }
 
 export function describeExecFailure(result: ExecResult): string {
-  if (result.failure !== undefined) return `the program is ${result.failure}`;
-  if (result.timedOut) return "it did not end in time";
+  if (result.failure !== undefined) return `the program could not be started (${result.failure})`;
+  if (result.timedOut) return "timed out";
   if (result.signal !== null) return `killed by ${result.signal}`;
   const last = result.stderr.trim().split("\n").at(-1) ?? "";
   return last === "" ? `exit status ${result.exitCode ?? "unknown"}` : last;

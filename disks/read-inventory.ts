@@ -266,7 +266,7 @@ async function readArrayFilesystem(
   const unfinished = parseLibblkidProbeError(result.stderr);
   // The filesystem identifies an array as this node's own. If a read error made it look empty, it could be wiped as a
   // foreign array.
-  if (unfinished !== undefined) unknown.push(`${path}: in its array, ${unfinished}`);
+  if (unfinished !== undefined) unknown.push(`${path}: in the RAID array on this device, ${unfinished}`);
   const [found] = result.exitCode === 0 ? parseBlkid(result.stdout) : [];
   return {
     ...(found?.uuid === undefined ? {} : { filesystemUuid: found.uuid, filesystemType: found.type }),

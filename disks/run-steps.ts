@@ -58,7 +58,7 @@ export async function verifyDeviceIdentities(
   for (const { path, identity } of wanted) {
     const node = nodes.get(path);
     if (node === undefined || identity === undefined)
-      return fail("disk-gone", `${path} is not there any more`, { hint: "connect the disk and try again" });
+      return fail("disk-gone", `disk ${path} is no longer present`, { hint: "reconnect the disk and try again" });
     // A multipath mapping has no serial number, so use the device below it.
     const below = tree.value.find((top) => top.children.some((child) => child.path === path && child.type === "mpath"));
     const real = below ?? node;
@@ -66,9 +66,9 @@ export async function verifyDeviceIdentities(
     const udev = new Map(udevInfo.exitCode === 0 ? [[real.path, parseKeyValueLines(udevInfo.stdout)]] : []);
     const found = getDiskIdentity(real, { udev });
     if (!isSameDisk(found, identity))
-      return fail("disk-changed", `${path} is another disk now: ${describeDiskIdentity(found)}`, {
-        details: [`wanted: ${describeDiskIdentity(identity)}`],
-        hint: "nothing was written; try again, the disks are looked at anew",
+      return fail("disk-changed", `${path} now refers to a different disk: ${describeDiskIdentity(found)}`, {
+        details: [`expected: ${describeDiskIdentity(identity)}`],
+        hint: "this step wrote nothing; try again to rescan the disks",
       });
   }
   return ok(undefined);
@@ -78,7 +78,7 @@ async function readBlockNode(host: Host, path: string): Promise<Result<BlockNode
   const tree = await readBlockDeviceTree(host);
   if (!tree.ok) return tree;
   const node = [...indexByKernelName(tree.value).values()].find((each) => each.path === path);
-  return node === undefined ? fail("disk-gone", `${path} is not there any more`) : ok(node);
+  return node === undefined ? fail("disk-gone", `disk ${path} is no longer present`) : ok(node);
 }
 
 /** A disk is blank if it has no partitions and no holders, and neither wipefs nor blkid finds a signature. */
@@ -128,10 +128,10 @@ async function wipeNode(host: Host, path: string, report: StepContext["report"])
     const isBusy = /busy/i.test(wiped.stderr);
     if (!isBusy || attempt === attempts)
       return fail("wipe-failed", `wipefs on ${path} failed: ${describeExecFailure(wiped)}`, {
-        hint: isBusy ? "something still uses the disk; it was left as it is" : "see the message of wipefs",
+        hint: isBusy ? "the device is still in use, so wipefs did not erase it" : "see the error from wipefs",
       });
     // Retry, because a background probe releases the disk within moments. A real user does not.
-    report(`waiting for ${path} to be free`);
+    report(`waiting for ${path} to be released`);
     await host.clock.sleep(1_000);
   }
 }
@@ -154,7 +154,7 @@ async function stopHolders(
     const busy = node === undefined ? undefined : findMountPoint(node);
     if (busy !== undefined)
       return fail("disk-busy", `/dev/${kernelName} is in use: ${holder} is mounted at ${busy}`, {
-        hint: "free it first",
+        hint: "unmount it first",
       });
     for (const name of [holder, ...(node?.children ?? []).map((child) => child.kernelName)]) {
       const above = await stopHolders(host, name, report);
@@ -184,7 +184,7 @@ async function stopHolder(host: Host, holder: string, report: StepContext["repor
     // Use dmsetup directly, because the LVM tools would need the complete volume group.
     return runTool(host, ["dmsetup", "remove", "--retry", name.value.trim()]);
   }
-  return fail("held", `${holder} holds the disk and is not taken down from here`, { hint: "take it down by hand" });
+  return fail("held", `the disk is held by ${holder}, which Corium cannot stop`, { hint: "stop it manually" });
 }
 
 async function pathExists(host: Host, path: string): Promise<boolean> {
@@ -234,7 +234,7 @@ async function waitForDevice(host: Host, path: string, report: StepContext["repo
   const deadlineMs = host.clock.monotonicMs() + appearTimeoutMs;
   while (!(await pathExists(host, path))) {
     if (host.clock.monotonicMs() > deadlineMs)
-      return fail("device-absent", `${path} did not appear within ${appearTimeoutMs / 1000} s`);
+      return fail("device-absent", `timed out after ${appearTimeoutMs / 1000} s waiting for device ${path} to appear`);
     report(`waiting for ${path} to appear`);
     await host.clock.sleep(500);
   }
@@ -262,7 +262,9 @@ async function identifyMount(host: Host, step: DiskMountStep): Promise<"ours" | 
 async function mount(step: DiskMountStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
   const mounted = await identifyMount(host, step);
   if (mounted === "other")
-    return fail("point-taken", `something else is mounted at ${step.point}`, { hint: "free the mount point" });
+    return fail("point-taken", `a different filesystem is already mounted at ${step.point}`, {
+      hint: "unmount that filesystem first",
+    });
   const written = await writeOutdatedFiles(host, step.files);
   if (!written.ok) return written;
   if (mounted === "nothing") {
@@ -276,7 +278,7 @@ async function mount(step: DiskMountStep, { host, report }: StepContext): Promis
   const started = await host.systemd.start(step.unit);
   if (!started.ok) {
     const tail = await host.systemd.journalTail(step.unit, 5);
-    return fail("mount-failed", `${step.unit} could not be started`, {
+    return fail("mount-failed", `failed to start ${step.unit}`, {
       cause: started.error,
       details: tail.ok ? tail.value : [],
     });
@@ -303,14 +305,15 @@ async function prepareMountPoint(
     const created = await host.files.mkdir(step.point, { mode: 0o755 });
     if (!created.ok) return created;
   } else if (listed.value.length > 0) {
-    return fail("point-not-empty", `${step.point} is not empty, and the mount would hide what is in it`, {
+    return fail("point-not-empty", `mount point ${step.point} is not empty; mounting there would hide its files`, {
       details: listed.value.slice(0, 5).map((name) => `${step.point}/${name}`),
-      hint: "move it away, or choose another mount point",
+      hint: "move the files elsewhere, or choose another mount point",
     });
   }
   if (!step.isPointImmutable) return ok(undefined);
   const result = await host.exec({ argv: ["chattr", "+i", step.point] });
   // Not every filesystem supports the immutable flag, and the mount works without it.
-  if (result.exitCode !== 0) report(`${step.point} could not be made immutable: ${describeExecFailure(result)}`);
+  if (result.exitCode !== 0)
+    report(`failed to make mount point ${step.point} immutable: ${describeExecFailure(result)}`);
   return ok(undefined);
 }

@@ -24,12 +24,12 @@ export function resolveDiskRef(ref: DeviceRef, inventory: DiskInventory): Result
       `${describeDisk(disk)}, ${disk.sizeBytes} bytes: ${reasons.length === 0 ? "matches" : reasons.join("; ")}`,
   );
   if (matching.length > 1)
-    return fail("disk-ambiguous", `${matching.length} disks match ${wanted}, it must be exactly one`, {
+    return fail("disk-ambiguous", `${matching.length} disks match ${wanted}, but exactly one must match`, {
       details,
-      hint: "name the disk by its serial or wwn",
+      hint: "select the disk by its serial or wwn",
     });
   return fail("disk-not-found", `no disk matches ${wanted}`, {
-    details: details.length > 0 ? details : ["no disk was found at all"],
+    details: details.length > 0 ? details : ["no disks were detected"],
     hint: hintFor(ref, inventory),
   });
 }
@@ -44,13 +44,13 @@ export function checkDiskUsability(
   const busy = disk.users.find((user) => user.isBusy);
   if (busy !== undefined) return { usable: false, reason: `in use by ${describeDiskUser(busy, inventory)}` };
   const readProblems = inventory.unknown.filter((line) => isMessageAboutDisk(line, disk));
-  if (readProblems.length > 0) return { usable: false, reason: `can't be judged: ${readProblems.join("; ")}` };
+  if (readProblems.length > 0) return { usable: false, reason: `cannot be inspected: ${readProblems.join("; ")}` };
   const [holder] = disk.users;
   if (holder !== undefined)
     return { usable: true, reason: `held by ${describeDiskUser(holder, inventory)}: needs wipe: true` };
   if (disk.signatures.length > 0 || disk.partitions.length > 0)
-    return { usable: true, reason: "holds data: needs wipe: true" };
-  return { usable: true, reason: disk.isRemovable ? "blank, but removable: name it by path or serial" : "blank" };
+    return { usable: true, reason: "contains data: needs wipe: true" };
+  return { usable: true, reason: disk.isRemovable ? "blank, but removable: select it by path or serial" : "blank" };
 }
 
 /** Returns true if the path or selector matches the disk, even if the disk may not be used. */
@@ -61,15 +61,15 @@ export const diskMatchesRef = (ref: DeviceRef, disk: Disk, inventory: DiskInvent
 
 function listExclusionReasons(disk: Disk, inventory: DiskInventory): string[] {
   const reasons: string[] = [];
-  if (disk.isBootMedium) reasons.push("the medium that this system booted from");
-  if (disk.isSystemDisk) reasons.push("the disk under the running system");
+  if (disk.isBootMedium) reasons.push("the boot media of this system");
+  if (disk.isSystemDisk) reasons.push("the disk of the running system");
   if (disk.isReadOnly) reasons.push("read-only");
   const { wwn, serial, byPath } = disk.identity;
   // A disk's identity is verified again before every write, which is impossible if it has no identifier.
   if (wwn === undefined && serial === undefined && byPath === undefined)
-    reasons.push("shows neither wwn nor serial nor its place: nothing tells it from another disk");
+    reasons.push("cannot be identified: it has no wwn, serial or by-path link");
   const twin = inventory.disks.find((other) => other !== disk && isSameDisk(other.identity, disk.identity));
-  if (twin !== undefined) reasons.push(`can't be told apart from ${twin.path}: same serial or wwn`);
+  if (twin !== undefined) reasons.push(`cannot be distinguished from ${twin.path}: same serial or wwn`);
   return reasons;
 }
 
@@ -80,7 +80,7 @@ function listMismatches(ref: DeviceRef, disk: Disk, inventory: DiskInventory): s
   }
   const reasons = [...listExclusionReasons(disk, inventory), ...selectorMismatches(ref, disk, inventory)];
   const isNamed = ref.serial !== undefined || ref.wwn !== undefined || ref.bus === "usb";
-  if (disk.isRemovable && !isNamed) reasons.push("removable, and not named by path, serial or wwn");
+  if (disk.isRemovable && !isNamed) reasons.push("removable, and not selected by path, serial or wwn");
   return reasons;
 }
 
@@ -103,7 +103,9 @@ function selectorMismatches(selector: DeviceSelector, disk: Disk, inventory: Dis
   if (selector.serial !== undefined && identity.serial === selector.serial.trim()) {
     const others = inventory.disks.filter((other) => other !== disk && other.identity.serial === identity.serial);
     if (others.length > 0)
-      reasons.push(`its serial is also that of ${others.map((other) => other.path).join(", ")}, so it selects nothing`);
+      reasons.push(
+        `has the same serial as ${others.map((other) => other.path).join(", ")}, so the serial cannot select it`,
+      );
   }
   const minBytes = selector.minSize === undefined ? undefined : parseSize(selector.minSize);
   const maxBytes = selector.maxSize === undefined ? undefined : parseSize(selector.maxSize);
@@ -159,6 +161,6 @@ function isWildcardMatch(glob: string, text: string): boolean {
 
 function hintFor(ref: DeviceRef, inventory: DiskInventory): string {
   if (typeof ref !== "string" && ref.serial !== undefined && inventory.disks.every((disk) => !disk.identity.serial))
-    return "no disk here shows a serial: name it by its path under /dev/disk/by-path";
-  return "correct the device to one that is listed, or connect the disk";
+    return "no disk on this machine reports a serial; select the disk by its path under /dev/disk/by-path";
+  return "change the device to one of the listed disks, or connect the missing disk";
 }

@@ -18,7 +18,7 @@ export const checkExitStatus = (result: ExecResult): Result<void, AppError> =>
 
 function describeFailure(result: ExecResult): string {
   if (result.failure !== undefined) return result.failure;
-  if (result.timedOut) return "it took too long";
+  if (result.timedOut) return "timed out";
   const last = result.stderr.trim().split("\n").at(-1);
   return last === undefined || last === "" ? `exit status ${result.exitCode}` : last;
 }

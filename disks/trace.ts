@@ -19,5 +19,5 @@ export const stripLibblkidTrace = (stderr: string): string =>
 export function parseLibblkidProbeError(stderr: string): string | undefined {
   if (!/^\d+: libblkid: .*\(failed=-\d+\)/m.test(stderr)) return undefined;
   const reason = /^\d+: libblkid: .*\bread failed: (.+)$/m.exec(stderr)?.[1]?.trim();
-  return `the search for what is on it was not finished${reason === undefined ? "" : `: ${reason}`}`;
+  return `the scan for existing data did not complete${reason === undefined ? "" : `: ${reason}`}`;
 }

@@ -32,9 +32,9 @@ async function unmount(
     report(`unmounting ${point}`);
     const stopped = await host.systemd.stop(unit);
     if (!stopped.ok || (await isMounted(host, point)))
-      return fail("mount-busy", `${point} is still mounted`, {
+      return fail("mount-busy", `failed to unmount ${point}`, {
         ...(stopped.ok ? {} : { cause: stopped.error }),
-        hint: "something uses it: restart the machine, and it goes on by itself",
+        hint: "the filesystem is still in use; reboot the machine, and setup continues automatically",
       });
   }
   // Nothing will be mounted here again, so the directory no longer needs to be immutable.

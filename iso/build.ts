@@ -25,22 +25,22 @@ import { compileBinary, readBuildVersion } from "./compile.ts";
 
 const USAGE = `usage: bun iso/build.ts [OPTION…]
 
-  --k0s download|PATH|sim|none  where k0s comes from (default: download); sim and none: development images only
-  --k0s-version VERSION         one of k0s/k0s.lock.json
-  --unlocked-k0s                take the file of --k0s PATH whatever it is; development images only
-  --config FILE                 bake a document in
-  --args ARGUMENTS              more kernel arguments of the live system: "corium.ntp=10.0.0.1 hostname=n1"
-  --dev-shell                   a root shell on ttyS1 and tuning for an emulator; development images only
-  --release                     refuse everything that must not be shipped, and compress well
-  --version VERSION             default: that of package.json, with -dev unless --release
-  --signing-key FILE            with --signing-cert FILE: signs the upgrade bundle, and the image trusts it; default:
-                                a key made in out/signing, and for a release none, and so no bundle
-  --keyring FILE                more certificates whose bundles the image takes
-  --add FOLDER                  lay this tree over the root; development images only
-  --update-lock                 write iso/packages.lock from what Debian has today (with --k0s sim: of all packages)
+  --k0s download|PATH|sim|none  source of k0s (default: download); sim and none are for development images only
+  --k0s-version VERSION         use this k0s version, which must be listed in k0s/k0s.lock.json
+  --unlocked-k0s                accept the --k0s PATH file even if its hash does not match; development images only
+  --config FILE                 embed a document in the boot media
+  --args ARGUMENTS              add kernel arguments for the live system: "corium.ntp=10.0.0.1 hostname=n1"
+  --dev-shell                   add a root shell on ttyS1 and emulator tuning; development images only
+  --release                     build a release: refuse development options and use high compression
+  --version VERSION             set the version (default: from package.json, with -dev unless --release)
+  --signing-key FILE            with --signing-cert FILE: sign the upgrade bundle and make the image trust the key; by default,
+                                a key is generated in out/signing, but a release gets no key and no bundle
+  --keyring FILE                also trust upgrade bundles signed with these certificates
+  --add DIR                     copy this directory over the root filesystem; development images only
+  --update-lock                 update iso/packages.lock to the current Debian packages (--k0s sim covers all of them)
   --binary FILE                 use this program instead of compiling main.ts
   --root-only                   write only the contents of the root image, to the directory root in --out
-  --out FOLDER                  default: out
+  --out DIR                     write the output to this directory (default: out)
 `;
 
 /**
@@ -75,7 +75,7 @@ function checkLock(listing: string, options: { readonly isRelease: boolean; read
   const shown = drift.slice(0, 10).concat(drift.length > 10 ? [`… and ${drift.length - 10} more`] : []);
   if (options.isRelease) {
     throw new BuildError(
-      `the packages are not those of iso/packages.lock:\n${shown.join("\n")}\nlook at them, then --update-lock`,
+      `the installed packages differ from iso/packages.lock:\n${shown.join("\n")}\nreview the differences, then run again with --update-lock`,
     );
   }
   logBuildProgress(`warning: ${drift.length} packages differ from iso/packages.lock: ${shown.slice(0, 3).join("; ")}`);
@@ -123,21 +123,22 @@ async function build(): Promise<void> {
     values.k0s === "sim" || values.k0s === "none" || values["unlocked-k0s"] || values["dev-shell"];
   if (isRelease && isForDevelopment) {
     throw new BuildError(
-      "a release holds k0s as k0s/k0s.lock.json has it, and no shell: not with --k0s sim, --k0s none, --unlocked-k0s or --dev-shell",
+      "a release must contain the k0s from k0s/k0s.lock.json and no shell, so --release cannot be used with --k0s sim, --k0s none, --unlocked-k0s or --dev-shell",
     );
   }
-  if (isRelease && values.add !== undefined) throw new BuildError("a release holds only its own files: not with --add");
+  if (isRelease && values.add !== undefined)
+    throw new BuildError("a release cannot contain extra files, so --release cannot be used with --add");
   if (values.version !== undefined && valid(values.version) !== values.version)
-    throw new BuildError(`--version ${values.version}: wanted a version such as 1.2.0 or 1.2.0-rc.1`);
+    throw new BuildError(`--version ${values.version}: expected a version such as 1.2.0 or 1.2.0-rc.1`);
   if (process.getuid?.() !== 0) {
-    throw new BuildError("the image is built by root (owners and modes of its files); no mounts are made");
+    throw new BuildError("the build must run as root to set file owners and modes; it does not mount anything");
   }
   if (values.config !== undefined && !existsSync(values.config))
     throw new BuildError(`--config ${values.config}: no such file`);
   // GRUB and iPXE interpret the arguments as script, so only safe characters are allowed.
   if (values.args !== undefined && !/^[\w =.,:/@%+[\]-]+$/.test(values.args))
     throw new BuildError(
-      "--args: letters, digits, spaces and = . , : / @ % + - _ [ ] only: boot loaders read it as script",
+      "--args may contain only letters, digits, spaces and = . , : / @ % + - _ [ ] because boot loaders interpret it as a script",
     );
 
   const out = resolve(values.out);
@@ -237,13 +238,15 @@ async function build(): Promise<void> {
     `root image ${mebibytes(image.file)}, initramfs ${mebibytes(join(boot.folder, "initrd"))}, ISO ${mebibytes(iso)}`,
   );
   logBuildProgress(`${iso}, ${join(out, "pxe")}/`);
-  logBuildProgress(signer === undefined ? "no upgrade bundle: that needs --signing-key" : bundle);
+  logBuildProgress(signer === undefined ? "no upgrade bundle was built; pass --signing-key to build one" : bundle);
   if (keyring === "")
-    logBuildProgress("this image trusts no key: its nodes take no upgrade, and are renewed from an ISO");
+    logBuildProgress(
+      "this image trusts no signing key, so its nodes cannot install upgrade bundles and must be renewed from an ISO",
+    );
   if (k0s.name === "sim") process.stdout.write(`${formatSimulatorBanner()}\n`);
   if (k0s.name === "unlocked")
-    logBuildProgress(`this image holds a k0s that k0s/k0s.lock.json does NOT know: ${values.k0s}`);
-  if (k0s.name === "none") logBuildProgress("this image holds no k0s at all");
+    logBuildProgress(`this image contains a k0s binary that is NOT listed in k0s/k0s.lock.json: ${values.k0s}`);
+  if (k0s.name === "none") logBuildProgress("this image does not contain k0s");
   if (values["dev-shell"]) logBuildProgress("this image has a ROOT SHELL on ttyS1: for tests only");
 }
 

@@ -75,14 +75,14 @@ export const GRUB_BIOS_MODULES = [
  * `/corium/env` (bootenv.ts) and `/corium/id.cfg` (`set installation=ID`) from the same partition.
  */
 export function renderInstalledGrubConfig(): string {
-  return `# Corium: boot loader of an installed disk. Written by the installer, the same on every disk.
-${PROLOGUE}# Hidden: only Escape brings the menu. Noise on a serial line would else open the editor, which asks for a password
-# and waits for ever.
+  return `# Corium: boot loader configuration of an installed disk. The installer writes the same file to every disk.
+${PROLOGUE}# The menu is hidden until Escape is pressed. Otherwise noise on a serial line could open the editor, which
+# waits forever for a password.
 set timeout_style=hidden
 set timeout=2
 set default=0
 
-# The disk that this file came from.
+# Find the disk that this file was loaded from.
 set own=""
 regexp --set=1:own '^(hd[0-9]+)' "$root"
 set installation=""
@@ -90,7 +90,7 @@ if [ -f ($own,gpt2)/corium/id.cfg ]; then
   source ($own,gpt2)/corium/id.cfg
 fi
 
-# The newest environment of this installation; on a tie the one without a trial. Other installations are ignored.
+# Use the newest boot environment of this installation only. On a tie, prefer the one without a trial boot.
 set best=0
 set disk=""
 set chosen="A"
@@ -116,11 +116,11 @@ for file in (hd*,gpt2)/corium/env; do
   fi
 done
 if [ -z "$disk" ]; then
-  echo "corium: no usable boot environment, booting slot A of the disk this came from"
+  echo "corium: no usable boot environment, booting slot A of the boot disk"
   set disk="$own"
 fi
 
-# A trial is cleared everywhere before it starts; where that can't be written there is no trial.
+# Clear the trial boot flag on every disk before the trial starts. If a write fails, skip the trial.
 if [ -n "$trial" ]; then
   set try="-" ; set tried="$trial" ; set slot="$trial"
   for file in (hd*,gpt2)/corium/env; do
@@ -128,7 +128,7 @@ if [ -n "$trial" ]; then
     if load_env -f "$file" id; then
       if [ "$id" = "$installation" ]; then
         if save_env -f "$file" try tried; then true; else
-          echo "corium: the boot environment can't be written, so slot $trial is not tried"
+          echo "corium: cannot write the boot environment, skipping the trial boot of slot $trial"
           set slot="$chosen"
         fi
       fi
@@ -140,13 +140,13 @@ fi
 
 set rescue=""
 
-# load_slot LETTER: kernel, initramfs and arguments of that slot; fails when any of them can't be read.
+# load_slot LETTER: loads the kernel, initramfs and arguments of a slot. Fails if any of them cannot be read.
 function load_slot {
   if [ "$1" = "B" ]; then set boot_number=4 ; set root_number=6; else set boot_number=3 ; set root_number=5; fi
   set roothash="" ; set hashoffset="" ; set args=""
   load_env -f ($disk,gpt$boot_number)/slot.env roothash hashoffset args
   if [ -z "$roothash" ]; then
-    echo "corium: slot $1 can't be read"
+    echo "corium: failed to read slot $1"
     false
   else
     probe --set=part_esp --part-uuid ($disk,gpt2)
@@ -163,12 +163,12 @@ function load_slot {
   fi
 }
 
-# start LETTER OTHER: the other slot stands in when this one can't be loaded. A kernel that was loaded but would
-# not start leaves the firmware unable to load a second one (seen with OVMF): then by way of a restart.
+# start LETTER OTHER: boots a slot, or the other slot if it cannot be loaded. If a kernel loads but does
+# not start, the firmware cannot load a second one, as seen with OVMF, so that fallback needs a reboot.
 function start {
   if load_slot $1; then
     boot
-    echo "corium: slot $1 did not start"
+    echo "corium: slot $1 failed to boot"
     if [ "$1" = "$chosen" -a "$state_other" = "good" ]; then
       set good="$2"
       save_env -f ($disk,gpt2)/corium/env good
@@ -177,7 +177,7 @@ function start {
     reboot
   fi
   if load_slot $2; then boot; fi
-  echo "corium: neither slot could be started, restarting in 30 seconds"
+  echo "corium: both slots failed to boot, rebooting in 30 seconds"
   sleep 30
   reboot
 }
@@ -211,12 +211,12 @@ export interface BootMediaImage {
 
 /** Renders `/boot/grub/grub.cfg` for the ISO. */
 export function renderMediaGrubConfig(image: BootMediaImage): string {
-  return `# Corium ${image.version}: boot loader of the medium.
+  return `# Corium ${image.version}: boot loader configuration of the boot media.
 ${PROLOGUE}set timeout=3
 set default=live
 set medium="$root"
 
-# On the medium one may lay: /corium/config.yaml (the document) and /corium/args with a line such as
+# You can add two files to the boot media: the document as /corium/config.yaml, and /corium/args with a line such as
 #   args="hostname=n1 console=ttyS1,115200"
 set args=""
 if [ -f ($medium)/corium/args ]; then
@@ -229,8 +229,8 @@ if [ -f ($medium)/corium/config.yaml ]; then
 fi
 if regexp 'console=' "$args"; then set consoles=""; fi
 
-# A disk that holds an installed Corium is booted rather than installed again. Power lost at the end of an installation
-# may leave an empty environment: that one is gone on with.
+# If Corium is already installed on a disk, boot that disk. A power loss at the end of an installation
+# can leave an empty boot environment. In that case the live system resumes the installation.
 set installed=""
 for file in (hd*,gpt2)/corium/env; do
   if [ -f "$file" -a -z "$installed" ]; then
@@ -242,7 +242,7 @@ for file in (hd*,gpt2)/corium/env; do
     fi
   fi
 done
-# A renewal is for a disk that may look whole from here; the live system tells whether it is done.
+# A disk that needs renewal may look intact to GRUB, so the live system decides whether the renewal is done.
 if regexp 'corium\\.renew' "$args"; then set default=live; fi
 
 function start_live {
@@ -293,8 +293,8 @@ export function renderIpxeScript(
   const initrds = image.isBaked ? "initrd=initrd-net initrd=baked.img" : "initrd=initrd-net";
   return `#!ipxe
 # Corium ${image.version}. Needs: vmlinuz, initrd-net, initrd and root.squashfs beside this file; root.squashfs is checked by its hash.
-# Before chaining one may set \`args\`, more kernel arguments (set args corium.config=https://… hostname=n1), and
-# \`base\`, the address of the folder of root.squashfs with a slash at its end.
+# Before chaining you can set \`args\`, more kernel arguments (set args corium.config=https://… hostname=n1), and
+# \`base\`, the URL of the directory that contains root.squashfs, with a trailing slash.
 isset \${net0/ip} || dhcp
 isset \${base} || set base \${cwduri}
 ${image.args === "" ? "" : `isset \${args} || set args ${image.args}\n`}:again
@@ -304,8 +304,8 @@ kernel vmlinuz ${initrds} ${fixedKernelArgs()} ${DEFAULT_CONSOLES} corium.mode=l
 initrd initrd-net || goto failed
 ${image.isBaked ? "initrd baked.img || goto failed\n" : ""}boot || goto failed
 :failed
-echo Corium could not be loaded from \${cwduri}: \${errno}; trying again in 5 seconds
-echo (2d0c613b with https:// means that this iPXE does not know the server's certificate: use http://, the files are checked by hash)
+echo Failed to load Corium from \${cwduri}: \${errno}; retrying in 5 seconds
+echo (2d0c613b with https:// means that this iPXE does not trust the server certificate: use http://, the files are checked by hash)
 sleep 5
 goto again
 `;

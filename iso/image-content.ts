@@ -11,7 +11,7 @@ const FORBIDDEN: readonly (readonly [RegExp, string])[] = [
     "would start on nodes that do not use it",
   ],
   [/^etc\/(ssh\/ssh_host_|iscsi\/initiatorname)/, "would be the same on every node"],
-  [/\/udev\/rules\.d\/.*(sg3|-multipath\.rules)/, "would act on the disks of the machine"],
+  [/\/udev\/rules\.d\/.*(sg3|-multipath\.rules)/, "would act on the machine's disks"],
   [/\/modules-load\.d\/.*(iscsi|multipath)/, "would start its daemon on every node"],
 ];
 
@@ -33,7 +33,11 @@ const MAX_ISO_BYTES = 450_000_000;
 export function checkImageSizes({ rootBytes, isoBytes }: { rootBytes: number; isoBytes: number }): string[] {
   const slot = rootPartitionSizeBytes(FIRST_ROOT_BYTES);
   return [
-    ...(rootBytes > slot ? [`the root image has ${rootBytes} bytes, and the slots of the oldest nodes ${slot}`] : []),
-    ...(isoBytes >= MAX_ISO_BYTES ? [`the ISO has ${isoBytes} bytes, and must stay below ${MAX_ISO_BYTES}`] : []),
+    ...(rootBytes > slot
+      ? [`the root image (${rootBytes} bytes) does not fit in the slots of the oldest nodes (${slot} bytes)`]
+      : []),
+    ...(isoBytes >= MAX_ISO_BYTES
+      ? [`the ISO is ${isoBytes} bytes, but must be smaller than ${MAX_ISO_BYTES} bytes`]
+      : []),
   ];
 }

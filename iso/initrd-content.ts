@@ -16,12 +16,13 @@ const FORBIDDEN = [
 export function checkInitrdContents(contents: ReadonlyMap<string, number>, mdadmConf: string): string[] {
   const problems: string[] = [];
   for (const [path, sizeBytes] of contents) {
-    if (sizeBytes > 0 && FORBIDDEN.some((pattern) => pattern.test(path))) problems.push(`${path} must not be there`);
+    if (sizeBytes > 0 && FORBIDDEN.some((pattern) => pattern.test(path)))
+      problems.push(`${path} must not be in the initramfs`);
   }
-  if (!/^AUTO -all$/m.test(mdadmConf)) problems.push("etc/mdadm/mdadm.conf does not say AUTO -all");
+  if (!/^AUTO -all$/m.test(mdadmConf)) problems.push("etc/mdadm/mdadm.conf does not contain AUTO -all");
   const arrays = mdadmConf.split("\n").filter((line) => line.startsWith("ARRAY "));
   if (arrays.some((line) => !line.startsWith("ARRAY <ignore> "))) {
-    problems.push("etc/mdadm/mdadm.conf names arrays of the machine that built it");
+    problems.push("etc/mdadm/mdadm.conf lists arrays of the build machine");
   }
   const paths = [...contents.keys()];
   const required = [

@@ -7,12 +7,12 @@ export function findPackageLockDrift(lock: readonly string[], built: readonly st
     const [name = "", version = ""] = line.split(" ");
     const lockedLine = locked.get(name);
     if (lockedLine === line) return [];
-    if (lockedLine === undefined) return [`${name} ${version} is not in the lock`];
+    if (lockedLine === undefined) return [`${name} ${version} is not in the lock file`];
     const [, lockedVersion = ""] = lockedLine.split(" ");
     return [
       lockedVersion === version
-        ? `${name} ${version} has another hash than the lock says`
-        : `${name} is ${version}, the lock says ${lockedVersion}`,
+        ? `the hash of ${name} ${version} differs from the lock file`
+        : `${name} is version ${version}, but the lock file has ${lockedVersion}`,
     ];
   });
 }

@@ -27,14 +27,16 @@ function read(path: string, hint: string): string {
 }
 
 function listBundles(directory: string): readonly IndexedRelease[] {
-  if (!existsSync(directory)) throw new BuildError(`${directory}: no such folder`);
+  if (!existsSync(directory)) throw new BuildError(`${directory}: no such directory`);
   const files = readdirSync(directory).filter((name) => name.endsWith(".raucb"));
   return files.toSorted().map((file) => {
     const path = join(directory, file);
     if (!BUNDLE_FILE_NAME_PATTERN.test(file))
-      throw new BuildError(`${path}: a bundle's name has letters, digits and . _ + - only`);
-    const release = releaseSchema.safeParse(parseJson(read(`${path}.json`, "the build writes it beside the bundle")));
-    if (!release.success) throw new BuildError(`${path}.json does not describe a release`);
+      throw new BuildError(`${path}: a bundle's file name may contain only letters, digits and . _ + -`);
+    const release = releaseSchema.safeParse(
+      parseJson(read(`${path}.json`, "the build writes this file next to the bundle")),
+    );
+    if (!release.success) throw new BuildError(`${path}.json is not a valid release description`);
     return { ...release.data, file };
   });
 }
@@ -45,14 +47,16 @@ function listBundles(directory: string): readonly IndexedRelease[] {
  */
 function readKey(keyFile: string, certificateFile: string): string {
   const [key = "", certificate = ""] = [keyFile, certificateFile].map((path) =>
-    read(path, "name the key of the bundles with --signing-key and --signing-cert"),
+    read(path, "pass the key that signed the bundles with --signing-key and --signing-cert"),
   );
   try {
     if (new X509Certificate(certificate).checkPrivateKey(createPrivateKey(key))) return key;
   } catch {
-    throw new BuildError(`${keyFile} and ${certificateFile} are not an unencrypted key and a certificate in PEM`);
+    throw new BuildError(
+      `${keyFile} and ${certificateFile} must be an unencrypted private key and a certificate in PEM format`,
+    );
   }
-  throw new BuildError(`${keyFile} is not the key of ${certificateFile}`);
+  throw new BuildError(`key ${keyFile} does not match certificate ${certificateFile}`);
 }
 
 function readArguments(args: readonly string[]) {
@@ -81,7 +85,8 @@ export function publishReleaseIndex(args: readonly string[], nowMs: number): str
     throw new BuildError(USAGE);
   }
   const days = /^\d+$/.test(values.days) ? Number(values.days) : 0;
-  if (days < 1 || days > MAX_DAYS) throw new BuildError(`--days takes 1 to ${MAX_DAYS}, not '${values.days}'`);
+  if (days < 1 || days > MAX_DAYS)
+    throw new BuildError(`--days must be between 1 and ${MAX_DAYS}, got '${values.days}'`);
   const releases = listBundles(directory);
   const key = readKey(
     keyFile ?? join(DEVELOPMENT_KEYS, "key.pem"),
@@ -91,14 +96,14 @@ export function publishReleaseIndex(args: readonly string[], nowMs: number): str
   const text = signReleaseIndex({ format: 1, issuedAt, expiresAt, releases }, key);
   if (Buffer.byteLength(text) > MAX_INDEX_BYTES) {
     throw new BuildError(
-      `the index would be larger than the ${MAX_INDEX_BYTES} bytes that a node reads: remove bundles`,
+      `the index would exceed the ${MAX_INDEX_BYTES} bytes that a node accepts; remove some bundles`,
     );
   }
   const path = join(directory, RELEASE_INDEX_FILE);
   writeFileSync(`${path}.partial`, text);
   renameSync(`${path}.partial`, path);
   const listed = releases.map(({ file, k0sVersion }) => `  ${file}, k0s ${k0sVersion}\n`).join("");
-  return `${path} is good until ${expiresAt}, and lists\n${listed === "" ? "  no release\n" : listed}`;
+  return `${path} is valid until ${expiresAt} and lists\n${listed === "" ? "  no releases\n" : listed}`;
 }
 
 if (import.meta.main) {

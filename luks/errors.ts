@@ -12,12 +12,12 @@ export function luksCommandError(message: string, result: ExecResult, hint?: str
   const program = result.argv[0] ?? "";
   const reason =
     result.failure !== undefined
-      ? `${program} is ${result.failure}`
+      ? `${program} could not be started (${result.failure})`
       : result.timedOut
-        ? `${program} did not end in time`
+        ? `${program} timed out`
         : result.signal !== null
           ? `${program} was killed by ${result.signal}`
-          : `${program} exited with ${result.exitCode ?? "unknown"}`;
+          : `${program} exited with status ${result.exitCode ?? "unknown"}`;
   const details = result.stderr.split("\n").filter((line) => line.trim() !== "");
   return appError(program, `${message}: ${reason}`, {
     details: details.slice(-5),

@@ -20,17 +20,20 @@ const error = (code: string, path: string, message: string, hint: string): Findi
 export function lintTpmBinding(name: string, path: string, facts: TpmFacts): readonly Finding[] {
   if (facts.versionMajor !== 2) {
     const found = facts.versionMajor === undefined ? "no TPM" : `a TPM of version ${facts.versionMajor}`;
-    const message = `volume ${name} is to be opened by a TPM 2, and this machine has ${found}`;
-    return [error("no-tpm2", path, message, "switch the TPM on in the firmware's setup; or unlock: passphrase")];
+    const message = `volume ${name} needs a TPM 2 to unlock, but this machine has ${found}`;
+    return [error("no-tpm2", path, message, "enable the TPM in the firmware setup, or use unlock: passphrase")];
   }
   if (facts.isEfi && facts.isSecureBoot) return [];
-  const reason = facts.isEfi ? "Secure Boot is off" : "this machine was started by a BIOS";
-  const message = `${reason}: PCR 7 of the TPM does not tell one program from another, and volume ${name} is bound to it`;
+  const reason = facts.isEfi ? "Secure Boot is off" : "this machine booted in BIOS mode";
+  const message = `${reason}, so the TPM (PCR 7) would unlock volume ${name} for any software that is booted on this machine`;
   if (!facts.isAcknowledged) {
-    const hint = `start with Secure Boot; or accept that only a disk that leaves the machine is protected, with the kernel argument ${PCR7_KERNEL_ARGUMENT}=${PCR7_ACKNOWLEDGED_VALUE}`;
+    const hint = `boot with Secure Boot enabled; or, to accept that the data is protected only if the disk is removed from the machine, add the kernel argument ${PCR7_KERNEL_ARGUMENT}=${PCR7_ACKNOWLEDGED_VALUE}`;
     return [error("pcr7-unmeasured", path, message, hint)];
   }
   return [
-    { ...error("pcr7-unmeasured", path, message, "it was acknowledged on the command line"), severity: "warning" },
+    {
+      ...error("pcr7-unmeasured", path, message, "this risk was acknowledged on the kernel command line"),
+      severity: "warning",
+    },
   ];
 }

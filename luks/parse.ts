@@ -31,11 +31,11 @@ const SLOT_KIND_BY_TOKEN_TYPE: Readonly<Record<string, LuksKeySlotKind>> = {
  */
 export function parseLuksHeader(stdout: string): Result<LuksHeader, AppError> {
   const json = parseJson(stdout);
-  if (json === undefined) return fail("not-json", "cryptsetup luksDump printed no JSON");
+  if (json === undefined) return fail("not-json", "cryptsetup luksDump did not print valid JSON");
   const parsed = luksDumpSchema.safeParse(json);
   if (!parsed.success) {
     const fieldPath = parsed.error.issues[0]?.path.join(".") ?? "";
-    return fail("not-understood", `cryptsetup luksDump printed what was not expected: ${fieldPath}`);
+    return fail("not-understood", `unexpected output from cryptsetup luksDump in field: ${fieldPath}`);
   }
   const tokens = Object.values(parsed.data.tokens);
   const slots = Object.keys(parsed.data.keyslots).map((key): LuksKeySlot => {

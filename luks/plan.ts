@@ -30,7 +30,7 @@ const keyFileOf = ({ name, unlock }: Pick<LuksVolumeSpec, "name" | "unlock">): s
 export const planLuksKeyStep = (volume: LuksVolumeSpec, field: string): LuksKeyStep => ({
   kind: "luks:key",
   id: `luks:${volume.name}:key`,
-  title: `keep the passphrase of volume ${volume.name}`,
+  title: `store the passphrase of volume ${volume.name}`,
   name: volume.name,
   device: volume.device,
   uuid: volume.uuid,
@@ -41,7 +41,7 @@ export const planLuksKeyStep = (volume: LuksVolumeSpec, field: string): LuksKeyS
 export const planLuksFormatStep = (volume: LuksVolumeSpec): LuksFormatStep => ({
   kind: "luks:format",
   id: `luks:${volume.name}:format`,
-  title: `encrypt ${volume.deviceName} as volume ${volume.name}`,
+  title: `format ${volume.deviceName} as encrypted volume ${volume.name}`,
   name: volume.name,
   device: volume.device,
   uuid: volume.uuid,
@@ -64,14 +64,14 @@ export const planLuksEnrollStep = (volume: LuksVolumeSpec): LuksEnrollStep => ({
 export const planCrypttabStep = (volume: LuksVolumeSpec): LuksCrypttabStep => ({
   kind: "luks:crypttab",
   id: `luks:${volume.name}:crypttab`,
-  title: `record volume ${volume.name} for the next boots`,
+  title: `configure volume ${volume.name} to unlock at boot`,
   line: renderCrypttabLine(volume),
 });
 
 export const planLuksOpenStep = ({ name, uuid, unlock }: LuksVolumeSpec): LuksOpenStep => ({
   kind: "luks:open",
   id: `luks:${name}:open`,
-  title: `open volume ${name}`,
+  title: `unlock volume ${name}`,
   name,
   uuid,
   unlock,

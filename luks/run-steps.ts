@@ -83,7 +83,7 @@ async function checkKey(step: LuksKeyStep, { host, secrets }: StepContext): Prom
  */
 async function storePassphrase(step: LuksKeyStep, { host, secrets }: StepContext): Promise<Result<void, AppError>> {
   const secret = secretOf(step, secrets);
-  if (secret === undefined) return fail("secret-missing", `there is no value for ${step.field}`);
+  if (secret === undefined) return fail("secret-missing", `no value was found for the secret ${step.field}`);
   const text = secret.reveal().trim();
   const headerId = await readLuksUuidAndLabel(host, step.device.path);
   // A header without a label may not have its first key yet, so it is not tested.
@@ -94,11 +94,11 @@ async function storePassphrase(step: LuksKeyStep, { host, secrets }: StepContext
       timeoutMs: toolTimeoutMs,
     });
     if (tested.exitCode === CRYPTSETUP_WRONG_KEY_EXIT_CODE)
-      return fail("wrong-key", `${step.field} does not open volume ${step.name}`, {
-        hint: "the volume was made with another passphrase: give that one",
+      return fail("wrong-key", `the passphrase from ${step.field} does not unlock volume ${step.name}`, {
+        hint: "the volume was created with a different passphrase; provide that passphrase",
       });
     if (tested.exitCode !== 0)
-      return err(luksCommandError(`the passphrase of volume ${step.name} can't be tried`, tested));
+      return err(luksCommandError(`failed to test the passphrase of volume ${step.name}`, tested));
   }
   return writeKey(host, step.keyFile, text);
 }
@@ -125,7 +125,7 @@ async function formatVolume(step: LuksFormatStep, { host, report }: StepContext)
   const keyFileStat = await host.files.stat(step.keyFile);
   if (!keyFileStat.ok) return keyFileStat;
   if (keyFileStat.value === null) {
-    if (step.unlock !== "tpm2") return fail("secret-missing", `${step.keyFile} is not there`);
+    if (step.unlock !== "tpm2") return fail("secret-missing", `key file ${step.keyFile} does not exist`);
     const key = await writeKey(host, step.keyFile, host.random.bytes(BOOTSTRAP_KEY_BYTES));
     if (!key.ok) return key;
   }
@@ -136,7 +136,8 @@ async function formatVolume(step: LuksFormatStep, { host, report }: StepContext)
     syncDeviceArgv(path),
   ]) {
     const result = await host.exec({ argv, timeoutMs: toolTimeoutMs });
-    if (result.exitCode !== 0) return err(luksCommandError(`volume ${step.name} could not be made on ${path}`, result));
+    if (result.exitCode !== 0)
+      return err(luksCommandError(`failed to create encrypted volume ${step.name} on ${path}`, result));
   }
   await host.exec({ argv: ["udevadm", "settle", "--timeout=30"], timeoutMs: 40_000 });
   return ok(undefined);
@@ -154,7 +155,7 @@ async function checkEnroll(step: LuksEnrollStep, { host }: StepContext): Promise
 
 async function enrollTpm(step: LuksEnrollStep, { host }: StepContext): Promise<Result<void, AppError>> {
   const { path } = step.device;
-  const failureMessage = `volume ${step.name} could not be bound to the TPM`;
+  const failureMessage = `failed to bind volume ${step.name} to the TPM`;
   const run = async (argv: readonly string[]): Promise<Result<void, AppError>> => {
     const result = await host.exec({ argv, timeoutMs: toolTimeoutMs });
     return result.exitCode === 0 ? ok(undefined) : err(luksCommandError(failureMessage, result));
@@ -172,7 +173,8 @@ async function enrollTpm(step: LuksEnrollStep, { host }: StepContext): Promise<R
     const enrolled = await run(luksEnrollTpmArgv(path, step.keyFile));
     if (!enrolled.ok) return enrolled;
     // Verify the enrollment, because after this step only the TPM can unlock the volume.
-    if (!(await opensByTpm())) return fail("tpm", `${failureMessage}: the TPM does not open it afterwards`);
+    if (!(await opensByTpm()))
+      return fail("tpm", `${failureMessage}: the TPM cannot unlock the volume after enrollment`);
   }
   const bound = await readLuksHeader(host, path);
   if (!bound.ok) return bound;
@@ -183,7 +185,10 @@ async function enrollTpm(step: LuksEnrollStep, { host }: StepContext): Promise<R
   const after = await readLuksHeader(host, path);
   if (!after.ok) return after;
   if (hasLuksKeySlot(after.value, "password") || !(await opensByTpm()))
-    return fail("tpm", `${failureMessage}: its slots are not as they should be after the first key was taken away`);
+    return fail(
+      "tpm",
+      `${failureMessage}: after the initial key was removed, a password key slot remains or the TPM cannot unlock the volume`,
+    );
   return host.files.remove(step.keyFile);
 }
 
@@ -202,9 +207,9 @@ async function openVolume(step: LuksOpenStep, { host, report }: StepContext): Pr
     const tail = await host.systemd.journalTail(unit, 8);
     const hint =
       step.unlock === "tpm2"
-        ? `the TPM does not open it any more: \`cctl luks unlock NODE ${step.name}\` takes its recovery key`
-        : `\`cctl luks unlock NODE ${step.name}\` takes a passphrase`;
-    return fail("locked", `volume ${step.name} could not be opened`, {
+        ? `the TPM can no longer unlock the volume; run \`cctl luks unlock NODE ${step.name}\` and enter its recovery key`
+        : `run \`cctl luks unlock NODE ${step.name}\` and enter a passphrase`;
+    return fail("locked", `failed to unlock volume ${step.name}`, {
       cause: started.error,
       details: tail.ok ? tail.value : [],
       hint,
@@ -219,7 +224,7 @@ async function waitForDevice(host: Host, path: string, report: StepContext["repo
     const stat = await host.files.stat(path);
     if (stat.ok && stat.value !== null) return ok(undefined);
     if (host.clock.monotonicMs() > deadlineMs)
-      return fail("device-absent", `${path} did not appear within ${appearTimeoutMs / 1000} s`);
+      return fail("device-absent", `timed out after ${appearTimeoutMs / 1000} s waiting for device ${path} to appear`);
     report(`waiting for ${path} to appear`);
     await host.clock.sleep(500);
   }

@@ -54,7 +54,7 @@ export async function readLuksHeader(host: Host, path: string): Promise<Result<L
   const dumped = await host.exec({ argv: luksDumpArgv(path), timeoutMs: 60_000 });
   return dumped.exitCode === 0
     ? parseLuksHeader(dumped.stdout)
-    : err(luksCommandError(`${path} has no header to read`, dumped));
+    : err(luksCommandError(`failed to read the LUKS header of ${path}`, dumped));
 }
 
 /**
@@ -71,7 +71,7 @@ export async function readLuksUuidAndLabel(
   const probed = await host.exec({ argv: ["blkid", "-p", "-o", "export", path], timeoutMs: 60_000 });
   // blkid exits with 2 if it finds no signature and with 8 if it finds several.
   if (probed.exitCode === 2 || probed.exitCode === 8) return ok(undefined);
-  if (probed.exitCode !== 0) return err(luksCommandError(`${path} can't be read`, probed));
+  if (probed.exitCode !== 0) return err(luksCommandError(`failed to read ${path}`, probed));
   const values = new Map(
     probed.stdout.split("\n").map((line) => [line.split("=")[0], line.slice(line.indexOf("=") + 1)]),
   );
@@ -160,7 +160,7 @@ export async function probeLuksVolume(
     timeoutMs: 60_000,
   });
   const closed = await host.exec({ argv: luksCloseArgv(mapping), timeoutMs: 60_000 });
-  if (closed.exitCode !== 0) return err(luksCommandError(`${mapping} could not be closed again`, closed));
+  if (closed.exitCode !== 0) return err(luksCommandError(`failed to close the temporary mapping ${mapping}`, closed));
   const found = (name: string): string | undefined => new RegExp(`^${name}=(.+)$`, "m").exec(inside.stdout)?.[1];
   const [type, filesystemUuid, label] = [found("TYPE"), found("UUID"), found("LABEL")];
   if (type === undefined) return ok({ uuid });
@@ -190,8 +190,8 @@ export async function createLuksRecoveryKey(
   const header = await readLuksHeader(host, path);
   if (!header.ok) return header;
   if (hasLuksKeySlot(header.value, "recovery") && !isReplacing)
-    return fail("has-recovery-key", `volume ${name} has a recovery key already`, {
-      hint: "ask for a replacement if that one is lost: it stops working then",
+    return fail("has-recovery-key", `volume ${name} already has a recovery key`, {
+      hint: "if that key is lost, request a replacement; the old key then stops working",
     });
   const keyFile = unlock === "tpm2" ? undefined : luksPassphrasePath(name);
   const result = await host.exec({
@@ -199,19 +199,20 @@ export async function createLuksRecoveryKey(
     timeoutMs: toolTimeoutMs,
   });
   if (result.exitCode !== 0) {
-    const credential = unlock === "tpm2" ? "the TPM" : "its passphrase file";
-    return fail("locked", `${credential} does not open volume ${name}, so that no recovery key can be made`, {
-      cause: luksCommandError("it was tried", { ...result, stdout: "" }),
+    const credential = unlock === "tpm2" ? "the TPM" : "the stored passphrase";
+    return fail("locked", `cannot create a recovery key because ${credential} does not unlock volume ${name}`, {
+      cause: luksCommandError("key enrollment failed", { ...result, stdout: "" }),
     });
   }
   const key = new Secret(`luks[${name}].recoveryKey`, result.stdout.trim());
   const tested = await host.exec({ argv: luksTestKeyArgv(path, "-"), stdin: key, timeoutMs: toolTimeoutMs });
-  if (tested.exitCode !== 0) return err(luksCommandError(`the new recovery key does not open volume ${name}`, tested));
+  if (tested.exitCode !== 0)
+    return err(luksCommandError(`the new recovery key does not unlock volume ${name}`, tested));
   return ok(key);
 }
 
 const deviceMissingError = (name: string): ReturnType<typeof fail> =>
-  fail("missing", `the device of volume ${name} is not here`, { hint: "connect its disks" });
+  fail("missing", `the device of encrypted volume ${name} was not found`, { hint: "connect the volume's disks" });
 
 export interface LuksUnlockResult {
   /** True if the volume was rebound to the TPM, which will unlock it from the next boot on. */
@@ -234,15 +235,15 @@ export async function unlockLuksVolume(
   const path = luksDevicePathByUuid(uuid);
   const device = await host.files.stat(path);
   if (!device.ok || device.value === null) return deviceMissingError(name);
-  if (await isLuksVolumeOpen(host, volume)) return fail("already-open", `volume ${name} is open`);
+  if (await isLuksVolumeOpen(host, volume)) return fail("already-open", `volume ${name} is already unlocked`);
   const opened = await host.exec({
     argv: luksOpenWithKeyArgv(path, luksMappingName(name)),
     stdin: key,
     timeoutMs: toolTimeoutMs,
   });
   if (opened.exitCode === CRYPTSETUP_WRONG_KEY_EXIT_CODE)
-    return fail("wrong-key", `the key does not open volume ${name}`);
-  if (opened.exitCode !== 0) return err(luksCommandError(`volume ${name} could not be opened`, opened));
+    return fail("wrong-key", `the passphrase or recovery key does not unlock volume ${name}`);
+  if (opened.exitCode !== 0) return err(luksCommandError(`failed to unlock volume ${name}`, opened));
   // The unit finds the volume open and takes it over, so that systemd closes it in the right order at shutdown.
   const unit = cryptsetupUnitName(name);
   await host.systemd.resetFailed(unit);
@@ -262,7 +263,7 @@ async function rebindToTpm(
   if (byTpm.exitCode === 0) return ok(false);
   const tpm = await readTpmFacts(host);
   if (tpm.versionMajor !== 2)
-    return fail("no-tpm2", `volume ${name} can't be bound to the TPM again: this machine shows none`);
+    return fail("no-tpm2", `cannot bind volume ${name} to the TPM again: no TPM 2 was found on this machine`);
   // systemd-cryptenroll only reads the key from a file. /run is in memory, so the key never reaches a disk.
   const file = `${RUN_DIRECTORY}/luks-${name}.key`;
   const written = await host.files.write(file, key.reveal(), { mode: 0o600 });
@@ -270,13 +271,12 @@ async function rebindToTpm(
   try {
     for (const argv of [luksWipeTpmSlotsArgv(path, file), luksEnrollTpmArgv(path, file)]) {
       const result = await host.exec({ argv, timeoutMs: toolTimeoutMs });
-      if (result.exitCode !== 0)
-        return err(luksCommandError(`volume ${name} could not be bound to the TPM again`, result));
+      if (result.exitCode !== 0) return err(luksCommandError(`failed to bind volume ${name} to the TPM again`, result));
     }
   } finally {
     await host.files.remove(file);
   }
   const retested = await host.exec({ argv: luksTestTpmUnlockArgv(path), timeoutMs: toolTimeoutMs });
   if (retested.exitCode === 0) return ok(true);
-  return err(appError("tpm", `volume ${name} was bound to the TPM again, which does not open it all the same`));
+  return err(appError("tpm", `volume ${name} was bound to the TPM again, but the TPM still cannot unlock it`));
 }

@@ -41,8 +41,8 @@ export async function disableDirtyDegradedStart(host: Host): Promise<Result<void
 async function setDirtyDegraded(host: Host, value: "0" | "1"): Promise<Result<void, AppError>> {
   const written = await writeKernelValue(host, DIRTY_DEGRADED_PATH, value);
   if (written.ok) return written;
-  return fail("md-parameter", `${DIRTY_DEGRADED_PATH} could not be set to ${value}`, {
+  return fail("md-parameter", `failed to set ${DIRTY_DEGRADED_PATH} to ${value}`, {
     details: [written.error],
-    hint: "restart the node",
+    hint: "reboot the node",
   });
 }

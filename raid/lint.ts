@@ -22,8 +22,8 @@ export function lintRaidArray(
       severity: "error",
       code: "mixed-sectors",
       path,
-      message: `the members of array ${spec.name} differ in their sector size: ${list} bytes`,
-      hint: "take disks of one sector size: on a mixed array a 512-byte write tears on the 4096-byte member",
+      message: `the disks of array ${spec.name} have different sector sizes: ${list} bytes`,
+      hint: "use disks with the same sector size; in a mixed array, a 512-byte write is not atomic on a 4096-byte disk",
     });
   }
   const sizes = members.map((disk) => disk.sizeBytes);
@@ -38,8 +38,8 @@ export function lintRaidArray(
       path,
       message:
         spec.level === 0
-          ? `the members of array ${spec.name} differ in size: the last ${wastedBytes} bytes are not striped over all of them`
-          : `the members of array ${spec.name} differ in size: ${wastedBytes} bytes are lost`,
+          ? `the disks of array ${spec.name} differ in size: the last ${wastedBytes} bytes are not striped across all disks`
+          : `the disks of array ${spec.name} differ in size: ${wastedBytes} bytes of capacity will be unused`,
     });
   }
   for (const [index, spare] of spares.entries()) {
@@ -48,8 +48,8 @@ export function lintRaidArray(
       severity: "error",
       code: "spare-too-small",
       path: `${field}.spares[${index}]`,
-      message: `spare ${spare.path} has ${spare.sizeBytes} bytes, the smallest member ${smallestBytes}`,
-      hint: "take a spare at least as large as the smallest member: mdadm would refuse it",
+      message: `spare ${spare.path} (${spare.sizeBytes} bytes) is smaller than the smallest array member (${smallestBytes} bytes)`,
+      hint: "use a spare at least as large as the smallest member; mdadm refuses a smaller one",
     });
   }
   if ((spec.level === 5 || spec.level === 6) && !supportsParityLog(spec.level, members.length)) {
@@ -57,7 +57,7 @@ export function lintRaidArray(
       severity: "warning",
       code: "write-hole",
       path: `${field}.level`,
-      message: `RAID ${spec.level} has a write hole: a power cut on a degraded array can damage data that was not being written, and the array then waits for a confirmed start`,
+      message: `RAID ${spec.level} has a write hole: a power loss while the array is degraded can corrupt data that was not being written, and the array then starts only after you confirm it`,
       hint: "use level 1 or 10, or a UPS",
     });
   }

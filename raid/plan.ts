@@ -81,7 +81,7 @@ export function planRaidConfigStep(name: string, uuid: string, memberCount: numb
   return {
     kind: "raid:config",
     id: `raid:${name}:config`,
-    title: `record array ${name} for the next boots`,
+    title: `configure array ${name} to start at boot`,
     files: [renderArrayConfig({ name, uuid, memberCount })],
   };
 }

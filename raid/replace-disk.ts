@@ -37,7 +37,7 @@ export const raidReplaceExecutors: StepExecutorsByKind<RaidReplaceStep> = {
 
 async function findWorkingArray(host: Host, step: RaidReplaceStep): Promise<Result<RunningArray, AppError>> {
   const found = (await readRunningArrays(host)).find((each) => each.detail.uuid === step.uuid && isArrayWorking(each));
-  return found === undefined ? fail("array-gone", `array ${step.name} does not run any more`) : ok(found);
+  return found === undefined ? fail("array-gone", `array ${step.name} is no longer running`) : ok(found);
 }
 
 type Membership = "absent" | "failed" | "spare" | "rebuilding" | "active";
@@ -105,8 +105,12 @@ async function rebuild(step: RaidRebuildStep, { host, report }: StepContext): Pr
     const path = `/dev/${array.value.mdstat.device}`;
     const now = getMembership(array.value, member.path);
     if (now === "absent" || now === "failed") {
-      const hint = "the array is as it was before, or degraded: look at `cctl status`, and take another disk";
-      return fail("member-failed", `the new disk ${member.path} of array ${name} is ${now}`, { hint });
+      const hint = "the array is either unchanged or degraded; check `cctl status`, then retry with another disk";
+      return fail(
+        "member-failed",
+        `the replacement disk ${member.path} for array ${name} ${now === "failed" ? "has failed" : "is no longer in the array"}`,
+        { hint },
+      );
     }
     // Stop a running check. md gives the new disk no slot during one, and its progress would be reported as rebuild
     // progress.

@@ -20,7 +20,7 @@ export interface ArrayReport {
  * should have.
  */
 export const formatMemberCount = ({ active, expected }: Pick<ArrayReport, "active" | "expected">): string =>
-  expected === 0 ? "no active member" : `${active} of ${expected} members`;
+  expected === 0 ? "no active members" : `${active} of ${expected} members`;
 
 export interface ArrayMember {
   /** `/dev/vdb`; of a member that is gone its last name, of a missing one none. */

@@ -107,7 +107,7 @@ async function create(step: RaidCreateStep, { host, report }: StepContext): Prom
       : mdadmCreateArgv(step);
     const result = await host.exec({ argv, timeoutMs: 5 * 60_000 });
     if (result.exitCode !== 0)
-      return err(await addStartHint(host, step, mdadmError(`array ${step.name} could not be created`, result)));
+      return err(await addStartHint(host, step, mdadmError(`failed to create array ${step.name}`, result)));
   }
   return waitForLink(host, step.uuid, report);
 }
@@ -127,7 +127,7 @@ export async function assembleArray(
   if (!stopped.ok) return stopped;
   if ((await isRunning(host, uuid)) === false) {
     const result = await host.exec({ argv: mdadmAssembleArgv(name, uuid, paths), timeoutMs: 120_000 });
-    if (result.exitCode !== 0) return err(mdadmError(`array ${name} could not be started`, result));
+    if (result.exitCode !== 0) return err(mdadmError(`failed to start array ${name}`, result));
   }
   return waitForLink(host, uuid, report);
 }
@@ -174,7 +174,7 @@ async function stopInactive(host: Host, uuid: string): Promise<Result<void, AppE
         : [detail.uuid];
     if (!owners.includes(uuid)) continue;
     const result = await host.exec({ argv: ["mdadm", "--stop", `/dev/${mdstat.device}`], timeoutMs: 60_000 });
-    if (result.exitCode !== 0) return err(mdadmError(`incomplete array ${mdstat.device} could not be stopped`, result));
+    if (result.exitCode !== 0) return err(mdadmError(`failed to stop incomplete array ${mdstat.device}`, result));
   }
   return ok(undefined);
 }
@@ -188,7 +188,10 @@ async function waitForLink(host: Host, uuid: string, report: StepContext["report
   const deadlineMs = host.clock.monotonicMs() + appearTimeoutMs;
   while (!(await hasLink(host, uuid))) {
     if (host.clock.monotonicMs() > deadlineMs)
-      return fail("device-absent", `${arrayDevicePath(uuid)} did not appear within ${appearTimeoutMs / 1000} s`);
+      return fail(
+        "device-absent",
+        `timed out after ${appearTimeoutMs / 1000} s waiting for device ${arrayDevicePath(uuid)} to appear`,
+      );
     report(`waiting for ${arrayDevicePath(uuid)} to appear`);
     await host.clock.sleep(500);
   }

@@ -94,21 +94,26 @@ const formatLabels = (members: readonly ExaminedMember[]): string => members.map
  */
 export function explainArrayStart(name: string, plan: ArrayStartPlan, absent: readonly string[]): readonly string[] {
   const { start, level, expected, current, stale } = plan;
-  const fate = start === "impossible" ? "never used" : "left out, then overwritten by the rebuild";
+  const fate = start === "impossible" ? "will not be used" : "will be left out and then overwritten by the rebuild";
   const members = [
     `array ${name} (RAID ${level}) has ${current.length} of ${expected} members up to date: ${formatLabels(current)}`,
     ...(absent.length === 0 ? [] : [`missing or unreadable: ${absent.join(", ")}`]),
     ...(stale.length === 0 ? [] : [`out of date, ${fate}: ${formatLabels(stale)}`]),
   ];
-  if (start === "safe") return [...members, "starting it puts no data at risk"];
+  if (start === "safe") return [...members, "starting the array puts no data at risk"];
   if (start === "impossible")
-    return [...members, "that is too few to start it: connect the missing disks, or restore from a backup"];
+    return [
+      ...members,
+      "too few members are up to date to start the array: connect the missing disks, or restore from a backup",
+    ];
   return [
     ...members,
-    "it was not shut down cleanly, and what it lacks is computed from parity that may be half written",
-    "what may be lost: the last writes, and older data in the same stripes, even of files that nobody was writing; " +
-      "such data reads back wrong without an error, so check it or restore it afterwards",
-    ...(absent.length === 0 ? [] : ["if a missing disk worked until the array stopped, connect it first instead"]),
+    "the array was not shut down cleanly, so the missing members' data is computed from parity that may be partly written",
+    "what may be lost: the most recent writes, and older data in the same stripes, even in files that were not being written; " +
+      "corrupted data is returned without any read error, so verify the data or restore it afterwards",
+    ...(absent.length === 0
+      ? []
+      : ["if a missing disk was working until the array stopped, reconnect it instead of starting without it"]),
   ];
 }
 
@@ -121,8 +126,8 @@ export const buildStartConfirmationToken = ({ start, used, stale }: ArrayStartPl
 
 /** Explains why an array is waiting to be started, and gives the command that starts it. */
 export function formatArrayStartHint(name: string, start: "safe" | "at-risk"): string {
-  const how = `\`cctl array start NODE ${name}\`, or the key a of the console`;
+  const how = `run \`cctl array start NODE ${name}\` or press a on the console`;
   return start === "safe"
-    ? `enough members are here to start it: ${how}`
-    : `not shut down cleanly and degraded, so it waits for a confirmed start: ${how}, says what may be lost`;
+    ? `enough members are present to start the array: ${how}`
+    : `degraded and not shut down cleanly, so starting it needs confirmation: ${how} to see what may be lost`;
 }

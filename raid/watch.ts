@@ -91,7 +91,7 @@ export function planArrayMaintenance(
     events.push({
       kind: "array-diverged",
       severity: "error",
-      message: `${describeMember(disk)} is a member of array ${array.name} with a history of its own: it is left alone`,
+      message: `${describeMember(disk)} was not re-added to array ${array.name}: it ran separately and its data has diverged; the disk is unchanged`,
     });
   }
   const handled = fresh.filter(({ uuid }) =>
@@ -130,7 +130,7 @@ function initialEvents(current: WatchedArray): ArrayEvent[] {
   if (current.active < current.expected && !isNew)
     return [degradedEvent(current, missing), ...progressEvents(undefined, current)];
   if (missing.length === 0) return progressEvents(undefined, current);
-  const message = `array ${current.name} runs without ${missing.map(describeMember).join(", ")}: a spare is missing`;
+  const message = `array ${current.name} is missing a spare disk: ${missing.map(describeMember).join(", ")}`;
   return [{ kind: "array-spare-missing", severity: "warning", message }];
 }
 
@@ -143,14 +143,14 @@ function changeEvents(before: WatchedArray, current: WatchedArray, leaving: read
       continue;
     }
     if (member.serial !== undefined && leaving.includes(member.serial)) continue;
-    const how = counterpart?.state === "failed" ? "failed" : "is gone";
+    const how = counterpart?.state === "failed" ? "failed" : "is missing";
     const message = `array ${current.name}: member ${describeMember(member)} ${how}`;
     events.push({ kind: "array-member-lost", severity: "warning", message });
   }
   for (const member of current.members.filter(({ state }) => WORKING_MEMBER_STATES.has(state))) {
     const counterpart = findSameMember(member, before.members);
     if (counterpart !== undefined && WORKING_MEMBER_STATES.has(counterpart.state)) continue;
-    const message = `array ${current.name}: ${describeMember(member)} is a member${counterpart === undefined ? "" : " again"}`;
+    const message = `array ${current.name}: ${describeMember(member)} ${counterpart === undefined ? "joined" : "rejoined"} the array`;
     events.push({ kind: "array-member-added", severity: "info", message });
   }
   if (DOWN_STATES.has(current.state)) return DOWN_STATES.has(before.state) ? events : [...events, failedEvent(current)];
@@ -164,7 +164,7 @@ function changeEvents(before: WatchedArray, current: WatchedArray, leaving: read
   const usedSpare = events.some(({ kind }) => kind === "array-spare-used");
   const wasPartial = before.active < before.expected || DOWN_STATES.has(before.state) || usedSpare;
   if (wasPartial && current.active >= current.expected) {
-    const message = `array ${current.name} is whole again: ${formatMemberCount(current)}`;
+    const message = `array ${current.name} has recovered: ${formatMemberCount(current)}`;
     events.push({ kind: "array-recovered", severity: "info", message });
   }
   return events;
@@ -177,14 +177,14 @@ function changeEvents(before: WatchedArray, current: WatchedArray, leaving: read
 function progressEvents(before: WatchedArray | undefined, current: WatchedArray): ArrayEvent[] {
   const words: Readonly<Record<string, string>> = {
     rebuilding: "is being rebuilt",
-    resyncing: "is being synchronised",
+    resyncing: "is being synchronized",
   };
   const word = words[current.state];
   const isBusy = word !== undefined && !current.isAutoReadOnly;
   const wasBusy = before !== undefined && before.state in words && !before.isAutoReadOnly;
   if (!isBusy) {
     if (!wasBusy || before.state !== "resyncing" || current.state !== "healthy") return [];
-    return [{ kind: "array-synchronised", severity: "info", message: `array ${current.name} is synchronised` }];
+    return [{ kind: "array-synchronised", severity: "info", message: `array ${current.name} is synchronized` }];
   }
   const quarter = (array: WatchedArray): number => Math.floor((array.progressPercent ?? 0) / PROGRESS_STEP_PERCENT);
   if (wasBusy && before.state === current.state && quarter(current) <= quarter(before)) return [];
@@ -201,7 +201,7 @@ const failedEvent = (current: WatchedArray): ArrayEvent => ({
 });
 
 function degradedEvent(current: WatchedArray, missing: readonly ArrayMember[]): ArrayEvent {
-  const names = missing.length === 0 ? "" : `, without ${missing.map(describeMember).join(", ")}`;
+  const names = missing.length === 0 ? "" : `, missing ${missing.map(describeMember).join(", ")}`;
   const message = `array ${current.name} is degraded: ${formatMemberCount(current)}${names}`;
   return { kind: "array-degraded", severity: "warning", message };
 }
@@ -209,7 +209,7 @@ function degradedEvent(current: WatchedArray, missing: readonly ArrayMember[]): 
 const spareUsedEvent = (current: WatchedArray, member: ArrayMember): ArrayEvent => ({
   kind: "array-spare-used",
   severity: "warning",
-  message: `array ${current.name}: spare ${describeMember(member)} takes the place of a member`,
+  message: `array ${current.name}: spare ${describeMember(member)} is replacing a member`,
 });
 
 /** Matches members by serial number if both have one, because kernel names are reused. */

@@ -11,7 +11,7 @@ export async function until<T>(
   for (;;) {
     const found = await probe();
     if (found !== undefined && found !== false) return found;
-    if (performance.now() > deadline) throw new Error(`not within ${limitMs / 1000} s: ${what}`);
+    if (performance.now() > deadline) throw new Error(`timed out after ${limitMs / 1000} s waiting for: ${what}`);
     await Bun.sleep(everyMs);
   }
 }

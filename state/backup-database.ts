@@ -20,7 +20,7 @@ export function readHandoverFromDatabaseImage(image: Uint8Array): Result<Complet
     return ok(createHandoverRepository(createMetaRepository(database)).done());
   } catch (thrown) {
     if (!isSqliteError(thrown)) throw thrown;
-    return fail("backup-changed", `the database in the backup can't be read (${thrown.code})`);
+    return fail("backup-changed", `failed to read the database in the backup (${thrown.code})`);
   } finally {
     database.close();
   }

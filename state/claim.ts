@@ -59,7 +59,7 @@ export function createClaimRepository(database: Database): ClaimRepository {
     record({ operatorCA, fingerprint, atMs, by }) {
       return insert.run(operatorCA, fingerprint, atMs, by).changes === 1
         ? ok(undefined)
-        : fail("claimed", "this node is claimed already");
+        : fail("claimed", "this node is already claimed");
     },
     replace: ({ operatorCA, fingerprint, atMs, by }) => void update.run(operatorCA, fingerprint, atMs, by),
     forget: () => void remove.run(),

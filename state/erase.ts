@@ -74,7 +74,7 @@ function createErasableState(found: Database | undefined, recreate: () => Databa
       } catch (thrown) {
         return fail(
           "state-unreadable",
-          `the database can't be erased: ${thrown instanceof Error ? thrown.message : "?"}`,
+          `failed to erase the node's database: ${thrown instanceof Error ? thrown.message : "?"}`,
         );
       }
     },

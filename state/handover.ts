@@ -43,7 +43,7 @@ export function createHandoverRepository(meta: Pick<MetaRepository, "get" | "set
     finish(done) {
       const { stack, keptAt, atMs } = done;
       meta.set("handed-over", JSON.stringify(done));
-      const message = `k0s no longer reads ${stack}; its files are kept in ${keptAt}`;
+      const message = `k0s no longer applies the manifests of ${stack}; their files are kept in ${keptAt}`;
       set({ status: "True", reason: "HandedOver", message, atMs });
     },
   };

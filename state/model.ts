@@ -70,7 +70,9 @@ export const isOperationFinished = (phase: OperationPhase): boolean =>
 /** Formats the message for a client that tries to start an operation while this one is in progress. */
 export function formatOperationBusyMessage({ id, kind, phase }: Pick<Operation, "id" | "kind" | "phase">): string {
   const isWaiting = phase === "awaiting-confirmation";
-  const what = isWaiting ? "waits to be confirmed; confirm or cancel it first" : "is running; wait for it";
+  const what = isWaiting
+    ? "is awaiting confirmation; confirm or cancel it first"
+    : "is still running; wait for it to finish";
   return `operation ${id} (${kind}) ${what}`;
 }
 

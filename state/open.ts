@@ -80,7 +80,11 @@ export function openState(paths: Pick<Paths, "database" | "marker">): Result<Nod
   // Check this before SQLite creates a new file, because an empty database would let anyone claim a node that is still
   // a cluster member.
   if (isMarked && (!existsSync(paths.database) || statSync(paths.database).size === 0)) {
-    return fail("state-lost", `${paths.marker} is there but the database is not`, { hint: RESCUE_HINT });
+    return fail(
+      "state-lost",
+      `the node's database is missing or empty, although ${paths.marker} shows that the node was bootstrapped`,
+      { hint: RESCUE_HINT },
+    );
   }
   let database: Database | undefined;
   try {
@@ -88,9 +92,13 @@ export function openState(paths: Pick<Paths, "database" | "marker">): Result<Nod
     const [check] = database.pragma("quick_check(1)") as readonly { readonly quick_check: string }[];
     if (check?.quick_check !== "ok") {
       database.close();
-      return fail("state-corrupt", `the database is damaged: ${check?.quick_check ?? "no answer"}`, {
-        hint: RESCUE_HINT,
-      });
+      return fail(
+        "state-corrupt",
+        `the node's database is corrupt: ${check?.quick_check ?? "the integrity check returned no result"}`,
+        {
+          hint: RESCUE_HINT,
+        },
+      );
     }
     migrateDatabase(database);
     const state = createStateStore(database);
@@ -105,7 +113,7 @@ export function openState(paths: Pick<Paths, "database" | "marker">): Result<Nod
     return err(
       appError(
         isDamaged ? "state-corrupt" : "state-unreadable",
-        `the database ${isDamaged ? "is damaged" : "can't be opened"}: ${thrown.message}`,
+        `the node's database ${isDamaged ? "is corrupt" : "cannot be opened"}: ${thrown.message}`,
         { hint: RESCUE_HINT },
       ),
     );
@@ -131,7 +139,7 @@ export function createInMemoryState(): NodeStateStore {
 }
 
 const ADOPT_HINT =
-  "name the document that was applied last: `cctl baseline adopt NODE --file FILE`; Kubernetes keeps running";
+  "provide the document that was last applied: `cctl baseline adopt NODE --file FILE`; Kubernetes keeps running";
 const RESCUE_HINT = "Kubernetes keeps running; restore a backup or reset the node at the console";
 
 /** Creates all repositories on one database connection. Unlike `openState`, it does not check the bootstrap marker. */
@@ -161,7 +169,7 @@ export function createStateStore(database: Database): NodeStateStore {
         database.prepare("SELECT count(*) FROM meta").get();
         return ok(undefined);
       } catch (thrown) {
-        return fail("state-unreadable", `the database can't be read: ${String(thrown)}`);
+        return fail("state-unreadable", `failed to read the node's database: ${String(thrown)}`);
       }
     },
     close: () => void database.close(),
@@ -178,16 +186,26 @@ function checkMarker(paths: Pick<Paths, "marker">, state: NodeStateStore, isMark
   if (!isMarked) {
     return inService === undefined
       ? ok(undefined)
-      : fail("state-unmarked", `the database says in service but ${paths.marker} is not there`, { hint: RESCUE_HINT });
+      : fail(
+          "state-unmarked",
+          `the database says that the node is in service, but the bootstrap marker ${paths.marker} is missing`,
+          { hint: RESCUE_HINT },
+        );
   }
   const baseline = state.baseline.get();
   if (baseline === undefined && state.meta.get("held") !== undefined) {
-    return fail("state-lost", `${paths.marker} is there, but the database is of a node that was reset`, {
-      hint: RESCUE_HINT,
-    });
+    return fail(
+      "state-lost",
+      `the bootstrap marker ${paths.marker} exists, but the database says that the node was reset`,
+      {
+        hint: RESCUE_HINT,
+      },
+    );
   }
   if (baseline === undefined) {
-    return fail("no-baseline", "the database does not say what this node runs", { hint: ADOPT_HINT });
+    return fail("no-baseline", "the database has no baseline (the record of the document that this node runs)", {
+      hint: ADOPT_HINT,
+    });
   }
   if (inService === undefined) state.meta.set("in-service-at-ms", String(baseline.atMs));
   return ok(undefined);

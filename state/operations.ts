@@ -102,7 +102,7 @@ export function createOperationRepository(
   const fold = (id: string): ReplayedOperation | undefined => foldEntries(entries.of("operation", id));
   const requireOperation = (id: string): Operation => {
     const folded = fold(id);
-    if (folded === undefined) throw new Error(`no operation ${id}`);
+    if (folded === undefined) throw new Error(`operation ${id} was not found`);
     return folded.operation;
   };
   const unfinishedOperations = (): readonly ReplayedOperation[] =>
@@ -129,7 +129,7 @@ export function createOperationRepository(
     return ok(operation);
   });
   const end = database.transaction((id: string, outcome: OperationOutcome, atMs: number): Operation => {
-    if (isOperationFinished(requireOperation(id).phase)) throw new Error(`operation ${id} is over already`);
+    if (isOperationFinished(requireOperation(id).phase)) throw new Error(`operation ${id} has already finished`);
     append(id, { kind: "phase", ...outcome }, atMs);
     return requireOperation(id);
   });

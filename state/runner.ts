@@ -167,7 +167,7 @@ export function finishInterruptedOperations(
     const outcome = fate?.(state, isResetting);
     if (outcome === "succeeded") run.succeed();
     if (outcome !== "failed") continue;
-    const why = `the machine or the program stopped in the middle${message === undefined ? "" : ` (${message})`}`;
+    const why = `interrupted because the machine or the Corium process stopped${message === undefined ? "" : ` (${message})`}`;
     run.fail(why, { kind: "operation-abandoned", severity: "error", message: `operation ${id} (${kind}): ${why}` });
   }
 }

@@ -82,22 +82,22 @@ export function diagnosePeer(
     // The kernel silently ignores a peer that has the interface's own key.
     const cause =
       peer.publicKey === ownKey
-        ? "its public key is this node's own: the document needs that of the other side"
-        : "the interface does not have it: the netdev was changed, or wg was used by hand";
+        ? "the peer's public key is this node's own key: put the peer's key in the document"
+        : "the peer is not configured on the interface: the netdev file was edited, or wg was run manually";
     return { state: "missing", cause };
   }
   if (hasLiveSession(status, nowSeconds)) {
     if (history.takesFullSize !== false) return { state: "up" };
-    const cause = `packets of ${mtu ?? WIREGUARD_DEFAULT_MTU} bytes do not get through, small ones do: a link on the way carries less; a smaller mtu for the overlay on both sides`;
+    const cause = `small packets reach the peer, but packets of ${mtu ?? WIREGUARD_DEFAULT_MTU} bytes do not: the path MTU is too low; set a smaller mtu for the overlay on both sides`;
     return { state: "narrow", cause };
   }
   if (status.latestHandshake === undefined) return diagnoseWithoutHandshake(peer, status, history);
   // An unused tunnel makes no handshakes, so only unanswered traffic counts as a fault.
   if (history.sentAtLoss === undefined || status.sentBytes <= history.sentAtLoss) {
-    return { state: "idle", cause: "nothing is sent to it" };
+    return { state: "idle", cause: "no traffic is being sent to the peer" };
   }
   const minutes = Math.floor((nowSeconds - status.latestHandshake) / 60);
-  const cause = `not heard for ${minutes} min although this node sends to ${status.endpoint ?? "it"}${pingSuffix(history)}`;
+  const cause = `no handshake for ${minutes} min although this node is sending to ${status.endpoint ?? "the peer"}${pingSuffix(history)}`;
   return { state: "stale", cause };
 }
 
@@ -107,25 +107,26 @@ function diagnoseWithoutHandshake(
   history: PeerHistory,
 ): PeerDiagnosis {
   if (status.receivedBytes > 0) {
-    const cause = "it calls, but no handshake is completed: the preshared keys differ, or what is sent to it is lost";
+    const cause =
+      "packets arrive from the peer, but no handshake completes: the preshared keys differ, or packets to the peer are lost";
     return { state: "unfinished", cause };
   }
   if (status.endpoint === undefined) {
     if (endpoint === undefined)
-      return { state: "waiting", cause: "it has no endpoint here: this node waits for its call" };
+      return { state: "waiting", cause: "the peer has no endpoint configured: waiting for it to connect" };
     const host = splitEndpoint(endpoint)?.host ?? endpoint;
-    return { state: "unresolved", cause: `no address is known for '${host}'; networkd goes on asking` };
+    return { state: "unresolved", cause: `cannot resolve '${host}'; networkd keeps retrying` };
   }
-  if (status.sentBytes === 0) return { state: "idle", cause: "nothing was sent to it yet" };
-  const what = `no handshake ever with ${status.endpoint}`;
+  if (status.sentBytes === 0) return { state: "idle", cause: "no traffic has been sent to the peer yet" };
+  const what = `no handshake has ever completed with ${status.endpoint}`;
   if (history.answersPing === false) return { state: "unreachable", cause: `${what}${pingSuffix(history)}` };
-  const likelyCauses = "a wrong key on either side, another port, or something on the way drops it";
+  const likelyCauses = "likely a wrong key on either side, a wrong port, or a firewall dropping the packets";
   return { state: "silent", cause: `${what}${pingSuffix(history)}: ${likelyCauses}` };
 }
 
 function pingSuffix({ answersPing }: PeerHistory): string {
   if (answersPing === undefined) return "";
-  return answersPing ? ", whose machine answers ping" : ", whose machine does not answer ping either";
+  return answersPing ? ", whose host responds to ping" : ", whose host does not respond to ping either";
 }
 
 /**

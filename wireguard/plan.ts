@@ -18,7 +18,9 @@ export function planWireguard(document: Pick<Document, "role" | "wireguard">): {
 const keyStep = (spec: WireguardSpec): WireguardKeyStep => ({
   kind: "wireguard:key",
   id: `wireguard:${spec.name}:key`,
-  title: spec.generateKey ? `make or keep the key of overlay ${spec.name}` : `write the keys of overlay ${spec.name}`,
+  title: spec.generateKey
+    ? `generate the key of overlay ${spec.name} if it has none`
+    : `write the keys of overlay ${spec.name}`,
   keys: listOverlayKeyFiles(spec),
 });
 
@@ -45,8 +47,8 @@ function lintMtu(spec: WireguardSpec, path: string): Finding[] {
       severity: "warning",
       code: "overlay-mtu",
       path: `${path}.mtu`,
-      message: `mtu ${spec.mtu} of overlay ${spec.name} does not fit through an uplink of 1500 bytes over IPv6`,
-      hint: "leave it out (1420), unless every link to each peer carries jumbo frames",
+      message: `mtu ${spec.mtu} of overlay ${spec.name} is too large for a 1500-byte uplink over IPv6`,
+      hint: "remove mtu to use the default of 1420, unless every link to each peer supports jumbo frames",
     },
   ];
 }

@@ -85,7 +85,7 @@ export function fillOverlayKey(
   if (field === undefined) return ok(file);
   const key = secrets.get(field)?.reveal().trim();
   return key === undefined
-    ? fail("secret-missing", `${field} is not resolved yet`)
+    ? fail("secret-missing", `the secret ${field} has not been resolved yet`)
     : ok({ ...file, content: `${key}\n` });
 }
 

@@ -70,7 +70,12 @@ export function buildOverlayReport(wanted: WatchedOverlay, observation: OverlayO
         });
   const undeclared = (status?.peers ?? [])
     .filter((found) => !wanted.peers.some((peer) => peer.publicKey === found.publicKey))
-    .map((found) => reportPeer(found.publicKey, found, { state: "unknown", cause: "the document does not have it" }));
+    .map((found) =>
+      reportPeer(found.publicKey, found, {
+        state: "unknown",
+        cause: "the peer is on the interface but not in the document",
+      }),
+    );
   return {
     name: wanted.name,
     up: isLinkUpWithAddresses(wanted.address, link),

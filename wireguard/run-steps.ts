@@ -92,7 +92,7 @@ async function isGeneratedKey({ madeMark }: WireguardKeyFile, text: string, { ho
 function wantedKey({ field }: WireguardKeyFile, { secrets }: StepContext): Result<string | undefined, AppError> {
   if (field === undefined) return ok(undefined);
   const secret = secrets.get(field);
-  if (secret === undefined) return fail("secret-missing", `${field} is not resolved yet`);
+  if (secret === undefined) return fail("secret-missing", `the secret ${field} has not been resolved yet`);
   return ok(`${secret.reveal().trim()}\n`);
 }
 
@@ -170,7 +170,7 @@ async function bringUp(step: WireguardInterfaceStep, { host, report }: StepConte
     await host.exec({ argv: ["networkctl", "delete", step.name], timeoutMs: 20_000 });
   const reloaded = await host.exec({ argv: ["networkctl", "reload"], timeoutMs: 30_000 });
   if (reloaded.exitCode !== 0)
-    return fail("networkd", "networkd did not reload its files", { details: lines(reloaded.stderr) });
+    return fail("networkd", "networkd failed to reload its configuration", { details: lines(reloaded.stderr) });
   // A reload alone does not update the routes of changed peers.
   if (before !== undefined) await host.exec({ argv: ["networkctl", "reconfigure", step.name], timeoutMs: 30_000 });
   return waitUntilUp(step, host, report);
@@ -187,10 +187,10 @@ async function waitUntilUp(
       const tail = await host.systemd.journalTail("systemd-networkd.service", 5);
       return fail("overlay-down", `overlay ${step.name} did not come up within ${upTimeoutMs / 1000} s`, {
         details: tail.ok ? tail.value : [],
-        hint: "networkd drops an interface whose key it can't read or whose addresses it can't set",
+        hint: "networkd drops an interface if it cannot read its key or set its addresses",
       });
     }
-    report(`waiting for overlay ${step.name} to be up`);
+    report(`waiting for overlay ${step.name} to come up`);
     await host.clock.sleep(500);
   }
   return ok(undefined);

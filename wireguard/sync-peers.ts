@@ -126,9 +126,9 @@ async function planSyncCommands(
       if (endpoint === undefined && reason === "apply") {
         return fail(
           "overlay-endpoint",
-          `wireguard[${name}].peers: the endpoint '${peer.endpoint}' does not resolve on the node`,
+          `wireguard[${name}].peers: the node cannot resolve the endpoint '${peer.endpoint}'`,
           {
-            hint: "correct the name, or give its address",
+            hint: "correct the hostname, or use the peer's IP address",
           },
         );
       }
@@ -146,7 +146,7 @@ async function planSyncCommands(
     commands.push(...planPeerRouteChanges(name, family, routeOutput.value, wanted));
   }
   if (!isUnresolved) return ok(commands);
-  warn(`a peer's name does not resolve, so networkd reads overlay ${name} anew: every peer shakes hands again`);
+  warn(`a peer's hostname does not resolve, so networkd reloads overlay ${name} and all peers must handshake again`);
   // networkd checks only the netdev's modification time, and would keep the old keys if only the key files changed.
   return ok([...commands, ["touch", overlayNetdevPath(name)], RELOAD]);
 }

@@ -87,7 +87,7 @@ export function updateOverlayWatch(
       events.push({
         kind: "overlay-peer",
         severity: state === "up" ? "info" : "warning",
-        message: state === "up" ? `${what} is heard` : `${what}: ${cause ?? state}`,
+        message: state === "up" ? `${what} is connected` : `${what}: ${cause ?? state}`,
       });
     }
     return { ...now, seen: state, ...(shouldReport ? { told: state } : {}) };

@@ -86,7 +86,7 @@ async function haveSameBytes(host: BootHost, from: string, to: string, bytes?: n
 const formatEsp = (host: BootHost, _from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> => {
   const path = partitionPath(to, "esp");
   const argv = ["mkfs.vfat", "-F", "32", "-S", String(to.sectorBytes), "-i", to.espPartUuid.slice(0, 8)];
-  return runBootCommand(host, [...argv, "-n", "CORIUM-ESP", path], `the ESP ${path} can't be made`);
+  return runBootCommand(host, [...argv, "-n", "CORIUM-ESP", path], `failed to format the EFI system partition ${path}`);
 };
 
 const copyCoreImage = (host: BootHost, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> =>
@@ -102,7 +102,7 @@ const copyBytes = (
   size: readonly string[],
 ): Promise<Result<void, AppError>> => {
   const argv = ["dd", `if=${from}`, `of=${to}`, ...size, "conv=notrunc,fsync", "status=none"];
-  return runBootCommand(host, argv, `the boot loader can't be written to ${to}`);
+  return runBootCommand(host, argv, `failed to write the boot loader to ${to}`);
 };
 
 function copyEspFiles(host: BootHost, from: MirrorDisk, to: MirrorDisk): Promise<Result<void, AppError>> {
@@ -111,7 +111,7 @@ function copyEspFiles(host: BootHost, from: MirrorDisk, to: MirrorDisk): Promise
     const created = await runBootCommand(
       host,
       ["mkdir", "-p", `${TARGET_MOUNT}/${ENV_DIRECTORY}`],
-      `the ESP of ${to.path} can't be filled`,
+      `failed to copy files to the EFI system partition of ${to.path}`,
     );
     if (!created.ok) return created;
     const rootEntries = await host.files.list(SOURCE_MOUNT);
@@ -130,10 +130,14 @@ function copyEspFiles(host: BootHost, from: MirrorDisk, to: MirrorDisk): Promise
         `${SOURCE_MOUNT}/${entry}`,
         `${TARGET_MOUNT}/${entry}`,
       ];
-      const copied = await runBootCommand(host, argv, `the ESP of ${to.path} can't be filled`);
+      const copied = await runBootCommand(host, argv, `failed to copy files to the EFI system partition of ${to.path}`);
       if (!copied.ok) return copied;
     }
-    return runBootCommand(host, ["sync", "--file-system", TARGET_MOUNT], `the ESP of ${to.path} can't be written`);
+    return runBootCommand(
+      host,
+      ["sync", "--file-system", TARGET_MOUNT],
+      `failed to flush writes to the EFI system partition of ${to.path}`,
+    );
   };
   return withMountedEsp(
     host,

@@ -67,9 +67,9 @@ async function readdMember(
   if (hasRunWithoutPeer(examined.stdout)) {
     return appError(
       "mirror-parted",
-      `${path} on ${disk.path} went on alone while this system did, and is left as it is`,
+      `${path} on ${disk.path} was not re-added to the system mirror: it ran separately and its data has diverged`,
       {
-        hint: "both hold a state of their own: what is on that disk is given up by wiping and replacing it",
+        hint: "that disk is unchanged; to use it again, wipe it and add it as a replacement, which erases its version of the data",
       },
     );
   }
@@ -81,7 +81,7 @@ async function readdMember(
   await host.exec({ argv: ["mdadm", "--zero-superblock", path], timeoutMs });
   const addedAsNew = await host.exec({ argv: ["mdadm", array.path, "--add", path], timeoutMs });
   if (addedAsNew.exitCode === 0) return path;
-  return appError("mdadm", `${path} can't be taken back into ${array.path}`, {
+  return appError("mdadm", `failed to re-add ${path} to array ${array.path}`, {
     details: addedAsNew.stderr.trim().split("\n").slice(-3),
   });
 }

@@ -86,9 +86,9 @@ export function parseSmartctl(result: Pick<ExecResult, "exitCode" | "stdout">): 
     ...(passed || scsi?.ie_string === undefined ? [] : [scsi.ie_string]),
   ];
   const reasons = [
-    ...(passed || reportedProblems.length > 0 ? reportedProblems : ["its self-assessment has failed"]),
+    ...(passed || reportedProblems.length > 0 ? reportedProblems : ["its SMART self-assessment failed"]),
     ...((counters.unreadableSectors ?? 0) > 0 ? ["it has unreadable sectors"] : []),
-    ...((counters.mediaErrors ?? 0) > 0 ? ["it has had errors that it could not correct"] : []),
+    ...((counters.mediaErrors ?? 0) > 0 ? ["it has had uncorrectable errors"] : []),
     ...((counters.wearPercent ?? 0) >= 100 ? ["its rated endurance is used up"] : []),
   ];
   // smartctl marks an NVMe disk as failed for temperature alone, but overheating is temporary.

@@ -106,7 +106,7 @@ export function copyBootloaderFiles(root: string, target: string): void {
 export function findInstalledKernel(root: string): { readonly release: string; readonly file: string } {
   const modules = join(root, "usr/lib/modules");
   const release = existsSync(modules) ? readdirSync(modules)[0] : undefined;
-  if (release === undefined) throw new Error("the base holds no kernel");
+  if (release === undefined) throw new Error("no kernel was found in the Debian base system");
   return { release, file: join(root, `boot/vmlinuz-${release}`) };
 }
 

@@ -50,7 +50,7 @@ function validateInitrd(root: string, name: string): void {
     contents.set(path, lstatSync(join(unpacked, path)).size);
   }
   const problems = checkInitrdContents(contents, readFileSync(join(unpacked, "etc/mdadm/mdadm.conf"), "utf8"));
-  if (problems.length > 0) throw new BuildError(`the ${name} is not fit to boot:\n${problems.join("\n")}`);
+  if (problems.length > 0) throw new BuildError(`${name} failed the initramfs content checks:\n${problems.join("\n")}`);
   rmSync(join(root, "unpacked"), { recursive: true, force: true });
 }
 
@@ -95,7 +95,7 @@ export function buildBootFiles(base: DebianBase, options: InitrdOptions): BootFi
     }
     // The microcode hooks fail silently, so check the result.
     const missing = findMissingMicrocode(readFileSync(join(target, "initrd")));
-    if (missing.length > 0) throw new BuildError(`the initrd does not begin with microcode for ${missing.join(", ")}`);
+    if (missing.length > 0) throw new BuildError(`the initrd is missing early microcode for ${missing.join(", ")}`);
     // grub-mkimage and the GRUB modules must have the same version, so run it inside the tree.
     runInChroot(root, [
       "grub-mkimage",

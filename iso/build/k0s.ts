@@ -51,20 +51,20 @@ function installBinary(file: string, directory: string): void {
 }
 
 const formatHashMismatch = (file: string, version: string, actualHash: string): string =>
-  `${file} is not k0s ${version}: wanted SHA-256 ${lockedHash(version)}, got ${actualHash}`;
+  `${file} is not k0s ${version}: expected SHA-256 ${lockedHash(version)}, got ${actualHash}`;
 
 function download(file: string, version: string, { releases = RELEASES, limitSeconds }: K0sOptions): void {
   const name = encodeURIComponent(version);
   const url = `${releases}/${name}/k0s-${name}-amd64`;
-  if (Bun.which("curl") === null) throw new BuildError("curl is not installed: k0s can't be fetched");
-  logBuildProgress(`k0s: fetching ${url}`);
+  if (Bun.which("curl") === null) throw new BuildError("cannot download k0s: curl is not installed");
+  logBuildProgress(`k0s: downloading ${url}`);
   const limits = limitSeconds === undefined ? [] : ["--connect-timeout", "5", "--max-time", String(limitSeconds)];
   const argv = ["curl", "--fail", "--silent", "--show-error", "--location", ...limits, "--output", file, url];
   const fetched = Bun.spawnSync(argv);
   if (fetched.exitCode === 0) return;
   throw new BuildError(
-    `k0s ${version} could not be fetched: ${fetched.stderr.toString().trim()}\n` +
-      "give it as a file with --k0s PATH, or build a development image with --k0s sim",
+    `failed to download k0s ${version}: ${fetched.stderr.toString().trim()}\n` +
+      "pass a local file with --k0s PATH, or build a development image with --k0s sim",
   );
 }
 
@@ -78,8 +78,8 @@ export function formatSimulatorBanner(): string {
   const line = "*".repeat(78);
   return [
     line,
-    "**  THIS IMAGE HOLDS A STAND-IN FOR k0s. It looks like k0s and runs no workload.",
-    "**  For tests and for looking around only; `k0s version` ends in -sim.",
+    "**  THIS IMAGE CONTAINS A k0s SIMULATOR. It imitates k0s but runs no workloads.",
+    "**  For testing and evaluation only; `k0s version` ends in -sim.",
     line,
   ].join("\n");
 }
@@ -98,7 +98,7 @@ export function prepareK0sArtifact(options: K0sOptions): K0sArtifact {
   }
   if (source === "sim") {
     const builder = join(repository, "test/qemu/k0s-sim/build.ts");
-    if (!existsSync(builder)) throw new BuildError("the stand-in for k0s (test/qemu/k0s-sim/build.ts) is not there");
+    if (!existsSync(builder)) throw new BuildError("the k0s simulator (test/qemu/k0s-sim/build.ts) was not found");
     const sources = [join(repository, "test/qemu/k0s-sim"), join(repository, "bun.lock")];
     const tree = runCachedStage(cache, "k0s-sim", computeCacheKey({ sources: hashTrees(sources) }), (target) => {
       runBuildTool([process.execPath, builder, target], { cwd: repository });
@@ -122,7 +122,7 @@ export function prepareK0sArtifact(options: K0sOptions): K0sArtifact {
   const isLocked = hash === lockedHash(version);
   if (!isLocked && options.takesUnlocked !== true)
     throw new BuildError(
-      `${formatHashMismatch(source, version, hash)}\na development image may hold it all the same: with --unlocked-k0s`,
+      `${formatHashMismatch(source, version, hash)}\nto use this file in a development image anyway, pass --unlocked-k0s`,
     );
   const tree = runCachedStage(cache, "k0s", computeCacheKey({ hash }), (target) => installBinary(source, target));
   return { tree, name: isLocked ? "release" : "unlocked" };

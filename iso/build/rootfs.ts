@@ -113,7 +113,7 @@ done`;
 function checkLibraries(root: string): void {
   const missing = runInChroot(root, ["sh", "-c", LIST_MISSING_LIBRARIES_SCRIPT]).trim();
   if (missing !== "")
-    throw new BuildError(`programs of the image need libraries that iso/packages.ts removes:\n${missing}`);
+    throw new BuildError(`programs in the image need libraries that iso/packages.ts removes:\n${missing}`);
 }
 
 export function buildRootfs(base: DebianBase, boot: BootFiles, options: { repository: string; cache: string }): Rootfs {
@@ -149,7 +149,8 @@ export function buildRootfs(base: DebianBase, boot: BootFiles, options: { reposi
     checkLibraries(root);
     const paths = new Glob("**").scanSync({ cwd: root, onlyFiles: false, followSymlinks: false });
     const problems = findForbiddenImageFiles([...paths]);
-    if (problems.length > 0) throw new BuildError(`the tree is not fit for a node:\n${problems.join("\n")}`);
+    if (problems.length > 0)
+      throw new BuildError(`the root filesystem contains forbidden files:\n${problems.join("\n")}`);
     for (const name of INITIAL_VAR_DIRECTORIES)
       mkdirSync(join(root, "usr/share/corium/var", name), { recursive: true });
     chmodSync(join(root, "usr/share/corium/var/tmp"), 0o1777);

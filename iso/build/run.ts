@@ -32,7 +32,7 @@ export interface BuildToolOptions {
 export function runBuildTool(argv: readonly string[], options: BuildToolOptions = {}): string {
   const [program = ""] = argv;
   if (Bun.which(program) === null) {
-    throw new BuildError(`${program} is not installed; ./dev names the Debian packages that the build needs`);
+    throw new BuildError(`${program} is not installed; run ./dev to see which Debian packages the build needs`);
   }
   const result = Bun.spawnSync([...argv], {
     ...(options.cwd !== undefined && { cwd: options.cwd }),
@@ -98,12 +98,12 @@ export function runCachedStage(
   mkdirSync(directory, { recursive: true });
   const path = join(directory, `${name}-${key}`);
   if (existsSync(path)) {
-    logBuildProgress(`${name}: from the cache (${key})`);
+    logBuildProgress(`${name}: using the cache (${key})`);
     utimesSync(path, new Date(), new Date());
     return path;
   }
   const startMs = performance.now();
-  logBuildProgress(`${name}: making it`);
+  logBuildProgress(`${name}: building`);
   const partial = join(directory, `.partial-${name}-${key}`);
   rmSync(partial, { recursive: true, force: true });
   try {
@@ -114,7 +114,7 @@ export function runCachedStage(
   }
   renameSync(partial, path);
   utimesSync(path, new Date(), new Date());
-  logBuildProgress(`${name}: made in ${((performance.now() - startMs) / 1000).toFixed(1)} s`);
+  logBuildProgress(`${name}: built in ${((performance.now() - startMs) / 1000).toFixed(1)} s`);
   const entries = readdirSync(directory)
     .filter((entry) => /^[0-9a-f]{16}$/.test(entry.slice(name.length + 1)) && entry.startsWith(`${name}-`))
     .map((entry) => ({ entry, mtimeMs: statSync(join(directory, entry)).mtimeMs }))

@@ -56,7 +56,7 @@ export function ensureDevelopmentSigner(directory: string): BundleSigner {
   ]);
   try {
     renameSync(draft, directory);
-    logBuildProgress(`made a key for development builds in ${directory}`);
+    logBuildProgress(`generated a signing key for development builds in ${directory}`);
   } catch (error) {
     rmSync(draft, { recursive: true });
     if (!existsSync(directory)) throw error;
@@ -70,7 +70,7 @@ export function ensureDevelopmentSigner(directory: string): BundleSigner {
 function readCertificates(path: string): readonly X509Certificate[] {
   if (!existsSync(path)) throw new BuildError(`${path}: no such file`);
   const found = readFileSync(path, "utf8").match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g);
-  if (found === null) throw new BuildError(`${path} holds no PEM certificate`);
+  if (found === null) throw new BuildError(`${path} contains no PEM certificate`);
   return found.map((pem) => new X509Certificate(pem));
 }
 
@@ -82,13 +82,13 @@ export function resolveBundleSigning({
   folder: directory,
 }: SigningOptions): BundleSigningConfig {
   if ((key === undefined) !== (certificate === undefined)) {
-    throw new BuildError("--signing-key and --signing-cert go together");
+    throw new BuildError("--signing-key and --signing-cert must be used together");
   }
   const explicitSigner = key === undefined || certificate === undefined ? undefined : { key, certificate };
   const signer = explicitSigner ?? (isRelease ? undefined : ensureDevelopmentSigner(directory));
   const trusted = [signer?.certificate, keyring].flatMap((path) => (path === undefined ? [] : readCertificates(path)));
   if (isRelease && trusted.some(({ subject }) => subject === DEVELOPMENT_SUBJECT)) {
-    throw new BuildError("a release does not trust the key of a development build: sign it with one of its own");
+    throw new BuildError("a release must not trust the development signing key; sign it with a separate release key");
   }
   return { ...(signer && { signer }), keyring: trusted.map((each) => each.toString()).join("") };
 }

@@ -50,7 +50,9 @@ const parseIdentities = (keyFile: Secret): readonly string[] =>
 /** Returns the public keys (`age1…`) of the private keys in a key file. */
 export async function deriveAgeRecipients(keyFile: Secret): Promise<Result<readonly string[], AppError>> {
   const recipients = await Promise.all(parseIdentities(keyFile).map(identityToRecipient)).catch(() => []);
-  return recipients.length > 0 ? ok(recipients) : fail("backup-key", `${keyFile.field} holds no age key`);
+  return recipients.length > 0
+    ? ok(recipients)
+    : fail("backup-key", `${keyFile.field} does not contain a valid age private key`);
 }
 
 export async function encryptAgeStream(
@@ -72,7 +74,7 @@ export async function encryptAgeStream(
     });
     empty = await encrypter.encrypt("");
   } catch {
-    return fail("backup-key", "a recipient is no public key of age");
+    return fail("backup-key", "a backup recipient is not a valid age public key");
   }
   // An encrypted empty file consists of the header, the nonce and one authentication tag.
   const head = empty.subarray(0, -POLY1305_TAG_BYTES);
@@ -126,7 +128,7 @@ async function readHead(
   const bytes = await reader.read(MAX_HEADER_BYTES);
   const start = Buffer.from(bytes).toString("latin1");
   if (!INTRO.startsWith(start.slice(0, INTRO.length))) {
-    return fail("backup-foreign", "is no backup: it does not begin as an age file does");
+    return fail("backup-foreign", "is not a backup: it does not start with an age header");
   }
   const header = /^[^]*?\n--- [^\n]*\n/.exec(start)?.[0];
   if (header === undefined)
@@ -145,19 +147,19 @@ async function readHead(
  * the same to the cipher.
  */
 async function explainBadChunk(reader: ByteReader, offset: number, statedBytes: number | undefined) {
-  const where = `in the 64 KiB from byte ${offset}`;
+  const where = `in the 64 KiB block starting at byte ${offset}`;
   // A backup that was re-encrypted with another program has no length stanza.
-  if (statedBytes === undefined) return modifiedFailure(`or cut ${where}`);
+  if (statedBytes === undefined) return modifiedFailure(`or truncated ${where}`);
   if (reader.position > statedBytes || (reader.position === statedBytes && !(await reader.isAtEnd()))) {
-    return modifiedFailure(`behind its end, at byte ${statedBytes}`);
+    return modifiedFailure(`by extra data after its expected end at byte ${statedBytes}`);
   }
   const isShort = reader.position < statedBytes && (await reader.isAtEnd());
   return isShort ? truncatedFailure(`after ${reader.position} of its ${statedBytes} bytes`) : modifiedFailure(where);
 }
 
-const USE_ANOTHER_COPY_HINT = { hint: "take another copy of it, or an earlier backup" };
-const truncatedFailure = (where: string) => fail("backup-cut", `was cut ${where}`, USE_ANOTHER_COPY_HINT);
-const modifiedFailure = (where: string) => fail("backup-changed", `was changed ${where}`, USE_ANOTHER_COPY_HINT);
+const USE_ANOTHER_COPY_HINT = { hint: "use another copy of this backup, or an earlier backup" };
+const truncatedFailure = (where: string) => fail("backup-cut", `is truncated ${where}`, USE_ANOTHER_COPY_HINT);
+const modifiedFailure = (where: string) => fail("backup-changed", `was modified ${where}`, USE_ANOTHER_COPY_HINT);
 
 async function unwrapFileKey(
   header: Uint8Array,
@@ -167,7 +169,7 @@ async function unwrapFileKey(
   let isWrongKey = false;
   if (decryptionKey instanceof Secret) {
     const usable = await deriveAgeRecipients(decryptionKey);
-    if (!usable.ok) return fail("backup-key", "can't be opened", { cause: usable.error });
+    if (!usable.ok) return fail("backup-key", "cannot be decrypted", { cause: usable.error });
     for (const identity of parseIdentities(decryptionKey)) decrypter.addIdentity(identity);
   }
   // The library tries this last identity only if none of the earlier keys matched.
@@ -181,8 +183,8 @@ async function unwrapFileKey(
     return ok(await decrypter.decryptHeader(header));
   } catch {
     if (!isWrongKey) return modifiedFailure("in its header");
-    return fail("backup-key", "was not encrypted to this key", {
-      hint: "give the key of one of the operators that it was made for; if this is one, the file's header was changed",
+    return fail("backup-key", "was not encrypted for this key", {
+      hint: "use the key of an operator that the backup was encrypted for; if this is such a key, the file's header is corrupt",
     });
   }
 }

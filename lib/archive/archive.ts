@@ -52,7 +52,7 @@ export interface EncryptedBackup extends SizedStream {
 export const computeClusterId = (caCertificate: string): string => sha256Of(caCertificate.trim());
 
 export const backupTooLargeFailure = (sizeBytes: number) =>
-  fail("backup-too-large", `a backup has at most ${MAX_BACKUP_BYTES} bytes, and this one has ${sizeBytes}`);
+  fail("backup-too-large", `the backup is too large: it is ${sizeBytes} bytes, and the limit is ${MAX_BACKUP_BYTES}`);
 
 export const payloadFromBytes = (bytes: Uint8Array): RereadablePayload => ({
   sizeBytes: bytes.length,
@@ -60,7 +60,7 @@ export const payloadFromBytes = (bytes: Uint8Array): RereadablePayload => ({
   read: () => streamFromChunks(bytes),
 });
 
-const FILES_TOO_LARGE = `its document and node files have more than ${MAX_BACKUP_NODE_FILES_BYTES / 2 ** 20} MiB`;
+const FILES_TOO_LARGE = `its document and node files exceed ${MAX_BACKUP_NODE_FILES_BYTES / 2 ** 20} MiB`;
 
 /**
  * Returns how much of the in-memory size limit an archive member uses. The tar header counts too, so the number of
@@ -75,7 +75,7 @@ export async function createEncryptedBackup(
   content: BackupContent,
   recipients: readonly string[],
 ): Promise<Result<EncryptedBackup, AppError>> {
-  if (recipients.length === 0) return fail("backup-key", "there is no key to encrypt it to");
+  if (recipients.length === 0) return fail("backup-key", "there is no public key to encrypt the backup with");
   const member = (name: string, payload: RereadablePayload, mode = 0o600) => ({
     name,
     type: TAR_TYPE_FILE,
@@ -89,7 +89,8 @@ export async function createEncryptedBackup(
     ...content.files.map(({ path, mode, content: bytes }) => member(`${FILES}${path}`, payloadFromBytes(bytes), mode)),
   ];
   const long = members.find(({ name }) => !fitsUstarNameFields(name));
-  if (long !== undefined) return fail("backup-name", `the name of ${long.name.slice(FILES.length)} is too long`);
+  if (long !== undefined)
+    return fail("backup-name", `the path ${long.name.slice(FILES.length)} is too long to store in a backup`);
   const digests = Object.fromEntries(members.map(({ name, sha256 }) => [name, sha256]));
   const manifest = { format: BACKUP_FORMAT_VERSION, ...facts, digests };
   const all = [member(MANIFEST, payloadFromBytes(Buffer.from(`${JSON.stringify(manifest, null, 2)}\n`))), ...members];
@@ -123,7 +124,10 @@ export async function decryptAndValidateBackup(
   return opened.ok ? opened : err(prefixErrorWithFileName(file.name, opened.error));
 }
 
-const TOO_LARGE = { code: "backup-too-large", message: `is too large: a backup has at most ${MAX_BACKUP_BYTES} bytes` };
+const TOO_LARGE = {
+  code: "backup-too-large",
+  message: `is too large: the limit for a backup is ${MAX_BACKUP_BYTES} bytes`,
+};
 
 /**
  * Verifies a backup that was just written. Unlike `decryptAndValidateBackup` it does not unpack the k0s archive,
@@ -203,11 +207,11 @@ async function verifyMembers(
 > {
   const scanned = await scanMembers(plain, inspectsK0s).then(ok, streamErrorToResult);
   if (!scanned.ok) {
-    return scanned.error.code === "tar" ? fail("backup-foreign", `is no backup: ${scanned.error.message}`) : scanned;
+    return scanned.error.code === "tar" ? fail("backup-foreign", `is not a backup: ${scanned.error.message}`) : scanned;
   }
   const byName = new Map(scanned.value.map((member) => [member.name, member]));
   const manifest = backupManifestSchema.safeParse(parseMemberJson(byName.get(MANIFEST))).data;
-  if (manifest === undefined) return fail("backup-foreign", "is no backup: it holds no manifest of Corium's");
+  if (manifest === undefined) return fail("backup-foreign", "is not a backup: it contains no valid Corium manifest");
   const compatibility =
     restoringRelease === undefined ? ok(undefined) : checkBackupReleaseCompatibility(manifest, restoringRelease);
   if (!compatibility.ok) return compatibility;
@@ -215,11 +219,11 @@ async function verifyMembers(
   const members = scanned.value.filter(({ name }) => name !== MANIFEST);
   const mismatched = members.find(({ name, sha256 }) => manifest.digests[name] !== sha256 || !isSafeRelativePath(name));
   if (mismatched !== undefined)
-    return fail("backup-changed", `was changed: ${mismatched.name} is not what its manifest says`);
+    return fail("backup-changed", `was modified: ${mismatched.name} does not match the backup's manifest`);
   const missing = [K0S, DATABASE, DOCUMENT, ...Object.keys(manifest.digests)].find((name) => !byName.has(name));
   return missing === undefined
     ? ok({ manifest, byName })
-    : fail("backup-changed", `was changed: ${missing} is missing`);
+    : fail("backup-changed", `was modified: ${missing} is missing`);
 }
 
 /**
@@ -235,14 +239,14 @@ export async function validateDecryptedBackup(
   const { manifest, byName } = verified.value;
   const [k0s, database, document] = [byName.get(K0S), byName.get(DATABASE), byName.get(DOCUMENT)?.bytes];
   if (k0s?.summary === undefined || database === undefined || document === undefined) {
-    throw new Error("a verified backup has these members");
+    throw new Error("a verified backup is missing a required member");
   }
-  if (!k0s.summary.ok) return fail(k0s.summary.error.code, `can't be restored: ${k0s.summary.error.message}`);
+  if (!k0s.summary.ok) return fail(k0s.summary.error.code, `cannot be restored: ${k0s.summary.error.message}`);
   const { datastore } = k0s.summary.value;
   if (datastore !== manifest.datastore) {
     return fail(
       "backup-changed",
-      `can't be restored: it holds ${datastore}, and its manifest says ${manifest.datastore}`,
+      `cannot be restored: its datastore is ${datastore}, but its manifest says ${manifest.datastore}`,
     );
   }
   const files = [...byName.values()].flatMap(({ name, mode, bytes }) =>

@@ -15,8 +15,8 @@ export type RestoringRelease = Pick<BackupManifest, "release"> &
 const versionFieldsSchema = z.object({ format: z.int(), release: z.string() });
 
 const newerReleaseFailure = (release: string, reason: string) =>
-  fail("backup-newer", `was made by a newer release, ${release}: ${reason}`, {
-    hint: `use ${release} or later for it`,
+  fail("backup-newer", `was created by a newer Corium release (${release}): ${reason}`, {
+    hint: `use release ${release} or later to restore this backup`,
   });
 
 /**
@@ -28,7 +28,7 @@ export function checkBackupFormatVersion(manifest: unknown): Result<void, AppErr
   if (versions === undefined || versions.format <= BACKUP_FORMAT_VERSION) return ok(undefined);
   return newerReleaseFailure(
     versions.release,
-    `it has format ${versions.format}, and this release reads ${BACKUP_FORMAT_VERSION}`,
+    `the backup has format version ${versions.format}, but this release supports only up to ${BACKUP_FORMAT_VERSION}`,
   );
 }
 
@@ -45,14 +45,17 @@ export function checkBackupReleaseCompatibility(
 ): Result<void, AppError> {
   const { release, k0sVersion, stateSchema } = manifest;
   if (isNewer(release, restoringRelease.release))
-    return newerReleaseFailure(release, `this is ${restoringRelease.release}`);
+    return newerReleaseFailure(release, `this release is ${restoringRelease.release}`);
   if (isNewer(k0sVersion, restoringRelease.k0sVersion)) {
-    return newerReleaseFailure(release, `it had k0s ${k0sVersion}, and this one has ${restoringRelease.k0sVersion}`);
+    return newerReleaseFailure(
+      release,
+      `the backup is from k0s ${k0sVersion}, but this release has k0s ${restoringRelease.k0sVersion}`,
+    );
   }
   if (stateSchema > (restoringRelease.stateSchema ?? stateSchema)) {
     return newerReleaseFailure(
       release,
-      `its database has schema ${stateSchema}, and this one knows ${restoringRelease.stateSchema}`,
+      `the backup has database schema ${stateSchema}, but this release supports only up to ${restoringRelease.stateSchema}`,
     );
   }
   return ok(undefined);

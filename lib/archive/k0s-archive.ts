@@ -33,24 +33,24 @@ const INFLATE_CHUNK_BYTES = 256 * 1024;
 
 const TOO_LARGE = appError(
   "backup-too-large",
-  `k0s's archive unpacks to ${(MAX_K0S_ARCHIVE_UNPACKED_BYTES + 1) / 2 ** 30} GiB or more, which is too large to restore`,
+  `the k0s archive unpacks to ${(MAX_K0S_ARCHIVE_UNPACKED_BYTES + 1) / 2 ** 30} GiB or more, which is too large to restore`,
 );
 
 const invalidArchiveError = (reason: string): StreamError =>
-  new StreamError(appError("backup-changed", `k0s's archive ${reason}`));
+  new StreamError(appError("backup-changed", `the k0s archive ${reason}`));
 
 /** Throws for an unsafe or unsupported entry. Otherwise returns its name without a leading `./` or a trailing slash. */
 function checkEntry({ name, type }: TarEntry): string {
   const shown = JSON.stringify(name.slice(0, 200));
   const parts = name.split("/").filter((part) => part !== "" && part !== ".");
   if (name.startsWith("/") || parts.includes(".."))
-    throw invalidArchiveError(`holds ${shown}, a path that leads outside it`);
+    throw invalidArchiveError(`contains ${shown}, a path that points outside the archive`);
   if (name.includes("\0") || parts.some((part) => Buffer.byteLength(part) > MAX_COMPONENT_BYTES)) {
-    throw invalidArchiveError(`holds ${shown}, which is not a valid file name`);
+    throw invalidArchiveError(`contains ${shown}, which is not a valid file name`);
   }
   if (type !== TAR_TYPE_FILE && type !== TAR_TYPE_DIRECTORY) {
     throw invalidArchiveError(
-      `holds ${shown}, ${OTHER_TYPES[type] ?? "a special file"}; only files and directories are restored`,
+      `contains ${shown}, which is ${OTHER_TYPES[type] ?? "a special file"}; only files and directories can be restored`,
     );
   }
   return parts.join("/");
@@ -71,7 +71,7 @@ async function* translateArchiveErrors<T>(source: AsyncIterable<T>): AsyncIterab
     yield* source;
   } catch (thrown) {
     const { code, message } = streamErrorToResult(thrown).error;
-    throw code === "zlib" || code === "tar" ? invalidArchiveError(`is damaged: ${message}`) : thrown;
+    throw code === "zlib" || code === "tar" ? invalidArchiveError(`is corrupt: ${message}`) : thrown;
   }
 }
 
@@ -89,9 +89,9 @@ async function* readEntries(archive: ByteStream): AsyncIterable<TarEntry> {
       const earlier = seen.get(name)?.type;
       if (earlier === TAR_TYPE_DIRECTORY && next.type === TAR_TYPE_DIRECTORY) continue;
       if (earlier !== undefined && earlier !== next.type) {
-        throw invalidArchiveError(`holds ${JSON.stringify(name)} both as a file and as a directory`);
+        throw invalidArchiveError(`contains ${JSON.stringify(name)} both as a file and as a directory`);
       }
-      if ((namesBytes += name.length) > MAX_NAMES_BYTES) throw invalidArchiveError("holds too many files");
+      if ((namesBytes += name.length) > MAX_NAMES_BYTES) throw invalidArchiveError("contains too many files");
       seen.set(name, { type: next.type, sizeBytes: next.sizeBytes });
       yield next;
     }
@@ -99,10 +99,10 @@ async function* readEntries(archive: ByteStream): AsyncIterable<TarEntry> {
   const has = (name: string): boolean => seen.get(name)?.type === TAR_TYPE_FILE && seen.get(name)?.sizeBytes !== 0;
   // `k0s backup` omits any datastore other than etcd or SQLite and only prints a warning.
   const datastores = [...DATASTORES.keys()].filter((name) => seen.has(name));
-  if (datastores.length > 1) throw invalidArchiveError("holds two datastores");
-  if (!datastores.some(has)) throw invalidArchiveError("holds no datastore: neither etcd nor SQLite");
+  if (datastores.length > 1) throw invalidArchiveError("contains two datastores");
+  if (!datastores.some(has)) throw invalidArchiveError("contains neither an etcd nor an SQLite datastore");
   const missing = CA_FILES.find((name) => !has(name));
-  if (missing !== undefined) throw invalidArchiveError(`holds no ${missing}`);
+  if (missing !== undefined) throw invalidArchiveError(`does not contain ${missing}`);
 }
 
 const parentDirectory = (name: string): TarEntry => ({

@@ -36,7 +36,7 @@ export async function* readTar(source: ByteStream): AsyncIterable<TarEntryWithOf
   const streamUpTo = (end: number): ByteStream => ({
     async *[Symbol.asyncIterator]() {
       while (reader.position < end) {
-        if (await reader.isAtEnd()) throw invalidTarError(`it is truncated at byte ${reader.position}`);
+        if (await reader.isAtEnd()) throw invalidTarError(`the tar data is truncated at byte ${reader.position}`);
         yield await reader.take(end - reader.position);
       }
     },
@@ -44,16 +44,16 @@ export async function* readTar(source: ByteStream): AsyncIterable<TarEntryWithOf
   try {
     for (let extension: Partial<TarHeader> = {}; ;) {
       const block = await reader.read(TAR_BLOCK_BYTES);
-      if (block.length < TAR_BLOCK_BYTES) throw invalidTarError(`it is truncated at byte ${reader.position}`);
+      if (block.length < TAR_BLOCK_BYTES) throw invalidTarError(`the tar data is truncated at byte ${reader.position}`);
       if (block.every((byte) => byte === 0)) break;
       const parsed = parseTarHeader(block);
       if (parsed === undefined)
-        throw invalidTarError(`it has no valid tar header at byte ${reader.position - TAR_BLOCK_BYTES}`);
+        throw invalidTarError(`invalid tar header at byte ${reader.position - TAR_BLOCK_BYTES}`);
       const [header, offset] = [{ ...parsed, ...extension }, reader.position];
       extension = {};
       if (header.type === PAX || header.type === LONG_NAME) {
         if (header.sizeBytes > MAX_EXTENSION_BYTES)
-          throw invalidTarError(`its extended header at byte ${offset} is too long`);
+          throw invalidTarError(`the extended tar header at byte ${offset} is too long`);
         const text = Buffer.from(await reader.read(header.sizeBytes)).toString();
         extension = header.type === PAX ? parsePaxRecords(text) : { name: text.replace(/\0+$/, "") };
       } else yield { ...header, offset, content: streamUpTo(offset + header.sizeBytes) };

@@ -41,17 +41,25 @@ const envelopeSchema = z.object({ index: z.unknown(), signature: z.string().min(
 export function verifyReleaseIndex(text: string, trust: ReleaseIndexTrust): Result<ReleaseIndex, AppError> {
   const envelope = envelopeSchema.safeParse(parseJson(text)).data;
   if (envelope === undefined) {
-    return fail("index-unsigned", "it is no signed index", { hint: "make one with ./dev publish" });
+    return fail("index-unsigned", "the file is not a signed release index", {
+      hint: "create an index with ./dev publish",
+    });
   }
   if (!isSignedBy(trust.keyring, envelope)) {
-    return fail("index-signature", "it was changed, or signed with a key that this image does not trust", {
-      hint: "sign it with the key that signs the bundles",
-    });
+    return fail(
+      "index-signature",
+      "the release index was modified, or signed with a key that this image does not trust",
+      {
+        hint: "sign the index with the key that signs the bundles",
+      },
+    );
   }
   const parsed = releaseIndexSchema.safeParse(envelope.index);
   if (!parsed.success) {
     const where = parsed.error.issues[0]?.path.join(".") ?? "";
-    return fail("index-format", `this release can't read its field '${where}'`, { hint: "upgrade with cctl upgrade" });
+    return fail("index-format", `this release cannot parse the field '${where}' of the release index`, {
+      hint: "upgrade manually with cctl upgrade",
+    });
   }
   return checkTimes(parsed.data, trust);
 }
@@ -71,19 +79,25 @@ function isSignedBy(keyring: string, { index, signature }: z.infer<typeof envelo
 function checkTimes(index: ReleaseIndex, { nowMs, lastIssuedAt }: ReleaseIndexTrust): Result<ReleaseIndex, AppError> {
   const { issuedAt, expiresAt } = index;
   if (Date.parse(expiresAt) <= nowMs) {
-    return fail("index-expired", `it ended at ${expiresAt}`, { hint: "publish a new one, or check the node's clock" });
+    return fail("index-expired", `the release index expired at ${expiresAt}`, {
+      hint: "publish a new index, or check the node's clock",
+    });
   }
   // An index from the future is refused because, once accepted, it would make every index until then look like a
   // replay.
   if (Date.parse(issuedAt) > nowMs + SKEW_MS) {
-    return fail("index-early", `it was issued at ${issuedAt}, which is yet to come`, {
+    return fail("index-early", `the release index has an issue time in the future: ${issuedAt}`, {
       hint: "check the clocks of the node and of the publisher",
     });
   }
   if (lastIssuedAt !== undefined && Date.parse(issuedAt) < Date.parse(lastIssuedAt)) {
-    return fail("index-replayed", `it was issued at ${issuedAt}, and this node has seen one of ${lastIssuedAt}`, {
-      hint: "bring the mirror up to date, or publish a new one",
-    });
+    return fail(
+      "index-replayed",
+      `the release index (issued ${issuedAt}) is older than one that this node has already seen (issued ${lastIssuedAt})`,
+      {
+        hint: "update the mirror, or publish a new index",
+      },
+    );
   }
   return ok(index);
 }

@@ -42,28 +42,34 @@ export function parseRaucInfo(stdout: string): Result<BundleInfo, AppError> {
   const info = infoSchema.safeParse(parseJson(stdout)).data;
   const manifest = info && decodeManifest(info.update.build);
   if (info === undefined || manifest === undefined) {
-    return fail("no-release", "the bundle is signed, but does not say which release of Corium it holds", {
-      hint: "take the .raucb file that the image's build made",
+    return fail("no-release", "the bundle is signed, but has no valid Corium release metadata", {
+      hint: "use the .raucb file from the image build",
     });
   }
   const { "verity-size": sizeBytes, "verity-salt": salt, "verity-hash": rootHash } = info.bundle;
   return ok({ ...manifest, tree: { sizeBytes, salt, rootHash } });
 }
 
-const DOWNLOAD_AGAIN_HINT = "fetch the file again, and send it again";
+const DOWNLOAD_AGAIN_HINT = "download the bundle again, then retry";
 
 export const damagedBundleError = (details: readonly string[]): AppError =>
-  appError("damaged", "the bundle was changed after it was signed", { details, hint: DOWNLOAD_AGAIN_HINT });
+  appError("damaged", "the bundle was corrupted or modified after it was signed", {
+    details,
+    hint: DOWNLOAD_AGAIN_HINT,
+  });
 
 /** Classifies why RAUC rejected a bundle from its last line of output, because it exits with 1 for every error. */
 export function parseRaucError(stderr: string): AppError {
   const lastLine = stderr.trim().split("\n").at(-1) ?? "";
   const details = [`rauc: ${lastLine}`];
   if (/Signature size is 0/.test(lastLine)) {
-    return appError("unsigned", "the file has no signature at its end", { details, hint: DOWNLOAD_AGAIN_HINT });
+    return appError("unsigned", "the bundle file has no signature", { details, hint: DOWNLOAD_AGAIN_HINT });
   }
   if (/Signature size|Invalid bundle format|identifier/i.test(lastLine)) {
-    return appError("truncated", "the file is cut off, or is no bundle", { details, hint: DOWNLOAD_AGAIN_HINT });
+    return appError("truncated", "the file is truncated or is not an upgrade bundle", {
+      details,
+      hint: DOWNLOAD_AGAIN_HINT,
+    });
   }
   // OpenSSL reports `Verify error` for a problem with the signer. Any other verification failure means that the content
   // changed.
@@ -72,8 +78,8 @@ export function parseRaucError(stderr: string): AppError {
   if (/signature|cms|certificate/i.test(lastLine)) {
     return appError("signature", "the bundle is not signed with a key that this node trusts", {
       details,
-      hint: "a node takes bundles from whoever built its image; `cctl upgrade --status` says which release that is",
+      hint: "a node accepts only bundles signed with a key that its image trusts; `cctl upgrade --status` shows which release it runs",
     });
   }
-  return appError("bundle", "the bundle can't be read", { details });
+  return appError("bundle", "failed to read the bundle", { details });
 }

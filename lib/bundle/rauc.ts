@@ -22,7 +22,7 @@ export async function verifyBundle(
   { path, sizeBytes }: { readonly path: string; readonly sizeBytes: number },
 ): Promise<Result<BundleInfo, AppError>> {
   const raucResult = await host.exec({ argv: ["rauc", "info", "--output-format=json-2", path] });
-  if (raucResult.exitCode === null) return fail("rauc", `rauc could not be asked: ${lastLine(raucResult)}`);
+  if (raucResult.exitCode === null) return fail("rauc", `failed to run rauc: ${lastLine(raucResult)}`);
   const info = raucResult.exitCode === 0 ? parseRaucInfo(raucResult.stdout) : err(parseRaucError(raucResult.stderr));
   if (!info.ok) return info;
   const end = await files.readAt(path, sizeBytes - SIGNATURE_LENGTH_BYTES, SIGNATURE_LENGTH_BYTES);
@@ -34,7 +34,7 @@ export async function verifyBundle(
   const verityResult = await verify(host, path, payloadBytes, tree.rootHash, verityArgs);
   if (verityResult.exitCode === 0) return info;
   if (verityResult.exitCode === null)
-    return fail("veritysetup", `veritysetup could not be asked: ${lastLine(verityResult)}`);
+    return fail("veritysetup", `failed to run veritysetup: ${lastLine(verityResult)}`);
   return err(damagedBundleError([`veritysetup: ${lastLine(verityResult)}`]));
 }
 
@@ -55,7 +55,7 @@ export async function installBundle(host: Pick<Host, "exec">, path: string): Pro
   const done = await host.exec({ argv: ["rauc", "install", path], timeoutMs: HOUR_MS });
   if (done.exitCode === 0) return ok(undefined);
   const reason = /^LastError: (.*)$/m.exec(`${done.stdout}\n${done.stderr}`)?.[1] ?? lastLine(done);
-  return fail("rauc", `the slot could not be written: ${reason}`);
+  return fail("rauc", `failed to write the release to the inactive slot: ${reason}`);
 }
 
 /**
@@ -70,7 +70,7 @@ export async function verifyWrittenRoot(
   const flushed = await host.exec({ argv: ["blockdev", "--flushbufs", device], timeoutMs: HOUR_MS });
   const read = flushed.exitCode === 0 ? await verify(host, device, hashOffsetBytes, digest) : flushed;
   if (read.exitCode === 0) return ok(undefined);
-  return fail("read-back", `${device} does not give back what was written: ${lastLine(read)}`, {
-    hint: "look at the disk's health in `cctl status`",
+  return fail("read-back", `the data read back from ${device} does not match what was written: ${lastLine(read)}`, {
+    hint: "check the disk's health with `cctl status`",
   });
 }

@@ -27,20 +27,24 @@ export function checkUpgradeAllowed(candidate: UpgradeCandidate): Result<void, A
   const { running, offered, failed, consent } = candidate;
   const compatibility = checkCompatibility(candidate);
   if (!compatibility.ok) return compatibility;
-  const hint = "`cctl rollback` goes to the previous release; --allow-downgrade takes this one";
+  const hint = "use `cctl rollback` to return to the previous release, or pass --allow-downgrade to install this one";
   const orderCheck = checkNotDowngrade(offered.version, running.version, hint);
   if (!orderCheck.ok && consent.allowDowngrade !== true) return orderCheck;
   const earlierFailure = failed.find(({ digest }) => digest === offered.digest);
   if (earlierFailure !== undefined && consent.retryFailed !== true) {
-    return fail("failed-before", `release ${offered.version} was tried on this node before: ${earlierFailure.reason}`, {
-      hint: "--retry-failed tries it again",
-    });
+    return fail(
+      "failed-before",
+      `release ${offered.version} was already tried on this node: ${earlierFailure.reason}`,
+      {
+        hint: "pass --retry-failed to try it again",
+      },
+    );
   }
   if (k0sMinorDistance(running, offered) !== 0 && consent.kubernetes !== true) {
     return fail(
       "k0s-minor",
-      `release ${offered.version} takes Kubernetes from ${running.k0sVersion} to ${offered.k0sVersion}`,
-      { hint: "read what Kubernetes removes in that version, and agree with --kubernetes" },
+      `release ${offered.version} changes the Kubernetes minor version, from ${running.k0sVersion} to ${offered.k0sVersion}`,
+      { hint: "check what Kubernetes removes in that version, then pass --kubernetes to confirm" },
     );
   }
   return ok(undefined);
@@ -49,20 +53,29 @@ export function checkUpgradeAllowed(candidate: UpgradeCandidate): Result<void, A
 function checkCompatibility({ running, offered, datastoreK0s }: UpgradeCandidate): Result<void, AppError> {
   const { version } = offered;
   if (offered.architecture !== running.architecture) {
-    return fail("architecture", `the bundle is for ${offered.architecture}, and this node is ${running.architecture}`, {
-      hint: `take corium-${version}-${running.architecture}.raucb`,
-    });
+    return fail(
+      "architecture",
+      `the bundle is for architecture ${offered.architecture}, but this node is ${running.architecture}`,
+      {
+        hint: `use corium-${version}-${running.architecture}.raucb`,
+      },
+    );
   }
   if (offered.compatible !== running.compatible) {
-    return fail("compatible", `the bundle is for ${offered.compatible}, and this node is ${running.compatible}`, {
-      hint: "releases and development builds do not follow each other; renew the node from the ISO",
+    return fail("compatible", `the bundle is for ${offered.compatible}, but this node is ${running.compatible}`, {
+      hint: "you cannot upgrade between releases and development builds; renew the node from the ISO",
     });
   }
-  if (offered.digest === running.digest) return fail("already-running", `this node runs that ${version} already`);
+  if (offered.digest === running.digest)
+    return fail("already-running", `this node already runs this build of release ${version}`);
   if (lt(running.version, offered.minFrom)) {
-    return fail("too-old", `release ${version} upgrades from ${offered.minFrom} on, and ${running.version} runs`, {
-      hint: `upgrade to ${offered.minFrom} first`,
-    });
+    return fail(
+      "too-old",
+      `release ${version} can only be installed over ${offered.minFrom} or later, but this node runs ${running.version}`,
+      {
+        hint: `upgrade to ${offered.minFrom} first`,
+      },
+    );
   }
   return checkK0sVersionSkew(
     offered,
@@ -87,7 +100,7 @@ export const checkNotDowngrade = (
   hint: string,
 ): Result<void, AppError> =>
   isOlderVersion(version, current)
-    ? fail("older", `release ${version} is older than ${current}, which the node has`, { hint })
+    ? fail("older", `release ${version} is older than the node's current release, ${current}`, { hint })
     : ok(undefined);
 
 /**
@@ -102,11 +115,15 @@ export function checkK0sVersionSkew(
   const { k0sVersion } = offered;
   if (k0sMinorDistance(current, offered) > 1) {
     return fail("k0s-leap", `k0s ${k0sVersion} is more than one minor version ahead of ${current.k0sVersion}`, {
-      hint: `take a release with k0s v1.${(k0sMinorOf(current.k0sVersion) ?? 0) + 1} first`,
+      hint: `upgrade to a release with k0s v1.${(k0sMinorOf(current.k0sVersion) ?? 0) + 1} first`,
     });
   }
   if (written === undefined || k0sMinorDistance({ k0sVersion: written.by }, offered) >= 0) return ok(undefined);
-  return fail("k0s-older", `k0s ${k0sVersion} can't be trusted with ${written.what} that ${written.by} has written`, {
-    hint: `take a release with k0s v1.${k0sMinorOf(written.by)}; the way back over a minor version is a new installation, and a backup from before the upgrade`,
-  });
+  return fail(
+    "k0s-older",
+    `k0s ${k0sVersion} is too old to safely use ${written.what} that k0s ${written.by} has written`,
+    {
+      hint: `use a release with k0s v1.${k0sMinorOf(written.by)}; to go back a minor version, reinstall the node and restore a backup from before the upgrade`,
+    },
+  );
 }

@@ -90,7 +90,12 @@ export async function openNodeConnection(options: NodeConnectOptions): Promise<R
   const onError = (error: Error): void => give({ ok: false, error: describeFailure(error, where) });
   const interrupt = (): void => give(fail("interrupted", "interrupted"));
   const timer = setTimeout(
-    () => give(fail("unreachable", `${where} does not answer`, { hint: "is the node on, and is this its address?" })),
+    () =>
+      give(
+        fail("unreachable", `${where} did not respond`, {
+          hint: "check that the node is powered on and that the address is correct",
+        }),
+      ),
     options.timeoutMs,
   );
   options.signal?.addEventListener("abort", interrupt);
@@ -100,16 +105,20 @@ export async function openNodeConnection(options: NodeConnectOptions): Promise<R
   socket.once("secureConnect", () => {
     const peerCertificate = socket.getPeerCertificate(true)?.raw;
     if (peerCertificate === undefined) {
-      give(fail("protocol", `${where} shows no certificate`));
+      give(fail("protocol", `${where} did not present a certificate`));
       return;
     }
     const fingerprint = fingerprintOfDer(peerCertificate);
     if (options.fingerprint !== undefined && fingerprint !== options.fingerprint) {
       give(
-        fail("wrong-peer", `${where} shows another fingerprint; nothing was sent to it`, {
-          details: [`wanted ${options.fingerprint}`, `got    ${fingerprint}`],
-          hint: "was it reset or replaced? compare with its console, then enroll it again",
-        }),
+        fail(
+          "wrong-peer",
+          `${where} presented a different certificate fingerprint than expected; no request was sent`,
+          {
+            details: [`expected ${options.fingerprint}`, `got      ${fingerprint}`],
+            hint: "if the node was reset or replaced, compare the fingerprint with the one on its console, then enroll it again",
+          },
+        ),
       );
       return;
     }
@@ -141,9 +150,9 @@ function runCall(
     finished.resolve(result);
   };
   const interrupt = (): void => give(fail("interrupted", "interrupted"));
-  const idleMessage = `${where} sent nothing for ${Math.round(call.idleTimeoutMs / 1000)} s`;
+  const idleMessage = `${where} timed out: no data received for ${Math.round(call.idleTimeoutMs / 1000)} s`;
   const timer = setTimeout(() => give(fail("unreachable", idleMessage)), call.idleTimeoutMs);
-  const closedWithoutResponse = connectionLost(where, "it closed the connection without an answer");
+  const closedWithoutResponse = connectionLost(where, "the connection closed without a response");
   signal?.addEventListener("abort", interrupt);
   if (signal?.aborted === true) interrupt();
   if (socket.destroyed) {
@@ -151,8 +160,9 @@ function runCall(
     return finished.promise;
   }
 
-  const protocolError = (why: string) => fail("protocol", `${where} does not speak as a node does: its answer ${why}`);
-  const headersTooLarge = protocolError("has a head without end");
+  const protocolError = (why: string) =>
+    fail("protocol", `${where} does not appear to be a Corium node: its response ${why}`);
+  const headersTooLarge = protocolError("has headers that are too large");
   let hasHead = false;
   let receivedBytes = 0;
   /**
@@ -237,7 +247,7 @@ async function* streamResponseBody(
   } catch {
     // The failure is reported below, unless the call has already ended for a better reason.
   } finally {
-    give(connectionLost(where, "its answer broke off"));
+    give(connectionLost(where, "the response was interrupted"));
   }
   const ended = await finished;
   if (!ended.ok) throw new StreamError(ended.error);
@@ -270,7 +280,7 @@ function readResponse(
     try {
       for (const line of lines) if (line !== "") onLine?.(line);
     } catch {
-      refuse(`${where} sent a line that is not understood; is it of a much newer version?`);
+      refuse(`${where} sent a line that this client cannot parse; the node may run a much newer version`);
     }
   };
   response.setEncoding("utf8");
@@ -278,15 +288,15 @@ function readResponse(
     text += chunk;
     if (onLine === undefined) {
       size += Buffer.byteLength(chunk);
-      if (size > maxBodyBytes) refuse(`the answer of ${where} is larger than 64 MiB`);
+      if (size > maxBodyBytes) refuse(`${where} sent a response larger than 64 MiB`);
       return;
     }
     const lines = text.split("\n");
     text = lines.pop() ?? "";
     emitLines(lines);
-    if (text.length > maxLineLength) refuse(`${where} sent a line without an end`);
+    if (text.length > maxLineLength) refuse(`${where} sent a line that is too long`);
   });
-  response.on("error", () => give(connectionLost(where, "its answer broke off")));
+  response.on("error", () => give(connectionLost(where, "the response was interrupted")));
   response.on("end", () => {
     emitLines([text]);
     give(ok({ status, headers, body: onLine === undefined ? text : "" }));
@@ -294,8 +304,8 @@ function readResponse(
 }
 
 const connectionLost = (where: string, why: string): Result<never, AppError> =>
-  fail("unreachable", `${where} was lost: ${why}`, {
-    hint: "it may be restarting: try again; or it obeys another CA: see 'cctl pki show'",
+  fail("unreachable", `${where} disconnected: ${why}`, {
+    hint: "the node may be restarting, so try again; or it may trust a different CA: see 'cctl pki show'",
   });
 
 /**
@@ -326,18 +336,20 @@ function describeFailure(error: Error & { code?: string }, where: string): AppEr
   const text = `${error.code ?? ""} ${error.message}`;
   if (/CERTIFICATE_REQUIRED|certificate required|ALERT|alert/i.test(text)) {
     return appError("not-authorised", `${where} does not accept this client certificate`, {
-      hint: "show yours with 'cctl pki show'; it must come from the CA that the node was claimed with",
+      hint: "check your certificate with 'cctl pki show'; it must be issued by the CA that the node was claimed with",
     });
   }
   const known: Readonly<Record<string, string>> = {
-    ECONNREFUSED: "refuses the connection",
-    ENOTFOUND: "is not known to the resolver",
-    EAI_AGAIN: "can't be resolved now",
-    EHOSTUNREACH: "can't be reached: no route",
-    ENETUNREACH: "can't be reached: no network",
-    ETIMEDOUT: "does not answer",
+    ECONNREFUSED: "refused the connection",
+    ENOTFOUND: "was not found in DNS",
+    EAI_AGAIN: "cannot be resolved: temporary DNS failure",
+    EHOSTUNREACH: "is unreachable: no route to host",
+    ENETUNREACH: "is unreachable: no route to its network",
+    ETIMEDOUT: "did not respond",
     ECONNRESET: "closed the connection",
   };
-  const reason = known[error.code ?? ""] ?? `can't be spoken to (${error.code ?? error.message})`;
-  return appError("unreachable", `${where} ${reason}`, { hint: "is the node on, and is this its address?" });
+  const reason = known[error.code ?? ""] ?? `is unreachable (${error.code ?? error.message})`;
+  return appError("unreachable", `${where} ${reason}`, {
+    hint: "check that the node is powered on and that the address is correct",
+  });
 }

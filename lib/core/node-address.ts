@@ -38,11 +38,11 @@ function withPort(
     return notAnAddress(text);
   if (port === undefined) return ok({ host: host.toLowerCase(), port: defaultPort });
   if (!/^[0-9]{1,5}$/.test(port) || Number(port) < 1 || Number(port) > 65535) {
-    return err(`'${text}' has no port between 1 and 65535 after its colon`);
+    return err(`'${text}' has an invalid port: expected a number from 1 to 65535`);
   }
   return ok({ host: host.toLowerCase(), port: Number(port) });
 }
 
 function notAnAddress(text: string): Result<NodeAddress, string> {
-  return err(`'${text}' is no address: wanted host, host:port, [v6]:port or a bare IPv6 address`);
+  return err(`'${text}' is not a valid address: expected host, host:port, [v6]:port or a bare IPv6 address`);
 }

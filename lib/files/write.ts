@@ -72,5 +72,5 @@ export async function writeOutdatedFiles(host: Host, files: readonly RenderedFil
  */
 export async function writeKernelValue(host: Host, path: string, value: string): Promise<Result<void, string>> {
   const result = await host.exec({ argv: ["tee", path], stdin: value });
-  return result.exitCode === 0 ? ok(undefined) : err(result.stderr.trim() || "no answer");
+  return result.exitCode === 0 ? ok(undefined) : err(result.stderr.trim() || "no error message");
 }

@@ -74,7 +74,9 @@ export function realFiles(options: RealFilesOptions = {}): Files {
     },
     write(path, content, writeOptions) {
       if (typeof content === "object" && Symbol.asyncIterator in content && persistentCopyPath(path) !== undefined) {
-        throw new Error(`${path} is written twice, and a stream can be read only once`);
+        throw new Error(
+          `cannot write a stream to ${path}: a persistent file is written twice, and a stream can be read only once`,
+        );
       }
       return applyToBothCopies(path, (at) => writeDurably(at, content, writeOptions));
     },
@@ -307,7 +309,7 @@ async function idOf(database: string, name: string): Promise<number> {
   if (name === "root") return 0;
   const entry = (await fs.readFile(database, "utf8")).split("\n").find((line) => line.startsWith(`${name}:`));
   const id = Number(entry?.split(":")[2]);
-  if (!Number.isInteger(id)) throw Object.assign(new Error(`no ${name} in ${database}`), { code: "EOWNER" });
+  if (!Number.isInteger(id)) throw Object.assign(new Error(`${name} was not found in ${database}`), { code: "EOWNER" });
   return id;
 }
 
@@ -348,17 +350,17 @@ const codeOf = (thrown: unknown): string | undefined =>
 const isAbsent = (thrown: unknown): boolean => codeOf(thrown) === "ENOENT" || codeOf(thrown) === "ENOTDIR";
 
 const REASONS: Readonly<Record<string, string>> = {
-  ENOENT: "is not there",
-  EACCES: "may not be read or changed",
-  EPERM: "may not be changed",
+  ENOENT: "does not exist",
+  EACCES: "cannot be accessed: permission denied",
+  EPERM: "cannot be changed: operation not permitted",
   EROFS: "is on a read-only filesystem",
-  ENOSPC: "does not fit: no space is left",
-  EISDIR: "is a folder",
-  ENOTDIR: "has a parent that is not a folder",
+  ENOSPC: "cannot be written: no space left on device",
+  EISDIR: "is a directory",
+  ENOTDIR: "has a parent that is not a directory",
   EFBIG: "is larger than allowed",
   EPIPE: "is a pipe, not a file",
-  EEXIST: "is there already",
-  EIO: "can't be read or written: the disk fails",
+  EEXIST: "already exists",
+  EIO: "cannot be read or written: disk I/O error",
 };
 
 function fileError(path: string, thrown: unknown): AppError {

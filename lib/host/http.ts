@@ -36,14 +36,16 @@ async function fetchFollowingRedirects(request: HttpRequest, signal: AbortSignal
   try {
     url = new URL(request.url);
   } catch {
-    return err(appError("protocol", "the address is not a URL"));
+    return err(appError("protocol", "the address is not a valid URL"));
   }
   const origin = url.origin;
   for (let hop = 0; hop <= MAX_REDIRECTS; hop += 1) {
     if (url.protocol !== "https:" && !(url.protocol === "http:" && request.isPinned === true)) {
       const code = hop === 0 ? "protocol" : "redirect";
       return err(
-        appError(code, `${redactedUrl(url)} is not https`, { hint: "serve it over https or pin it by its SHA-256" }),
+        appError(code, `${redactedUrl(url)} is not an https URL`, {
+          hint: "serve it over https or pin it by its SHA-256",
+        }),
       );
     }
     const result = await fetchOnce(url, request, url.origin === origin, signal);
@@ -53,7 +55,7 @@ async function fetchFollowingRedirects(request: HttpRequest, signal: AbortSignal
     try {
       url = new URL(location, url);
     } catch {
-      return err(appError("redirect", `${redactedUrl(url)} redirects to something that is not a URL`));
+      return err(appError("redirect", `${redactedUrl(url)} redirects to an invalid URL`));
     }
   }
   return err(appError("redirect", `${redactedUrl(url)} redirects more than ${MAX_REDIRECTS} times`));
@@ -146,9 +148,12 @@ const redactedUrl = (url: URL): string => `${url.protocol}//${url.host}${url.pat
 function proxyError(url: URL, proxy: string, status: number): AppError {
   const proxyName = `the proxy ${new URL(proxy).host}`;
   if (status !== 407)
-    return appError(status >= 500 ? "refused" : "protocol", `${proxyName} answers ${status} for ${redactedUrl(url)}`);
-  return appError("protocol", `${proxyName} wants another user or password`, {
-    hint: "see proxy.user and proxy.password",
+    return appError(
+      status >= 500 ? "refused" : "protocol",
+      `${proxyName} returned HTTP ${status} for ${redactedUrl(url)}`,
+    );
+  return appError("protocol", `${proxyName} requires a valid user and password (HTTP 407)`, {
+    hint: "check proxy.user and proxy.password",
   });
 }
 
@@ -169,7 +174,7 @@ function errorByCode(url: URL, thrown: unknown): AppError {
   const code = thrown instanceof Error && "code" in thrown ? String(thrown.code) : "";
   const name = thrown instanceof Error ? thrown.name : "";
   const where = redactedUrl(url);
-  if (name === "TimeoutError" || name === "AbortError") return appError("timeout", `${where} did not answer in time`);
+  if (name === "TimeoutError" || name === "AbortError") return appError("timeout", `the request to ${where} timed out`);
   if (/NOT_YET_VALID/.test(code)) {
     return appError("tls-not-yet-valid", `the certificate of ${where} is not valid yet`, { hint: "check the clock" });
   }
@@ -177,13 +182,13 @@ function errorByCode(url: URL, thrown: unknown): AppError {
   if (/CERT|ISSUER|SIGNATURE|SELF_SIGNED|VERIFY|TLS|SSL|ALTNAME|HOSTNAME|CRL|PATH_LENGTH|INVALID_CA/.test(code)) {
     return appError("tls", `the certificate of ${where} is not trusted (${code})`);
   }
-  if (/ENOTFOUND|EAI_AGAIN|DNS/i.test(code)) return appError("dns", `no address is known for ${url.hostname}`);
+  if (/ENOTFOUND|EAI_AGAIN|DNS/i.test(code)) return appError("dns", `failed to resolve ${url.hostname}`);
   // Bun reports FailedToOpenSocket for a name that does not resolve, and ConnectionRefused for most other failures.
-  if (code === "FailedToOpenSocket") return appError("dns", `${url.hostname} can't be reached or has no address`);
+  if (code === "FailedToOpenSocket") return appError("dns", `failed to resolve or connect to ${url.hostname}`);
   if (/EHOSTUNREACH|ENETUNREACH/.test(code)) {
-    return appError("refused", `${where} can't be reached: it is off, or there is no way to it`);
+    return appError("refused", `${where} is unreachable: the host is down or there is no route to it`);
   }
   if (/ConnectionRefused|ECONNREFUSED/.test(code)) return appError("refused", `${where} refused the connection`);
-  if (/Timeout|ETIMEDOUT/.test(code)) return appError("timeout", `${where} did not answer in time`);
-  return appError("protocol", `${where} could not be fetched${code === "" ? "" : ` (${code})`}`);
+  if (/Timeout|ETIMEDOUT/.test(code)) return appError("timeout", `the request to ${where} timed out`);
+  return appError("protocol", `failed to fetch ${where}${code === "" ? "" : ` (${code})`}`);
 }

@@ -26,7 +26,7 @@ export async function runCommandAndExit(program: string, command: Command): Prom
   }
   const failure = await flushOutput();
   if (failure !== undefined) {
-    io.err(`${program}: the output could not be written: ${failure.code ?? failure.message}\n`);
+    io.err(`${program}: failed to write the output: ${failure.code ?? failure.message}\n`);
     await flushOutput();
     if (status === 0) status = 1;
   }

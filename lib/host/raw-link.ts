@@ -62,11 +62,12 @@ function setOption(libc: Libc, { descriptor }: RawSocket, level: number, name: n
 /** Opens a raw socket that is bound to one network interface. */
 function openOn(libc: Libc, device: string, family: 4 | 6, protocol: number): Result<RawSocket, AppError> {
   const descriptor = libc.socket(family === 4 ? AF_INET : AF_INET6, SOCK_RAW_CLOEXEC_NONBLOCK, protocol);
-  if (descriptor < 0) return fail("raw-socket", "a raw socket can't be opened", { hint: "this needs root" });
+  if (descriptor < 0)
+    return fail("raw-socket", "failed to open a raw socket", { hint: "this requires root privileges" });
   const socket = { family, descriptor };
   if (setOption(libc, socket, SOL_SOCKET, SO_BINDTODEVICE, cString(device))) return ok(socket);
   libc.close(descriptor);
-  return fail("raw-socket", `a raw socket can't be bound to ${device}`);
+  return fail("raw-socket", `failed to bind a raw socket to ${device}`);
 }
 
 function receive(libc: Libc, { family, descriptor }: RawSocket): RawPacket | undefined {
@@ -105,7 +106,7 @@ export async function listenForVrrp(
 ): Promise<Result<void, AppError>> {
   const libc = openLibc();
   const index = libc.if_nametoindex(ptr(cString(device)));
-  if (index === 0) return fail("no-link", `there is no link '${device}'`);
+  if (index === 0) return fail("no-link", `network interface '${device}' was not found`);
   const opened = openOn(libc, device, 4, IPPROTO_VRRP);
   if (!opened.ok) return opened;
   const sockets = [opened.value];
@@ -113,7 +114,7 @@ export async function listenForVrrp(
     // This is a struct ip_mreqn: the group, the local address (any) and the interface index.
     const group = Uint8Array.from([224, 0, 0, 18, 0, 0, 0, 0, ...int32(index)]);
     if (!setOption(libc, opened.value, IPPROTO_IP, IP_ADD_MEMBERSHIP, group)) {
-      return fail("raw-socket", `${device} takes no multicast`);
+      return fail("raw-socket", `failed to join the VRRP multicast group on ${device}`);
     }
     // Ignore a failure here, because a kernel without IPv6 receives no IPv6 VRRP.
     const ipv6Socket = openOn(libc, device, 6, IPPROTO_VRRP);
@@ -140,7 +141,7 @@ export async function sendIcmpv6Probe(
 ): Promise<Result<void, AppError>> {
   const libc = openLibc();
   const index = libc.if_nametoindex(ptr(cString(device)));
-  if (index === 0) return fail("no-link", `there is no link '${device}'`);
+  if (index === 0) return fail("no-link", `network interface '${device}' was not found`);
   const opened = openOn(libc, device, 6, IPPROTO_ICMPV6);
   if (!opened.ok) return opened;
   const socket = opened.value;
@@ -158,7 +159,8 @@ export async function sendIcmpv6Probe(
     for (let round = 0; round < 2; round += 1) {
       const { message } = request;
       const sent = libc.sendto(socket.descriptor, ptr(message), message.length, 0, ptr(to), to.length);
-      if (Number(sent) < 0) return fail("raw-socket", `${device} has no address to ask from`);
+      if (Number(sent) < 0)
+        return fail("raw-socket", `failed to send an IPv6 probe on ${device}; the interface may have no IPv6 address`);
       await listen(libc, [socket], performance.now() + 1_000, onPacket);
     }
     return ok(undefined);

@@ -55,12 +55,12 @@ export const openS3Bucket: OpenS3Bucket = (config) => {
         const result = await requestBody(config, { method: "GET", query }, timeout);
         if (!result.ok) return result;
         const page = pageSchema.safeParse(parseXml(result.value)).data?.ListBucketResult;
-        if (page === undefined) return fail("s3", `${config.endpoint}: its answer is no list of a bucket`);
+        if (page === undefined) return fail("s3", `${config.endpoint}: the response is not a valid bucket listing`);
         found.push(...page.Contents.map(({ Key, Size }) => ({ key: Key, sizeBytes: Size })));
         next = page.NextContinuationToken;
         if (page.IsTruncated !== "true" || next === undefined) return ok(found);
       }
-      return fail("s3", `${config.endpoint}: its list has more than ${MAX_PAGES} pages`);
+      return fail("s3", `${config.endpoint}: the bucket listing has more than ${MAX_PAGES} pages`);
     },
     put: (key, body, timeoutMs) => change({ method: "PUT", key, body }, timeoutMs),
     async *get(key, timeoutMs) {
@@ -89,7 +89,7 @@ async function requestBody(
 async function readBody({ endpoint }: BucketConfig, response: Response): Promise<Result<Uint8Array, AppError>> {
   try {
     const body = await readResponseBodyCapped(response, { maxBytes: PAGE_BYTES });
-    return body === undefined ? fail("s3", `${endpoint}: its answer is larger than ${PAGE_BYTES} bytes`) : ok(body);
+    return body === undefined ? fail("s3", `${endpoint}: the response is larger than ${PAGE_BYTES} bytes`) : ok(body);
   } catch (thrown) {
     return { ok: false, error: describeFetchError(new URL(endpoint), thrown) };
   }
@@ -118,7 +118,8 @@ async function send(config: BucketConfig, call: S3Request, signal: AbortSignal):
     const body = await readBody(config, response);
     if (!body.ok) return body;
     const s3Error = errorSchema.safeParse(parseXml(body.value)).data?.Error;
-    const why = s3Error === undefined ? `it answers ${response.status}` : `${s3Error.Code}: ${s3Error.Message}`;
+    const why =
+      s3Error === undefined ? `the server returned HTTP ${response.status}` : `${s3Error.Code}: ${s3Error.Message}`;
     return fail("s3", `${endpoint}: ${why.slice(0, 200)}`);
   } catch (thrown) {
     return {

@@ -43,7 +43,7 @@ export function realSystemd(exec: Exec, files: Pick<Files, "keep">): Systemd {
       const argv = ["journalctl", "--boot", "--no-pager", "--output=cat", `--lines=${lines}`, `--unit=${unit}`];
       const result = await exec({ argv, timeoutMs: 20_000 });
       if (result.exitCode !== 0) {
-        return err(appError("journal", `the journal of ${unit} can't be read`, { details: lastLines(result.stderr) }));
+        return err(appError("journal", `failed to read the journal of ${unit}`, { details: lastLines(result.stderr) }));
       }
       return ok(result.stdout.split("\n").filter((line) => line !== ""));
     },
@@ -76,11 +76,11 @@ export function parseUnitStatus(text: string): UnitStatus {
 function classify(args: readonly string[], failure: string, stderr: string, timedOut: boolean): AppError {
   const what = `systemctl ${args.filter((arg) => !arg.startsWith("--")).join(" ")}`;
   const details = lastLines(stderr);
-  if (failure !== "") return appError("systemd-missing", `${what} could not be run: there is no systemctl`);
-  if (timedOut) return appError("systemd-timeout", `${what} took too long`, { details });
+  if (failure !== "") return appError("systemd-missing", `failed to run ${what}: systemctl is not available`);
+  if (timedOut) return appError("systemd-timeout", `${what} timed out`, { details });
   // A missing unit gives exit status 5, or 1 in older versions, so match the message instead (LC_ALL=C).
   if (/not found|not loaded|does not exist/.test(stderr)) {
-    return appError("unit-not-found", `${what} failed: there is no such unit`, { details });
+    return appError("unit-not-found", `${what} failed: unit not found`, { details });
   }
   return appError("systemd", `${what} failed`, { details });
 }

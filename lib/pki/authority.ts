@@ -27,9 +27,13 @@ const MAX_PEM_CHARS = 64 * 1024;
 export function parseOperatorCa(pem: string): Result<OperatorCa, AppError> {
   if (pem.length > MAX_PEM_CHARS) return fail("ca-too-large", "the operator CA is larger than 64 KiB");
   if (/-----BEGIN [A-Z ]*PRIVATE KEY-----/.test(pem)) {
-    return fail("ca-private-key", "the operator CA comes with a private key, which is compromised now", {
-      hint: "mint a new CA with `cctl pki init`, and send only its certificate",
-    });
+    return fail(
+      "ca-private-key",
+      "the operator CA includes its private key, which must now be considered compromised",
+      {
+        hint: "create a new CA with `cctl pki init`, and send only its certificate",
+      },
+    );
   }
   const blocks = [...pem.matchAll(/-----BEGIN ([A-Z0-9 ]+)-----/g)].map((match) => match[1]);
   if (blocks.length !== 1 || blocks[0] !== "CERTIFICATE") {
@@ -41,7 +45,7 @@ export function parseOperatorCa(pem: string): Result<OperatorCa, AppError> {
     certificate = new X509Certificate(pem);
     parsed = new x509.X509Certificate(certificate.raw);
   } catch {
-    return fail("ca-unreadable", "the operator CA can't be read as a certificate");
+    return fail("ca-unreadable", "the operator CA is not a valid certificate");
   }
   const constraints = parsed.getExtension<types.BasicConstraintsExtension>("2.5.29.19");
   const usage = parsed.getExtension<types.KeyUsagesExtension>("2.5.29.15");
@@ -51,7 +55,10 @@ export function parseOperatorCa(pem: string): Result<OperatorCa, AppError> {
     });
   }
   if (usage === null || (usage.usages & x509.KeyUsageFlags.keyCertSign) === 0) {
-    return fail("ca-no-cert-sign", "the operator CA may not sign certificates: its key usage lacks keyCertSign");
+    return fail(
+      "ca-no-cert-sign",
+      "the operator CA cannot sign certificates: its key usage does not include keyCertSign",
+    );
   }
   return ok({
     certificate,
@@ -67,9 +74,9 @@ export function parseOperatorCa(pem: string): Result<OperatorCa, AppError> {
  * wrong.
  */
 export const formatExpiredMessage = (what: string, notAfterMs: number, nowMs: number): string =>
-  `${what} ended on ${iso(notAfterMs)}, and by this node's clock it is ${iso(nowMs)}`;
+  `${what} expired at ${iso(notAfterMs)}; this node's clock says ${iso(nowMs)}`;
 
-export const SET_CLOCK_HINT = "set the clock: key s of the node's console";
+export const SET_CLOCK_HINT = "set the clock by pressing s on the node's console";
 
 const iso = (ms: number): string => new Date(ms).toISOString();
 
@@ -78,7 +85,7 @@ export function validateNewOperatorCa(pem: string, nowMs: number): Result<Operat
   const authority = parseOperatorCa(pem);
   if (authority.ok && authority.value.notAfterMs <= nowMs) {
     return fail("ca-expired", formatExpiredMessage("the operator CA", authority.value.notAfterMs, nowMs), {
-      hint: `if it is that late, make a new one; else ${SET_CLOCK_HINT}`,
+      hint: `if the node's clock is correct, create a new CA; otherwise ${SET_CLOCK_HINT}`,
     });
   }
   return authority;

@@ -117,7 +117,7 @@ export async function createSelfSignedServerCertificate(
 /** Generates an exportable P-256 key pair. */
 export async function generateP256KeyPair(): Promise<CryptoKeyPair> {
   const keys = await crypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"]);
-  if (!("privateKey" in keys)) throw new Error("ECDSA gave no key pair");
+  if (!("privateKey" in keys)) throw new Error("ECDSA key generation did not return a key pair");
   return keys;
 }
 

@@ -27,7 +27,7 @@ export const signCaRotationProof = (
 });
 
 const ADMIN_CERTIFICATE_HINT =
-  "give the certificate of an admin of the new CA: cctl pki issue --role admin, with that CA";
+  "use an admin certificate issued by the new CA: run cctl pki issue --role admin with that CA";
 
 /** Verifies that an admin of the new CA requested the rotation, and returns that CA. */
 export function verifyCaRotationProof(
@@ -44,22 +44,26 @@ export function verifyCaRotationProof(
   try {
     certificate = new X509Certificate(proof.certificate);
   } catch {
-    return fail("proof", "proof.certificate is no certificate in PEM", { hint: ADMIN_CERTIFICATE_HINT });
+    return fail("proof", "proof.certificate is not a valid PEM certificate", { hint: ADMIN_CERTIFICATE_HINT });
   }
   const identity = verifyClientCertificate(new Uint8Array(certificate.raw), authority.value);
   if (!identity.ok)
-    return fail("proof", `proof.certificate is not of the new CA: ${identity.error.message}`, {
-      hint: ADMIN_CERTIFICATE_HINT,
-    });
+    return fail(
+      "proof",
+      `proof.certificate is not a valid client certificate of the new CA: ${identity.error.message}`,
+      {
+        hint: ADMIN_CERTIFICATE_HINT,
+      },
+    );
   const stillValid = checkExpiryAndRevocation(identity.value, authority.value, validity);
   if (!stillValid.ok)
-    return fail("proof", `proof.certificate does not count: ${stillValid.error.message}`, {
+    return fail("proof", `proof.certificate is no longer valid: ${stillValid.error.message}`, {
       hint: ADMIN_CERTIFICATE_HINT,
     });
   if (identity.value.role !== "admin") {
     return fail(
       "proof",
-      `proof.certificate has the role ${identity.value.role ?? "none"}, not admin: nobody could give the node back`,
+      `proof.certificate has the role ${identity.value.role ?? "none"}, but must have admin so that someone can still administer the node after the CA rotation`,
       {
         hint: ADMIN_CERTIFICATE_HINT,
       },
@@ -73,7 +77,7 @@ export function verifyCaRotationProof(
   );
   return isSigned
     ? ok(authority.value)
-    : fail("proof", "proof.signature is not over this node's nonce by the key of proof.certificate", {
-        hint: "get another nonce (GET /v1/ca/rotate): each is good for one try, at this node, for ten minutes",
+    : fail("proof", "proof.signature is not a valid signature of this node's nonce by the key of proof.certificate", {
+        hint: "request a new nonce (GET /v1/ca/rotate); a nonce is valid for one attempt, on this node only, for ten minutes",
       });
 }

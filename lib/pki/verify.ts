@@ -21,7 +21,7 @@ const CLIENT_AUTH = "1.3.6.1.5.5.7.3.2";
  * the two key identifiers.
  */
 const KNOWN_CRITICAL = new Set(["2.5.29.19", "2.5.29.15", "2.5.29.37", "2.5.29.17", "2.5.29.14", "2.5.29.35"]);
-const REISSUE_HINT = "issue a new one with `cctl pki issue`";
+const REISSUE_HINT = "issue a new certificate with `cctl pki issue`";
 
 /**
  * Verifies the properties of a client certificate that cannot change during a connection: the operator CA's signature,
@@ -35,16 +35,18 @@ export function verifyClientCertificate(der: Uint8Array, authority: OperatorCa):
     certificate = new X509Certificate(der);
     parsed = new x509.X509Certificate(new Uint8Array(certificate.raw));
   } catch {
-    return fail("certificate-unreadable", "the client certificate can't be read");
+    return fail("certificate-unreadable", "failed to parse the client certificate");
   }
   if (!certificate.checkIssued(authority.certificate) || !certificate.verify(authority.certificate.publicKey)) {
     return fail("wrong-ca", "the client certificate was not issued by this node's operator CA", {
-      hint: `this node obeys the CA ${authority.fingerprint}`,
+      hint: `this node trusts the CA ${authority.fingerprint}`,
     });
   }
   const hash = "hash" in parsed.signatureAlgorithm ? parsed.signatureAlgorithm.hash : undefined;
   if (hash !== undefined && /SHA-1$|MD5/i.test(typeof hash === "string" ? hash : hash.name)) {
-    return fail("weak-signature", "the client certificate is signed with SHA-1", { hint: REISSUE_HINT });
+    return fail("weak-signature", "the client certificate is signed with a weak hash (SHA-1 or MD5)", {
+      hint: REISSUE_HINT,
+    });
   }
   const unknownExtension = parsed.extensions.find(
     (extension) => extension.critical && !KNOWN_CRITICAL.has(extension.type),
@@ -56,7 +58,7 @@ export function verifyClientCertificate(der: Uint8Array, authority: OperatorCa):
     );
   }
   if (parsed.getExtension<types.BasicConstraintsExtension>("2.5.29.19")?.ca === true) {
-    return fail("not-a-client", "a CA certificate is no client certificate", { hint: REISSUE_HINT });
+    return fail("not-a-client", "a CA certificate cannot be used as a client certificate", { hint: REISSUE_HINT });
   }
   const purposes = parsed.getExtension<types.ExtendedKeyUsageExtension>("2.5.29.37")?.usages ?? [];
   if (!purposes.some((purpose) => purpose === CLIENT_AUTH)) {
@@ -101,17 +103,19 @@ export function checkExpiryAndRevocation(
       "certificate-expired",
       formatExpiredMessage("the client certificate", identity.notAfterMs, validity.nowMs),
       {
-        hint: `if it is that late, ${REISSUE_HINT}; else ${SET_CLOCK_HINT}`,
+        hint: `if the node's clock is correct, ${REISSUE_HINT}; otherwise ${SET_CLOCK_HINT}`,
       },
     );
   }
   if (authority.notAfterMs <= validity.nowMs) {
     return fail("ca-expired", formatExpiredMessage("this node's operator CA", authority.notAfterMs, validity.nowMs), {
-      hint: `if it is that late, pin a new CA at the console; else ${SET_CLOCK_HINT}`,
+      hint: `if the node's clock is correct, set a new CA on its console; otherwise ${SET_CLOCK_HINT}`,
     });
   }
   if (validity.isRevoked(identity.issuer, identity.serial)) {
-    return fail("revoked", "the client certificate was revoked", { hint: `who has the CA key can ${REISSUE_HINT}` });
+    return fail("revoked", "the client certificate was revoked", {
+      hint: `someone with the CA key can ${REISSUE_HINT}`,
+    });
   }
   return ok(undefined);
 }

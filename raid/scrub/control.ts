@@ -74,5 +74,5 @@ async function writeMdAttribute(
 ): Promise<Result<void, AppError>> {
   const written = await writeKernelValue(host, `/sys/block/${device}/md/${name}`, `${value}\n`);
   if (written.ok) return written;
-  return fail("md", `${device} did not take '${value}' as its ${name}: ${written.error}`);
+  return fail("md", `failed to set ${name} of array ${device} to '${value}': ${written.error}`);
 }

@@ -79,7 +79,8 @@ async function waitWhileProvisioning(vm: EnrollableMachine | undefined): Promise
 export async function openTestOperator({
   command,
 }: { readonly command?: readonly string[] } = {}): Promise<TestOperator> {
-  if (command === undefined && !existsSync(cctlPath)) throw new Error("out/cctl is not there: bun iso/compile.ts");
+  if (command === undefined && !existsSync(cctlPath))
+    throw new Error("out/cctl does not exist; build it with: bun iso/compile.ts");
   const directory = mkdtempSync(join(tmpdir(), "corium-operator-"));
   const cctl: TestOperator["cctl"] = async (argv, timeoutMs = 60_000, stdin) => {
     const child = Bun.spawn([...(command ?? [cctlPath]), ...argv], {

@@ -120,7 +120,7 @@ export async function launchQemu(options: QemuLaunchOptions): Promise<QemuProces
     kill();
     await exited;
     if (isBroken) throw new EmulatorFaultError();
-    throw new Error(`qemu did not start: ${await Bun.file(log).text()}`, { cause: error });
+    throw new Error(`QEMU failed to start: ${await Bun.file(log).text()}`, { cause: error });
   }
 }
 

@@ -68,12 +68,12 @@ export async function openQmp(socket: Socket): Promise<Qmp> {
   }
 
   const execute: Qmp["execute"] = (command, args, timeoutMs = 30_000) => {
-    if (isClosed) return Promise.reject(new Error(`qemu is gone, ${command} can't be sent`));
+    if (isClosed) return Promise.reject(new Error(`cannot send ${command}: QEMU has exited`));
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
     const id = ++lastId;
     const timer = setTimeout(() => {
       pending.delete(id);
-      reject(new Error(`qemu did not answer ${command} within ${timeoutMs / 1000} s`));
+      reject(new Error(`QEMU did not respond to ${command} within ${timeoutMs / 1000} s`));
     }, timeoutMs);
     pending.set(id, {
       resolve: (value) => {

@@ -39,7 +39,7 @@ const PANIC = /Kernel panic - not syncing[^\n]*/;
 export const EMULATOR_FAULT_PATTERN = /Oops: int3: 0000 |EFLAGS: (?!00[0-3])[0-9a-f]{8}\b/;
 
 /** A test prints this message when an emulator fault ended its VM. The runner then retries the test file. */
-export const EMULATOR_FAULT_MESSAGE = "QEMU broke this machine by itself: it was ended";
+export const EMULATOR_FAULT_MESSAGE = "the VM was stopped because of a QEMU emulator fault";
 
 /**
  * Removes terminal escapes and carriage returns. An escape can span two chunks, so the caller must prepend `rest` to
@@ -121,7 +121,7 @@ export function attachSerial(socket: Readable | Duplex, name: string, onEmulator
       };
       const timer = setTimeout(() => {
         waiters.delete(waiter);
-        reject(failure(`nothing for ${timeoutMs / 1000} s`));
+        reject(failure(`timed out after ${timeoutMs / 1000} s`));
       }, timeoutMs);
       const test = (): boolean => {
         wanted.lastIndex = from;
@@ -160,7 +160,7 @@ export async function connectUnix(path: string, timeoutMs = 20_000, isGone = ():
       return await attempt.promise;
     } catch (error) {
       if (performance.now() > deadline || isGone())
-        throw new Error(`no connection to ${path}: ${String(error)}`, { cause: error });
+        throw new Error(`failed to connect to ${path}: ${String(error)}`, { cause: error });
       await Bun.sleep(50);
     }
   }

@@ -28,7 +28,9 @@ export const addMustMethod = (name: string, shell: Omit<GuestShell, "must">): Gu
   must: async (script, timeoutMs) => {
     const result = await shell.run(script, timeoutMs);
     if (result.exitCode !== 0)
-      throw new Error(`${name}: exit ${result.exitCode} of: ${script}\n${result.stdout}${result.stderr}`);
+      throw new Error(
+        `${name}: script exited with status ${result.exitCode}: ${script}\n${result.stdout}${result.stderr}`,
+      );
     return result.stdout.replace(/\n$/, "");
   },
 });
@@ -64,7 +66,7 @@ export function attachShell(serial: SerialConsole, name: string): GuestShell {
     );
     const [code = "", ...rest] = response.split("\n");
     const body = /<<\n([\s\S]*)--\n([\s\S]*)>>/.exec(rest.join("\n"));
-    if (body === null || code === "") throw new Error(`${name}: the shell answered something else:\n${response}`);
+    if (body === null || code === "") throw new Error(`${name}: unexpected response from the shell:\n${response}`);
     const decode = (text = ""): string => Buffer.from(text.replaceAll(/\s/g, ""), "base64").toString();
     return { exitCode: Number(code), stdout: decode(body[1]), stderr: decode(body[2]) };
   }

@@ -25,10 +25,10 @@ export async function startTpm(directory: string, runtimeDirectory: string): Pro
     stderr: "pipe",
   });
   const [stderr, exitCode] = await Promise.all([swtpm.stderr.text(), swtpm.exited]);
-  if (exitCode !== 0) throw new Error(`swtpm did not start: exit ${exitCode}\n${stderr}`);
+  if (exitCode !== 0) throw new Error(`swtpm failed to start: exit status ${exitCode}\n${stderr}`);
   const deadline = performance.now() + START_TIMEOUT_MS;
   while (!existsSync(socket) || !existsSync(pidFile)) {
-    if (performance.now() > deadline) throw new Error("swtpm made no socket");
+    if (performance.now() > deadline) throw new Error("timed out waiting for swtpm to create its socket");
     await Bun.sleep(20);
   }
   const pid = Number(readFileSync(pidFile, "utf8").trim());

@@ -125,7 +125,7 @@ export async function startVm(options: VmOptions): Promise<Vm> {
     consoleLog,
     port: (guest) => {
       const host = ports.get(guest);
-      if (host === undefined) throw new Error(`${options.name} forwards no port ${guest}`);
+      if (host === undefined) throw new Error(`${options.name} does not forward port ${guest}`);
       return host;
     },
     diskPath: (serial) => diskPaths[indexOf(serial)] ?? "",
@@ -133,13 +133,14 @@ export async function startVm(options: VmOptions): Promise<Vm> {
       const id = diskDeviceId(indexOf(serial));
       const rows = (await qmp.execute("query-blockstats")) as readonly BlockStats[];
       const row = rows.find((each) => each.qdev?.split("/").includes(id) === true);
-      if (row === undefined) throw new Error(`qemu has no counters of disk ${serial}: is it pulled?`);
+      if (row === undefined) throw new Error(`QEMU has no counters for disk ${serial}; it may be unplugged`);
       return row.stats.wr_operations;
     },
     pull: async (serial) => {
       const [disk, index] = withDisk(serial);
       const id = diskDeviceId(index);
-      if (disk.isPullable !== true && disk.bus !== "scsi") throw new Error(`disk ${serial} is not pullable`);
+      if (disk.isPullable !== true && disk.bus !== "scsi")
+        throw new Error(`disk ${serial} cannot be unplugged: isPullable is not set`);
       // virtio-blk sends a first DEVICE_DELETED without a device.
       const gone = qmp.waitEvent((event) => event.event === "DEVICE_DELETED" && event.data["device"] === id, 30_000);
       await qmp.execute("device_del", { id });
@@ -173,7 +174,9 @@ export async function startVm(options: VmOptions): Promise<Vm> {
     waitExit: async (timeoutMs) => {
       const inTime = await Promise.race([qemu.exited.then(() => true), Bun.sleep(timeoutMs).then(() => false)]);
       if (!inTime)
-        throw new Error(`${options.name} still runs after ${timeoutMs / 1000} s; the last lines:\n${console.tail()}`);
+        throw new Error(
+          `${options.name} is still running after ${timeoutMs / 1000} s; the last lines:\n${console.tail()}`,
+        );
     },
     kill: async () => {
       qemu.kill();
