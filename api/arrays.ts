@@ -3,39 +3,42 @@ import type { Finding } from "../lib/core/finding.ts";
 
 export interface StoppedArrayAnswer {
   readonly name: string;
-  /** `at-risk`: degraded and not shut down cleanly. `impossible`: too few members are up to date. */
+  /**
+   * Whether the array can be started. `at-risk`: it is degraded and was not shut down cleanly. `impossible`: too few
+   * members are up to date.
+   */
   readonly start: "safe" | "at-risk" | "impossible";
-  /** Which members are used and which are not, and what may be lost; a sentence each. */
+  /** Sentences that explain which member disks would be used, which would not, and what data may be lost. */
   readonly explanation: readonly string[];
-  /** Opaque; sent back to start the array as it was explained. */
+  /** An opaque token. Send it with the start request to confirm that the array should start exactly as explained. */
   readonly confirmation: string;
 }
 
-/** `GET /v1/arrays/stopped`. */
+/** The response of `GET /v1/arrays/stopped`: the RAID arrays that are not running. */
 export interface StoppedArraysAnswer {
   readonly arrays: readonly StoppedArrayAnswer[];
 }
 
-/** `POST /v1/arrays/NAME/start`. */
+/** The response of `POST /v1/arrays/NAME/start`, which starts a stopped RAID array. */
 export interface ArrayStartAnswer {
   readonly array: string;
   readonly message: string;
-  /** What happens now, or is left to do. */
+  /** Describes what the node does next, or what you still have to do. */
   readonly next: string;
-  /** The array runs all the same: what did not start after it. */
+  /** Lists anything that depends on the array and failed to start. The array itself is running. */
   readonly problems: readonly string[];
 }
 
-/** `POST /v1/disks/add`. */
+/** The response of `POST /v1/disks/add`, which adds storage to a running node. */
 export interface AddStorageAnswer {
   readonly status: "planned" | "adding";
-  /** Each disk with its serial, and what becomes of what is on it; a sentence each. */
+  /** One sentence per disk, giving its serial number and what will happen to its current contents. */
   readonly disks: readonly string[];
   readonly steps: readonly { readonly id: string; readonly title: string }[];
-  /** What can be undone and what can't. */
+  /** Describes which changes can be undone and which cannot. */
   readonly consequences: readonly string[];
   readonly warnings: readonly Finding[];
-  /** Opaque; sent back to carry out this very plan. */
+  /** An opaque token. Send it with the next request to execute exactly this plan. */
   readonly confirmation: string;
   readonly operation?: string;
 }

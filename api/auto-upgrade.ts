@@ -1,7 +1,7 @@
 /** API types for automatic upgrades. */
 import type { ReleaseAnswer } from "./upgrade.ts";
 
-/** Why the timer's last run did not get as far as the document says. */
+/** The reason why the last scheduled upgrade run stopped before it completed the configured action. */
 export type PostponedFor =
   | "no-source"
   /** The upgrade source is unreachable or did not return a release index. */
@@ -30,19 +30,22 @@ export interface UpgradePostponement {
   readonly reason: PostponedFor;
   readonly message: string;
   readonly since: string;
-  /** Absent: at the next time of the schedule. */
+  /** The time of the next attempt. If absent, the node retries at the next scheduled time. */
   readonly retryAt?: string;
 }
 
-/** `automatic` of GET /v1/node; absent where the document asks for no upgrade timer. */
+/**
+ * The status of automatic upgrades, as `automatic` in `GET /v1/node`. Absent if the node's document configures no
+ * upgrade timer.
+ */
 export interface AutomaticAnswer {
-  /** `look`: `upgrades.mode` is external. */
+  /** What the upgrade timer does. `look` only checks for new releases, and is used when `upgrades.mode` is external. */
   readonly duty: "look" | "download" | "apply";
-  /** The last index that was accepted from the document's source. */
+  /** The last valid release index that the node fetched from its configured upgrade source. */
   readonly index?: { readonly fetchedAt: string; readonly issuedAt: string; readonly expiresAt: string };
-  /** The release that the node would take next; `url` is what `cctl upgrade` takes. */
+  /** The release that the node would upgrade to next. You can pass `url` to `cctl upgrade`. */
   readonly available?: ReleaseAnswer & { readonly url: string };
-  /** The newest release of the index, where the node would not take that by itself. */
+  /** The newest release in the index, present only if the node will not upgrade to it automatically. */
   readonly withheld?: { readonly version: string; readonly reason: string };
   readonly postponed?: Omit<UpgradePostponement, "since"> & { readonly since?: string };
 }

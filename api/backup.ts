@@ -13,7 +13,7 @@ export interface BackupBody {
 
 export interface BackupBegun {
   readonly operation: string;
-  /** For GET /v1/backup/NAME, once the operation has succeeded. */
+  /** The backup's name. After the operation succeeds, download it with `GET /v1/backup/NAME`. */
   readonly name: string;
 }
 
@@ -21,31 +21,36 @@ export interface StoredBackup {
   readonly name: string;
   readonly at: string;
   readonly sizeBytes: number;
-  /** A folder of the node, `s3://BUCKET/FOLDER`, or `node ADDRESS`. */
+  /** Where the backup is stored: a directory on the node, `s3://BUCKET/FOLDER`, or `node ADDRESS`. */
   readonly place: string;
-  /** The other node that it is kept for, by its name in `backupStore.senders`. */
+  /**
+   * Present if this node stores the backup for another node. The value is that node's name in `backupStore.senders`.
+   */
   readonly sender?: string;
 }
 
-/** GET /v1/backup. */
+/** The response of `GET /v1/backup`: the list of stored backups. */
 export interface BackupsAnswer {
-  /** The newest first; also those that other nodes put into the same place. */
+  /** The backups, newest first, including those that other nodes wrote to the same destination. */
   readonly backups: readonly StoredBackup[];
-  /** Places that could not be looked at, in words. */
+  /** One message for each backup destination that could not be listed. */
   readonly problems: readonly string[];
 }
 
-/** `backup` of GET /v1/node, where the document schedules backups. */
+/**
+ * The status of scheduled backups, as `backup` in `GET /v1/node`. Present only if the node's document schedules
+ * backups.
+ */
 export interface BackupStanding {
   readonly schedule: string;
-  /** The last one that reached every place and was read back from each. */
+  /** The most recent backup that was written to every destination and read back from each. */
   readonly good?: { readonly name: string; readonly at: string; readonly sizeBytes: number };
-  /** When the one after that is or was due. */
+  /** When the backup after the last good one is due. This time may be in the past. */
   readonly due?: string;
-  /** That the last one failed, that one is overdue, or that none can be made. */
+  /** Present if the last backup failed, a backup is overdue, or backups cannot be made. */
   readonly problem?: string;
 }
 
-/** A backup that is kept for the node that asks. */
+/** A backup that this node stores on behalf of the requesting node. */
 export type KeptAnswer = { readonly name: string; readonly sizeBytes: number };
 export type KeptBackupsAnswer = { readonly backups: readonly KeptAnswer[] };

@@ -1,29 +1,35 @@
-/** Bodies for letting others into the cluster, taking nodes out of use, and keys of volumes. Imported through wire.ts. */
+/**
+ * API types for joining the cluster, cordoning and draining nodes, and managing volume keys. Import them through
+ * wire.ts.
+ */
 export interface FreeMemberAnswer {
-  /** Addresses of controllers whose unfinished join etcd has let go of; usually one, empty where there was none. */
+  /**
+   * The addresses of controllers that never finished joining and have now been removed from etcd. Usually there is one;
+   * the list is empty if there was none.
+   */
   readonly freed: readonly string[];
 }
 
 export interface CordonAnswer {
   readonly node: string;
-  /** As it is now. */
+  /** Whether the node is cordoned after this request. */
   readonly cordoned: boolean;
-  /** False: it was so before. */
+  /** False if the node was already in the requested state. */
   readonly changed: boolean;
 }
 
 export interface DrainAnswer {
-  /** The node. */
+  /** The name of the node that is being drained. */
   readonly draining: string;
   readonly operation: string;
 }
 
 export interface KubeconfigAnswer {
-  /** YAML; whoever has it may do anything to the cluster. */
+  /** An admin kubeconfig in YAML. Anyone who has it has full control of the cluster. */
   readonly kubeconfig: string;
-  /** `https://HOST:PORT` */
+  /** The URL of the Kubernetes API server, as `https://HOST:PORT`. */
   readonly server: string;
-  /** In sentences. */
+  /** Human-readable warnings about the kubeconfig. */
   readonly warnings: readonly string[];
 }
 
@@ -34,36 +40,39 @@ export interface JoinTokenBody {
 
 export interface JoinTokenAnswer {
   readonly token: string;
-  /** Its public part, by which the audit and `k0s token invalidate` name it. */
+  /** The public part of the token, which identifies it in the audit log and in `k0s token invalidate`. */
   readonly id: string;
   readonly role: "worker" | "controller";
-  /** That the joining node will ask. */
+  /** The server that the joining node will contact. */
   readonly server: string;
   readonly expiresAt: string;
 }
 
 export interface RecoveryAnswer {
   readonly volume: string;
-  /** Stored nowhere: this answer is the only place where it ever stands. */
+  /** The new recovery key. It is not stored anywhere, so this response is your only chance to save it. */
   readonly recoveryKey: string;
 }
 
 export interface UnlockAnswer {
   readonly volume: string;
-  /** The TPM, which did not open it any more, opens it again from the next boot on. */
+  /**
+   * True if the TPM could no longer unlock the volume and has been re-enrolled, so that it unlocks the volume from the
+   * next boot on.
+   */
   readonly boundAnew: boolean;
-  /** The volume is open all the same. */
+  /** Problems that occurred after unlocking. The volume is unlocked regardless. */
   readonly problems: readonly string[];
 }
 
-/** `POST /v1/addons/NAME/remove`. */
+/** The response of `POST /v1/addons/NAME/remove`, which uninstalls an add-on. */
 export interface RemoveAddonAnswer {
   readonly status: "planned" | "removing";
-  /** Each volume claim of its release, and what becomes of the data; a sentence each. */
+  /** One sentence per PersistentVolumeClaim of the Helm release, saying what will happen to its data. */
   readonly volumes: readonly string[];
   readonly steps: readonly { readonly id: string; readonly title: string }[];
   readonly consequences: readonly string[];
-  /** Opaque; sent back to carry out this very plan. */
+  /** An opaque token. Send it with the next request to execute exactly this plan. */
   readonly confirmation: string;
   readonly operation?: string;
 }

@@ -4,32 +4,32 @@
  */
 import type { SmartReading, SmartSilence } from "../disks/smart/parse.ts";
 
-/** Sectors have 512 bytes. */
+/** The result of a completed RAID scrub. A sector is 512 bytes. */
 export interface ScrubResult {
   readonly at: string;
-  /** Copies or parity differ there. */
+  /** The number of sectors whose mirror copies or parity did not match. */
   readonly mismatchedSectors: number;
-  /** Could not be read and were rewritten from other members, over the life of the members. */
+  /** The number of unreadable sectors that were rewritten from other members, counted over the members' lifetime. */
   readonly correctedSectors: number;
-  /** On the members' bad-block lists. */
+  /** The number of sectors on the members' bad-block lists. */
   readonly unreadableSectors: number;
 }
 
 export interface ScrubAnswer {
   readonly array: string;
-  /** The last one that reached the end. */
+  /** The most recent scrub that ran to completion. */
   readonly last?: ScrubResult;
-  /** In the past while it runs or waits. */
+  /** When the next scrub is due. This time is in the past while a scrub is running or waiting to start. */
   readonly dueAt: string;
-  /** Why it could not be started. */
+  /** The reason why the scrub could not be started. */
   readonly problem?: string;
 }
 
 export interface TrimAnswer {
   readonly mount: string;
-  /** How the last attempt ended; `waiting` before the first. */
+  /** The outcome of the last trim attempt, or `waiting` if there has been none yet. */
   readonly state: "waiting" | "trimmed" | "unsupported" | "failed";
-  /** The last one that succeeded. */
+  /** The most recent successful trim. */
   readonly last?: { readonly at: string; readonly trimmedBytes: number };
   readonly dueAt: string;
   readonly problem?: string;
@@ -38,9 +38,9 @@ export interface TrimAnswer {
 export interface SmartAnswer {
   readonly device: string;
   readonly serial?: string;
-  /** Kept while the disk sleeps or does not answer. */
+  /** The most recent SMART reading. It is retained while the disk is in standby or does not respond. */
   readonly last?: SmartReading & { readonly at: string };
-  /** Why the last attempt gave no reading. */
+  /** The reason why the last SMART query returned no data. */
   readonly silence?: SmartSilence;
 }
 

@@ -1,13 +1,13 @@
 /** The health of etcd, as one controller sees it. */
 
 export interface EtcdAnswer {
-  /** The voting members. */
+  /** The voting members of the etcd cluster. */
   readonly members: readonly {
     readonly name: string;
     readonly address: string;
     /** False once the member has not responded to this controller for 30 seconds. */
     readonly up: boolean;
-    /** Since when it has not responded; absent while it is up. */
+    /** The time since which the member has not responded. Absent while the member is up. */
     readonly downSince?: string;
   }[];
   /** How many members must be up for Kubernetes to work. */

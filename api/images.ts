@@ -1,23 +1,29 @@
-/** Image bundles, as they go over the wire. */
+/** API types for container image bundles. */
 
 export interface ImageBundleAnswer {
   readonly name: string;
   readonly sha256: string;
   readonly sizeBytes: number;
-  /** `in-place`: where k0s imports it. `waiting`: for a document that names it. `partial`: a push that has not ended. */
+  /**
+   * `in-place`: the bundle is in the directory that k0s imports from. `waiting`: it is uploaded, but the node's
+   * document does not list it yet. `partial`: the upload is incomplete.
+   */
   readonly state: "in-place" | "waiting" | "partial";
-  /** The document that the node runs names it. */
+  /** True if the node's current document lists this bundle. */
   readonly isNamed: boolean;
 }
 
-/** GET /v1/images; and what POST /v1/images/:name/remove has removed. */
+/**
+ * A list of image bundles. `GET /v1/images` returns those on the node; `POST /v1/images/:name/remove` returns those it
+ * removed.
+ */
 export interface ImagesAnswer {
   readonly bundles: readonly ImageBundleAnswer[];
 }
 
-/** POST /v1/images/:name/offer and PUT /v1/images/:name. */
+/** The progress of an image bundle upload, returned by `POST /v1/images/:name/offer` and `PUT /v1/images/:name`. */
 export interface PushAnswer {
-  /** How many bytes the node has: the next part begins there. */
+  /** The number of bytes that the node has received. Start the next chunk at this offset. */
   readonly reached: number;
   readonly state: ImageBundleAnswer["state"];
 }

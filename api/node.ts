@@ -23,13 +23,16 @@ export interface HealthAnswer {
   readonly status: "ok" | "degraded" | "maintenance";
   readonly role?: Role;
   readonly version: string;
-  /** Where it was asked for: that of GET /v1/node. `status` is then `degraded` unless it is healthy. */
+  /**
+   * The health verdict of `GET /v1/node`, present only if requested. In that case `status` is `degraded` unless the
+   * verdict is healthy.
+   */
   readonly verdict?: NodeAnswer["health"]["verdict"];
-  /** With the verdict: the checks that failed, in words. */
+  /** A message for each failed health check. Present together with `verdict`. */
   readonly problems?: readonly string[];
 }
 
-/** Unknown things are left out, never a placeholder. */
+/** The full status of a node. Unknown values are omitted, never replaced by a placeholder. */
 export interface NodeAnswer {
   readonly hostname: string;
   readonly machineID: string;
@@ -43,14 +46,14 @@ export interface NodeAnswer {
     readonly kernel: string;
     readonly booted: { readonly slot?: string; readonly version: string; readonly digest?: string };
   };
-  /** Absent on a live system, and in what an older node says. */
+  /** The upgrade status. Absent on a live (not installed) system and on nodes that run an older release. */
   readonly upgrade?: UpgradeAnswer;
   readonly automatic?: AutomaticAnswer;
   readonly machine?: Hardware;
-  /** Absent in what an older node says. */
+  /** Resource usage. Absent on nodes that run an older release. */
   readonly usage?: UsageAnswer;
   readonly kubernetes?: K0sStanding;
-  /** Only on a controller with etcd, and only while its own member responds. */
+  /** The health of etcd. Present only on a controller that runs etcd, and only while its own member responds. */
   readonly etcd?: EtcdAnswer;
   readonly health: {
     readonly verdict: "healthy" | "degraded" | "unhealthy";
@@ -61,54 +64,60 @@ export interface NodeAnswer {
   readonly storage: {
     readonly arrays: readonly ArrayAnswer[];
     readonly mounts: readonly MountReport[];
-    /** Left out until the disks were looked at for the first time. */
+    /** Disk health: scrub, trim and SMART results. Absent until the disks have been checked for the first time. */
     readonly care?: CareAnswer;
-    /** Encrypted volumes; left out where there are none. */
+    /** The encrypted volumes. Absent if the node has none. */
     readonly volumes?: readonly VolumeReport[];
   };
   readonly overlay: readonly OverlayAnswer[];
   readonly ha?: {
     readonly vip: string;
-    /** Has this node the address now? */
+    /** True if this node currently holds the virtual IP. */
     readonly holder?: boolean;
-    /** Link addresses of other machines that answered for it when the link was asked last; absent: it was not asked. */
+    /**
+     * The MAC addresses of other machines that responded for the virtual IP in the last probe. Absent if no probe was
+     * sent.
+     */
     readonly others?: readonly string[];
-    /** What two looks agree on. `contested`: more than one machine has it. `unheld`: nobody answers. */
+    /**
+     * The state of the virtual IP, confirmed by two checks. `contested`: more than one machine holds it. `unheld`: no
+     * machine responds for it.
+     */
     readonly state?: VipState;
   };
-  /** The hand-over of the CNI to GitOps; left out where the document has none. */
+  /** The status of handing the CNI over to GitOps. Absent if the node's document configures no handover. */
   readonly handover?: {
     readonly status: HandoverCondition["status"];
     readonly reason: HandoverCondition["reason"];
     readonly message: string;
     readonly since: string;
     readonly stack?: string;
-    /** Folder with the files of the stack, once it is handed over. */
+    /** The directory that holds the stack's manifest files after the handover. */
     readonly keptAt?: string;
-    /** What happens until it is. */
+    /** Describes what happens until the handover is complete. */
     readonly warning?: string;
   };
-  /** The cluster's add-ons, as a controller sees them; left out where it has none, or has not looked yet. */
+  /** The cluster's add-ons, as seen by a controller. Absent if there are none or they have not been checked yet. */
   readonly addons?: readonly AddonReport[];
-  /** Left out where the document schedules no backups. */
+  /** The status of scheduled backups. Absent if the node's document schedules none. */
   readonly backup?: BackupStanding;
   readonly config: {
     readonly state: "unconfigured" | "in-sync" | "pending" | "drifted";
     readonly reasons: readonly string[];
-    /** While it is `unconfigured`: the role in a document that it was given, and has not carried out yet. */
+    /** While the state is `unconfigured`, the role from a document that the node has received but not applied yet. */
     readonly givenRole?: Role;
-    /** Equal on controllers whose documents say the same of the cluster. */
+    /** A digest of the cluster-wide settings. It is equal on controllers whose documents agree on those settings. */
     readonly clusterDigest?: string;
   };
-  /** Absent in what an older node says. */
+  /** The node's certificates and their expiry dates. Absent on nodes that run an older release. */
   readonly certificates?: readonly {
-    /** `api`, `operator CA`, `k0s server`, `etcd peer`, `kubelet client`, … */
+    /** The certificate's purpose, such as `api`, `operator CA`, `k0s server`, `etcd peer` or `kubelet client`. */
     readonly name: string;
     readonly path?: string;
     readonly notAfter: string;
-    /** By the node's clock; negative once it has ended. */
+    /** Days until expiry, according to the node's clock. Negative once the certificate has expired. */
     readonly daysLeft: number;
-    /** Who renews it and when, in words. */
+    /** Describes who renews the certificate and when. */
     readonly renewal: string;
   }[];
   readonly operation?: {
@@ -120,13 +129,13 @@ export interface NodeAnswer {
 }
 
 interface ArrayAnswer extends Omit<ArrayReport, "members"> {
-  /** The array does not run until a person starts it: `POST /v1/arrays/NAME/start`. */
+  /** Present if the array stays stopped until you start it with `POST /v1/arrays/NAME/start`. */
   readonly awaitsStart?: "safe" | "at-risk";
-  /** Absent in what an older node says. */
+  /** The array's member disks. Absent on nodes that run an older release. */
   readonly members?: readonly ArrayMember[];
 }
 
 interface OverlayAnswer extends Omit<OverlayReport, "peers"> {
-  /** An older node says neither a peer's state nor its bytes. */
+  /** The WireGuard peers. Nodes that run an older release omit each peer's state and byte counters. */
   readonly peers: readonly (Pick<PeerReport, "publicKey"> & Partial<PeerReport>)[];
 }

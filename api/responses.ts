@@ -15,9 +15,9 @@ import type { OfferAnswer, PartAnswer, UpgradeAnswer, UpgradeBegun } from "./upg
 import type { LeaseAnswer, UpgradeClusterAnswer } from "./upgrade-cluster.ts";
 import type * as wire from "./wire.ts";
 
-/** JSON whose shape is laid down by a standard: JSON Schema, OpenAPI. */
+/** A JSON object whose structure is defined by an external standard, such as JSON Schema or OpenAPI. */
 export type Standard = { readonly [key: string]: unknown };
-/** The status says all. */
+/** A response whose body carries no information. The HTTP status alone reports the outcome. */
 export type Done = { readonly [key: string]: unknown };
 
 export interface ResponsesByOperation {
@@ -49,7 +49,7 @@ export interface ResponsesByOperation {
   listLogs: { lines: wire.LogLine | wire.StreamMark };
   getSupport: { bytes: string };
   listServices: { 200: wire.ServicesAnswer };
-  /** Empty where systemd can't be asked afterwards. */
+  /** The response is an empty object if systemd cannot be queried after the restart. */
   restartService: { 200: Partial<wire.ServiceAnswer> };
 
   getCaNonce: { 200: wire.CaNonceAnswer };

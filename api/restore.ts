@@ -1,6 +1,6 @@
 /** API types for restoring a backup. */
 
-/** `PUT /v1/restore/backup`. */
+/** The response of `PUT /v1/restore/backup`, which uploads a backup to restore. */
 export interface UploadAnswer {
   readonly receivedBytes: number;
 }
@@ -23,39 +23,55 @@ export interface StaleController {
 
 export interface RestoreAnswer {
   readonly status: "planned" | "restoring";
-  /** `in-service`: the operation is of kind `restore`. `first-boot`: it is the `bootstrap` that begins next. */
+  /**
+   * The node's state at the start of the restore. `in-service`: the restore runs as an operation of kind `restore`.
+   * `first-boot`: it runs as part of the next `bootstrap` operation.
+   */
   readonly onto: "in-service" | "first-boot";
-  /** What the node is called afterwards. */
+  /** The node's hostname after the restore. */
   readonly hostname: string;
   readonly backup: { readonly at: string; readonly hostname: string; readonly cluster: string };
   readonly lost: readonly string[];
   readonly kept: readonly string[];
   readonly warnings: readonly string[];
-  /** They have to be off, or reset, before it begins. A dry run lists those that answer, and anything else refuses. */
+  /**
+   * The other controllers from before the restore, which must be powered off or reset first. A dry run reports which of
+   * them still respond; a real restore is refused while any does.
+   */
   readonly former: readonly (StaleController & { readonly isAnswering: boolean })[];
-  /** Whether others can join the restored cluster as controllers. */
+  /** True if other nodes can join the restored cluster as controllers. */
   readonly isJoinable: boolean;
-  /** Whether a reset leaves etcd's data on the former controllers, unless it wipes their disks. */
+  /**
+   * True if etcd's data is on a data disk. Resetting the old controllers then leaves that data in place unless the
+   * reset wipes their disks.
+   */
   readonly isOnDataDisk: boolean;
-  /** The names of the secrets that the document reads from files, which a controller that joins again needs too. */
+  /** The names of the secrets that the document reads from files. A controller that rejoins needs them too. */
   readonly secrets?: readonly string[];
-  /** How long the workload has to run again once the data is in place; `GET /v1/restore` reports on it. */
+  /**
+   * The time allowed for workloads to come back after the data is restored. Follow the progress with `GET /v1/restore`.
+   */
   readonly workloadTimeoutSeconds?: number;
   readonly operation?: string;
 }
 
-/** `POST /v1/restore/overrule`. */
+/**
+ * The response of `POST /v1/restore/overrule`, which unfences a controller so that it starts with its pre-restore data.
+ */
 export type OverruleAnswer = { readonly starting: true };
 
-/** `POST /v1/restore/greeting`: sealed as the greeting was. */
+/**
+ * The response of `POST /v1/restore/greeting`, which controllers use to detect a restore. It is authenticated with a
+ * MAC in the same way as the request.
+ */
 export type GreetingAnswer = { readonly text: string; readonly mac: string };
 
-/** `GET /v1/restore`: whether the workload runs again after the last restore. */
+/** The response of `GET /v1/restore`, which reports whether workloads are running again after the last restore. */
 export interface RestoreProgress {
-  /** `none`: no restore has put its data in place here. `overdue`: still waiting after the stated time. */
+  /** `none`: no backup has been restored on this node. `overdue`: workloads are still not running after the timeout. */
   readonly state: "none" | "waiting" | "overdue" | "finished";
-  /** The Nodes and workloads that do not run, each with the reason. */
+  /** The Nodes and workloads that are not running yet, each with the reason. */
   readonly missing: readonly string[];
-  /** Commands that bring back the workers among them. */
+  /** Commands that you can run to bring the missing workers back. */
   readonly hints: readonly string[];
 }

@@ -11,11 +11,14 @@ export interface RevokeCertificatesBody {
 }
 
 export interface RevokeAnswer {
-  /** How many of them were news to the node. */
+  /** The number of certificates that were not already revoked on this node. */
   readonly added: number;
-  /** How many open connections of theirs were ended. */
+  /** The number of open connections that were closed because they used these certificates. */
   readonly ended: number;
-  /** False on a live system: the installed one may lack them, and is to be told again. */
+  /**
+   * Whether the revocations are stored permanently. False on a live (not installed) system: repeat the request after
+   * installation.
+   */
   readonly kept: boolean;
 }
 

@@ -6,11 +6,11 @@ export interface LeaseAnswer {
   readonly until: string;
 }
 
-/** GET /v1/upgrade/cluster. */
+/** The response of `GET /v1/upgrade/cluster`: the cluster state needed to coordinate an upgrade. */
 export interface UpgradeClusterAnswer {
   readonly controlPlane: ControlPlaneAnswer;
-  /** Those that take pods. `cordon`: whether an upgrade has cordoned it, or anybody else. */
+  /** The nodes that run pods. `cordon` tells whether a node was cordoned by an upgrade or by someone else. */
   readonly nodes: readonly { readonly name: string; readonly ready: boolean; readonly cordon?: "upgrade" | "other" }[];
-  /** Absent while nobody holds it. */
+  /** The upgrade lease. Absent while nobody holds it. */
   readonly lease?: LeaseAnswer;
 }

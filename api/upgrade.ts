@@ -1,60 +1,76 @@
 /** API types for OS upgrades. */
 
-/** A release, or one build of it: `digest` tells development builds of one version apart. */
+/** Identifies a Corium release. `digest` distinguishes development builds that have the same version. */
 export interface ReleaseAnswer {
   readonly version: string;
-  /** The dm-verity root hash; `os.booted.digest` of GET /v1/node while it runs. */
+  /** The dm-verity root hash. While this release runs, it equals `os.booted.digest` in `GET /v1/node`. */
   readonly digest: string;
   readonly k0sVersion: string;
 }
 
-/** What was saved before an upgrade from the release `version`. */
+/** A snapshot or backup that was saved before upgrading from the release `version`. */
 export type SavedAnswer = { readonly path: string; readonly at: string; readonly version: string };
 
-/** GET /v1/upgrade, and `upgrade` of GET /v1/node. */
+/** A node's upgrade status, returned by `GET /v1/upgrade` and as `upgrade` in `GET /v1/node`. */
 export interface UpgradeAnswer {
-  /** The release that was booted. During a trial it is still the old one, and the booted one is the `target`. */
+  /**
+   * The release that the node booted. During a trial boot this is still the old release, and the booted one is
+   * `target`.
+   */
   readonly running: ReleaseAnswer;
-  /** Where `running` was chosen in the boot menu, for this one boot: the release that the next one starts. */
+  /**
+   * The release that the next boot will start. Present only if `running` was picked in the boot menu for this one boot.
+   */
   readonly kept?: ReleaseAnswer;
-  /** Written to the other slot; on `trial` from the moment that it is armed until it is good or the node is back. */
+  /**
+   * The new release in the other slot. Its state is `trial` from when the trial boot is armed until it passes or the
+   * node has rolled back.
+   */
   readonly target?: ReleaseAnswer & { readonly state: "staged" | "trial" };
-  /** In the other slot, where a rollback goes. */
+  /** The older release in the other slot, which a rollback returns to. */
   readonly previous?: ReleaseAnswer;
-  /** Releases that failed their trial or were rolled back from, the newest first; staged again only with `retryFailed`. */
+  /**
+   * Releases that failed their trial boot or were rolled back, newest first. Staging one again requires `retryFailed`.
+   */
   readonly failed: readonly (ReleaseAnswer & { readonly at: string; readonly reason: string })[];
-  /** What the node was before its last upgrades, the newest first. */
+  /** Snapshots of the node's state taken before its recent upgrades, newest first. */
   readonly snapshots: readonly SavedAnswer[];
-  /** Made before another minor version of k0s, by the release `version`; for as long as the file is there. */
+  /** The backup that the release `version` made before a k0s minor upgrade. Present for as long as the file exists. */
   readonly backup?: SavedAnswer;
-  /** The operation that stages or upgrades right now; `message` is what it waits for. */
+  /** The staging or upgrade operation in progress. `message` says what it is waiting for. */
   readonly operation?: { readonly id: string; readonly kind: string; readonly message?: string };
 }
 
-/** What staging and starting a release does to this node. */
+/** Describes the effects of staging and booting a release on this node. */
 export interface UpgradePlan {
   readonly from: ReleaseAnswer;
   readonly to: ReleaseAnswer;
   readonly k0s: "same" | "patch" | "minor";
-  /** Where a backup is made first, unless `skipBackup` is given: on a controller, before another minor version of k0s. */
+  /**
+   * The directory where a backup is written first, unless `skipBackup` is set. Present on a controller before a k0s
+   * minor upgrade.
+   */
   readonly backupFolder?: string;
-  /** In words: what restarts, and what is rendered anew. */
+  /** Human-readable descriptions of what restarts and which files are regenerated. */
   readonly effects: readonly string[];
-  /** In words: what can't be taken back. */
+  /** Human-readable descriptions of the changes that cannot be rolled back. */
   readonly oneWay: readonly string[];
 }
 
-/** A stretch of a file: offset and length in bytes. */
+/** A byte range of a file, as offset and length. */
 export type Range = readonly [number, number];
 
-/** POST /v1/upgrade/offer: what the node neither has from an earlier try nor finds in its running release. */
+/**
+ * The response of `POST /v1/upgrade/offer`: the byte ranges of the bundle that you need to upload. The node already has
+ * the rest, from an earlier attempt or from its running release.
+ */
 export interface OfferAnswer {
   readonly missing: readonly Range[];
 }
 
-/** PUT /v1/upgrade/stage with an `offset`. */
+/** The response of `PUT /v1/upgrade/stage` with an `offset`, which uploads one chunk of a bundle. */
 export interface PartAnswer {
-  /** Where the part ended. */
+  /** The byte offset at which the uploaded chunk ended. */
   readonly reached: number;
 }
 
@@ -83,8 +99,9 @@ export interface TrialBootBody {
 }
 
 /**
- * The answer of stage, apply and rollback. A dry run has no operation, and a bundle that is staged already needs none. With a
- * `url` there is no plan yet, and always an operation: that of a dry run downloads and checks, and writes no slot.
+ * The response to a stage, apply or rollback request. `operation` is absent for a dry run and for a bundle that is
+ * already staged. A request with a `url` has no `plan` yet and always starts an operation; in a dry run, that operation
+ * downloads and verifies the bundle without writing a slot.
  */
 export interface UpgradeBegun {
   readonly plan?: UpgradePlan;

@@ -1,33 +1,36 @@
-/** How busy, how full and how warm a machine is. What it does not tell is left out. */
+/** A machine's CPU, memory and disk usage and its temperatures. Values that the machine does not report are omitted. */
 export interface UsageAnswer {
-  /** What the percentages are averages over: since an earlier status, or at the first since the machine was started. */
+  /**
+   * The period over which percentages are averaged: since an earlier status request, or since boot for the first
+   * request.
+   */
   readonly overSeconds?: number;
   readonly processor?: {
-    /** As the kernel counts them: threads of cores. */
+    /** The number of logical CPUs (hardware threads). */
     readonly count: number;
-    /** All of them together: 100 when none was idle. */
+    /** Utilization across all CPUs. 100 means that none was idle. */
     readonly busyPercent?: number;
-    /** Summed over them, since the machine was started. */
+    /** Busy time since boot, summed over all CPUs. */
     readonly busySeconds: number;
-    /** Tasks that ran or waited to, over 1, 5 and 15 minutes. */
+    /** The load averages over 1, 5 and 15 minutes. */
     readonly load?: readonly number[];
   };
-  /** `availableBytes` counts the caches that the kernel would give up. */
+  /** Memory usage. `availableBytes` includes caches that the kernel can reclaim. */
   readonly memory?: { readonly totalBytes: number; readonly availableBytes: number };
-  /** The system's own; those of the document are `storage.mounts`. */
+  /** The operating system's own filesystems. Those configured in the document are listed in `storage.mounts`. */
   readonly filesystems?: readonly {
     readonly path: string;
     readonly sizeBytes: number;
     readonly availableBytes: number;
   }[];
-  /** Whole disks; the bytes are counted since the machine was started. */
+  /** I/O statistics for whole disks. Bytes are counted since boot. */
   readonly disks?: readonly {
     readonly device: string;
     readonly busyPercent?: number;
     readonly readBytes: number;
     readonly writtenBytes: number;
   }[];
-  /** The warmest reading of each sensor chip; a disk's is in `storage.care`. */
+  /** The highest reading of each sensor chip. Disk temperatures are in `storage.care`. */
   readonly temperatures?: readonly {
     readonly sensor: string;
     readonly celsius: number;

@@ -12,16 +12,19 @@ export type * from "./node.ts";
 export const API_PORT = 7443;
 
 export interface ErrorBody {
-  /** A sentence that says what to do. */
+  /** A human-readable message that describes the error and what to do about it. */
   readonly error: string;
-  /** Machine-readable: `would-bootstrap`, `claim-first`, `immutable`, `busy`, `patch-overrides`, `coordinated`, … */
+  /**
+   * A machine-readable code, such as `would-bootstrap`, `claim-first`, `immutable`, `busy`, `patch-overrides` or
+   * `coordinated`.
+   */
   readonly reason?: string;
   readonly problems?: readonly Finding[];
-  /** For `reason: immutable`: everything refused, at once. */
+  /** With `reason: immutable`, lists all the changes that were refused. */
   readonly refused?: Refusal;
-  /** For `reason: differs`: what of the node is not as the document renders it. */
+  /** With `reason: differs`, lists where the node differs from what the document would generate. */
   readonly differences?: readonly ConfigReason[];
-  /** For `reason: busy`: the operation that is running. */
+  /** With `reason: busy`, the ID of the operation that is running. */
   readonly operation?: string;
 }
 
@@ -30,18 +33,18 @@ export type { FieldClass };
 export interface FieldChange {
   readonly path: string;
   readonly class: FieldClass;
-  /** Secrets as fingerprints; absent when the side does not have it. */
+  /** The previous value, absent if the field was not set (likewise `new`). Secrets are shown as fingerprints. */
   readonly old?: unknown;
   readonly new?: unknown;
-  /** The way to a refused change, where there is one without a reset. */
+  /** Explains how to make a refused change without resetting the node, if that is possible. */
   readonly hint?: string;
 }
 
 export interface Removal {
-  /** `addons[metallb]`, `manifests[site]`, … */
+  /** The path of the removed entry, such as `addons[metallb]` or `manifests[site]`. */
   readonly path: string;
   readonly name: string;
-  /** How to remove it properly. */
+  /** Explains how to remove the entry properly. */
   readonly hint: string;
 }
 
@@ -63,32 +66,34 @@ export interface EnrollBody {
 
 export interface EnrollAnswer {
   readonly enrolled: true;
-  /** Fingerprint. */
+  /** The fingerprint of the operator CA that the node now trusts. */
   readonly operatorCA: string;
   readonly operation?: string;
 }
 
 export interface DiskAnswer extends Disk {
   readonly usable: boolean;
-  /** Why, or why not. */
+  /** Explains why the disk is or is not usable. */
   readonly reason: string;
 }
 
-/** A disk of a live system: whether Corium could be installed on it, and what that would cost. */
+/** A disk seen by a live system, with whether Corium can be installed on it and what data would be lost. */
 export interface InstallOffer {
   readonly path: string;
   readonly sizeBytes: number;
   readonly model?: string;
   readonly serial?: string;
   readonly wwn?: string;
-  /** For the body of POST /v1/install; absent when nothing tells this disk from another one. */
+  /** A reference to this disk for the body of `POST /v1/install`. Absent if the disk cannot be identified uniquely. */
   readonly ref?: DeviceRef;
   readonly isAccepted: boolean;
-  /** `wipe`: it holds data. `wipe-own`: it holds an installed Corium. */
+  /**
+   * The confirmation needed to install here. `wipe`: the disk holds data. `wipe-own`: it holds a Corium installation.
+   */
   readonly consent: "none" | "wipe" | "wipe-own";
-  /** In words; empty for a blank disk. */
+  /** A description of what the disk holds. Empty for a blank disk. */
   readonly content: string;
-  /** Why not; empty when it is accepted. */
+  /** Explains why the disk cannot be used. Empty if it is accepted. */
   readonly reason: string;
 }
 
@@ -127,12 +132,12 @@ export interface ResetBody {
 export interface ResetAnswer {
   readonly status: "planned" | "resetting";
   readonly hostname: string;
-  /** Each list in words, for people. */
+  /** Human-readable descriptions of what the reset erases. `kept`, `left` and `skipped` have the same form. */
   readonly erased: readonly string[];
   readonly kept: readonly string[];
-  /** By this reset, here or in the cluster. */
+  /** Describes what this reset leaves behind, on the node or in the cluster. */
   readonly left: readonly string[];
-  /** Not done, and why. */
+  /** Describes the steps that are skipped, and why. */
   readonly skipped: readonly string[];
   readonly steps: readonly { readonly id: string; readonly title: string }[];
   readonly operation?: string;
@@ -142,20 +147,26 @@ export interface ConfigAnswer {
   readonly document: string;
   readonly sha256: string;
   readonly at: string;
-  /** For If-Match; the same for every role. If-None-Match takes that of the header. */
+  /**
+   * The value to send in If-Match; it is the same for every role. For If-None-Match, use the ETag response header
+   * instead.
+   */
   readonly etag: string;
 }
 
-/** The document that the node ran before this one. */
+/** The document that was applied before the current one. */
 export interface PreviousAnswer {
   readonly document: string;
   readonly sha256: string;
   readonly at: string;
-  /** Who gave it, in words. */
+  /** A description of who submitted the document. */
   readonly by: string;
 }
 
-/** What it takes until what is wished is true; the last two: no apply takes it, a reset or another verb does. */
+/**
+ * What is needed for a change to take effect. Changes of class `install-time-only` or `unsupported` cannot be applied;
+ * they need a reset or a dedicated command.
+ */
 export type EffectClass = "reboot-free" | "restarts-k0s" | "needs-reboot" | "install-time-only" | "unsupported";
 
 export type PendingCode =
@@ -171,20 +182,23 @@ export type PendingCode =
 export type DriftCode =
   "file-changed" | "file-missing" | "unit-changed" | "array-changed" | "mount-changed" | "link-changed" | "hostname";
 
-/** Why the node is pending or drifted. */
+/** One reason why the node's configuration state is pending or drifted. */
 export interface ConfigReason {
   readonly code: PendingCode | DriftCode;
   readonly message: string;
-  /** File, unit, mount point, or name of the array or link. */
+  /** The affected file, unit, mount point, RAID array or network link. */
   readonly path?: string;
-  /** The class of the pending change. */
+  /** What is needed for the pending change to take effect. */
   readonly class?: EffectClass;
-  /** A file's unified diff, from what was recorded to what is there, without secrets. */
+  /** A unified diff from the file's recorded contents to its current contents, with secrets redacted. */
   readonly diff?: string;
 }
 
 export interface ConfigStatusAnswer {
-  /** `pending`: something else is wished than what was applied. `drifted`: not that, but the node differs from it. */
+  /**
+   * `pending`: the desired configuration differs from the one last applied. `drifted`: nothing is pending, but the node
+   * no longer matches the applied configuration.
+   */
   readonly state: "unconfigured" | "in-sync" | "pending" | "drifted";
   readonly reasons: readonly ConfigReason[];
   readonly etag?: string;
@@ -247,85 +261,91 @@ export interface ApplyBody {
 
 export interface ApplyAnswer {
   /**
-   * `applied`: it became the node's answer before bootstrap. `written`: it waits to be confirmed, see `coordinated`;
-   * `awaiting-confirmation`: it is made, see `confirmWithin`.
+   * `applied`: the node is not bootstrapped yet and will use this document. `written`: the files are written and take
+   * effect on confirmation (see `coordinated`). `awaiting-confirmation`: the change is live and rolls back unless
+   * confirmed (see `confirmWithin`).
    */
   readonly status: "applied" | "reconciled" | "unchanged" | "planned" | "written" | "awaiting-confirmation";
   readonly role?: Role;
   readonly fields: readonly FieldChange[];
-  /** Units that restart, or restarted. */
+  /** The systemd units that the change restarts or has restarted. */
   readonly restarted: readonly string[];
-  /** Unified diffs of rendered files, without secrets. */
+  /** Unified diffs of the generated files, with secrets redacted. */
   readonly files: readonly { readonly path: string; readonly diff: string }[];
-  /** What a person would notice, in sentences. */
+  /** Human-readable descriptions of the change's noticeable effects. */
   readonly consequences: readonly string[];
   readonly warnings: readonly Finding[];
   readonly etag?: string;
   readonly operation?: string;
-  /** The control plane, for `coordinated` and `inTurn`, on a controller whose k0s can say it. */
+  /**
+   * The control plane's members, for `coordinated` and `inTurn` requests. Present only on a controller whose k0s can
+   * report them.
+   */
   readonly controlPlane?: ControlPlaneAnswer;
-  /** For `inTurn`: the address by which the others have this controller in `ha.unicastPeers`. */
+  /** For `inTurn` requests, the address under which the other controllers list this one in `ha.unicastPeers`. */
   readonly unicastSourceIp?: string;
-  /** For `move`. */
+  /** For `move` requests, the node's old and new cluster addresses. */
   readonly move?: { readonly from?: string; readonly to: string };
-  /** Names of the secrets that the node took with it. */
+  /** The names of the secrets that the node stored with this request. */
   readonly secrets?: readonly string[];
-  /** For a dry run: names of secrets that the document wants from a file which is not on the node. */
+  /** In a dry run, the names of the secrets that the document reads from files that do not exist on the node. */
   readonly missingSecrets?: readonly string[];
 }
 
-/** What the cluster had of the node. */
+/** Describes what was removed from the cluster for a node. */
 export interface RemoveNodeAnswer {
-  /** A member of etcd. */
+  /** True if the node was a member of etcd. */
   readonly isMember: boolean;
   readonly hasNode: boolean;
-  /** The members of etcd that stay. */
+  /** The etcd members that remain. */
   readonly controllers: readonly string[];
 }
 
 export interface AnnounceAnswer {
-  /** False where the node does not hold the address, or that is of IPv6. */
+  /**
+   * Whether the virtual IP was announced on the network. False if the node does not hold it or it is an IPv6 address.
+   */
   readonly announced: boolean;
 }
 
 export interface HandoverAnswer {
-  /** `unchanged`: it was handed over before. */
+  /** The state of the handover. `unchanged` means that the stack had already been handed over. */
   readonly status: "planned" | "handing-over" | "unchanged";
   readonly stack: string;
-  /** Where the files are kept. */
+  /** The directory where the stack's manifest files are kept after the handover. */
   readonly keptAt: string;
-  /** Units that stop and start again. */
+  /** The systemd units that the handover restarts. */
   readonly restarts: readonly string[];
   readonly steps: readonly { readonly id: string; readonly title: string }[];
   readonly operation?: string;
-  /** Where there may be other controllers. */
+  /** The control plane's members. Present if the cluster may have other controllers. */
   readonly controlPlane?: ControlPlaneAnswer;
 }
 
 export interface CaNonceAnswer {
-  /** Signed by a key of the new CA it is the proof of POST /v1/ca/rotate. */
+  /** Sign this nonce with a key of the new CA, and send the signature as the proof in `POST /v1/ca/rotate`. */
   readonly nonce: string;
 }
 
 export interface CancelAnswer {
-  /** The operation, whose files are as before. */
+  /** The ID of the cancelled operation. The files that it changed have been restored. */
   readonly cancelled: string;
 }
 
-/** What became of an apply that waited: it went on, or it was taken back. */
+/** The outcome of an apply that was waiting for confirmation: it either continued or was rolled back. */
 export type ResumeAnswer = ApplyAnswer | CancelAnswer;
 export type RetryAnswer = { readonly retried: string };
 
-/** `operation` succeeds with the next boot; it is absent where a bootstrap waits. */
+/** The response to a reboot request. `operation` succeeds at the next boot, and is absent if a bootstrap is waiting. */
 export type RebootAnswer = { readonly rebooting: true; readonly operation?: string };
 export type ShutdownAnswer = { readonly shuttingDown: true; readonly operation?: string };
 
 export interface ControlPlaneAnswer {
-  /** The members of etcd: host names, unless a patch gives others. */
+  /** The names of the etcd members. They are hostnames unless `k0s.patch` sets other names. */
   readonly members: readonly string[];
-  /** Which of them this node is. */
+  /** The member name of this node. */
   readonly self?: string;
-  /** Host name of the one whose add-ons and manifests count now; absent between two elections. */
+  /** The hostname of the k0s leader, whose add-ons and manifests are in effect. Absent while no leader is elected. */
   readonly leader?: string;
 }
 
@@ -339,39 +359,55 @@ export interface ServiceAnswer {
 
 export interface LogLine {
   readonly at: string;
-  /** `kernel` for the kernel, and the program's name for what ran in no unit. */
+  /**
+   * The systemd unit that logged the line. For the kernel it is `kernel`, and for a process outside any unit it is the
+   * program name.
+   */
   readonly unit: string;
   readonly message: string;
-  /** What the text says where it says one, else the journal's priority. A node of the first release has none. */
+  /**
+   * The level stated in the message text, or else the journal priority. Absent on nodes that run the first Corium
+   * release.
+   */
   readonly level?: "debug" | "info" | "warning" | "error";
-  /** As `after` it asks for the lines that follow this one. A node of the first release has none. */
+  /** Pass this cursor as `after` to get the lines that follow. Absent on nodes that run the first Corium release. */
   readonly cursor?: string;
 }
 
 /**
- * Between the lines of a stream that was asked for with `heartbeat=true`, and of no other; its first line is one.
- * `end`: all that was asked for has been sent. A stream that stops without it was cut off.
+ * A control line that appears only in streams requested with `heartbeat=true`; such a stream always begins with one.
+ * `end` means that everything requested has been sent. A stream that stops without `end` was interrupted.
  */
 export interface StreamMark {
   readonly mark: "heartbeat" | "end";
-  /** How far the node has looked, also where it found nothing to send. */
+  /** The position up to which the node has read, even if it found nothing to send. */
   readonly after?: string;
 }
 
-/** `synchronized`: a time server keeps it. `latest`: a later time, that this node had confirmed once. */
+/**
+ * The node's clock. `synchronized` is true if an NTP server keeps it in sync. `latest` is a previously confirmed time,
+ * present if it is later than `now`.
+ */
 export type TimeAnswer = { readonly now: string; readonly synchronized: boolean; readonly latest?: string };
-/** `next`: there are older ones; as `after` it asks for them. */
+/** An operation, with its confirmation deadline if it has one. */
 export interface OperationAnswer extends Operation {
-  /** While a change waits to be confirmed: how long until it is taken back, and whether only the new CA can keep it. */
+  /**
+   * Present while a change awaits confirmation. Gives the time left until rollback, and whether the confirmation must
+   * come from a client of the new CA.
+   */
   readonly confirmation?: { readonly leftMs: number; readonly needsNewCa: boolean };
 }
 
+/** A page of operations. If `next` is present, pass it as `after` to get older ones. */
 export type OperationsAnswer = { readonly operations: readonly Operation[]; readonly next?: string };
 export type DisksAnswer = { readonly disks: readonly DiskAnswer[] };
 export type ServicesAnswer = { readonly services: readonly ServiceAnswer[] };
 export type EventsLine = EventRecord;
 export type AuditLine = AuditRecord;
 
-/** What a registry says to the password that a node pulls with. `unknown` is no proof either way. */
+/**
+ * The result of testing the node's pull credentials against a container registry. `unknown` means that the test was
+ * inconclusive.
+ */
 export type LoginAnswer =
   { readonly verdict: "accepted" } | { readonly verdict: "refused" | "unknown"; readonly why: string };

@@ -11,7 +11,7 @@ export interface MountedFilesystem {
   readonly isReadOnly: boolean;
 }
 
-/** `NodeAnswer.storage.mounts[]`. */
+/** One entry of `NodeAnswer.storage.mounts[]`. */
 export interface MountReport {
   readonly path: string;
   readonly source: string;

@@ -1,18 +1,23 @@
-/** How k0s stands on this node, and the Node that it makes of it, as a status tells it. */
+/** The state of k0s and of its Kubernetes Node, as the node's status reports it. */
 export interface K0sStanding {
   readonly version: string;
   readonly service: string;
   readonly active: boolean;
-  /** Why k0s ended, in its own words, while systemd waits to start it again. */
+  /** The error with which k0s exited, while systemd waits to restart it. */
   readonly ended?: string;
-  /** Why Corium keeps k0s from starting. */
+  /** The reason why Corium is keeping k0s from starting. */
   readonly held?: string;
-  /** Its Node is `Ready`, and its kubelet reports in this boot; absent where it has none, or it could not be asked for. */
+  /**
+   * True if the Node is `Ready` and its kubelet has reported during this boot. Absent if there is no Node or the query
+   * failed.
+   */
   readonly nodeReady?: boolean;
-  /** The node starts for the first time and never was ready; `nodeMessage` says what it waits for. */
+  /**
+   * Set while the node starts for the first time and has never been ready. `nodeMessage` says what it is waiting for.
+   */
   readonly nodeStarting?: true;
-  /** Why not, or what hindered the question. */
+  /** The reason why the Node is not ready, or why the query failed. */
   readonly nodeMessage?: string;
-  /** The k0s of this image is the tests' stand-in, not Kubernetes. */
+  /** Set if this image contains the k0s simulator used by tests instead of real Kubernetes. */
   readonly standIn?: true;
 }

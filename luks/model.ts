@@ -96,13 +96,13 @@ export interface ProbedLuksVolume {
   readonly filesystem?: { readonly type: string; readonly uuid?: string; readonly label?: string };
 }
 
-/** `NodeAnswer.storage.volumes[]`. */
+/** The status of one LUKS volume, as reported in `NodeAnswer.storage.volumes[]`. */
 export interface VolumeReport {
   readonly name: string;
   readonly unlock: Unlock;
-  /** `missing`: the device with its header is not here. */
+  /** `missing` means that the device with the volume's header is not present. */
   readonly state: "open" | "locked" | "missing";
-  /** Left out when the header could not be read. */
+  /** This field is omitted if the header could not be read. */
   readonly hasRecoveryKey?: boolean;
 }
 

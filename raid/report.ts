@@ -23,14 +23,17 @@ export const formatMemberCount = ({ active, expected }: Pick<ArrayReport, "activ
   expected === 0 ? "no active members" : `${active} of ${expected} members`;
 
 export interface ArrayMember {
-  /** `/dev/vdb`; of a member that is gone its last name, of a missing one none. */
+  /** The device path, such as `/dev/vdb`. A detached member keeps its last path, and a missing member has none. */
   readonly device?: string;
   readonly serial?: string;
   readonly role?: number;
   readonly state: MemberState;
 }
 
-/** `detached`: its disk was pulled and the array does not know yet. `missing`: a recorded disk that is no member. */
+/**
+ * The state of an array member. `detached` means that the disk was pulled but the array has not noticed yet. `missing`
+ * means that a recorded disk is not in the array.
+ */
 export type MemberState = "active" | "rebuilding" | "spare" | "failed" | "detached" | "missing";
 
 export interface RunningArray {

@@ -4,14 +4,17 @@ import type { DiskIdentity } from "../lib/core/disk.ts";
 import type { OperatorRole } from "../lib/core/operator-role.ts";
 import type { StepBase } from "../lib/core/step.ts";
 
-/** Who asked. `local` is root on the socket, `document` the node's own document at boot. */
+/**
+ * Identifies who made a request. `local` is root on the node's Unix socket, and `document` is the node's own document
+ * at boot.
+ */
 export type Requester =
   | { readonly kind: "local" | "console" | "document" }
   | {
       readonly kind: "operator";
       readonly name: string;
       readonly role: OperatorRole;
-      /** `SHA256:` + unpadded base64. */
+      /** The client certificate's fingerprint: `SHA256:` plus unpadded base64. */
       readonly fingerprint: string;
       readonly address: string;
     };
@@ -53,12 +56,12 @@ export interface Operation {
   readonly kind: OperationKind;
   readonly phase: OperationPhase;
   readonly steps: readonly OperationStep[];
-  /** What it is doing or waiting for; replaced as it changes, absent at the end. */
+  /** What the operation is currently doing or waiting for. Absent once it has finished. */
   readonly message?: string;
   readonly failureReason?: string;
   readonly requester: Requester;
   readonly inputHash?: string;
-  /** The version of the program that ran it. */
+  /** The Corium version that ran the operation. */
   readonly version: string;
   readonly createdAtMs: number;
   readonly endedAtMs?: number;
@@ -90,7 +93,7 @@ export interface AuditRecord {
   readonly seq: number;
   readonly atMs: number;
   readonly requester: Requester;
-  /** `POST /v1/config`; never the body. */
+  /** The request's method and path, such as `POST /v1/config`. The body is never recorded. */
   readonly route: string;
   readonly status: number;
   readonly outcome: string;
@@ -122,6 +125,10 @@ export interface StoredDocument {
 /** Maps the path of each generated file to its SHA-256 in hex. */
 export type RenderedDigests = Readonly<Record<string, string>>;
 
+/**
+ * The record of what the node currently runs: the applied document, the facts it was rendered with, and digests of the
+ * generated files.
+ */
 export interface Baseline {
   readonly document: StoredDocument;
   readonly hostname: string;
@@ -141,7 +148,10 @@ export interface Baseline {
 
 /** The progress of the CNI handover to GitOps, in the form of a Kubernetes condition. */
 export interface HandoverCondition {
-  /** GitOps has it, or has shown that it can: the bootstrap stack is no longer wished here. */
+  /**
+   * `True` once GitOps manages the CNI or has shown that it can, so that the bootstrap stack is no longer needed on
+   * this node.
+   */
   readonly status: "True" | "False";
   readonly reason:
     | "Disabled"

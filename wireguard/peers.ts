@@ -15,10 +15,13 @@ const SESSION_SECONDS = 180;
 export const WIREGUARD_DEFAULT_MTU = 1420;
 
 /**
- * - `up`: heard within a session's life. `narrow`: that too, but packets of the full size do not get through.
- * - `idle`: nothing is sent to it, so nothing is heard. `waiting`: no endpoint is known, it has to call.
- * - `unresolved`, `silent`, `unreachable`, `unfinished`: never heard; `stale`: not heard any more. The cause says more.
- * - `missing`: of the document but not of the interface. `unknown`: the other way round.
+ * The state of a WireGuard peer.
+ * - `up`: it has a live session. `narrow`: it has one, but full-size packets do not get through.
+ * - `idle`: nothing is sent to it, so there is no handshake. `waiting`: it has no known endpoint and must connect
+ *   first.
+ * - `unresolved`, `silent`, `unreachable`, `unfinished`: no handshake ever completed. `stale`: it stopped responding.
+ * - `missing`: it is in the document but not on the interface. `unknown`: it is on the interface but not in the
+ *   document.
  */
 export type PeerState =
   | "up"
@@ -45,7 +48,7 @@ export interface PeerHistory {
 
 export interface PeerDiagnosis {
   readonly state: PeerState;
-  /** In words; absent where there is nothing to explain. */
+  /** A human-readable explanation of the state. Absent if there is nothing to explain. */
   readonly cause?: string;
 }
 

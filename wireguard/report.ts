@@ -9,7 +9,7 @@ import { findPeerWatchState } from "./watch.ts";
 export interface PeerReport extends PeerDiagnosis {
   readonly publicKey: string;
   readonly endpoint?: string;
-  /** ISO 8601. */
+  /** The time of the last handshake, in ISO 8601 format. */
   readonly lastHandshake?: string;
   readonly receivedBytes?: number;
   readonly sentBytes?: number;

@@ -2,7 +2,7 @@
 import * as z from "zod";
 import { isOptionalSchema, memoizePerSchema } from "./walk.ts";
 
-/** What becomes of a change on a node in service. */
+/** Classifies how a change to a field is handled on a running node. */
 export type FieldClass = "safe" | "host" | "guarded" | "spent" | "immutable" | "own-verb";
 
 /**

@@ -4,21 +4,24 @@ import { parseJson } from "../../lib/core/json.ts";
 import type { ExecResult } from "../../lib/core/ports.ts";
 
 export interface SmartReading {
-  /** `failing`: the disk announces its end. `warning`: it is damaged, worn or too hot, and calls itself good. */
+  /**
+   * `failing` means that SMART predicts a failure. `warning` means that the disk passes its self-assessment but is
+   * damaged, worn or too hot.
+   */
   readonly health: "passed" | "warning" | "failing";
-  /** Without numbers, so that one reason stays the same text while it lasts. */
+  /** The reasons contain no numbers, so that the text stays the same while the condition lasts. */
   readonly reasons: readonly string[];
   readonly temperatureCelsius?: number;
   readonly reallocatedSectors?: number;
   /** Sectors that the disk can't read and has not replaced yet. */
   readonly unreadableSectors?: number;
-  /** Errors that the disk could not correct, over its life. */
+  /** The number of uncorrectable errors over the disk's lifetime. */
   readonly mediaErrors?: number;
-  /** The share of its rated endurance that is used; may pass 100. */
+  /** The percentage of the disk's rated endurance that is used. It can exceed 100. */
   readonly wearPercent?: number;
 }
 
-/** Why there is no reading. */
+/** The reason why a disk returned no SMART data. */
 export type SmartSilence = "unsupported" | "asleep" | "no-answer";
 
 /**

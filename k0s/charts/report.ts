@@ -5,8 +5,8 @@ import type { ConfiguredChartSpec } from "./progress.ts";
 import { type ChartRejection, formatChartRejection } from "./rejection.ts";
 
 /**
- * `pending`: k0s or helm is not through with it. `failing`: helm can't, and k0s tries again. `refused`: k0s can't even begin,
- * with any add-on. `leaving`: it was deleted, and is being uninstalled.
+ * An add-on's state. `pending`: k0s or Helm has not finished. `failing`: Helm fails and k0s retries. `refused`: k0s
+ * cannot create its Chart object, which blocks all add-ons. `leaving`: it was deleted and is being uninstalled.
  */
 export type AddonState = "released" | "pending" | "failing" | "refused" | "leaving";
 
@@ -14,9 +14,9 @@ export interface AddonReport {
   readonly name: string;
   readonly state: AddonState;
   readonly namespace?: string;
-  /** That is installed. */
+  /** The installed chart version. */
   readonly version?: string;
-  /** What is wrong with it, in words; absent where nothing is. */
+  /** A description of the add-on's problem. Absent if there is none. */
   readonly problem?: string;
 }
 

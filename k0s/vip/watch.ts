@@ -1,8 +1,8 @@
 /** Pure logic that turns successive observations of the virtual IP into a state and events. */
 
 /**
- * - `held`: by this node alone. `elsewhere`: by one other machine. `contested`: by more than one.
- * - `unheld`: nobody answers for it.
+ * Who holds the virtual IP: this node alone (`held`), one other machine (`elsewhere`), several machines (`contested`)
+ * or nobody (`unheld`).
  */
 export type VipState = "held" | "elsewhere" | "contested" | "unheld";
 

@@ -9,7 +9,7 @@ export interface AppError {
   readonly message: string;
   readonly hint?: string;
   readonly cause?: AppError;
-  /** Further lines a reader needs, e.g. each candidate disk with its reason. */
+  /** Additional lines of explanation, such as each candidate disk and why it was rejected. */
   readonly details?: readonly string[];
 }
 

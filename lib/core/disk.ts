@@ -1,6 +1,6 @@
 /**
- * What names a disk for ever: never its kernel name. Two identities are of one disk when `sameDisk` says so.
- * At least one of wwn and serial is present on real hardware; where neither is, `byPath` stands in.
+ * Identifies a disk across reboots, independently of its kernel device name. Real hardware has at least one of `wwn`
+ * and `serial`; if neither is present, `byPath` identifies the disk.
  */
 export interface DiskIdentity {
   readonly wwn?: string;
@@ -13,23 +13,31 @@ export interface DiskIdentity {
 export type Bus = "nvme" | "sata" | "sas" | "usb" | "virtio" | "mmc" | "other";
 export type DiskType = "nvme" | "ssd" | "hdd";
 
-/** Anything that makes a disk `hold data`; `where` is for people: `whole disk at 0x438`, `partition 2`. */
+/**
+ * A filesystem, RAID, partition table or other signature, which shows that a disk holds data. `where` is a
+ * human-readable location such as `whole disk at 0x438` or `partition 2`.
+ */
 export interface Signature {
-  /** As blkid and wipefs name it: `ext4`, `linux_raid_member`, `gpt`, `LVM2_member`, … */
+  /** The signature type as blkid and wipefs report it, such as `ext4`, `linux_raid_member`, `gpt` or `LVM2_member`. */
   readonly type: string;
-  /** The device node it was seen on. */
+  /** The device node on which the signature was found. */
   readonly device: string;
   readonly where: string;
   readonly uuid?: string;
   readonly label?: string;
 }
 
-/** Something that uses the disk now: a mount, swap, an array, a mapping, an open file. */
+/**
+ * Something that currently uses a disk, such as a mount, swap, a RAID array, a device-mapper target or an open file.
+ */
 export interface DiskUser {
   readonly kind: "mount" | "swap" | "md" | "dm" | "bcache" | "open" | "other";
-  /** `/srv/data`, `md127`, `vg0-root`, … */
+  /** The mount point or device name, such as `/srv/data`, `md127` or `vg0-root`. */
   readonly name: string;
-  /** Idle arrays and mappings only hold the disk; a mount or swap on top of them makes it busy. */
+  /**
+   * True if the disk is in active use. An idle array or mapping is not busy until something is mounted or swapped on
+   * it.
+   */
   readonly isBusy: boolean;
 }
 
@@ -42,9 +50,9 @@ export interface Partition {
 }
 
 export interface Disk {
-  /** `/dev/sda`: of this boot only, never stored. */
+  /** The kernel device path, such as `/dev/sda`. It is valid only for the current boot and must not be stored. */
   readonly path: string;
-  /** Every stable link, sorted: `/dev/disk/by-id/…`, `/dev/disk/by-path/…`. */
+  /** All stable symlinks to the disk, sorted, such as `/dev/disk/by-id/…` and `/dev/disk/by-path/…`. */
   readonly links: readonly string[];
   readonly identity: DiskIdentity;
   readonly sizeBytes: number;
@@ -57,9 +65,9 @@ export interface Disk {
   readonly partitions: readonly Partition[];
   readonly signatures: readonly Signature[];
   readonly users: readonly DiskUser[];
-  /** The medium that the live system came from. */
+  /** True for the boot media that the live system started from. */
   readonly isBootMedium: boolean;
-  /** The disk under the running system (root slot, state). */
+  /** True for the disk that holds the running system (its root slot and state). */
   readonly isSystemDisk: boolean;
 }
 

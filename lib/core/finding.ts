@@ -1,15 +1,16 @@
 export type Severity = "error" | "warning";
 
 /**
- * One thing a check has to say. `path` starts at the schema's root (`wireguard[0].peers[1].endpoint`);
- * `line` and `column` count from 1. `code` is a contract: docs/reference lists them. Never holds a secret.
+ * An error or warning from validation. `path` is relative to the document root, such as
+ * `wireguard[0].peers[1].endpoint`, and `line` and `column` start at 1. `code` values are stable and listed in
+ * docs/reference. A finding never contains a secret.
  */
 export interface Finding {
   readonly severity: Severity;
   readonly code: string;
   readonly path: string;
   readonly message: string;
-  /** Further lines a reader needs, e.g. each candidate disk with its reason. */
+  /** Additional lines of explanation, such as each candidate disk and why it was rejected. */
   readonly details?: readonly string[];
   readonly hint?: string;
   readonly file?: string;

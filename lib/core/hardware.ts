@@ -1,4 +1,4 @@
-/** What the machine is, for showing only: systeminformation guesses where it does not know. */
+/** The machine's hardware details. Use them for display only, because some values may be guesses. */
 export interface Hardware {
   readonly manufacturer?: string;
   readonly model?: string;

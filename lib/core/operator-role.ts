@@ -1,4 +1,7 @@
-/** What an operator may do; each includes the ones before it. Subject O of a client certificate: `corium:ROLE`. */
+/**
+ * An operator's access level. `admin` includes `operator`, which includes `readonly`. A client certificate carries it
+ * in the subject's O field as `corium:ROLE`.
+ */
 export type OperatorRole = "readonly" | "operator" | "admin";
 
 export const OPERATOR_ROLES: readonly OperatorRole[] = ["readonly", "operator", "admin"];
