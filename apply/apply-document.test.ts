@@ -216,7 +216,7 @@ describe("when k0s does not come back", () => {
     expect(outcome).toMatchObject({
       error: {
         message:
-          "k0scontroller ends and is started again and again: failed to start controller node components: APIServer health-check timed out",
+          "k0scontroller is in a crash loop: failed to start controller node components: APIServer health-check timed out",
       },
     });
     expect(one.shape()).toEqual(stateBeforeApply);
@@ -298,7 +298,7 @@ describe("when the disk is full during a rollback", () => {
       error: { message: "the disk is full" },
     });
     expect(one.shape()).toEqual(stateBeforeApply);
-    expect(one.messages).toContain("the files can't be put back yet, and it is tried again: no space is left");
+    expect(one.messages).toContain("failed to restore the previous files, retrying: no space is left");
     expect(await one.recover()).toEqual([]);
   });
 
@@ -362,7 +362,9 @@ describe("helm", () => {
     const calls = one.fake.calls.slice(earlier);
     const restart = calls.indexOf("systemd.restart k0scontroller.service");
     expect(calls.slice(0, restart).filter((call) => call.includes("get secrets"))).toHaveLength(3);
-    expect(one.messages).toContain("waiting for helm before k0s restarts, two minutes at most: it upgrades ingress");
+    expect(one.messages).toContain(
+      "waiting for helm to finish before k0s restarts (up to two minutes): it upgrades ingress",
+    );
   });
 
   test("reports Helm's error for a failing chart and rolls nothing back", async () => {

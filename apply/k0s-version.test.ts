@@ -83,14 +83,14 @@ test.each([[NEW], [undefined]])(
 );
 
 test.each([
-  [undefined, `k0s comes with the image: cctl upgrade to a release that has ${NEXT}`],
+  [undefined, `k0s is part of the OS image: use cctl upgrade to install a release that includes ${NEXT}`],
   [
     [sampleListedRelease("1.1.0")],
-    `k0s comes with the image, and no newer release in the index of 1970-01-01T00:00:00.000Z has ${NEXT}`,
+    `k0s is part of the OS image, and no newer release in the index dated 1970-01-01T00:00:00.000Z includes ${NEXT}`,
   ],
   [
     [sampleListedRelease("1.2.0", { k0sVersion: NEXT }), sampleListedRelease("1.1.0")],
-    `${NEXT} comes with release 1.2.0: cctl upgrade to it`,
+    `${NEXT} is included in release 1.2.0: use cctl upgrade to install it`,
   ],
 ])("refuses any other version with a hint to upgrade, not to reset (%#)", async (releases, hint) => {
   const node = createUpgradedNode();

@@ -33,7 +33,7 @@ test("a new chart version plans one file and one restart, and describes both", (
 `);
   expect(found.restarts).toEqual(["k0scontroller"]);
   expect(found.consequences[0]).toStartWith("k0scontroller restarts");
-  expect(found.consequences[1]).toBe("helm moves ingress from 1.0 to 1.1");
+  expect(found.consequences[1]).toBe("helm changes ingress from 1.0 to 1.1");
 });
 
 test("the plan warns that a rollback would uninstall a new add-on", () => {
@@ -45,7 +45,7 @@ test("the plan warns that automatic upgrades will restart the node", () => {
   const upgrades = { automatic: "apply", schedule: "weekly", source: { url: "https://r.example/" } } as const;
   const found = plan(makeDocument(), makeDocument({ upgrades }));
   expect(found.consequences).toContain(
-    'the upgrade timer runs at "weekly": the node stages the newest release that it may take, and restarts into it',
+    'the upgrade timer runs at "weekly": the node stages the newest allowed release and reboots into it',
   );
   expect(found.files.map(({ path }) => path.split("/").at(-1))).toEqual([
     "corium-upgrade.service",

@@ -40,27 +40,31 @@ describe("usage", () => {
 
   test.each([
     [[], 2, "usage: cctl COMMAND"],
-    [["frobnicate"], 2, "cctl: no command 'frobnicate'"],
+    [["frobnicate"], 2, "cctl: unknown command 'frobnicate'"],
     [["disk"], 2, "cctl: disk needs replace or add\n  hint: cctl disk --help\n"],
     [["luks"], 2, "cctl: luks needs recovery or unlock\n"],
-    [["luks", "open"], 2, "cctl: no command 'luks open'"],
+    [["luks", "open"], 2, "cctl: unknown command 'luks open'"],
     [["access", "ssh"], 2, "cctl: access ssh needs add or list or revoke\n"],
-    [["access", "ssh", "remove"], 2, "cctl: no command 'access ssh remove'\n  hint: did you mean access ssh revoke?\n"],
-    [["status"], 2, "cctl: no node is known here yet"],
+    [
+      ["access", "ssh", "remove"],
+      2,
+      "cctl: unknown command 'access ssh remove'\n  hint: did you mean access ssh revoke?\n",
+    ],
+    [["status"], 2, "cctl: the local node list is empty"],
     [["health"], 2, "cctl: health needs ADDR"],
-    [["restart", "a"], 2, "cctl: restart needs a UNIT"],
+    [["restart", "a"], 2, "cctl: restart requires a UNIT"],
     [["restart", "a", "b", "--unit", "c"], 2, "cctl: restart takes one UNIT"],
     [["health", "a", "b"], 2, "cctl: health takes ADDR"],
     [["status", "a", "--role", "admin"], 2, "cctl: status has no flag --role"],
     [["--nope", "status", "a"], 2, "cctl: no such flag: --nope"],
     [["status", "a", "-o", "xml"], 2, "cctl: 'xml' is no output"],
-    [["apply", "a"], 2, "cctl: apply needs either --file FILE or --previous"],
+    [["apply", "a"], 2, "cctl: apply requires exactly one of --file FILE and --previous"],
     [["operations", "a", "--follow"], 2, "cctl: --follow needs the ID"],
     [["logs", "a", "--unit", "k0scontroller", "--since", "yesterday"], 2, "cctl: 'yesterday' is no time"],
     [["status", "not an address"], 2, "cctl: 'not an address' is no address"],
-    [["enroll", "a", "--fingerprint", "SHA256:x"], 1, "cctl: there is no operator CA in /home/ann/.corium"],
-    [["status", "10.0.0.5"], 1, "cctl: 10.0.0.5:7443 was not enrolled from here"],
-    [["\u001b[2J"], 2, "cctl: no command '\\x1b[2J'"],
+    [["enroll", "a", "--fingerprint", "SHA256:x"], 1, "cctl: no operator CA found in /home/ann/.corium"],
+    [["status", "10.0.0.5"], 1, "cctl: 10.0.0.5:7443 is not in the local node list"],
+    [["\u001b[2J"], 2, "cctl: unknown command '\\x1b[2J'"],
   ] as const)("%j exits %i", async (argv, status, message) => {
     const result = await cctl(fakeHost(), argv);
     expect(result.err).toStartWith(message);
@@ -120,11 +124,11 @@ describe("usage", () => {
     ["describe n1", "did you mean status?"],
     ["logs n1 --folow", "did you mean --follow?"],
     ["apply n1 -file a.yaml", "did you mean --file?"],
-    ["health -n n1", "the node follows the command: cctl health ADDR"],
+    ["health -n n1", "give the node as an argument after the command: cctl health ADDR"],
     ["logs n1 --tail 5", "did you mean --lines?"],
     ["status n1 -f", "did you mean --watch?"],
     ["apply n1 node.yaml", "did you mean --file node.yaml?"],
-    ["status n1,n2", "several nodes have spaces between them"],
+    ["status n1,n2", "separate nodes with spaces, not commas"],
     ["frobnicate", "cctl --help"],
     ["reboot n1 --sideways", "cctl reboot --help"],
   ])("%s: %s", async (line, hint) => {
@@ -143,7 +147,7 @@ describe("pki", () => {
     const before = host.text("/home/ann/.corium/operator-ca.key");
     const again = await cctl(host, ["pki", "init"]);
     expect(again.status).toBe(1);
-    expect(again.err).toStartWith("cctl: there is an operator CA in /home/ann/.corium already\n  hint: ");
+    expect(again.err).toStartWith("cctl: an operator CA already exists in /home/ann/.corium\n  hint: ");
     expect(host.text("/home/ann/.corium/operator-ca.key")).toBe(before ?? "");
     const certificate = new X509Certificate(host.text("/home/ann/.corium/client.crt") ?? "");
     expect(certificate.subject.split("\n").sort()).toEqual(["CN=ann", "O=corium:admin"]);
@@ -215,7 +219,9 @@ describe("enroll", () => {
     const host = fakeHost();
     await cctl(host, ["pki", "init"]);
     const result = await cctl(host, ["enroll", "127.0.0.1:1", "--code", "ABCD-EFGH", "--yes"]);
-    expect(result.err).toStartWith("cctl: nobody is here to compare the fingerprint, so nothing was sent\n");
+    expect(result.err).toStartWith(
+      "cctl: the fingerprint needs confirmation and there is no terminal; nothing was sent\n",
+    );
     expect(result.status).toBe(2);
   });
 });

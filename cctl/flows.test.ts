@@ -35,7 +35,7 @@ let headers: Record<string, string> = {};
 afterEach(() => void (headers = {}));
 
 describe("disk add", () => {
-  const disks = ["disks[media]: disk /dev/vdc (serial C) shows no data, and is overwritten"];
+  const disks = ["disks[media]: disk /dev/vdc (serial C) has no detectable data and will be overwritten"];
   const plan = { disks, steps: [{ id: "m", title: "mount" }], consequences: [], warnings: [], confirmation: "c1" };
   const adding = ({ path }: ReceivedRequest): ScriptedResponse => {
     if (path === "/v1/disks/add?dryRun=true") return { body: { ...plan, status: "planned" } };
@@ -166,7 +166,7 @@ applied: restarted k0scontroller
     const end = sampleApplyOperation("rolled-back", { failureReason: "k0s did not answer in time" });
     const { host } = await enrollNode(scriptSuccessfulApply([end]));
     const result = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"]);
-    expect(result.err).toBe("cctl: apply op1 failed and was undone: k0s did not answer in time\n");
+    expect(result.err).toBe("cctl: apply op1 failed and was rolled back: k0s did not answer in time\n");
     expect(result.status).toBe(1);
   });
 
@@ -198,7 +198,7 @@ applied: restarted k0scontroller
     const { host, node: peer } = await enrollNode(scriptSuccessfulApply([]));
     host.put("/bad.yaml", "role: singel\n");
     const result = await runCctl(host, ["apply", "node1", "-f", "/bad.yaml", "--yes"]);
-    expect(result.err).toStartWith("cctl: /bad.yaml is not valid; nothing was sent\n  /bad.yaml:1:7: error: role: ");
+    expect(result.err).toStartWith("cctl: /bad.yaml is invalid; nothing was sent\n  /bad.yaml:1:7: error: role: ");
     expect(result.status).toBe(1);
     expect(peer.requests).toEqual([]);
   });
@@ -458,6 +458,6 @@ test("trust recognizes a known node at a new address and keeps its name, and for
 
   expect(await runCctl(host, ["forget", "node1"])).toMatchObject({ status: 0 });
   const unknown = await runCctl(host, ["forget", "node1"]);
-  expect([unknown.status, unknown.err]).toEqual([1, expect.stringContaining("'node1' is not known here")]);
+  expect([unknown.status, unknown.err]).toEqual([1, expect.stringContaining("'node1' is not in the local node list")]);
   expect(host.text(store)).not.toContain(peer.fingerprint);
 });

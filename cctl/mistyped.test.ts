@@ -19,8 +19,8 @@ const withUnits = () =>
 
 test.each([
   ["k0scontroler", 1, "did you mean k0scontroller?"],
-  ["etcd", 1, "its k0s: cctl restart n1 k0scontroller"],
-  ["corium-apid", 4, "its k0s: cctl restart n1 k0scontroller"],
+  ["etcd", 1, "to restart k0s on this node: cctl restart n1 k0scontroller"],
+  ["corium-apid", 4, "to restart k0s on this node: cctl restart n1 k0scontroller"],
 ])("restart checks the unit %s before it prompts", async (unit, status, hint) => {
   using site = await withUnits();
   const result = await site.cctl(`restart n1 ${unit}`, { answers: ["y"] });

@@ -7,7 +7,7 @@ const warningsFor = (cmdline: string, serial?: string): readonly string[] =>
 
 test("warns that ds=nocloud-net;s=… is ignored and suggests corium.config=", () => {
   expect(warningsFor("quiet ds=nocloud-net;s=https://seed.example.net/n1/ ro")).toEqual([
-    "ds=nocloud-net;s=https://seed.example.net/n1/ on the kernel command line is not used: there is no cloud-init here; give corium.config=https://seed.example.net/n1/user-data instead",
+    "ds=nocloud-net;s=https://seed.example.net/n1/ on the kernel command line is ignored because Corium does not run cloud-init; use corium.config=https://seed.example.net/n1/user-data instead",
   ]);
   expect(warningsFor("ds='nocloud;h=n1;seedfrom=http://10.0.0.1/'")[0]).toEndWith(
     "give corium.config=http://10.0.0.1/user-data with corium.config.sha256= instead",

@@ -59,7 +59,7 @@ describe("no document is found", () => {
     expect(await searchReport({})).toEqual([
       "/etc/corium has no config.yaml",
       `${MEDIUM} has no config.yaml and no user-data`,
-      "no USB stick or disc with a filesystem is plugged in",
+      "no USB drive or disc with a filesystem is attached",
       "corium.config= is not on the kernel command line",
       "/usr/share/corium has no config.yaml",
     ]);
@@ -72,9 +72,9 @@ describe("no document is found", () => {
       [`${MEDIUM}/boot.cat`]: "",
     };
     const looked = await searchReport({ files });
-    expect(looked).toContain("/etc/corium has no config.yaml (there is 'config.yml': call it config.yaml)");
+    expect(looked).toContain("/etc/corium has no config.yaml (found 'config.yml': rename to config.yaml)");
     expect(looked).toContain(
-      `${MEDIUM} has no config.yaml and no user-data (there is 'config.yaml.txt': call it config.yaml)`,
+      `${MEDIUM} has no config.yaml and no user-data (found 'config.yaml.txt': rename to config.yaml)`,
     );
   });
 
@@ -117,8 +117,8 @@ describe("precedence", () => {
     const { origin, notes } = expectFound(await find({ files, cmdline }));
     expect(origin).toBe(NODE_CONFIG);
     expect(notes).toEqual([
-      `${MEDIUM}/config.yaml is not used: ${NODE_CONFIG} comes first`,
-      `corium.config=/arg.yaml is not used: ${NODE_CONFIG} comes first`,
+      `${MEDIUM}/config.yaml is ignored: ${NODE_CONFIG} takes precedence`,
+      `corium.config=/arg.yaml is ignored: ${NODE_CONFIG} takes precedence`,
     ]);
     const same = { [NODE_CONFIG]: single, [`${MEDIUM}/config.yaml`]: single };
     expect(expectFound(await find({ files: same })).notes).toEqual([]);
@@ -210,10 +210,10 @@ describe("seed media", () => {
     const seeds = [usbSeed(named("seed"))];
     const { origin, notes } = expectFound(await find({ ...all, seeds }));
     expect(origin).toBe("config.yaml on /dev/sdb1 (CORIUM)");
-    expect(notes).toEqual([`corium.config=/arg.yaml is not used: ${origin} comes first`]);
+    expect(notes).toEqual([`corium.config=/arg.yaml is ignored: ${origin} takes precedence`]);
     const own = expectFound(await find({ files: { [NODE_CONFIG]: single }, seeds }));
     expect(own.origin).toBe(NODE_CONFIG);
-    expect(own.notes).toEqual([`${origin} is not used: ${NODE_CONFIG} comes first`]);
+    expect(own.notes).toEqual([`${origin} is ignored: ${NODE_CONFIG} takes precedence`]);
   });
 
   test("that are unreadable or conflicting do not block a node that has its own document", async () => {
@@ -255,7 +255,7 @@ describe("seed media", () => {
   });
 
   test("that cannot be read stop the search, even if another seed is valid", async () => {
-    const content = err(appError("seed", "/dev/sdc1 can't be mounted: it did not end in time"));
+    const content = err(appError("seed", "/dev/sdc1 can't be mounted: timed out"));
     const hung: SeedFile = { origin: "config.yaml on /dev/sdc1 (CORIUM)", isOurs: true, content };
     const { text } = expectFailed(await find({ files, seeds: [usbSeed(single), hung] }));
     expect(text).toContain("config.yaml on /dev/sdc1 (CORIUM)");

@@ -18,19 +18,19 @@ describe("YAML", () => {
     ["role: single\naddons: [{name: a},\n{name: b}]\n", "3:1"],
   ])("reports the unclosed bracket in %j, not an indentation error on earlier lines", (text, at) => {
     expect(formattedFindings(text)).toStartWith(
-      `${at}: error: a bracket is not closed, or a line in it is not indented\n`,
+      `${at}: error: a bracket is not closed, or a line inside the brackets is not indented\n`,
     );
   });
 
   test("reports 14,000 unindented lines inside a bracket as a bracket error, not as deep nesting", () => {
     const text = `role: single\naddons: [{name: a},\n${"{name: a},\n".repeat(14_000)}{name: b}]\n`;
-    expect(formattedFindings(text)).toContain("a bracket is not closed, or a line in it is not indented");
+    expect(formattedFindings(text)).toContain("a bracket is not closed, or a line inside the brackets is not indented");
     expect(formattedFindings(text)).not.toContain("deep");
   });
 
   test("reports a NUL byte at its position, not as UTF-16", () => {
     expect(formattedFindings("role: single\nnode: {name: a\0b}\n")).toStartWith(
-      "2:15: error: a NUL byte stands in the text\n",
+      "2:15: error: the document contains a NUL byte\n",
     );
     expect(formattedFindings(Buffer.from("role: single\n", "utf16le"))).toContain("UTF-16");
   });
@@ -49,7 +49,7 @@ describe("YAML", () => {
   });
 
   test("reports an oversized document by the limit, not by a partial byte count", () => {
-    expect(formattedFindings("#".repeat(2 ** 20 + 1))).toStartWith("1:1: error: the document has more than 1 MiB\n");
+    expect(formattedFindings("#".repeat(2 ** 20 + 1))).toStartWith("1:1: error: the document is larger than 1 MiB\n");
   });
 });
 

@@ -60,9 +60,9 @@ describe("finding output", () => {
     const text = `role: controller\ncluster: {name: "hunter22\\nx", endpoint: 192.0.2.9}
 ha: {enabled: true, virtualIP: 192.0.2.9/24, authPass: hunter22}\n`;
     const [finding] = parseDocument(text, { nowMs: 0 }).findings;
-    expect(finding).toMatchObject({ path: "cluster.name", message: '"…" is not a lower-case name' });
+    expect(finding).toMatchObject({ path: "cluster.name", message: '"…" is not a valid lowercase name' });
     const [part] = parseDocument(text.replace("hunter22\\nx", "x unter2 y"), { nowMs: 0 }).findings;
-    expect(part).toMatchObject({ path: "cluster.name", message: '"x … y" is not a lower-case name' });
+    expect(part).toMatchObject({ path: "cluster.name", message: '"x … y" is not a valid lowercase name' });
   });
 
   test("hides a key given as generateKey and a passphrase given as unlock", () => {
@@ -160,11 +160,11 @@ describe("pathological documents", () => {
   test("refuses 500,000 open brackets, in the document or in a manifest", () => {
     const deep = "[".repeat(500_000);
     expect(findings(`role: single\nk0s: {patch: {a: ${deep}`).map(({ message }) => message)).toEqual([
-      "values are nested more than 100 deep",
+      "values are nested more than 100 levels deep",
     ]);
     const text = `role: single\nmanifests: [{name: a, files: [{name: a.yaml, content: '${deep}'}]}]\n`;
     expect(findings(text).map(({ path, message }) => [path, message])).toEqual([
-      ["manifests[0].files[0].content", "values are nested more than 100 deep"],
+      ["manifests[0].files[0].content", "values are nested more than 100 levels deep"],
     ]);
   });
 });
@@ -180,7 +180,7 @@ manifests:
           kind: A
           kind: B
 `;
-  expect(findings(text).map(({ message }) => message)).toEqual(["line 3 of it is not valid YAML"]);
+  expect(findings(text).map(({ message }) => message)).toEqual(["invalid YAML on line 3 of the manifest"]);
 });
 
 test("refuses a join token whose user is named constructor", () => {

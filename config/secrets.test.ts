@@ -130,20 +130,20 @@ describe("join tokens", () => {
     const clusters = [{ cluster: { "certificate-authority-data": "bm90IGEgY2VydA==" } }];
     const users = [{ name: "kubelet-bootstrap", user: { token: "" } }];
     for (const [text, why] of [
-      [`"${whole}"`, "it is not base64"],
-      [whole.slice(0, -9), "its end is missing"],
-      [whole.slice(0, -1), "its end is missing"],
-      [Buffer.from("hello world!").toString("base64"), "it does not hold a compressed kubeconfig"],
+      [`"${whole}"`, "the token is not base64"],
+      [whole.slice(0, -9), "the token is truncated"],
+      [whole.slice(0, -1), "the token is truncated"],
+      [Buffer.from("hello world!").toString("base64"), "the token does not contain a compressed kubeconfig"],
       [token("admin"), "the kubeconfig in it is for none of kubelet-bootstrap, controller-bootstrap"],
-      [token("kubelet-bootstrap", { clusters }), "the kubeconfig in it names no server"],
-      [token("kubelet-bootstrap", { users }), "the kubeconfig in it holds no secret of a token"],
-      [whole, "it holds no cluster CA"],
+      [token("kubelet-bootstrap", { clusters }), "the token's kubeconfig has no valid server URL"],
+      [token("kubelet-bootstrap", { users }), "the token's kubeconfig has no valid bootstrap token"],
+      [whole, "the token contains no cluster CA certificate"],
     ] as const) {
       const { findings } = parseDocument(`role: worker\njoin: {token: '${text}'}\n`, { nowMs });
-      expect(findings.map(({ message }) => message)).toEqual([`this is no k0s join token: ${why}`]);
+      expect(findings.map(({ message }) => message)).toEqual([`invalid k0s join token: ${why}`]);
       const secret = new Secret("join.tokenFrom", text);
       const resolved = checkResolvedSecret("join.tokenFrom", secret, { role: "worker", nowMs });
-      expect(!resolved.ok && resolved.error.message).toBe(`join.tokenFrom is no k0s join token: ${why}`);
+      expect(!resolved.ok && resolved.error.message).toBe(`join.tokenFrom is not a valid k0s join token: ${why}`);
       expect(JSON.stringify([findings, resolved])).not.toMatch(/0123456789abcdef|H4sI/);
     }
   });

@@ -331,7 +331,7 @@ describe("readInventory", () => {
     });
     const inventory = unwrap(await readDiskInventory(host, { mode: "disk" }));
     expect(inventory.unknown).toEqual([
-      "/dev/sda: in its array, the search for what is on it was not finished: Input/output error",
+      "/dev/sda: in its array, the scan for existing data did not complete: Input/output error",
     ]);
   });
 
@@ -350,15 +350,15 @@ describe("readInventory", () => {
     [
       "wipefs stops early and exits with 0",
       { wipefs: readErrorTrace },
-      ["the search for what is on it was not finished: Input/output error"],
+      ["the scan for existing data did not complete: Input/output error"],
     ],
     [
       "blkid exits as if the disk were blank",
       { blkid: readErrorTrace },
-      ["the search for what is on it was not finished: Input/output error"],
+      ["the scan for existing data did not complete: Input/output error"],
     ],
-    ["its first MiB", { first: ddError }, ["its first MiB can't be read: Input/output error"]],
-    ["its last MiB", { last: ddError }, ["its last MiB can't be read: Input/output error"]],
+    ["its first MiB", { first: ddError }, ["failed to read the first MiB of the device: Input/output error"]],
+    ["its last MiB", { last: ddError }, ["failed to read the last MiB of the device: Input/output error"]],
   ] as const)("reports a disk as unknown only if a read fails: %s", async (_, fails, expectedProblems) => {
     const {
       wipefs = emptyTrace,

@@ -20,7 +20,7 @@ describe("resolveDevice", () => {
 
   test("selects nothing and lists the disks when a selector matches two", () => {
     const text = select({ bus: "nvme" }, "ssd-and-nvme");
-    expect(text).toStartWith("2 disks match {bus: nvme}, it must be exactly one\n");
+    expect(text).toStartWith("2 disks match {bus: nvme}, but exactly one must match\n");
     expect(text).toContain("/dev/nvme0n1 (no model, serial NVME, 931.3 GiB), 1000000000000 bytes: matches");
     expect(text).toContain("/dev/sdb (no model, serial SSD, 238.4 GiB), 256000000000 bytes: bus is sata, not nvme");
     expect(select({ type: "ssd" }, "ssd-and-nvme")).toBe("/dev/sdb");
@@ -57,17 +57,17 @@ describe("resolveDevice", () => {
 
   test("never selects the boot media, even by path", () => {
     expect(select({ minSize: "16GB" }, "boot-medium")).toBe("/dev/sdb");
-    expect(select("/dev/sda", "boot-medium")).toContain("the medium that this system booted from");
+    expect(select("/dev/sda", "boot-medium")).toContain("the boot media of this system");
   });
 
   test("selects a removable disk only when it is named explicitly", () => {
-    expect(select({ maxSize: "1GB" }, "ssd-and-nvme")).toContain("removable, and not named by path, serial or wwn");
+    expect(select({ maxSize: "1GB" }, "ssd-and-nvme")).toContain("removable, and not selected by path, serial or wwn");
     expect(select({ serial: "STICK" }, "ssd-and-nvme")).toBe("/dev/sda");
     expect(select("/dev/sda", "ssd-and-nvme")).toBe("/dev/sda");
   });
 
   test("the disk under the running system is never chosen", () => {
-    expect(select("/dev/vda", "blank-pair")).toContain("the disk under the running system");
+    expect(select("/dev/vda", "blank-pair")).toContain("the disk of the running system");
   });
 
   test("refuses disks that share a serial number, even by path", () => {

@@ -16,7 +16,7 @@ test("accepts a valid initramfs with our mdadm.conf", () => {
 
 test("rejects vendor rules that assemble devices, but accepts an empty file that masks one", () => {
   const rule = "usr/lib/udev/rules.d/64-md-raid-assembly.rules";
-  expect(checkInitrdContents(new Map([...good, [rule, 812]]), conf)).toEqual([`${rule} must not be there`]);
+  expect(checkInitrdContents(new Map([...good, [rule, 812]]), conf)).toEqual([`${rule} must not be in the initramfs`]);
   expect(checkInitrdContents(new Map([...good, [`etc/${rule.slice(8)}`, 0]]), conf)).toEqual([]);
   for (const path of [
     "usr/lib/udev/rules.d/69-lvm.rules",
@@ -31,7 +31,7 @@ test("rejects vendor rules that assemble devices, but accepts an empty file that
 });
 
 test("rejects an mdadm.conf that lacks AUTO -all or lists the build machine's arrays", () => {
-  expect(checkInitrdContents(good, "HOMEHOST <none>\n")).toEqual(["etc/mdadm/mdadm.conf does not say AUTO -all"]);
+  expect(checkInitrdContents(good, "HOMEHOST <none>\n")).toEqual(["etc/mdadm/mdadm.conf does not contain AUTO -all"]);
   expect(checkInitrdContents(good, `${conf}ARRAY /dev/md0 UUID=1:2:3:4\n`).length).toBe(1);
 });
 

@@ -56,7 +56,7 @@ describe("waiting for the node's bootstrap address", () => {
     expect(await child.exited).toBe(0);
     expect(output).toBe(
       "address 192.0.2.2 is on no interface: k0s is held back until it is, for this node was bootstrapped with it\n" +
-        "address 192.0.2.2 is there again: k0s may start\n",
+        "address 192.0.2.2 is assigned to this node again: k0s may start\n",
     );
   });
 

@@ -25,7 +25,7 @@ test.each<[string, Readonly<Record<string, string>>, readonly string[], string]>
   ["a bundle without its description", { "a.raucb": "" }, signed, "a.raucb.json: no such file"],
   ["an invalid description", { "a.raucb": "", "a.raucb.json": "{}" }, signed, "does not describe a release"],
   ["an invalid bundle name", { "a b.raucb": "" }, signed, "a bundle's name"],
-  ["an excessive validity period", {}, [...signed, "--days", "9999"], "--days takes 1 to 366, not '9999'"],
+  ["an excessive validity period", {}, [...signed, "--days", "9999"], "--days must be between 1 and 366, got '9999'"],
   ["a key without a certificate", {}, ["--signing-key", key], "usage: "],
   ["an unknown flag", {}, ["--for-ever"], "usage: "],
   [
@@ -44,5 +44,5 @@ test.each<[string, Readonly<Record<string, string>>, readonly string[], string]>
 
 test("an empty directory withdraws every release", () => {
   const output = publishReleaseIndex([mkdtempSync(join(root, "site-")), ...signed, "--days", "2"], 0);
-  expect(output).toEndWith("index.json is good until 1970-01-03T00:00:00.000Z, and lists\n  no release\n");
+  expect(output).toEndWith("index.json is valid until 1970-01-03T00:00:00.000Z and lists\n  no release\n");
 });

@@ -10,8 +10,8 @@ describe("warnings about a patch match what k0s does with it", () => {
     );
 
   test("an empty value is reported as resetting k0s's defaults, unless it is required", () => {
-    const emptied = "is empty: k0s takes its own defaults, and nothing that the document says of it";
-    const expectedHint = "give it a value, or take the key out";
+    const emptied = "is empty: k0s uses its own defaults and ignores the document's settings for it";
+    const expectedHint = "set a value, or remove the key";
     expect(warningsFor({ spec: null })).toEqual([`k0s.patch.spec: ${emptied}; ${expectedHint}`]);
     expect(warningsFor({ spec: { api: { address: null } } })).toEqual([
       `k0s.patch.spec.api.address: ${emptied}; ${expectedHint}`,
@@ -23,11 +23,9 @@ describe("warnings about a patch match what k0s does with it", () => {
   });
 
   test("a wrong kind and obsolete keys are reported as ignored or refused, as k0s treats them", () => {
-    expect(warningsFor({ kind: "Cluster" })).toEqual([
-      'k0s.patch.kind: wanted "ClusterConfig": k0s does not look at it',
-    ]);
+    expect(warningsFor({ kind: "Cluster" })).toEqual(['k0s.patch.kind: wanted "ClusterConfig": k0s ignores it']);
     expect(warningsFor({ spec: { podSecurityPolicy: { defaultPolicy: "00-k0s-privileged" } } })).toEqual([
-      'k0s.patch.spec.podSecurityPolicy: unknown key "podSecurityPolicy": k0s drops it without a word',
+      'k0s.patch.spec.podSecurityPolicy: unknown key "podSecurityPolicy": k0s silently ignores it',
     ]);
     expect(warningsFor({ spec: { telemetry: { interval: "10m" } } })[0]).toEndWith("k0s will refuse it");
   });
@@ -42,7 +40,7 @@ describe("warnings about a patch match what k0s does with it", () => {
       },
     });
     expect(warningsFor(dualStack(107))[0]).toContain(
-      "IPv6serviceCIDR: is not in the form k0s wants: k0s will refuse it; a range of /108",
+      "IPv6serviceCIDR: has an invalid format: k0s will refuse it; a range of /108",
     );
     expect([108, 112, 120].flatMap((length) => warningsFor(dualStack(length)))).toEqual([]);
     expect(warningsFor({ spec: { api: { address: "10.0.0.300" } } })).toHaveLength(1);
@@ -58,12 +56,12 @@ describe("a port that the patch changes", () => {
   const balancer = (envoyProxy?: object) => ({ network: { nodeLocalLoadBalancing: { enabled: true, envoyProxy } } });
 
   test("is reported if any k0s component would take Corium's API port 7443", () => {
-    const collision = "would listen on 7443, where the API of the node is";
+    const collision = "would listen on 7443, where the node's Corium API is";
     for (const [section, key, what] of [
       ["api", "port", "the API server"],
-      ["api", "k0sApiPort", "the API that controllers join by"],
+      ["api", "k0sApiPort", "the controller join API"],
       ["konnectivity", "agentPort", "konnectivity"],
-      ["konnectivity", "adminPort", "the administration of konnectivity"],
+      ["konnectivity", "adminPort", "the konnectivity admin server"],
     ] as const) {
       expect(warningsFor({ [section]: { [key]: 7443 } })).toEqual([`${section}.${key}: ${what} ${collision}`]);
       expect(warningsFor({ [section]: { [key]: 7444 } })).toEqual([]);
@@ -77,7 +75,7 @@ describe("a port that the patch changes", () => {
 
   test("is reported if two components collide, but a node's proxy may reuse a controller's port", () => {
     expect(warningsFor({ api: { port: 9443 } })).toEqual([
-      "api.port: the API that controllers join by would listen on 9443, where the API server is",
+      "api.port: the controller join API would listen on 9443, where the API server is",
     ]);
     expect(warningsFor(balancer({ apiServerBindPort: 7132 }))).toHaveLength(1);
     expect(warningsFor(balancer({ apiServerBindPort: 6443 }))).toEqual([]);

@@ -166,7 +166,7 @@ test("warns about a misspelled key and suggests the nearest one", () => {
       severity: "warning",
       code: "k0s-unknown-key",
       path: "k0s.patch.spec.api.extrnalAddress",
-      message: 'unknown key "extrnalAddress": k0s drops it without a word',
+      message: 'unknown key "extrnalAddress": k0s silently ignores it',
       hint: "did you mean externalAddress?",
     },
   ]);

@@ -58,7 +58,7 @@ test("a controller is installed, persisted, started and waited for", async () =>
   expect(fake.text("/var/lib/k0s/manifests/site/ns.yaml")).toBe(stack.files[0]?.content);
   expect(fake.text(`${PERSISTENT_UNITS}/k0scontroller.service`)).toBe(fake.text(UNIT));
   expect(fake.node(`${PERSISTENT_UNITS}/multi-user.target.wants/k0scontroller.service`)?.kind).toBe("symlink");
-  expect(messages.some((line) => line.startsWith("waiting for k0s to answer: k0s status: "))).toBe(true);
+  expect(messages.some((line) => line.startsWith("waiting for k0s to respond: k0s status: "))).toBe(true);
   expect(fake.calls.some((call) => call.includes("k0s start"))).toBe(false);
   expect(fake.paths("/run/corium")).toEqual([]);
 });
@@ -127,7 +127,7 @@ test("a config that k0s refuses is not installed, and the error holds no secret"
   const { fake, context } = machine(fakeK0s({ invalid: 'a\\"b\\\\c' }));
   const failure = await run(stepsOf(controller), context);
   expect(failure).toBe(
-    "k0s:config: k0s refuses its configuration; another problem; spec: <secret:ha.authPass> is not supported",
+    "k0s:config: k0s rejected its configuration; another problem; spec: <secret:ha.authPass> is not supported",
   );
   expect(fake.text("/etc/k0s/k0s.yaml")).toBeUndefined();
 });
@@ -151,14 +151,14 @@ describe("k0s exits and systemd restarts it", () => {
     const { context, messages } = machine(k0s);
     expect(await run(stepsOf(controller), context)).toBeUndefined();
     for (const { says } of exits)
-      expect(messages).toContain(`waiting for k0s to answer: it ended and is started again (${says})`);
+      expect(messages).toContain(`waiting for k0s to respond: it exited and is being restarted (${says})`);
   });
 
   test("repeatedly for the same reason: the step fails with k0s's last error only", async () => {
     const { context, fake } = machine(fakeK0s({ poison: "192.0.2.9" }));
     const before = fake.clock.monotonicMs();
     expect(await run(stepsOf(controller), context)).toBe(
-      "k0s:ready: k0scontroller ends and is started again and again: failed to start controller node components: APIServer health-check timed out",
+      "k0s:ready: k0scontroller is in a crash loop: failed to start controller node components: APIServer health-check timed out",
     );
     expect(fake.clock.monotonicMs() - before).toBeGreaterThanOrEqual(120_000);
   });
@@ -182,7 +182,7 @@ describe("k0s exits and systemd restarts it", () => {
     const unit = fake.unitTable.get("k0scontroller.service");
     Object.assign(unit ?? {}, { activeState: "failed", result: "exit-code", journal: ["Error: no such file", "more"] });
     expect(await run(steps.slice(-1), context)).toBe(
-      "k0s:ready: k0scontroller failed (exit-code) and is not started again: no such file",
+      "k0s:ready: k0scontroller failed (exit-code) and systemd will not restart it: no such file",
     );
   });
 });
@@ -196,7 +196,7 @@ test("a hanging k0s status times out and is reported", async () => {
       : hanging.program(request, host),
   );
   expect(await run(stepsOf(controller), context)).toStartWith("k0s:ready: waited 15 min for k0s to answer");
-  expect(messages.at(-1)).toBe("waiting for k0s to answer: k0s status: it gave no answer within 10 s");
+  expect(messages.at(-1)).toBe("waiting for k0s to respond: k0s status: timed out after 10 s");
 });
 
 test("k0s counts as ready after one response, even if the next query times out", async () => {
@@ -250,10 +250,10 @@ describe("a join token that the cluster refuses", () => {
     const before = fake.clock.monotonicMs();
     const failure = await run(stepsOf(worker), context);
     expect(failure).toStartWith(
-      "k0s:ready: the cluster refuses the join token (401): it has expired, or was revoked; time=",
+      "k0s:ready: the cluster rejected the join token (401): it has expired or was revoked; time=",
     );
     expect(messages).toContain(
-      "waiting for k0s to answer: the cluster refuses the join token (401): it has expired, or was revoked",
+      "waiting for k0s to respond: the cluster rejected the join token (401): it has expired or was revoked",
     );
     expect(fake.clock.monotonicMs() - before).toBeLessThan(120_000);
     expect(failure).not.toContain("QUJD");

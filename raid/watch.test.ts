@@ -132,7 +132,7 @@ describe("a disk that comes back", () => {
     const decision = replay(snapshotOf(degraded), diverged);
     expect(decision.actions).toEqual([]);
     expect(eventLines(decision)).toEqual([
-      "array-diverged: serial b (/dev/vdd) is a member of array data with a history of its own: it is left alone",
+      "array-diverged: serial b (/dev/vdd) was not re-added to array data: it ran separately and its data has diverged; the disk is unchanged",
     ]);
     expect(eventLines(replay(snapshotOf(degraded), diverged, diverged))).toEqual([]);
   });
@@ -174,7 +174,7 @@ describe("rebuilding", () => {
       [],
       [
         "array-member-lost: array data: member serial b (/dev/b) is gone",
-        "array-spare-used: array data: spare serial s (/dev/s) takes the place of a member",
+        "array-spare-used: array data: spare serial s (/dev/s) is replacing a member",
         "array-degraded: array data is degraded: 1 of 2 members, without serial b",
         "array-rebuilding: array data is being rebuilt: 0 %",
       ],
@@ -183,7 +183,7 @@ describe("rebuilding", () => {
       ["array-rebuilding: array data is being rebuilt: 25 %"],
       [],
       ["array-rebuilding: array data is being rebuilt: 80 %"],
-      ["array-recovered: array data is whole again: 2 of 2 members"],
+      ["array-recovered: array data has recovered: 2 of 2 members"],
     ]);
   });
 
@@ -236,7 +236,7 @@ describe("the first poll after a boot", () => {
     ]);
     const spareless = mirror({ members: [...healthy.members, member("s", "missing")] });
     expect(eventLines(replay(snapshotOf(spareless)))).toEqual([
-      "array-spare-missing: array data runs without serial s: a spare is missing",
+      "array-spare-missing: array data is missing a spare disk: serial s",
     ]);
     const { path: _path, ...lost } = mirror({ state: "missing", active: 0, members: [] });
     expect(eventLines(replay(snapshotOf(lost)))).toEqual(["array-failed: array data is missing: 0 of 2 members"]);

@@ -179,7 +179,7 @@ ${GENERATED_NOTICE}
 An unclaimed node answers \`POST /v1/enroll\` (code, operator CA, perhaps a document) and 409 "claim first" to all else.
 Controllers tell each other of a restore by \`POST /v1/restore/greeting\`, sealed with the key of their cluster's CA instead of a certificate.
 A refusal is \`{error, reason?, problems?, refused?, operation?}\`, with 400 (wrong), 401 (certificate), 403 (role), 404, 405,
-408, 409 (not now, or never on this node), 412 (somebody applied in between), 413, 414, 415, 429, 431 or 503 (state, systemd).
+408, 409 (not now, or never on this node), 412 (another document was applied in the meantime), 413, 414, 415, 429, 431 or 503 (state, systemd).
 
 ${markdownTable(["route", "role", "what it does", "query"], rows)}
 

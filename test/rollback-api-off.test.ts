@@ -108,7 +108,7 @@ testNeeding(
     await until("three looks for the disk", async () => countPolls() > 3 || daemon.exitCode !== null);
     expect([daemon.exitCode, read(k0sHoldFilePath("/var/lib/corium/run")), read("/run/k0s-read")]).toEqual([
       null,
-      "/var/lib/k0s is not mounted, and holds what a trial may change\n",
+      "/var/lib/k0s is not mounted, but it holds files that a trial boot may change\n",
       undefined,
     ]);
     put("/run/disk", "");

@@ -70,7 +70,7 @@ describe("the condition for an Argo CD Application", () => {
   test("that will never sync explains why and how to fix it", () => {
     const { message } = application("OutOfSync", "Missing", {}, {});
     expect(message).toBe(
-      "Application argocd/cni is OutOfSync and has no automated sync, so it stays so: set its spec.syncPolicy.automated, or sync it by hand (argocd app sync cni)",
+      "Application argocd/cni is OutOfSync and will not sync, because automated sync is off: set its spec.syncPolicy.automated, or sync it manually (argocd app sync cni)",
     );
   });
 });

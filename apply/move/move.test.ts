@@ -80,7 +80,7 @@ describe.each([
     ]);
     expect([one.recorded()?.nodeIp, one.node.address]).toEqual([NEW_NODE_ADDRESS, NEW_NODE_ADDRESS]);
     expect(one.etcd.peerUrl).toBe(`https://${head === LONE_CONTROLLER ? NEW_NODE_ADDRESS : OLD_NODE_ADDRESS}:2380`);
-    const message = `the cluster knows this node by ${NEW_NODE_ADDRESS} now, in the place of ${OLD_NODE_ADDRESS}`;
+    const message = `this node's address in the cluster is ${NEW_NODE_ADDRESS} now, in the place of ${OLD_NODE_ADDRESS}`;
     expect(one.service.state().events.last()).toContainEqual(expect.objectContaining({ kind: "moved", message }));
     expect(await one.move()).toMatchObject({ answer: { status: "unchanged" } });
   });
@@ -239,7 +239,7 @@ test.each<readonly [string, Refusal]>([
   ],
   ["etcd could not be told", { head: LONE_CONTROLLER, prepare: ({ etcd }) => (etcd.refuses = "list") }],
   [
-    `workers know this controller by ${OLD_NODE_ADDRESS} alone: w1`,
+    `these workers can reach this controller only at ${OLD_NODE_ADDRESS}: w1`,
     { head: LONE_CONTROLLER, prepare: (one) => (one.workers = ["w1"]) },
   ],
   ["is cluster.endpoint", { head: `${LONE_CONTROLLER}\ncluster: {endpoint: ${OLD_NODE_ADDRESS}}` }],

@@ -7,7 +7,7 @@ import { stripNodeNameFromError } from "../store/pins.ts";
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);
 
-const WITH_PLACEHOLDER = "locked; `cctl luks unlock NODE vault` opens it";
+const WITH_PLACEHOLDER = "locked; unlock it with `cctl luks unlock NODE vault`";
 const WITH_NAME = "locked; `cctl luks unlock n1 vault` opens it";
 
 test("replaces NODE with the node's name in hints, but not in JSON, YAML or journal output", async () => {
@@ -54,7 +54,7 @@ test.each([
 });
 
 test.each([
-  [{}, "give it its document first: cctl apply n1 --file FILE"],
+  [{}, "apply its document first: cctl apply n1 --file FILE"],
   [{ givenRole: "single" }, "its first boot has to end first: cctl status n1"],
 ])("ca rotate asks for a document only if the node has none: %j", async (configFields, hint) => {
   const config = { state: "unconfigured", ...configFields };

@@ -35,7 +35,7 @@ test("reports success when the response is lost but the operation succeeded", as
     return { body: "", breaksOff: true };
   });
   const result = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"]);
-  expect(result.err).toBe("cctl: the answer was lost on the way; the operation has succeeded\n");
+  expect(result.err).toBe("cctl: the response was lost, but the operation succeeded\n");
   expect(result.out).toContain("phase      succeeded\n");
   expect(result.status).toBe(0);
 });
@@ -82,7 +82,7 @@ test("keeps querying for the outcome while the node is temporarily unreachable",
   const result = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"]);
   expect([result.status, result.err, failuresLeft]).toEqual([
     0,
-    "cctl: the answer was lost on the way; the operation has succeeded\n",
+    "cctl: the response was lost, but the operation succeeded\n",
     0,
   ]);
 });

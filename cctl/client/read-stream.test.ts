@@ -145,7 +145,7 @@ describe("unreachable or older nodes", () => {
     expect(await readFromScriptedNode(() => "unreachable", {})).toEqual(["unreachable"]);
     expect(await readFromScriptedNode((_, count) => (count === 1 ? END : "unreachable"), {})).toEqual([
       "unreachable",
-      "n1 has not answered for 15 min",
+      "n1 has not responded for 15 min",
     ]);
     const responses = [END, "unreachable", "state", ['{"mark":"heartbeat","after":"@0"}'], "not-authorised"];
     expect(await readFromScriptedNode((_, count) => responses[count - 1] ?? [], {})).toEqual([
@@ -176,7 +176,7 @@ describe("unreachable or older nodes", () => {
           isFollowing: false,
         },
       );
-      expect([events[0], events.at(-1)]).toEqual([line, "the output is not whole"]);
+      expect([events[0], events.at(-1)]).toEqual([line, "the output is incomplete"]);
       expect(tries).toBeLessThan(20);
     }
   });
@@ -186,7 +186,7 @@ describe("unreachable or older nodes", () => {
     expect(await readFromScriptedNode(firstReleaseNode, { isFollowing: false })).toEqual(["{}", "done"]);
     expect(await readFromScriptedNode(firstReleaseNode, {})).toEqual(["{}", '{"new":1}', "done"]);
     expect(await readFromScriptedNode(firstReleaseNode, { query: { boot: "previous" } })).toEqual([
-      "n1 runs an earlier release, which can't select lines by boot",
+      "n1 runs an older release that cannot filter by boot",
     ]);
   });
 });

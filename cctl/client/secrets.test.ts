@@ -20,7 +20,7 @@ ha: { enabled: true, virtualIP: 10.0.0.10/24, authPassFrom: { file: /etc/corium/
 const unknownField: ScriptedResponse = {
   status: 400,
   body: {
-    error: "the body is not what this route takes; see problems",
+    error: "invalid request body; the field problems lists the errors",
     reason: "invalid-body",
     problems: [{ severity: "error", code: "unrecognized_keys", path: "", message: 'unrecognized key: "secrets"' }],
   },
@@ -89,11 +89,11 @@ describe("enroll", () => {
 
   test.each([
     ["hunter2", "--secret wants NAME=FILE"],
-    ["vrrp=hunter2", "there is no such file"],
+    ["vrrp=hunter2", "file not found"],
     ["hunter 2=/f", "NAME is up to 64 letters"],
     ["vrpp=/safe/pass", "it names vrrp"],
     ["vrrp=/safe/empty", "the secret vrrp is empty"],
-    ["vrrp=/safe/big", "it is larger than 64 KiB"],
+    ["vrrp=/safe/big", "the file is larger than 64 KiB"],
   ])(
     "refuses --secret %s before sending anything, without echoing the FILE argument",
     async (value, expectedMessage) => {
@@ -157,7 +157,7 @@ describe("apply", () => {
     expect((await runCctl(host, argv, { answers: ["n"] })).status).toBe(1);
     expect(node && listReceivedRequests(node)).not.toContain("POST /v1/config");
     const result = await runCctl(host, argv, { answers: ["y"] });
-    expect(result.out).toBe("taken: vrrp, b; the node goes on with it\n");
+    expect(result.out).toBe("secrets stored: vrrp, b; the node now continues with them\n");
     expect(node && bodies(node, "/v1/config")).toEqual([{ secrets: { vrrp: "harbour1", b: "harbour1" } }]);
   });
 

@@ -3,7 +3,7 @@ import { findVersionSkewError } from "./skew.ts";
 
 test("the skew error names both versions and the cctl version to use", () => {
   expect(findVersionSkewError("1.4.0", "1.6.0")?.message).toBe(
-    "this cctl is 1.4.0, the node runs 1.6.0: too far apart to change it",
+    "version mismatch: this client (1.4.0) is too far from the node's version (1.6.0) to make changes",
   );
   expect(findVersionSkewError("1.4.0", "1.6.0")?.hint).toContain("use a cctl of 1.6");
 });

@@ -95,7 +95,7 @@ test("writes a file with mode 0600, and refuses an existing file before creating
     const again = await cctl(`${command} n1 --output-file ${file}`);
     expect([again.status, again.err, sentRequests().length]).toEqual([
       1,
-      `cctl: ${file} is there already\n  hint: --force writes over it\n`,
+      `cctl: ${file} is there already\n  hint: pass --force to overwrite it\n`,
       count,
     ]);
     expect((await cctl(`${command} n1 --to ${file} --force`)).status).toBe(0);

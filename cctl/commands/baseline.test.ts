@@ -31,9 +31,9 @@ test("sends the document unmodified, and only compares in a dry run", async () =
   const { host, node: peer } = await enrollNode(({ path }) => ({
     body: path.includes("dryRun") ? { status: "planned", warnings: [] } : { status: "adopted", warnings: [] },
   }));
-  expect((await runCctl(host, [...adopt, "--dry-run"])).out).toBe("the node runs this document\n");
+  expect((await runCctl(host, [...adopt, "--dry-run"])).out).toBe("the node's files match this document\n");
   const adopted = await runCctl(host, adopt);
-  expect([adopted.status, adopted.out]).toEqual([0, "recorded: the node runs this document\n"]);
+  expect([adopted.status, adopted.out]).toEqual([0, "baseline recorded: the node's files match this document\n"]);
   const posts = peer.requests.filter(({ method }) => method === "POST");
   expect(posts.map(({ path, body }) => [path, JSON.parse(body)])).toEqual([
     ["/v1/baseline?dryRun=true", { document: "role: single\n" }],

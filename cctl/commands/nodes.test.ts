@@ -66,7 +66,7 @@ describe("status of several nodes", () => {
       "node         shop-3, called n3 here, worker, cluster shop, in-service",
       "health       healthy, up 1s",
     ]);
-    expect([result.status, result.err]).toEqual([3, "cctl: no status of n2 (1 of 3 nodes)\n"]);
+    expect([result.status, result.err]).toEqual([3, "cctl: failed to get the status of n2 (1 of 3 nodes)\n"]);
     expect(await cctl("status")).toEqual(result);
     expect((await cctl("status n1 n3 --check")).status).toBe(0);
   });
@@ -172,14 +172,17 @@ describe("names", () => {
     const { cctl } = await cctlWithNodes({});
     const result = await cctl(`enroll ${address} --fingerprint ${fingerprint} --name a;b -f /n1.yaml`);
     expect([result.status, result.err]).toEqual([0, expect.stringContaining("'a;b' is hard to use as a name")]);
-    expect(result.out).toEndWith(`it has taken the document of /n1.yaml\nNext: cctl status ${address}\n`);
+    expect(result.out).toEndWith(`the node accepted the document from /n1.yaml\nNext: cctl status ${address}\n`);
   });
 
   test.each(["status", "pki export", "access ssh list"])(
     "%s prints the common error when no node is known",
     async (line) => {
       const { cctl } = await cctlWithNodes({});
-      expect(await cctl(line)).toMatchObject({ status: 2, err: expect.stringContaining("no node is known here yet") });
+      expect(await cctl(line)).toMatchObject({
+        status: 2,
+        err: expect.stringContaining("the local node list is empty"),
+      });
     },
   );
 
@@ -225,7 +228,7 @@ describe("names", () => {
     const reinstalled = await startNode("n1");
     const { cctl, pins } = await cctlWithNodes({ n1: dead });
     const result = await cctl(`enroll ${reinstalled.address} --fingerprint ${reinstalled.fingerprint} -f /n1.yaml`);
-    expect(result.err).toContain("if that one is gone: cctl forget 127.0.0.1:1\n");
+    expect(result.err).toContain("if that node is gone: cctl forget 127.0.0.1:1\n");
     expect(await pins()).toEqual([pin(dead), pin(reinstalled, "n1")]);
   });
 

@@ -20,7 +20,7 @@ const plan: ResetAnswer = {
   erased: ["k0s with its data"],
   kept: ["array data on serial A"],
   left: ["files below /srv"],
-  skipped: ["leaving etcd: a worker is no member"],
+  skipped: ["leaving etcd: a worker is not an etcd member"],
   steps: [{ id: "reset:stop", title: "stop k0s and every pod" }],
 };
 const operation = (more: Partial<Operation>): Operation => ({
@@ -51,7 +51,7 @@ async function enrollNode(lines: readonly Operation[]): Promise<{ host: FakeHost
 }
 
 const erasingOperation = operation({
-  steps: [{ id: "reset:files", title: "remove overlay, units, timers, keys and the document", state: "running" }],
+  steps: [{ id: "reset:files", title: "remove overlays, units, timers, keys and the document", state: "running" }],
 });
 const resetRequests = ({ requests }: ScriptedNode): readonly string[] =>
   requests.filter(({ path }) => path === "/v1/lifecycle/reset").map(({ body }) => body);
@@ -67,11 +67,11 @@ describe("cctl reset", () => {
     - k0s with its data
   kept:
     - array data on serial A
-  left as it is:
+  left unchanged:
     - files below /srv
   not done:
-    - leaving etcd: a worker is no member
-reset: it restarts, unclaimed, with another fingerprint; its console shows the code to claim it with
+    - leaving etcd: a worker is not an etcd member
+reset: the node reboots unclaimed, with a new fingerprint; its console shows the pairing code to claim it
 `);
     expect(result.status).toBe(0);
     expect(resetRequests(peer).map((body) => JSON.parse(body) as unknown)).toEqual([

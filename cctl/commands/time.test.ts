@@ -47,7 +47,7 @@ describe("cctl time", () => {
 
 test("blames the node's clock, not the certificate, when the node is years ahead", async () => {
   const error =
-    "the client certificate ended on 2026-03-25T00:00:00.000Z, and by this node's clock it is 2031-01-01T00:00:00.000Z";
+    "the client certificate expired at 2026-03-25T00:00:00.000Z; this node's clock says 2031-01-01T00:00:00.000Z";
   const { host } = await enrollNode(() => ({ status: 401, body: { error, reason: "certificate-expired" } }));
   const refused = await runCctl(host, ["status", "node1"]);
   expect([refused.status, refused.err]).toEqual([4, expect.stringContaining("by this node's clock it is 2031")]);

@@ -58,7 +58,7 @@ overlay      wg0 up, 10.9.0.1/24, port 51820, key PUB=
   });
 
   test("shows a node on its first start as starting, and as degraded if another check fails", () => {
-    const message = "starting for the first time: waiting for the network plug-in";
+    const message = "starting for the first time: waiting for the network plugin";
     const starting = {
       version: "v1",
       service: "k0scontroller",
@@ -79,18 +79,20 @@ overlay      wg0 up, 10.9.0.1/24, port 51820, key PUB=
 
   test("shows why an overlay peer is silent, as far as the node knows", () => {
     const silent = { publicKey: "PEER=", endpoint: "1.2.3.4:51820", receivedBytes: 0, sentBytes: 296 } as const;
-    const peers = [{ ...silent, state: "silent", cause: "no handshake ever with 1.2.3.4:51820" } as const];
+    const peers = [
+      { ...silent, state: "silent", cause: "no handshake has ever completed with 1.2.3.4:51820" } as const,
+    ];
     const text = formatNodeStatus({ ...node, overlay: node.overlay.map((link) => ({ ...link, peers })) }, noColor);
     expect(text.slice(text.indexOf("             peer")))
       .toBe(`             peer PEER=, at 1.2.3.4:51820, no handshake yet, received 0 B, sent 296 B
-               silent: no handshake ever with 1.2.3.4:51820
+               silent: no handshake has ever completed with 1.2.3.4:51820
 `);
   });
 
   test("labels the simulator so that it is not mistaken for Kubernetes", () => {
     const kubernetes = { version: "v1.36.4+k0s.1-sim", service: "k0scontroller", active: true, standIn: true } as const;
     expect(formatNodeStatus({ ...node, kubernetes }, noColor)).toContain(
-      "active, STAND-IN for tests, not Kubernetes\n",
+      "active, SIMULATOR for tests, not Kubernetes\n",
     );
   });
 
@@ -208,7 +210,7 @@ describe("next-step hints", () => {
     const { role: _, ...rest } = node;
     const empty: NodeAnswer = { ...rest, phase: "provisioning", config: { state: "unconfigured", reasons: [] } };
     expect(formatNodeStatus(empty, noColor, "n1")).toEndWith(
-      "next         it has no document yet: cctl apply n1 --file FILE\n",
+      "next         the node has no document yet; run cctl apply n1 --file FILE\n",
     );
     const failed = { ...empty.health, checks: [{ name: "bootstrap", ok: false }] };
     for (const other of [

@@ -28,7 +28,7 @@ describe("the store", () => {
     await store.pin({ address: "10.0.0.5:7443", fingerprint, name: "node1" }, clock);
     await store.pin({ address: "10.0.0.6:7443", fingerprint: otherFingerprint, name: "node1" }, clock);
     const target = await store.resolve("node1");
-    expect(!target.ok && target.error.message).toBe("2 nodes are called 'node1'");
+    expect(!target.ok && target.error.message).toBe("2 nodes are named 'node1'");
     expect((await store.forget("node1", clock)).ok).toBe(false);
     expect((await store.forget("10.0.0.5", clock)).ok).toBe(true);
     const left = await store.resolve("node1");

@@ -55,7 +55,7 @@ test("refuses a plan if someone else applied a change after it was shown", async
   const { id } = await plan(changed);
   const theirs = `${base}upgrades: { automatic: apply }\n`;
   await applyAtTerminal(theirs);
-  await expect(apply(id)).rejects.toThrow("somebody applied in between");
+  await expect(apply(id)).rejects.toThrow("another document was applied in the meantime");
   expect(recorded()).toBe(theirs);
 });
 
@@ -74,11 +74,11 @@ test("counts the remaining time by the node's clock, and requires the name to co
   const { running, faults } = await session.row("n1", (row) => row.running?.leftMs !== undefined);
   expect([running, faults]).toMatchObject([{ id: waits, canKeep: true, canTakeBack: true }, []]);
   expect(Math.round((running?.leftMs ?? 0) / 3_600_000)).toBe(1);
-  expect((await session.overview()).verdict.word).toBe("Not all is well: n1 waits for a confirmation.");
+  expect((await session.overview()).verdict.word).toBe("Warning: n1 has a change awaiting confirmation.");
   await expect(plan(base)).rejects.toThrow("waits to be confirmed");
   const request = { node: node.address, operation: waits };
   await expect(session.call("keep", { ...request, typed: "" })).rejects.toThrow("not the node's name");
-  expect(await session.call("undo", request)).toBe("taken back: everything is as before");
+  expect(await session.call("undo", request)).toBe("taken back: the previous state is restored");
   expect([recorded(), node.state.operations.get(waits)?.phase]).toEqual([base, "cancelled"]);
 });
 
@@ -106,7 +106,9 @@ test("offers no changes to a role below admin, and sends none to the node", asyn
   expect(row).toMatchObject({ canChange: false, running: { canKeep: false, canTakeBack: false } });
   const audited = node.state.audit.last().length;
   const request = { node: node.address, operation: row.running?.id ?? "" };
-  await expect(bob.call("undo", request)).rejects.toThrow("403: that takes a certificate with the role admin");
+  await expect(bob.call("undo", request)).rejects.toThrow(
+    "403: this action requires a certificate with the admin role",
+  );
   await expect(bob.call("document", { node: node.address, which: "running" })).rejects.toThrow("403");
   expect(node.state.audit.last()).toHaveLength(audited);
   expect(await session.call("keep", { ...request, typed: "n1" })).toBe("kept: nothing restarted");

@@ -27,13 +27,13 @@ test("a hanging node blocks no other, is queried only once and is not reported a
   advanceClock(UI_POLL_INTERVALS_MS.atRest);
   await session.row("quick", ({ looks }) => looks > 1);
   expect((await session.overview()).verdict).toEqual({
-    word: "No verdict so far: slow has not answered yet.",
+    word: "Loading: slow has not responded yet.",
     tone: "quiet",
   });
   held.resolve(answer);
   await session.row("slow");
   expect(statusSpy).toHaveBeenCalledTimes(1);
-  expect((await session.overview()).verdict.word).toBe("All is well: quick and slow are healthy and in sync.");
+  expect((await session.overview()).verdict.word).toBe("OK: quick and slow are healthy and in sync.");
 });
 
 test("polls a node only while a page is open, once for all pages, and does not report stale data as healthy", async () => {

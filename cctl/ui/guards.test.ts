@@ -147,7 +147,7 @@ test("is not a proxy: it serves only its own calls, and only for the page's node
 test("refuses an oversized or non-JSON body with a message", async () => {
   const planRequest = { node: node.address, document: "#".repeat(3_000_000), confirmWithin: "", ownsPatch: false };
   await expect(session.call("plan", planRequest)).rejects.toThrow(
-    "413: that is too large: a document has at most 1 MiB",
+    "413: request too large: a document must be at most 1 MiB",
   );
   expect(await statusOf("POST", "/call/overview", session.headers, "{")).toBe(400);
 });

@@ -102,7 +102,10 @@ test.each([
   ["once is offered again, because the node's own slot may be the cause", 1, 0],
   ["twice is refused", 2, 1],
 ])("a bundle that is found damaged %s", async (_, times, status) => {
-  const damaged = { status: 409, body: { error: "the bundle was changed after it was signed", reason: "damaged" } };
+  const damaged = {
+    status: 409,
+    body: { error: "the bundle was corrupted or modified after it was signed", reason: "damaged" },
+  };
   const result = await runUpgrade({ "/v1/upgrade/stage?dryRun=true": Array.from({ length: times }, () => damaged) });
   expect([result.status, paths("POST").filter((path) => path.endsWith("/offer")).length]).toEqual([status, 2]);
 });

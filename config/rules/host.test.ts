@@ -45,7 +45,7 @@ test.each([
   ["api", "allowFrom", "192.0.2.1"],
 ])("%s.%s is limited to 256 entries", (block, field, entry) => {
   const findings = findingsOf(single(`${block}: {${field}: [${`${entry},`.repeat(257)}]}`));
-  expect(findings).toMatchObject([{ path: `${block}.${field}`, message: "wanted at most 256 entries, got 257" }]);
+  expect(findings).toMatchObject([{ path: `${block}.${field}`, message: "expected at most 256 entries, got 257" }]);
 });
 
 test("reports a private SSH key as compromised without printing it", () => {

@@ -45,7 +45,7 @@ test("SCSI: reports the disk's own message, grown defects and uncorrected errors
   };
   expect(parsed(output, 8)).toEqual({
     health: "failing",
-    reasons: ["IMPENDING FAILURE", "it has had errors that it could not correct"],
+    reasons: ["IMPENDING FAILURE", "it has had uncorrectable errors"],
     reallocatedSectors: 56,
     mediaErrors: 3,
   });

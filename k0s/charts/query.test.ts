@@ -168,7 +168,7 @@ describe("an interrupted Helm upgrade", () => {
     node.messages.length = 0;
     await waitForHelmIdle(node.context);
     expect(node.messages[0]).toContain("waiting for helm before k0s restarts");
-    expect(node.messages.at(-1)).toBe("helm still upgrades web; k0s restarts all the same");
+    expect(node.messages.at(-1)).toBe("helm is still upgrades web; restarting k0s anyway");
     expect(node.fake.clock.monotonicMs() - startMs).toBeLessThan(3 * MINUTE_MS);
     node.k0s.charts.pending.clear();
     node.messages.length = 0;

@@ -42,7 +42,7 @@ describe("parsing k0s's errors for a stack that it cannot apply", () => {
   test("names each refused object", () => {
     const message = formatManifestRejection(parsed(LAST), wanted);
     expect(message).toStartWith(
-      "k0s refuses of the manifests site: ConfigMap/c-nons (it names no metadata.namespace); ",
+      "k0s failed to apply objects in manifest stack site: ConfigMap/c-nons (metadata.namespace is missing); ",
     );
     expect(message).toContain("Widget/shop/w (the cluster has no kind Widget in widgets.example.org/v1 yet");
     expect(message).not.toContain("good");

@@ -92,7 +92,7 @@ describe("probing a link", () => {
     const host = fakeHost({
       programs: {
         arping: () => ({ exitCode: 2, stderr: "arping: Device nope not available.\n" }),
-        corium: () => ({ exitCode: 1, stderr: "corium link: a raw socket can't be opened\n" }),
+        corium: () => ({ exitCode: 1, stderr: "corium link: failed to open a raw socket\n" }),
       },
     });
     expect(await probeAddressOwners(host, { device: "nope", address: vip })).toBeUndefined();

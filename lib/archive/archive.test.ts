@@ -221,7 +221,7 @@ describe("opening a bad backup reports the specific cause", () => {
   });
 
   test("distinguishes a wrong key, an invalid key and a file that is not a backup", async () => {
-    expect(await describeOpenResult(bytes, eve.key)).toBe("backup-key: b.age was not encrypted to this key");
+    expect(await describeOpenResult(bytes, eve.key)).toBe("backup-key: b.age was not encrypted for this key");
     expect(await describeOpenResult(bytes, new Secret("k", "AGE-SECRET-KEY-1XYZ"))).toBe(
       "backup-key: b.age can't be opened",
     );

@@ -114,6 +114,6 @@ test("refuses a datastore of 8 GiB, and names the limit", async () => {
   const pax = renderTarHeader({ name: "pax", type: "x", mode: 0o600, sizeBytes: record.length }, 0);
   const tar = Buffer.concat([pax, record, new Uint8Array(512 - record.length), packTar(MEMBERS, 0)]);
   expect(await describeInspection(gzipSync(tar))).toBe(
-    "k0s's archive unpacks to 8 GiB or more, which is too large to restore",
+    "the k0s archive unpacks to 8 GiB or more, which is too large to restore",
   );
 });

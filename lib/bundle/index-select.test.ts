@@ -73,6 +73,9 @@ test("a release that is too far ahead is reported along with the intermediate re
   const [step, far] = [sampleListedRelease("1.4.0"), sampleListedRelease("2.0.0", { minFrom: "1.3.0" })];
   expect(selectRelease([step, far], { running: sampleListedRelease("1.0.0"), failed: [] })).toEqual({
     release: step,
-    withheld: { version: "2.0.0", reason: "release 2.0.0 upgrades from 1.3.0 on, and 1.0.0 runs" },
+    withheld: {
+      version: "2.0.0",
+      reason: "release 2.0.0 can only be installed over 1.3.0 or later, but this node runs 1.0.0",
+    },
   });
 });

@@ -136,7 +136,9 @@ describe("openConnection", () => {
   test("times out on a silent peer", async () => {
     const peer = await serve(() => undefined);
     const response = await get({ address: peer.address, fingerprint: pinned(), timeoutMs: 2_000 });
-    expect(!response.ok && response.error.message).toBe(`127.0.0.1:${peer.address.port} sent nothing for 1 s`);
+    expect(!response.ok && response.error.message).toBe(
+      `127.0.0.1:${peer.address.port} timed out: no data received for 1 s`,
+    );
   });
 
   test("delivers only complete lines, and reports an interrupted stream as an error", async () => {
@@ -210,9 +212,9 @@ describe("a response", () => {
     ["HTTP/1.1 200 OK\r\n\r\nto the end", "200 to the end"],
     ["HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 409 Conflict\r\nContent-Length: 1\r\n\r\nx", "409 x"],
     ["HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5;x=y\r\nhello\r\n1\r\n!\r\n0\r\n\r\n", "200 hello!"],
-    ["HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhello", "refused: its answer broke off"],
-    ["HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n", "refused: its answer broke off"],
-    ["", "refused: it closed the connection without an answer"],
+    ["HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhello", "refused: the response was interrupted"],
+    ["HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n", "refused: the response was interrupted"],
+    ["", "refused: the connection closed without a response"],
     ["SSH-2.0-OpenSSH_9.2\r\n\r\n", "refused: its answer is not HTTP"],
     ["HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n", "refused: its answer is not HTTP"],
   ])("%j", async (text, expected) => {
@@ -235,7 +237,7 @@ describe("a response", () => {
 
   test("is refused if its headers or body exceed the size limit", async () => {
     expect(await readResponse(`HTTP/1.1 200 OK\r\n${"X: y\r\n".repeat(20_000)}`)).toBe(
-      "refused: its answer has a head without end",
+      "refused: its answer has headers that are too large",
     );
     expect((await readResponse(`HTTP/1.1 200 OK\r\n\r\n${"x".repeat(2 ** 26 + 1)}`)).slice(0, 99)).toEndWith(
       "is larger than 64 MiB",

@@ -109,7 +109,7 @@ test("describes a powered-off machine as unreachable, not as refusing the connec
     const { message, ...error } = describeFetchError(url, Object.assign(new TypeError(code), { code }));
     // The code stays `refused`, because this failure is just as temporary.
     expect(error.code).toBe("refused");
-    expect(message).toBe(`${url.href} can't be reached: it is off, or there is no way to it`);
+    expect(message).toBe(`${url.href} is unreachable: the host is down or there is no route to it`);
   }
 });
 

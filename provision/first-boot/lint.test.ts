@@ -113,7 +113,7 @@ describe("first-boot checks", () => {
       withInterface("52:54:00:00:00:0a"),
       machineFacts({ links: links.map((link) => ({ ...link, mac: "52:54:00:00:00:0a" })) }),
     );
-    expect(several?.message).toBe("2 links have the address '52:54:00:00:00:0a': eth0, eth1");
+    expect(several?.message).toBe("2 interfaces have the MAC address '52:54:00:00:00:0a': eth0, eth1");
   });
 
   test("refuses to create a cluster at a virtual IP that is in use, and suggests joining", () => {
@@ -200,7 +200,7 @@ describe("first-boot checks", () => {
     const overlay = { name: "wg0", address: ["10.10.0.2/24"], nodeAddress: false, generateKey: true, peers };
     const found = lint({ ...haDocument("192.168.1.50/24"), wireguard: [overlay] });
     expect(found.map(({ path, message }) => `${path}: ${message}`)).toContain(
-      "wireguard[0].peers[0].allowedIPs[0]: '192.168.1.50/32' takes the virtual address (192.168.1.50) into the tunnel",
+      "wireguard[0].peers[0].allowedIPs[0]: '192.168.1.50/32' would route the virtual address (192.168.1.50) into the WireGuard tunnel",
     );
   });
 
@@ -226,9 +226,16 @@ describe("first-boot checks", () => {
     };
     const lowMtuMachine = machineFacts({ links: [{ ...nic("eth0", "192.168.1.10/24"), mtu: 1450 }] });
     expect(lint(overlay("203.0.113.1:51820"), lowMtuMachine)).toMatchObject([
-      { code: "overlay-mtu", severity: "warning", path: "wireguard[0].mtu", hint: "at most 1390, on both sides" },
+      {
+        code: "overlay-mtu",
+        severity: "warning",
+        path: "wireguard[0].mtu",
+        hint: "set mtu to at most 1390 on both ends of the tunnel",
+      },
     ]);
-    expect(lint(overlay("[2001:db8::1]:51820"), lowMtuMachine)[0]?.hint).toBe("at most 1370, on both sides");
+    expect(lint(overlay("[2001:db8::1]:51820"), lowMtuMachine)[0]?.hint).toBe(
+      "set mtu to at most 1370 on both ends of the tunnel",
+    );
     expect(findingCodes(overlay("203.0.113.1:51820", 1390), lowMtuMachine)).toEqual([]);
     expect(findingCodes(overlay("203.0.113.1:51820"))).toEqual([]);
   });

@@ -91,10 +91,10 @@ describe("planInstall", () => {
         },
       }).findings.map(({ code, path, message }) => `${code} ${path}: ${message}`);
     expect(findingsForDataDisk("/dev/disk/by-id/ata-a")).toEqual([
-      `claimed-twice disks[0].device: disk ${describeDisk(disk("a"))} is claimed already by install.disk`,
+      `claimed-twice disks[0].device: disk ${describeDisk(disk("a"))} is already used by install.disk`,
     ]);
     expect(findingsForDataDisk({ serial: "b", minSize: "1GB" })).toEqual([
-      `claimed-twice disks[0].device: disk ${describeDisk(disk("b"))} is claimed already by install.mirror`,
+      `claimed-twice disks[0].device: disk ${describeDisk(disk("b"))} is already used by install.mirror`,
     ]);
     // Two disks match, so once one is the system disk the selector means the other. Kernel names may change at the next
     // boot.

@@ -36,7 +36,7 @@ const member = (...reachable: readonly boolean[]): ClusterMembership => ({
 
 describe("planning a reset", () => {
   test("refuses to wipe a data disk with an unreadable sector and names it, but can keep it", () => {
-    const unknown = ["/dev/vdb: its first MiB can't be read: Input/output error"];
+    const unknown = ["/dev/vdb: failed to read the first MiB of the device: Input/output error"];
     const wipeCheck = (isWipingDisks: boolean) =>
       planReset(input({ isWipingDisks, inventory: { ...inventory, unknown } })).mayWipe;
     expect(wipeCheck(true)).toMatchObject({

@@ -67,14 +67,16 @@ describe("reading seed media", () => {
     const { files, notes } = await fixture.look();
     expect(files).toEqual([]);
     expect(fixture.mounts()).toEqual([]);
-    expect(notes.join()).toContain("/dev/vda is labelled CIDATA, but seeds are read from removable media only");
+    expect(notes.join()).toContain(
+      "/dev/vda is labeled CIDATA but is ignored, because seeds are read only from removable media",
+    );
   });
 
   test("reports that a network-config beside the user-data is not used", async () => {
     const files = { ...disc.files, "network-config": "version: 2", "meta-data": "" };
     const { notes } = await createMachine({ "/dev/sdb1": unrelatedDrive, "/dev/sr1": { ...disc, files } }).look();
     expect(notes.filter((note) => note.includes("/dev/sr1"))).toEqual([
-      "network-config on /dev/sr1 (CIDATA) is not used: there is no cloud-init here; addresses are given with ip= on the kernel command line",
+      "network-config on /dev/sr1 (CIDATA) is ignored because Corium does not run cloud-init; set addresses with ip= on the kernel command line",
     ]);
   });
 
@@ -94,7 +96,9 @@ describe("reading seed media", () => {
     ]);
     expect(JSON.stringify([file, fixture.host.calls])).not.toContain("harbour1");
     const { notes } = await fixture.look();
-    expect(notes).toContain("/dev/sdb1 (CORIUM): secrets/my key is not taken: a document can't name it so");
+    expect(notes).toContain(
+      "/dev/sdb1 (CORIUM): secrets/my key is not taken: the file name is not a valid secret name",
+    );
     expect(notes).toContain("/dev/sdb1 (CORIUM): secrets/empty is not taken: the secret empty is empty");
     expect(notes.join()).not.toContain("._vrrp");
   });
@@ -106,7 +110,7 @@ describe("reading seed media", () => {
     });
     const { files, notes } = await fixture.look();
     expect(files).toEqual([]);
-    expect(notes.join()).toContain("/dev/sr1 is labelled CIDATA, but has no user-data");
+    expect(notes.join()).toContain("/dev/sr1 is labeled CIDATA, but has no user-data");
   });
 
   test("suggests renaming a config.yaml.txt, as Windows creates it", async () => {
@@ -114,7 +118,7 @@ describe("reading seed media", () => {
       "/dev/sdb1": { ...usbDrive, files: { "config.yaml.txt": "role: single" } },
     }).look();
     expect(notes).toContain(
-      "/dev/sdb1 is labelled CORIUM, but has no config.yaml (there is 'config.yaml.txt': call it config.yaml)",
+      "/dev/sdb1 is labeled CORIUM, but has no config.yaml (found 'config.yaml.txt': rename to config.yaml)",
     );
   });
 
@@ -123,13 +127,13 @@ describe("reading seed media", () => {
       (await createMachine({ "/dev/sdb1": { ...usbDrive, ...medium }, "/dev/sr1": { ...disc, label: "X" } }).look())
         .passed;
     expect(await reasonsFor({ label: "", bootSectorLabel: "CORIUM" })).toEqual([
-      "/dev/sdb1 has its label CORIUM only in the boot sector, where it does not count: label it again",
-      "/dev/sr1 is labelled 'X', not CORIUM or CIDATA",
+      "/dev/sdb1 has the label CORIUM only in its boot sector, which is ignored: relabel the filesystem",
+      "/dev/sr1 is labeled 'X', not CORIUM or CIDATA",
     ]);
     expect((await reasonsFor({ label: "KINGSTON" }))?.[0]).toBe(
-      "/dev/sdb1 is labelled 'KINGSTON', not CORIUM or CIDATA",
+      "/dev/sdb1 is labeled 'KINGSTON', not CORIUM or CIDATA",
     );
-    expect((await reasonsFor({ label: "" }))?.[0]).toBe("/dev/sdb1 has no label: CORIUM or CIDATA is wanted");
+    expect((await reasonsFor({ label: "" }))?.[0]).toBe("/dev/sdb1 has no label: expected CORIUM or CIDATA");
   });
 
   test.each(["mount", "find", "base64"] as const)(
@@ -161,7 +165,7 @@ describe("reading seed media", () => {
     });
     const { files, notes } = await fixture.look();
     expect(files.map(({ origin }) => origin)).toEqual(["config.yaml on /dev/sdb1 (CORIUM)"]);
-    expect(notes.join()).toContain("/dev/sdb can't be searched for a seed: it did not end in time");
+    expect(notes.join()).toContain("/dev/sdb can't be searched for a seed: timed out");
   });
 
   test("reports an error for media that udev has read but that are now unreadable", async () => {

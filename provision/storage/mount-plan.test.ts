@@ -96,7 +96,7 @@ test("refuses a mount point that is not empty before any disk is wiped", async (
       severity: "error",
       code: "point-not-empty",
       path: "disks[0].mountPoint",
-      message: "/var/lib/systemd is not empty, and the mount would hide what is in it: random-seed, timers",
+      message: "/var/lib/systemd is not empty, and the mount would hide its contents: random-seed, timers",
     },
   ]);
 });

@@ -103,13 +103,13 @@ describe("changing the document after a first run has created its storage", () =
       "refuses to change a disk from ext4 to xfs",
       { disks: [makeDiskSpec()] },
       { disks: [makeDiskSpec({ filesystem: "xfs" })] },
-      "own-differs disks[0].filesystem: disk /dev/vdb (no model, serial A, 512 MiB) is this node's and holds the ext4 that was made in it, not xfs",
+      "own-differs disks[0].filesystem: disk /dev/vdb (no model, serial A, 512 MiB) has an ext4 filesystem created by this node, but the document specifies xfs",
     ],
     [
       "refuses to change a volume from ext4 to xfs",
       { luks: [vault()] },
       { luks: [vault({ filesystem: "xfs" })] },
-      "own-differs luks[0].filesystem: volume vault (00000000-0000-4000-8000-000000000001) is this node's and holds the ext4 that was made in it, not xfs",
+      "own-differs luks[0].filesystem: volume vault (00000000-0000-4000-8000-000000000001) has an ext4 filesystem created by this node, but the document specifies xfs",
     ],
   ];
   for (const [title, first, changed, refusal] of cases) {
@@ -134,7 +134,7 @@ describe("changing the document after a first run has created its storage", () =
     for (const step of node.plan(makeStorageDocument({ disks: [makeDiskSpec()] })).steps) node.run(step);
     const { findings } = node.plan(makeStorageDocument({ disks: [makeDiskSpec({ name: "other" })] }), 5);
     expect(findings.find(({ code }) => code === "own-data")?.hint).toBe(
-      "only wipe: true together with --wipe-own destroys it; or name another disk",
+      "choose another disk, or erase this data by using both wipe: true and --wipe-own",
     );
   });
 
@@ -165,7 +165,7 @@ describe("changing the document after a first run has created its storage", () =
       volumes: { tpm, probed: new Map() },
     });
     expect(errorsOf(replanned)).toEqual([
-      "own-differs luks[0].unlock: volume vault (00000000-0000-4000-8000-000000000001) is this node's and was made to be opened by passphrase, not tpm2",
+      "own-differs luks[0].unlock: volume vault (00000000-0000-4000-8000-000000000001) was created by this node with unlock: passphrase, but the document specifies tpm2",
     ]);
   });
 

@@ -108,7 +108,7 @@ describe("planStorage", () => {
 
   test("refuses a member of a foreign array without wipe, wipes it with wipe, and never adopts it", () => {
     expect(errors(plan(getRecordedInventory("foreign-array-member")))).toEqual([
-      'holds-data raid[0].devices[0]: disk /dev/vdb (no model, serial A, 512 MiB) holds data: linux_raid_member "otherbox:foreign12" on the whole disk at 0x1000; it is a member of array foreign12, whose other members are not here',
+      'holds-data raid[0].devices[0]: disk /dev/vdb (no model, serial A, 512 MiB) holds data: linux_raid_member "otherbox:foreign12" on the whole disk at 0x1000; it is a member of array foreign12, whose other members were not found',
     ]);
     expect(ids(plan(getRecordedInventory("foreign-array-member"), { document: wiping }))[0]).toBe("raid:data:wipe:0");
   });
@@ -192,7 +192,7 @@ describe("planStorage", () => {
       zfs: [{ name: "tank", vdevs: [], options: {}, filesystemOptions: {}, datasets: [], wipe: false }],
     });
     expect(errors(plan(getRecordedInventory("blank-pair"), { document }))).toEqual([
-      "not-in-release zfs: this image has no ZFS: neither its kernel module nor its programs are in it",
+      "not-in-release zfs: this image does not include ZFS (neither the kernel module nor the tools)",
     ]);
   });
 
@@ -223,7 +223,7 @@ describe("storage that the node owns", () => {
   });
 
   test("only warns about an unreadable sector on a disk that is kept as it is", () => {
-    const unknown = ["/dev/vdb: its last MiB can't be read: Input/output error"];
+    const unknown = ["/dev/vdb: failed to read the last MiB of the device: Input/output error"];
     const result = plan({ ...getRecordedInventory("our-array"), unknown }, { document: wiping, owned: [record] });
     expect(ids(result)).toEqual(adoptedIds);
     expect(result.findings).toMatchObject([{ severity: "warning", code: "unreadable" }]);

@@ -118,7 +118,7 @@ describe("replacing an array member", () => {
   });
 
   test("replaces an old disk with an unreadable sector, and warns that it may not be cleared", () => {
-    const unknown = ["/dev/vdb: its first MiB can't be read: Input/output error"];
+    const unknown = ["/dev/vdb: failed to read the first MiB of the device: Input/output error"];
     const planned = plan({ inventory: { ...machine(member("A"), member("B"), disk("C")), unknown } });
     expect(ids(planned)).toEqual(["add", "rebuild", "retire"]);
     expect(planned.findings).toMatchObject([{ severity: "warning", code: "unreadable", path: "old" }]);
@@ -166,7 +166,7 @@ describe("refuses and plans nothing for", () => {
         wipe: true,
         inventory: {
           ...machine(member("A"), member("B"), disk("C")),
-          unknown: ["/dev/vdc: its first MiB can't be read: Input/output error"],
+          unknown: ["/dev/vdc: failed to read the first MiB of the device: Input/output error"],
         },
       },
       "unreadable new",
@@ -277,7 +277,7 @@ describe("refuses and plans nothing for", () => {
       plan({ inventory, ...more }).findings.map(({ hint }) => hint);
     expect(hints({})).toEqual(["--wipe destroys it; or name another disk"]);
     expect(hints({ wipe: true, owned: [record, other] })).toEqual([
-      "name another disk, or blank this one elsewhere: a replacement destroys nothing of ours",
+      "choose another disk, or wipe this one on another machine; a disk replacement never erases data that Corium created",
     ]);
   });
 });

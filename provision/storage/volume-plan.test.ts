@@ -106,7 +106,7 @@ describe("a volume on an array", () => {
       ...steps.slice(1).filter((id) => !/:(?:format|filesystem)$/.test(id)),
     ]);
     expect(errors(planAfterSteps(8, { uuid: "other", type: "crypto_LUKS" }))).toEqual([
-      `own-incomplete luks[0].device: volume vault (${uuid}) is this node's, but its header is not on array data`,
+      `own-incomplete luks[0].device: the LUKS header of volume vault (${uuid}), which this node created, was not found on array data`,
     ]);
   });
 
@@ -140,7 +140,7 @@ describe("a volume on an array", () => {
         },
       );
     expect(errors(planReinstall(true))).toEqual([
-      `own-data raid[0].devices: array data (${uuid}) holds volume vault of an earlier installation, which is not taken over: it can't be opened before the array runs`,
+      `own-data raid[0].devices: array data (${uuid}) contains volume vault from an earlier installation, which cannot be reused because it cannot be unlocked until the array is running`,
     ]);
     expect(ids(planReinstall(true))).toEqual([]);
     expect(errors(planReinstall(false)).map((each) => each.slice(0, 10))).toEqual(["holds-data", "holds-data"]);

@@ -233,14 +233,20 @@ describe("retention", () => {
       host.put(path, host.node(path)?.content.subarray(0, -1) ?? "");
       return "";
     });
-    expect(await runNextDay(node)).toStartWith(`${BACKUP_DIR}: what was read back was cut after`);
+    expect(await runNextDay(node)).toStartWith(`${BACKUP_DIR}: the stored backup was cut after`);
     expect(storedBackupDays(node)).toEqual(["0102"]);
   });
 });
 
 describe("a backup is not written to a directory", () => {
   test.each([
-    ["whose disk is not mounted", BACKUP_DIR, "/srv/data", undefined, "its disk is not mounted at /srv/data"],
+    [
+      "whose disk is not mounted",
+      BACKUP_DIR,
+      "/srv/data",
+      undefined,
+      "the backup directory's disk is not mounted at /srv/data",
+    ],
     ["that is nearly full", BACKUP_DIR, "/srv/data", 1e8, "102.4 MiB must stay so; make room there"],
     [
       "on a state partition that is half full",
@@ -310,7 +316,7 @@ describe("an S3 bucket", () => {
   test("fails the run without leaking the secret if it rejects the key, corrupts the file or is down", async () => {
     const node = createNodeWithBucket();
     s3.fault = "spoils";
-    expect(await runNextDay(node)).toStartWith("s3://shop/a/b: what was read back was changed");
+    expect(await runNextDay(node)).toStartWith("s3://shop/a/b: the stored backup was changed");
     expect(s3.objects.size).toBe(0);
     node.host.put("/etc/corium/secrets/s3", "a-wrong-secret");
     expect(await runNextDay(node)).toContain("SignatureDoesNotMatch");
@@ -346,7 +352,7 @@ describe("the backup status", () => {
     expect(await readBackupStatus(node)).toEqual({ schedule: "daily", due: "2026-01-02T00:00:00Z" });
     advanceClock(node, 1);
     expect((await readBackupStatus(node))?.problem).toStartWith(
-      "one was due at 2026-01-02T00:00:00Z, and none was made",
+      "the backup due at 2026-01-02T00:00:00Z was not created",
     );
     await runNextDay(node);
     expect(await readBackupStatus(node)).not.toHaveProperty("problem");

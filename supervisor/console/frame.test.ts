@@ -46,7 +46,7 @@ describe("status screen", () => {
     const noUpgrade = { running: release("1.0.0"), failed: [], snapshots: [] };
     const failed = ["1.0.2", "1.0.1"].map((version) => ({ ...release(version), at: "TIME", reason: "k0s looped" }));
     const upgrade = { ...noUpgrade, failed, target: { ...release("1.1.0"), state: "trial" } } as const;
-    const operation = { id: "op1", kind: "upgrade", message: "waiting for k0s to answer" };
+    const operation = { id: "op1", kind: "upgrade", message: "waiting for k0s to respond" };
     expect(renderStatusLines(view({ node: node({ upgrade, operation }) })).slice(5)).toEqual([
       "waiting: k0s to answer",
       "running release: 1.0.0 (01234567), k0s v1.36.3+k0s.2",
@@ -66,7 +66,7 @@ describe("status screen", () => {
   });
 
   test("lists why no document was found below the claim code, and fits both on a standard screen", () => {
-    const searchResults = ["/etc/corium has no config.yaml", "/dev/sdb1 has no label: CORIUM or CIDATA is wanted"];
+    const searchResults = ["/etc/corium has no config.yaml", "/dev/sdb1 has no label: expected CORIUM or CIDATA"];
     const bootstrap = {
       state: "idle",
       kind: "install",
@@ -112,12 +112,12 @@ describe("status screen", () => {
   });
 
   test("distinguishes working from waiting, and does not report mounts that are not yet created", () => {
-    const bootstrap = { state: "running" as const, kind: "bootstrap" as const, message: "writing 161 MiB into slot A" };
+    const bootstrap = { state: "running" as const, kind: "bootstrap" as const, message: "writing 161 MiB to slot A" };
     const mounts = [{ path: "/var/lib/k0s", source: "", filesystem: "ext4", mounted: false }];
     const lines = renderStatusLines(
       view({ bootstrap, node: node({ phase: "provisioning", storage: { arrays: [], mounts } }) }),
     );
-    expect(lines).toContain("doing: writing 161 MiB into slot A");
+    expect(lines).toContain("doing: writing 161 MiB to slot A");
     expect(lines.join("\n")).not.toContain("not mounted");
   });
 
@@ -157,7 +157,7 @@ describe("status screen", () => {
     ] as const;
     const locked = view({ node: node({ storage: { arrays: [], mounts: [], volumes } }), boot: { mode: "disk" } });
     const lines = renderStatusLines(locked).filter((line) => line.startsWith("volume"));
-    expect(lines).toEqual(["volume: vault is locked; u opens it with its key", "volume: attic is missing"]);
+    expect(lines).toEqual(["volume: vault is locked; press u to unlock it", "volume: attic is missing"]);
     expect(renderKeyHelpLine(locked)).toContain(" u unlock,");
     expect(renderKeyHelpLine(locked).length).toBeLessThanOrEqual(TERMINAL_COLUMNS);
   });
@@ -181,16 +181,16 @@ describe("status screen", () => {
 
   test("shows what a starting node waits for, and why k0s exited", () => {
     const k0s = { version: "v1", service: "k0scontroller", active: true, nodeReady: false } as const;
-    const nodeMessage = "waiting for the network plug-in";
+    const nodeMessage = "waiting for the network plugin";
     const starting = renderStatusLines(
       view({ node: node({ kubernetes: { ...k0s, nodeStarting: true, nodeMessage } }) }),
     );
     expect(starting).toContain("k0s: v1 active, node starting");
-    expect(starting).toContain("node: waiting for the network plug-in");
+    expect(starting).toContain("node: waiting for the network plugin");
     const ended = renderStatusLines(
       view({ node: node({ kubernetes: { ...k0s, active: false, ended: "no quorum" } }) }),
     );
-    expect(ended).toContain("k0s: it ended and is started again (no quorum)");
+    expect(ended).toContain("k0s: exited and is restarting (no quorum)");
   });
 
   test("shows a degraded system mirror on an unclaimed node, but not the document's arrays", () => {
@@ -226,7 +226,7 @@ describe("status screen", () => {
     );
     expect(lines).toContain("array: data raid1 degraded 1/2, rebuilding 12 %");
     expect(lines).toContain("mount: /var/lib/k0s is not mounted (UUID=x)");
-    expect(lines).toContain("overlay: wg0 up 10.10.0.2/24, heard 0 of 1 peers");
+    expect(lines).toContain("overlay: wg0 up 10.10.0.2/24, 0 of 1 peers connected");
     expect(lines).toContain("vip: 192.168.1.50, held here");
   });
 
@@ -261,15 +261,25 @@ describe("status screen", () => {
   test("shows a silent peer with its cause, but not an idle peer", () => {
     const peers = [
       { publicKey: "a", state: "up", lastHandshake: "2026-01-02T03:04:05Z" },
-      { publicKey: "b", endpoint: "192.0.2.1:51820", state: "silent", cause: "no handshake ever with 192.0.2.1:51820" },
-      { publicKey: "c", state: "idle", cause: "nothing is sent to it", lastHandshake: "2026-01-01T03:04:05Z" },
+      {
+        publicKey: "b",
+        endpoint: "192.0.2.1:51820",
+        state: "silent",
+        cause: "no handshake has ever completed with 192.0.2.1:51820",
+      },
+      {
+        publicKey: "c",
+        state: "idle",
+        cause: "no traffic is being sent to the peer",
+        lastHandshake: "2026-01-01T03:04:05Z",
+      },
     ] as const;
     const overlay = [{ name: "wg0", up: true, addresses: ["10.10.0.2/24"], peers }];
     expect(
       renderStatusLines(view({ node: node({ overlay }) })).filter((line) => /^(overlay|peer):/.test(line)),
     ).toEqual([
-      "overlay: wg0 up 10.10.0.2/24, heard 1 of 3 peers",
-      "peer: 192.0.2.1:51820 no handshake ever with 192.0.2.1:51820",
+      "overlay: wg0 up 10.10.0.2/24, 1 of 3 peers connected",
+      "peer: 192.0.2.1:51820 no handshake has ever completed with 192.0.2.1:51820",
     ]);
   });
 

@@ -97,7 +97,7 @@ test("shows the detail view for a key, nothing for an unknown key, and an error 
       ? { text: '{"state":"drifted","reasons":[{"code":"x","message":"k0s.yaml was edited"}]}' }
       : { text: "nonsense" };
   expect(await loadDetailView("c", get)).toEqual(["configuration: drifted", "  k0s.yaml was edited"]);
-  expect(await loadDetailView("d", get)).toEqual(["the API gave an answer that is not understood"]);
+  expect(await loadDetailView("d", get)).toEqual(["failed to parse the API response"]);
   expect(await loadDetailView("constructor", get)).toBeUndefined();
   expect(await loadDetailView("d", async () => ({ problem: "not answering yet" }))).toEqual(["api: not answering yet"]);
 });

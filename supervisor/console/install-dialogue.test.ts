@@ -57,7 +57,7 @@ const postRequests = (requests: readonly ConsoleApiRequest[]) => requests.filter
 describe("installing from the console", () => {
   test("lists each disk with its exact size, its contents and any reason for rejection", () => {
     expect(playDialogue([]).last).toEqual([
-      "install Corium; disks of this machine:",
+      "install Corium; disks in this machine:",
       " 1  /dev/blank1  6442450944 bytes (6 GiB)  QEMU HARDDISK  serial BLANK1",
       "    blank",
       " 2  /dev/full2  6442450944 bytes (6 GiB)  QEMU HARDDISK  serial FULL2",
@@ -65,7 +65,7 @@ describe("installing from the console", () => {
       " 3  /dev/small3  6442450944 bytes (6 GiB)  QEMU HARDDISK  serial SMALL3",
       "    not accepted: the disk is too small: needed 5 GiB, found 1073741824 bytes",
       " 4  /dev/ours4  6442450944 bytes (6 GiB)  QEMU HARDDISK  serial OURS4",
-      "    holds an installed Corium, which will be lost with all it kept",
+      "    holds a Corium installation, which will be lost with all its data",
       "number of the disk to install on, q to go back:",
     ]);
   });
@@ -75,8 +75,8 @@ describe("installing from the console", () => {
     expect(last).toEqual([
       "install Corium on this disk:",
       "  /dev/blank1  6442450944 bytes (6 GiB)  QEMU HARDDISK  serial BLANK1",
-      "nothing is on it that could be lost",
-      "then the machine restarts from it",
+      "no data will be lost",
+      "the machine then reboots into the installed system",
       "type: BLANK1",
       "(or q to go back)",
     ]);
@@ -108,11 +108,11 @@ describe("installing from the console", () => {
 
   test("explains and prompts again for a rejected disk or an invalid number", () => {
     for (const [typed, why] of [
-      ["3", "disk 3 is not accepted: the disk is too small: needed 5 GiB, found 1073741824"],
-      ["9", "that is no number of this list"],
-      ["0", "that is no number of this list"],
-      ["/dev/full2", "that is no number of this list"],
-      ["", "that is no number of this list"],
+      ["3", "disk 3 cannot be used: the disk is too small: needed 5 GiB, found 1073741824"],
+      ["9", "invalid choice; type a number from the list"],
+      ["0", "invalid choice; type a number from the list"],
+      ["/dev/full2", "invalid choice; type a number from the list"],
+      ["", "invalid choice; type a number from the list"],
     ] as const) {
       const { isOver, last } = playDialogue([typed]);
       expect([isOver, last.includes(why)]).toEqual([false, true]);
@@ -141,7 +141,7 @@ describe("installing from the console", () => {
       wipe: true,
     });
     expect(playDialogue(["1", "1"], offersResponse(mirrored)).last).toContain(
-      "that is the disk itself; name another one, or -",
+      "that is the first disk; choose a different one, or - for no mirror",
     );
   });
 

@@ -41,7 +41,7 @@ function playDialogue(inputs: readonly (string | DialogueInput)[]) {
 describe("reapplying the previous document", () => {
   test("shows the plan before prompting for the node's name", () => {
     expect(playDialogue([responseInput(previous), responseInput(plan)]).turn.lines).toEqual([
-      "the document of 2026-01-02T03:04:05.000Z, given by operator ann",
+      "previous document: applied 2026-01-02T03:04:05.000Z by operator ann",
       "  - addons[metallb] (safe)",
       "  ~ upgrades (host)",
       "  + manifests[site] (safe)",
@@ -68,7 +68,7 @@ describe("reapplying the previous document", () => {
       expect([turn.state, turn.lines]).toEqual([undefined, ["refused: immutable", "nothing was changed"]]);
     }
     const same = playDialogue([responseInput(previous), responseInput({ ...plan, status: "unchanged" })]).turn;
-    expect([same.state, same.lines[1]]).toEqual([undefined, "it says what this node runs already"]);
+    expect([same.state, same.lines[1]]).toEqual([undefined, "the node already runs the same configuration"]);
   });
 
   test("does not claim that nothing changed when a failed apply may have started", () => {
@@ -79,7 +79,7 @@ describe("reapplying the previous document", () => {
     const sent = playDialogue([responseInput(previous), responseInput(plan), "n1", lost]).turn;
     expect([sent.state, sent.lines]).toEqual([
       undefined,
-      ["the API does not answer", "what came of it: c shows whether the node is what its document says"],
+      ["the API does not answer", "press c on the status screen to check whether the node matches its document"],
     ]);
     // Nothing can have changed before the apply is sent.
     expect(playDialogue([responseInput(previous), lost]).turn.lines.at(-1)).toBe("nothing was changed");

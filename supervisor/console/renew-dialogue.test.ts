@@ -51,5 +51,5 @@ test("reports at the end whether anything was written", () => {
   const closingLine = (isChanged: boolean) =>
     playDialogue([offer("a")], "renew a", responseInput({ node: "a", isChanged })).lines[0];
   expect(closingLine(true)).toStartWith("a is renewed");
-  expect(closingLine(false)).toBe("a has this release already");
+  expect(closingLine(false)).toBe("a already has this release");
 });

@@ -55,15 +55,15 @@ describe("the rescue menu", () => {
       `system: n1 on ${disk}`,
       "address: eth0 10.0.2.15/24",
       "problem: e2fsck could not repair the data partition",
-      "  k  re-key: the node shows a new claim code; its cluster is kept",
-      "  x  reset: the node forgets what it is, and can be claimed anew",
-      "  n  network: ask for addresses again",
-      "  f  file systems: check and repair",
+      "  k  re-key: get a new claim code; the node stays in its cluster",
+      "  x  reset: erase the node's identity and k0s data so it can be claimed again",
+      "  n  network: request IP addresses again",
+      "  f  filesystems: check and repair",
       "  u  unlock an encrypted volume",
       "  s  start the node",
-      "  r  restart the machine",
-      "  o  switch it off",
-      "a letter, then Enter:",
+      "  r  reboot the machine",
+      "  o  power off the machine",
+      "type a letter, then press Enter:",
     ]);
   });
 
@@ -89,10 +89,10 @@ describe("the rescue menu", () => {
 
   test("shows the result of an action above the menu, including a failure", () => {
     const done = playDialogue(["k", "n1", responseInput("SHA256:x"), responseInput(inspection())]).turn.lines;
-    expect(done[0]).toBe("re-keyed: started normally, it shows a new claim code on every console");
-    const refused: DialogueInput = { kind: "answer", answer: { ok: false, lines: ["nobody has claimed this node"] } };
+    expect(done[0]).toBe("re-keyed: after a normal boot, every console shows a new claim code");
+    const refused: DialogueInput = { kind: "answer", answer: { ok: false, lines: ["this node is not claimed"] } };
     expect(playDialogue(["k", "n1", refused, responseInput(inspection())]).turn.lines.slice(0, 2)).toEqual([
-      "nobody has claimed this node",
+      "this node is not claimed",
       "Corium rescue menu",
     ]);
     const repaired = playDialogue([
@@ -116,7 +116,7 @@ describe("the rescue menu", () => {
     expect(
       firstLineAfter(["k"], inspection({ systems: [system("a", { problem: "it holds linux_raid_member" })] })),
     ).toBe("a can't be re-keyed: it holds linux_raid_member");
-    expect(firstLineAfter(["f", "1"], inspection())).toBe("/dev/vda7: mounted, checked before that");
+    expect(firstLineAfter(["f", "1"], inspection())).toBe("/dev/vda7: mounted, already checked before mounting");
   });
 
   test("unlocks a volume with a hidden key, and selects one of several by number", () => {

@@ -20,7 +20,7 @@ const wrongClockResponse = responseInput({ now: "1970-01-01T00:03:00.000Z", sync
 test("sets the clock to a time typed at the console", () => {
   const set = responseInput({ now: "2026-12-24T21:30:02.000Z", synchronized: false });
   const turns = playDialogue([wrongClockResponse, "2026-12-24 21:30", "n1", set]);
-  expect(turns[1]?.lines[0]).toBe("the clock says 1970-01-01 00:03 UTC, and no time server keeps it");
+  expect(turns[1]?.lines[0]).toBe("the clock reads 1970-01-01 00:03 UTC and is not synchronized by NTP");
   expect(turns[2]?.lines).toContain("type: n1");
   expect(turns[3]?.request).toEqual({ method: "POST", path: "/v1/time", body: { time: "2026-12-24T21:30:00.000Z" } });
   expect([turns[4]?.state, turns[4]?.lines]).toEqual([undefined, ["the clock says 2026-12-24 21:30 UTC"]]);

@@ -72,7 +72,7 @@ ha: {enabled: true, virtualIP: 192.168.1.50/24, interface: eth0, authPass: x}
     );
     expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
     const shown = JSON.stringify(readFakeBootstrapStatus(node));
-    expect(shown).toContain("this cluster exists already: 192.168.1.50:6443 answers");
+    expect(shown).toContain("this cluster already exists: got a response from 192.168.1.50:6443");
     expect(shown).toContain("give this node a join token");
     const changes = node.host.calls.filter((call) =>
       /^(exec (hostname|k0s install|storage)|systemd\.(start|enable))/.test(call),
@@ -171,7 +171,7 @@ ha: {enabled: true, virtualIP: 192.168.1.50/24, interface: eth0, authPass: x}
     expect(readFakeBootstrapStatus(node)?.state).toBe("failed");
     const error = readFakeBootstrapStatus(node)?.error?.join("\n") ?? "";
     expect(error).toContain("/usr/share/corium/config.yaml:3:1");
-    expect(error).toContain("a tab is used as indentation");
+    expect(error).toContain("a tab is used for indentation");
     expect(node.host.text("/etc/hostname")).toBeUndefined();
     expect(node.state.operations.list()).toEqual([]);
   });
@@ -290,7 +290,9 @@ raid:
         };
         cluster.nodes.set("n2", { status });
         expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
-        expect(errorText(node)).toContain("the cluster has a node 'n2' already: machine other, 192.0.2.77, ready");
+        expect(errorText(node)).toContain(
+          "a node named 'n2' already exists in the cluster: machine other, 192.0.2.77, ready",
+        );
         expect(errorText(node)).toContain("this is machine 0123456789abcdef0123456789abcdef");
         expectUntouched(node);
         cluster.nodes.delete("n2");
@@ -303,7 +305,7 @@ raid:
       const { of: node, cluster } = await joining("controller");
       cluster.members = [{ metadata: { name: "n2" }, status: { peerAddress: "192.0.2.20" } }];
       expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
-      expect(errorText(node)).toContain("etcd has a member 'n2' at 192.0.2.20 already");
+      expect(errorText(node)).toContain("etcd already has a member 'n2' at 192.0.2.20");
       expectUntouched(node);
       expect(cluster.asked.filter((request) => request.startsWith("POST"))).toEqual([]);
     });
@@ -312,7 +314,7 @@ raid:
       const { of: node, cluster } = await joining(role);
       cluster.isTokenRefused = true;
       expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
-      expect(errorText(node)).toContain("the cluster refuses the join token (401): it has expired, or was revoked");
+      expect(errorText(node)).toContain("the cluster rejected the join token (401): it has expired or was revoked");
       expect(errorText(node)).toContain("cctl join-token");
       expectUntouched(node);
       expect(JSON.stringify([errorText(node), node.state.operations.list(), node.host.calls])).not.toContain(
@@ -326,7 +328,7 @@ raid:
       const fromMs = node.host.clock.monotonicMs();
       expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
       expect(errorText(node)).toContain(
-        "waited 30 min for the cluster to answer: 192.0.2.10:9443 refused the connection",
+        "timed out after 30 min waiting for the cluster to respond: 192.0.2.10:9443 refused the connection",
       );
       expect(node.host.clock.monotonicMs() - fromMs).toBeGreaterThan(29 * 60_000);
       expectUntouched(node);

@@ -28,7 +28,7 @@ test.each([
     );
     expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
     expect(readFakeBootstrapStatus(node)?.error?.join("\n")).toContain(
-      `cluster.endpoint: this cluster exists already: ${server} answers`,
+      `cluster.endpoint: this cluster already exists: a Kubernetes API server responds at ${server}`,
     );
     expect([node.destroyed, node.members.size, node.host.text("/etc/k0s/k0s.yaml")]).toEqual([[], 0, undefined]);
   },

@@ -132,7 +132,7 @@ describe("a live system", () => {
       const system = createLiveSystem(installDocument);
       expect(await runBootstrap({ ...system.services, cmdline: argument, readInventory: readLargeDisks })).toBe(1);
       expect(system.status()?.error).toEqual([
-        "the renewal is refused, and nothing was written: no installed Corium is found",
+        "cannot renew the installation; nothing was written: no installed Corium is found",
       ]);
       expect([system.done, system.rebooted()]).toEqual([[], false]);
     },
@@ -220,7 +220,7 @@ describe("a live system", () => {
     expect(await runBootstrap({ ...system.services, readInventory: readLargeDisks })).toBe(0);
     expect(system.done.at(-1)).toBe("install:boot");
     expect(system.state.operations.list()).toMatchObject([{ kind: "install", phase: "succeeded" }]);
-    expect(system.status()).toMatchObject({ state: "done", message: "installed; restarting from the disk" });
+    expect(system.status()).toMatchObject({ state: "done", message: "installed; rebooting from the disk" });
     expect(system.rebooted()).toBe(true);
   });
 
@@ -289,7 +289,7 @@ describe("a live system", () => {
       cmdline: "corium.config.ca=/site/ca.pem",
     };
     expect(await runBootstrap(services)).toBe(1);
-    expect(system.status()?.error?.join("\n")).toContain("corium.config.ca= can't be read");
+    expect(system.status()?.error?.join("\n")).toContain("failed to read the CA given in corium.config.ca=");
     expect(system.done).toEqual([]);
     system.put("/run/corium/medium/site/ca.pem", "PEM of the site");
     expect(await runBootstrap(services)).toBe(0);

@@ -54,7 +54,7 @@ test("rolls back and reports a wrong gateway, then continues with a corrected do
   const { of: node, network, outcome } = createSite(bonded("192.0.2.99"));
   expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
   expect(readFakeBootstrapStatus(node)?.error?.[0]).toContain(
-    "were taken back: the gateway 192.0.2.99 does not answer on bond0",
+    "were taken back: gateway 192.0.2.99 does not respond on bond0",
   );
   expect([outcome(), network.addressesOf("eno1")]).toEqual([ROLLED_BACK, ["192.0.2.50/24"]]);
   node.host.put(firstBootPaths.config, bonded("192.0.2.1"));

@@ -175,8 +175,8 @@ test("flushes buffered writes in order once there is space, and logs the problem
   });
   expect(state.events.last()).toMatchObject([{ atMs: 4, message: "it is over" }]);
   expect(said).toEqual([
-    "the state database can't be written (SQLITE_FULL): what happens is recorded as soon as it can be",
-    "the state database can be written again",
+    "cannot write to the state database (SQLITE_FULL): events and progress are buffered until it is writable",
+    "the state database is writable again",
   ]);
 });
 

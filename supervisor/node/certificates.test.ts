@@ -73,7 +73,7 @@ describe("certificate expiry", () => {
     const messages = formatCertificateExpiries(ended, nowMs);
     expect(messages).toHaveLength(2);
     expect(messages[0]).toBe(
-      "k0s admin, k0s server, etcd peer: ended on 2027-01-01; k0s renews it when it starts: `cctl restart NODE k0scontroller`",
+      "k0s admin, k0s server, etcd peer: ended on 2027-01-01; k0s renews it at startup: run `cctl restart NODE k0scontroller`",
     );
     expect(messages[1]).toStartWith("kubelet client: ended on 2027-01-01; the kubelet renews it by itself");
   });
@@ -100,11 +100,11 @@ describe("certificate expiry", () => {
     };
     const k0s = "certificate k0s admin, k0s server, etcd peer";
     expect(await eventsAt(daysBefore(61))).toEqual([]);
-    expect(await eventsAt(daysBefore(60))).toEqual([`warning ${k0s}: ends on 2027-01-01, in 59 days`]);
+    expect(await eventsAt(daysBefore(60))).toEqual([`warning ${k0s}: expires on 2027-01-01, in 59 days`]);
     expect(await eventsAt(daysBefore(40))).toEqual([]);
     expect(await eventsAt(daysBefore(30))).toEqual([
-      `warning ${k0s}: ends on 2027-01-01, in 29 days`,
-      "warning certificate kubelet client: ends on 2027-01-01, in 29 days",
+      `warning ${k0s}: expires on 2027-01-01, in 29 days`,
+      "warning certificate kubelet client: expires on 2027-01-01, in 29 days",
     ]);
     expect((await eventsAt(daysBefore(7))).map((line) => line.split(" ")[0])).toEqual(["error", "error"]);
     expect((await eventsAt(daysBefore(0)))[0]).toBe(`error ${k0s}: ended on 2027-01-01`);

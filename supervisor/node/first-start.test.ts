@@ -55,13 +55,13 @@ function worker(seen?: "no") {
 test("reports a new node as starting, with what it is waiting for, until it has been ready once", async () => {
   const { host, state, cluster, asked, look } = worker("no");
   const starting = { isReady: false, isStarting: true } as const;
-  expect(await look()).toEqual({ ...starting, why: "waiting for its kubelet to join the cluster" });
+  expect(await look()).toEqual({ ...starting, why: "waiting for the kubelet to join the cluster" });
   host.put("/var/lib/k0s/kubelet.conf", KUBELET_CONF);
-  expect(await look()).toEqual({ ...starting, why: "waiting for its kubelet to register" });
+  expect(await look()).toEqual({ ...starting, why: "waiting for the kubelet to register" });
   cluster.node = NO_CNI;
   expect(await look()).toEqual({
     ...starting,
-    why: `waiting for the network plug-in; kube-router-b is being started (image ${ROUTER}); agent-c has ErrImagePull (image a:1)`,
+    why: `waiting for the network plugin; kube-router-b is being started (image ${ROUTER}); agent-c has ErrImagePull (image a:1)`,
   });
   expect(asked.at(-1)).toBe("https://192.0.2.9:6443/api/v1/pods?fieldSelector=spec.nodeName%3Dn1&limit=100");
   expect(readNodeRegistrationStage(state)).toBe("registered");
@@ -79,7 +79,7 @@ test("does not report a node as starting if its Node was deleted before it was e
   cluster.node = NO_CNI;
   await look();
   delete cluster.node;
-  expect(await look()).toEqual({ isReady: false, isAbsent: true, why: "the cluster has no Node of this name" });
+  expect(await look()).toEqual({ isReady: false, isAbsent: true, why: "the cluster has no Node with this name" });
 });
 
 test("does not report a node installed by an older release as starting", async () => {

@@ -38,7 +38,7 @@ async function reportedMessages(
 
 test("warns about a second Corium disk and about a clone of the system disk", async () => {
   expect(await reportedMessages([own, blankMirrorDisk("data"), other])).toEqual([
-    "disk /dev/copy (no model, serial other, 32 GiB) holds another installed Corium; nothing of it is used",
+    "disk /dev/copy (no model, serial other, 32 GiB) holds another Corium installation, which is not used",
   ]);
   const [warning = ""] = await reportedMessages([own, copy]);
   expect(warning).toContain("serial copy, 32 GiB) has the same partitions as the disk of this system");

@@ -144,7 +144,7 @@ describe("a patch that k0s would drop or refuse", () => {
 
   test("explains an invalid value in plain words", () => {
     const [finding] = check("role: single\ncluster: {endpoint: 0.0.0.0}\n");
-    expect(finding?.message).toBe('is "0.0.0.0", which is no address to be reached at: k0s will refuse it');
+    expect(finding?.message).toBe('"0.0.0.0" is not a reachable address: k0s will refuse it');
   });
 
   test("locates keys that contain dots", () => {

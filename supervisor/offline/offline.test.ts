@@ -93,8 +93,7 @@ describe("corium validate", () => {
     const utf16 = file("utf16.yaml", new Uint8Array([0xff, 0xfe, 0x72, 0x00]));
     const { status, out } = await run(validateCommand, [join(directory, "gone.yaml"), directory, huge, utf16]);
     expect(status).toBe(1);
-    for (const part of ["there is no such file", "cannot be read", "more than 1 MiB", "UTF-8"])
-      expect(out).toContain(part);
+    for (const part of ["file not found", "cannot be read", "more than 1 MiB", "UTF-8"]) expect(out).toContain(part);
   });
 
   test.each([[[]], [["--output", "xml", good]], [["--frobnicate", good]], [["-", "-"]]])(
@@ -148,7 +147,7 @@ describe("unusual arguments", () => {
 
   test("rejects a directory with a readable message, and an empty file name as a usage error", async () => {
     expect((await run(validateCommand, [directory])).out).toContain(
-      `${directory}: error: it cannot be read: it is a folder\n`,
+      `${directory}: error: the path is a directory, not a file\n`,
     );
     expect(await run(validateCommand, [""])).toMatchObject({ status: 2, out: "" });
   });

@@ -72,7 +72,7 @@ describe("corium render", () => {
     }
     expect(await run(renderCommand, [join(directory, "absent.yaml")])).toMatchObject({
       exit: 1,
-      err: expect.stringContaining("absent.yaml: error: there is no such file"),
+      err: expect.stringContaining("absent.yaml: error: file not found"),
     });
   });
 

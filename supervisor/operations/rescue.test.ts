@@ -80,7 +80,9 @@ function setUpRescue(
       }),
     }),
     unlock: async (_, { name }, key) =>
-      key.reveal() === "right" ? ok({ isBoundAnew: true }) : fail("wrong-key", `the key does not open volume ${name}`),
+      key.reveal() === "right"
+        ? ok({ isBoundAnew: true })
+        : fail("wrong-key", `the passphrase or recovery key does not unlock volume ${name}`),
   });
   const ran = (program: string): string[] => host.calls.filter((call) => call.startsWith(`exec ${program} `));
   return { rescue, host, state, opened, ran };
@@ -141,7 +143,7 @@ describe("on the rescue boot of the disk itself", () => {
     const opened = await fixture.rescue.unlock("vault", new Secret("key", "right"));
     expect(opened).toEqual(ok(["the TPM opens it again from the next boot on"]));
     expect(fixture.state.events.last().map(({ message }) => message)).toEqual([
-      "volume vault was opened at the rescue menu",
+      "volume vault was unlocked from the rescue menu",
     ]);
     expect(await fixture.rescue.unlock("attic", new Secret("key", "right"))).toMatchObject({ ok: false });
     // k0s and other units that depend on the volume are not started.
@@ -219,7 +221,9 @@ describe("when booted from live media", () => {
   test("never mounts or checks a single member of a mirror", async () => {
     const fixture = setUpRescue(live, [installed("/dev/vda", "linux_raid_member")]);
     const inspection = await fixture.rescue.look();
-    expect(inspection.ok && inspection.value.systems[0]?.problem).toBe("it holds linux_raid_member, not ext4 alone");
+    expect(inspection.ok && inspection.value.systems[0]?.problem).toBe(
+      "the partition holds linux_raid_member; expected only ext4",
+    );
     expect((await fixture.rescue.reKey("/dev/vda7")).ok).toBe(false);
     expect((await fixture.rescue.repair("/dev/vda8")).ok).toBe(false);
     expect([...fixture.ran("mount"), ...fixture.ran("e2fsck")]).toEqual([]);

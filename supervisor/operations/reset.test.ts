@@ -168,7 +168,7 @@ describe("a reset", () => {
   });
 
   test("refuses to wipe a data disk that cannot be fully read, without leaving the cluster or erasing anything", async () => {
-    const unknown = ["/dev/vdb: its last MiB can't be read: Input/output error"];
+    const unknown = ["/dev/vdb: failed to read the last MiB of the device: Input/output error"];
     const { run, state, programs, said } = await setUpReset({ unknown }, { isWipingDisks: true });
     const disks = getRecordedInventory("blank-pair").disks.flatMap(({ path, identity }) =>
       path === "/dev/vdb" ? [identity] : [],
@@ -260,7 +260,7 @@ describe("a reset of a disk booted in a different machine", () => {
   );
 
   test("does not uncordon the original when it is refused", async () => {
-    const unknown = ["/dev/vdb: its last MiB can't be read: Input/output error"];
+    const unknown = ["/dev/vdb: failed to read the last MiB of the device: Input/output error"];
     const { run, state, k0s } = await clone({ isWipingDisks: true, isCordoning: true }, { unknown });
     state.owned.put({
       kind: "disk",

@@ -151,7 +151,7 @@ test("waits for pods without an owner and the node's load balancer, but not for 
     { ...pod("new", undefined, "w1", CRASHING), metadata: metadata("new", undefined, MUCH_LATER) },
   );
   expect((await after(0)).missing).toEqual([
-    "this node's load balancer reaches no controller",
+    "this node's load balancer cannot reach any controller",
     "Pod apps/bare: CrashLoopBackOff",
   ]);
 });

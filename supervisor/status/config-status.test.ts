@@ -348,8 +348,8 @@ describe("drifted", () => {
       return (await node.look()).map(({ message }) => message);
     };
     expect(await unit({ activeState: "activating" })).toEqual([]);
-    expect(await unit({ activeState: "inactive" })).toEqual(["k0scontroller.service is inactive, it was active"]);
-    expect(await unit({ isEnabled: false })).toEqual(["k0scontroller.service is disabled, it was enabled"]);
+    expect(await unit({ activeState: "inactive" })).toEqual(["k0scontroller.service is inactive, expected active"]);
+    expect(await unit({ isEnabled: false })).toEqual(["k0scontroller.service is disabled, expected enabled"]);
     expect(await unit({ loadState: "masked" })).toEqual(["k0scontroller.service is masked"]);
     const node = createNode(PLAIN);
     const exec = (flags: string) =>

@@ -24,7 +24,9 @@ describe("handover status", () => {
     state.handover.set({ status: "False", reason: "WaitingForArgoCD", message: "no Argo CD yet", atMs: 0 });
     const report = readHandoverStatus(state, document("automatic"));
     expect(report).toMatchObject({ status: "False", since: "1970-01-01T00:00:00.000Z", message: "no Argo CD yet" });
-    expect(report?.warning).toBe("each start of k0s applies the bootstrap manifest cni over what GitOps made of it");
+    expect(report?.warning).toBe(
+      "each time k0s starts, it reapplies the bootstrap manifest cni and overwrites changes made by GitOps",
+    );
     expect(readHandoverStatus(state, document("disabled"))?.warning).toBeUndefined();
   });
 

@@ -36,7 +36,7 @@ function failedChecks(kubernetes: K0sStanding | undefined): readonly (string | u
 }
 
 test("reports a node on its first start as starting, with what it waits for", async () => {
-  const why = "waiting for the network plug-in";
+  const why = "waiting for the network plugin";
   const { kubernetes, failed } = await inspect({ activeState: "active" }, { isReady: false, isStarting: true, why });
   expect(kubernetes).toMatchObject({ nodeReady: false, nodeStarting: true, nodeMessage: why });
   expect(failed).toEqual([`node: starting for the first time: ${why}`]);
@@ -47,17 +47,17 @@ test("reports why k0s exited while systemd is about to restart it", async () => 
   const { kubernetes, failed } = await inspect({ activeState: "activating", subState: "auto-restart", journal });
   expect(kubernetes).toMatchObject({ active: false, ended: "Etcd health-check timed out" });
   expect(failed).toEqual([
-    "k0s: k0scontroller.service is not active: it ended and is started again (Etcd health-check timed out)",
+    "k0s: k0scontroller.service is not active: it exited and is being restarted (Etcd health-check timed out)",
   ]);
 });
 
 test.each([
   ["/run/corium/apply-open", "its datastore is newer\n", "its datastore is newer"],
   ["/run/corium/apply-open", "", "an interrupted change is being rolled back"],
-  ["/var/lib/corium/state/restore-open", "", "a restore is replacing its data"],
+  ["/var/lib/corium/state/restore-open", "", "a restore is replacing the k0s data"],
   ["/var/lib/corium/reset-erasing", "", "a reset is erasing this node"],
 ])("reports why k0s is held back by %s", async (path, text, held) => {
   const { kubernetes, failed } = await inspect({ activeState: "inactive" }, undefined, { [path]: text });
   expect(kubernetes).toMatchObject({ active: false, held });
-  expect(failed).toEqual([`k0s: k0scontroller.service is not active: it is held back: ${held}`]);
+  expect(failed).toEqual([`k0s: k0scontroller.service is not active: startup is blocked: ${held}`]);
 });

@@ -131,8 +131,8 @@ describe("status", () => {
     expect(storage.volumes).toEqual(volumes);
     expect(health.verdict).toBe("degraded");
     expect(health.checks.filter(({ ok: isOk }) => !isOk)).toEqual([
-      { name: "volume vault", ok: false, message: "locked; `cctl luks unlock NODE vault` opens it" },
-      { name: "volume attic", ok: false, message: "the device that it lies on is missing" },
+      { name: "volume vault", ok: false, message: "locked; unlock it with `cctl luks unlock NODE vault`" },
+      { name: "volume attic", ok: false, message: "the underlying device is missing" },
     ]);
     expect((await createTestStatusService(state).node()).storage).not.toHaveProperty("volumes");
   });
@@ -195,7 +195,7 @@ describe("status", () => {
     };
     const why = "cni plugin not initialized";
     expect(await reportFor({ isReady: false, why })).toEqual([false, why, "degraded", `not ready: ${why}`]);
-    const unknown = "whether it is ready is not known: no answer";
+    const unknown = "readiness unknown: no answer";
     expect(await reportFor({ why: "no answer" })).toEqual([undefined, "no answer", "degraded", unknown]);
     expect(await reportFor({ isReady: true })).toEqual([true, undefined, "healthy", undefined]);
   });
@@ -285,7 +285,7 @@ test("a node that has lost its cluster membership is degraded, with a recovery h
   const { health } = await createTestStatusService(state, { lost }).node();
   expect(health.verdict).toBe("degraded");
   expect(health.checks.find(({ name }) => name === "cluster")?.message).toBe(
-    "the cluster does not know this node any more: its Node object was deleted (since 1970-01-01T00:00:00.000Z); restart it",
+    "this node is no longer in the cluster: its Node object was deleted (since 1970-01-01T00:00:00.000Z); restart it",
   );
 });
 
@@ -453,7 +453,7 @@ describe("addresses", () => {
     const down = [{ name: "wg0", up: false, addresses: ["192.0.2.2/24"], peers: [] }];
     const { failed } = await failedChecksWith({ addresses: async () => [], overlay: async () => down }, { host });
     expect(failed.map(({ name, message }) => [name, message])).toEqual([
-      ["k0s", "k0scontroller.service is not active: it is not started without overlay wg0"],
+      ["k0s", "k0scontroller.service is not active: it cannot start without overlay wg0"],
       ["overlay wg0", "down"],
     ]);
   });
@@ -472,7 +472,7 @@ describe("addresses", () => {
       {
         name: "virtual address",
         ok: false,
-        message: "192.0.2.9 has more than one holder: this node and 52:54:00:00:00:02",
+        message: "192.0.2.9 is held by more than one machine: this node and 52:54:00:00:00:02",
       },
     ]);
     const elsewhere = { ...ha, holder: false, state: "elsewhere" } as const;

@@ -35,7 +35,7 @@ test("every example is valid under this release's schema as a bundle carries it"
 });
 
 test.each([
-  [["node", "name"], undefined, "node.name (line 3): it knows no such field"],
+  [["node", "name"], undefined, "node.name (line 3): unknown field in that release"],
   [["disks", "[]", "mountPoint"], { type: "string", maxLength: 3 }, "disks[0].mountPoint (line 9): too big"],
   [["role"], { type: "string", enum: ["single", "controller"] }, "role (line 1): invalid option"],
   [["join", "token"], { type: "string", pattern: "^H4sI" }, "join.token (line 5): invalid string"],

@@ -46,11 +46,11 @@ describe("the health gates of a trial boot", () => {
     [{ address: undefined }, "eth0 is not up with an address"],
     [{ address: "192.0.2.99" }, "the address 192.0.2.10 is missing"],
     [{ hasRoute: false }, "there is no default route"],
-    [{ nameServer: "" }, "there is no name server"],
+    [{ nameServer: "" }, "there is no DNS server"],
     [{ isMounted: false }, "/var/lib/k0s is not mounted"],
     [{ argument: "" }, "the kernel was not given console=ttyS1"],
     [{ problems: ["no driver"] }, "no driver"],
-    [{ apiRestarts: 5 }, "the API ends and is started again and again"],
+    [{ apiRestarts: 5 }, "the API daemon is crash-looping"],
     [{ takesConfig: false }, "spec.x is gone"],
     [{ panics: true }, "it did not boot as far as its program"],
   ])("with %j, gate A fails and the new k0s never starts", async (health, expectedReason) => {
@@ -64,12 +64,12 @@ describe("the health gates of a trial boot", () => {
   });
 
   test.each<[Partial<SimulatedNodeConditions>, string]>([
-    [{ k0sLoops: true }, "k0s ends and is started again and again: no such flag"],
+    [{ k0sLoops: true }, "k0s is crash-looping: no such flag"],
     [{ isReady: false }, "the Node is not ready: no network plugin"],
     [{ hasKubelet: false, pods: 0 }, "the Node is not ready: the kubelet has not reported since this boot"],
-    [{ hasPodNetwork: false }, "2 pods that ran before do not run: default/web-0 has not started since the boot"],
-    [{ waitingPods: 1 }, "1 pod that ran before does not run: default/web-0 has CrashLoopBackOff"],
-    [{ listsPods: false }, "the pods of this node can't be listed"],
+    [{ hasPodNetwork: false }, "2 previously running pods are not run: default/web-0 has not started since the reboot"],
+    [{ waitingPods: 1 }, "1 previously running pod is not run: default/web-0 has CrashLoopBackOff"],
+    [{ listsPods: false }, "failed to list this node's pods"],
   ])("with %j, gate B fails", async (health, expectedReason) => {
     const node = Object.assign(new TwoSlotMachine(QUICK), { ails: onTrial(health) });
     await node.upgrade(NEW_RELEASE);
@@ -83,7 +83,7 @@ describe("the health gates of a trial boot", () => {
     const node = new TwoSlotMachine(QUICK);
     node.ails = (release) => ({ pods: 230, waitingPods: release === OLD_RELEASE ? 0 : 230 });
     await node.upgrade(NEW_RELEASE);
-    expect(describeOutcome(node)).toContain("230 pods that ran before do not run");
+    expect(describeOutcome(node)).toContain("230 previously running pods are not run");
   });
 
   test("a CronJob that starts a pod every minute does not fail gate B", async () => {
@@ -108,7 +108,7 @@ describe("the health gates of a trial boot", () => {
 
   test.each<[Partial<SimulatedNodeConditions>, string]>([
     [{ hasKubelet: false }, "the kubelet has not reported since this boot"],
-    [{ hasPodNetwork: false }, "default/web-0 has not started since the boot"],
+    [{ hasPodNetwork: false }, "default/web-0 has not started since the reboot"],
     [{ waitingPods: 1 }, "default/web-0 has CrashLoopBackOff"],
     [{ startsJob: true, pods: 2 }, "succeeded"],
   ])("with a record from a release that lists only waiting pods, %j ends with: %s", async (health, end) => {
@@ -162,7 +162,9 @@ describe("the health gates of a trial boot", () => {
   test("an etcd controller keeps the next minor version although gate B fails, and reports that", async () => {
     const node = Object.assign(new TwoSlotMachine({ ...QUICK, kind: "etcd" }), { ails: onTrial({ k0sLoops: true }) });
     await node.upgrade(NEXT_K0S_MINOR_RELEASE);
-    expect(describeOutcome(node)).toStartWith("failed: release 1.1.0 has to stay, although k0s ends");
+    expect(describeOutcome(node)).toStartWith(
+      "failed: release 1.1.0 failed its trial boot but cannot be rolled back: k0s ends",
+    );
     expect([node.env().good, node.violations]).toEqual(["B", []]);
   });
 
@@ -175,7 +177,9 @@ describe("the health gates of a trial boot", () => {
     };
     await Object.assign(node, { dies: "process" }).upgrade(NEXT_K0S_MINOR_RELEASE);
     expect([node.boots, node.violations, node.isK0sUp()]).toEqual([3, [], true]);
-    expect(describeOutcome(node)).toStartWith("failed: release 1.1.0 has to stay, although gate B was cut off");
+    expect(describeOutcome(node)).toStartWith(
+      "failed: release 1.1.0 failed its trial boot but cannot be rolled back: gate B was cut off",
+    );
     expect(await statusOf(node)).toMatchObject({ running: { version: "1.1.0" }, previous: { version: "1.0.0" } });
   });
 
@@ -275,7 +279,9 @@ describe("rolling back a failed trial", () => {
       node.state.meta.get("trial") !== undefined && node.host.clock.monotonicMs() < 100_000;
     node.host.programs.set("mount", (...args) => (isEspUnavailable() ? { exitCode: 32 } : mount(...args)));
     await node.start();
-    expect(describeOutcome(node)).toStartWith("failed: release 1.1.0 was not tried: the ESP can't be mounted");
+    expect(describeOutcome(node)).toStartWith(
+      "failed: the trial boot of release 1.1.0 did not start: failed to mount the EFI system partition",
+    );
   });
 });
 
@@ -328,14 +334,14 @@ describe("returning to the previous release later", () => {
     const node = await upgraded();
     await node.start("rollback");
     expect([node.running, node.env().good, node.last()?.phase]).toEqual([OLD_RELEASE, "A", "succeeded"]);
-    expect((await node.stage(NEW_RELEASE))?.message).toContain("it was left by a rollback");
+    expect((await node.stage(NEW_RELEASE))?.message).toContain("it was replaced by a rollback");
   });
 
   test("a downgrade marks the release it leaves as failed, so the timer does not undo it", async () => {
     const node = await upgraded();
     await node.stage(sampleRelease("1.0.5"), { allowDowngrade: true });
     await node.start();
-    expect((await node.stage(NEW_RELEASE))?.message).toContain("it was left by a downgrade");
+    expect((await node.stage(NEW_RELEASE))?.message).toContain("it was replaced by a downgrade");
   });
 
   test("the previous release is still available after a power loss during a rollback", async () => {
@@ -432,7 +438,7 @@ test.each([
     };
     await node.upgrade(NEXT_K0S_MINOR_RELEASE);
     expect(node.state.operations.list().map(({ failureReason }) => failureReason)).toContain(
-      "the system was renewed from the outside before the trial had ended",
+      "the OS was renewed from boot media before the trial boot had finished",
     );
     expect([node.running, node.isK0sUp(), node.violations]).toEqual([renewed, isK0sExpected, []]);
     await node.upgrade(NEXT_K0S_MINOR_RELEASE);

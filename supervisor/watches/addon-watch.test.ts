@@ -151,7 +151,7 @@ describe("states that k0s cannot recover from by itself", () => {
     await node.fake.clock.sleep(10_000);
     await node.restart([{ name: "web", version: "1.1.0" }]);
     await node.look();
-    expect(node.said()).toEqual(["an upgrade of add-on web was cut off, and is begun anew"]);
+    expect(node.said()).toEqual(["the upgrade of add-on web was interrupted and is being retried"]);
     expect((await node.look())?.[0]).toMatchObject({ state: "released", version: "1.1.0" });
   });
 });

@@ -36,8 +36,8 @@ test("reports a lost address once, and its return", async () => {
     [1_100, "192.0.2.2"],
   ]);
   expect(said).toEqual([
-    "address-gone: address 192.0.2.2 is on no interface; this node was bootstrapped with it, and k0s is not started without",
-    "address-back: address 192.0.2.2 is there again",
+    "address-gone: address 192.0.2.2 is not assigned to any interface; this node was bootstrapped with it, and k0s cannot start without it",
+    "address-back: address 192.0.2.2 is assigned to this node again",
   ]);
   expect(calls.filter((call) => call.startsWith("exec"))).toEqual([]);
 });

@@ -124,7 +124,7 @@ test("reports a changed file once within 15 s without polling, and reports the r
   expect(fixture.told()).toEqual([
     "config-drifted: /etc/hosts was changed",
     "config-pending: edited",
-    "config-in-sync: the node is what was applied again",
+    "config-in-sync: the node is back in sync with the applied document",
   ]);
   await stop();
 });

@@ -51,7 +51,9 @@ test("makes k0s retry a manifest once its missing kind exists", async () => {
   const node = controller(POOL);
   node.stacks.unknownKinds.add(WIDGET);
   const { watcher, told } = await runWatch(node, [[20 * MINUTE, () => undefined]]);
-  expect(told).toEqual([expect.stringContaining("error: k0s refuses of the manifests site: Widget/shop/w")]);
+  expect(told).toEqual([
+    expect.stringContaining("error: k0s failed to apply objects in manifest stack site: Widget/shop/w"),
+  ]);
   expect(watcher.troubles()).toEqual([{ name: "manifests site", message: told[0]?.replace("error: ", "") ?? "" }]);
   // There is no further attempt while nothing changes.
   expect(node.stacks.tries()).toBe(10);

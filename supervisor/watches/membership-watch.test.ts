@@ -88,24 +88,24 @@ describe("node readiness, which k0s itself does not know", () => {
     [
       "reports an Unknown condition as not ready",
       nodeWithReadyStatus("Unknown", ""),
-      { isReady: false, why: "the kubelet has not said why" },
+      { isReady: false, why: "the kubelet reported no reason" },
     ],
     [
       "reports a Node without a condition as not ready",
       { kind: "Node" },
-      { isReady: false, why: "the kubelet has not said why" },
+      { isReady: false, why: "the kubelet reported no reason" },
     ],
     [
       "reports a missing Node",
       404,
-      { isReady: false, why: "the cluster has no Node of this name", isAbsent: true as const },
+      { isReady: false, why: "the cluster has no Node with this name", isAbsent: true as const },
     ],
-    ["reports unknown readiness for a 401", 401, { why: "the API server answered with status 401" }],
+    ["reports unknown readiness for a 401", 401, { why: "the API server responded with status 401" }],
     ["reports unknown readiness without a response", "refused", { why: "no answer" }],
     [
       "reports unknown readiness for a response that is not a Node",
       { kind: "Status" },
-      { why: "the API server answered with something that is no Node" },
+      { why: "the API server's response is not a Node object" },
     ],
   ] satisfies readonly (readonly [string, FakeResponse, unknown])[])("%s", async (_name, says, expected) => {
     const { host, cluster } = machine();
@@ -161,13 +161,13 @@ describe("a node that has lost its cluster membership", () => {
     const { told, events } = await runWatch([200, 200, 404, 404, 404, 200, 200]);
     expect(told.slice(0, 3)).toEqual([undefined, undefined, undefined]);
     expect(told[3]).toBe(
-      "the cluster does not know this node any more: its Node object was deleted (since 2026-05-01T00:03:00.000Z); the kubelet registers when it starts: `cctl restart NODE k0sworker`",
+      "this node is no longer in the cluster: its Node object was deleted (since 2026-05-01T00:03:00.000Z); restart k0s so that the kubelet registers again: `cctl restart NODE k0sworker`",
     );
     expect(told[4]).toBe(told[3] ?? "");
     expect(told.at(-1)).toBeUndefined();
     expect(events.map((line) => line.split(":")[0])).toEqual([
       "error the cluster does not know this node any more",
-      "info the cluster knows this node again",
+      "info this node is a member of the cluster again",
     ]);
   });
 

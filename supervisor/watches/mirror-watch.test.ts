@@ -141,7 +141,7 @@ describe("a mirrored system", () => {
     second.isThere = false;
     show();
     await tend();
-    expect(told).toEqual(["warning: the system runs without its mirror: /dev/vda alone has everything"]);
+    expect(told).toEqual(["warning: the system disk mirror is degraded: /dev/vda alone has everything"]);
     expect(second.state).toBe("out");
     await markSlotBad(mirror);
     // The disk returns under a new name, because the kernel does not reuse a name that is still held.
@@ -150,7 +150,7 @@ describe("a mirrored system", () => {
     show();
     await tend();
     expect(mirror.isCopying()).toBe(true);
-    expect(told[1]).toStartWith("info: taken back into the mirror and being copied to: /dev/vdc3, /dev/vdc4");
+    expect(told[1]).toStartWith("info: re-added to the system disk mirror and now resyncing: /dev/vdc3, /dev/vdc4");
     show();
     await tend();
     expect(generation(second)).toBe(0);
@@ -159,7 +159,7 @@ describe("a mirrored system", () => {
     show();
     await tend();
     expect(told.slice(2)).toEqual([
-      "info: boot loader and boot environment of /dev/vdc are those of /dev/vda again",
+      "info: copied the boot loader and boot environment from /dev/vda to /dev/vdc",
       "info: the system is mirrored on both disks again",
     ]);
     expect(disks.map(generation)).toEqual([1, 1]);
@@ -283,5 +283,5 @@ test("keeps watching the mirror after a check throws", async () => {
       throw new Error("database is locked");
     },
   }).watch(ending.signal);
-  expect(logged).toEqual(Array(2).fill("the mirror of the system could not be watched: database is locked"));
+  expect(logged).toEqual(Array(2).fill("failed to check the system disk mirror: database is locked"));
 });

@@ -70,7 +70,7 @@ describe("with a join token", () => {
     const joinToken = await token("worker");
     expect(await checkJoin(joinToken, { node: "w2" })).toBe("free");
     expect(await checkJoin(joinToken, { node: "w1" })).toContain(
-      "the cluster has a node 'w1' already: machine 0123456789abcdef0123456789abcdef",
+      "a node named 'w1' already exists in the cluster: machine 0123456789abcdef0123456789abcdef",
     );
     // The same machine may reuse its name after a reset.
     expect(await checkJoin(joinToken, { node: "w1", machineId: "0123456789abcdef0123456789abcdef" })).toBe("free");
@@ -79,7 +79,7 @@ describe("with a join token", () => {
   testNeeding(["the stand-in"], "a controller token can check both nodes and etcd members", async () => {
     const joinToken = await token("controller");
     expect(await checkJoin(joinToken, { node: "c2", peerAddress: "127.9.0.2" })).toBe("free");
-    expect(await checkJoin(joinToken, { node: "c1" })).toContain(`etcd has a member 'c1' at ${address} already`);
+    expect(await checkJoin(joinToken, { node: "c1" })).toContain(`etcd already has a member 'c1' at ${address}`);
     expect(await checkJoin(joinToken, { node: "c2", peerAddress: address })).toContain(
       "left behind by an earlier life",
     );
@@ -172,7 +172,7 @@ describe("with a join token", () => {
         const verdict = await checkJoin(joinToken, { node: "w1" });
         return !verdict.includes("(401)") && verdict;
       });
-      expect(answer).toContain("the cluster has a node 'w1' already: machine 0123");
+      expect(answer).toContain("a node named 'w1' already exists in the cluster: machine 0123");
     } finally {
       await k0s.run(["etcd", "leave", "--peer-address", second], { env });
       await follower.dispose();

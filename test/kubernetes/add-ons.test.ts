@@ -48,7 +48,7 @@ describe("an add-on", () => {
     "is not reported as gone before k0s has created the Chart resource type",
     async () => {
       const unknown = await readChartPresences(cluster.host, ["web"]);
-      expect(unknown.get("web")).toEqual({ is: "unknown", why: "the cluster knows no charts" });
+      expect(unknown.get("web")).toEqual({ is: "unknown", why: "the cluster has no Chart resource type" });
       expect(await readChartStates(cluster.host)).toMatchObject({ ok: false });
       await cluster.apply(chartCrd);
       await until("the kind", async () => (await readChartStates(cluster.host)).ok);

@@ -278,7 +278,9 @@ describe("with a worker's join token", () => {
       await cluster.patchStatus("node", "w7", { nodeInfo: { machineID: "another" } });
       const joinToken = await token("abcdef");
       expect(await checkJoin(joinToken, "w8")).toBe("free");
-      expect(await checkJoin(joinToken, "w7")).toContain("the cluster has a node 'w7' already: machine another");
+      expect(await checkJoin(joinToken, "w7")).toContain(
+        "a node named 'w7' already exists in the cluster: machine another",
+      );
       await cluster.kubectl("delete", "secret", "-n", "kube-system", "bootstrap-token-abcdef");
       await until("the token to be forgotten", async () =>
         (await checkJoin(joinToken, "w8")).includes("refuses the join token"),

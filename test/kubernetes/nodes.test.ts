@@ -94,7 +94,7 @@ describe("a drain", () => {
       expect(reports[0]).toContain(
         `pod ${TEST_NAMESPACE}/web-1 is kept by budget ${TEST_NAMESPACE}/web (1 of 1 healthy, 1 wanted)`,
       );
-      expect(reports[0]).toContain(`pod ${TEST_NAMESPACE}/slow-1 has not ended yet`);
+      expect(reports[0]).toContain(`pod ${TEST_NAMESPACE}/slow-1 has not terminated yet`);
       expect(reports[0]).toContain("the kubelet of w2 is not ready");
       const left = await cluster.kubectl("get", "pods", "-n", TEST_NAMESPACE, "-o", "name");
       expect(left.stdout).toBe("pod/agent-1\n");

@@ -147,7 +147,7 @@ describe.skipIf(reason !== undefined)("a disk that another process has open", ()
     try {
       expect(await diskExecutors["disk:wipe"].run(bareStep(device), context)).toMatchObject({
         ok: false,
-        error: { code: "wipe-failed", hint: "something still uses the disk; it was left as it is" },
+        error: { code: "wipe-failed", hint: "the device is still in use, so wipefs did not erase it" },
       });
     } finally {
       closeSync(file);

@@ -195,7 +195,7 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
         const before = devices.map(readSectorsWritten);
         const outcome = await runRenewal(createRenewalPorts(devices, from), name);
         expect(devices.map(readSectorsWritten)).toEqual(before);
-        expect(outcome).toStartWith("the renewal is refused, and nothing was written: ");
+        expect(outcome).toStartWith("cannot renew the installation; nothing was written: ");
         return outcome;
       };
       expect(await refusal(next, "", [device, other])).toMatch(/none is named\n.*serial LOOP,.*\n.*serial LOOP2,/);

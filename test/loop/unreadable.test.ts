@@ -92,9 +92,14 @@ function member(path: string): void {
 
 describe.skipIf(reason !== undefined)("a disk with an unreadable sector", () => {
   test.each([
-    ["where its superblock is", ext4, 2, "its first MiB can't be read: Input/output error"],
-    ["in the first MiB, where no tool looks", ext4, 1900, "its first MiB can't be read: Input/output error"],
-    ["at its very end", ext4, LAST_SECTOR, "its last MiB can't be read: Input/output error"],
+    ["where its superblock is", ext4, 2, "failed to read the first MiB of the device: Input/output error"],
+    [
+      "in the first MiB, where no tool looks",
+      ext4,
+      1900,
+      "failed to read the first MiB of the device: Input/output error",
+    ],
+    ["at its very end", ext4, LAST_SECTOR, "failed to read the last MiB of the device: Input/output error"],
     [
       "where the filesystem of its array is",
       member,

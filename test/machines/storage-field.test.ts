@@ -51,7 +51,7 @@ describe("selecting the intended disk", () => {
         inventory,
       ).map(({ severity, path, message }) => `${severity} ${path}: ${message}`);
     expect(lint(singleDisk)).toEqual([
-      "warning install.mirror: install.mirror is {serial: LARGE}, but this node's system is on /dev/sda (QEMU HARDDISK, serial SMALL, 15.8 GiB) alone",
+      "warning install.mirror: install.mirror is {serial: LARGE}, but this node is installed only on /dev/sda (QEMU HARDDISK, serial SMALL, 15.8 GiB)",
     ]);
     // The system still counts as mirrored while its other disk is absent.
     const member = { type: "linux_raid_member", device: "/dev/sda5", where: "partition 5" };
@@ -131,7 +131,7 @@ describe("selecting the intended disk", () => {
     for (const plan of [planDataDiskOn, planInstallOn]) expect(plan(inventory, "/dev/vdc", true).steps).toEqual([]);
     expect(checkDiskUsability(diskAt("no-links-by-id", "/dev/vdc"), inventory)).toEqual({
       usable: false,
-      reason: "shows neither wwn nor serial nor its place: nothing tells it from another disk",
+      reason: "cannot be identified: it has no wwn, serial or by-path link",
     });
     expect(planDataDiskOn(inventory, "/dev/vda", false).steps.length).toBeGreaterThan(0);
   });

@@ -110,7 +110,7 @@ describe("arrays", () => {
       expect([wrong.exitCode, wrong.stdout]).toEqual([1, ""]);
       expect(wrong.stderr).toContain("is in use by");
       const large = await operator.cctl(replace("tens-a", "--wipe"), 300_000);
-      expect(large.stderr).toContain("take a disk with sectors of the same size");
+      expect(large.stderr).toContain("use a disk with the same sector size");
       const dry = await operator.must(replace("fresh", "--dry-run"), 300_000);
       expect(dry).toMatch(/add disk \/dev\/\S+ \(.*serial fresh.*\) to array parity/);
       const before = await machine.waitArray("parity", isArrayFullyHealthy);

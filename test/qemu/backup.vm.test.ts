@@ -85,7 +85,7 @@ test("keeps the old data if power is lost before the restored cluster responds",
   await node.cut();
   await node.switchOn();
   await node.shell.must("rm -f /etc/k0s/sim-faults/never-ready");
-  expect(await restoring).toMatchObject({ exitCode: 1, stderr: expect.stringContaining("failed and was undone") });
+  expect(await restoring).toMatchObject({ exitCode: 1, stderr: expect.stringContaining("failed and was rolled back") });
   await withJournalOnFailure(async () =>
     expect(await until("k0s answers", () => readConfigMap().catch(() => undefined))).toBe("third"),
   );

@@ -291,7 +291,7 @@ describe("a power loss", () => {
       expect({ documents: now.documents, baseline: now.baseline }).toEqual(documents as typeof now);
       const [undone] = (await operations()).filter(({ kind }) => kind === "apply");
       expect(undone).toMatchObject({ phase: "rolled-back" });
-      expect(undone?.failureReason).toContain("everything was put back");
+      expect(undone?.failureReason).toContain("all changes were rolled back");
       expect((await operator.cctl(["diff", "node1"])).stdout).toBe("in-sync\n");
       expect(await shell.must("systemctl show corium-bootstrap -p ConditionResult --value")).toBe("no");
       // k0s waited for the rollback and never read the reverted file, so no release was installed and then uninstalled.

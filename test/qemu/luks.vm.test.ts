@@ -197,7 +197,7 @@ describe("encrypted volumes", () => {
     expect(locked.health.checks).toContainEqual({
       name: "volume vault",
       ok: false,
-      message: "locked; `cctl luks unlock NODE vault` opens it",
+      message: "locked; unlock it with `cctl luks unlock NODE vault`",
     });
     // The boot must finish. A failed unit makes the system degraded, but a unit whose device timed out does not.
     const settled = "systemctl is-system-running --wait";
@@ -206,7 +206,7 @@ describe("encrypted volumes", () => {
     expect((await shell.run("ls /var/lib/k0s")).stdout).toBe("");
     const wrong = await operator.cctl(["luks", "unlock", "node1", "vault"], 300_000, "not the key\n");
     expect([wrong.exitCode, wrong.stdout]).toEqual([1, ""]);
-    expect(wrong.stderr).toContain("the key does not open volume vault");
+    expect(wrong.stderr).toContain("the passphrase or recovery key does not unlock volume vault");
     const opened = await operator.cctl(["luks", "unlock", "node1", "vault"], 300_000, `${recoveryKey}\n`);
     expect(opened.stderr).toBe("");
     expect(opened.stdout).toBe("volume vault is open\nthe TPM opens it again from the next boot on\n");

@@ -274,7 +274,7 @@ describe("a live system", () => {
         /error: install\.disk: disk \/dev\/vd\w \(no model, serial system, 6 GiB\) holds data: ext4 "OLD-ROOT" on the whole disk at 0x438/,
       );
       expect(await waitForFailure("install", /OLD-ROOT/)).toContain(
-        "hint: wipe: true destroys it; or name another disk",
+        "hint: use wipe: true to erase all data on this disk, or select a different disk",
       );
 
       await apply(installOn("{ disk: { serial: small } }"));

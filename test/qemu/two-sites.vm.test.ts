@@ -275,7 +275,7 @@ test(
     await each.start();
     await each.vm().shell.waitReady(LONG_MS);
     const unresolved = await waitForPeer(14, 11, ({ state }) => state === "unresolved");
-    expect(unresolved.cause).toBe(`no address is known for '${HUB}'; networkd goes on asking`);
+    expect(unresolved.cause).toBe(`cannot resolve '${HUB}'; networkd keeps retrying`);
     expect(await runOn(14, "systemctl is-active k0sworker")).toBe("active");
     await setHubAddress(14, "192.168.77.21");
     const narrow = await waitForPeer(14, 11, ({ state }) => state === "narrow");

@@ -175,7 +175,7 @@ test("the receiver keeps the newest backups encrypted, and they can be fetched a
   expect((await cctl("backup", "fetch", "vault")).err).toContain("give --sender eve or shop");
   expect((await cctl("backup", "fetch", "vault", nameOf(1))).err).toContain("takes --sender");
   expect((await cctl("backup", "fetch", "vault", nameOf(1), "--sender", "shop/../from-eve")).err).toContain(
-    "vault: there is no backup of that name",
+    "vault: backup not found",
   );
   const fetched = await cctl("backup", "fetch", "vault", "--sender", "shop");
   expect(fetched.out).toStartWith(`${names[2]} (`);
@@ -202,8 +202,10 @@ test("a backup does not count as stored if the receiver returns different data",
   const liar = await startScriptedNode(() => ({ body: { backups: "all of them" } }));
   try {
     await configureReceiver(liar);
-    expect(await runNextDay()).toMatchObject({ status: 1, err: expect.stringContaining("what was read back") });
-    expect((await cctl("backup", "list", "n1")).out).toContain("its answer is no list of backups");
+    expect(await runNextDay()).toMatchObject({ status: 1, err: expect.stringContaining("the stored backup") });
+    expect((await cctl("backup", "list", "n1")).out).toContain(
+      "the receiver's response is not a valid list of backups",
+    );
   } finally {
     await liar.close();
   }
@@ -212,7 +214,7 @@ test("a backup does not count as stored if the receiver returns different data",
 test("an older receiver's limit is reported, though it refuses while the backup is still being sent", async () => {
   n1.members.set("kine-state-backup.db", "x".repeat(12 * 1024 * 1024));
   // This is the error text of release 0.1.0.
-  const error = "a backup has at most 268435456 bytes, and this one has 314572800";
+  const error = "the backup is too large: the limit is 268435456 bytes, and this one has 314572800";
   const keys = await mint();
   const older = await listenOnTls({
     ...keys,

@@ -86,15 +86,10 @@ test("a refused backup command changes nothing", async () => {
   };
   await expectRefusal("/b.age is there already", "n1", "--file", "/b.age");
   await expectRefusal("takes a public key", "n1", "--recipient", key.reveal());
-  await expectRefusal("the document schedules no backups", "run", "n1");
+  await expectRefusal("scheduled backups are not enabled in the document", "run", "n1");
   await expectRefusal("has no backup", "fetch", "n1");
   await expectRefusal("is not the name of a backup", "fetch", "n1", "../corium.db");
-  await expectRefusal(
-    "n1: there is no backup of that name",
-    "fetch",
-    "n1",
-    "corium-n1-00000000-20200101T000000.000Z.tar.age",
-  );
+  await expectRefusal("n1: backup not found", "fetch", "n1", "corium-n1-00000000-20200101T000000.000Z.tar.age");
   beginOperation(backups.ports, "drain", { kind: "local" });
   await expectRefusal("(drain) is running", "n1");
   expect(node.state.operations.list().filter(({ kind }) => kind === "backup")).toEqual([]);
@@ -114,7 +109,9 @@ test("refuses a readonly operator before creating a backup key", async () => {
 });
 
 test("reports the missing recipient for an older document, and starts the timer once a key and bucket are set", async () => {
-  expect((await apply("{enabled: true}")).all).toContain("no backup is made, since there is no key to encrypt it to");
+  expect((await apply("{enabled: true}")).all).toContain(
+    "no backup is made, since there is no public key to encrypt the backup with",
+  );
   expect((await cctl("status", "n1")).out).toMatch(/degraded[^]*backup: no backup is made[^]*cctl backup\s+key/);
   expect(node.machine.text(BACKUP_TIMER_PATH)).toBeUndefined();
 

@@ -248,6 +248,9 @@ describe("stories", () => {
     expect((await story.type("apply node1 --file node.yaml --yes")).status).toBe(0);
     write("later.yaml", `${withAddon}upgrades:\n  automatic: download\n`);
     const late = await story.type(`apply node1 --file later.yaml --yes --if-match ${etag}`);
-    expect([late.status, late.err]).toEqual([1, expect.stringContaining("node1: somebody applied in between")]);
+    expect([late.status, late.err]).toEqual([
+      1,
+      expect.stringContaining("node1: another document was applied in the meantime"),
+    ]);
   });
 });

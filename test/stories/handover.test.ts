@@ -93,7 +93,9 @@ describe("one controller", () => {
     await startNodes(["n1"], "single", "disabled");
     const result = await cctl("handover n1 --yes");
     expect(result.status).toBe(1);
-    expect(result.err).toContain("network.handover.mode is disabled; apply a document with manual or automatic first");
+    expect(result.err).toContain(
+      "network.handover.mode is disabled; first apply a document that sets it to manual or automatic",
+    );
   });
 });
 
@@ -103,7 +105,7 @@ describe("three controllers", () => {
   test("hands over one at a time with the leader last, waiting for each k0s to come up", async () => {
     await startNodes(NAMES, "controller");
     const result = await cctl("handover n1 n2 n3", { answers: ["y"] });
-    expect(result.err).toContain("Hand the CNI over on n1, then n3, then n2? [y/N] y\n");
+    expect(result.err).toContain("Stop managing the CNI on n1, then n3, then n2? [y/N] y\n");
     expect([result.status, started, handedOver()]).toEqual([0, ["n1", "n3", "n2"], [true, true, true]]);
     expect(phases()).toEqual(["succeeded", "succeeded", "succeeded"]);
   });

@@ -155,7 +155,7 @@ test.each([
   ["private-key a b --file new.key", "has no peer with the key"],
   ["private-key hub a b --file new.key", "makes its key itself"],
   ["private-key a hub", "--file FILE is needed"],
-  ["preshared-key hub b --file new.key", "no secret that the node is given and uses"],
+  ["preshared-key hub b --file new.key", "not a supplied secret that the node uses"],
 ])("%s changes nothing", async (line, message) => {
   expect((await cctl(`cluster ${line} --yes`)).err).toContain(message);
   expect(phases()).toEqual([undefined, undefined, undefined]);
@@ -167,7 +167,7 @@ test("a changed key file shows as a difference and is applied only with confirma
   expect((await cctl("diff b --file b.yaml")).status).toBe(5);
   const unconfirmed = await cctl("apply b --file b.yaml --yes");
   expect([unconfirmed.status, interfaces.b.key]).toEqual([0, KEYS.b]);
-  expect(unconfirmed.out).toContain("an apply with --confirm-within 2m takes it");
+  expect(unconfirmed.out).toContain("to use the new key, apply with --confirm-within 2m");
   await cctl("apply b --file b.yaml --confirm-within 2m --yes");
   expect([(await cctl("confirm b")).status, interfaces.b.key]).toEqual([0, NEW]);
   expect((await cctl("diff b --file b.yaml")).status).toBe(0);

@@ -66,7 +66,7 @@ test.each(["operations n2 --output json", "pki revoke bob --output json", "pki r
     fleet.nodes[1].isAway = false;
     expect(await accessStatuses("bob")).toEqual([4, 0, 4]);
     expect(nodeLines((await fleet.type("pki show")).out)).toEqual([
-      "n2 (N2) has not heard that these are revoked: bob",
+      "n2 (N2) has not been notified that these certificates are revoked: bob",
     ]);
     const laterRun = await fleet.type(later);
     expect([laterRun.status, typeof JSON.parse(laterRun.out)]).toEqual([0, "object"]);
@@ -157,7 +157,7 @@ test("reports a node of an older release as unprotected, keeps working with it, 
   const result = await fleet.type("pki revoke bob --yes");
   expect([result.status, result.out]).toEqual([
     1,
-    expect.stringContaining("NOT told: its release takes no revocations"),
+    expect.stringContaining("NOT told: the node's release does not support certificate revocation"),
   ]);
   const listing = await fleet.type("operations old -o json");
   expect([listing.status, JSON.parse(listing.out), listing.err]).toEqual([

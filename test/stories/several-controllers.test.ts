@@ -73,7 +73,9 @@ describe("cctl apply N1 N2 N3", () => {
     const result = await cctl("apply n1 n2 n3 --file site.yaml", { answers: ["y"] });
     expect(result.status).toBe(0);
     expect(result.out.match(/^plan for /gm)).toHaveLength(1);
-    expect(result.out).toContain("written on all, then one at a time: n1, n3, n2 (leads)\n");
+    expect(result.out).toContain(
+      "the files are written on all nodes, then applied one node at a time: n1, n3, n2 (leads)\n",
+    );
     expect(result.err).toContain("Apply this to n1, n3, n2? [y/N] y\n");
     expect(restarts).toEqual([
       { name: "n1", isWrittenEverywhere: true },
@@ -111,7 +113,9 @@ describe("cctl apply N1 N2 N3", () => {
     );
     for (const { k0s } of nodes) k0s.badChart = "web";
     const result = await cctl("apply n1 n2 n3 --file site.yaml --yes");
-    expect(result.err).toContain("all of them have it, but helm failed to release an add-on");
+    expect(result.err).toContain(
+      "the document was applied on all controllers, but Helm failed to install or upgrade an add-on",
+    );
     expect(result.err).toContain("chart web fails: can't locate chart");
     expect(result.status).toBe(1);
     expect(nodes.filter(({ state }) => state.baseline.get()?.document.text.includes("0.9.9"))).toHaveLength(3);
@@ -135,7 +139,9 @@ describe("cctl apply N1 N2 N3", () => {
     );
     const result = await cctl("apply n1 n2 n3 --file site.yaml --yes");
     expect(result.status).toBe(1);
-    expect(result.err).toContain("all of them have it, but not all of its manifests are in the cluster");
+    expect(result.err).toContain(
+      "the document was applied on all controllers, but some of its manifests were not applied to the cluster",
+    );
     expect(result.err).toContain("Widget/a/w (the cluster has no kind Widget");
     expect(nodes.map(({ state }) => state.baseline.get()?.document.text.includes("Widget"))).toEqual([
       true,
@@ -183,7 +189,10 @@ describe("cctl apply N1 N2 N3", () => {
   test("refuses a file for another cluster", async () => {
     operator.put("other.yaml", documentText("n1", ADDON).replace("shop", "ship"));
     const result = await cctl("apply n1 n2 n3 --file other.yaml --yes");
-    expect([result.status, result.err]).toEqual([1, "cctl: the file is of cluster ship, the nodes are of shop\n"]);
+    expect([result.status, result.err]).toEqual([
+      1,
+      "cctl: the document is for cluster ship, but the nodes belong to cluster shop\n",
+    ]);
   });
 
   test("stops at a failing node, and reports each node's state and how to continue", async () => {
@@ -194,14 +203,17 @@ describe("cctl apply N1 N2 N3", () => {
     // The leader was never restarted. The failed node was restarted again with its old files.
     expect(restarts.map(({ name }) => name)).toEqual(["n1", "n3", "n3"]);
     expect(result.err).toContain(
-      "n3 did not come back with it; the others were not restarted".replace("n3", "n3 (" + nodeAt(2).address + ")"),
+      "n3 did not come back up with the change; the remaining controllers were not restarted".replace(
+        "n3",
+        "n3 (" + nodeAt(2).address + ")",
+      ),
     );
     const line = (index: number, stateText: string): string =>
       `  ${NAMES[index]} (${nodeAt(index).address}): ${stateText}\n`;
     expect(result.err).toContain(line(0, "has it"));
-    expect(result.err).toContain(line(2, "failed, and has its old files again"));
+    expect(result.err).toContain(line(2, "failed and was rolled back"));
     expect(result.err).toContain(line(1, "as before, k0s was not restarted"));
-    expect(result.err).toContain("correct the file and apply it to all again");
+    expect(result.err).toContain("fix the file and apply it to all controllers again");
     expect(phases()).toEqual(["succeeded", "cancelled", "rolled-back"]);
 
     const status = await cctl("status n1 n2 n3 --check");

@@ -106,7 +106,8 @@ export function installFakeSlots({ services, state }: StoryNode): FakeSlots {
     if (to === undefined) return fail("nothing-staged", "the other slot has no such release");
     if (request.isDryRun) return planned(to);
     const hasNoKey = request.skipBackup !== true && request.backupRecipients === undefined;
-    if (planTo(to).backupFolder !== undefined && hasNoKey) return fail("backup", "there is no key to encrypt it to");
+    if (planTo(to).backupFolder !== undefined && hasNoKey)
+      return fail("backup", "there is no public key to encrypt the backup with");
     return begin("upgrade", request, async (run) => {
       const { running, failed, snapshots } = slots.is;
       if (planTo(to).backupFolder !== undefined && request.skipBackup !== true)
@@ -114,7 +115,7 @@ export function installFakeSlots({ services, state }: StoryNode): FakeSlots {
       const { version, digest, k0sVersion } = to;
       const release = { version, digest, k0sVersion };
       slots.is = { running, failed, snapshots, target: { ...release, state: "trial" } };
-      run.report("waiting for k0s to answer");
+      run.report("waiting for k0s to respond");
       const reason = await slots.onTrial();
       slots.is =
         reason === undefined

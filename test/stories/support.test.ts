@@ -326,8 +326,8 @@ test("an unhealthy node returns what it can, and lists what is missing", async (
   for (const line of [
     "status.json: missing: no status",
     "events.json: missing: the database is damaged",
-    "journal/k0s.log: the journal can't be read (Input/output error)",
-    "machine/lsblk.txt: no end in 10 s",
+    "journal/k0s.log: failed to read the journal: Input/output error",
+    "machine/lsblk.txt: timed out after 10 s",
     "machine/wg.txt: missing: wg can't be run (not-found)",
   ]) {
     expect(archive["CONTENTS.txt"]).toContain(line);
@@ -349,7 +349,9 @@ test("a hanging or oversized part is skipped alone, and only admins can create a
   );
   expect(archive).toEqual({
     good: "good",
-    "CONTENTS.txt": expect.stringContaining("  hangs: missing: no answer in 1 s\n  large: missing: it is too large\n"),
+    "CONTENTS.txt": expect.stringContaining(
+      "  hangs: missing: timed out after 1 s\n  large: missing: exceeds the size limit\n",
+    ),
   });
   const { call } = await fakeApi();
   const responses = await Promise.all(

@@ -83,7 +83,7 @@ async function screenshot(name: string, viewport = DESKTOP, colorScheme: "light"
 
 test("the link file logs in, and the overview shows a row per node, a hint per fault and a summary", async () => {
   await page.goto(pathToFileURL(ui.file).href);
-  await waitForText("Not all is well: shop-3 gives no status, shop-2 needs attention.");
+  await waitForText("Warning: shop-3 gives no status, shop-2 needs attention.");
   expect([page.url(), await page.evaluate("document.cookie")]).toEqual([`${ui.origin}/`, ""]);
   expect(await rowOf("shop-1")).toMatch(/healthy.*in-sync.*0\.1\.0.*v1\.36.*cpu 12.*holds 192\.0\.2\.100/s);
   expect(await rowOf("shop-2")).toMatch(/degraded.*drifted/s);
@@ -200,7 +200,7 @@ test("a readonly certificate gets no Apply tab, and the page shows no verdict af
   await page.goto(readonlyUi.origin);
   await waitForText("This browser is not let in");
   await page.goto(pathToFileURL(readonlyUi.file).href);
-  await waitForText("All is well: shop-1 is healthy and in sync.");
+  await waitForText("OK: shop-1 is healthy and in sync.");
   await link("shop-1").click();
   await waitForText("processor");
   expect([await link("Apply").count(), await page.getByRole("button").allInnerTexts()]).toEqual([0, ["Refresh"]]);

@@ -95,13 +95,13 @@ test("stops at the first failure and reports each node, and a rerun skips finish
   const result = await cctl("upgrade c1 c2 c3 w1 FILE --yes");
   expect(result.err).toContain("k0s did not answer\n");
   expect(result.err).toContain(
-    "  c1: untouched\n  c2: done\n  c3: failed, and is back on its old release\n  w1: untouched\n",
+    "  c1: untouched\n  c2: done\n  c3: failed and rolled back to the old release\n  w1: untouched\n",
   );
   expect([result.status, touched(), cordoned(), holder()]).toEqual([1, ["c2", "c3"], [], ""]);
 
   duringReboot = {};
   const refused = await cctl("upgrade c1 c2 c3 w1 FILE --yes");
-  expect(refused.err).toStartWith("cctl: c3 can't take it; no node was changed\n");
+  expect(refused.err).toStartWith("cctl: c3 did not accept the release; no node was changed\n");
   expect(touched()).toEqual(["c2", "c3"]);
   const again = await cctl("upgrade c1 c2 c3 w1 FILE --yes --retry-failed -o json");
   const outcomes = (JSON.parse(again.out) as { outcome: string }[]).map(({ outcome }) => outcome);
@@ -121,7 +121,7 @@ test("a disruption budget that blocks the drain cancels the upgrade and uncordon
   cluster.kube.budgets = [{ namespace: "shop", name: "one", selector: { matchLabels: { app: "db" } }, allowed: 0 }];
   const result = await cctl("upgrade w1 w2 FILE --via c1 --yes");
   expect(result.err).toContain("pod shop/db is kept by budget shop/one");
-  expect(result.err).toContain("  w1: has it staged, and runs its old release\n  w2: untouched\n");
+  expect(result.err).toContain("  w1: release staged; still running the old release\n  w2: untouched\n");
   expect([result.status, boots, cordoned(), holder()]).toEqual([1, [], [], ""]);
 });
 
@@ -173,18 +173,18 @@ test("refuses to give a worker a newer k0s than its controllers, all of which mu
 test("before a minor version upgrade, only the first controller makes a backup, for the operator's key", async () => {
   const backups = () => NAMES.flatMap((name) => nodes[name].slots.backedUpFor?.map((key) => `${name} ${key}\n`) ?? []);
   const all = `upgrade c1 c2 c3 ${minor}`;
-  expect((await cctl(`${all} --dry-run --no-backup`)).out).toContain("no backup is made: as was asked for\n");
+  expect((await cctl(`${all} --dry-run --no-backup`)).out).toContain("skipping the backup: as was asked for\n");
   const dry = await cctl(`${all} --dry-run`);
   expect([dry.out, dry.err]).toEqual([expect.stringContaining("c2 makes a backup first, into /backups"), ""]);
   duringReboot.c3 = () => "it fails once";
   expect((await cctl(`${all} --yes`)).out).toContain(
-    "c2: has a backup of 1.0.0; keep it elsewhere: cctl backup fetch c2 before.tar.age\n",
+    "c2: created a backup of 1.0.0; copy it off the node with cctl backup fetch c2 before.tar.age\n",
   );
   duringReboot = {};
   const rest = await cctl(`${all} --yes --retry-failed`);
   expect([rest.status, rest.out]).toEqual([
     0,
-    expect.stringContaining("no backup is made: a controller has that minor"),
+    expect.stringContaining("skipping the backup: a controller has that minor"),
   ]);
   expect(backups()).toEqual([`c2 ${(await cctl("backup key")).out}`]);
 });
@@ -203,9 +203,11 @@ test("starting a staged minor version makes a backup, although the node had no k
 });
 
 test("notes that a worker without a controller is not drained, and refuses a worker of another cluster", async () => {
-  expect((await cctl("upgrade w1 FILE --dry-run")).out).toContain("it is not drained: no controller is named");
+  expect((await cctl("upgrade w1 FILE --dry-run")).out).toContain(
+    "the node is not drained: no controller was specified",
+  );
   cluster.kube.nodes.delete("w2");
-  expect((await cctl("upgrade c1 w2 FILE --yes")).err).toContain("w2 is no node of the cluster of c1");
+  expect((await cctl("upgrade c1 w2 FILE --yes")).err).toContain("w2 is not a member of the same cluster as c1");
 });
 
 test("the Lease blocks other upgrades even after Ctrl-C, and rerunning the command resumes and cleans up", async () => {
@@ -215,7 +217,7 @@ test("the Lease blocks other upgrades even after Ctrl-C, and rerunning the comma
   duringReboot.c3 = () => (interrupt.abort(), booted.promise);
   const interrupted = await cctl("upgrade c3 c1 FILE --yes", { signal: interrupt.signal });
   expect(interrupted.err).toContain("the Lease is still held");
-  expect(interrupted.err).toContain("  c3: not known; it goes on by itself\n  c1: untouched\n");
+  expect(interrupted.err).toContain("  c3: unknown; the node continues on its own\n  c1: untouched\n");
   expect(cordoned()).toEqual(["c3"]);
 
   for (const store of ["/bob", "/home/ann/.corium"]) {

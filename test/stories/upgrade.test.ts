@@ -52,7 +52,7 @@ n1: runs 1.1.0 (bbbbbbbb), marked good
   expect(result.err).toContain("Upgrade n1? [y/N] y\n");
   expect([result.status, slots.is.running]).toEqual([0, NEW_STORY_RELEASE]);
   const again = await cctl("upgrade n1 FILE");
-  expect(again.out).toBe("n1: sent 0 of 600000 bytes (0 B, 0 %)\nn1: runs this release already, nothing to do\n");
+  expect(again.out).toBe("n1: sent 0 of 600000 bytes (0 B, 0 %)\nn1: already runs this release, nothing to do\n");
   expect(again.status).toBe(0);
 
   expect((await cctl("rollback n1 --yes")).out).toEndWith("n1: runs 1.0.0 (aaaaaaaa), marked good\n");
@@ -63,7 +63,7 @@ test("writes no slot in a dry run, if declined, or without a terminal", async ()
     `upgrade n1 ${bundles.write({ ...NEW_STORY_RELEASE, version: "2.0.0", k0sVersion: "v1.37.0+k0s.0" })} --dry-run`,
   );
   expect(dry.out).toContain("k0s v1.36.3+k0s.2 → v1.37.0+k0s.0, another minor version\n");
-  expect(dry.out).toContain("can't be taken back: the datastore\n");
+  expect(dry.out).toContain("cannot be rolled back: the datastore\n");
   const others = [await cctl("upgrade n1 FILE", { answers: ["n"] }), await cctl("upgrade n1 FILE")];
   expect([dry, ...others].map(({ status }) => status)).toEqual([0, 1, 1]);
   expect(slots.is).toEqual({ running: OLD_STORY_RELEASE, failed: [], snapshots: [] });
@@ -119,7 +119,7 @@ test.each([
   ["upgrade FILE", 2, "the nodes first"],
   ["upgrade FILE n1", 2, "the nodes first"],
   ["upgrade n1 n1 FILE", 2, "named twice"],
-  ["upgrade n1 --stage-only", 2, "--stage-only needs a bundle"],
+  ["upgrade n1 --stage-only", 2, "--stage-only requires a bundle"],
   ["upgrade n1 FILE --settle soon", 2, "'soon': wanted a duration"],
   ["upgrade n1 FILE --settle 5s", 2, "from 60s to 24h"],
   ["upgrade --status n1 FILE", 2, "neither a bundle"],

@@ -47,7 +47,7 @@ describe("cctl cluster names", () => {
       expect(textOf(name)).toContain("# The switch drops multicast.");
       expect(site.node(name).state.events.last().at(-1)).toMatchObject({
         kind: "cluster-changed",
-        message: "changed in turn with other nodes: cluster.subjectAltNames",
+        message: "changed as part of a rolling cluster change: cluster.subjectAltNames",
       });
     }
     const again = await site.cctl("cluster names n1 n2 n3 --add K8S.example.net --yes");

@@ -57,7 +57,7 @@ export function fakeFiles({ call, image: imageFiles, keptEtc, nowMs, onWrite }: 
   /** Wraps a method so that a disk I/O error can be injected into it. */
   const tracked = <T>(name: string, work: () => Result<T, AppError>): Promise<Result<T, AppError>> =>
     call(name, work, () =>
-      err(appError("EIO", `${name.split(" ")[1] ?? name} can't be read or written: the disk fails`)),
+      err(appError("EIO", `${name.split(" ")[1] ?? name} cannot be read or written: disk I/O error`)),
     );
 
   const normalize = (path: string): string => (path.length > 1 ? path.replace(/\/+$/, "") : path);

@@ -35,8 +35,7 @@ export function fakeHost(options: FakeHostOptions = {}): FakeHost {
   let monotonicMs = 1_000;
   let seed = 1;
   let http: Http =
-    options.http ??
-    (async (request) => err(appError("dns", `no address is known for ${new URL(request.url).hostname}`)));
+    options.http ?? (async (request) => err(appError("dns", `failed to resolve ${new URL(request.url).hostname}`)));
   const programs = new Map<string, FakeProgram>(Object.entries({ ...healthyDiskPrograms, ...options.programs }));
   const disk = fakeFiles({
     call,

@@ -228,7 +228,7 @@ const ruleSamples: Samples<typeof ruleMessages> = {
   caNoCertSign: [[]],
   caExpired: [["2026-03-01", "2026-05-01"]],
   caNotYet: [["2027-03-01", "2026-05-01"]],
-  tokenForm: [["it is not base64"]],
+  tokenForm: [["the token is not base64"]],
   tokenRole: [["controller", "worker"]],
   tokenServer: [["192.0.2.10", "192.0.2.100"]],
   tokenExpired: [["2026-03-01", "2026-05-01"]],

@@ -78,17 +78,17 @@ test("shows what is lost, prompts, follows the restore and explains how to rejoi
     - every change since
   kept:
     - the node's document
-  to be switched off first:
-    - n2 (192.0.2.12) does not answer; make sure that it is off, not cut off
-restored: the cluster answers
-The former controllers still have the old cluster. Each stands down as soon as it and this node reach each other.
-Keep this node on, switch them on, and reset them; ONE at a time if the network between them is in doubt.
-Each one's document needs  join: { tokenFrom: { file: /etc/corium/secrets/join-token } }
+  power off first:
+    - n2 (192.0.2.12) does not respond; make sure it is powered off, not just unreachable
+restored: the cluster is responding
+The stale controllers still hold the old cluster's data. Each is fenced as soon as it and this node can reach each other.
+Keep this node on, then power them on and reset them; ONE at a time if the network between them is unreliable.
+Each controller's document needs  join: { tokenFrom: { file: /etc/corium/secrets/join-token } }
   cctl join-token n1 --role controller --expiry 24h --output-file join-token
   cctl reset 192.0.2.12 --destroy-cluster
   cctl enroll 192.0.2.12 --config n2.yaml --secret join-token=join-token
 `);
-  expect(result.err).toStartWith(`take cluster shop back to ${AT}? [y/N] y`);
+  expect(result.err).toStartWith(`restore cluster shop to its state at ${AT}? [y/N] y`);
   expect([result.status, begun().length]).toEqual([0, 1]);
   expect(peer.requests.map(({ body }) => body).join()).not.toContain("AGE-SECRET-KEY");
 });
@@ -147,7 +147,7 @@ test("refuses before prompting while a stale controller is still reachable", asy
 test("refuses a truncated, modified or wrongly encrypted file by name, without contacting the node", async () => {
   const { host, peer, restore, bytes } = await setUpRestore();
   host.put("/other.key", (await generateBackupKeyPair()).key.reveal());
-  expect((await restore(["--yes", "--key", "/other.key"])).err).toContain("/b.age was not encrypted to this key");
+  expect((await restore(["--yes", "--key", "/other.key"])).err).toContain("/b.age was not encrypted for this key");
   host.put("/b.age", bytes.subarray(0, -100));
   expect((await restore(["--yes"])).err).toContain("/b.age was cut");
   host.put(

@@ -40,7 +40,7 @@ const faultsOf = (look: Partial<NodePollResult>) =>
 
 test("shows each fault once, with the node's own hint and name, or else a default next step", () => {
   const checks = [
-    { name: "volume a", ok: false, message: "locked; `cctl luks unlock NODE a` opens it" },
+    { name: "volume a", ok: false, message: "locked; unlock it with `cctl luks unlock NODE a`" },
     { name: "mount /a", ok: false, message: "not mounted" },
     { name: "new kind", ok: false, message: "red\u001b[31m" },
   ];
@@ -67,7 +67,7 @@ test("a malformed status from one node does not break the other rows", () => {
     "admin",
   );
   expect(nodes.map(({ state }) => state.word)).toEqual(["no status", "healthy"]);
-  expect(nodes[0]?.faults[0]?.what).toEqual([{ text: "its status is not understood" }]);
+  expect(nodes[0]?.faults[0]?.what).toEqual([{ text: "failed to parse the node's status" }]);
 });
 
 test("reports a problem when healthy controllers disagree on cluster settings", () => {
@@ -77,7 +77,7 @@ test("reports a problem when healthy controllers disagree on cluster settings", 
       name,
     );
   const { verdict, faults } = buildOverview([nodeNamed("a"), nodeNamed("b")], "admin");
-  expect(verdict.word).toBe("Not all is well: the controllers of a cluster disagree.");
+  expect(verdict.word).toBe("Warning: the controllers of a cluster have different settings.");
   expect(textOf(faults[0]?.cure ?? [])).toBe("cctl apply to all of them");
 });
 
@@ -85,7 +85,7 @@ test("shows a first boot as in progress, and tells the operator to apply a docum
   const blank = { ...healthyNode, phase: "provisioning", config: { state: "unconfigured", reasons: [] } } as const;
   const status = ok({ ...blank, operation: { id: "op1", kind: "bootstrap" } });
   const { verdict } = buildOverview([cachedNode({ status, ...watching({ phase: "running" }) })], "admin");
-  expect(verdict.word).toBe("Not all is well: n1 is still at work.");
+  expect(verdict.word).toBe("Warning: n1 is running an operation.");
   expect(faultsOf({ status: ok(blank) })?.[0]?.[2]).toContain("cctl apply n1");
 });
 
@@ -102,7 +102,7 @@ test("offers no Keep button for a change that this certificate cannot confirm", 
 test("keeps counting down while a change makes the node unreachable, and reports the rollback", () => {
   const cutOff = { ...watching({}, { leftMs: 60_000, needsNewCa: false }), status: fail("unreachable", "silent") };
   expect(rowOf(cutOff)?.running).toMatchObject({ leftMs: 59_000, canKeep: false, canTakeBack: false });
-  expect(faultsOf(watching({ phase: "rolled-back", failureReason: "it was not confirmed in time" }))).toEqual([
-    ["apply rolled-back", "it was not confirmed in time", "cctl operations n1 op1 says how far it came"],
+  expect(faultsOf(watching({ phase: "rolled-back", failureReason: "the change was not confirmed in time" }))).toEqual([
+    ["apply rolled-back", "the change was not confirmed in time", "cctl operations n1 op1 says how far it came"],
   ]);
 });

@@ -111,7 +111,7 @@ describe("correcting the document during the first boot", () => {
     const { step, warnings } = await planCorrection(host, base + stack("old"), base + stack("new"), true);
     expect([step, warnings]).toEqual([
       undefined,
-      ["k0s was started with the manifests of 'old', which the document does not have any more: they stay"],
+      ["manifest stack 'old' is no longer in the document, but is kept because k0s was already started with it"],
     ]);
   });
 

@@ -81,7 +81,7 @@ describe("checking the cluster with the join token", () => {
   test("warns but allows the join if the queries are forbidden", async () => {
     for (const role of ["worker", "controller"] as const) {
       const { said } = await runJoinCheck(role, (cluster) => (cluster.status = 403));
-      expect(said).toContain("whether the cluster has a node 'n2' already could not be asked");
+      expect(said).toContain("whether the cluster has a node 'n2' already failed to query the k0s service");
       expect(said).toContain("status 403");
     }
   });
@@ -105,7 +105,7 @@ describe("checking the cluster with the join token", () => {
       Object.defineProperty(cluster, "status", { get: () => (++count < 3 ? 503 : undefined) });
     });
     expect(said).toBe("free");
-    expect(messages[0]).toBe("waiting for the cluster to answer: https://192.0.2.10:6443 answered with status 503");
+    expect(messages[0]).toBe("waiting for the cluster to respond: https://192.0.2.10:6443 answered with status 503");
   });
 });
 
@@ -135,7 +135,7 @@ describe("an existing Node with the requested name", () => {
   test("is taken if it belongs to another machine, even one that is off", () => {
     const other = node({ nodeInfo: { machineID: "x", systemUUID: "y" }, ...ready("Unknown") });
     expect(describeVerdict(checkNodeNameConflict(other, thisNode))).toBe(
-      "the cluster has a node 'n2' already: machine x, not ready",
+      "a node named 'n2' already exists in the cluster: machine x, not ready",
     );
   });
 });

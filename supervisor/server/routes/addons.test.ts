@@ -62,11 +62,11 @@ test("lists the release's volumes in the plan, and removes nothing without that 
   const { k0s, call, plan } = await controller(claims);
   const { volumes, confirmation } = await plan();
   expect(volumes).toEqual([
-    "volume claim apps/data is deleted, and its data is then LOST FOR GOOD",
-    "volume claim apps/keep stays, with its data",
+    "volume claim apps/data is deleted, and its data is then PERMANENTLY LOST",
+    "volume claim apps/keep and its data are kept",
     "volume claim apps/logs is deleted, and its volume is retained",
-    "volume claim apps/set-0 stays, with its data",
-    "volume claim apps/set-1 is deleted if its owner is, and its data is then LOST FOR GOOD",
+    "volume claim apps/set-0 and its data are kept",
+    "volume claim apps/set-1 is deleted if its owner is, and its data is then PERMANENTLY LOST",
   ]);
   expect((await call("POST", PATH, { json: { confirmation }, as: operatorCaller("operator") })).status).toBe(403);
   claims.push(claim("late", { annotations: HELM_ANNOTATIONS }));

@@ -9,7 +9,10 @@ setDefaultTimeout(120_000);
 
 const path = "/v1/baseline";
 const json = { document: "role: single\n" };
-const stateProblem = { code: "no-baseline", message: "the database does not say what this node runs" };
+const stateProblem = {
+  code: "no-baseline",
+  message: "the database has no baseline (the record of the document that this node runs)",
+};
 
 test("refuses adoption on a node that has a baseline or was never in service", async () => {
   const fresh = await fakeApi();

@@ -60,7 +60,7 @@ describe("POST /v1/lifecycle/cordon", () => {
   test("lists the existing nodes for an unknown name, and requires a name on a controller without a kubelet", async () => {
     const { api, kube } = await controller("role: controller\n");
     const none = await api.call("POST", "/v1/lifecycle/cordon", { json: { node: "w9" } });
-    expect([none.status, none.json["error"]]).toEqual([404, "the cluster has no node w9; it has n1, w1"]);
+    expect([none.status, none.json["error"]]).toEqual([404, "node w9 not found in the cluster; its nodes are n1, w1"]);
     const own = await api.call("POST", "/v1/lifecycle/cordon", { json: {} });
     expect([own.status, own.json["reason"]]).toEqual([409, "no-kubelet"]);
     kube.failure = { exitCode: 1, stderr: "The connection to the server was refused\n" };
@@ -118,7 +118,7 @@ describe("POST /v1/lifecycle/drain", () => {
     const operation = await waitForOperation(api, id);
     expect(operation.phase).toBe("failed");
     const blockedMessage = "pod shop/web-1 is kept by budget shop/web (1 of 1 healthy, 1 wanted)";
-    expect(messages.at(-1)).toBe(`waiting for the pods of w1 to go: ${blockedMessage}`);
+    expect(messages.at(-1)).toBe(`waiting for the pods on w1 to be evicted: ${blockedMessage}`);
     expect(operation.failureReason).toContain(blockedMessage);
     expect(kube.pods[0]?.node).toBe("w1");
     expect(kube.nodes.get("w1")?.unschedulable).toBe(true);
@@ -144,8 +144,8 @@ describe("POST /v1/lifecycle/drain", () => {
     const response = await api.call("POST", "/v1/lifecycle/drain", { json: { node: "w1" } });
     const operation = await waitForOperation(api, response.json["operation"]);
     expect([operation.phase, kube.drains]).toEqual(["failed", 3]);
-    expect(operation.failureReason).toStartWith("the cluster has no node w1 any more");
-    expect(api.state.events.last().at(-1)?.message).toBe("the cluster has no node w1 any more");
+    expect(operation.failureReason).toStartWith("node w1 no longer exists in the cluster");
+    expect(api.state.events.last().at(-1)?.message).toBe("node w1 no longer exists in the cluster");
   });
 
   test("fails immediately for a pod that has no controller", async () => {
@@ -180,7 +180,7 @@ describe("POST /v1/lifecycle/drain", () => {
     const open = api.state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
     if (!open.ok) throw new Error("busy");
     api.state.operations.phase(open.value.id, "awaiting-confirmation", 2);
-    const expectedError = `operation ${open.value.id} (apply) waits to be confirmed; confirm or cancel it first`;
+    const expectedError = `operation ${open.value.id} (apply) is awaiting confirmation; confirm or cancel it first`;
     const drained = await api.call("POST", "/v1/lifecycle/drain", { json: { node: "w1" } });
     expect([drained.status, drained.json["error"], drained.json["operation"]]).toEqual([
       409,

@@ -51,9 +51,7 @@ describe("POST /v1/lifecycle/reset", () => {
     expect(kept?.join("\n")).toContain("data disk media");
     expect(kept?.join("\n")).toContain("both slots");
     expect(left?.join("\n")).toContain("/srv");
-    expect(skipped).toEqual([
-      "draining and leaving etcd: there is no other node that pods could go to, and no other member",
-    ]);
+    expect(skipped).toEqual(["draining and leaving etcd: this is the cluster's only controller"]);
     const wiping = await api.call("POST", `${route}?dryRun`, { json: { destroyCluster: true, wipeDisks: true } });
     expect(wiping.json["erased"]).toContainEqual(expect.stringMatching(/^data disk .*serial A.*with disk media$/));
     expect(changes()).toEqual([]);
@@ -130,7 +128,7 @@ describe("POST /v1/lifecycle/reset", () => {
     const busy = await api.call("POST", route, { json: { confirm: "node1", destroyCluster: true } });
     expect([busy.status, busy.json["error"]]).toEqual([
       409,
-      `operation ${open.value.id} (apply) waits to be confirmed; confirm or cancel it first`,
+      `operation ${open.value.id} (apply) is awaiting confirmation; confirm or cancel it first`,
     ]);
     expect(host.text(paths.resetIntent)).toBeUndefined();
   });
@@ -149,7 +147,7 @@ describe("POST /v1/lifecycle/reset", () => {
     host.put(paths.resetErasing, "");
     const again = await api.call("POST", route, { json: { confirm: "node1" } });
     expect(again.status).toBe(202);
-    expect(again.json["skipped"]).toEqual(["draining and leaving etcd: k0s does not run here"]);
+    expect(again.json["skipped"]).toEqual(["draining and leaving etcd: k0s is not installed on this node"]);
   });
 
   test("refuses with the cause when etcd is unreachable or would lose quorum", async () => {

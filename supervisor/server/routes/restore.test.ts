@@ -279,7 +279,11 @@ describe("a node in service", () => {
       "another cluster (shop of n1)",
       () => createDecryptedBackup({ cluster: { name: "shop", id: "0" } }),
     ],
-    ["restore-unfit", "the backup is of etcd, and this is sqlite", () => createDecryptedBackup({ datastore: "etcd" })],
+    [
+      "restore-unfit",
+      "the backup's datastore is etcd, but the document uses sqlite",
+      () => createDecryptedBackup({ datastore: "etcd" }),
+    ],
   ])("%s is refused with nothing changed: %s", async (reason, expectedText, backup) => {
     const { api, snapshot } = await createMachine(SINGLE);
     const before = snapshot();

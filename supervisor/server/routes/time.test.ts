@@ -109,7 +109,7 @@ describe("the time sent with a claim is ignored", () => {
       atMs: NOW,
     });
     if (!started.ok) throw new Error("no operation");
-    const step = { id: "clock", title: "make sure of the time" };
+    const step = { id: "clock", title: "verify the system clock" };
     api.state.operations.step(started.value.id, { ...step, state: "done" }, NOW);
     expect((await claim(api, iso(NOW + YEAR_MS))).status).toBe(200);
     expect(isNear(api, NOW)).toBe(true);
@@ -149,7 +149,7 @@ describe("refusals to set the time", () => {
     api.fake.programs.set("timedatectl", ({ argv }) =>
       argv[1] === "set-time" ? { exitCode: 1, stderr: "Failed to set time: no\n" } : "no\n",
     );
-    expect(await post(api, iso(NOW))).toEqual([503, "clock", "the clock could not be set: Failed to set time: no"]);
+    expect(await post(api, iso(NOW))).toEqual([503, "clock", "failed to set the clock: Failed to set time: no"]);
     expect(api.fake.unitTable.get("systemd-timesyncd.service")?.activeState).toBe("active");
   });
 });

@@ -156,7 +156,7 @@ describe("a controller", () => {
     expect([second.slots.trial, readHeldResources(second)]).toEqual([undefined, NOTHING_HELD]);
     expect(second.report()?.postponed).toMatchObject({
       reason: "failed-elsewhere",
-      message: "release 1.1.0 has failed its trial on n2; cctl upgrade starts it all the same",
+      message: "release 1.1.0 failed its trial boot on n2; to install it anyway, run cctl upgrade",
     });
     second.publish([sampleListedRelease("1.1.1")]);
     await runWithUnit(second);

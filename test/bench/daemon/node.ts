@@ -127,7 +127,7 @@ function record(state: NodeStateStore, { certificate }: KeyPair): void {
         atMs,
         kind: "config-in-sync",
         severity: "info",
-        message: "the node is what was applied again",
+        message: "the node is back in sync with the applied document",
       });
     }
   });

@@ -172,7 +172,7 @@ export function extractExt4File(image: string, path: string, to: string): Buffer
 export function checkImageDatabase(image: string, directory: string, subdirectory = ""): string {
   const path = join(directory, "corium.db");
   for (const suffix of ["-wal", "-shm"]) rmSync(`${path}${suffix}`, { force: true });
-  if (extractExt4File(image, `${subdirectory}/corium.db`, path) === undefined) return "there is no database";
+  if (extractExt4File(image, `${subdirectory}/corium.db`, path) === undefined) return "state database not found";
   extractExt4File(image, `${subdirectory}/corium.db-wal`, `${path}-wal`);
   try {
     const database = new Database(path);
