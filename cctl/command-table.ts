@@ -29,9 +29,9 @@ import { operationsCommand } from "./commands/operations.ts";
 import { luksCommands } from "./commands/luks.ts";
 import { pkiCommands } from "./commands/pki.ts";
 import { inspectionCommands } from "./commands/inspect.ts";
-import { confirmHardwareMoveCommand } from "./commands/moved.ts";
+import { confirmHardwareMoveCommand } from "./commands/confirm-move.ts";
 import { resetCommand } from "./commands/reset.ts";
-import { overruleCommand } from "./commands/overrule.ts";
+import { unfenceCommand } from "./commands/unfence.ts";
 import { restoreCommand } from "./commands/restore/command.ts";
 import { pkiRevokeCommand } from "./commands/revocation/revoke.ts";
 import { overlayKeyCommands } from "./cluster/keys.ts";
@@ -53,6 +53,7 @@ const versionCommand: CctlCommand = {
   words: ["version"],
   operands: "[ADDR]",
   summary: "Show the client version, and check a node's version for compatibility",
+  example: "cctl version node1",
   flags: [],
   async run(context, args) {
     const node = args.positionals[0];
@@ -78,6 +79,7 @@ const completionCommand: CctlCommand = {
   words: ["completion"],
   operands: "SHELL",
   summary: "Print the completion script for bash, zsh or fish",
+  example: "cctl completion bash",
   flags: [],
   values: () => ({ SHELL: [...completionScripts.keys()] }),
   async run(context, args) {
@@ -123,7 +125,7 @@ export const cctlCommands: readonly CctlCommand[] = [
   confirmHardwareMoveCommand,
   resetCommand,
   restoreCommand,
-  overruleCommand,
+  unfenceCommand,
   diskAddCommand,
   arrayStartCommand,
   ...luksCommands,

@@ -64,14 +64,14 @@ const KNOWN_PROBLEMS: readonly KnownProblem[] = [
     says: /Peer URLs already exists/,
     message:
       "etcd already has a member with this node's address, but this node has no etcd data: an earlier join was interrupted",
-    hint: "run `cctl free-member CONTROLLER` on a running controller to remove the half-joined member; this node then joins automatically, or after `cctl retry` if it has given up",
+    hint: "run `cctl remove-unfinished-member CONTROLLER` on a running controller to remove the half-joined member; this node then joins automatically, or after `cctl retry` if it has given up",
   },
   {
     code: "member-joining",
     isPassing: true,
     says: /too many learner members in cluster/,
     message: "another controller is still joining, and etcd accepts only one new controller at a time",
-    hint: "this node continues automatically when the other has joined; if that join was interrupted, run `cctl free-member CONTROLLER` on a running controller to remove it",
+    hint: "this node continues automatically when the other has joined; if that join was interrupted, run `cctl remove-unfinished-member CONTROLLER` on a running controller to remove it",
   },
   {
     code: "join-version",

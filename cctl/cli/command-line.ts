@@ -82,12 +82,17 @@ export function parseCommandLine<C extends CommandUsage>(
   return output.ok ? ok({ command, given, output: output.value }) : output;
 }
 
+const withAliases = <C extends CommandUsage>(commands: readonly C[]): readonly C[] =>
+  commands.flatMap((command) =>
+    command.alias === undefined ? command : [command, { ...command, words: command.alias }],
+  );
+
 /** Finds the matching command with the most words, so `backup key` wins over `backup`. */
 export const findCommand = <C extends CommandUsage>(
   positionals: readonly string[],
   commands: readonly C[],
 ): C | undefined =>
-  commands
+  withAliases(commands)
     .filter(({ words }) => words.every((word, at) => positionals[at] === word))
     .toSorted((a, b) => b.words.length - a.words.length)[0];
 
@@ -101,7 +106,7 @@ export function resolveFlagSpecs(
 ): { readonly meant?: CommandUsage; readonly specs: readonly FlagSpec[] } {
   const all = [...globalFlags, ...commands.flatMap(({ flags }) => flags)];
   const positionOf = ({ words }: CommandUsage): number => argv.indexOf(words[0] ?? "");
-  const named = commands
+  const named = withAliases(commands)
     .filter(({ words }) => words.every((word) => argv.includes(word)))
     .toSorted((a, b) => positionOf(a) - positionOf(b) || b.words.length - a.words.length)
     .map((meant) => ({ meant, specs: [...meant.flags, ...globalFlags, ...all.map(withoutShortName)] }));

@@ -40,9 +40,13 @@ export const exitStatus = {
 export interface CommandUsage {
   /** The words that name the command, such as `["pki", "init"]`. */
   readonly words: readonly string[];
+  /** An earlier, released name. It still works, but help and completion do not offer it. */
+  readonly alias?: readonly string[];
   /** The operands as shown in help, such as `ADDR [ID]`. Brackets mark optional operands. */
   readonly operands: string;
   readonly summary: string;
+  /** A complete command line, shown at the end of the command's help. */
+  readonly example?: string;
   readonly flags: readonly FlagSpec[];
   /** Returns completion candidates for the operands and flag values specific to this command. */
   readonly values?: (store: CctlStore | undefined) => CompletionValues | Promise<CompletionValues>;

@@ -13,14 +13,14 @@ const firstSteps: readonly (readonly [string, string])[] = [
 
 /** Help sections, each with the first words of its commands. A command not listed here appears under "Other". */
 const groups: readonly (readonly [string, string])[] = [
-  ["Nodes", "nodes enroll trust rename forget"],
-  ["Inspection", "status health logs events operations services disks audit support ui"],
+  ["Nodes", "nodes enroll trust rename forget reset ui"],
+  ["Inspection", "status health logs events operations services disks audit support"],
   ["Documents", "validate explain render schema diff apply confirm cancel baseline"],
   ["Maintenance", "restart reboot shutdown cordon uncordon drain retry time"],
   ["Releases", "upgrade rollback images"],
   ["Cluster", "kubeconfig worker-config join-token cluster peer addon handover"],
   ["Storage", "disk array luks"],
-  ["Recovery", "backup restore reset moved overrule free-member"],
+  ["Recovery", "backup restore confirm-move unfence remove-unfinished-member"],
   ["Access", "pki ca access"],
 ];
 
@@ -58,7 +58,7 @@ export function formatCommandList(commands: readonly CommandUsage[]): string {
 
 /** Formats the help of one command, including its subcommands. */
 export function formatCommandHelp(command: CommandUsage, subcommands: readonly CommandUsage[]): string {
-  const { operands, summary, flags } = command;
+  const { operands, summary, flags, example } = command;
   const more = flags.length === 0 ? "" : " [FLAG…]";
   return paragraphs(
     `usage: cctl ${usageOf(command) + more}`,
@@ -66,6 +66,7 @@ export function formatCommandHelp(command: CommandUsage, subcommands: readonly C
     flagLines([...flags, ...globalFlags]),
     subcommands.length === 0 ? "" : `Subcommands:\n${commandLines(subcommands)}`,
     operands.includes("ADDR") ? ADDR_EXPLANATION : "",
+    example === undefined ? "" : `Example:\n  ${example}`,
   );
 }
 

@@ -28,9 +28,11 @@ export const createFileFlag = (help: string): FlagSpec => ({ name: "file", short
 
 export const controllerSettingCommands: readonly CctlCommand[] = [
   {
-    words: ["cluster", "names"],
+    words: ["cluster", "sans"],
+    alias: ["cluster", "names"],
     operands: "ADDR…",
     summary: "Change the names in the API server certificate on all controllers",
+    example: "cctl cluster sans c1 c2 c3 --add k8s.example.net",
     flags: [...listFlags("NAME"), ...ROLLOUT_FLAGS],
     run: changeNames,
   },
@@ -38,6 +40,7 @@ export const controllerSettingCommands: readonly CctlCommand[] = [
     words: ["cluster", "peers"],
     operands: "ADDR…",
     summary: "Change the virtual IP's unicast peers on all controllers",
+    example: "cctl cluster peers c1 c2 c3 --add 10.0.0.14",
     flags: [...listFlags("IP"), ...ROLLOUT_FLAGS],
     run: changePeers,
   },
@@ -45,6 +48,7 @@ export const controllerSettingCommands: readonly CctlCommand[] = [
     words: ["cluster", "password"],
     operands: "ADDR…",
     summary: "Rotate the VRRP password on all controllers",
+    example: "cctl cluster password c1 c2 c3",
     flags: [createFileFlag("Read the new password from this file"), ...ROLLOUT_FLAGS],
     run: changePassword,
   },

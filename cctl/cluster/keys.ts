@@ -26,6 +26,7 @@ export const overlayKeyCommands: readonly CctlCommand[] = [
     words: ["cluster", "private-key"],
     operands: "ADDR…",
     summary: "Rotate the first node's overlay key and update its listed peers",
+    example: "cctl cluster private-key node1 node2 node3",
     flags: [
       createFileFlag("Read the new key from this file (omit if the node generates its key)"),
       overlayFlag,
@@ -37,6 +38,7 @@ export const overlayKeyCommands: readonly CctlCommand[] = [
     words: ["cluster", "preshared-key"],
     operands: "ADDR PEER",
     summary: "Rotate the preshared key between two nodes of an overlay",
+    example: "cctl cluster preshared-key node1 node2",
     flags: [createFileFlag("Read the new key from this file"), overlayFlag, ...ROLLOUT_FLAGS],
     run: changePresharedKey,
   },

@@ -23,6 +23,7 @@ export const overlayPeerCommands: readonly CctlCommand[] = [
     words: ["peer", "add"],
     operands: "ADDR…",
     summary: "Add a WireGuard peer to the overlay on these nodes",
+    example: 'cctl peer add node1 node2 --key "$(cat laptop.pub)" --allowed-ip 10.9.0.9/32',
     flags: [
       keyFlag,
       {
@@ -42,6 +43,7 @@ export const overlayPeerCommands: readonly CctlCommand[] = [
     words: ["peer", "endpoint"],
     operands: "ADDR…",
     summary: "Change the endpoint of an overlay peer on these nodes",
+    example: 'cctl peer endpoint node1 node2 --key "$(cat node3.pub)" --endpoint 203.0.113.7:51820',
     flags: [keyFlag, endpointFlag, overlayFlag, ...ROLLOUT_FLAGS],
     async run(context, args) {
       const endpoint = args.flags.get("endpoint");
@@ -57,6 +59,7 @@ export const overlayPeerCommands: readonly CctlCommand[] = [
     words: ["peer", "remove"],
     operands: "ADDR…",
     summary: "Remove a peer from the overlay on these nodes",
+    example: 'cctl peer remove node1 node2 --key "$(cat laptop.pub)"',
     flags: [keyFlag, overlayFlag, ...ROLLOUT_FLAGS],
     run: (context, args) =>
       changePeer(context, args, ({ member, key, path }) =>

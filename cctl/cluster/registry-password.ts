@@ -12,6 +12,7 @@ export const registryPasswordCommand: CctlCommand = {
   words: ["cluster", "registry-password"],
   operands: "ADDR…",
   summary: "Rotate a container registry's password on these nodes",
+  example: "cctl cluster registry-password c1 w1 --registry registry.example.net -f password.txt",
   flags: [
     {
       name: "registry",

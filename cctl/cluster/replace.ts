@@ -27,6 +27,7 @@ export const clusterReplaceCommand: CctlCommand = {
   words: ["cluster", "replace"],
   operands: "OLD NEW",
   summary: "Replace the dead node named OLD with the claimed node NEW",
+  example: "cctl cluster replace c2 10.0.0.15 -f c4.yaml --via c1",
   flags: [
     createFileFlag("Read NEW's document from this file (must set join.tokenFrom)"),
     {

@@ -37,6 +37,7 @@ export const clusterCredentialCommands: readonly CctlCommand[] = [
     words: ["kubeconfig"],
     operands: "ADDR",
     summary: "Get the cluster's admin kubeconfig from a controller",
+    example: "cctl kubeconfig node1 --output-file kubeconfig",
     flags: [
       {
         name: "server",
@@ -51,6 +52,7 @@ export const clusterCredentialCommands: readonly CctlCommand[] = [
     words: ["join-token"],
     operands: "ADDR",
     summary: "Create a token on a controller for a node to join the cluster",
+    example: "cctl join-token c1 --role worker --expiry 1h",
     flags: [
       { name: "role", value: "worker|controller", help: "Set the role of the joining node (default: worker)" },
       expiryFlag,
@@ -62,6 +64,7 @@ export const clusterCredentialCommands: readonly CctlCommand[] = [
     words: ["worker-config"],
     operands: "ADDR",
     summary: "Generate a document for a new worker to join a controller's cluster",
+    example: "cctl worker-config c1 --name w1 --output-file w1.yaml",
     flags: [
       { name: "name", value: "NAME", help: "Set the worker's node.name" },
       { name: "label", value: "KEY=VALUE,…", help: "Set labels on the worker's Kubernetes Node object" },

@@ -7,6 +7,7 @@ export const addonRemoveCommand: CctlCommand = {
   words: ["addon", "remove"],
   operands: "ADDR NAME",
   summary: "Uninstall an add-on so that it can be removed from the document",
+  example: "cctl addon remove node1 metallb --dry-run",
   flags: confirmedPlanFlags,
   async run(context, args) {
     const name = args.positionals[1] ?? "";

@@ -42,6 +42,7 @@ export const applyCommands: readonly CctlCommand[] = [
     words: ["apply"],
     operands: "ADDR…",
     summary: "Apply a document to a node, or its cluster settings to several controllers",
+    example: "cctl apply node1 -f node.yaml --dry-run",
     flags: [
       { name: "file", short: "f", value: "FILE", help: "Read the document from FILE (- for standard input)" },
       { name: "previous", short: "p", help: "Apply the node's previous document instead of a file" },
@@ -61,6 +62,7 @@ export const applyCommands: readonly CctlCommand[] = [
     words: ["diff"],
     operands: "ADDR",
     summary: "Show what an apply would change or, without --file, any drift",
+    example: "cctl diff node1 -f node.yaml",
     flags: [
       { name: "file", short: "f", value: "FILE", help: "Compare with the document in FILE (- for standard input)" },
       ownPatchFlag,

@@ -16,6 +16,7 @@ export const arrayStartCommand: CctlCommand = {
   words: ["array", "start"],
   operands: "ADDR NAME",
   summary: "Force-start a RAID 5 or 6 array that lost power while degraded",
+  example: "cctl array start node1 data --dry-run",
   flags: [{ name: "dry-run", help: "Only show the array's members and what data may be lost" }],
   run: startArray,
 };

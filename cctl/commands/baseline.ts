@@ -16,6 +16,7 @@ export const baselineCommand: CctlCommand = {
   words: ["baseline", "adopt"],
   operands: "ADDR",
   summary: "Restore a node's lost record of the document that it runs",
+  example: "cctl baseline adopt node1 -f node.yaml",
   flags: [
     {
       name: "file",

@@ -30,6 +30,7 @@ export const caRotateCommand: CctlCommand = {
   words: ["ca", "rotate"],
   operands: "[ADDR…]",
   summary: "Switch nodes (default: all) to a new CA; old certificates stop working",
+  example: "cctl ca rotate --to ./new-ca",
   flags: [{ name: "to", value: "FOLDER", help: "Use the new CA and admin certificate in FOLDER (see cctl pki init)" }],
   run: rotateCa,
 };

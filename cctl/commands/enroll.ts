@@ -29,6 +29,7 @@ export const enrollCommand: CctlCommand = {
   words: ["enroll"],
   operands: "ADDR",
   summary: "Claim an unclaimed node, and optionally send its document",
+  example: "cctl enroll 10.0.0.5 --config node.yaml",
   flags: [
     { name: "code", value: "XXXX-XXXX", help: "Use this pairing code from the node's console" },
     {

@@ -20,6 +20,7 @@ export const pkiExportCommand: CctlCommand = {
   words: ["pki", "export"],
   operands: "[ADDR…]",
   summary: "Export node certificates (default: all) for curl and Prometheus",
+  example: "cctl pki export node1",
   flags: [],
   run: exportNodes,
 };

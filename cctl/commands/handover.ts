@@ -31,6 +31,7 @@ export const handoverCommand: CctlCommand = {
   words: ["handover"],
   operands: "ADDR…",
   summary: "Hand the bootstrap CNI over to GitOps, intact (name every controller)",
+  example: "cctl handover c1 c2 c3 --dry-run",
   flags: [{ name: "dry-run", help: "Show the plan without executing it" }],
   run: handover,
 };

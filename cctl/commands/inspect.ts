@@ -14,6 +14,7 @@ export const inspectionCommands: readonly CctlCommand[] = [
     words: ["health"],
     operands: "ADDR",
     summary: "Print a node's health in one word; if unhealthy, say why and exit 5",
+    example: "cctl health node1",
     flags: [],
     run: health,
   },
@@ -21,6 +22,7 @@ export const inspectionCommands: readonly CctlCommand[] = [
     words: ["services"],
     operands: "ADDR",
     summary: "List a node's main systemd services",
+    example: "cctl services node1",
     flags: [],
     run: (context, args) =>
       fetchAndPrint<{ readonly services: readonly ServiceAnswer[] }>(context, args, "/v1/services", ({ services }) =>
@@ -31,6 +33,7 @@ export const inspectionCommands: readonly CctlCommand[] = [
     words: ["disks"],
     operands: "ADDR",
     summary: "List a node's disks and why each can or cannot be used",
+    example: "cctl disks node1",
     flags: [],
     run: (context, args) =>
       fetchAndPrint<{ readonly disks: readonly DiskAnswer[] }>(context, args, "/v1/disks", ({ disks }) =>

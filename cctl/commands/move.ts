@@ -33,6 +33,7 @@ export const clusterMoveCommand: CctlCommand = {
   words: ["cluster", "move"],
   operands: "ADDR",
   summary: "Change the address of a running worker, single node or sole controller",
+  example: "cctl cluster move node1 -f node.yaml --address 10.0.1.5",
   flags: [
     {
       name: "file",

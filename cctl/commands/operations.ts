@@ -14,6 +14,7 @@ export const operationsCommand: CctlCommand = {
   words: ["operations"],
   operands: "ADDR [ID]",
   summary: "List a node's operations, or show one in detail",
+  example: "cctl operations node1 --limit 5",
   flags: [
     { name: "follow", short: "f", help: "Follow operation ID until it finishes" },
     { name: "limit", value: "N", help: "List at most N operations (default: 50)" },

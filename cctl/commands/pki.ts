@@ -28,6 +28,7 @@ export const pkiCommands: readonly CctlCommand[] = [
     words: ["pki", "init"],
     operands: "",
     summary: "Create the operator CA and your admin certificate",
+    example: "cctl pki init --name alice",
     flags: identityFlags,
     run: init,
   },
@@ -35,6 +36,7 @@ export const pkiCommands: readonly CctlCommand[] = [
     words: ["pki", "issue"],
     operands: "",
     summary: "Issue a client certificate for yourself or, with --to, someone else",
+    example: "cctl pki issue --name bob --role readonly --to ./bob",
     flags: [
       ...identityFlags,
       { name: "role", value: OPERATOR_ROLES.join("|"), help: "Set the role (default: admin; required with --to)" },
@@ -46,6 +48,7 @@ export const pkiCommands: readonly CctlCommand[] = [
     words: ["pki", "show"],
     operands: "",
     summary: "Show the CA, issued and revoked certificates, and pending revocations",
+    example: "cctl pki show",
     flags: [],
     run: show,
   },

@@ -16,6 +16,7 @@ export const resetCommand: CctlCommand = {
   words: ["reset"],
   operands: "ADDR",
   summary: "Remove a node from its cluster, erase its state and reboot it unclaimed",
+  example: "cctl reset node1 --dry-run",
   flags: [
     { name: "wipe-disks", help: "Also wipe the node's data disks (default: keep them)" },
     { name: "destroy-cluster", help: "Reset even if this is the only controller or etcd loses quorum" },

@@ -21,6 +21,7 @@ export const statusCommand: CctlCommand = {
   words: ["status"],
   operands: "[ADDR…]",
   summary: "Show the role, health and activity of nodes (default: all)",
+  example: "cctl status node1 --watch",
   flags: [
     { name: "check", help: "Exit 5 unless all nodes are in service, healthy, in-sync and consistent" },
     { name: "watch", short: "w", help: "Refresh every 2 seconds" },

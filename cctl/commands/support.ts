@@ -19,6 +19,7 @@ export const supportCommand: CctlCommand = {
   words: ["support"],
   operands: "ADDR",
   summary: "Download an archive of status, records, logs and files (no secrets)",
+  example: "cctl support node1",
   flags: [
     { name: "file", short: "f", value: "FILE", help: "Save to FILE (default: ./support-NODE-TIME.tar.zst)" },
     { name: "force", help: "Overwrite the file if it exists" },

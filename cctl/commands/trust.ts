@@ -15,6 +15,7 @@ export const trustCommand: CctlCommand = {
   words: ["trust"],
   operands: "ADDR",
   summary: "Add a node already claimed with your CA, or update a node's address",
+  example: "cctl trust 10.0.0.5 --name node1",
   flags: [
     {
       name: "fingerprint",

@@ -4,6 +4,7 @@ export const uiCommand: CctlCommand = {
   words: ["ui"],
   operands: "[ADDR…]",
   summary: "Open a web UI for the given nodes, or for all known nodes",
+  example: "cctl ui --port 8080",
   flags: [
     { name: "port", value: "PORT", help: "Listen on this port of 127.0.0.1 (default: any free port)" },
     { name: "no-open", help: "Write the login file without opening a browser" },

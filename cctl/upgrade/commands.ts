@@ -36,6 +36,7 @@ export const upgradeCommands: readonly CctlCommand[] = [
     words: ["upgrade"],
     operands: "ADDR… [FILE|URL]",
     summary: "Upgrade nodes to a .raucb bundle, or to the staged release",
+    example: "cctl upgrade c1 c2 c3 w1 corium-0.2.0-amd64.raucb",
     flags: [
       ...TRIAL_FLAGS,
       ...STAGE_FLAGS,
@@ -49,6 +50,7 @@ export const upgradeCommands: readonly CctlCommand[] = [
     words: ["rollback"],
     operands: "ADDR",
     summary: "Roll a node back to its previous release",
+    example: "cctl rollback node1 --dry-run",
     flags: TRIAL_FLAGS,
     run: (context, args) => changeRelease(context, args, "rollback"),
   },

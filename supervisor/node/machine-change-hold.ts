@@ -11,7 +11,7 @@ export const formatMachineChangeHold = ({ recorded, found }: MachineChange): str
   `k0s and the overlay are blocked: this disk last ran in machine ${recorded} and is now in machine ${found}`;
 
 export const MACHINE_CHANGE_HINT =
-  "if the node was moved here and runs nowhere else, run `cctl moved NODE`; if this is a clone, run `cctl reset NODE --clone` to make it a new node; or press b on the console for either";
+  "if the node was moved here and runs nowhere else, run `cctl confirm-move NODE`; if this is a clone, run `cctl reset NODE --clone` to make it a new node; or press b on the console for either";
 
 export const machineChangeError = (change: MachineChange): AppError => ({
   code: "other-board",

@@ -15,6 +15,7 @@ import { sha256Of } from "../../lib/core/sha256.ts";
 
 const DIFF_SPEC: OfflineCommandSpec = {
   name: "diff",
+  example: "running.yaml changed.yaml",
   operands: "BASELINE PROPOSAL",
   summary: "Show how a running node would handle a changed document. Exit status: 0 unchanged, 5 accepted, 1 refused.",
   options: [{ name: "own-patch", help: "Allow k0s.patch to override settings that Corium keeps fixed" }],

@@ -8,6 +8,8 @@ export interface OfflineCommandSpec {
   /** The operands as shown in the usage line, such as `FILE… | -`. */
   readonly operands: string;
   readonly summary: string;
+  /** The arguments of the example at the end of the help. */
+  readonly example: string;
   /** The command's options in addition to `--output`. */
   readonly options?: readonly OfflineOption[];
   /** The minimum and maximum number of positional arguments. */
@@ -63,7 +65,8 @@ export function parseOfflineArguments(
       },
     });
     if (values["help"] === true) {
-      io.out(`${formatUsage(spec, program)}\n${spec.summary}\n\n${formatOptionHelp(commandOptions)}`);
+      const example = `Example:\n  ${program} ${spec.name} ${spec.example}\n`;
+      io.out(`${formatUsage(spec, program)}\n${spec.summary}\n\n${formatOptionHelp(commandOptions)}\n${example}`);
       return 0;
     }
     const { output } = values;

@@ -11,6 +11,7 @@ import { type OfflineCommandSpec, parseOfflineArguments, formatAsJsonOrYaml } fr
 
 const VALIDATE_SPEC: OfflineCommandSpec = {
   name: "validate",
+  example: "node.yaml",
   operands: "FILE… | -",
   summary: "Validate documents as a node would. Exit status: 0 all valid, 1 invalid or unreadable, 2 usage error.",
   count: [1, Number.POSITIVE_INFINITY],
@@ -32,6 +33,7 @@ export const validateCommand: Command = async (argv, io) => {
 
 const SCHEMA_SPEC: OfflineCommandSpec = {
   name: "schema",
+  example: "> corium.schema.json",
   operands: "",
   summary: "Print the document's JSON Schema, for use in editors.",
   count: [0, 0],
@@ -47,6 +49,7 @@ export const schemaCommand: Command = async (argv, io) => {
 
 const EXPLAIN_SPEC: OfflineCommandSpec = {
   name: "explain",
+  example: "wireguard.peers.endpoint",
   operands: "FIELD",
   summary: "Describe a document field, for example wireguard.peers.endpoint",
   count: [1, 1],

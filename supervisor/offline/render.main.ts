@@ -16,6 +16,7 @@ const PLACEHOLDER_MACHINE_ID = "00000000000000000000000000000000";
 
 const RENDER_SPEC: OfflineCommandSpec = {
   name: "render",
+  example: "node.yaml",
   operands: "FILE | -",
   summary: "Print every file that a node would generate from the document, with placeholders for secrets.",
   options: [

@@ -61,7 +61,7 @@ export function createFenceWatcher(ports: FenceWatchPorts): FenceWatcher {
   function formatRecoveryHint(): string {
     const currentDocument = document();
     const flags = `--destroy-cluster${currentDocument !== undefined && isK0sDataOnDataDisk(currentDocument) ? " --wipe-disks" : ""}`;
-    return `run \`cctl reset NODE ${flags}\` and rejoin this node; if the restore was a mistake, power off the restored node and run \`cctl overrule NODE\``;
+    return `run \`cctl reset NODE ${flags}\` and rejoin this node; if the restore was a mistake, power off the restored node and run \`cctl unfence NODE\``;
   }
 
   const loop = createWatcher(ports, {

@@ -38,7 +38,7 @@ const POLL_MS = 120_000;
 const JOIN_GRACE_MS = 60_000;
 
 const describeUnfinishedJoin = (address: string): string =>
-  `controller ${address} started joining etcd but has not finished, which blocks other controllers from joining; if its join was interrupted, remove its etcd member with \`cctl free-member NODE\``;
+  `controller ${address} started joining etcd but has not finished, which blocks other controllers from joining; if its join was interrupted, remove its etcd member with \`cctl remove-unfinished-member NODE\``;
 
 export function createUnfinishedJoinWatcher(watch: UnfinishedJoinWatchDependencies): UnfinishedJoinWatcher {
   const { host, isAsked } = watch;

@@ -32,6 +32,7 @@ export const restoreCommand: CctlCommand = {
   words: ["restore"],
   operands: "ADDR FILE",
   summary: "Restore a backup on its own node or on a machine awaiting a document",
+  example: "cctl restore node1 node1.tar.age --dry-run",
   flags: [
     { name: "config", value: "FILE", help: "Use this document instead of the backup's (unconfigured machines only)" },
     { name: "key", value: "FILE", help: "Decrypt with this age key file (default: your backup key)" },

@@ -45,6 +45,7 @@ export const pkiRevokeCommand: CctlCommand = {
   words: ["pki", "revoke"],
   operands: "[NAME]",
   summary: "Revoke NAME's certificates on all nodes, or resend all revocations",
+  example: "cctl pki revoke bob",
   flags: [
     { name: "file", short: "f", value: "FILE", help: "Revoke the certificate in FILE (- for standard input)" },
     { name: "serial", value: "HEX", help: "Revoke the certificate with this serial number" },

@@ -45,6 +45,7 @@ export const sshAccessCommands: readonly CctlCommand[] = [
     words: ["access", "ssh", "add"],
     operands: "ADDR…",
     summary: "Authorize an SSH key to log in as root on these nodes",
+    example: "cctl access ssh add node1 -f ~/.ssh/id_ed25519.pub",
     flags: [fileFlag, { name: "key", value: "LINE", help: "Use this public key line instead of a file" }, dryRunFlag],
     run: add,
   },
@@ -52,6 +53,7 @@ export const sshAccessCommands: readonly CctlCommand[] = [
     words: ["access", "ssh", "list"],
     operands: "[ADDR…]",
     summary: "List the authorized SSH keys on nodes (default: all)",
+    example: "cctl access ssh list",
     flags: [],
     run: list,
   },
@@ -59,6 +61,7 @@ export const sshAccessCommands: readonly CctlCommand[] = [
     words: ["access", "ssh", "revoke"],
     operands: "[ADDR…]",
     summary: "Remove an SSH key from nodes (default: all) and end their SSH sessions",
+    example: "cctl access ssh revoke -f bob.pub",
     flags: [
       { name: "key", value: "KEY", help: "Select the key by fingerprint (SHA256:…) or comment" },
       fileFlag,

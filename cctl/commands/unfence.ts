@@ -1,5 +1,5 @@
 /**
- * Implements `cctl overrule`, which unfences a controller that was fenced by a restore elsewhere, so that it continues
+ * Implements `cctl unfence`, which unfences a controller that was fenced by a restore elsewhere, so that it continues
  * with its own data.
  */
 import type { AppError } from "../../lib/core/app-error.ts";
@@ -10,10 +10,12 @@ import type { ParsedArguments } from "../cli/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 
-export const overruleCommand: CctlCommand = {
-  words: ["overrule"],
+export const unfenceCommand: CctlCommand = {
+  words: ["unfence"],
+  alias: ["overrule"],
   operands: "ADDR",
   summary: "Unfence a controller and keep its pre-restore data",
+  example: "cctl unfence c1",
   flags: [],
   run: overrule,
 };

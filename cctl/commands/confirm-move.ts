@@ -1,5 +1,5 @@
 /**
- * Implements `cctl moved`, which declares that a node held back on different hardware was moved there and is not a
+ * Implements `cctl confirm-move`, which declares that a node held back on different hardware was moved there and is not a
  * clone.
  */
 import type { AppError } from "../../lib/core/app-error.ts";
@@ -11,9 +11,11 @@ import { createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 
 export const confirmHardwareMoveCommand: CctlCommand = {
-  words: ["moved"],
+  words: ["confirm-move"],
+  alias: ["moved"],
   operands: "ADDR",
   summary: "Confirm that a node on new hardware is not a clone, and restart it",
+  example: "cctl confirm-move node1",
   flags: [],
   run: confirmHardwareMove,
 };
