@@ -27,7 +27,7 @@ const buildPaths = { repository: directory, cache: join(directory, "cache"), wor
 describe("an image", () => {
   test("refuses a k0s that is not in the lock file, unless --unlocked-k0s is given", () => {
     expect(() => prepareK0sArtifact({ ...buildPaths, source: realK0s })).toThrow(
-      /wanted SHA-256 \w{64}, got \w{64}\n.*--unlocked-k0s/,
+      /expected SHA-256 \w{64}, got \w{64}\n.*--unlocked-k0s/,
     );
     const taken = prepareK0sArtifact({ ...buildPaths, source: realK0s, takesUnlocked: true });
     expect(taken.name).toBe("unlocked");
@@ -40,7 +40,7 @@ describe("an image", () => {
     writeFileSync(join(directory, "releases", version, `k0s-${version}-amd64`), "something else");
     const releases = `file://${join(directory, "releases")}`;
     expect(() => prepareK0sArtifact({ ...buildPaths, source: "download", releases })).toThrow(
-      /is not k0s .*wanted SHA-256/,
+      /is not k0s .*expected SHA-256/,
     );
   });
 });
@@ -64,7 +64,7 @@ describe("./dev up", () => {
     expect(given).toMatchObject({ source: `--k0s ${realK0s} --unlocked-k0s`, program: realK0s, told: "" });
     expect(given).toMatchObject({ name: `k0s v1.36.3+k0s.2 from ${realK0s}` });
     expect(choose({ given: "sim" })).toMatchObject({ source: "--k0s sim", told: "" });
-    expect(choose({ given: "sim" })).toMatchObject({ name: expect.stringContaining("it is not Kubernetes") });
+    expect(choose({ given: "sim" })).toMatchObject({ name: expect.stringContaining("which is not Kubernetes") });
   });
 
   test("names the running k0s in the summary, and lists nodes only for a real cluster", () => {
@@ -77,14 +77,14 @@ describe("./dev up", () => {
     expect(kubernetes).toContain("$ kubectl get nodes\nNAME    STATUS\nnode1   Ready\n");
     expect(kubernetes).toContain(`This machine runs k0s v1.36.3+k0s.2 from ${realK0s}.`);
     expect(kubernetes).toContain("k0s kubectl --kubeconfig K get pods -A\n");
-    expect(kubernetes).not.toMatch(/stand-in/i);
-    expect(formatSummary("sim")).toContain("This machine runs a STAND-IN for k0s");
+    expect(kubernetes).not.toMatch(/simulator/i);
+    expect(formatSummary("sim")).toContain("This machine runs a k0s SIMULATOR");
     expect(formatSummary("sim")).not.toContain("kubectl");
   });
 
   test("falls back to the simulator with a notice if the release cannot be downloaded", () => {
     const chosen = choose({});
-    expect(chosen).toMatchObject({ source: "--k0s sim", told: expect.stringContaining("can't be downloaded here") });
+    expect(chosen).toMatchObject({ source: "--k0s sim", told: expect.stringContaining("failed to download k0s") });
     expect(chosen).not.toHaveProperty("program");
   });
 
@@ -93,7 +93,7 @@ describe("./dev up", () => {
     mkdirSync(join(directory, "altered", version), { recursive: true });
     writeFileSync(join(directory, "altered", version, `k0s-${version}-amd64`), "something else");
     const chosen = choose({ releases: `file://${join(directory, "altered")}` });
-    expect(chosen).toMatchObject({ source: "--k0s sim", told: expect.stringContaining("wanted SHA-256") });
+    expect(chosen).toMatchObject({ source: "--k0s sim", told: expect.stringContaining("expected SHA-256") });
   });
 
   test("gives up on a server that never responds", async () => {
@@ -117,12 +117,18 @@ describe("./dev up", () => {
 
   test("reports too little host memory before building anything", () => {
     expect(choose({ memoryMiB: 4000 })).toMatchObject({ source: "--k0s sim", told: expect.stringContaining("4000") });
-    expect(() => choose({ memoryMiB: 4000, given: realK0s })).toThrow(/4000 are free here; --k0s sim/);
+    expect(() => choose({ memoryMiB: 4000, given: realK0s })).toThrow(
+      /only 4000 MiB are free on this host; pass --k0s sim/,
+    );
   });
 
   test("refuses a file that is not a real k0s, and names it", () => {
     expect(() => choose({ given: join(directory, "absent") })).toThrow(/absent: no such file/);
-    expect(() => choose({ given: writeFakeK0s("other", "hello") })).toThrow(/other is no k0s for this machine/);
-    expect(() => choose({ given: writeFakeK0s("sim-k0s", "v1.36.4+k0s.1-sim") })).toThrow(/stand-in.*--k0s sim/);
+    expect(() => choose({ given: writeFakeK0s("other", "hello") })).toThrow(
+      /other is not a k0s binary for this machine/,
+    );
+    expect(() => choose({ given: writeFakeK0s("sim-k0s", "v1.36.4+k0s.1-sim") })).toThrow(
+      /is the k0s simulator.*--k0s sim/,
+    );
   });
 });

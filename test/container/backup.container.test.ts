@@ -35,7 +35,7 @@ test.each([
   nodes.set(name, node);
   await writeConfigMap(node, "before");
   expect(await lab.operator.must(["backup", name, "--file", `${name}.age`], IN_SERVICE_TIMEOUT_MS)).toContain(
-    "is good",
+    "is a valid backup",
   );
   expect(await node.shell.must(LIST_STAGED_FILES)).toBe("");
   await writeConfigMap(node, "after");

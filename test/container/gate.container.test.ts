@@ -92,7 +92,9 @@ testNeeding(
     await waitUntilNodeIsReady();
     const outcome = await runGate("check", 30, 0);
     await node.shell.must(`rm ${BROKEN_NETWORK}`);
-    expect(outcome).toEqual(forBothRecords(expect.stringMatching(/ran before do not run: .*default\/web-/)));
+    expect(outcome).toEqual(
+      forBothRecords(expect.stringMatching(/previously running pods are not running: .*default\/web-/)),
+    );
   },
 );
 

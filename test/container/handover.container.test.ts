@@ -73,7 +73,7 @@ step("the node waits for Argo CD, and reports an Application that will never be 
   await operator.waitInService("solo", IN_SERVICE_TIMEOUT_MS);
   expect((await readCniObject(node)).owner).toBe("bootstrap");
   const { warning } = await waitForReason("WaitingForArgoCD");
-  expect(warning).toContain("each start of k0s applies the bootstrap manifest site-cni");
+  expect(warning).toContain("each time k0s starts, it reapplies the bootstrap manifest site-cni");
   await installFakeArgoCd(node);
   await setArgoApplicationState(node, { sync: "OutOfSync", health: "Missing", isAutomated: false });
   await waitForReason("WillNeverSync");

@@ -111,7 +111,7 @@ test("an apply to both controllers fails for a chart version that does not exist
   };
   expect(await apply("9.9.9")).toMatchObject({
     exitCode: 1,
-    stderr: expect.stringMatching(/chart hello fails.*9\.9\.9/),
+    stderr: expect.stringMatching(/chart hello failed.*9\.9\.9/),
   });
   expect(await apply("1.2.3")).toMatchObject({ exitCode: 0 });
   expect(await n1.kubectl(["get", "charts", "-A", "-o", "jsonpath={.items[0].status.version}"])).toBe("1.2.3");

@@ -160,7 +160,7 @@ describe("a single node", () => {
       const refused = await restore(spare.name, "--yes");
       expect([refused.exitCode, refused.stderr]).toEqual([
         1,
-        expect.stringContaining(`solo (${current.address}) answers`),
+        expect.stringContaining(`solo (${current.address}) is reachable`),
       ]);
     }
     const revision = await readRevision(current);

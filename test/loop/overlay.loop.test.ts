@@ -156,7 +156,9 @@ describe("a peer on a real link", () => {
 
   testNeeding(needs, "behind a path with a smaller MTU is reachable and reported as narrow", async () => {
     run(["ip", "-n", peerSpace, "link", "set", "eth0", "mtu", "1300"]);
-    expect((await node("10.0.0.2:51820").until("narrow"))?.cause).toContain("packets of 1420 bytes do not get through");
+    expect((await node("10.0.0.2:51820").until("narrow"))?.cause).toContain(
+      "small packets reach the peer, but packets of 1420 bytes do not",
+    );
     run(["ip", "-n", peerSpace, "link", "set", "eth0", "mtu", "1500"]);
     expect((await node("10.0.0.2:51820").until("up"))?.state).toBe("up");
   });
@@ -182,13 +184,13 @@ describe("a peer on a real link", () => {
     const dead = node("10.0.0.3:51820");
     dead.set.aheadMs = 200_000;
     expect((await dead.until("stale"))?.cause).toMatch(
-      /^not heard for \d+ min although this node sends to 10\.0\.0\.3:51820/,
+      /^no handshake for \d+ min although this node is sending to 10\.0\.0\.3:51820/,
     );
-    expect((await dead.until("stale"))?.cause).toContain("whose machine answers ping");
+    expect((await dead.until("stale"))?.cause).toContain("whose host responds to ping");
     run(["ip", "-n", peerSpace, "link", "set", "eth0", "down"]);
     const gone = node("10.0.0.3:51820");
     gone.set.aheadMs = 200_000;
     await gone.until("stale");
-    expect((await gone.until("stale"))?.cause).toContain("does not answer ping either");
+    expect((await gone.until("stale"))?.cause).toContain("does not respond to ping either");
   });
 });

@@ -160,7 +160,7 @@ testNeeding(
       body: { problems: [{ code: "overlay-swallows" }] },
     });
     expect(await post(STEADY, { ...GUEST, endpoint: "nobody.example.net:1" })).toMatchObject({
-      body: { reason: "rolled-back", error: expect.stringContaining("does not resolve") },
+      body: { reason: "rolled-back", error: expect.stringContaining("cannot resolve the endpoint") },
     });
     expect(commands.filter((line) => line.startsWith("wg set"))).toEqual([]);
   },

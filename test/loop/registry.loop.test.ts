@@ -247,10 +247,10 @@ function tryLoginWith(blocks: object): unknown {
   const source = (path: string): string => JSON.stringify(join(import.meta.dir, "../..", path));
   const script = `
     const { files, http } = (await import(${source("lib/host/real.ts")})).realHost();
-    const { tryLogin } = await import(${source("provision/outbound/try-login.ts")});
+    const { testRegistryLogin } = await import(${source("provision/outbound/try-login.ts")});
     const below = { readText: (path) => files.readText(${JSON.stringify(site.folder)} + path) };
     const registry = ${JSON.stringify(registry({ password: undefined }))};
-    console.log(JSON.stringify(await tryLogin({ files: below, http }, registry)));`;
+    console.log(JSON.stringify(await testRegistryLogin({ files: below, http }, registry)));`;
   return JSON.parse(runSyncOrThrow(site.within("node", process.execPath, "-e", script)));
 }
 

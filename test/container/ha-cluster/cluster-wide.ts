@@ -39,7 +39,7 @@ export async function expectPartialApplyRefused(fleet: HaFleet): Promise<void> {
   };
   const before = await hashConfigs();
   await expectRefusal(["n11"], 1, "cctl apply N1 N2 N3 --file FILE");
-  await expectRefusal(["n11", "n12"], 1, "n13 of this cluster's controllers is not named");
+  await expectRefusal(["n11", "n12"], 1, "all controllers of the cluster must be listed, but n13 is missing");
   await fleet.node("n13").shell.must("systemctl stop corium-apid");
   await expectRefusal(FLEET_CONTROLLERS, 3, "nothing was changed on any node");
   await fleet.node("n13").shell.must("systemctl start corium-apid");
@@ -51,7 +51,7 @@ export async function expectAddonApplied(fleet: HaFleet): Promise<void> {
   const leader = await waitForLeader(fleet);
   expect(await applyAddon(fleet, FLEET_CONTROLLERS)).toMatchObject({
     exitCode: 0,
-    stdout: expect.stringContaining(`${leader} (leads)\n`),
+    stdout: expect.stringContaining(`${leader} (leader)\n`),
   });
   const statuses = await Promise.all(FLEET_CONTROLLERS.map((name) => waitForFleetStatus(fleet, name)));
   const digests = new Set(statuses.map(({ config }) => config.clusterDigest));
@@ -69,12 +69,15 @@ export async function expectHandoverWaitsForCommand(fleet: HaFleet): Promise<voi
       return found?.reason === "Synced" && found;
     });
     expect(handover.message).toContain(`\`cctl handover ${FLEET_CONTROLLERS.join(" ")}\``);
-    expect(handover.warning).toContain("each start of k0s applies the bootstrap manifest site-cni");
+    expect(handover.warning).toContain("each time k0s starts, it reapplies the bootstrap manifest site-cni");
   }
   for (const name of FLEET_CONTROLLERS)
     expect(await fleet.node(name).shell.must(`ls ${CNI_STACK_DIRECTORY}`)).toBe("cni.yaml");
   const refused = await fleet.cctl("handover", "n11", "--yes");
-  expect([refused.exitCode, refused.stderr]).toEqual([1, expect.stringContaining("of this cluster's controllers")]);
+  expect([refused.exitCode, refused.stderr]).toEqual([
+    1,
+    expect.stringContaining("all controllers of the cluster must be listed"),
+  ]);
 }
 
 export async function expectCniHandedOver(fleet: HaFleet): Promise<void> {

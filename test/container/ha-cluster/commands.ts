@@ -12,7 +12,7 @@ export async function expectKubeconfigUsesVirtualIp({ cctl }: HaFleet): Promise<
   const kubeconfig = await cctl("kubeconfig", "n12");
   expect([kubeconfig.exitCode, kubeconfig.stderr]).toEqual([0, ""]);
   expect(kubeconfig.stdout).toContain(`server: https://${VIRTUAL_IP}:6443`);
-  expect((await cctl("kubeconfig", "n12", "--server", "203.0.113.1")).stderr).toContain("does not name 203.0.113.1");
+  expect((await cctl("kubeconfig", "n12", "--server", "203.0.113.1")).stderr).toContain("is not valid for 203.0.113.1");
 }
 
 export async function expectOnlyControllersIssueTokens({ cctl, must, operator }: HaFleet): Promise<void> {
@@ -21,7 +21,7 @@ export async function expectOnlyControllersIssueTokens({ cctl, must, operator }:
   const text = readFileSync(join(operator.directory, "n99.yaml"), "utf8");
   const { token } = (parse(text) as { readonly join: { readonly token: string } }).join;
   const audit = await must("audit", "n11", "--output", "json");
-  expect(audit).toContain("for a worker, 1h");
+  expect(audit).toMatch(/worker join token \w+, valid for 1h/);
   expect(audit).not.toContain(token);
   const refused = await cctl("join-token", FLEET_WORKER);
   expect([refused.exitCode, refused.stderr]).toEqual([1, expect.stringContaining("is a worker")]);
@@ -37,7 +37,7 @@ export async function expectWorkerCordonWorks({ cctl, must, node }: HaFleet): Pr
   expect(await isCordoned()).toBe(false);
   await controller.kubectl(["cordon", FLEET_WORKER]);
   const refused = await cctl("uncordon", "n11", "--node", FLEET_WORKER);
-  expect([refused.exitCode, refused.stderr]).toEqual([1, expect.stringContaining("cordoned by somebody else")]);
+  expect([refused.exitCode, refused.stderr]).toEqual([1, expect.stringContaining("cordoned outside Corium")]);
   await controller.kubectl(["uncordon", FLEET_WORKER]);
 }
 
@@ -85,7 +85,7 @@ export async function expectDrainRespectsBudget(fleet: HaFleet): Promise<void> {
     const reported = (await waitForFleetStatus(fleet, "n11")).operation?.message;
     return reported?.includes("kept-1") === true && reported;
   });
-  expect(message).toContain("pod default/kept-1 is kept by budget default/kept");
+  expect(message).toContain("pod default/kept-1 is protected by PodDisruptionBudget default/kept");
   expect(await listPods()).toContain("kept-1");
   await controller.kubectl(["delete", "pdb", "kept"]);
   expect(await drain).toMatchObject({ exitCode: 0 });

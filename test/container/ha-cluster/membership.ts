@@ -39,8 +39,8 @@ export async function expectDuplicateNamesRefused(fleet: HaFleet): Promise<void>
     await expectRefusedBeforeAnyChange(fleet, number, fleet.documentOf(name, { tokenName }), message);
   };
   await Promise.all([
-    joinAs(FLEET_WORKER, 15, /the cluster has a node 'n14' already: machine \w{32}/),
-    joinAs("n13", 16, /etcd has a member 'n13' at 10\.0\.2\.13 already/),
+    joinAs(FLEET_WORKER, 15, /a node named 'n14' already exists in the cluster: machine \w{32}/),
+    joinAs("n13", 16, /etcd already has a member 'n13' at 10\.0\.2\.13/),
   ]);
   expect(await listEtcdMembers(fleet.node("n11"))).toEqual(buildExpectedEtcdMembers(FLEET_CONTROLLERS));
 }
@@ -53,7 +53,7 @@ export async function expectReinstalledFirstControllerRefused(fleet: HaFleet): P
   await founder.cut();
   try {
     await fleet.must("forget", "n11");
-    await expectRefusedBeforeAnyChange(fleet, 11, fleet.documentOf("n11"), /this cluster exists already: /);
+    await expectRefusedBeforeAnyChange(fleet, 11, fleet.documentOf("n11"), /this cluster already exists: /);
   } finally {
     cpSync(saved, store, { recursive: true });
     await powerOnController(fleet, founder);
@@ -63,7 +63,7 @@ export async function expectReinstalledFirstControllerRefused(fleet: HaFleet): P
 export async function expectResetControllerLeavesEtcd(fleet: HaFleet): Promise<void> {
   const leaving = fleet.node("n13");
   await fleet.must("reset", "n13", "--yes", "--confirm", "n13");
-  await leaving.console.expect(/waiting: a claim together with a document: this node was reset/, IN_SERVICE_TIMEOUT_MS);
+  await leaving.console.expect(/waiting: a claim with a new document: this node was reset/, IN_SERVICE_TIMEOUT_MS);
   expect(await listEtcdMembers(fleet.node("n11"))).toEqual(buildExpectedEtcdMembers(["n11", "n12"]));
   expect(await leaving.shell.must(LIST_K0S_SETUP_SCRIPT)).toBe("corium");
   expect(["n11", "n12"]).toContain((await waitForStableVipHolder(fleet)).name);

@@ -59,7 +59,7 @@ describe("a QEMU crash", () => {
   test("is distinguished from QEMU rejecting its options", async () => {
     await expect(start("crashes", "kill -SEGV $$")).rejects.toBeInstanceOf(EmulatorFaultError);
     await expect(start("refuses", "echo no such option >&2; exit 1")).rejects.toThrow(
-      /did not start: .*no such option/s,
+      /failed to start: .*no such option/s,
     );
   });
 

@@ -68,7 +68,9 @@ export const CASES: Record<string, (node: SingleVmNode) => Promise<void>> = {
   async "an api.allowFrom that locks the operator out can't be confirmed, and is rolled back"(node) {
     await apply(node, await readDocument(node), { api: { allowFrom: ["192.0.2.0/24"] } }, "30s");
     const refused = await node.operator.cctl(["confirm", "node1"], SLOW_MS);
-    expect(refused.stderr, await run(node, DIAGNOSTICS)).toContain(`api.allowFrom does not have ${OPERATOR}`);
+    expect(refused.stderr, await run(node, DIAGNOSTICS)).toContain(
+      `api.allowFrom does not include your address ${OPERATOR}`,
+    );
     await node.until("the apply is taken back", async () => {
       const last = (await node.operations()).find(({ kind }) => kind === "apply");
       return last?.phase === "rolled-back";

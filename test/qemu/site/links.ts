@@ -94,7 +94,7 @@ export const CASES: Record<string, (node: SingleVmNode) => Promise<void>> = {
       ["apply", "node1", "--file", moved, "--yes", "--confirm-within", "10s"],
       SLOW_MS,
     );
-    expect(refused.stdout + refused.stderr).toContain("the cluster knows this node by 10.0.2.15");
+    expect(refused.stdout + refused.stderr).toContain("this node's address in the cluster is 10.0.2.15");
 
     await run(node, "systemd-run -u routes-seen -p StandardOutput=file:/run/routes-seen ip monitor route");
     await apply(node, { ...running, links: [{ ...API_LINK, gateway: "10.0.2.99" }] }, "10s");
