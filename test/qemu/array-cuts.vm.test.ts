@@ -181,7 +181,7 @@ test("a dirty degraded RAID 6 waits untouched until cctl confirms, then volume, 
   expect(await cctl("status", "node1")).toContain("cctl array start node1 older");
   const unconfirmed = await operator.cctl(["array", "start", "node1", "double"], LIMIT_MS);
   expect([unconfirmed.exitCode, unconfirmed.stdout]).toEqual([1, expect.stringContaining("what may be lost")]);
-  expect(unconfirmed.stdout).toMatch(/out of date, left out.*: serial double-0\n/);
+  expect(unconfirmed.stdout).toMatch(/out of date, will be left out.*: serial double-0\n/);
   expectUntouched("double");
 
   expect(await cctl("array", "start", "node1", "double", "--yes")).toContain("started with 3 of 4 members");
@@ -193,7 +193,7 @@ test("a dirty degraded RAID 6 waits untouched until cctl confirms, then volume, 
 });
 
 test("a RAID 5 with a bitmap waits untouched until it is confirmed on the console", async () => {
-  await vm.console.expect(/array: older raid5 inactive 2\/3; waits for a confirmed start: key a/, LIMIT_MS);
+  await vm.console.expect(/array: older raid5 inactive 2\/3; needs confirmation to start: press a/, LIMIT_MS);
   vm.console.send("a\n");
   await vm.console.expect(/serial older-0[^]*what may be lost[^]*type: start older[^]*go back/, LIMIT_MS);
   expectUntouched("older");

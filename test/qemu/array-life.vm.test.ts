@@ -59,7 +59,7 @@ describe("arrays", () => {
       await machine.waitEvent("array-degraded", /array mirror is degraded: 1 of 2/);
       await machine.waitEvent("array-spare-used", /array mirror: spare serial mirror-spare/);
       await machine.waitEvent("array-rebuilding", /array mirror is being rebuilt: \d+ %/);
-      await machine.waitEvent("array-recovered", /array mirror is whole again/);
+      await machine.waitEvent("array-recovered", /array mirror has recovered/);
       await machine.vm.shell.must(`echo ${originalLimit} >${limit}`);
       const withoutMember = await machine.waitArray("mirror", isArrayFullyHealthy);
       expect([
@@ -93,7 +93,7 @@ describe("arrays", () => {
         "parity",
         (each) => isArrayFullyHealthy(each) && findArrayMemberState(each, "parity-b") === "active",
       );
-      await machine.waitEvent("array-recovered", /array parity is whole again/);
+      await machine.waitEvent("array-recovered", /array parity has recovered/);
       await machine.expectContent();
       expect((await machine.events()).filter(({ kind }) => kind === "array-failed")).toEqual([]);
     },

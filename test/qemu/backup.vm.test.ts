@@ -62,12 +62,15 @@ test("cctl and the scheduled service each create a backup", async () => {
 
 test("refuses a truncated or modified backup, and names the file", async () => {
   const bytes = readFileSync(MANUAL_BACKUP);
-  const damaged = { cut: bytes.subarray(0, -1000), changed: bytes.map((byte, at) => (at === 5000 ? byte ^ 1 : byte)) };
-  for (const [how, content] of Object.entries(damaged)) {
-    const file = join(operator.directory, `${how}.age`);
+  const damaged = {
+    "is truncated": bytes.subarray(0, -1000),
+    "was modified": bytes.map((byte, at) => (at === 5000 ? byte ^ 1 : byte)),
+  };
+  for (const [message, content] of Object.entries(damaged)) {
+    const file = join(operator.directory, `${message.split(" ")[1]}.age`);
     writeFileSync(file, content);
     const result = await operator.cctl(["restore", "node1", file, "--yes"]);
-    expect([result.exitCode, result.stderr]).toEqual([1, expect.stringContaining(`${file} was ${how}`)]);
+    expect([result.exitCode, result.stderr]).toEqual([1, expect.stringContaining(`${file} ${message}`)]);
   }
   expect([await lastRestore(), await readConfigMap()]).toEqual([undefined, "third"]);
 }, 1_400_000);

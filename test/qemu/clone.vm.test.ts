@@ -80,7 +80,7 @@ const IS_OVERLAY_WATCHED = "test -e /run/corium/overlays.json";
 let original = "";
 
 async function expectServicesHeld({ console, shell }: Vm): Promise<void> {
-  await console.expect(/board: k0s and the overlay are held back/, WAIT_MS, { fromStart: true });
+  await console.expect(/board: k0s and the overlay are blocked/, WAIT_MS, { fromStart: true });
   expect(await shell.must("systemctl is-system-running --wait || systemctl --failed", WAIT_MS)).toBe("running");
   expect(await shell.must(`systemctl show --value -p ExecMainStartTimestampMonotonic ${K0S_UNIT}`)).toBe("0");
   expect(await shell.must("ls /sys/class/net")).not.toContain("wg0");
@@ -95,7 +95,9 @@ test(
     await operator.waitInService("node", WAIT_MS);
     original = await readIdentity(vm);
     expect(await vm.shell.must("sync; cat /var/lib/corium/state/board")).toContain(`uuid=${FIRST_UUID}`);
-    expect((await operator.cctl(["reset", "node", "--clone", "--dry-run"])).stderr).toContain("is not held back");
+    expect((await operator.cctl(["reset", "node", "--clone", "--dry-run"])).stderr).toContain(
+      "is not blocked by a move",
+    );
     expect(hasSentPeerArp()).toBe(true);
   },
   TEST_MS,
@@ -112,7 +114,9 @@ test(
       false,
       expect.stringContaining(SECOND_UUID),
     ]);
-    expect(await operator.must(["reset", "node", "--clone", "--dry-run"])).toContain("node1 is the original");
+    expect(await operator.must(["reset", "node", "--clone", "--dry-run"])).toContain(
+      "node1 in the cluster is the original",
+    );
     expect((await vm.shell.run(IS_OVERLAY_WATCHED)).exitCode).toBe(1);
     await operator.must(["moved", "node", "--yes"]);
     await vm.waitExit(WAIT_MS);
@@ -143,7 +147,7 @@ test(
     for (const [line, expectedOutput] of [
       ["b", /m, c, w, or q/],
       ["c", /\(or q to go back\)/],
-      ["erase clone node1", /the clone is reset/],
+      ["erase clone node1", /the clone is being reset/],
     ] as const) {
       // Input that arrives before a prompt is shown is discarded.
       await Bun.sleep(1_000);

@@ -24,7 +24,7 @@ test(
     const before = await sh(pid);
     vm.console.skip();
     vm.console.send(`${"\u0004\u001c\u001a\u0013\u0003".repeat(50)}p\r`);
-    await vm.console.expect(/switch.* off/, SLOW_MS);
+    await vm.console.expect(/shut down the machine/, SLOW_MS);
     vm.console.send("q\r");
     expect(await sh(pid)).toBe(before);
   },

@@ -28,14 +28,16 @@ async function install(vm: Vm): Promise<void> {
   const key = createConsoleTypist(vm, BOOT_MS);
   // Neither a terminal's own cursor report nor a wrong disk name may do any harm.
   screen.send("\x1b[24;80R\r");
-  const [list] = await key("i", /install Corium; disks of this machine:[^]*number of the disk to install on/);
-  expect(list).toMatch(/67108864 bytes \(64 MiB\) .*serial small\n +not accepted: [^]*67108864 bytes, \d+ are/);
+  const [list] = await key("i", /install Corium; disks in this machine:[^]*number of the disk to install on/);
+  expect(list).toMatch(
+    /67108864 bytes \(64 MiB\) .*serial small\n +cannot be used: [^]*67108864\s+bytes,\s+but\s+at\s+least\s+\d+\s+are/,
+  );
   const number = /(\d+) +\S+ +6442450944 bytes \(6 GiB\) .*serial chosen\n +blank/.exec(list)?.[1];
   await key(number ?? "", /type: chosen\n/);
-  await key("small", /that is not chosen\nnothing was changed/);
+  await key("small", /the input does not match "chosen"\nnothing was changed/);
   await key("i", /number of the disk to install on/);
   await key(number ?? "", /type: chosen\n/);
-  await key("chosen", /the installation begins/);
+  await key("chosen", /installation started/);
   await screen.expect(/reboot: Restarting system/, BOOT_MS);
 }
 
@@ -51,14 +53,17 @@ async function reKey(vm: Vm): Promise<void> {
   }
   // In GRUB, `v` moves down on terminals without arrow keys.
   screen.send("v");
-  await key("", /system: [^]*a letter, then Enter:/);
+  await key("", /system: [^]*type a letter, then press Enter:/);
   expect(screen.text()).not.toContain("problem:");
   const [, name = ""] = await key("k", /type: (\S+)\n/);
-  await key(`not-${name}`, /nothing was changed[^]*a letter, then Enter:/);
+  await key(`not-${name}`, /nothing was changed[^]*type a letter, then press Enter:/);
   await key("k", /type: (\S+)\n/);
-  await key(name, /re-keyed: started normally, it shows a new claim code[^]*a letter, then Enter:/);
-  await key("f", /state on [^]*mounted,\s+checked before[^]*q to go back:/);
-  await key("q", /a letter, then Enter:/);
+  await key(
+    name,
+    /re-keyed: after a normal boot, every console shows a new claim code[^]*type a letter, then press Enter:/,
+  );
+  await key("f", /state on [^]*mounted,\s+already\s+checked\s+before[^]*q to go back:/);
+  await key("q", /type a letter, then press Enter:/);
   await key("s", /type: (\S+)\n/);
   await Bun.sleep(PROMPT_READ_PAUSE_MS);
   screen.send(`${name}\r`);
@@ -82,7 +87,7 @@ test(
         await install(vm);
         await reKey(vm);
         await second.enroll(vm, "claimed", BOOT_MS);
-        await vm.console.expect(/re-keyed at the rescue menu[^]*waiting: a document with a role/, BOOT_MS, {
+        await vm.console.expect(/re-keyed from the rescue menu[^]*waiting: a document with a role/, BOOT_MS, {
           fromStart: true,
         });
         await shell.waitReady(BOOT_MS);
@@ -95,7 +100,7 @@ test(
         // systemd starts this target when it cannot continue booting.
         vm.console.skip();
         await shell.must("systemctl --no-block start emergency.target");
-        await vm.console.expect(/Corium rescue menu[^]*a letter, then Enter:/, BOOT_MS);
+        await vm.console.expect(/Corium rescue menu[^]*type a letter, then press Enter:/, BOOT_MS);
       });
     } finally {
       first.dispose();

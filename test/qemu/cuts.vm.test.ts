@@ -324,7 +324,7 @@ describe("a power loss", () => {
       const applies = (await operations()).filter(({ kind }) => kind === "apply");
       // The operation fails, and reports that nothing waited for the Helm release.
       expect(applies[0]?.phase).toBe("failed");
-      expect(applies[0]?.failureReason).toMatch(/it had been recorded.*helm/);
+      expect(applies[0]?.failureReason).toMatch(/the change is recorded and in effect.*helm/);
       const again = await operator.must(["apply", "node1", "--file", "newer.yaml", "--yes"]);
       expect(again).toContain("unchanged");
       const chart = "k0s kubectl get chart -n kube-system k0s-addon-chart-hello -o yaml";

@@ -119,7 +119,7 @@ describe("a node in service", () => {
     for (const dry of [[], ["--dry-run"]]) {
       const refused = await operator.cctl([...applyArgv(timer), ...dry, "--dir", "viewer"]);
       expect(refused.exitCode).toBe(4);
-      expect(refused.stderr).toContain("this needs the role");
+      expect(refused.stderr).toContain("this request requires the role");
       expect(refused.stderr).toContain("readonly");
     }
     expect(await operator.must(["status", "node1", "--dir", "viewer"])).toContain("in-service");
@@ -135,7 +135,7 @@ describe("a node in service", () => {
     const failed = await operator.cctl(applyArgv(file("broken.yaml", broken)), 600_000);
     expect(failed.exitCode).toBe(1);
     expect(failed.stdout).toContain("restarts k0scontroller");
-    expect(failed.stderr).toContain("the change was taken back");
+    expect(failed.stderr).toContain("the change was rolled back");
     expect(failed.stderr).toMatch(/EADDRINUSE|address already in use|port 7443 in use/i);
 
     const [last] = (await operations()).filter(({ kind }) => kind === "apply");
@@ -199,7 +199,7 @@ describe("a node in service", () => {
 
   test("erases itself and reboots on a reset", async () => {
     const plan = ["reset", "node1", "--destroy-cluster", "--yes", "--confirm", "node1"];
-    expect(await operator.must(plan, 600_000)).toContain("it restarts, unclaimed, with another fingerprint");
+    expect(await operator.must(plan, 600_000)).toContain("the node reboots unclaimed, with a new fingerprint");
     await node.console.expect(/reboot: Restarting system/, 300_000);
   }, 900_000);
 });

@@ -86,7 +86,7 @@ describe("the installed disk", () => {
         expect(await vm.shell.must("cat /etc/hostname")).toBe("from-slot");
         expect(await vm.shell.must("findmnt -no FSTYPE /var; findmnt -no FSTYPE /var/lib/corium")).toBe("ext4\next4");
         expect(await state()).toMatchObject({ good: "A", tried: "B", primary: "A" });
-        expect((await vm.shell.run("corium bootstate set-state A bad")).stderr).toContain("can't be marked bad");
+        expect((await vm.shell.run("corium bootstate set-state A bad")).stderr).toContain("cannot mark slot A as bad");
         await vm.shell.must("corium bootstate set-state B bad && corium bootstate set-primary B");
         expect(await vm.shell.must("findmnt /run/corium/esp || true")).toBe("");
         await vm.reset();
@@ -150,7 +150,7 @@ describe("the installed disk", () => {
         expect(await vm.shell.must("findmnt -no SOURCE /var; findmnt -no SOURCE /var/lib/corium")).toMatch(
           /^\/dev\/vdb8\n\/dev\/vdb7$/,
         );
-        await vm.console.expect(/serial other, 6 GiB\) holds another installed Corium; nothing of it is/, BOOT_MS);
+        await vm.console.expect(/serial other, 6 GiB\) holds another Corium installation, which is not used/, BOOT_MS);
         expect(await vm.writeCount("other")).toBe(0);
       });
     },

@@ -115,7 +115,7 @@ test(
     expect(await readEventMessages(/^disk-failing/)).toEqual([
       expect.stringMatching(/serial nvme .* its reliability is degraded/),
     ]);
-    expect(await freshStatus()).toContain("disk serial nvme (/dev/nvme0n1): announces its end");
+    expect(await freshStatus()).toContain("disk serial nvme (/dev/nvme0n1): is predicted by SMART to fail");
     expect(await operator.metrics(vm)).toContain(
       'corium_disk_health{device="/dev/nvme0n1",serial="nvme",health="failing"} 1',
     );
@@ -137,7 +137,9 @@ test(
     const { storage, health } = await status();
     expect(storage.arrays.map(({ state }) => state)).toEqual(["healthy", "checking"]);
     expect(health.checks).toContainEqual({ name: "array data", ok: true });
-    expect(await readEventMessages(/^array-scrubbed/)).toEqual([expect.stringContaining("array system is scrubbed")]);
+    expect(await readEventMessages(/^array-scrubbed/)).toEqual([
+      expect.stringContaining("finished scrubbing array system"),
+    ]);
     expect(storage.care?.trims.map(({ mount, state }) => `${mount} ${state}`)).toEqual([
       "/var trimmed",
       "/var/lib/corium trimmed",
@@ -174,7 +176,7 @@ test(
     await sh(`echo 200000 >$md/sync_speed_max; while systemctl is-active -q ${UNIT}; do sleep 1; done`);
     expect(await operator.metrics(vm)).toContain('corium_scrub_mismatched_sectors{array="data"} 128\n');
     expect(await readEventMessages(/^array-mismatch/)).toEqual([
-      expect.stringContaining("array data: its copies differ in 128"),
+      expect.stringContaining("array data: the mirror copies differ in 128"),
     ]);
     expect(await readEventMessages(/^disk-failing/)).toHaveLength(1);
     expect(await readEventMessages(/^array-(degraded|rebuilding|failed)|^mirror/)).toEqual([]);

@@ -172,7 +172,7 @@ describe("a change that needs confirmation", () => {
   test("is rolled back if not confirmed in time, and k0s restarts with the old files", async () => {
     const before = await snapshotState();
     const output = await operator.must(applyArgv("addon.yaml", withAddon, "--confirm-within", "20s"), SLOW_MS);
-    expect(output).toMatch(/in 20s it is taken back, unless it is confirmed: cctl confirm node1 \w+/);
+    expect(output).toMatch(/rolls back in 20s unless you confirm it: cctl confirm node1 \w+/);
     const { failureReason } = await waitForApplyPhase("rolled-back");
     expect(failureReason).toContain("confirm");
     expect(await snapshotState()).toEqual(before);
@@ -186,7 +186,7 @@ describe("a change that needs confirmation", () => {
     await until("the API again", () => operator.status("node1"));
     expect((await lastApply())?.phase).toBe("awaiting-confirmation");
     expect(await config()).toMatchObject({ state: "pending", reasons: [{ code: "awaiting-confirmation" }] });
-    expect(await operator.must(["confirm", "node1"], SLOW_MS)).toContain("kept: nothing restarted");
+    expect(await operator.must(["confirm", "node1"], SLOW_MS)).toContain("confirmed: nothing restarted");
     expect((await lastApply())?.phase).toBe("succeeded");
     expect(await run("cat /etc/corium/config.yaml")).toBe(withTimer.trimEnd());
 
@@ -225,12 +225,12 @@ describe("a change that needs confirmation", () => {
 
     await operator.must(applyArgv("new-ca.yaml", withNewCa, "--confirm-within", "1h"), SLOW_MS);
     const own = await operator.cctl(["confirm", "node1"], SLOW_MS);
-    expect([own.exitCode, own.stderr.includes("a certificate of the new operator CA")]).toEqual([1, true]);
+    expect([own.exitCode, own.stderr.includes("a certificate from the new operator CA")]).toEqual([1, true]);
     // Reuses the fingerprint that the first operator pinned.
     const known = readFileSync(join(operator.directory, "store", "config.yaml"), "utf8");
     const pinned = /SHA256:[A-Za-z0-9+/]{43}/.exec(known)?.[0] ?? "";
     await other.must(["trust", `127.0.0.1:${node.port}`, "--fingerprint", pinned, "--name", "node1"], SLOW_MS);
-    expect(await other.must(["confirm", "node1"], SLOW_MS)).toContain("kept: nothing restarted");
+    expect(await other.must(["confirm", "node1"], SLOW_MS)).toContain("confirmed: nothing restarted");
     expect((await operator.cctl(["health", "node1"], SLOW_MS)).exitCode).toBe(4);
     expect(await waitUntilHealthy()).toContain("ok");
   }, 2_000_000);
@@ -248,7 +248,7 @@ describe("a change that needs confirmation", () => {
     });
     expect(await waitUntilHealthy()).toContain("ok");
     await other.must([...argv, "1h"], SLOW_MS);
-    expect(await other.must(["confirm", "node1"], SLOW_MS)).toContain("is off now: only its console is left");
+    expect(await other.must(["confirm", "node1"], SLOW_MS)).toContain("is now disabled; only its console is available");
     await run("until [ $(systemctl show -P ActiveState corium-apid) != active ]; do sleep 1; done");
     expect(await run("systemctl show -P ExecMainStatus corium-apid")).toBe("78");
     expect(await readUnitRunState(node.shell, K0S_UNIT)).toMatchObject({ activeState: "active" });

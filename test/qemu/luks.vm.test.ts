@@ -157,7 +157,7 @@ describe("encrypted volumes", () => {
     expect(recoveryKey).toMatch(/^[a-z]{8}(-[a-z]{8}){7}$/);
     const again = await operator.cctl(["luks", "recovery", "node1", "vault"], 300_000);
     expect(again.exitCode).toBe(1);
-    expect(again.stderr).toContain("has a recovery key already");
+    expect(again.stderr).toContain("already has a recovery key");
     const { shell } = machine();
     const search = await shell.run(
       `grep -rl -D skip --exclude='.t*' -F '${recoveryKey.slice(0, 30)}' /var/lib/corium /var/log/journal /etc /run`,
@@ -209,7 +209,7 @@ describe("encrypted volumes", () => {
     expect(wrong.stderr).toContain("the passphrase or recovery key does not unlock volume vault");
     const opened = await operator.cctl(["luks", "unlock", "node1", "vault"], 300_000, `${recoveryKey}\n`);
     expect(opened.stderr).toBe("");
-    expect(opened.stdout).toBe("volume vault is open\nthe TPM opens it again from the next boot on\n");
+    expect(opened.stdout).toBe("volume vault is unlocked\nthe TPM will unlock the volume again from the next boot\n");
     const node = await until("k0s runs", isActive);
     expect(stateOf(node, "vault")).toBe("open");
     expect((await shell.run("ls /run/corium | grep luks")).stdout).toBe("");

@@ -56,14 +56,14 @@ describe("a disk of the mirrored system is replaced", () => {
           await vm.console.expect(/array: system raid1 degraded 1\/2/, BOOT_MS, { fromStart: true });
           const refused = await operator.cctl(replace("first"), 120_000);
           expect([refused.exitCode, refused.stdout]).toEqual([1, ""]);
-          expect(refused.stderr).toContain("alone has the whole system");
+          expect(refused.stderr).toContain("holds the only complete copy of the system");
           expect(await vm.writeCount("third")).toBe(0);
           await operator.must(replace("second"), 1_500_000);
           await vm.console.expect(/array: system raid1 healthy 2\/2/, BOOT_MS);
           await vm.shell.waitReady(BOOT_MS);
           await vm.shell.must("echo kept >/var/lib/corium/mark && sync");
           const events = await operator.must(["events", "node1"]);
-          expect(events).toMatch(/array system: \S+.*serial third.* took the place of second/);
+          expect(events).toMatch(/array system: replaced second with \S+.*serial third/);
           await vm.kill();
         });
         const alone = { name: "mirror-third", memoryMiB: 1024, disks: [{ ...third, bootIndex: 0 }] };

@@ -90,7 +90,7 @@ describe("a mirrored system", () => {
         expect(await readBootEnvGeneration(vm)).toBe(generation);
         expect(await shell.must(COUNT_MEMBER_STATES)).toBe(" 6 [UU]");
         // vda is the stale disk. Its ESP is rewritten once all its array members are in sync.
-        await waitForConsoleText(vm, /boot loader and boot environment of \/dev\/vda are those of \/dev\/vdb again/);
+        await waitForConsoleText(vm, /copied the boot loader and boot environment from \/dev\/vdb to \/dev\/vda/);
         await shell.must(`set -e
           for disk in vda vdb; do
             mkdir -p /run/t/$disk; mount -o ro /dev/\${disk}2 /run/t/$disk

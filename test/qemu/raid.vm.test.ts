@@ -36,7 +36,7 @@ describe("arrays across boots", () => {
       const memberCounts = { mirror: [1, 2], parity: [2, 3], double: [3, 4], tens: [3, 4] } as const;
       for (const [name, [active, expected]] of Object.entries(memberCounts)) {
         expect(await machine.waitArray(name, ({ state }) => state === "degraded")).toMatchObject({ active, expected });
-        const message = `array ${name} is degraded: ${active} of ${expected} members, without serial`;
+        const message = `array ${name} is degraded: ${active} of ${expected} members, missing serial`;
         await machine.waitEvent("array-degraded", new RegExp(message));
       }
       await machine.waitArray("stripe", isArrayFullyHealthy);

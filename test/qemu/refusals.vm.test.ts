@@ -232,7 +232,7 @@ async function expectOnConsole(vm: Vm, pattern: RegExp): Promise<void> {
 function expectBothTwins(reason: string): void {
   const listed = reason.split("\n").filter((line) => /^ *\/dev\/vd\w \(no model, serial twin, 256 MiB\)/.test(line));
   const why =
-    /can't be told apart from \/dev\/vd\w: .*; its serial is also that of \/dev\/vd\w, so it selects nothing$/;
+    /cannot be distinguished from \/dev\/vd\w: .*; has the same serial as \/dev\/vd\w, so the serial cannot select it$/;
   if (listed.filter((line) => why.test(line)).length !== 2) throw new Error(`not both are listed with why:\n${reason}`);
 }
 
@@ -271,25 +271,25 @@ describe("a live system", () => {
       await operator.enroll(vm, "node1", 900_000);
       await expectOnConsole(
         vm,
-        /error: install\.disk: disk \/dev\/vd\w \(no model, serial system, 6 GiB\) holds data: ext4 "OLD-ROOT" on the whole disk at 0x438/,
+        /error: install\.disk: disk \/dev\/vd\w \(no model, serial system, 6 GiB\) contains data: ext4 "OLD-ROOT" on the whole disk at 0x438/,
       );
       expect(await waitForFailure("install", /OLD-ROOT/)).toContain(
         "hint: use wipe: true to erase all data on this disk, or select a different disk",
       );
 
       await apply(installOn("{ disk: { serial: small } }"));
-      const tooSmall = await waitForFailure("install", /serial small, 64 MiB\): the disk has/);
-      const [, needed = "0"] = /the disk has 67108864 bytes, (\d+) are needed/.exec(tooSmall) ?? [];
+      const tooSmall = await waitForFailure("install", /serial small, 64 MiB\): the disk is too small/);
+      const [, needed = "0"] = /it has 67108864 bytes, but at least (\d+) are required/.exec(tooSmall) ?? [];
       expect(Number(needed)).toBeGreaterThan(4096 * MIB);
 
       await apply(installOn("{ disk: { serial: installed }, wipe: true }"));
-      expect(await waitForFailure("install", /holds an installed Corium, which wipe never covers/)).toContain(
-        "serial installed",
-      );
+      expect(
+        await waitForFailure("install", /contains a Corium installation, which wipe alone does not erase/),
+      ).toContain("serial installed");
 
       await apply(installOn("{ disk: { bus: usb }, wipe: true }"));
       expect(await waitForFailure("install", /no disk matches \{bus: usb\}/)).toMatch(
-        /\/dev\/sd\w \(.*the medium that this system booted from/,
+        /\/dev\/sd\w \(.*the boot media of this system/,
       );
 
       await apply(installOn("{ disk: { serial: twin }, wipe: true }"));
@@ -297,10 +297,7 @@ describe("a live system", () => {
       expectBothTwins(twin);
 
       await apply(goodInstall + storage(false) + forbidden);
-      await waitForFailure(
-        "install",
-        /disks\[3\]\.device: disk \/dev\/vd\w \(.*\) is claimed already by install\.disk/,
-      );
+      await waitForFailure("install", /disks\[3\]\.device: disk \/dev\/vd\w \(.*\) is already used by install\.disk/);
 
       expect(await listWrittenDisks(vm, disks, disks)).toEqual([]);
       await vm.pause();
@@ -320,12 +317,12 @@ describe("a first boot from disk", () => {
       await forward(vm);
       // All problems with the document are reported together. A model appears only if the bus provides one.
       const expectedMessages = [
-        /raid\[0\]\.devices\[0\]: disk \/dev\/sd\w \(QEMU HARDDISK, serial old-ext4, 256 MiB\) holds data: ext4 "PHOTOS" on the whole disk at 0x438/,
-        /raid\[0\]\.devices\[1\]: disk \/dev\/nvme0n1 \(QEMU NVMe Ctrl, serial foreign-a, 256 MiB\) holds data: linux_raid_member "otherhost:theirs" on the whole disk at 0x1000; it is a member of array theirs, together with \/dev\/vd\w \(no model, serial foreign-b, 256 MiB\)/,
-        /disks\[0\]\.device: disk \/dev\/vd\w \(no model, serial gpt-ext4, 256 MiB\) holds data: .*gpt on the whole disk at .*ext4 .*on partition 1/,
+        /raid\[0\]\.devices\[0\]: disk \/dev\/sd\w \(QEMU HARDDISK, serial old-ext4, 256 MiB\) contains data: ext4 "PHOTOS" on the whole disk at 0x438/,
+        /raid\[0\]\.devices\[1\]: disk \/dev\/nvme0n1 \(QEMU NVMe Ctrl, serial foreign-a, 256 MiB\) contains data: linux_raid_member "otherhost:theirs" on the whole disk at 0x1000; it is a member of array theirs, together with \/dev\/vd\w \(no model, serial foreign-b, 256 MiB\)/,
+        /disks\[0\]\.device: disk \/dev\/vd\w \(no model, serial gpt-ext4, 256 MiB\) contains data: .*gpt on the whole disk at .*ext4 .*on partition 1/,
         /disks\[2\]\.device: no disk matches \{serial: twin\}/,
         /disks\[3\]\.device: no disk matches \/dev\/disk\/by-id\/virtio-system/,
-        /\(no model, serial system, 6 GiB\).*: the disk under the running system/,
+        /\(no model, serial system, 6 GiB\).*: the disk of the running system/,
       ];
       // The document from the installation names the system disk only as the install target.
       await waitForFailure("bootstrap", /PHOTOS/, 900_000);
@@ -342,10 +339,10 @@ describe("a first boot from disk", () => {
       await vm.resume();
 
       await apply(head + everyKind);
-      const signatureReason = await waitForFailure("bootstrap", /serial k-hibernated, 64 MiB\) holds data/);
+      const signatureReason = await waitForFailure("bootstrap", /serial k-hibernated, 64 MiB\) contains data/);
       for (const { serial, type } of kinds)
         expect(signatureReason).toMatch(
-          new RegExp(`serial ${serial}, 64 MiB\\) holds data: ([^\\n]*, )?${type} .*on the whole disk`),
+          new RegExp(`serial ${serial}, 64 MiB\\) contains data: ([^\\n]*, )?${type} .*on the whole disk`),
         );
       expect(await listWrittenDisks(vm, node, [...refused, ...untouched, ...kinds])).toEqual([]);
 
@@ -355,7 +352,7 @@ describe("a first boot from disk", () => {
       await apply(head + storage(true));
       const mounted = await waitForFailure("bootstrap", /in use/);
       expect(mounted).toMatch(/serial gpt-ext4, 256 MiB\) is in use by a mount at \/run\/old/);
-      expect(mounted).not.toContain("holds data");
+      expect(mounted).not.toContain("contains data");
       await expectOnConsole(vm, /serial gpt-ext4, 256 MiB\) is in use by a mount at \/run\/old/);
       expect(await listWrittenDisks(vm, node, [oldExt4, foreignA, blank, ...twins, ...untouched])).toEqual([]);
 

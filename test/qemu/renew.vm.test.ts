@@ -91,13 +91,13 @@ const readPreservedState = ({ shell }: Vm): Promise<string> =>
 
 async function renewAtTheMenu(vm: Vm): Promise<void> {
   const key = createConsoleTypist(vm, BOOT_MS);
-  await vm.console.expect(/w {2}renew: [^]*a letter, then Enter:/, BOOT_MS);
+  await vm.console.expect(/w {2}renew: [^]*type a letter, then press Enter:/, BOOT_MS);
   const [prompt] = await key("w", /(q to go back|nothing was changed)/);
   expect(vm.console.tail(14), prompt).toMatch(
     /node: node1, [^]*disk: .*serial system[^]*from: \S+ with k0s v.* in slot A\nto: \S+ with k0s v.* in slot B\n[^]*type: renew node1\n/,
   );
-  const [output] = await key("renew node1", /[^]*(is renewed|Corium rescue menu)/);
-  expect(output).toContain("node1 is renewed");
+  const [output] = await key("renew node1", /[^]*(was renewed|Corium rescue menu)/);
+  expect(output).toContain("node1 was renewed");
 }
 
 test(
@@ -162,7 +162,9 @@ test(
 async function renewUnattended(name: string, disks: readonly VmDiskOptions[]): Promise<void> {
   const live = prepareDirectLiveBoot(image, { append: "corium.renew=first" });
   await withVm({ name, memoryMiB: 1536, disks, ...live, isRebootExit: true, shell: false }, async (vm) => {
-    await vm.console.expect(/reboot: Restarting system/, BOOT_MS, { unless: /error: .*|has this \S+ already/ });
+    await vm.console.expect(/reboot: Restarting system/, BOOT_MS, {
+      unless: /error: .*|already has this build of \S+/,
+    });
     await vm.waitExit(120_000);
   });
 }

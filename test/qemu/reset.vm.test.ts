@@ -106,12 +106,12 @@ describe("a node in service", () => {
     ];
     const untouched = await snapshotState();
     const plan = await operator.must(["reset", "first", "--destroy-cluster", "--dry-run"]);
-    expect(plan).toMatch(/erased:\n +- what makes this machine node1 of cluster demo/);
+    expect(plan).toMatch(/erased:\n +- the configuration of node node1 in cluster demo/);
     expect(plan).toMatch(/kept:\n[^:]*\n +- array data on /);
     const alone = await operator.cctl(["reset", "first", "--yes", "--confirm", "node1"]);
     expect([alone.exitCode, alone.stderr]).toEqual([1, expect.stringContaining("this is the only controller")]);
     const other = await operator.cctl(["reset", "first", "--destroy-cluster", "--yes", "--confirm", "node2"]);
-    expect([other.exitCode, other.stderr]).toEqual([1, expect.stringContaining("that is not node1")]);
+    expect([other.exitCode, other.stderr]).toEqual([1, expect.stringContaining("does not match the host name node1")]);
     expect(await snapshotState()).toEqual(untouched);
   }, 300_000);
 });
@@ -119,7 +119,7 @@ describe("a node in service", () => {
 describe("reset with its data disks kept", () => {
   test("comes back unclaimed and on hold with no node state left, and keeps waiting after a claim without a document", async () => {
     const output = await reset("first");
-    expect(output).toContain("it restarts, unclaimed, with another fingerprint");
+    expect(output).toContain("the node reboots unclaimed, with a new fingerprint");
     const { shell } = await powerOn("second");
     const { baseline, documents, owned } = await readNodeDatabaseRows(shell);
     expect([baseline, documents, owned.map(({ name }) => name)]).toEqual([null, [], ["data"]]);
@@ -137,9 +137,7 @@ describe("reset with its data disks kept", () => {
     await Bun.sleep(20_000);
     const node = await operator.status("second");
     expect([node?.bootstrapped, node?.storage.arrays]).toEqual([false, []]);
-    expect(await shell.must("cat /run/corium/bootstrap.json")).toContain(
-      "waiting for a claim together with a document",
-    );
+    expect(await shell.must("cat /run/corium/bootstrap.json")).toContain("waiting for a claim with a new document");
     expect(await shell.must(printArrayUuid("data-a"))).toBe(before.array);
   }, 1_500_000);
 

@@ -34,8 +34,8 @@ describe("disks with sectors of 4096 bytes", () => {
         ...prepareDirectLiveBoot(image, { document }),
       };
       await withVm(live, async (vm) => {
-        await vm.console.expect(/has sectors of 4096 bytes, and a BIOS, which has started this machine/, BOOT_MS);
-        await vm.console.expect(/set the firmware to UEFI/, BOOT_MS);
+        await vm.console.expect(/has 4096-byte sectors, and this machine booted in BIOS mode/, BOOT_MS);
+        await vm.console.expect(/switch the firmware to UEFI/, BOOT_MS);
         expect([await vm.writeCount("first"), await vm.writeCount("second")]).toEqual([0, 0]);
       });
     },

@@ -134,7 +134,9 @@ describe("seed media", () => {
         await vm.shell.waitReady(LONG_MS);
         await vm.shell.must(WAIT_UNTIL_PARTITIONED, LONG_MS);
         const log = await vm.shell.must("journalctl -b -u corium-bootstrap --no-pager -o cat");
-        expect(log).toMatch(/\/dev\/vd[ab] is labelled CORIUM, but seeds are read from removable media only/);
+        expect(log).toMatch(
+          /\/dev\/vd[ab] is labeled CORIUM but is ignored, because seeds are read only from removable media/,
+        );
         expect(await vm.writeCount("fixed")).toBe(0);
       });
     },
@@ -188,7 +190,7 @@ describe("a document that the kernel command line names", () => {
     async () => {
       const append = `corium.config=medium:/site/node.yaml corium.config.sha256=${"0".repeat(64)}`;
       await withVm({ name: "sources-pin", memoryMiB: 1536, disks: [disk("pin")], ...boot(append) }, async (vm) => {
-        await vm.console.expect(/error: .*is not the document that corium\.config\.sha256 pins/, LONG_MS);
+        await vm.console.expect(/error: .*the document at .* does not match corium\.config\.sha256/, LONG_MS);
         expect(await vm.writeCount("system")).toBe(0);
       });
     },

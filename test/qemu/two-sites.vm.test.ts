@@ -256,7 +256,7 @@ test(
   async () => {
     router.limit(0);
     const { cause } = await waitForPeer(14, 11, ({ state }) => state === "stale");
-    expect(cause).toMatch(/^not heard for \d+ min although this node sends to 192\.168\.77\.21:51820/);
+    expect(cause).toMatch(/^no handshake for \d+ min although this node is sending to 192\.168\.77\.21:51820/);
     expect((await operator.status("n14"))?.phase).toBe("in-service");
     router.limit(undefined);
     await waitForPeer(14, 11, ({ state }) => state === "up");
@@ -279,7 +279,7 @@ test(
     expect(await runOn(14, "systemctl is-active k0sworker")).toBe("active");
     await setHubAddress(14, "192.168.77.21");
     const narrow = await waitForPeer(14, 11, ({ state }) => state === "narrow");
-    expect(narrow.cause).toContain("packets of 1420 bytes do not get through, small ones do");
+    expect(narrow.cause).toContain("small packets reach the peer, but packets of 1420 bytes do not");
     router.limit(undefined);
     await waitForPeer(14, 11, ({ state }) => state === "up");
     await operator.waitInService("n14", LONG_MS);
@@ -309,7 +309,7 @@ test(
     expect(await runOn(14, "systemctl is-active k0sworker || true")).toBe("inactive");
     await Bun.sleep(RECENT_SNAPSHOT_MAX_AGE_MS);
     const checks = (await operator.status("n14"))?.health.checks;
-    const k0s = { name: "k0s", ok: false, message: expect.stringContaining("it is not started without overlay wg0") };
+    const k0s = { name: "k0s", ok: false, message: expect.stringContaining("it cannot start without overlay wg0") };
     expect(checks).toContainEqual(k0s);
     await runOn(14, `cp /var/lib/away/*wg0.netdev ${kept}/ && cp -p /var/lib/away/*wg0.netdev /etc/systemd/network/`);
     await runOn(14, "chown root:systemd-network /etc/systemd/network/*wg0.netdev && networkctl reload");

@@ -45,7 +45,7 @@ interface Fault extends TestReleaseChanges {
 }
 
 const UNITS = "/usr/lib/systemd/system";
-const NO_BOOT = /did not boot as far as its program/;
+const NO_BOOT = /did not boot far enough to start Corium/;
 
 const K0S_LOOPS: Fault = {
   name: "k0s loops",
@@ -53,7 +53,7 @@ const K0S_LOOPS: Fault = {
     [`${UNITS}/k0scontroller.service.d/99-fault.conf`]:
       "[Service]\nRestartSec=1\nExecStart=\nExecStart=/bin/sh -c 'echo Error: no way; exit 1'\n",
   },
-  says: /k0s ends and is started again and again: no way/,
+  says: /k0s is crash-looping: no way/,
 };
 
 const FAULTS: readonly Fault[] = [
@@ -72,18 +72,18 @@ const FAULTS: readonly Fault[] = [
         'const options = JSON.parse("no options");',
       ],
     ],
-    says: /the API ends and is started again and again: corium: internal error/,
+    says: /the API daemon is crash-looping: corium: internal error/,
   },
   {
     name: "a migration throws",
     edits: [buildMigrationsEdit("ALTER TABLE absent ADD COLUMN n INTEGER")],
-    says: /its program failed: the database can't be opened: no such table: absent/,
+    says: /its program failed: the node's database cannot be opened: no such table: absent/,
   },
   {
     name: "the overlay never comes up",
     files: { "/usr/lib/modprobe.d/fault.conf": "install wireguard /bin/false\n" },
     settle: "2m",
-    says: /gate A was not passed within 120 s of the boot: .*wg0 is not up with an address/,
+    says: /gate A timed out 120 s after boot: .*wg0 is down or has no address/,
   },
   {
     name: "the machine hangs half a minute after k0s has started",
@@ -98,7 +98,7 @@ for each in system.slice/system-corium*trial.slice system.slice/corium-apid.serv
 done
 `,
     },
-    says: /the machine restarted during the trial .* at gate B/,
+    says: /the machine rebooted during the trial boot .*, last status: gate B/,
   },
   {
     name: "the next minor version of k0s spoils its datastore",
@@ -108,7 +108,7 @@ done
         "[Service]\nRestartSec=1\nExecStart=\nExecStart=/bin/sh -c 'echo spoilt >/var/lib/k0s/db/state.db; exit 1'\n",
     },
     // The excluded text comes from another release, in an earlier boot.
-    says: /k0s ends and is started again and again(?!: no way)/,
+    says: /k0s is crash-looping(?!: no way)/,
   },
 ];
 

@@ -82,7 +82,7 @@ test("the next release is marked good with all state preserved, and renders its 
   expect(JSON.parse(await run("corium bootstate show"))).toMatchObject({ good: "B", booted: "B", primary: "B" });
   expect(await run(`cat ${SYSCTL_FILE_PATH}`)).toContain(NEXT_RELEASE_MARKER);
   await run("systemctl restart corium-apid");
-  expect((await cctl("events")).stdout.match(/rendered anew/g)).toHaveLength(1);
+  expect((await cctl("events")).stdout.match(/re-rendered for this release/g)).toHaveLength(1);
 });
 
 const later: Release = { ...next.release, version: "0.3.0-dev", digest: "3".repeat(64) };
@@ -112,23 +112,31 @@ const REFUSED: readonly (readonly [string, () => Promise<string>, RegExp])[] = [
       buildStubBundle(join(directory, "stranger"), { release: later }, ensureDevelopmentSigner(join(directory, "key"))),
     /not signed with a key that this node trusts/,
   ],
-  ["truncated", () => buildCorruptStub("truncated", (bytes) => bytes.subarray(0, 20_000)), /is cut off/],
+  ["truncated", () => buildCorruptStub("truncated", (bytes) => bytes.subarray(0, 20_000)), /is truncated/],
   [
     "changed in one bit",
     () => buildCorruptStub("bit", (bytes) => bytes.fill((bytes[9000] ?? 0) ^ 1, 9000, 9001)),
-    /changed after/,
+    /modified after/,
   ],
-  ["for another architecture", () => buildStub("arm", { architecture: "arm64" }), /is for arm64/],
-  ["older", () => buildStub("older", { version: "0.1.5" }), /0\.1\.5 is older than 0\.2\.0-dev/],
-  ["from too old a release", () => buildStub("far", { minFrom: "0.2.5" }), /upgrades from 0\.2\.5 on/],
+  ["for another architecture", () => buildStub("arm", { architecture: "arm64" }), /is for architecture arm64/],
+  [
+    "older",
+    () => buildStub("older", { version: "0.1.5" }),
+    /0\.1\.5 is older than the node's current release, 0\.2\.0-dev/,
+  ],
+  [
+    "from too old a release",
+    () => buildStub("far", { minFrom: "0.2.5" }),
+    /can only be installed over 0\.2\.5 or later/,
+  ],
   ["two minors of k0s ahead", () => buildStub("leap", { k0sVersion: "v1.38.0+k0s.0" }), /more than one minor/],
   [
     "a minor of k0s below",
     () => buildStub("below", { k0sVersion: "v1.35.8+k0s.1" }),
-    /can't be trusted with a datastore/,
+    /is too old to safely use a datastore/,
   ],
-  ["too large for the slot", () => buildStub("large", { rootBytes: 2 * 1024 ** 3 }), /needs 2 GiB of a root partition/],
-  ["whose schema refuses the document", withoutOverlays, /wireguard \(line 10\): it knows no such field/],
+  ["too large for the slot", () => buildStub("large", { rootBytes: 2 * 1024 ** 3 }), /needs a root partition of 2 GiB/],
+  ["whose schema refuses the document", withoutOverlays, /wireguard \(line 10\): unknown field in that release/],
 ];
 
 /** Slot A holds the previous release: its boot and root partitions. */
@@ -163,7 +171,7 @@ test("a bundle is refused while /var is full, and while a change waits to be con
     ["apply", "node1", "--file", changed, "--yes", "--confirm-within", "1h"],
     UPGRADE_TIMEOUT_MS,
   );
-  await expectRefused(path, /waits to be confirmed/);
+  await expectRefused(path, /is awaiting confirmation/);
   await node.operator.must(["cancel", "node1", "--yes"], UPGRADE_TIMEOUT_MS);
 });
 
@@ -175,7 +183,7 @@ test("a bundle is refused while a disk is being replaced", async () => {
     UPGRADE_TIMEOUT_MS,
   );
   await node.until("the replacement", async () => (await node.operations())[0]?.kind.includes("replace"));
-  await expectRefused(await buildStub("meanwhile"), /replace\S*\) is running/);
+  await expectRefused(await buildStub("meanwhile"), /replace\S*\) is still running/);
   await run(`echo 200000 >${speed}_max; echo 200000 >${speed}_min`);
   await replacing;
 });
@@ -196,13 +204,13 @@ test("a rollback restores the previous release and its files, and upgrading agai
     await buildStubBundle(join(directory, "again"), { release: next.release }),
     "--yes",
   );
-  expect([again.exitCode, again.stderr]).toEqual([1, expect.stringMatching(/left by a rollback.*--retry-failed/s)]);
+  expect([again.exitCode, again.stderr]).toEqual([1, expect.stringMatching(/replaced by a rollback.*--retry-failed/s)]);
 });
 
 test("a backup that the newer release made is refused by name", async () => {
   const refused = await cctl("restore", "newer.age", "--yes");
   expect([refused.exitCode, refused.stderr]).toEqual([
     1,
-    expect.stringContaining("made by a newer release, 0.2.0-dev"),
+    expect.stringContaining("created by a newer Corium release (0.2.0-dev)"),
   ]);
 });

@@ -42,9 +42,9 @@ test("links that break the network on first boot are rolled back, and a correcte
     [...applyArgv(renderHubDocument([OLD]) + HELLO_ADDON_YAML + WRONG_GATEWAY), "--yes"],
     2 * HUB_COMMAND_TIMEOUT_MS,
   );
-  await node.console.expect(/event: .* were taken back/, 2 * HUB_COMMAND_TIMEOUT_MS);
+  await node.console.expect(/event: .* were rolled back/, 2 * HUB_COMMAND_TIMEOUT_MS);
   const events = await node.operator.must(["events", "node1"], HUB_COMMAND_TIMEOUT_MS);
-  expect(events).toContain("were taken back: the gateway 10.0.2.99 does not answer");
+  expect(events).toContain("were rolled back: gateway 10.0.2.99 does not respond");
   expect(await run("ip route show default")).toMatch(/^default via 10\.0\.2\.2 [^\n]*$/);
 
   await change(...applyArgv(renderHubDocument([OLD]) + HELLO_ADDON_YAML));

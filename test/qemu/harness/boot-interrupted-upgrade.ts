@@ -107,7 +107,7 @@ async function expectRecoveryOutcome(
     running: slots[slot].rootHash,
     target: end === "staged" ? [slots.B.rootHash, "staged"] : undefined,
     previous: end === "upgraded" ? slots.A.rootHash : undefined,
-    failed: end === "rolled back" ? [[slots.B.rootHash, expect.stringContaining("a power cut")]] : [],
+    failed: end === "rolled back" ? [[slots.B.rootHash, expect.stringContaining("a power loss")]] : [],
   });
   expect(await belongings()).toEqual(before);
 

@@ -35,7 +35,7 @@ export async function expectMirroredMinorUpgrade(directory: string): Promise<voi
     const rollback = await cctl("rollback", "--yes");
     expect([rollback.exitCode, rollback.stderr]).toEqual([
       1,
-      expect.stringContaining("can't be trusted with a datastore"),
+      expect.stringContaining("is too old to safely use a datastore"),
     ]);
   } finally {
     await node.close();

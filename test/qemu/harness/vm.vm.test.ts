@@ -44,7 +44,7 @@ test(
         // This text is longer than the tty buffer in both directions, and has characters that a shell would interpret.
         const long = `${"x".repeat(9000)} $HOME 'a' "b" \\`;
         expect(await vm.shell.must(`cat <<'EOF'\n${long}\nEOF`)).toBe(long);
-        await expect(vm.shell.must("false")).rejects.toThrow("exit 1 of: false");
+        await expect(vm.shell.must("false")).rejects.toThrow("script exited with status 1: false");
 
         expect(
           await vm.shell.must(
@@ -80,7 +80,9 @@ test(
 test("a console wait fails with the last lines on timeout, and immediately on a kernel panic", async () => {
   await withVm({ name: "harness-panic", kernel: mini, memoryMiB: 512, isRebootExit: true }, async (vm) => {
     await vm.console.expect(/mini guest ready/, 60_000);
-    await expect(vm.console.expect(/never printed/, 500)).rejects.toThrow(/nothing for 0\.5 s[\s\S]*mini guest ready/);
+    await expect(vm.console.expect(/never printed/, 500)).rejects.toThrow(
+      /timed out after 0\.5 s[\s\S]*mini guest ready/,
+    );
     const started = performance.now();
     const waiting = vm.console.expect(/never printed/, 60_000);
     await vm.shell.waitReady(20_000);
