@@ -55,8 +55,8 @@ describe("waiting for the node's bootstrap address", () => {
     }
     expect(await child.exited).toBe(0);
     expect(output).toBe(
-      "address 192.0.2.2 is on no interface: k0s is held back until it is, for this node was bootstrapped with it\n" +
-        "address 192.0.2.2 is assigned to this node again: k0s may start\n",
+      "no interface has address 192.0.2.2; k0s is waiting for it because this node was bootstrapped with it\n" +
+        "address 192.0.2.2 is back; k0s can start\n",
     );
   });
 
@@ -139,7 +139,7 @@ describe("waiting for an overlay", () => {
     const child = run(waitOverlay, "wg0", bin, { CORIUM_ROOT: root, CORIUM_WAIT: "1" });
     expect(await child.exited).toBe(1);
     expect(await new Response(child.stdout).text()).toContain(
-      "overlay wg0 has 1 of 2 addresses after 1 s: k0s is held back",
+      "timed out after 1 s: overlay wg0 has 1 of 2 addresses; k0s is waiting for it",
     );
   });
 

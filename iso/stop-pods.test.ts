@@ -65,7 +65,7 @@ describe("stop-pods", () => {
 
   test("kills the whole cgroup if a pod outlasts the grace period", async () => {
     const stubborn = await runStopPods(":");
-    expect(stubborn).toEqual({ out: "pods did not end within 1 s and are killed\n", killed: "1\n", isAlive: true });
+    expect(stubborn).toEqual({ out: "pods did not exit within 1 s; killing them\n", killed: "1\n", isAlive: true });
   });
 
   test("runs after k0s stops and before volumes are unmounted", () => {

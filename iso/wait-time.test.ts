@@ -24,7 +24,7 @@ test.each([
     const output = await waiting.stdout.getReader().read();
     release();
     expect([new TextDecoder().decode(output.value), await waiting.exited]).toEqual([
-      expect.stringContaining("held back"),
+      expect.stringContaining("k0s is waiting"),
       0,
     ]);
   },

@@ -101,7 +101,7 @@ describe("arrays assemble", () => {
 
   test("starts the array after the timeout if a spare is missing, and does not call it degraded", () => {
     const result = machine({ members: 1, degraded: 0 })("assemble");
-    expect(result).toMatchObject({ status: 0, stdout: "array data lacks a spare: started with 1 of 2 members\n" });
+    expect(result).toMatchObject({ status: 0, stdout: "array data is missing a spare: started with 1 of 2 members\n" });
     expect(result.mdadm.map(isAssembleCall)).toEqual([true]);
   });
 
@@ -116,12 +116,12 @@ describe("arrays assemble", () => {
     expect(line.split(" --run ")[1]).toBe("/dev/vd0 /dev/vd1");
     // With no members present, mdadm is not run at all.
     const none = machine({ members: 0 })("assemble");
-    expect([none.mdadm, none.stdout]).toEqual([[], "array data could not be started, 0 of 2 members are here\n"]);
+    expect([none.mdadm, none.stdout]).toEqual([[], "failed to start array data: found 0 of 2 members\n"]);
   });
 
   test("fails and reports the member count if the array cannot start", () => {
     const result = machine({ members: 1, canStart: false })("assemble");
-    expect(result).toMatchObject({ status: 1, stdout: "array data could not be started, 1 of 2 members are here\n" });
+    expect(result).toMatchObject({ status: 1, stdout: "failed to start array data: found 1 of 2 members\n" });
   });
 
   test("waits for udev after a failed array, so that the next one can be mounted", () => {

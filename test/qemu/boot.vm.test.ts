@@ -118,7 +118,7 @@ describe("booting from media", () => {
       const kernel = { ...(boot.kernel ?? { path: "" }), append };
       await withVm({ ...boot, name: "boot-wrong-root", memoryMiB: 1024, kernel, shell: false }, async (vm) => {
         await vm.console.expect(/does not match its root hash/, BOOT_MS);
-        await vm.console.expect(/not booting; restarting in 30 seconds/, 60_000);
+        await vm.console.expect(/boot failed; rebooting in 30 seconds/, 60_000);
         expect(vm.console.text()).not.toContain("phase:");
       });
     },
@@ -160,7 +160,7 @@ describe("booting from the network", () => {
       const server = startTestHttpServer({ directory: pxeDirectory });
       try {
         await withVm(pxe("boot-pxe-wrong", `http://${HOST_ADDRESS}:${server.port}/boot.ipxe`), async (vm) => {
-          await vm.console.expect(/the root fetched from \S+ does not match its hash/, BOOT_MS);
+          await vm.console.expect(/the root image downloaded from \S+ does not match corium\.sha256=/, BOOT_MS);
           await vm.console.expect(new RegExp(`got +${facts.sha256}`), 60_000);
           expect(vm.console.text()).not.toContain("phase:");
         });

@@ -183,10 +183,10 @@ describe("encrypted volumes", () => {
     expect([stateOf(node, "vault"), stateOf(node, "attic")]).toEqual(["open", "open"]);
     expect(await shell.must("cat /srv/attic/mark")).toBe(MARK);
     const before = await shell.must("journalctl -b -1 -o cat -u 'systemd-cryptsetup@*' -u corium-pods.service");
-    expect(before).toContain("pods did not end");
+    expect(before).toContain("pods did not exit");
     expect(before.match(/systemd-cryptsetup@\S+: Deactivated successfully/g)).toHaveLength(2);
     expect(before).not.toMatch(/fail|busy/i);
-    expect(await operator.must(["logs", "node1", "corium-pods", "--previous"], 120_000)).toContain("pods did not end");
+    expect(await operator.must(["logs", "node1", "corium-pods", "--previous"], 120_000)).toContain("pods did not exit");
   }, 1_800_000);
 
   test("boots with a different TPM and names the locked volume; the recovery key opens and rebinds it", async () => {

@@ -60,7 +60,7 @@ describe("a mirrored system", () => {
     "boots without its second disk, reports it, and keeps changes made meanwhile",
     async () => {
       await withVm({ name: "mirror-first", memoryMiB: 1024, disks: [first] }, async (vm) => {
-        await vm.console.expect(/array corium-\S+ is DEGRADED: started with one disk of two/, BOOT_MS);
+        await vm.console.expect(/array corium-\S+ is DEGRADED: started with 1 of 2 disks/, BOOT_MS);
         await waitUntilClaimable(vm, DEGRADED);
         before = await readBootJson(vm);
         expect(before).toMatchObject({ mode: "disk", slot: "A", isMirrored: true });

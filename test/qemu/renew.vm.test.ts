@@ -186,7 +186,9 @@ test.skipIf(process.env["CORIUM_VM_MIRRORED"] === undefined)(
       { ...first, bootIndex: 1 },
     ];
     await withVm({ name: "renew-stale-first", firmware: "ovmf", disks, shell: false }, async (vm) => {
-      const [, slot] = await vm.console.expect(/phase: [a-z -]+\(slot (.)\)/, BOOT_MS, { unless: /not booting/ });
+      const [, slot] = await vm.console.expect(/phase: [a-z -]+\(slot (.)\)/, BOOT_MS, {
+        unless: /boot failed; rebooting/,
+      });
       expect(slot).toBe("A");
       await vm.console.expect(/array: system raid1 healthy 2\/2/, BOOT_MS);
     });

@@ -42,7 +42,7 @@ export async function expectMirroredMinorUpgrade(directory: string): Promise<voi
   }
   await withVm({ name: `${name}-second`, disks: [second, ...data], shell: false }, async (vm) => {
     const [, slot] = await vm.console.expect(/phase: [a-z -]+\(slot (.)\)/, UPGRADE_TIMEOUT_MS, {
-      unless: /not booting/,
+      unless: /boot failed; rebooting/,
     });
     expect(slot).toBe("B");
   });
