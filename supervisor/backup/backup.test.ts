@@ -58,7 +58,7 @@ describe("a scheduled backup", () => {
   test("is reported as a problem if the schedule never fires", async () => {
     const node = createNode();
     node.host.programs.set("systemd-analyze", () => "Normalized form: *-02-30 00:00:00\n    Next elapse: never\n");
-    expect((await readBackupStatus(node))?.problem).toContain("no time to come");
+    expect((await readBackupStatus(node))?.problem).toContain("no future run time");
   });
 
   test("is recorded as an operation, contains the node's data and leaves no plaintext behind", async () => {
@@ -111,8 +111,8 @@ describe("a scheduled backup", () => {
   });
 
   test.each([
-    ["kine-state-backup.db", "holds no datastore"],
-    ["pki/ca.key", "holds no pki/ca.key"],
+    ["kine-state-backup.db", "contains neither an etcd nor an SQLite datastore"],
+    ["pki/ca.key", "does not contain pki/ca.key"],
   ])("fails if %s is missing, even though k0s reported no error", async (member, expectedMessage) => {
     const node = createNode();
     node.members.delete(member);
@@ -124,7 +124,7 @@ describe("a scheduled backup", () => {
     const node = createNode();
     node.members.set("pki/../../etc/passwd", "x");
     expect([await runNextDay(node), storedBackupDays(node)]).toEqual([
-      expect.stringContaining("a path that leads outside"),
+      expect.stringContaining("a path that points outside"),
       [],
     ]);
   });
@@ -134,7 +134,9 @@ describe("a scheduled backup", () => {
     const document = `role: single\nbackup: {enabled: true, recipients: [${ann.recipient}]}\n`;
     const node = createBackupTestNode(document, { freeBytes: () => freeBytes });
     node.host.put("/var/lib/k0s/db/state.db", new Uint8Array(1000));
-    expect(await runNextDay(node)).toMatch(/^making the backup takes up to .* in \/var\/lib\/k0s, where/);
+    expect(await runNextDay(node)).toMatch(
+      /^not enough space to create the backup: up to .* needed in \/var\/lib\/k0s, which has/,
+    );
     expect(node.host.calls).not.toContain(`systemd.start ${K0S_BACKUP_UNIT}`);
     freeBytes += 1;
     expect(await runNextDay(node)).toBe("good");
@@ -247,7 +249,13 @@ describe("a backup is not written to a directory", () => {
       undefined,
       "the backup directory's disk is not mounted at /srv/data",
     ],
-    ["that is nearly full", BACKUP_DIR, "/srv/data", 1e8, "102.4 MiB must stay so; make room there"],
+    [
+      "that is nearly full",
+      BACKUP_DIR,
+      "/srv/data",
+      1e8,
+      "102.4 MiB must stay free; free some space on that filesystem",
+    ],
     [
       "on a state partition that is half full",
       "/var/lib/corium/backups",
@@ -255,10 +263,22 @@ describe("a backup is not written to a directory", () => {
       2 ** 29,
       "set backup.path",
     ],
-    ["in memory", "/run/backups", "/", 0, "it lies on no disk"],
-    ["that goes into each backup", "/var/lib/corium/api/b", "/", 0, "/var/lib/corium/api has another use"],
-    ["that a restore would erase", "/var/lib/k0s/db/b", "/", 0, "/var/lib/k0s/db has another use"],
-    ["that a reset would erase with the bundles", "/var/corium/upgrade", "/", 0, "upgrade has another use"],
+    ["in memory", "/run/backups", "/", 0, "the backup directory is not on a disk"],
+    [
+      "that goes into each backup",
+      "/var/lib/corium/api/b",
+      "/",
+      0,
+      "/var/lib/corium/api is reserved and cannot hold backups",
+    ],
+    ["that a restore would erase", "/var/lib/k0s/db/b", "/", 0, "/var/lib/k0s/db is reserved and cannot hold backups"],
+    [
+      "that a reset would erase with the bundles",
+      "/var/corium/upgrade",
+      "/",
+      0,
+      "upgrade is reserved and cannot hold backups",
+    ],
   ])("%s", async (_, directory, mountPoint, freeBytes, expectedMessage) => {
     const node = createNode(`path: ${directory}`);
     if (freeBytes === undefined) node.free.delete(mountPoint);
@@ -371,9 +391,9 @@ describe("the backup status", () => {
     async (extraYaml) => {
       const node = createBackupTestNode(`role: single\nbackup: {enabled: true${extraYaml}}\n`);
       expect((await readBackupStatus(node))?.problem).toMatch(
-        /no key to encrypt it to; put what `cctl backup key` prints/,
+        /no encryption key is configured; add the public key from `cctl backup key`/,
       );
-      expect(await runNextDay(node)).toContain("no key to encrypt it to");
+      expect(await runNextDay(node)).toContain("no encryption key is configured");
     },
   );
 });

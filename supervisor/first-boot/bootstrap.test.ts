@@ -180,7 +180,7 @@ ha: {enabled: true, virtualIP: 192.168.1.50/24, interface: eth0, authPass: x}
     const node = createFirstBootMachine("#cloud-config\nusers: []\nwrite_files: []\ncorium:\n  role: single\n");
     expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
     expect(readFakeBootstrapStatus(node)?.warnings?.join("\n")).toContain(
-      "/usr/share/corium/config.yaml:2:1: warning: beside corium: nobody carries out users, write_files",
+      "/usr/share/corium/config.yaml:2:1: warning: keys outside corium: are ignored (no cloud-init in this image): users, write_files",
     );
   });
 
@@ -199,7 +199,7 @@ join: {tokenFrom: {file: /var/lib/corium/token}}
     node.host.put("/var/lib/corium/token", createFakeJoinToken("controller-bootstrap", ca.certificate));
     expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
     const errorText = readFakeBootstrapStatus(node)?.error?.join("\n") ?? "";
-    expect(errorText).toContain("holds a token for a controller, this node is a worker");
+    expect(errorText).toContain("contains a join token for a controller, but this node is a worker");
     expect(errorText).toContain("cctl join-token CONTROLLER --role worker");
     expect(errorText).not.toContain("abcdef.0123456789abcdef");
     expect(node.host.text("/etc/hostname")).toBeUndefined();
@@ -207,13 +207,13 @@ join: {tokenFrom: {file: /var/lib/corium/token}}
     const validToken = createFakeJoinToken("kubelet-bootstrap", ca.certificate);
     node.host.put("/var/lib/corium/token", validToken.slice(0, -40));
     expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
-    expect(readFakeBootstrapStatus(node)?.error?.join("\n")).toContain("join.tokenFrom is no k0s join token");
+    expect(readFakeBootstrapStatus(node)?.error?.join("\n")).toContain("join.tokenFrom is not a valid k0s join token");
     expect(node.host.text("/etc/hostname")).toBeUndefined();
     node.host.put("/var/lib/corium/token", `${validToken}\n`);
     expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
     expect(node.host.text("/etc/k0s/join-token")).toBe(`${validToken}\n`);
     expect(readFakeBootstrapStatus(node)?.warnings?.join()).toContain(
-      'leads to "192.0.2.10", the endpoint is "k.example"',
+      'points to "192.0.2.10", but the cluster endpoint is "k.example"',
     );
     expect(node.state.operations.list().map(({ phase }) => phase)).toEqual(["succeeded", "failed", "failed", "failed"]);
   });
@@ -293,7 +293,7 @@ raid:
         expect(errorText(node)).toContain(
           "a node named 'n2' already exists in the cluster: machine other, 192.0.2.77, ready",
         );
-        expect(errorText(node)).toContain("this is machine 0123456789abcdef0123456789abcdef");
+        expect(errorText(node)).toContain("this machine's ID is 0123456789abcdef0123456789abcdef");
         expectUntouched(node);
         cluster.nodes.delete("n2");
         expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);

@@ -122,7 +122,7 @@ describe("a live system", () => {
       `${installDocument}images: [{name: k0s, seed: k0s.tar, sha256: ${"ab".repeat(32)}}]\n`,
     );
     expect(await runBootstrap({ ...system.services, readInventory: readLargeDisks })).toBe(1);
-    expect(system.status()?.error?.join()).toContain("no seed medium has a file k0s.tar");
+    expect(system.status()?.error?.join()).toContain("file k0s.tar was not found on any seed media");
     expect(system.done).toEqual([]);
   });
 
@@ -132,7 +132,7 @@ describe("a live system", () => {
       const system = createLiveSystem(installDocument);
       expect(await runBootstrap({ ...system.services, cmdline: argument, readInventory: readLargeDisks })).toBe(1);
       expect(system.status()?.error).toEqual([
-        "cannot renew the installation; nothing was written: no installed Corium is found",
+        "cannot renew the installation; nothing was written: no Corium installation found",
       ]);
       expect([system.done, system.rebooted()]).toEqual([[], false]);
     },
@@ -140,8 +140,8 @@ describe("a live system", () => {
 
   test("stays claimable and says why if there is no document or the document has no install section", async () => {
     for (const [document, message] of [
-      [undefined, /claimed and given a document with install/],
-      ["role: single\n", /has no install; a live system never becomes a node/],
+      [undefined, /claimed and given a document with an install section/],
+      ["role: single\n", /has no install section, and a live system cannot run as a node/],
     ] as const) {
       const system = createLiveSystem(document);
       expect(await runBootstrap(system.services)).toBe(0);
@@ -196,7 +196,7 @@ describe("a live system", () => {
       files: { "user-data": "corium: {role: single}" },
     };
     for (const [disc, expectedError] of [
-      [other, /two seeds say different things: config\.yaml on \/dev\/sdb1.*user-data on \/dev\/sr1/],
+      [other, /seed media contain two different documents: config\.yaml on \/dev\/sdb1.*user-data on \/dev\/sr1/],
       [{ ...other, hangs: "mount" } as const, /user-data on \/dev\/sr1[^]*can't be mounted: it did not end in time/],
     ] as const) {
       const system = createLiveSystem(undefined, undefined, { "/dev/sdb1": usbDrive, "/dev/sr1": disc });
@@ -210,7 +210,9 @@ describe("a live system", () => {
   test("refuses a disk that is too small before writing anything, and shows the required and actual size", async () => {
     const system = createLiveSystem(installDocument);
     expect(await runBootstrap(system.services)).toBe(1);
-    expect(system.status()?.error?.join("\n")).toMatch(/the disk has 536870912 bytes, \d+ are needed/);
+    expect(system.status()?.error?.join("\n")).toMatch(
+      /the disk is too small: it has 536870912 bytes, but at least \d+ are required/,
+    );
     expect(system.done).toEqual([]);
     expect(system.rebooted()).toBe(false);
   });
@@ -261,7 +263,9 @@ describe("a live system", () => {
       const system = createLiveSystem(document, broken);
       const services = { ...system.services, readInventory };
       expect(await runBootstrap(services)).toBe(1);
-      expect(system.status()?.error?.join("\n")).toContain("holds an installed Corium, which wipe never covers");
+      expect(system.status()?.error?.join("\n")).toContain(
+        "contains a Corium installation, which wipe alone does not erase",
+      );
       const [disk] = (await readInventory()).value.disks.filter(({ identity }) => identity.serial === "A");
       recordWipeOwnConsent(system.state, { atMs: 1, by: "somebody", disks: disk === undefined ? [] : [disk.identity] });
       expect(await runBootstrap(services)).toBe(1);

@@ -54,7 +54,7 @@ test("rolls back and reports a wrong gateway, then continues with a corrected do
   const { of: node, network, outcome } = createSite(bonded("192.0.2.99"));
   expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
   expect(readFakeBootstrapStatus(node)?.error?.[0]).toContain(
-    "were taken back: gateway 192.0.2.99 does not respond on bond0",
+    "were rolled back: gateway 192.0.2.99 does not respond on bond0",
   );
   expect([outcome(), network.addressesOf("eno1")]).toEqual([ROLLED_BACK, ["192.0.2.50/24"]]);
   node.host.put(firstBootPaths.config, bonded("192.0.2.1"));
@@ -73,8 +73,8 @@ test("only warns about an unresponsive gateway if there is no DHCP lease to roll
 });
 
 test.each([
-  ["192.0.2.50/24", "were taken back: bond0 has no carrier", 0],
-  [undefined, "do not come up: bond0 has no carrier", 4],
+  ["192.0.2.50/24", "were rolled back: bond0 has no carrier", 0],
+  [undefined, "failed to come up: bond0 has no carrier", 4],
 ])("fails on a link without carrier when booted with lease %p", async (lease, expectedError, keptFiles) => {
   const { of: node, network, outcome } = createSite(bonded("192.0.2.1"));
   Object.assign(network, { lease, unplugged: ["bond0"] });

@@ -73,9 +73,9 @@ describe("certificate expiry", () => {
     const messages = formatCertificateExpiries(ended, nowMs);
     expect(messages).toHaveLength(2);
     expect(messages[0]).toBe(
-      "k0s admin, k0s server, etcd peer: ended on 2027-01-01; k0s renews it at startup: run `cctl restart NODE k0scontroller`",
+      "k0s admin, k0s server, etcd peer: expired on 2027-01-01; k0s renews it at startup: run `cctl restart NODE k0scontroller`",
     );
-    expect(messages[1]).toStartWith("kubelet client: ended on 2027-01-01; the kubelet renews it by itself");
+    expect(messages[1]).toStartWith("kubelet client: expired on 2027-01-01; the kubelet renews it automatically");
   });
 
   test("emits one event each at 60, 30 and 7 days before expiry and at expiry, even across restarts", async () => {
@@ -107,7 +107,7 @@ describe("certificate expiry", () => {
       "warning certificate kubelet client: expires on 2027-01-01, in 29 days",
     ]);
     expect((await eventsAt(daysBefore(7))).map((line) => line.split(" ")[0])).toEqual(["error", "error"]);
-    expect((await eventsAt(daysBefore(0)))[0]).toBe(`error ${k0s}: ended on 2027-01-01`);
+    expect((await eventsAt(daysBefore(0)))[0]).toBe(`error ${k0s}: expired on 2027-01-01`);
     expect(await eventsAt(daysBefore(-1))).toEqual([]);
     // Simulate a k0s restart, which issues new certificates for the next year.
     const next = await mintLeaf(daysBefore(-1));
@@ -142,7 +142,7 @@ describe("certificate expiry", () => {
     const end: CertificateExpiry = { name: "operator CA", kind: "operator-ca", notAfterMs: CREATED_MS };
     const { events, told } = planCertificateWarnings({}, [end], CREATED_MS - 5 * DAY_MS);
     expect(events).toHaveLength(1);
-    expect(events[0]?.message).toContain("pin a new operator CA at its console");
+    expect(events[0]?.message).toContain("pin a new operator CA at the node's console");
     expect(planCertificateWarnings(told, [end], CREATED_MS - 4 * DAY_MS).events).toEqual([]);
   });
 

@@ -41,7 +41,7 @@ test("warns about a second Corium disk and about a clone of the system disk", as
     "disk /dev/copy (no model, serial other, 32 GiB) holds another Corium installation, which is not used",
   ]);
   const [warning = ""] = await reportedMessages([own, copy]);
-  expect(warning).toContain("serial copy, 32 GiB) has the same partitions as the disk of this system");
+  expect(warning).toContain("serial copy, 32 GiB) is a clone of the system disk (same partition UUIDs)");
 });
 
 test("does not warn about the node's own disks or data disks, or on a live system", async () => {

@@ -141,7 +141,7 @@ describe("on the rescue boot of the disk itself", () => {
     expect(wrong).toMatchObject({ ok: false, error: { code: "wrong-key" } });
     expect(fixture.state.events.last()).toEqual([]);
     const opened = await fixture.rescue.unlock("vault", new Secret("key", "right"));
-    expect(opened).toEqual(ok(["the TPM opens it again from the next boot on"]));
+    expect(opened).toEqual(ok(["the TPM will unlock the volume again from the next boot"]));
     expect(fixture.state.events.last().map(({ message }) => message)).toEqual([
       "volume vault was unlocked from the rescue menu",
     ]);

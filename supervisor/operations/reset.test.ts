@@ -120,7 +120,7 @@ describe("a reset", () => {
       "this node was reset by operator alice; its data disks were kept",
     ]);
     expect(await isResetInProgress(host, paths)).toBe(false);
-    expect(said.at(-1)).toContain("waits for a claim together with a document");
+    expect(said.at(-1)).toContain("waits to be claimed with a document");
     expect(await run()).toBe(0);
   });
 
@@ -190,7 +190,7 @@ describe("a reset", () => {
           : leaving(argv),
     });
     expect(await run()).toBe(0);
-    expect(said.join("\n")).toMatch(/node1 .*db-0.*; what still runs on it ends with it/);
+    expect(said.join("\n")).toMatch(/node1 .*db-0.*; the reset will stop any pods that still run on this node/);
   });
 
   test.each([
@@ -231,7 +231,7 @@ describe("a reset", () => {
       argv.startsWith("etcd") ? { exitCode: 1, stderr: "Error: context deadline exceeded\n" } : undefined;
     const afterLeaveRequest = await setUpReset({ role: "controller", k0s: silent }, { isLeaving: true });
     expect(await afterLeaveRequest.run()).toBe(0);
-    expect(afterLeaveRequest.said.join("\n")).toContain("its answer was not heard");
+    expect(afterLeaveRequest.said.join("\n")).toContain("etcd did not confirm the request to remove this node");
     const withoutLeaveRequest = await setUpReset({ role: "controller", k0s: silent });
     expect(await withoutLeaveRequest.run()).toBe(1);
     expect(withoutLeaveRequest.state.baseline.get()).toBeDefined();
@@ -328,7 +328,7 @@ describe("a reset never deletes files through a mount that must be kept", () => 
     expect(await readResetIntent(host, paths)).toMatchObject({ ok: true, value: { restarts: 1 } });
     expect(host.node(paths.resetErasing)).toBeDefined();
     expect(await run()).toBe(1);
-    expect(state.operations.get(operation)?.failureReason).toContain("/srv/data can't be unmounted: umount:");
+    expect(state.operations.get(operation)?.failureReason).toContain("failed to unmount /srv/data: umount:");
     expect(programs()).not.toContain("/usr/bin/k0s reset");
     // The reset request is kept, and the reset can be requested again.
     expect(await isResetInProgress(host, paths)).toBe(true);

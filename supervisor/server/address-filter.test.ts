@@ -45,11 +45,11 @@ const LISTEN_ON_LOST_ADDRESS = "listen 192.0.2.9\nallowFrom 127.0.1.0/24\n";
 test.each([
   ["", "127.0.2.5", "127.0.0.3", "in reach"],
   [LISTEN_AND_ALLOW, "127.0.1.5", "127.0.0.2", "in reach"],
-  [LISTEN_AND_ALLOW, "127.0.2.5", "127.0.0.2", "api.allowFrom does not have 127.0.2.5"],
-  [LISTEN_AND_ALLOW, "127.0.1.5", "127.0.0.3", "api.listen does not have"],
+  [LISTEN_AND_ALLOW, "127.0.2.5", "127.0.0.2", "api.allowFrom does not include your address 127.0.2.5"],
+  [LISTEN_AND_ALLOW, "127.0.1.5", "127.0.0.3", "api.listen does not include"],
   [LISTEN_AND_ALLOW, "127.0.0.1", "127.0.0.1", "excepted"],
   [LISTEN_ON_LOST_ADDRESS, "127.0.1.5", "127.0.0.3", "excepted"],
-  [LISTEN_ON_LOST_ADDRESS, "127.0.2.5", "127.0.0.3", "api.allowFrom does not have"],
+  [LISTEN_ON_LOST_ADDRESS, "127.0.2.5", "127.0.0.3", "api.allowFrom does not include"],
 ])("with %j a call from %s at %s: %s", async (file, from, at, expected) => {
   fake.put(API_ACCESS_FILE, file);
   expect(await request(from, at)).toContain(expected);
@@ -72,7 +72,7 @@ test("suspends the address limits after re-keying until they admit an operator",
   expect(await call("operator", "192.0.2.7")).toContain("excepted");
   fake.put(API_ACCESS_FILE, "allowFrom 192.0.2.7/32\n");
   expect(await call("operator", "192.0.2.7")).toContain("in reach");
-  expect(await call("operator", "192.0.2.8")).toContain("api.allowFrom does not have");
+  expect(await call("operator", "192.0.2.8")).toContain("api.allowFrom does not include");
 });
 
 test("refuses a first document that would lock out its sender", () => {

@@ -151,11 +151,15 @@ describe("every response", () => {
     apply(applyRefusal(409, "rolled-back", "the change was rolled back: no room", { operation: "op1" }));
     const undone = await post("/v1/config");
     expect([undone.status, undone.json["reason"], undone.json["operation"]]).toEqual([503, "state", "op1"]);
-    expect(undone.json["error"]).toStartWith("the change was rolled back: no room; it is not in the audit: the disk ");
-    expect(undone.json["error"]).toContain("make room in /var/lib/corium");
+    expect(undone.json["error"]).toStartWith(
+      "the change was rolled back: no room; failed to write the audit log: the state partition ",
+    );
+    expect(undone.json["error"]).toContain("free up space in /var/lib/corium");
     const answer = { fields: [], restarted: [], files: [], consequences: [], warnings: [] };
     apply({ kind: "answer", answer: { status: "reconciled", ...answer } });
-    expect((await post("/v1/config")).json["error"]).toStartWith("the request was executed; it is not in the audit");
+    expect((await post("/v1/config")).json["error"]).toStartWith(
+      "the request was executed; failed to write the audit log",
+    );
     expect((await post("/v1/config?dryRun=true")).json["error"]).toStartWith("nothing was changed; ");
   });
 

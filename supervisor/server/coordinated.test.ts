@@ -54,7 +54,7 @@ describe("POST /v1/config with confirmWithin", () => {
       const response = await api.call("POST", "/v1/config", { json: { document: NODE_DOCUMENT, confirmWithin } });
       expect([response.status, response.json["error"], api.applied]).toEqual([
         400,
-        expect.stringContaining("from 5s to 1h"),
+        expect.stringContaining("between 5s and 1h"),
         [],
       ]);
     },

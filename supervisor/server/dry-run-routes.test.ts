@@ -29,7 +29,7 @@ describe.each(CHANGING.map((route) => [`${route.method} ${route.path}`, route] a
       for (const query of ["?dryRun=true", "?dryRun"]) {
         expect(await send(route, query)).toMatchObject({
           ...REFUSED,
-          json: { error: expect.stringMatching(/dry run.*nothing was done/) },
+          json: { error: expect.stringMatching(/dry run.*nothing was changed/) },
         });
       }
     });

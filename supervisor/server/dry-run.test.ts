@@ -25,7 +25,7 @@ test.each(["dryrun=true", "dry-run=true", "dry_run", "DRYRUN=1", "dryRun=false&d
     const result = read(query);
     expect(result.ok ? undefined : result.error.said).toMatchObject({
       reason: "invalid-query",
-      error: expect.stringContaining("nothing was done"),
+      error: expect.stringContaining("nothing was changed"),
     });
   },
 );

@@ -7,6 +7,6 @@ test.each([formatErrorForResponse, formatErrorOnOneLine])(
   "drops the full stop of a tool's output in the middle of a message",
   (format) => {
     const error = damagedBundleError(["veritysetup: Verification of data area failed."]);
-    expect(format(error)).toContain("data area failed; fetch the file again");
+    expect(format(error)).toContain("data area failed; download the bundle again");
   },
 );

@@ -63,7 +63,7 @@ describe("secret files that a document references", () => {
     const api = await fakeApi();
     api.bootstrap = "running";
     const both = await apply(api, { document, secrets: { vrrp: "harbour1" } });
-    expect([both.status, both.json["error"]]).toEqual([409, expect.stringContaining("leave the document out")]);
+    expect([both.status, both.json["error"]]).toEqual([409, expect.stringContaining("omit the document")]);
     const answer = await apply(api, { secrets: { "join-token": "H4sI" } });
     expect(answer.json).toMatchObject({ status: "applied", secrets: ["join-token"] });
     expect(api.fake.text("/etc/corium/secrets/join-token")).toBe("H4sI");

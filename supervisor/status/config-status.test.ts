@@ -126,7 +126,7 @@ test("reports a recorded document that this release rejects as pending", async (
   const [reason, ...more] = await look();
   expect([await found(), more]).toEqual(["pending", []]);
   expect(reason).toMatchObject({ code: "renderer-changed", class: "unsupported" });
-  expect(reason?.message).toContain("this release does not take the document that the node runs (");
+  expect(reason?.message).toContain("the node's running document is invalid for this release (");
   expect(reason?.message).toContain("flavour");
 });
 
@@ -174,7 +174,7 @@ describe("pending", () => {
   test("reports an invalid document with its first problem", async () => {
     const [reason] = await reasonsAfterEdit(PLAIN, `${PLAIN}rolle: worker\n`);
     expect(codes(reason === undefined ? [] : [reason])).toEqual(["document-edited unsupported"]);
-    expect(reason?.message).toContain("is not valid");
+    expect(reason?.message).toContain("is invalid");
     expect(reason?.message).toContain("rolle");
   });
 

@@ -36,7 +36,7 @@ test("reports unhealthy when k0s is down or the state disk is full", async () =>
   };
   const full = await statusWithFreeBytes(4096).health(true);
   expect(full).toMatchObject({ status: "degraded", verdict: "unhealthy" });
-  expect(full.problems?.[0]).toContain("the disk that holds the state is full");
+  expect(full.problems?.[0]).toContain("the state partition is full");
   expect((await statusWithFreeBytes(2 ** 29).health(true)).verdict).toBe("healthy");
 });
 
@@ -48,5 +48,7 @@ test("reports a clock that has jumped back as a clock problem", async () => {
   const { problems } = await createTestStatusService(state, { host }).health(true);
   state.meta.set("time-floor-ms", String(host.clock.nowMs() + 30_000));
   expect((await createTestStatusService(state, { host }).health(true)).problems).toEqual([]);
-  expect(problems).toEqual([expect.stringMatching(/^clock: it says 2000-01-01.* it is after 2026-01-01/)]);
+  expect(problems).toEqual([
+    expect.stringMatching(/^clock: the time 2000-01-01.* is before the last confirmed time 2026-01-01/),
+  ]);
 });

@@ -145,9 +145,12 @@ describe("status", () => {
       const { health } = await createTestStatusService(state, { host }).node();
       return [health.verdict === "healthy", health.checks.map(({ message }) => message).join("\n")] as const;
     };
-    expect(await messages()).toEqual([false, expect.stringContaining("a reset has begun to erase this node")]);
+    expect(await messages()).toEqual([
+      false,
+      expect.stringContaining("a reset was interrupted while erasing this node"),
+    ]);
     state.operations.begin({ kind: "reset", requester: { kind: "local" }, version: "1", atMs: 1 });
-    expect((await messages())[1]).not.toContain("a reset has begun");
+    expect((await messages())[1]).not.toContain("a reset was interrupted");
   });
 
   test("reports an unreadable recorded document without touching what runs", async () => {
@@ -158,7 +161,7 @@ describe("status", () => {
       const { phase, health, kubernetes } = await createTestStatusService(state, { host }).node();
       expect(phase).toBe("degraded");
       expect(health.checks.find(({ name }) => name === "state")?.message).toContain(
-        "the recorded document can't be read",
+        "this release cannot parse the node's stored document",
       );
       expect(kubernetes?.active).toBe(true);
       expect((await createTestStatusService(state, { host }).health()).status).toBe("degraded");
@@ -274,7 +277,9 @@ test("expired certificates make a node in service degraded", async () => {
   const host = createStatusTestHost({ files: { "/var/lib/k0s/pki/ca.crt": authority.certificate } });
   const { health, certificates } = await createTestStatusService(state, { host }).node();
   expect(health.verdict).toBe("degraded");
-  expect(health.checks.find(({ name }) => name === "certificates")?.message).toStartWith("k0s ca: ended on 2024-01-01");
+  expect(health.checks.find(({ name }) => name === "certificates")?.message).toStartWith(
+    "k0s ca: expired on 2024-01-01",
+  );
   expect(certificates).toMatchObject([{ name: "k0s ca", path: "/var/lib/k0s/pki/ca.crt", daysLeft: -731 }]);
 });
 
@@ -444,8 +449,8 @@ describe("addresses", () => {
     const { verdict, failed } = await failedChecksWith({ addresses: async () => ["192.0.2.77"] }, { host });
     expect(verdict).toBe("unhealthy");
     expect(failed.map(({ name }) => name)).toEqual(["k0s", "address"]);
-    expect(failed[0]?.message).toContain("it is not started without 192.0.2.2");
-    expect(failed[1]?.message).toContain("this node entered service with 192.0.2.2");
+    expect(failed[0]?.message).toContain("it cannot start without 192.0.2.2");
+    expect(failed[1]?.message).toContain("this node was bootstrapped with 192.0.2.2");
   });
 
   test("reports a down overlay as such, not as a lost address", async () => {

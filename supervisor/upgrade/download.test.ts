@@ -105,7 +105,7 @@ test.each<[string, ServerBehavior, string]>([
   [
     "a server without ranges whose connections always break",
     { hasRanges: false, most: { bytes: 9, how: "breaks" } },
-    "could not be fetched",
+    "failed to fetch",
   ],
   [
     "an empty file, instead of staging the previous bundle",

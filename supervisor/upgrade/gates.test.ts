@@ -76,12 +76,14 @@ describe.each([
 
   test("fails for a broken pod network", async () => {
     expect(await outcomeOf(await recorded(), brokenNetwork)).toMatch(
-      /3 pods that ran before do not run: default\/web-\S+ has not started since the boot/,
+      /3 previously running pods are not running: default\/web-\S+ has not started since the reboot/,
     );
   });
 
   test("fails for pods whose status is from the previous boot", async () => {
-    expect(await outcomeOf(await recorded(), { ...goodBoot, pods: before.pods })).toContain("5 pods that ran before");
+    expect(await outcomeOf(await recorded(), { ...goodBoot, pods: before.pods })).toContain(
+      "5 previously running pods",
+    );
   });
 
   test("passes a good boot while a Job's pod starts and the already broken pods stay broken", async () => {

@@ -64,7 +64,7 @@ test("does not start if the backup fails, and keeps the release staged for a sta
   const { node, fake } = await staged();
   fake.refusal = "database is locked";
   await node.start("apply", FOR_ANN);
-  expect(node.last()?.failureReason).toMatch(/nothing was started.*database is locked.*--no-backup/s);
+  expect(node.last()?.failureReason).toMatch(/the upgrade was not started.*database is locked.*--no-backup/s);
   expect([node.boots, node.env().try, node.state.meta.get("trial")]).toEqual([1, undefined, undefined]);
   await node.start("apply", { skipBackup: true });
   expect([node.running, node.host.paths(ON_DEMAND_BACKUP_DIR)]).toEqual([NEXT_K0S_MINOR_RELEASE, []]);

@@ -41,18 +41,18 @@ function dieAfter(node: TwoSlotMachine, name: string, when = () => true): void {
 
 describe("the health gates of a trial boot", () => {
   test.each<[Partial<SimulatedNodeConditions>, string]>([
-    [{ hasApi: false }, "the API does not answer"],
-    [{ hostname: "localhost" }, "the node is called localhost, not n1"],
-    [{ address: undefined }, "eth0 is not up with an address"],
+    [{ hasApi: false }, "the API is not responding"],
+    [{ hostname: "localhost" }, "the hostname changed from n1 to localhost"],
+    [{ address: undefined }, "interface eth0 is down or has no address"],
     [{ address: "192.0.2.99" }, "the address 192.0.2.10 is missing"],
     [{ hasRoute: false }, "there is no default route"],
     [{ nameServer: "" }, "there is no DNS server"],
     [{ isMounted: false }, "/var/lib/k0s is not mounted"],
-    [{ argument: "" }, "the kernel was not given console=ttyS1"],
+    [{ argument: "" }, "the kernel argument console=ttyS1 is missing"],
     [{ problems: ["no driver"] }, "no driver"],
     [{ apiRestarts: 5 }, "the API daemon is crash-looping"],
     [{ takesConfig: false }, "spec.x is gone"],
-    [{ panics: true }, "it did not boot as far as its program"],
+    [{ panics: true }, "the release did not boot far enough to start Corium"],
   ])("with %j, gate A fails and the new k0s never starts", async (health, expectedReason) => {
     const node = Object.assign(new TwoSlotMachine(QUICK), { ails: onTrial(health) });
     const before = node.files();
@@ -67,8 +67,11 @@ describe("the health gates of a trial boot", () => {
     [{ k0sLoops: true }, "k0s is crash-looping: no such flag"],
     [{ isReady: false }, "the Node is not ready: no network plugin"],
     [{ hasKubelet: false, pods: 0 }, "the Node is not ready: the kubelet has not reported since this boot"],
-    [{ hasPodNetwork: false }, "2 previously running pods are not run: default/web-0 has not started since the reboot"],
-    [{ waitingPods: 1 }, "1 previously running pod is not run: default/web-0 has CrashLoopBackOff"],
+    [
+      { hasPodNetwork: false },
+      "2 previously running pods are not running: default/web-0 has not started since the reboot",
+    ],
+    [{ waitingPods: 1 }, "1 previously running pod is not running: default/web-0 has CrashLoopBackOff"],
     [{ listsPods: false }, "failed to list this node's pods"],
   ])("with %j, gate B fails", async (health, expectedReason) => {
     const node = Object.assign(new TwoSlotMachine(QUICK), { ails: onTrial(health) });
@@ -83,7 +86,7 @@ describe("the health gates of a trial boot", () => {
     const node = new TwoSlotMachine(QUICK);
     node.ails = (release) => ({ pods: 230, waitingPods: release === OLD_RELEASE ? 0 : 230 });
     await node.upgrade(NEW_RELEASE);
-    expect(describeOutcome(node)).toContain("230 previously running pods are not run");
+    expect(describeOutcome(node)).toContain("230 previously running pods are not running");
   });
 
   test("a CronJob that starts a pod every minute does not fail gate B", async () => {
@@ -178,7 +181,7 @@ describe("the health gates of a trial boot", () => {
     await Object.assign(node, { dies: "process" }).upgrade(NEXT_K0S_MINOR_RELEASE);
     expect([node.boots, node.violations, node.isK0sUp()]).toEqual([3, [], true]);
     expect(describeOutcome(node)).toStartWith(
-      "failed: release 1.1.0 failed its trial boot but cannot be rolled back: gate B was cut off",
+      "failed: release 1.1.0 failed its trial boot but cannot be rolled back: health gate B was interrupted",
     );
     expect(await statusOf(node)).toMatchObject({ running: { version: "1.1.0" }, previous: { version: "1.0.0" } });
   });
@@ -236,7 +239,7 @@ describe("rolling back a failed trial", () => {
       "36",
       "37",
     ]);
-    expect(describeOutcome(node)).toContain("set aside in /var/lib/k0s/db.failed-trial");
+    expect(describeOutcome(node)).toContain("moved to /var/lib/k0s/db.failed-trial");
   });
 
   test("releases the k0s hold even if the daemon dies while waiting", async () => {
@@ -316,7 +319,10 @@ describe("snapshots", () => {
     const node = new TwoSlotMachine(QUICK);
     await node.stage(NEW_RELEASE);
     await Object.assign(node, { freeBytes: 1024 }).start();
-    expect([describeOutcome(node), node.boots]).toEqual([expect.stringContaining("a snapshot needs"), 1]);
+    expect([describeOutcome(node), node.boots]).toEqual([
+      expect.stringContaining("not enough space for the pre-upgrade snapshot"),
+      1,
+    ]);
   });
 });
 
@@ -384,7 +390,10 @@ describe("returning to the previous release later", () => {
     await node.boot("A");
     dieAfter(node, "exec dd");
     await node.start("rollback");
-    expect([describeOutcome(node), node.env().try]).toEqual([expect.stringContaining("was not tried"), undefined]);
+    expect([describeOutcome(node), node.env().try]).toEqual([
+      expect.stringContaining("the trial boot of release 1.0.0 did not start"),
+      undefined,
+    ]);
   });
 
   test.each([
@@ -406,7 +415,9 @@ describe("returning to the previous release later", () => {
       await node.boot("A");
       expect([node.isK0sUp(), node.violations]).toEqual([isK0sExpected, []]);
       expect(node.host.text(k0sHoldFilePath("/run/corium"))).toEqual(
-        isK0sExpected ? undefined : expect.stringMatching(/is not started on a datastore .*; start the newer release/),
+        isK0sExpected
+          ? undefined
+          : expect.stringMatching(/refusing to start k0s .* on a datastore .*; start the newer release/),
       );
       await node.boot();
       expect([node.running, node.isK0sUp()]).toEqual([NEXT_K0S_MINOR_RELEASE, true]);

@@ -39,7 +39,7 @@ const staticPod = (name: string) => ({
 test.each<[string, NodePod[], NodePod[], string[]]>([
   ["a pod that stays unready counts", [pod("a-1", RAN)], [pod("a-1", UNREADY)], ["shop/web-a-1 is not ready"]],
   ["a replacement from another ReplicaSet that runs is enough", [pod("a-1", RAN)], [pod("b-1", RUNS)], []],
-  ["a replacement that can't start counts", [pod("a-1", RAN)], [pod("b-1", STUCK)], ["shop/web-b-1 is being started"]],
+  ["a replacement that can't start counts", [pod("a-1", RAN)], [pod("b-1", STUCK)], ["shop/web-b-1 is starting"]],
   ["one more replica does not count", [pod("a-1", RAN)], [pod("a-1", RUNS), pod("a-2", STUCK)], []],
   ["a new workload does not count", [], [pod("a-1", CRASHES)], []],
   ["a pod that left the node does not count", [pod("a-1", RAN)], [], []],
@@ -77,7 +77,7 @@ test.each<[string, NodePod[], NodePod[], string[]]>([
     "a pod that ran between two crashes must start again",
     [pod("a-1", { ...RAN, lastState: crash(55) })],
     [pod("a-1", STUCK)],
-    ["shop/web-a-1 is being started"],
+    ["shop/web-a-1 is starting"],
   ],
   [
     "a pod that crashed long ago must not crash now",
@@ -96,7 +96,7 @@ test.each<[string, NodePod[], NodePod[], string[]]>([
     "one static pod does not make up for another",
     [pod("a-1", RAN, staticPod("nllb"))],
     [pod("a-2", STUCK, staticPod("nllb")), pod("a-3", RUNS, staticPod("other"))],
-    ["shop/nllb is being started"],
+    ["shop/nllb is starting"],
   ],
 ])("%s", (_name, before, now, stopped) => {
   expect(findStoppedPods(recordPodExpectations(before, UPGRADE_START_MS, FIRST_BOOT_MS), now, BOOT_MS)).toEqual(

@@ -58,7 +58,7 @@ describe("the state of add-ons", () => {
     node.k0s.charts.fails = () => undefined;
     await node.fake.clock.sleep(20 * MINUTE_MS);
     expect((await node.look())?.map(({ state }) => state)).toEqual(["released", "released"]);
-    expect(node.said()).toContain("add-on web is well again");
+    expect(node.said()).toContain("add-on web is healthy again");
   });
 
   test("reports a version that k0s parses as a number, which blocks every add-on", async () => {
@@ -66,7 +66,7 @@ describe("the state of add-ons", () => {
     await node.look();
     const [db, web] = (await node.look()) ?? [];
     expect([db?.state, web?.state]).toEqual(["pending", "refused"]);
-    expect(web?.problem).toContain("no add-on of the cluster is installed, upgraded or removed");
+    expect(web?.problem).toContain("no add-on in the cluster can be installed, upgraded or removed");
   });
 
   test("reports an add-on that stays pending for too long", async () => {
@@ -74,7 +74,7 @@ describe("the state of add-ons", () => {
     node.fake.programs.set("k0s", ({ argv }) => (argv.includes("get") ? JSON.stringify({ items: [] }) : ""));
     expect((await node.look())?.[0]).toEqual({ name: "web", state: "pending" });
     for (let minute = 0; minute < 17; minute += 1) await node.look();
-    expect(node.watcher.addons()?.[0]?.problem).toContain("k0s has done nothing for it");
+    expect(node.watcher.addons()?.[0]?.problem).toContain("pending for 15 minutes with no progress from k0s");
   });
 
   test("clears a reported problem when woken after an apply", async () => {
@@ -141,7 +141,9 @@ describe("states that k0s cannot recover from by itself", () => {
     node.k0s.charts.remove("web", node.fake.clock.nowMs());
     await node.look();
     expect(node.k0s.charts.objects.size).toBe(0);
-    expect(node.said()).toEqual([expect.stringContaining("add-on web never was installed")]);
+    expect(node.said()).toEqual([
+      expect.stringContaining("add-on web, which was stuck in k0s because the add-on was never installed"),
+    ]);
   });
 
   test("restarts an upgrade that a power loss interrupted", async () => {

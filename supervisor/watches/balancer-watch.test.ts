@@ -68,7 +68,7 @@ test("advises restarting controllers one at a time, and ignores a node that is j
   const machine = createNode();
   machine.cluster.isBalanced = true;
   expect((await runWatch(machine, [[300, () => undefined]], "k0scontroller")).events.join()).toContain(
-    "one controller after another",
+    "one controller at a time",
   );
   const starting = createNode();
   starting.cluster.isBalanced = true;

@@ -158,7 +158,7 @@ describe("with another operation running or failed", () => {
     unit.onStop = () => Object.assign(unit, { activeState: "deactivating", mainPid: 9 });
     expect(await runWatch(service, 300)).toEqual([0]);
     expect(phases(service)).toEqual(["handover failed"]);
-    expect(service.state().handover.condition()?.message).toContain("`cctl handover` tries again");
+    expect(service.state().handover.condition()?.message).toContain("run `cctl handover` to retry");
   });
 });
 

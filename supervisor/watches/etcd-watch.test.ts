@@ -123,7 +123,7 @@ test("this node's own member counts as lost after two minutes, but not while an 
   await runFor(130);
   expect((await status()).health.verdict).toBe("unhealthy");
   expect(await status()).not.toHaveProperty("etcd");
-  expect(events()).toEqual([expect.stringContaining("error: etcd on this node does not respond: connection refused")]);
+  expect(events()).toEqual([expect.stringContaining("error: etcd on this node is not responding: connection refused")]);
 });
 
 test("a lone member that is still listed at its old address is up", async () => {

@@ -62,7 +62,7 @@ test("makes k0s retry a manifest once its missing kind exists", async () => {
   // The second run simulates a restarted daemon.
   const later = await runWatch(node, [[3 * MINUTE, () => undefined]]);
   expect([...node.stacks.there.keys()]).toEqual(["Widget/shop/w"]);
-  expect(later.told).toEqual([expect.stringContaining("info: k0s has applied the manifests site")]);
+  expect(later.told).toEqual([expect.stringContaining("info: k0s has now applied manifest stack site")]);
   expect(later.watcher.troubles()).toEqual([]);
   expect(node.host.text(`${STACK_DIRECTORY}/a.yaml`)).toBe(POOL);
 });

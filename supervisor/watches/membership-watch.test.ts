@@ -166,17 +166,17 @@ describe("a node that has lost its cluster membership", () => {
     expect(told[4]).toBe(told[3] ?? "");
     expect(told.at(-1)).toBeUndefined();
     expect(events.map((line) => line.split(":")[0])).toEqual([
-      "error the cluster does not know this node any more",
+      "error this node is no longer in the cluster",
       "info this node is a member of the cluster again",
     ]);
   });
 
   test("advises a reset and a new token when the cluster rejects the certificate", async () => {
     const { told } = await runWatch([401, 401]);
-    expect(told.at(-1)).toContain("the cluster refuses this node");
+    expect(told.at(-1)).toContain("the cluster rejects this node");
     expect(told.at(-1)).toContain("cctl reset");
     expect(told.at(-1)).toContain("cctl join-token");
-    expect((await runWatch(["tls", "tls"])).told.at(-1)).toContain("can't prove to be of the cluster");
+    expect((await runWatch(["tls", "tls"])).told.at(-1)).toContain("certificate does not belong to the cluster");
   });
 
   test("ignores a single bad response, a network outage and a controller restart", async () => {

@@ -73,7 +73,7 @@ describe("a mirrored system", () => {
     expect([told, mirror.host.calls.filter((call) => call.startsWith("exec"))]).toEqual([[], []]);
     isReplaced = false;
     await tend();
-    expect(told).toContainEqual(expect.stringContaining("the system runs without its mirror"));
+    expect(told).toContainEqual(expect.stringContaining("the system disk mirror is degraded"));
   });
 
   test("retries unmounting a busy ESP instead of failing", async () => {
@@ -141,7 +141,7 @@ describe("a mirrored system", () => {
     second.isThere = false;
     show();
     await tend();
-    expect(told).toEqual(["warning: the system disk mirror is degraded: /dev/vda alone has everything"]);
+    expect(told).toEqual(["warning: the system disk mirror is degraded: only /dev/vda is in sync"]);
     expect(second.state).toBe("out");
     await markSlotBad(mirror);
     // The disk returns under a new name, because the kernel does not reuse a name that is still held.
@@ -258,7 +258,11 @@ describe("a mirrored system", () => {
     host.put("/sys/block/sr0/size", "1");
     await tend();
     expect(disks[1].state).toBe("out");
-    expect(told.filter((line) => line.includes("/dev/vdb3 on /dev/vdb went on alone"))).toHaveLength(1);
+    expect(
+      told.filter((line) =>
+        line.includes("/dev/vdb3 on /dev/vdb was not re-added to the system mirror: it ran separately"),
+      ),
+    ).toHaveLength(1);
     expect(host.calls.some((call) => /--re-add|--add/.test(call))).toBe(false);
   });
 

@@ -75,7 +75,7 @@ test("does not repeat events after a daemon restart", async () => {
   };
   await run();
   await run();
-  expect(eventLines(state)).toEqual(["overlay-peer: overlay wg0: peer STD2rTn0… (hub.example.net:51820) is heard"]);
+  expect(eventLines(state)).toEqual(["overlay-peer: overlay wg0: peer STD2rTn0… (hub.example.net:51820) is connected"]);
 });
 
 test("runs no program if the document has no overlay", async () => {

@@ -43,9 +43,9 @@ test("lists add-ons that are dropped or changed, including those that only the c
   const before = { addons: [addon("db"), addon("web"), addon("same")] };
   const after = { addons: [addon("web", "2.0.0"), addon("same"), addon("new")] };
   expect(compare(before, after, { addons: ["db", "of-the-leader"] }).lost).toEqual([
-    expect.stringContaining("add-on db, with its volume claims"),
+    expect.stringContaining("add-on db and its volume claims"),
     "objects of add-on web that are not in its new Helm release: the document changes its version",
-    expect.stringContaining("add-on of-the-leader, with its volume claims"),
+    expect.stringContaining("add-on of-the-leader and its volume claims"),
   ]);
 });
 

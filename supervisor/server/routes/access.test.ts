@@ -111,7 +111,7 @@ describe("GET /v1/kubeconfig", () => {
     });
     api.fake.put("/var/lib/k0s/pki/server.crt", certificate);
     const elsewhere = await api.call("GET", "/v1/kubeconfig?server=163.0.0.1");
-    expect(String(elsewhere.json["warnings"])).toMatch(/does not name 163\.0\.0\.1.*cluster\.subjectAltNames/);
+    expect(String(elsewhere.json["warnings"])).toMatch(/is not valid for 163\.0\.0\.1.*cluster\.subjectAltNames/);
     const named = await api.call("GET", "/v1/kubeconfig");
     expect(named.json["warnings"]).toEqual([]);
   });
@@ -181,7 +181,7 @@ describe("POST /v1/join-token", () => {
     const single = await createNode("role: single\n");
     const refused = await single.api.call("POST", "/v1/join-token", { json: { role: "worker" } });
     expect([refused.status, refused.json["reason"], single.asked.argv]).toEqual([409, "not-joinable", []]);
-    expect(refused.json["error"]).toContain("nothing can join");
+    expect(refused.json["error"]).toContain("nodes cannot join a single-node cluster");
     const { api, asked } = await createNode();
     const stderr = "Error: refusing to create token: cannot join controller into current storage\n";
     asked.answer = { exitCode: 1, stderr };

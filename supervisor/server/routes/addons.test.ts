@@ -66,7 +66,7 @@ test("lists the release's volumes in the plan, and removes nothing without that 
     "volume claim apps/keep and its data are kept",
     "volume claim apps/logs is deleted, and its volume is retained",
     "volume claim apps/set-0 and its data are kept",
-    "volume claim apps/set-1 is deleted if its owner is, and its data is then PERMANENTLY LOST",
+    "volume claim apps/set-1 is deleted if its owner is deleted, and its data is then PERMANENTLY LOST",
   ]);
   expect((await call("POST", PATH, { json: { confirmation }, as: operatorCaller("operator") })).status).toBe(403);
   claims.push(claim("late", { annotations: HELM_ANNOTATIONS }));

@@ -65,7 +65,7 @@ test("starts a confirmed RAID 6 without its stale member, and records that in th
   expect((await start()).status).toBe(200);
   expect(assembled).toEqual(["1 --run /dev/vda /dev/vdb /dev/vdc"]);
   expect(host.text(PARAMETER)).toBe("0");
-  expect((await api.call("GET", "/v1/audit")).text).toContain("started with 3 of 4 members, after an unclean stop");
+  expect((await api.call("GET", "/v1/audit")).text).toContain("started with 3 of 4 members, after an unclean shutdown");
 });
 
 test.each<[string, Record<string, Fields>, StoppedArrayAnswer["start"]]>([

@@ -117,12 +117,12 @@ describe("POST /v1/lifecycle/drain", () => {
     kube.onDrain = () => void messages.push(api.state.operations.get(id)?.message ?? "");
     const operation = await waitForOperation(api, id);
     expect(operation.phase).toBe("failed");
-    const blockedMessage = "pod shop/web-1 is kept by budget shop/web (1 of 1 healthy, 1 wanted)";
+    const blockedMessage = "pod shop/web-1 is protected by budget shop/web (1 of 1 healthy, 1 wanted)";
     expect(messages.at(-1)).toBe(`waiting for the pods on w1 to be evicted: ${blockedMessage}`);
     expect(operation.failureReason).toContain(blockedMessage);
     expect(kube.pods[0]?.node).toBe("w1");
     expect(kube.nodes.get("w1")?.unschedulable).toBe(true);
-    expect(api.state.events.last().at(-1)?.message).toContain("it stays cordoned");
+    expect(api.state.events.last().at(-1)?.message).toContain("the node stays cordoned");
   });
 
   test("succeeds once the disruption budget allows the eviction", async () => {

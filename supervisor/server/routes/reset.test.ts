@@ -165,7 +165,7 @@ describe("POST /v1/lifecycle/reset", () => {
     }));
     const noQuorum = await lost.api.call("POST", route, { json: { confirm: "node1" } });
     expect([noQuorum.status, noQuorum.json["reason"]]).toEqual([409, "quorum"]);
-    expect(noQuorum.json["error"]).toContain("node3 can't be reached");
+    expect(noQuorum.json["error"]).toContain("unreachable: node3");
     lost.host.setHttp(async () => ({ ok: false, error: { code: "tls", message: "who are you" } }));
     const fine = await lost.api.call("POST", route, { json: { confirm: "node1" } });
     expect(fine.status).toBe(202);

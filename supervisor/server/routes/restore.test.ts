@@ -194,7 +194,7 @@ describe("a node in service", () => {
       isDry: true,
     });
     expect(answer.lost.slice(1)).toEqual([
-      expect.stringContaining("add-on db, with its volume claims"),
+      expect.stringContaining("add-on db and its volume claims"),
       expect.stringContaining("the objects of stack leaving"),
     ]);
   });
@@ -205,7 +205,7 @@ describe("a node in service", () => {
     const { answer } = await uploadAndRestoreBackup(api, await createDecryptedBackup(), { isDry: true });
     expect(answer.lost).toEqual([expect.stringContaining("since 2026-03-01T01:30:00.000Z")]);
     expect(answer.warnings).toEqual([
-      expect.stringContaining("document is not the backup's"),
+      expect.stringContaining("document differs from the backup's"),
       expect.stringContaining("every container"),
     ]);
     expect(snapshot()).toBe(before);
@@ -264,16 +264,24 @@ describe("a node in service", () => {
   test.each([
     [
       "backup-newer",
-      "made by a newer release, 9.0.0: this is 1.2.3",
+      "created by a newer Corium release (9.0.0): this is 1.2.3",
       () => createDecryptedBackup({ release: "9.0.0" }),
     ],
-    ["backup-newer", "it had k0s v1.37.0+k0s.0", () => createDecryptedBackup({ k0sVersion: "v1.37.0+k0s.0" })],
-    ["backup-newer", "its database has schema 999", () => createDecryptedBackup({ stateSchema: 999 })],
-    ["backup-foreign", "is no backup", truncatedBackup],
-    ["backup-changed", "holds no datastore", withoutData],
-    ["backup-changed", "is damaged", () => createDecryptedBackup({}, { k0s: Buffer.from("text") })],
-    ["backup-changed", "holds no pki/ca.key", () => withK0sFiles({})],
-    ["backup-changed", "a path that leads outside", () => withK0sFiles({ "pki/ca.key": "its key", "pki/../../x": "" })],
+    [
+      "backup-newer",
+      "the backup is from k0s v1.37.0+k0s.0",
+      () => createDecryptedBackup({ k0sVersion: "v1.37.0+k0s.0" }),
+    ],
+    ["backup-newer", "the backup has database schema 999", () => createDecryptedBackup({ stateSchema: 999 })],
+    ["backup-foreign", "is not a backup", truncatedBackup],
+    ["backup-changed", "contains neither an etcd nor an SQLite datastore", withoutData],
+    ["backup-changed", "is corrupt", () => createDecryptedBackup({}, { k0s: Buffer.from("text") })],
+    ["backup-changed", "does not contain pki/ca.key", () => withK0sFiles({})],
+    [
+      "backup-changed",
+      "a path that points outside",
+      () => withK0sFiles({ "pki/ca.key": "its key", "pki/../../x": "" }),
+    ],
     [
       "other-cluster",
       "another cluster (shop of n1)",
@@ -392,7 +400,7 @@ describe("a machine that waits for a document", () => {
     const { api, snapshot } = await createMachine();
     const backup = await createDecryptedBackup({ addons: ["db"] }, { document: SINGLE });
     const { answer } = await uploadAndRestoreBackup(api, backup, { document: SINGLE, isDry: true });
-    expect(answer.lost).toContainEqual(expect.stringContaining("add-on db, with its volume claims"));
+    expect(answer.lost).toContainEqual(expect.stringContaining("add-on db and its volume claims"));
     const before = snapshot();
     expect(
       (await uploadAndRestoreBackup(api, backup, { document: `${SINGLE}network: { cni: calico }\n` })).json,
@@ -520,7 +528,7 @@ describe("a machine that waits for a document", () => {
       ]);
     }
     expect([...outcomes]).toEqual([
-      expect.stringContaining("restarted before the backup was restored"),
+      expect.stringContaining("rebooted before the backup was restored"),
       "went on",
       "undisturbed",
     ]);

@@ -48,7 +48,7 @@ describe("a machine without a clock battery or NTP server", () => {
     expect([set.status, set.json["synchronized"], isNear(api, NOW)]).toEqual([200, false, true]);
     expect(api.fake.unitTable.get("systemd-timesyncd.service")?.activeState).toBe("active");
     const messages = api.state.events.last().map(({ message }) => message);
-    expect(messages).toEqual([expect.stringContaining("the clock said 1970-01-01T00:00Z and was set to 2026-01-01")]);
+    expect(messages).toEqual([expect.stringContaining("the clock was changed from 1970-01-01T00:00Z to 2026-01-01")]);
     // From now on, the node trusts no earlier time.
     expect(api.state.meta.timeFloorMs()).toBeGreaterThanOrEqual(NOW);
   });
@@ -72,7 +72,7 @@ describe("a machine without a clock battery or NTP server", () => {
     const refused = await enroll();
     expect([refused.status, refused.json["error"]]).toEqual([
       400,
-      expect.stringContaining("by this node's clock it is 2085"),
+      expect.stringContaining("this node's clock says 2085"),
     ]);
     expect((await enroll({ "corium-time": iso(NOW) })).status).toBe(200);
   });

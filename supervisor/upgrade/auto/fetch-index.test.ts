@@ -78,13 +78,25 @@ test("stores the newer releases of a valid index, with or without a trailing sla
 });
 
 test.each<[string, () => void, RegExp]>([
-  ["unsigned", () => edit((text) => text.replace(/"signature": ".*"/, '"signature": ""')), /^index: .*no signed index/],
-  ["no JSON", () => edit(() => "<html>"), /^index: .*no signed index/],
+  [
+    "unsigned",
+    () => edit((text) => text.replace(/"signature": ".*"/, '"signature": ""')),
+    /^index: .*not a signed release index/,
+  ],
+  ["no JSON", () => edit(() => "<html>"), /^index: .*not a signed release index/],
   ["signed by a stranger", () => sign(NOW_MS, untrustedSigner), /^index: .*does not trust/],
-  ["given a later end", () => edit((text) => text.replace("2026-07-01", "2036-07-01")), /^index: .*it was changed/],
-  ["expired", () => sign(NOW_MS - 30 * DAY_MS), /^index: .*it ended at 2026-06-01/],
-  ["older than the last", () => sign(NOW_MS - 1), /^index: .*this node has seen one of 2026-06-01/],
-  ["from the future", () => sign(NOW_MS + 2 * DAY_MS), /^index: .*yet to come/],
+  [
+    "given a later end",
+    () => edit((text) => text.replace("2026-07-01", "2036-07-01")),
+    /^index: .*the release index was modified/,
+  ],
+  ["expired", () => sign(NOW_MS - 30 * DAY_MS), /^index: .*the release index expired at 2026-06-01/],
+  [
+    "older than the last",
+    () => sign(NOW_MS - 1),
+    /^index: .*older than one that this node has already seen \(issued 2026-06-01/,
+  ],
+  ["from the future", () => sign(NOW_MS + 2 * DAY_MS), /^index: .*issue time in the future/],
   ["too large", () => edit((text) => text.padEnd(MAX_INDEX_BYTES + 1)), /^source: .*larger than 1048576 bytes/],
 ])("refuses an index that is %s and keeps the last valid one", async (_, corrupt, expectedError) => {
   const { look, state } = open();
@@ -98,7 +110,7 @@ test.each<[string, () => void, RegExp]>([
 test("does not accept an expired index after the clock was set back", async () => {
   const { look, state } = open();
   state.meta.raiseTimeFloor(NOW_MS + 31 * DAY_MS);
-  expect(await look()).toContain("it ended");
+  expect(await look()).toContain("the release index expired");
 });
 
 test("compares index issue dates separately for each source", async () => {

@@ -153,14 +153,14 @@ describe("a worker", () => {
   });
 
   test.each<[string, (world: ReturnType<typeof cluster>) => unknown, string, string]>([
-    ["no controller knows of turns", (world) => (world.controllers = []), "controllers", "no controller has given"],
+    ["no controller knows of turns", (world) => (world.controllers = []), "controllers", "no controller granted"],
     [
       "all are busy",
       (world) => world.controllers.map((one) => beginOperation(one, "apply", { kind: "local" })),
       "controllers",
       "busy",
     ],
-    ["Kubernetes is down", ({ kube }) => (kube.failure = { exitCode: 1 }), "cluster", "does not answer"],
+    ["Kubernetes is down", ({ kube }) => (kube.failure = { exitCode: 1 }), "cluster", "does not respond"],
     [
       "it is not Ready",
       ({ kube }) => kube.nodes.set("w1", { isReady: false, annotations: {} }),

@@ -93,7 +93,7 @@ describe("the inactive slot", () => {
     node.slots.bundles.set(urlOf("1.1.0"), sampleListedRelease("1.0.5"));
     await runAutoUpgrade(node.automatic);
     expect(node.slots.trial).toBeUndefined();
-    expect(node.report()?.postponed?.message).toContain("not the bundle that the index lists");
+    expect(node.report()?.postponed?.message).toContain("does not match the release index");
     node.publish([sampleListedRelease("1.1.0")]);
     await runAutoUpgrade(node.automatic);
     expect(node.slots.target).toMatchObject({ version: "1.1.0", state: "trial" });
@@ -168,7 +168,7 @@ describe("a postponed upgrade", () => {
     expect(node.slots.stagedUrls).toEqual([]);
     expect(node.report()?.postponed).toMatchObject({
       reason: "index",
-      message: expect.stringContaining("has seen one"),
+      message: expect.stringContaining("older than one that this node has already seen"),
     });
     node.host.setNow(node.host.clock.nowMs() + 30 * DAY_MS);
     expect(node.report()?.available).toBeUndefined();

@@ -65,7 +65,9 @@ describe("a controller", () => {
     await acquireUpgradeLease(node.host, "operator ann", 1800);
     const startedMs = node.host.clock.nowMs();
     await runWithUnit(node, () => expect(readHeldResources(node)).toEqual({ ...NOTHING_HELD, holder: "operator ann" }));
-    expect(node.events("upgrade-postponed")).toEqual([expect.stringContaining("operator ann upgrades this cluster")]);
+    expect(node.events("upgrade-postponed")).toEqual([
+      expect.stringContaining("the cluster's upgrade lock is held by operator ann"),
+    ]);
     expect(node.slots.target?.state).toBe("trial");
     expect(node.state.operations.running()?.createdAtMs).toBeGreaterThanOrEqual(startedMs + 1_800_000);
   });
@@ -76,7 +78,7 @@ describe("a controller", () => {
     await runWithUnit(node, () => expect(readHeldResources(node)).toEqual(NOTHING_HELD));
     expect([node.slots.trial, node.cluster.kube.drains, readHeldResources(node)]).toEqual([undefined, 0, NOTHING_HELD]);
     expect(node.report()?.postponed?.reason).toBe("cluster");
-    expect(node.events("upgrade-postponed")).toEqual([expect.stringContaining("no sign of life from n3")]);
+    expect(node.events("upgrade-postponed")).toEqual([expect.stringContaining("no heartbeat from n3")]);
   });
 
   test("does not upgrade if another controller dies during the drain", async () => {
