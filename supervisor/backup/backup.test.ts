@@ -182,9 +182,9 @@ describe("a scheduled backup", () => {
 
     beginOperation(node.ports, "apply", { kind: "local" });
     const beganMs = node.host.clock.monotonicMs();
-    expect(await runNextDay(node)).toContain("(apply) is running");
+    expect(await runNextDay(node)).toContain("(apply) is still running");
     expect(node.host.clock.monotonicMs() - beganMs).toBe(SCHEDULED_BACKUP_MAX_WAIT_MS);
-    expect((await readBackupStatus(node))?.problem).toContain("(apply) is running");
+    expect((await readBackupStatus(node))?.problem).toContain("(apply) is still running");
   });
 
   test("waits for k0s at boot without blocking other operations", async () => {
@@ -235,7 +235,7 @@ describe("retention", () => {
       host.put(path, host.node(path)?.content.subarray(0, -1) ?? "");
       return "";
     });
-    expect(await runNextDay(node)).toStartWith(`${BACKUP_DIR}: the stored backup was cut after`);
+    expect(await runNextDay(node)).toStartWith(`${BACKUP_DIR}: the stored backup is truncated after`);
     expect(storedBackupDays(node)).toEqual(["0102"]);
   });
 });
@@ -336,7 +336,7 @@ describe("an S3 bucket", () => {
   test("fails the run without leaking the secret if it rejects the key, corrupts the file or is down", async () => {
     const node = createNodeWithBucket();
     s3.fault = "spoils";
-    expect(await runNextDay(node)).toStartWith("s3://shop/a/b: the stored backup was changed");
+    expect(await runNextDay(node)).toStartWith("s3://shop/a/b: the stored backup was modified");
     expect(s3.objects.size).toBe(0);
     node.host.put("/etc/corium/secrets/s3", "a-wrong-secret");
     expect(await runNextDay(node)).toContain("SignatureDoesNotMatch");

@@ -242,7 +242,7 @@ join: {tokenFrom: {file: /var/lib/corium/token}}
     await node.host.files.remove("/var/lib/corium/first");
     expect(await errorText()).toContain("no room");
     node.host.put("/usr/share/corium/config.yaml", worker("/var/lib/corium/second"));
-    expect(await errorText()).toContain("cannot read /var/lib/corium/second");
+    expect(await errorText()).toContain("failed to read /var/lib/corium/second");
     node.host.put(
       "/var/lib/corium/second",
       createFakeJoinToken("kubelet-bootstrap", ca.certificate, "https://192.0.2.11:6443"),
@@ -364,8 +364,8 @@ wireguard:
       if (!planned.ok) throw new Error(planned.error.message);
       const steps = planned.value.plan.steps.map(({ id, title }) => `${id}: ${title}`);
       const at = (step: string): number => steps.findIndex((each) => each.startsWith(step));
-      expect(steps[at("secrets:")]).toBe("secrets: get wireguard[wg0].privateKeyFrom");
-      expect(steps[at("secrets:overlay:")]).toBe("secrets:overlay: get join.tokenFrom through the overlay");
+      expect(steps[at("secrets:")]).toBe("secrets: fetch wireguard[wg0].privateKeyFrom");
+      expect(steps[at("secrets:overlay:")]).toBe("secrets:overlay: fetch join.tokenFrom through the overlay");
       expect(at("wireguard:wg0:")).toBeLessThan(at("secrets:overlay:"));
       expect(at("secrets:overlay:")).toBeLessThan(at("k0s:install:"));
     },
@@ -375,7 +375,7 @@ wireguard:
     const node = createFirstBootMachine(RAID_NODE_DOCUMENT);
     const foreign = getRecordedInventory("old-ext4-on-a-member");
     expect(await runBootstrap(createFakeBootstrapServices(node, { readInventory: async () => ok(foreign) }))).toBe(1);
-    expect(readFakeBootstrapStatus(node)?.error?.join("\n")).toContain("holds data: ext4");
+    expect(readFakeBootstrapStatus(node)?.error?.join("\n")).toContain("contains data: ext4");
     expect(node.state.operations.list()).toMatchObject([{ phase: "failed" }]);
     expect(node.host.text("/etc/hostname")).toBeUndefined();
     expect(node.destroyed).toEqual([]);

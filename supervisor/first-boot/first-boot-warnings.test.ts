@@ -45,6 +45,6 @@ test("warns about a misspelled corium.* argument and an unused cloud-init source
   expect(readFakeBootstrapStatus(node)?.looked).toContain("/etc/corium has no config.yaml");
   expect(readFakeBootstrapStatus(node)?.warnings).toEqual([
     "unknown kernel argument corium.confg, did you mean corium.config?",
-    expect.stringContaining("ds=nocloud-net;s=http://192.168.1.9/seed/ on the kernel command line is not used"),
+    expect.stringContaining("ds=nocloud-net;s=http://192.168.1.9/seed/ on the kernel command line is ignored"),
   ]);
 });

@@ -132,7 +132,7 @@ describe("a live system", () => {
       const system = createLiveSystem(installDocument);
       expect(await runBootstrap({ ...system.services, cmdline: argument, readInventory: readLargeDisks })).toBe(1);
       expect(system.status()?.error).toEqual([
-        "cannot renew the installation; nothing was written: no Corium installation found",
+        "cannot renew the installation; nothing was written: no Corium installation was found on this machine",
       ]);
       expect([system.done, system.rebooted()]).toEqual([[], false]);
     },
@@ -197,7 +197,7 @@ describe("a live system", () => {
     };
     for (const [disc, expectedError] of [
       [other, /seed media contain two different documents: config\.yaml on \/dev\/sdb1.*user-data on \/dev\/sr1/],
-      [{ ...other, hangs: "mount" } as const, /user-data on \/dev\/sr1[^]*can't be mounted: it did not end in time/],
+      [{ ...other, hangs: "mount" } as const, /user-data on \/dev\/sr1[^]*failed to mount \/dev\/sr1: timed out/],
     ] as const) {
       const system = createLiveSystem(undefined, undefined, { "/dev/sdb1": usbDrive, "/dev/sr1": disc });
       expect(await runBootstrap({ ...system.services, readInventory: readLargeDisks })).toBe(1);

@@ -86,7 +86,9 @@ test.each([
 test("refuses a missing network interface and lists the existing ones", async () => {
   const { of: node, outcome } = createSite("role: single\nlinks: [{match: eth0, dhcp4: true}]\n");
   expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
-  expect(readFakeBootstrapStatus(node)?.error?.join("\n")).toMatch(/no card 'eth0'[^]*present: eno1 \(52:54/);
+  expect(readFakeBootstrapStatus(node)?.error?.join("\n")).toMatch(
+    /network interface 'eth0' was not found[^]*available interfaces: eno1 \(52:54/,
+  );
   expect(outcome()).toEqual(ROLLED_BACK);
 });
 

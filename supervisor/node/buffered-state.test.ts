@@ -236,7 +236,7 @@ test("does not later write an event from a transaction that was rolled back", as
 
 test("throws a programming error instead of treating it as a full disk", () => {
   const { state } = createBuffered(createInMemoryState());
-  expect(() => state.operations.end("nothing", { phase: "succeeded" }, 1)).toThrow("operation nothing not found");
+  expect(() => state.operations.end("nothing", { phase: "succeeded" }, 1)).toThrow("operation nothing was not found");
 });
 
 test("flushes buffered writes before the database is closed", () => {

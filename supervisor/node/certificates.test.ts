@@ -114,7 +114,7 @@ describe("certificate expiry", () => {
     for (const name of ["admin", "server", "etcd/peer"])
       fixture.host.put(`/var/lib/k0s/pki/${name}.crt`, next.certificate);
     expect(await eventsAt(daysBefore(-2))).toEqual([]);
-    expect((await eventsAt(daysBefore(-2) + YEAR_MS - 50 * DAY_MS))[0]).toStartWith(`warning ${k0s}: ends on 2028`);
+    expect((await eventsAt(daysBefore(-2) + YEAR_MS - 50 * DAY_MS))[0]).toStartWith(`warning ${k0s}: expires on 2028`);
   });
 
   test("does not warn at boot about expired certificates that k0s is about to renew", async () => {
@@ -166,7 +166,7 @@ describe("certificate expiry", () => {
     } as unknown as NodeAnswer;
     const lines = formatNodeStatus(answer, (text) => text).split("\n");
     expect(lines.filter((line) => line.startsWith("certificate"))).toEqual([
-      "certificate  k0s server, etcd peer in 12 days (2027-01-01): k0s renews it when it starts",
+      "certificate  k0s server, etcd peer expiring in 12 days (2027-01-01): k0s renews it when it starts",
     ]);
     expect(formatPrometheusMetrics(answer)).toContain(
       'corium_certificate_not_after_timestamp_seconds{certificate="operator CA"} 1798761600\n',

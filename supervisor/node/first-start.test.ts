@@ -61,7 +61,7 @@ test("reports a new node as starting, with what it is waiting for, until it has 
   cluster.node = NO_CNI;
   expect(await look()).toEqual({
     ...starting,
-    why: `waiting for the network plugin; kube-router-b is starting (image ${ROUTER}); agent-c has ErrImagePull (image a:1)`,
+    why: `waiting for the network plugin; kube-router-b is starting (image ${ROUTER}); agent-c is in ErrImagePull (image a:1)`,
   });
   expect(asked.at(-1)).toBe("https://192.0.2.9:6443/api/v1/pods?fieldSelector=spec.nodeName%3Dn1&limit=100");
   expect(readNodeRegistrationStage(state)).toBe("registered");

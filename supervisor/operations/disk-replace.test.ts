@@ -289,7 +289,9 @@ describe("replacing a disk in an array", () => {
     });
     await ended;
     expect(state.operations.list()[0]?.phase).toBe("failed");
-    expect(state.operations.list()[0]?.failureReason).toContain("the new disk /dev/vdc of array data is failed");
+    expect(state.operations.list()[0]?.failureReason).toContain(
+      "the replacement disk /dev/vdc for array data has failed",
+    );
     expect(state.owned.list()).toContainEqual(record);
     expect([state.replacements.open(), state.replacements.done()]).toEqual([undefined, []]);
     expect(kernel.leastActive).toBe(2);

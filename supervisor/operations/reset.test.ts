@@ -190,7 +190,9 @@ describe("a reset", () => {
           : leaving(argv),
     });
     expect(await run()).toBe(0);
-    expect(said.join("\n")).toMatch(/node1 .*db-0.*; the reset will stop any pods that still run on this node/);
+    expect(said.join("\n")).toMatch(
+      /cannot drain node1: .*db-0.*; the reset will stop any pods that still run on this node/,
+    );
   });
 
   test.each([
@@ -341,7 +343,7 @@ describe("a reset never deletes files through a mount that must be kept", () => 
     );
     host.put("/opt/cni/bin/foreign/file", "precious");
     expect(await run()).toBe(1);
-    expect(said.join("\n")).toContain("/opt/cni/bin/foreign is mounted");
+    expect(said.join("\n")).toContain("/opt/cni/bin/foreign is still mounted");
     expect([programs().includes("/usr/bin/k0s reset"), host.text("/opt/cni/bin/foreign/file")]).toEqual([
       false,
       "precious",
@@ -355,7 +357,7 @@ describe("a reset never deletes files through a mount that must be kept", () => 
       const { run, programs, host, said } = await setUpReset({ mounts }, { restarts: 1 });
       host.put(`${mountPoint}/file`, "precious");
       expect(await run()).toBe(1);
-      expect(said.join("\n")).toContain(`${mountPoint} is mounted`);
+      expect(said.join("\n")).toContain(`${mountPoint} is still mounted`);
       expect([programs().includes("/usr/bin/k0s reset"), host.text(`${mountPoint}/file`)]).toEqual([false, "precious"]);
     },
   );
@@ -366,7 +368,7 @@ describe("a reset never deletes files through a mount that must be kept", () => 
     host.put("/var/lib/corium/backups/file", "precious");
     for (const path of [UNIT, `${paths.keptEtc}${UNIT.slice("/etc".length)}`]) await host.files.remove(path);
     expect(await run()).toBe(1);
-    expect(said.join("\n")).toContain("/var/lib/corium/backups is mounted");
+    expect(said.join("\n")).toContain("/var/lib/corium/backups is still mounted");
     expect(host.text("/var/lib/corium/backups/file")).toBe("precious");
   });
 });

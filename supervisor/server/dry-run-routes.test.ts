@@ -29,7 +29,11 @@ describe.each(CHANGING.map((route) => [`${route.method} ${route.path}`, route] a
       for (const query of ["?dryRun=true", "?dryRun"]) {
         expect(await send(route, query)).toMatchObject({
           ...REFUSED,
-          json: { error: expect.stringMatching(/dry run.*nothing was changed/) },
+          json: {
+            error: expect.stringMatching(
+              /(does not support dry runs|dryRun is not supported here).*nothing was changed/,
+            ),
+          },
         });
       }
     });

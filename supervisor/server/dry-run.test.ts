@@ -14,7 +14,7 @@ test("refuses dryRun=yes and names the given and the accepted values", () => {
   if (result.ok) throw new Error("it was taken");
   expect(result.error.status).toBe(400);
   expect(result.error.said).toEqual({
-    error: 'dryRun must be true or false, got "yes"; nothing was done',
+    error: 'dryRun must be true or false, got "yes"; nothing was changed',
     reason: "invalid-query",
   });
 });

@@ -459,6 +459,6 @@ describe("after a first boot", () => {
     const { look } = await bootstrappedNode({ renderVersion: RENDER_VERSION + 1 });
     const { reasons } = await look();
     expect(codes(reasons)).toEqual(["renderer-changed reboot-free"]);
-    expect(reasons[0]?.message).toContain("writes the same");
+    expect(reasons[0]?.message).toContain("produces the same files");
   });
 });

@@ -100,8 +100,8 @@ test.each<[string, ServerBehavior]>([
 });
 
 test.each<[string, ServerBehavior, string]>([
-  ["404", { status: 404 }, "/b.raucb answers 404"],
-  ["repeated 503 responses", { status: 503 }, "/b.raucb answers 503"],
+  ["404", { status: 404 }, "/b.raucb: HTTP status 404"],
+  ["repeated 503 responses", { status: 503 }, "/b.raucb: HTTP status 503"],
   [
     "a server without ranges whose connections always break",
     { hasRanges: false, most: { bytes: 9, how: "breaks" } },

@@ -94,7 +94,10 @@ describe.each([
 test("the record contains the fields that an older release's gate reads in a rollback", async () => {
   const { isKubeletReporting: _isReporting, pods: _pods, ...olderFields } = await record();
   // The older record was made seconds before the capture, and the kubelet alternates between these two reasons.
-  const waitingPods = before.olderRecord.waitingPods.map((text) => text.replace("ErrImagePull", "ImagePullBackOff"));
+  // The older release wrote "has" before the reason, but its gate compares only the number of entries.
+  const waitingPods = before.olderRecord.waitingPods.map((text) =>
+    text.replace("ErrImagePull", "ImagePullBackOff").replace(" has ", " is in "),
+  );
   expect(olderFields).toEqual({ ...before.olderRecord, waitingPods });
 });
 

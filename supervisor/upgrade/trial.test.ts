@@ -57,7 +57,7 @@ describe("the health gates of a trial boot", () => {
     const node = Object.assign(new TwoSlotMachine(QUICK), { ails: onTrial(health) });
     const before = node.files();
     await node.upgrade(NEW_RELEASE);
-    expect(describeOutcome(node)).toStartWith("rolled-back: back on 1.0.0, since 1.1.0 failed its trial");
+    expect(describeOutcome(node)).toStartWith("rolled-back: rolled back to 1.0.0 because 1.1.0 failed its trial boot");
     expect(describeOutcome(node)).toContain(expectedReason);
     expect([startedReleaseVersions(node), node.files()]).toEqual([["1.0.0", "1.0.0"], before]);
     expect((await node.stage(NEW_RELEASE))?.code).toBe("failed-before");
@@ -71,7 +71,7 @@ describe("the health gates of a trial boot", () => {
       { hasPodNetwork: false },
       "2 previously running pods are not running: default/web-0 has not started since the reboot",
     ],
-    [{ waitingPods: 1 }, "1 previously running pod is not running: default/web-0 has CrashLoopBackOff"],
+    [{ waitingPods: 1 }, "1 previously running pod is not running: default/web-0 is in CrashLoopBackOff"],
     [{ listsPods: false }, "failed to list this node's pods"],
   ])("with %j, gate B fails", async (health, expectedReason) => {
     const node = Object.assign(new TwoSlotMachine(QUICK), { ails: onTrial(health) });
@@ -112,7 +112,7 @@ describe("the health gates of a trial boot", () => {
   test.each<[Partial<SimulatedNodeConditions>, string]>([
     [{ hasKubelet: false }, "the kubelet has not reported since this boot"],
     [{ hasPodNetwork: false }, "default/web-0 has not started since the reboot"],
-    [{ waitingPods: 1 }, "default/web-0 has CrashLoopBackOff"],
+    [{ waitingPods: 1 }, "default/web-0 is in CrashLoopBackOff"],
     [{ startsJob: true, pods: 2 }, "succeeded"],
   ])("with a record from a release that lists only waiting pods, %j ends with: %s", async (health, end) => {
     const node = Object.assign(new TwoSlotMachine(QUICK), { ails: onTrial(health) });
@@ -166,7 +166,7 @@ describe("the health gates of a trial boot", () => {
     const node = Object.assign(new TwoSlotMachine({ ...QUICK, kind: "etcd" }), { ails: onTrial({ k0sLoops: true }) });
     await node.upgrade(NEXT_K0S_MINOR_RELEASE);
     expect(describeOutcome(node)).toStartWith(
-      "failed: release 1.1.0 failed its trial boot but cannot be rolled back: k0s ends",
+      "failed: release 1.1.0 failed its trial boot but cannot be rolled back: k0s is crash-looping",
     );
     expect([node.env().good, node.violations]).toEqual(["B", []]);
   });
@@ -417,7 +417,7 @@ describe("returning to the previous release later", () => {
       expect(node.host.text(k0sHoldFilePath("/run/corium"))).toEqual(
         isK0sExpected
           ? undefined
-          : expect.stringMatching(/refusing to start k0s .* on a datastore .*; start the newer release/),
+          : expect.stringMatching(/refusing to start k0s .* on a datastore .*; boot the newer release/),
       );
       await node.boot();
       expect([node.running, node.isK0sUp()]).toEqual([NEXT_K0S_MINOR_RELEASE, true]);

@@ -83,7 +83,7 @@ test.each<[string, NodePod[], NodePod[], string[]]>([
     "a pod that crashed long ago must not crash now",
     [pod("a-1", { ...RAN, lastState: crash(5) })],
     [pod("a-1", CRASHES)],
-    ["shop/web-a-1 has CrashLoopBackOff"],
+    ["shop/web-a-1 is in CrashLoopBackOff"],
   ],
   ["a pod that the kubelet rejected once does not count", [pod("a-1", RAN)], [pod("a-1", {}, rejected)], []],
   [

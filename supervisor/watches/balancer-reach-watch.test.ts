@@ -59,7 +59,7 @@ test("reports a balancer that reaches no controller for a minute, once, and its 
   expect(watch.troubles()).toEqual([
     {
       name: "load balancer",
-      message: expect.stringContaining("cannot reach any controller of 10.77.0.22:6443, 10.77.0.23:6443"),
+      message: expect.stringContaining("cannot reach any controller at 10.77.0.22:6443, 10.77.0.23:6443"),
     },
   ]);
   cluster.answering = [BALANCER];

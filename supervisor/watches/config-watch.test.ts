@@ -226,6 +226,6 @@ test("limits the events for many simultaneous differences", async () => {
   await settle();
   await fixture.change(Array.from({ length: 40 }, (_, at) => file(`/etc/${at}`)));
   expect(fixture.told()).toHaveLength(6);
-  expect(fixture.told().at(-1)).toContain("and 35 more");
+  expect(fixture.told().at(-1)).toContain("35 more configuration differences");
   await stop();
 });

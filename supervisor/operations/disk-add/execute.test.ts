@@ -78,13 +78,15 @@ test("creates, opens, mounts and records a volume despite a power loss at any po
 
 test("writes to no disk if the passphrase is unavailable", async () => {
   const { header, node } = setUp({ hasSource: false });
-  expect(await addStorageAndWait(node, DOCUMENT_WITH_VOLUME)).toContain("no value for luks[vault].passphraseFrom");
+  expect(await addStorageAndWait(node, DOCUMENT_WITH_VOLUME)).toContain(
+    "failed to fetch the secret for luks[vault].passphraseFrom",
+  );
   expect(header()).toBeUndefined();
 });
 
 test("closes a volume that cannot be mounted and removes its crypttab line and key", async () => {
   const { luks, host, node, state } = setUp({ canMount: false });
-  expect(await addStorageAndWait(node, DOCUMENT_WITH_VOLUME)).toContain("srv-vault.mount could not be started");
+  expect(await addStorageAndWait(node, DOCUMENT_WITH_VOLUME)).toContain("failed to start srv-vault.mount");
   expect(state.operations.list()).toMatchObject([{ phase: "rolled-back" }]);
   expect([luks.open.size, host.text(KEY), host.paths("/var/lib/corium/etc")]).toEqual([0, undefined, []]);
 });

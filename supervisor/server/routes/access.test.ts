@@ -135,7 +135,7 @@ describe("POST /v1/join-token", () => {
       expect(response.headers.get("cache-control")).toBe("no-store");
       expect(api.state.audit.last().at(-1)).toMatchObject({
         route: "POST /v1/join-token",
-        outcome: `token ab12cd for a ${role}, 90m`,
+        outcome: `${role} join token ab12cd, valid for 90m`,
       });
       expect(recordedOutput(api)).not.toContain(String(response.json["token"]));
       expect(recordedOutput(api)).not.toContain(SECRET);

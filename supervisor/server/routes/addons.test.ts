@@ -89,6 +89,6 @@ test("fails while a volume claim that Helm should delete still exists", async ()
   const { remove } = await controller([claim("data", { annotations: HELM_ANNOTATIONS })]);
   expect(await remove()).toMatchObject({
     phase: "failed",
-    failureReason: expect.stringContaining("apps/data is still"),
+    failureReason: expect.stringContaining("apps/data still exists"),
   });
 });

@@ -117,7 +117,7 @@ describe("POST /v1/lifecycle/drain", () => {
     kube.onDrain = () => void messages.push(api.state.operations.get(id)?.message ?? "");
     const operation = await waitForOperation(api, id);
     expect(operation.phase).toBe("failed");
-    const blockedMessage = "pod shop/web-1 is protected by budget shop/web (1 of 1 healthy, 1 wanted)";
+    const blockedMessage = "pod shop/web-1 is protected by PodDisruptionBudget shop/web (1 of 1 healthy, 1 required)";
     expect(messages.at(-1)).toBe(`waiting for the pods on w1 to be evicted: ${blockedMessage}`);
     expect(operation.failureReason).toContain(blockedMessage);
     expect(kube.pods[0]?.node).toBe("w1");
@@ -172,7 +172,7 @@ describe("POST /v1/lifecycle/drain", () => {
     api.state.operations.begin({ kind: "apply", requester: { kind: "local" }, version: "1", atMs: 1 });
     const busy = await api.call("POST", "/v1/lifecycle/drain", { json: { node: "w1" } });
     expect([busy.status, busy.json["reason"], kube.drains]).toEqual([409, "busy", 0]);
-    expect(busy.json["error"]).toEndWith("(apply) is running; wait for it");
+    expect(busy.json["error"]).toEndWith("(apply) is still running; wait for it to finish");
   });
 
   test("tells the caller to confirm or cancel a pending apply instead of waiting for it", async () => {

@@ -47,7 +47,7 @@ describe("POST /v1/lifecycle/reset", () => {
     const response = await api.call("POST", `${route}?dryRun=true`, { json: { destroyCluster: true } });
     expect(response.status).toBe(200);
     const { erased, kept, left, skipped } = response.json as Readonly<Record<string, readonly string[]>>;
-    expect(erased?.join("\n")).toContain("node1 of cluster shop");
+    expect(erased?.join("\n")).toContain("node1 in cluster shop");
     expect(kept?.join("\n")).toContain("data disk media");
     expect(kept?.join("\n")).toContain("both slots");
     expect(left?.join("\n")).toContain("/srv");

@@ -162,7 +162,7 @@ describe("a node in service", () => {
     const at = backup.indexOf(SAMPLE_K0S_ARCHIVE) + SAMPLE_K0S_ARCHIVE.length - 6;
     host.put(RESTORE_UPLOADING_PATH, staged.with(at, (staged[at] ?? 0) ^ 1));
     await api.call("POST", "/v1/restore", { json: { sha256: sha256Of(backup) } });
-    expect(await ended()).toMatchObject({ phase: "rolled-back", failureReason: expect.stringContaining("damaged") });
+    expect(await ended()).toMatchObject({ phase: "rolled-back", failureReason: expect.stringContaining("corrupt") });
     expect([host.text(SQLITE_DATASTORE_PATH), host.paths("/var/lib/k0s/restore-")]).toEqual(["as it was", []]);
   });
 
@@ -264,7 +264,7 @@ describe("a node in service", () => {
   test.each([
     [
       "backup-newer",
-      "created by a newer Corium release (9.0.0): this is 1.2.3",
+      "created by a newer Corium release (9.0.0): this release is 1.2.3",
       () => createDecryptedBackup({ release: "9.0.0" }),
     ],
     [
@@ -284,7 +284,7 @@ describe("a node in service", () => {
     ],
     [
       "other-cluster",
-      "another cluster (shop of n1)",
+      "a different cluster (shop, taken on n1)",
       () => createDecryptedBackup({ cluster: { name: "shop", id: "0" } }),
     ],
     [
@@ -494,7 +494,7 @@ describe("a machine that waits for a document", () => {
     await uploadAndRestoreBackup(api, await createDecryptedBackup(THREE_CONTROLLERS, { document: CONTROLLER }));
     answerAt("192.168.1.12:2380");
     expect([await firstBoot(), host.unitTable.has("k0scontroller.service")]).toEqual([1, false]);
-    expect(readFakeBootstrapStatus(of)?.error?.[0]).toContain("n2 (192.168.1.12) answers");
+    expect(readFakeBootstrapStatus(of)?.error?.[0]).toContain("n2 (192.168.1.12) is reachable");
     answerAt();
     expect([await firstBoot(), host.text(SQLITE_DATASTORE_PATH)]).toEqual([0, "as in the backup"]);
   });

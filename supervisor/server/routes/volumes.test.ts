@@ -58,7 +58,7 @@ describe("POST /v1/luks/NAME/recovery", () => {
     ).toBe(403);
     const unknown = await api.call("POST", "/v1/luks/other/recovery", { json: {} });
     expect([unknown.status, unknown.json["reason"]]).toEqual([404, "unknown-volume"]);
-    expect(unknown.json["error"]).toBe("encrypted volume 'other' not found on this node; it has vault");
+    expect(unknown.json["error"]).toBe("encrypted volume 'other' not found on this node; the node has vault");
   });
 });
 

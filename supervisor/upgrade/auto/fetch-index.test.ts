@@ -122,7 +122,7 @@ test("compares index issue dates separately for each source", async () => {
 
 test("reports a missing index and a server that the site CA does not trust", async () => {
   const { look, host } = open();
-  expect(await look(`${origin}/nothing`)).toMatch(/^source: .*\/nothing\/index.json answers 404/);
+  expect(await look(`${origin}/nothing`)).toMatch(/^source: .*\/nothing\/index.json responded with HTTP 404/);
   host.drop(SITE_CA_PATH);
   expect(await look()).toMatch(/^source: .*is not trusted/);
 });

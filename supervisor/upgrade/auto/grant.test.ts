@@ -129,7 +129,7 @@ describe("a worker", () => {
     };
     await runAutoUpgrade(world.w2.automatic);
     expect(world.w2.events("upgrade-postponed")).toEqual([
-      expect.stringContaining("timer of w1 (through n1) upgrades"),
+      expect.stringContaining("upgrade lock is held by the timer of w1 (through n1)"),
     ]);
     expect([world.w2.slots.target?.state, (await world.held()).cordoned]).toEqual(["trial", ["w2"]]);
   });
@@ -140,7 +140,7 @@ describe("a worker", () => {
     await runAutoUpgrade(world.w1.automatic);
     expect([world.w1.slots.trial, await world.held()]).toEqual([undefined, NOTHING_HELD]);
     expect(world.w1.report()?.postponed?.reason).toBe("drain");
-    expect(world.w1.events("upgrade-postponed")).toEqual([expect.stringContaining("budget shop/web")]);
+    expect(world.w1.events("upgrade-postponed")).toEqual([expect.stringContaining("PodDisruptionBudget shop/web")]);
   });
 
   test("stays cordoned if someone else had cordoned it", async () => {
@@ -160,7 +160,7 @@ describe("a worker", () => {
       "controllers",
       "busy",
     ],
-    ["Kubernetes is down", ({ kube }) => (kube.failure = { exitCode: 1 }), "cluster", "does not respond"],
+    ["Kubernetes is down", ({ kube }) => (kube.failure = { exitCode: 1 }), "cluster", "is not responding"],
     [
       "it is not Ready",
       ({ kube }) => kube.nodes.set("w1", { isReady: false, annotations: {} }),
@@ -214,8 +214,8 @@ describe("a worker upgrades to a newer k0s", () => {
   });
 
   test.each([
-    ["has the older one", 3, "the controller n3 runs v1.36.3+k0s.2"],
-    ["does not answer", 2, "only n1, n2"],
+    ["has the older one", 3, "but controller n3 runs v1.36.3+k0s.2"],
+    ["does not answer", 2, "only some controllers (n1, n2)"],
   ])("but not when one controller %s", async (_, responding, expectedMessage) => {
     const world = cluster(NEWER_K0S);
     world.upgraded = new Set(world.controllers.slice(0, 2));

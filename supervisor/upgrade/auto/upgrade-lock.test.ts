@@ -66,7 +66,7 @@ describe("a controller", () => {
     const startedMs = node.host.clock.nowMs();
     await runWithUnit(node, () => expect(readHeldResources(node)).toEqual({ ...NOTHING_HELD, holder: "operator ann" }));
     expect(node.events("upgrade-postponed")).toEqual([
-      expect.stringContaining("the cluster's upgrade lock is held by operator ann"),
+      expect.stringContaining("operator ann is upgrading this cluster"),
     ]);
     expect(node.slots.target?.state).toBe("trial");
     expect(node.state.operations.running()?.createdAtMs).toBeGreaterThanOrEqual(startedMs + 1_800_000);
@@ -112,7 +112,7 @@ describe("a controller", () => {
       expect(readHeldResources(node)).toEqual(NOTHING_HELD);
       budget.allowed = 1;
     });
-    expect(node.events("upgrade-postponed")).toEqual([expect.stringContaining("budget shop/web")]);
+    expect(node.events("upgrade-postponed")).toEqual([expect.stringContaining("PodDisruptionBudget shop/web")]);
     expect(node.slots.target?.state).toBe("trial");
   });
 
