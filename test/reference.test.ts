@@ -54,8 +54,8 @@ describe("docs/reference/sources.md", () => {
     ).toEqual([]);
   });
 
-  test("and docs/development/image.md explain each kernel argument that something reads, and no other", () => {
-    const pages = read("reference/sources.md") + read("image.md");
+  test("and kernel-arguments.md explain each kernel argument that something reads, and no other", () => {
+    const pages = read("reference/sources.md") + read("reference/kernel-arguments.md");
     const documented = new Set([...pages.matchAll(/`(corium\.[a-z0-9.-]+)(?==|`)/g)].map(([, name]) => name ?? ""));
     expect(KNOWN_KERNEL_ARGUMENTS.filter((name) => !documented.has(name))).toEqual([]);
     expect(
