@@ -53,14 +53,14 @@ describe("usage", () => {
     [["status"], 2, "cctl: the local node list is empty"],
     [["health"], 2, "cctl: health needs ADDR"],
     [["restart", "a"], 2, "cctl: restart requires a UNIT"],
-    [["restart", "a", "b", "--unit", "c"], 2, "cctl: restart takes one UNIT"],
+    [["restart", "a", "b", "--unit", "c"], 2, "cctl: restart takes only one UNIT"],
     [["health", "a", "b"], 2, "cctl: health takes ADDR"],
     [["status", "a", "--role", "admin"], 2, "cctl: status has no flag --role"],
-    [["--nope", "status", "a"], 2, "cctl: no such flag: --nope"],
-    [["status", "a", "-o", "xml"], 2, "cctl: 'xml' is no output"],
+    [["--nope", "status", "a"], 2, "cctl: unknown flag: --nope"],
+    [["status", "a", "-o", "xml"], 2, "cctl: invalid output format 'xml'"],
     [["apply", "a"], 2, "cctl: apply requires exactly one of --file FILE and --previous"],
-    [["operations", "a", "--follow"], 2, "cctl: --follow needs the ID"],
-    [["logs", "a", "--unit", "k0scontroller", "--since", "yesterday"], 2, "cctl: 'yesterday' is no time"],
+    [["operations", "a", "--follow"], 2, "cctl: --follow requires an operation ID"],
+    [["logs", "a", "--unit", "k0scontroller", "--since", "yesterday"], 2, "cctl: invalid --since value 'yesterday'"],
     [["status", "not an address"], 2, "cctl: 'not an address' is no address"],
     [["enroll", "a", "--fingerprint", "SHA256:x"], 1, "cctl: no operator CA found in /home/ann/.corium"],
     [["status", "10.0.0.5"], 1, "cctl: 10.0.0.5:7443 is not in the local node list"],
@@ -96,7 +96,7 @@ describe("usage", () => {
 
   test("the top-level help fits on one screen and begins with the first steps", async () => {
     const { out } = await cctl(fakeHost(), ["--help"]);
-    expect(out).toMatch(/^usage: cctl COMMAND\n\nBegin here:\n {2}pki init .*\n {2}enroll .*\n {2}apply /);
+    expect(out).toMatch(/^usage: cctl COMMAND\n\nGetting started:\n {2}pki init .*\n {2}enroll .*\n {2}apply /);
     expect(out.split("\n").length).toBeLessThan(36);
     for (const { words } of cctlCommands) expect(out).toMatch(new RegExp(` ${words[0]}[ \n]`));
   });
@@ -168,7 +168,7 @@ describe("pki", () => {
     await cctl(host, ["pki", "init"]);
     const result = await cctl(host, ["pki", "issue", "--to", "/tmp/bob", "--name", "bob"]);
     expect(result.status).toBe(2);
-    expect(result.err).toContain("give --role readonly|operator|admin");
+    expect(result.err).toContain("pass --role readonly|operator|admin");
   });
 
   test("issue --to creates a store for another operator, without the CA key", async () => {
@@ -181,7 +181,7 @@ describe("pki", () => {
     const certificate = new X509Certificate(host.text("/tmp/bob/client.crt") ?? "");
     expect(certificate.subject).toContain("O=corium:readonly");
     expect(certificate.validToDate.getTime() - host.clock.nowMs()).toBeLessThanOrEqual(12 * 3_600_000);
-    expect((await cctl(host, argv)).err).toStartWith("cctl: /tmp/bob/client.crt is there already");
+    expect((await cctl(host, argv)).err).toStartWith("cctl: /tmp/bob/client.crt already exists");
   });
 
   test("no private key is ever printed", async () => {
@@ -205,7 +205,7 @@ describe("pki", () => {
     host.setNow(host.clock.nowMs() + 80 * 86_400_000);
     const warned = await cctl(host, ["status", "node1"]);
     expect(warned.err).toStartWith("cctl: warning: your client certificate expires on ");
-    expect(warned.err).toContain("cctl: node1 (127.0.0.1:1) refuses the connection\n");
+    expect(warned.err).toContain("cctl: node1 (127.0.0.1:1) refused the connection\n");
     expect(warned.status).toBe(3);
     host.setNow(host.clock.nowMs() + 20 * 86_400_000);
     const refused = await cctl(host, ["status", "node1"]);

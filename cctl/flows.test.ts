@@ -155,7 +155,7 @@ applied: restarted k0scontroller
     const { host, node: peer } = await enrollNode(unchanged([sampleApplyOperation("awaiting-confirmation")]));
     const result = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"]);
     expect([result.status, result.out]).toEqual([1, ""]);
-    expect(result.err).toContain("a change that waits to be confirmed, operation op1");
+    expect(result.err).toContain("a change that is awaiting confirmation (operation op1)");
     expect(result.err).toContain("cctl cancel node1 op1");
     expect(listReceivedRequests(peer)).not.toContain("POST /v1/config");
     // A dry run is still allowed: it compares against the recorded document and changes nothing.
@@ -190,7 +190,7 @@ applied: restarted k0scontroller
     });
     const result = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"], { signal: interrupt.signal });
     expect(result.status).toBe(130);
-    expect(result.err).toMatch(/^cctl: no longer watching; if node1 \S+ has begun the apply it goes on\n/);
+    expect(result.err).toMatch(/^cctl: stopped watching; if node1 \S+ has begun the apply it goes on\n/);
     expect(result.err).toContain("cctl operations node1 ID --follow");
   });
 
@@ -218,7 +218,7 @@ applied: restarted k0scontroller
     const result = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"]);
     expect(result.err).toBe(`cctl: node1: identity can't change
   node.name: "a" → "b" (immutable)
-  addons[metallb]: is gone
+  addons[metallb]: was removed
     hint: kubectl delete chart
 `);
     expect(result.status).toBe(1);
@@ -278,7 +278,7 @@ describe("apply --confirm-within", () => {
     );
     host.put("/n.yaml", "role: single\n");
     const result = await runCctl(host, argv, { answers: ["y", "y"] });
-    expect([result.status, result.err.includes("taken back by the node itself")]).toEqual([4, true]);
+    expect([result.status, result.err.includes("the node will roll back the change automatically")]).toEqual([4, true]);
     expect(sent(node).at(-1)).toBe("POST /v1/config");
   });
 
@@ -381,10 +381,10 @@ describe("enroll", () => {
     const result = await runCctl(host, ["enroll", peer.address, "--name", "node9"], {
       answers: ["y", "ABCD-EFGH", "yes"],
     });
-    expect(result.err).toContain(`shows the fingerprint\n\n  ${peer.fingerprint}\n\n`);
+    expect(result.err).toContain(`presents this fingerprint:\n\n  ${peer.fingerprint}\n\n`);
     expect(result.err).toContain("it would become node9 of cluster x");
     expect(result.out).toBe(
-      `${peer.address} is yours; it is known by ${peer.fingerprint}\nNext: cctl operations node9 op1 --follow\n`,
+      `claimed ${peer.address} with fingerprint ${peer.fingerprint}\nNext: cctl operations node9 op1 --follow\n`,
     );
     expect(result.status).toBe(0);
     expect(host.text("/home/ann/.corium/config.yaml")).toContain("name: node9");
@@ -397,7 +397,7 @@ describe("enroll", () => {
     expect(result.err).toContain("the fingerprint was not confirmed, so nothing was sent");
     const other = `SHA256:${"A".repeat(43)}`;
     const scripted = await runCctl(host, ["enroll", peer.address, "--code", "x", "--fingerprint", other, "--yes"]);
-    expect(scripted.err).toContain("shows another fingerprint; nothing was sent to it");
+    expect(scripted.err).toContain("presented a different certificate fingerprint than expected; no request was sent");
     expect(peer.requests).toEqual([]);
   });
 
@@ -414,7 +414,7 @@ describe("enroll", () => {
       "--own-patch",
     ];
     expect((await runCctl(host, argv, { answers: ["yes"] })).err).toContain("nothing was sent");
-    expect((await runCctl(host, argv)).err).toContain("nobody is here to agree to --wipe-own");
+    expect((await runCctl(host, argv)).err).toContain("--wipe-own needs confirmation and there is no terminal");
     expect(peer.requests).toEqual([]);
     expect((await runCctl(host, argv, { answers: ["wipe-own"] })).status).toBe(0);
     expect((await runCctl(host, [...argv, "--yes"])).status).toBe(0);

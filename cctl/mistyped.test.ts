@@ -38,7 +38,7 @@ test("suggests the nearest unit for a typo, and restarts a valid one", async () 
 test.each(["support n1", "backup n1"])("%s refuses a --file in a missing directory", async (line) => {
   using site = await setUpCctlWithScriptedNode(() => ({}));
   const result = await site.cctl(`${line} --file /missing/folder/x`);
-  expect([result.status, result.err]).toEqual([1, expect.stringContaining("there is no folder /missing/folder")]);
+  expect([result.status, result.err]).toEqual([1, expect.stringContaining("directory /missing/folder does not exist")]);
   expect(site.node.requests).toEqual([]);
 });
 

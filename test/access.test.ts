@@ -98,14 +98,14 @@ for (const [what, stateDir, name] of [
 test("reports that curl cannot use an old certificate dated by a wrong clock", async () => {
   const { daemon, cctl } = await startClaimedNode(await withCertificate(createLegacyServerCertificate, NEXT_YEAR_MS));
   const result = await cctl("pki export node1");
-  expect([result.status, result.err]).toEqual([1, expect.stringContaining("was made by a wrong clock")]);
+  expect([result.status, result.err]).toEqual([1, expect.stringContaining("was created while the clock was wrong")]);
   await program.stop(daemon);
 });
 
 test("a damaged client certificate is named, and nothing is exported", async () => {
   const operator = fakeHost({ files: { "store/client.crt": "half" } });
   const result = await runCctl(operator, ["pki", "export", "--dir", "store"]);
-  expect([result.status, result.err]).toEqual([4, expect.stringContaining("no CA with a client certificate")]);
+  expect([result.status, result.err]).toEqual([4, expect.stringContaining("no CA with a matching client certificate")]);
 });
 
 test("revocation closes the certificate's open connections before responding, and survives a daemon kill", async () => {

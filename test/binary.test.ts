@@ -63,7 +63,7 @@ describe("the binary", () => {
     });
     try {
       const { origin } = parseUiStartupOutput(new TextDecoder().decode((await ui.stdout.getReader().read()).value));
-      expect(await (await fetch(`${origin}/page.js`)).text()).toContain("Load what it runs");
+      expect(await (await fetch(`${origin}/page.js`)).text()).toContain("Load running document");
       expect(await (await fetch(`${origin}/page.css`)).text()).toContain("prefers-color-scheme");
     } finally {
       ui.kill();
@@ -92,7 +92,7 @@ describe("the binary", () => {
   test("fails if its output cannot be written", async () => {
     const result = await run(["bash", "-c", `'${corium}' schema >/dev/full`]);
     expect(result.status).toBe(1);
-    expect(result.err).toContain("the output could not be written: ENOSPC");
+    expect(result.err).toContain("failed to write the output: ENOSPC");
   });
 
   test("does not fail when the reader closes the pipe", async () => {

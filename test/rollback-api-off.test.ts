@@ -113,7 +113,7 @@ testNeeding(
     ]);
     put("/run/disk", "");
     expect(await daemon.exited).toBe(78);
-    expect(await daemon.stderr.text()).toMatch(/\/var\/lib\/k0s is not mounted.*the document turns the API off/s);
+    expect(await daemon.stderr.text()).toMatch(/\/var\/lib\/k0s is not mounted.*the document disables the API/s);
     expect([read("/run/k0s-read"), existsSync(at("/var/lib/corium/api"))]).toEqual(["of the old release", false]);
     const state = openState(nodePaths(at("/var/lib/corium")));
     expect(state.ok && state.value.operations.list()).toMatchObject([{ kind: "upgrade", phase: "rolled-back" }]);

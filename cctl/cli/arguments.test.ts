@@ -28,16 +28,16 @@ describe("parseArguments", () => {
     for (const argv of [["-o", "json", "-y"], ["-ojson", "-y"], ["-o=json", "-y"], ["-yojson"], ["-yo", "json"]]) {
       expect(parse(...argv)).toEqual([[], { output: "json", yes: "" }]);
     }
-    expect(parse("-y=no")).toBe("-y takes no value");
-    expect(parse("-yx")).toBe("no such flag: -yx");
-    expect(parse("-output", "json")).toBe("no such flag: -output");
+    expect(parse("-y=no")).toBe("-y does not take a value");
+    expect(parse("-yx")).toBe("unknown flag: -yx");
+    expect(parse("-output", "json")).toBe("unknown flag: -output");
   });
 
   test("errors name the invalid flag", () => {
-    expect(parse("--fiel", "a")).toBe("no such flag: --fiel");
+    expect(parse("--fiel", "a")).toBe("unknown flag: --fiel");
     expect(parse("--file")).toBe("--file needs FILE");
     expect(parse("--file", "--yes")).toBe("--file needs FILE");
-    expect(parse("--yes=no")).toBe("--yes takes no value");
-    expect(parse("-o", "json", "--output", "text")).toBe("--output is given twice");
+    expect(parse("--yes=no")).toBe("--yes does not take a value");
+    expect(parse("-o", "json", "--output", "text")).toBe("--output was given more than once");
   });
 });

@@ -8,7 +8,7 @@ import { stripNodeNameFromError } from "../store/pins.ts";
 setDefaultTimeout(120_000);
 
 const WITH_PLACEHOLDER = "locked; unlock it with `cctl luks unlock NODE vault`";
-const WITH_NAME = "locked; `cctl luks unlock n1 vault` opens it";
+const WITH_NAME = "locked; unlock it with `cctl luks unlock n1 vault`";
 
 test("replaces NODE with the node's name in hints, but not in JSON, YAML or journal output", async () => {
   const line = {
@@ -55,7 +55,7 @@ test.each([
 
 test.each([
   [{}, "apply its document first: cctl apply n1 --file FILE"],
-  [{ givenRole: "single" }, "its first boot has to end first: cctl status n1"],
+  [{ givenRole: "single" }, "wait for its first boot to finish (cctl status n1"],
 ])("ca rotate asks for a document only if the node has none: %j", async (configFields, hint) => {
   const config = { state: "unconfigured", ...configFields };
   const body = { operations: [], bootstrapped: false, management: { claimedBy: "x" }, health: { checks: [] }, config };

@@ -59,9 +59,9 @@ describe("enroll", () => {
     const beside = { "/site/secrets/vrrp": "harbour1", "/site/secrets/other": "x" };
     const { peer, host, argv } = await setUpUnclaimedNode(() => claimed, beside);
     const prompted = await runCctl(host, argv, { answers: ["y"] });
-    expect(prompted.err).toContain("The document wants secrets/vrrp, found beside it. Send along? [y/N]");
+    expect(prompted.err).toContain("The document needs secrets/vrrp, found next to it. Send to the node? [y/N]");
     await runCctl(host, argv, { answers: ["n"] });
-    expect((await runCctl(host, argv)).err).toContain("secrets/vrrp beside the document is not sent");
+    expect((await runCctl(host, argv)).err).toContain("not sending secrets/vrrp (found next to the document)");
     await runCctl(host, [...argv, "--yes"]);
     const sent = { vrrp: "harbour1" };
     expect(secretsOf(peer)).toEqual([sent, undefined, undefined, sent]);
@@ -70,7 +70,7 @@ describe("enroll", () => {
   test("warns about a secret that the document references but nobody supplies", async () => {
     const { host, argv } = await setUpUnclaimedNode(() => claimed);
     const result = await runCctl(host, argv);
-    expect(result.err).toContain("the document wants /etc/corium/secrets/vrrp, which is not on the node");
+    expect(result.err).toContain("the document references /etc/corium/secrets/vrrp, which is not on the node");
     expect(result.err).toContain("--secret vrrp=FILE");
     expect(result.status).toBe(0);
   });
@@ -81,17 +81,17 @@ describe("enroll", () => {
     const { peer, host, argv } = await setUpUnclaimedNode(olderRelease, { "/site/secrets/vrrp": "harbour1" });
     const result = await runCctl(host, [...argv, "--yes"]);
     expect([result.status, secretsOf(peer)]).toEqual([0, [{ vrrp: "harbour1" }, undefined]]);
-    expect(result.err).toContain("it is claimed without vrrp");
+    expect(result.err).toContain("claiming the node without vrrp");
     const named = await runCctl(host, [...argv, "--secret", "vrrp=/site/secrets/vrrp"]);
     expect([named.status, secretsOf(peer).length]).toEqual([1, 3]);
-    expect(named.err).toContain("runs a release that takes no secrets");
+    expect(named.err).toContain("runs an older release that does not accept secrets");
   });
 
   test.each([
-    ["hunter2", "--secret wants NAME=FILE"],
+    ["hunter2", "--secret expects NAME=FILE"],
     ["vrrp=hunter2", "file not found"],
     ["hunter 2=/f", "NAME is up to 64 letters"],
-    ["vrpp=/safe/pass", "it names vrrp"],
+    ["vrpp=/safe/pass", "the document references these secrets: vrrp"],
     ["vrrp=/safe/empty", "the secret vrrp is empty"],
     ["vrrp=/safe/big", "the file is larger than 64 KiB"],
   ])(
@@ -127,7 +127,7 @@ describe("apply", () => {
     const result = await runCctl(host, ["apply", "node1", "--file", "/site/n.yaml"], { answers: ["y", "y"] });
     expect(result.err).toContain("Apply this, with the secrets vrrp, to node1");
     expect(result.out).toContain("secrets not on the node yet: vrrp");
-    expect(result.out).toContain("secrets taken: vrrp");
+    expect(result.out).toContain("secrets stored: vrrp");
     expect(node && bodies(node, "/v1/config?dryRun=true")).toEqual([
       { document },
       { document, secrets: { vrrp: "harbour1" } },
@@ -166,7 +166,7 @@ describe("apply", () => {
       body.includes('"secrets"') ? unknownField : { body: sampleApplyPlan },
     );
     const result = await runCctl(host, ["apply", "node1", "-f", "/site/n.yaml", "--secret", "vrrp=/site/secrets/vrrp"]);
-    expect(result.err).toContain("runs a release that takes no secrets");
+    expect(result.err).toContain("runs an older release that does not accept secrets");
     expect(node && listReceivedRequests(node)).not.toContain("POST /v1/config");
   });
 });

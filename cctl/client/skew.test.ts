@@ -5,7 +5,7 @@ test("the skew error names both versions and the cctl version to use", () => {
   expect(findVersionSkewError("1.4.0", "1.6.0")?.message).toBe(
     "version mismatch: this client (1.4.0) is too far from the node's version (1.6.0) to make changes",
   );
-  expect(findVersionSkewError("1.4.0", "1.6.0")?.hint).toContain("use a cctl of 1.6");
+  expect(findVersionSkewError("1.4.0", "1.6.0")?.hint).toContain("use a 1.6 client");
 });
 
 test.each([

@@ -45,7 +45,7 @@ describe("checkMembers", () => {
   test("refuses an incomplete list and names the missing controller", () => {
     const checked = checkAllControllersListed([controller("n1"), controller("n3")]);
     expect(checked).toMatchObject({
-      error: { code: "not-all", message: expect.stringContaining("n2 of this cluster's") },
+      error: { code: "not-all", message: expect.stringContaining("must be listed, but n2 is missing") },
     });
   });
 

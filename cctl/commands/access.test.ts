@@ -64,7 +64,7 @@ describe("standard output", () => {
     const { cctl } = await enrollController();
     const result = await cctl("join-token n1 --role controller --expiry 30m");
     expect(result).toMatchObject({ status: 0, out: `${TOKEN}\n` });
-    expect(result.err).toBe("token ab12cd lets a controller in until 2026-01-31T12:00:00Z\n");
+    expect(result.err).toBe("token ab12cd lets a controller join the cluster until 2026-01-31T12:00:00Z\n");
     expect(sentRequests()).toEqual(['POST /v1/join-token {"role":"controller","expiry":"30m"}']);
   });
 
@@ -95,7 +95,7 @@ test("writes a file with mode 0600, and refuses an existing file before creating
     const again = await cctl(`${command} n1 --output-file ${file}`);
     expect([again.status, again.err, sentRequests().length]).toEqual([
       1,
-      `cctl: ${file} is there already\n  hint: pass --force to overwrite it\n`,
+      `cctl: ${file} already exists\n  hint: pass --force to overwrite it\n`,
       count,
     ]);
     expect((await cctl(`${command} n1 --to ${file} --force`)).status).toBe(0);

@@ -26,7 +26,7 @@ describe("cctl cordon, uncordon, drain", () => {
       body: { node: "w1", cordoned: !path.includes("undo"), changed: !path.includes("undo") },
     }));
     expect((await cctl("cordon n1 --node w1")).out).toBe("w1 is cordoned\n");
-    expect((await cctl("uncordon n1")).out).toBe("w1 is schedulable, as it was\n");
+    expect((await cctl("uncordon n1")).out).toBe("w1 is schedulable (unchanged)\n");
     await cctl("cordon n1 --undo");
     expect(sentPosts()).toEqual([
       '/v1/lifecycle/cordon {"node":"w1"}',

@@ -32,7 +32,7 @@ test("prints only the recovery key on stdout, so it can be piped to storage", as
   const { host, node: peer } = await enrollNode(() => ({ body: { volume: "vault", recoveryKey: key } }));
   const result = await runCctl(host, ["luks", "recovery", "node1", "vault"]);
   expect([result.status, result.out]).toEqual([0, `${key}\n`]);
-  expect(result.err).toContain("nobody can show it again");
+  expect(result.err).toContain("cannot be shown again");
   await runCctl(host, ["luks", "recovery", "node1", "vault", "--replace"]);
   expect(sentRequests(peer).map(({ path, body }) => `${path} ${body}`)).toEqual([
     "/v1/luks/vault/recovery {}",
@@ -43,7 +43,7 @@ test("prints only the recovery key on stdout, so it can be piped to storage", as
 test("reads the key from stdin or a hidden prompt, trims it, and refuses it as an argument", async () => {
   const { host, node: peer } = await enrollNode(() => ({ body: { volume: "vault", boundAnew: true, problems: [] } }));
   const result = await runCctl(host, ["luks", "unlock", "node1", "vault"], { stdin: `${key}\n` });
-  expect(result.out).toBe("volume vault is open\nthe TPM opens it again from the next boot on\n");
+  expect(result.out).toBe("volume vault is open\nthe TPM will unlock the volume again from the next boot\n");
   const typed = await runCctl(host, ["luks", "unlock", "node1", "vault"], { answers: [key] });
   expect([typed.status, typed.all.includes(key)]).toEqual([0, false]);
   for (const { body } of sentRequests(peer)) expect(JSON.parse(body)).toEqual({ key });

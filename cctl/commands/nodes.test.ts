@@ -62,7 +62,7 @@ describe("status of several nodes", () => {
       "node         n1, worker, cluster shop, in-service",
       "health       healthy, up 1s",
       "node         n2",
-      "health       not known: n2 (127.0.0.1:1) refuses the connection",
+      "health       unknown: n2 (127.0.0.1:1) refused the connection",
       "node         shop-3, called n3 here, worker, cluster shop, in-service",
       "health       healthy, up 1s",
     ]);
@@ -76,7 +76,7 @@ describe("status of several nodes", () => {
     const { cctl } = await cctlWithNodes({ n1: await startNode("n1", refusal), n2: dead, n3: await startNode("n3") });
     const result = await cctl("status -ojson");
     expect(result.out).toBe(`${JSON.stringify(refusal)}\n${JSON.stringify(statusOf("n3"))}\n`);
-    expect(result.err).toContain("\n  n1: not for you\n  n2 (127.0.0.1:1) refuses the connection\n");
+    expect(result.err).toContain("\n  n1: not for you\n  n2 (127.0.0.1:1) refused the connection\n");
     expect(result.status).toBe(4);
   });
 
@@ -124,7 +124,7 @@ describe("status of several nodes", () => {
     });
     started.push(node);
     const result = await (await cctlWithNodes({ n1: node, n2: dead })).cctl("status -w", { signal: stop.signal });
-    expect([result.status, result.out.match(/not known: n2/g)?.length]).toEqual([130, 2]);
+    expect([result.status, result.out.match(/unknown: n2/g)?.length]).toEqual([130, 2]);
   });
 });
 
@@ -140,7 +140,7 @@ describe("names", () => {
       "n2 127.0.0.1:1 - - - - - unreachable",
       "",
     ]);
-    expect(result.err).toBe("cctl: n2 (127.0.0.1:1) refuses the connection\n");
+    expect(result.err).toBe("cctl: n2 (127.0.0.1:1) refused the connection\n");
     expect(JSON.parse((await cctl("nodes -ojson")).out).nodes).toMatchObject([
       { ...pin(n1, "n1"), status: statusOf("n1") },
       { ...pin(dead, "n2"), error: { code: "unreachable" } },
@@ -171,7 +171,7 @@ describe("names", () => {
     const { address, fingerprint } = await startNode("n1");
     const { cctl } = await cctlWithNodes({});
     const result = await cctl(`enroll ${address} --fingerprint ${fingerprint} --name a;b -f /n1.yaml`);
-    expect([result.status, result.err]).toEqual([0, expect.stringContaining("'a;b' is hard to use as a name")]);
+    expect([result.status, result.err]).toEqual([0, expect.stringContaining("'a;b' is hard to use as a node name")]);
     expect(result.out).toEndWith(`the node accepted the document from /n1.yaml\nNext: cctl status ${address}\n`);
   });
 
@@ -201,7 +201,7 @@ describe("names", () => {
     const { cctl, pins } = await cctlWithNodes({ n1: dead, n2: other });
     expect(await cctl("rename n1 n2")).toMatchObject({ status: 1, err: expect.stringContaining("is called n2") });
     for (const name of ["10.0.0.5", "a;b", "a:1", ""]) expect((await cctl(`rename n1 ${name}`)).status).toBe(2);
-    expect((await cctl("rename n1 n3")).out).toBe("n1 (127.0.0.1:1) is called n3 now\n");
+    expect((await cctl("rename n1 n3")).out).toBe("renamed n1 (127.0.0.1:1) to n3\n");
     expect(await pins()).toEqual([pin(other, "n2"), pin(dead, "n3")]);
   });
 
@@ -212,14 +212,19 @@ describe("names", () => {
       const before = { address: reinstalled.address, fingerprint: OLD_FINGERPRINT };
       const { cctl, pins } = await cctlWithNodes({ n1: dead });
       await cctl(`trust ${reinstalled.address} --fingerprint ${OLD_FINGERPRINT}`);
-      expect((await cctl("status n1")).err).toContain(`n1 (${reinstalled.address}) shows another fingerprint`);
+      expect((await cctl("status n1")).err).toContain(
+        `n1 (${reinstalled.address}) presented a different certificate fingerprint`,
+      );
       expect((await cctl(`${verb} n1 --yes`)).status).toBe(2);
       const declined = await cctl(`${verb} n1`, { answers: ["n"] });
-      expect([declined.status, declined.err]).toEqual([1, expect.stringContaining("ANOTHER one than n1 had")]);
+      expect([declined.status, declined.err]).toEqual([
+        1,
+        expect.stringContaining("DIFFERS from the saved fingerprint of n1"),
+      ]);
       expect([await pins(), reinstalled.requests]).toEqual([[pin(before, "n1")], []]);
 
       const result = await cctl(`${verb} ${reinstalled.address}`, { answers: ["y", "CODE"] });
-      expect([result.status, result.err]).toEqual([0, expect.stringContaining("it keeps the name n1")]);
+      expect([result.status, result.err]).toEqual([0, expect.stringContaining("the node keeps the name n1")]);
       expect(await pins()).toEqual([pin(reinstalled, "n1")]);
     },
   );
@@ -236,7 +241,7 @@ describe("names", () => {
     const [first, second] = [await startNode("n1"), await startNode("n1")];
     const { cctl, pins } = await cctlWithNodes({ n1: first });
     const result = await cctl(`enroll ${second.address} --fingerprint ${second.fingerprint} -f /n1.yaml`);
-    expect(result.err).toContain(`n1 stays the node that answers at ${first.address}`);
+    expect(result.err).toContain(`the name n1 stays with the node that responds at ${first.address}`);
     expect(await pins()).toEqual([pin(second), pin(first, "n1")]);
   });
 
@@ -254,7 +259,7 @@ describe("names", () => {
     await cctl(`trust ${dead.address} --fingerprint ${other.fingerprint}`);
     const before = await pins();
     expect((await cctl("trust n1 --yes")).status).toBe(2);
-    expect((await cctl("trust n1", { answers: ["n"] })).err).toContain("ANOTHER one than n1 had");
+    expect((await cctl("trust n1", { answers: ["n"] })).err).toContain("DIFFERS from the saved fingerprint of n1");
     expect(await pins()).toEqual(before);
     // Trusting by address treats it as the other node having moved, so it does not get the name n1.
     expect((await cctl(`trust ${other.address}`)).err).toContain(`--name n1 --fingerprint ${OLD_FINGERPRINT}\n`);

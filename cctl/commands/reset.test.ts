@@ -104,6 +104,6 @@ reset: the node reboots unclaimed, with a new fingerprint; its console shows the
     const { host } = await enrollNode([operation({ phase: "failed", failureReason: "/srv/data can't be unmounted" })]);
     const result = await runCctl(host, ["reset", "node1", "--confirm", "shop-1"]);
     expect([result.status, result.err]).toEqual([1, expect.stringContaining("/srv/data can't be unmounted")]);
-    expect(result.out).not.toContain("it restarts");
+    expect(result.out).not.toContain("the node reboots");
   });
 });

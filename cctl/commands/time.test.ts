@@ -41,7 +41,7 @@ describe("cctl time", () => {
   test("shows both clocks", async () => {
     const { host } = await enrollNode(() => response);
     const shown = await runCctl(host, ["time", "node1"]);
-    expect(shown.out).toMatch(/^node {2}1970-01-01T00:03:00Z, no time server keeps it\nhere {2}20\S+Z\n$/);
+    expect(shown.out).toMatch(/^node {2}1970-01-01T00:03:00Z, not synchronized by NTP\nhere {2}20\S+Z\n$/);
   });
 });
 
@@ -50,7 +50,7 @@ test("blames the node's clock, not the certificate, when the node is years ahead
     "the client certificate expired at 2026-03-25T00:00:00.000Z; this node's clock says 2031-01-01T00:00:00.000Z";
   const { host } = await enrollNode(() => ({ status: 401, body: { error, reason: "certificate-expired" } }));
   const refused = await runCctl(host, ["status", "node1"]);
-  expect([refused.status, refused.err]).toEqual([4, expect.stringContaining("by this node's clock it is 2031")]);
+  expect([refused.status, refused.err]).toEqual([4, expect.stringContaining("this node's clock says 2031")]);
   expect(refused.err).toContain(`this machine's clock says ${new Date(host.clock.nowMs()).toISOString().slice(0, 10)}`);
   expect(refused.err).not.toContain("pki issue");
 });

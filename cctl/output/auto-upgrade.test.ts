@@ -24,7 +24,7 @@ test("the status shows the last index, the available and withheld releases, and 
     boot: { mode: "disk", slot: "A", rootHash: running.digest },
   });
   expect(formatNodeStatus(await status.node(), noColor)).toContain(
-    "upgrades     staged by itself, no index fetched yet\n",
+    "upgrades     staged automatically, no index fetched yet\n",
   );
 
   node.slots.bundles.clear();
@@ -35,10 +35,10 @@ test("the status shows the last index, the available and withheld releases, and 
   const url = "https://releases.example.net/corium/corium-1.1.0-amd64.raucb";
   expect(formatNodeStatus(answer, noColor)).toContain(
     [
-      "upgrades     staged by itself, index fetched 2026-01-01T00:00:00Z, expires 2026-01-31T00:00:00Z",
+      "upgrades     staged automatically, index fetched 2026-01-01T00:00:00Z, expires 2026-01-31T00:00:00Z",
       `available: 1.1.0, k0s v1.36.3+k0s.2, ${url}`,
-      "not by itself: release 2.0.0 can only be installed over 1.1.0 or later, but this node runs 1.0.0",
-      `postponed since 2026-01-01T00:00:00Z, next try 2026-01-01T01:00:33Z: ${url} answers 404\n`,
+      "held back: release 2.0.0 can only be installed over 1.1.0 or later, but this node runs 1.0.0",
+      `postponed since 2026-01-01T00:00:00Z, next attempt 2026-01-01T01:00:33Z: ${url} answers 404\n`,
     ].join(`\n${" ".repeat(13)}`),
   );
   expect(formatPrometheusMetrics(answer).match(/^corium_upgrade_(?:index|available|withheld|postponed).*/gm)).toEqual([

@@ -192,7 +192,7 @@ describe("next-step hints", () => {
       "health       degraded, up 1s\n" +
         "             array data: degraded, 1 of 2 members, raid1\n" +
         "               serial B /dev/vdc: failed\n" +
-        "               put in a new disk, then: cctl disk replace n1 data --old B --new SERIAL",
+        "               install a new disk, then run: cctl disk replace n1 data --old B --new SERIAL",
     );
     expect(text.match(/1 of 2/g)).toHaveLength(1);
     expect(text).toContain("config       drifted, see health\n");

@@ -75,7 +75,7 @@ describe("the store", () => {
     expect(read.ok && read.value?.reveal()).toBe("PRIVATE");
     host.put("/s/client.key", "PRIVATE", { mode: 0o640 });
     const refused = await store.readKey("key");
-    expect(!refused.ok && refused.error.message).toBe("/s/client.key may be read by others");
+    expect(!refused.ok && refused.error.message).toBe("private key /s/client.key is accessible to other users");
   });
 
   test.each(["nodes: [", "nodes: 1\n", "- x\n", "nodes:\n  a:1:\n    fingerprint: SHA256:short\n"])(
@@ -84,7 +84,7 @@ describe("the store", () => {
       const host = fakeHost();
       host.put("/s/config.yaml", text);
       const nodes = await openCctlStore(host.files, "/s").nodes();
-      expect(!nodes.ok && nodes.error.message).toContain("/s/config.yaml can't be read");
+      expect(!nodes.ok && nodes.error.message).toContain("failed to read /s/config.yaml");
     },
   );
 });
@@ -95,7 +95,7 @@ test("concurrent runs of pki init create exactly one CA", async () => {
   expect(results.map(({ status }) => status).toSorted((a, b) => a - b)).toEqual([0, 1, 1]);
   const first = results.find(({ status }) => status === 0);
   expect(first?.out).toContain(fingerprintOfPem(host.text("/home/ann/.corium/operator-ca.pem") ?? "") ?? "no CA");
-  expect(results.filter(({ err }) => err.includes("there is an operator CA"))).toHaveLength(2);
+  expect(results.filter(({ err }) => err.includes("an operator CA already exists"))).toHaveLength(2);
 });
 
 test("keeps all nodes that are pinned concurrently", async () => {

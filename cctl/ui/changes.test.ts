@@ -43,12 +43,13 @@ async function applyAtTerminal(document: string, ...flags: string[]): Promise<vo
 test("applies only the most recently shown plan, only once, and only after the node's name is typed", async () => {
   const earlier = await plan(`${base}upgrades: { automatic: apply }\n`);
   const { id } = await plan(changed);
-  await expect(apply(earlier.id)).rejects.toThrow("plan again");
-  for (const typed of ["", "yes", "n2"]) await expect(apply(id, typed)).rejects.toThrow("not the node's name");
+  await expect(apply(earlier.id)).rejects.toThrow("create a new plan");
+  for (const typed of ["", "yes", "n2"])
+    await expect(apply(id, typed)).rejects.toThrow("does not match the node's name");
   expect(recorded()).toBe(base);
   expect(await apply(id, " N1 ")).toEqual({ said: "applied: nothing restarted" });
   expect(recorded()).toBe(changed);
-  await expect(apply(id)).rejects.toThrow("plan again");
+  await expect(apply(id)).rejects.toThrow("create a new plan");
 });
 
 test("refuses a plan if someone else applied a change after it was shown", async () => {
@@ -75,9 +76,9 @@ test("counts the remaining time by the node's clock, and requires the name to co
   expect([running, faults]).toMatchObject([{ id: waits, canKeep: true, canTakeBack: true }, []]);
   expect(Math.round((running?.leftMs ?? 0) / 3_600_000)).toBe(1);
   expect((await session.overview()).verdict.word).toBe("Warning: n1 has a change awaiting confirmation.");
-  await expect(plan(base)).rejects.toThrow("waits to be confirmed");
+  await expect(plan(base)).rejects.toThrow("is awaiting confirmation");
   const request = { node: node.address, operation: waits };
-  await expect(session.call("keep", { ...request, typed: "" })).rejects.toThrow("not the node's name");
+  await expect(session.call("keep", { ...request, typed: "" })).rejects.toThrow("does not match the node's name");
   expect(await session.call("undo", request)).toBe("taken back: the previous state is restored");
   expect([recorded(), node.state.operations.get(waits)?.phase]).toEqual([base, "cancelled"]);
 });

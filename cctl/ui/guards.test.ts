@@ -154,11 +154,11 @@ test("refuses an oversized or non-JSON body with a message", async () => {
 
 test("reports startup errors with a hint, and keeps running if no browser opens", async () => {
   const runUi = async (...argv: string[]) => Object.values(await site.cctl("ui", "--no-open", ...argv));
-  expect(await runUi("--port", "0x50")).toEqual([2, expect.stringContaining("wanted a number from 1 to 65535")]);
-  expect(await runUi("--port", new URL(ui.origin).port)).toEqual([1, expect.stringContaining("is in use")]);
+  expect(await runUi("--port", "0x50")).toEqual([2, expect.stringContaining("expected a number from 1 to 65535")]);
+  expect(await runUi("--port", new URL(ui.origin).port)).toEqual([1, expect.stringContaining("is already in use")]);
   expect(await runUi("n3")).toEqual([1, expect.stringContaining("n3")]);
   expect(await runUi("--dir", join(site.home, "empty"))).toEqual([2, expect.stringContaining("cctl enroll ADDR")]);
   const own = await site.ui([], { PATH: join(site.home, "empty") });
-  await until("it says so", async () => own.said().includes("has started no browser"));
+  await until("it says so", async () => own.said().includes("failed to start a browser"));
   expect((await fetch(own.origin)).status).toBe(200);
 });

@@ -94,7 +94,7 @@ test("fails if the operation succeeded but the node runs a different release", a
 
 test("sends nothing to a release without upgrade support, and explains how to renew it", async () => {
   const result = await runUpgrade({ "/v1/upgrade": [{ status: 404, body: { error: "there is no such route" } }] });
-  expect(result.err).toContain("runs a release that can't upgrade itself\n  hint: renew it");
+  expect(result.err).toContain("runs a release that does not support upgrades\n  hint: renew it");
   expect([result.status, paths("POST")]).toEqual([1, []]);
 });
 

@@ -39,7 +39,7 @@ test("shows the node on a real terminal, responds to keys, and exits when killed
     void child.stdin.write("r\n");
     await waitForOutput(/type: \S/);
     void child.stdin.write("no name of this machine\n");
-    await waitForOutput(/that is not \S+\nnothing was changed/);
+    await waitForOutput(/the input does not match "\S+"\nnothing was changed/);
     expect(isOver).toBe(false);
   } finally {
     child.kill();

@@ -48,7 +48,7 @@ describe("status screen", () => {
     const upgrade = { ...noUpgrade, failed, target: { ...release("1.1.0"), state: "trial" } } as const;
     const operation = { id: "op1", kind: "upgrade", message: "waiting for k0s to respond" };
     expect(renderStatusLines(view({ node: node({ upgrade, operation }) })).slice(5)).toEqual([
-      "waiting: k0s to answer",
+      "waiting: k0s to respond",
       "running release: 1.0.0 (01234567), k0s v1.36.3+k0s.2",
       "target release: 1.1.0 (01234567), k0s v1.36.3+k0s.2, on trial",
       "failed release: 1.0.2 (01234567), TIME: k0s looped",
@@ -85,11 +85,9 @@ describe("status screen", () => {
   });
 
   test("warns when a node can be claimed, or was claimed, without a code", () => {
-    expect(renderStatusLines(view({ enrolment: { fingerprint } })).join("\n")).toContain(
-      "claim code: NONE IS ASKED FOR",
-    );
+    expect(renderStatusLines(view({ enrolment: { fingerprint } })).join("\n")).toContain("claim code: NOT REQUIRED");
     const taken = renderStatusLines(view({ node: node({ management: { claimedBy: "x", unauthenticated: true } }) }));
-    expect(taken.join("\n")).toContain("claimed by: somebody who showed no code");
+    expect(taken.join("\n")).toContain("claimed by: the first client to connect, without a code");
   });
 
   test("shows the running step, its wait, and a failure with its cause and hint", () => {
@@ -133,10 +131,10 @@ describe("status screen", () => {
 
   test("keeps the last status through brief API outages and reports a longer one", () => {
     const last = node();
-    const silent = view({ apiProblem: "not answering yet" });
+    const silent = view({ apiProblem: "not responding yet" });
     expect(renderStatusLines(fillInLastNodeStatus(silent, last, 0))).toEqual(renderStatusLines(view({ node: last })));
-    expect(renderStatusLines(fillInLastNodeStatus(silent, last, 3))).toContain("api: not answering yet");
-    expect(renderStatusLines(fillInLastNodeStatus(silent, undefined, 0))).toContain("api: not answering yet");
+    expect(renderStatusLines(fillInLastNodeStatus(silent, last, 3))).toContain("api: not responding yet");
+    expect(renderStatusLines(fillInLastNodeStatus(silent, undefined, 0))).toContain("api: not responding yet");
   });
 
   test("lists only the keys that currently apply, on one line", () => {
@@ -227,7 +225,7 @@ describe("status screen", () => {
     expect(lines).toContain("array: data raid1 degraded 1/2, rebuilding 12 %");
     expect(lines).toContain("mount: /var/lib/k0s is not mounted (UUID=x)");
     expect(lines).toContain("overlay: wg0 up 10.10.0.2/24, 0 of 1 peers connected");
-    expect(lines).toContain("vip: 192.168.1.50, held here");
+    expect(lines).toContain("vip: 192.168.1.50, held by this node");
   });
 
   test("shows a lost address as a problem", () => {
@@ -251,11 +249,13 @@ describe("status screen", () => {
     expect(vipLine({ vip, holder: true, others, state: "contested" })).toBe(
       "vip: 192.168.1.50, MORE THAN ONE HOLDER: this node and 52:54:00:00:00:02",
     );
-    expect(vipLine({ vip, holder: false, others: [], state: "unheld" })).toBe("vip: 192.168.1.50, held by nobody");
+    expect(vipLine({ vip, holder: false, others: [], state: "unheld" })).toBe(
+      "vip: 192.168.1.50, not held by any node",
+    );
     expect(vipLine({ vip, holder: false, others, state: "elsewhere" })).toBe(
       "vip: 192.168.1.50, held by 52:54:00:00:00:02",
     );
-    expect(vipLine({ vip, holder: false })).toBe("vip: 192.168.1.50, not held here");
+    expect(vipLine({ vip, holder: false })).toBe("vip: 192.168.1.50, not held by this node");
   });
 
   test("shows a silent peer with its cause, but not an idle peer", () => {

@@ -66,14 +66,14 @@ test("shows the status files in /run while the API is unreachable", async () => 
     },
     programs: { ip: () => addresses },
   });
-  const get = async () => ({ problem: "not answering yet" });
+  const get = async () => ({ problem: "not responding yet" });
   const view = await collectView(host, get);
   expect(renderStatusLines(view)).toEqual([
     "Corium 0.1.0",
     "name: debian",
     "address: eth0 10.0.2.15/24",
     "phase: live",
-    "api: not answering yet",
+    "api: not responding yet",
     "waiting: to be claimed",
     "claim code: ABCD-1234",
     "fingerprint: SHA256:x",
@@ -111,7 +111,7 @@ test("fetches each event once and keeps the latest ones while the API is unreach
   const feed = createRecentEventReader(async (path) => {
     requestedPaths.push(path);
     const text = responses.shift();
-    return text === undefined ? { problem: "not answering yet" } : { text };
+    return text === undefined ? { problem: "not responding yet" } : { text };
   });
   await feed();
   await feed();

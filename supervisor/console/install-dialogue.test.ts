@@ -63,7 +63,7 @@ describe("installing from the console", () => {
       " 2  /dev/full2  6442450944 bytes (6 GiB)  QEMU HARDDISK  serial FULL2",
       '    holds data, which will be lost: ext4 "photos" on the whole disk at 0x438',
       " 3  /dev/small3  6442450944 bytes (6 GiB)  QEMU HARDDISK  serial SMALL3",
-      "    not accepted: the disk is too small: needed 5 GiB, found 1073741824 bytes",
+      "    cannot be used: the disk is too small: needed 5 GiB, found 1073741824 bytes",
       " 4  /dev/ours4  6442450944 bytes (6 GiB)  QEMU HARDDISK  serial OURS4",
       "    holds a Corium installation, which will be lost with all its data",
       "number of the disk to install on, q to go back:",
@@ -155,7 +155,7 @@ describe("installing from the console", () => {
       "nothing was changed",
     ]);
     expect(playDialogue([], refusal).isOver).toBe(true);
-    expect(playDialogue([], offersResponse({ disks: [], canMirror: false })).last[0]).toBe("no disk was found at all");
+    expect(playDialogue([], offersResponse({ disks: [], canMirror: false })).last[0]).toBe("no disks found");
   });
 
   test("pages forty disks so that each page fits on one screen", () => {

@@ -89,12 +89,12 @@ describe("reapplying the previous document", () => {
     const fields = Array.from({ length: 40 }, (_, at) => ({ path: `addons[a${at}]`, class: "safe" as const, new: 1 }));
     const { lines } = playDialogue([responseInput(previous), responseInput({ ...plan, fields })]).turn;
     expect(lines.length).toBeLessThan(23);
-    expect(lines.slice(-3)).toEqual(["  and 26 lines more", "type: n1", "(or q to go back)"]);
+    expect(lines.slice(-3)).toEqual(["  and 26 more lines", "type: n1", "(or q to go back)"]);
   });
 
   test("does not wait for a slow apply to finish", () => {
     expect(playDialogue([responseInput(previous), responseInput(plan), "n1", responseInput({})]).turn.lines).toEqual([
-      "it goes on; its steps are shown here",
+      "still applying; progress is shown on this console",
     ]);
     const done = playDialogue([
       responseInput(previous),

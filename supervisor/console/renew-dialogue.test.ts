@@ -42,9 +42,9 @@ test("requires a choice among several installations, and shows a refusal with it
   expect(playDialogue(all, "renew a", "4").requests).toEqual([]);
   expect(playDialogue(all, "2", "renew b").requests).toMatchObject([{ installation: "id-b" }]);
   expect(playDialogue(all, "3").lines.join("\n")).toMatch(
-    /^\/dev\/sdc can't be renewed:\nit is older\n +hint: take a later/,
+    /^cannot renew the installation on \/dev\/sdc:\nit is older\n +hint: take a later/,
   );
-  expect(playDialogue([]).lines).toEqual(["no installed Corium is found", "nothing was changed"]);
+  expect(playDialogue([]).lines).toEqual(["no Corium installation found", "nothing was changed"]);
 });
 
 test("reports at the end whether anything was written", () => {

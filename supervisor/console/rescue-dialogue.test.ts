@@ -42,7 +42,7 @@ function playDialogue(inputs: readonly (string | DialogueInput)[], machine = ins
 
 test.each(["s", "r", "o"])("does not probe the disks again after leaving with %s, unless the exit times out", (key) => {
   const left = [key, "n1", responseInput(undefined)];
-  expect(playDialogue(left).turn.lines).toEqual(["asked for"]);
+  expect(playDialogue(left).turn.lines).toEqual(["request sent"]);
   expect(playDialogue([...left, "", "q"]).requests.map((request) => request.do)).toEqual(["leave"]);
   expect(playDialogue([...left, { kind: "timeout" }]).turn.request).toEqual({ do: "look" });
 });
@@ -109,13 +109,13 @@ describe("the rescue menu", () => {
     const two = inspection({ isLive: true, systems: [system("a"), system("b", { device: "/dev/vdb7" })] });
     expect(playDialogue(["k", "2"], two).turn.lines).toContain("type: b");
     expect(playDialogue(["k", "2", "b"], two).changes).toEqual([{ do: "re-key", device: "/dev/vdb7" }]);
-    expect(playDialogue(["k", "3"], two).turn.lines[0]).toBe("re-key which one?");
+    expect(playDialogue(["k", "3"], two).turn.lines[0]).toBe("which installation do you want to re-key?");
     const firstLineAfter = (keys: readonly string[], machine: RescueInspection): string | undefined =>
       playDialogue([...keys, responseInput(machine)], machine).turn.lines[0];
     expect(firstLineAfter(["k"], inspection({ systems: [] }))).toBe("there is nothing to re-key");
     expect(
       firstLineAfter(["k"], inspection({ systems: [system("a", { problem: "it holds linux_raid_member" })] })),
-    ).toBe("a can't be re-keyed: it holds linux_raid_member");
+    ).toBe("cannot re-key a: it holds linux_raid_member");
     expect(firstLineAfter(["f", "1"], inspection())).toBe("/dev/vda7: mounted, already checked before mounting");
   });
 
@@ -123,7 +123,7 @@ describe("the rescue menu", () => {
     const prompt = playDialogue(["u", responseInput(["vault"])]).turn;
     expect([prompt.isHidden, prompt.lines[0]]).toEqual([
       true,
-      expect.stringContaining("key of volume vault, which is not shown"),
+      expect.stringContaining("key for volume vault (input is hidden"),
     ]);
     const { changes, turn } = playDialogue([
       "u",

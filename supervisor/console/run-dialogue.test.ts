@@ -34,7 +34,7 @@ describe("runDialogue", () => {
   test("repaints a screen and keeps the final message until Enter is pressed", async () => {
     const { port, written } = fakeTerminal(true, ["yes", ""]);
     await runDialogue(port, { state: "asked", lines: ["sure?"] } as DialogueStep<State, string>, { step, perform });
-    expect(written()).toEndWith("\x1b[2J\x1b[Hdone\r\n\r\nEnter goes back");
+    expect(written()).toEndWith("\x1b[2J\x1b[Hdone\r\n\r\npress Enter to go back");
   });
 
   test("discards input that was typed or pasted before the prompt appeared", async () => {

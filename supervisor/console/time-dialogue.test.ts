@@ -23,7 +23,7 @@ test("sets the clock to a time typed at the console", () => {
   expect(turns[1]?.lines[0]).toBe("the clock reads 1970-01-01 00:03 UTC and is not synchronized by NTP");
   expect(turns[2]?.lines).toContain("type: n1");
   expect(turns[3]?.request).toEqual({ method: "POST", path: "/v1/time", body: { time: "2026-12-24T21:30:00.000Z" } });
-  expect([turns[4]?.state, turns[4]?.lines]).toEqual([undefined, ["the clock says 2026-12-24 21:30 UTC"]]);
+  expect([turns[4]?.state, turns[4]?.lines]).toEqual([undefined, ["the clock is now 2026-12-24 21:30 UTC"]]);
 });
 
 test("prompts again for an invalid time, and sets nothing if the wrong name is typed", () => {

@@ -51,7 +51,7 @@ describe("unlock", () => {
     const sent = [node({ vault: "locked" }), "words"];
     expect(playDialogue([...sent, responseInput({ boundAnew: true, problems: ["k0s did not start"] })]).lines).toEqual([
       "volume vault is open",
-      "the TPM opens it again from the next boot on",
+      "the TPM will unlock the volume again from the next boot",
       "but: k0s did not start",
     ]);
     const refused: DialogueInput = {

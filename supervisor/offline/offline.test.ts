@@ -93,7 +93,7 @@ describe("corium validate", () => {
     const utf16 = file("utf16.yaml", new Uint8Array([0xff, 0xfe, 0x72, 0x00]));
     const { status, out } = await run(validateCommand, [join(directory, "gone.yaml"), directory, huge, utf16]);
     expect(status).toBe(1);
-    for (const part of ["file not found", "cannot be read", "more than 1 MiB", "UTF-8"]) expect(out).toContain(part);
+    for (const part of ["file not found", "cannot be read", "larger than 1 MiB", "UTF-8"]) expect(out).toContain(part);
   });
 
   test.each([[[]], [["--output", "xml", good]], [["--frobnicate", good]], [["-", "-"]]])(
@@ -154,7 +154,7 @@ describe("unusual arguments", () => {
 
   test("suggests a match for a misspelled field name, or points to the schema if there is none", async () => {
     expect((await run(explainCommand, ["endpont"])).err).toContain("did you mean wireguard[].peers[].endpoint?");
-    expect((await run(explainCommand, ["zzzzzzzzzzzz"])).err).toContain("corium schema prints them all");
+    expect((await run(explainCommand, ["zzzzzzzzzzzz"])).err).toContain("run `corium schema` to list all fields");
     expect((await run(explainCommand, ["a\u001b[2J"])).err).not.toContain("\u001b");
   });
 });

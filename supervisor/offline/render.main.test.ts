@@ -143,6 +143,6 @@ describe("corium diff", () => {
 
 test("stops reading an endless device file at the size limit", async () => {
   const { exit, err } = await run(renderCommand, ["/dev/zero"]);
-  expect([exit, err]).toEqual([1, expect.stringContaining("more than 1 MiB")]);
+  expect([exit, err]).toEqual([1, expect.stringContaining("larger than 1 MiB")]);
   expect(await run(diffCommand, ["--help"])).toMatchObject({ exit: 0, err: "" });
 });

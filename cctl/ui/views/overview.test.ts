@@ -103,6 +103,10 @@ test("keeps counting down while a change makes the node unreachable, and reports
   const cutOff = { ...watching({}, { leftMs: 60_000, needsNewCa: false }), status: fail("unreachable", "silent") };
   expect(rowOf(cutOff)?.running).toMatchObject({ leftMs: 59_000, canKeep: false, canTakeBack: false });
   expect(faultsOf(watching({ phase: "rolled-back", failureReason: "the change was not confirmed in time" }))).toEqual([
-    ["apply rolled-back", "the change was not confirmed in time", "cctl operations n1 op1 says how far it came"],
+    [
+      "apply rolled-back",
+      "the change was not confirmed in time",
+      "run cctl operations n1 op1 to see which steps completed",
+    ],
   ]);
 });
