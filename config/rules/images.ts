@@ -7,7 +7,7 @@ const PULL_POLICY = ["spec", "images", "default_pull_policy"];
 export function checkImages(context: RuleContext): void {
   const { images = [], role, k0s } = context.draft;
   if (images.length === 0) return;
-  checkUniqueNames(context, ["images"], images, "image bundles");
+  checkUniqueNames(context, ["images"], images, "bundles");
   for (const [index] of definedEntriesWithIndex(images))
     checkMutuallyExclusive(context, ["images", index], "seed", "url");
   if (role === "controller") context.report(["images"], ruleMessages.imagesWithoutPods());
