@@ -41,27 +41,27 @@ describe("usage", () => {
   test.each([
     [[], 2, "usage: cctl COMMAND"],
     [["frobnicate"], 2, "cctl: unknown command 'frobnicate'"],
-    [["disk"], 2, "cctl: disk needs replace or add\n  hint: cctl disk --help\n"],
-    [["luks"], 2, "cctl: luks needs recovery or unlock\n"],
+    [["disk"], 2, "cctl: disk requires a subcommand: replace or add\n  hint: cctl disk --help\n"],
+    [["luks"], 2, "cctl: luks requires a subcommand: recovery or unlock\n"],
     [["luks", "open"], 2, "cctl: unknown command 'luks open'"],
-    [["access", "ssh"], 2, "cctl: access ssh needs add or list or revoke\n"],
+    [["access", "ssh"], 2, "cctl: access ssh requires a subcommand: add or list or revoke\n"],
     [
       ["access", "ssh", "remove"],
       2,
       "cctl: unknown command 'access ssh remove'\n  hint: did you mean access ssh revoke?\n",
     ],
     [["status"], 2, "cctl: the local node list is empty"],
-    [["health"], 2, "cctl: health needs ADDR"],
+    [["health"], 2, "cctl: missing argument: health requires ADDR"],
     [["restart", "a"], 2, "cctl: restart requires a UNIT"],
     [["restart", "a", "b", "--unit", "c"], 2, "cctl: restart takes only one UNIT"],
-    [["health", "a", "b"], 2, "cctl: health takes ADDR"],
+    [["health", "a", "b"], 2, "cctl: too many arguments: health takes ADDR"],
     [["status", "a", "--role", "admin"], 2, "cctl: status has no flag --role"],
     [["--nope", "status", "a"], 2, "cctl: unknown flag: --nope"],
     [["status", "a", "-o", "xml"], 2, "cctl: invalid output format 'xml'"],
     [["apply", "a"], 2, "cctl: apply requires exactly one of --file FILE and --previous"],
     [["operations", "a", "--follow"], 2, "cctl: --follow requires an operation ID"],
     [["logs", "a", "--unit", "k0scontroller", "--since", "yesterday"], 2, "cctl: invalid --since value 'yesterday'"],
-    [["status", "not an address"], 2, "cctl: 'not an address' is no address"],
+    [["status", "not an address"], 2, "cctl: 'not an address' is not a valid address"],
     [["enroll", "a", "--fingerprint", "SHA256:x"], 1, "cctl: no operator CA found in /home/ann/.corium"],
     [["status", "10.0.0.5"], 1, "cctl: 10.0.0.5:7443 is not in the local node list"],
     [["\u001b[2J"], 2, "cctl: unknown command '\\x1b[2J'"],
@@ -78,7 +78,7 @@ describe("usage", () => {
     expect([schema.status, schema.err]).toEqual([0, ""]);
     expect(schema.out).toStartWith("$schema: ");
     const wrong = await cctl(fakeHost(), ["render"]);
-    expect(wrong.err).toStartWith("cctl: render needs FILE | -\nusage: cctl render ");
+    expect(wrong.err).toStartWith("cctl: render requires FILE | -\nusage: cctl render ");
     expect(wrong.status).toBe(2);
   });
 

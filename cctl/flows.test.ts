@@ -190,7 +190,7 @@ applied: restarted k0scontroller
     });
     const result = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"], { signal: interrupt.signal });
     expect(result.status).toBe(130);
-    expect(result.err).toMatch(/^cctl: stopped watching; if node1 \S+ has begun the apply it goes on\n/);
+    expect(result.err).toMatch(/^cctl: stopped watching; if node1 \S+ has started the apply operation, it continues\n/);
     expect(result.err).toContain("cctl operations node1 ID --follow");
   });
 
@@ -246,7 +246,7 @@ describe("apply --confirm-within", () => {
 
   test("confirms the change over a new connection after the operator agrees twice", async () => {
     const { host, node: peer } = await enrollNode(waiting);
-    expect((await runCctl(host, argv, { answers: ["y", "y"] })).out).toContain("kept: restarted k0scontroller");
+    expect((await runCctl(host, argv, { answers: ["y", "y"] })).out).toContain("confirmed: restarted k0scontroller");
     expect(JSON.parse(peer.requests.find(({ path }) => path === "/v1/config")?.body ?? "")).toMatchObject({
       confirmWithin: "2m",
     });

@@ -71,7 +71,7 @@ for (const [what, stateDir, name] of [
       expect([argv, result.status, result.err]).toEqual([argv, 0, ""]);
       printed = result.out;
     }
-    const serverName = /names (\S+)/.exec(printed)?.[1] ?? "";
+    const serverName = /is issued for (\S+)/.exec(printed)?.[1] ?? "";
     expect(serverName).toMatch(name);
     const localize = (text: string, port = daemon.port): string =>
       text.replaceAll("10.0.0.5:7443", `127.0.0.1:${port}`).replaceAll("3f9c1a7be2d04c58.corium.internal", serverName);
@@ -145,7 +145,7 @@ test("revocation closes the certificate's open connections before responding, an
   const revocationLogged = bystander.until(/"outcome":"revoked /);
 
   const startMs = performance.now();
-  expect((await cctl("pki revoke bob --yes")).out).toContain("told; 3 open connections ended");
+  expect((await cctl("pki revoke bob --yes")).out).toContain("notified; closed 3 open connections");
   idle.socket.write("GET /v1/health HTTP/1.1\r\nhost: node\r\n\r\n");
   sending.socket.write(revokeEveBody);
   const closedAt = await Promise.all([idle.closed, stream.closed, sending.closed]);

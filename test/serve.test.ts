@@ -228,7 +228,7 @@ describe("a database that can't be used", () => {
     const daemon = await start(stateDir);
     const { body } = await daemon.get(`/v1/operations/${id}`);
     expect(body["phase"]).toBe("failed");
-    expect(body["failureReason"]).toContain("was interrupted because the node or its daemon stopped");
+    expect(body["failureReason"]).toContain("interrupted because the machine or the Corium process stopped");
     await stop(daemon);
   });
 });

@@ -79,8 +79,13 @@ for (const [shell, flags, load] of shells) {
 describe("Ctrl-C", () => {
   test.each([
     ["at a question", "reboot harbour-1", "[y/N] ", "nothing was changed"],
-    ["at a hidden question", "luks unlock harbour-1 data", "of volume data: ", "interrupted"],
-    ["while an operation is followed", "operations harbour-1 op1 -f", "evicting", "operation op1 goes on"],
+    ["at a hidden question", "luks unlock harbour-1 data", "for volume data: ", "interrupted"],
+    [
+      "while an operation is followed",
+      "operations harbour-1 op1 -f",
+      "evicting",
+      "operation op1 continues on the node",
+    ],
   ])("%s exits with 130 and restores the terminal", async (_when, line, prompt, message) => {
     const script = `trap : INT; was=$(stty -g); ${cctl} ${line}; status=$?; [ "$was" = "$(stty -g)" ] && echo "sane $status"; read`;
     await using terminal = onTerminal(["bash", "-c", script]);

@@ -35,8 +35,8 @@ describe("parseArguments", () => {
 
   test("errors name the invalid flag", () => {
     expect(parse("--fiel", "a")).toBe("unknown flag: --fiel");
-    expect(parse("--file")).toBe("--file needs FILE");
-    expect(parse("--file", "--yes")).toBe("--file needs FILE");
+    expect(parse("--file")).toBe("--file requires a value: FILE");
+    expect(parse("--file", "--yes")).toBe("--file requires a value: FILE");
     expect(parse("--yes=no")).toBe("--yes does not take a value");
     expect(parse("-o", "json", "--output", "text")).toBe("--output was given more than once");
   });

@@ -44,7 +44,7 @@ test("does not insert the name into a document or into a command meant for anoth
 });
 
 test.each([
-  ["n1 (a:1)", "n1 (a:1) refuses the connection", "it refuses the connection"],
+  ["n1 (a:1)", "n1 (a:1) refused the connection", "the node refused the connection"],
   ["n1 (a:1)", "n1: not for you", "not for you"],
   ["a:1, b:1", "b:1: not for you", "not for you"],
   ["apply (a:1)", "apply op1 failed", "apply op1 failed"],

@@ -52,7 +52,7 @@ test("does not mistake another operator's apply for its own after a lost respons
     return { body: "", breaksOff: true };
   });
   const result = await runCctl(host, ["apply", "node1", "-f", "/n.yaml", "--yes"]);
-  expect([result.status, result.err.includes("was lost")]).toEqual([3, true]);
+  expect([result.status, result.err.includes("disconnected")]).toEqual([3, true]);
   isLost = false;
   phase = "awaiting-confirmation";
   // A pending change may also be the other operator's, so cctl must not offer to confirm it.

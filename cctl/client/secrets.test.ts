@@ -90,7 +90,7 @@ describe("enroll", () => {
   test.each([
     ["hunter2", "--secret expects NAME=FILE"],
     ["vrrp=hunter2", "file not found"],
-    ["hunter 2=/f", "NAME is up to 64 letters"],
+    ["hunter 2=/f", "invalid NAME in --secret NAME=FILE: expected up to 64 letters"],
     ["vrpp=/safe/pass", "the document references these secrets: vrrp"],
     ["vrrp=/safe/empty", "the secret vrrp is empty"],
     ["vrrp=/safe/big", "the file is larger than 64 KiB"],
@@ -125,7 +125,7 @@ describe("apply", () => {
   test("after confirmation, sends missing secrets with a second dry run and with the document", async () => {
     const host = await enrollNode(nodeMissingSecrets(["vrrp"]));
     const result = await runCctl(host, ["apply", "node1", "--file", "/site/n.yaml"], { answers: ["y", "y"] });
-    expect(result.err).toContain("Apply this, with the secrets vrrp, to node1");
+    expect(result.err).toContain("Apply this plan, with the secrets vrrp, to node1");
     expect(result.out).toContain("secrets not on the node yet: vrrp");
     expect(result.out).toContain("secrets stored: vrrp");
     expect(node && bodies(node, "/v1/config?dryRun=true")).toEqual([

@@ -43,7 +43,7 @@ test("prints only the recovery key on stdout, so it can be piped to storage", as
 test("reads the key from stdin or a hidden prompt, trims it, and refuses it as an argument", async () => {
   const { host, node: peer } = await enrollNode(() => ({ body: { volume: "vault", boundAnew: true, problems: [] } }));
   const result = await runCctl(host, ["luks", "unlock", "node1", "vault"], { stdin: `${key}\n` });
-  expect(result.out).toBe("volume vault is open\nthe TPM will unlock the volume again from the next boot\n");
+  expect(result.out).toBe("volume vault is unlocked\nthe TPM will unlock the volume again from the next boot\n");
   const typed = await runCctl(host, ["luks", "unlock", "node1", "vault"], { answers: [key] });
   expect([typed.status, typed.all.includes(key)]).toEqual([0, false]);
   for (const { body } of sentRequests(peer)) expect(JSON.parse(body)).toEqual({ key });
@@ -61,6 +61,6 @@ test("reports a problem that follows a successful unlock and exits 1", async () 
   }));
   const result = await runCctl(host, ["luks", "unlock", "node1", "vault"], { stdin: key });
   expect(result.status).toBe(1);
-  expect(result.out).toStartWith("volume vault is open\nbut: the TPM is");
+  expect(result.out).toStartWith("volume vault is unlocked\nwarning: the TPM is");
   expect(result.out).not.toContain("\u001b");
 });

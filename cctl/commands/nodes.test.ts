@@ -63,7 +63,7 @@ describe("status of several nodes", () => {
       "health       healthy, up 1s",
       "node         n2",
       "health       unknown: n2 (127.0.0.1:1) refused the connection",
-      "node         shop-3, called n3 here, worker, cluster shop, in-service",
+      "node         shop-3, local name n3, worker, cluster shop, in-service",
       "health       healthy, up 1s",
     ]);
     expect([result.status, result.err]).toEqual([3, "cctl: failed to get the status of n2 (1 of 3 nodes)\n"]);
@@ -199,7 +199,10 @@ describe("names", () => {
   test("rename refuses a name that is taken or invalid", async () => {
     const other = { address: "127.0.0.1:2", fingerprint: `SHA256:${"B".repeat(43)}` };
     const { cctl, pins } = await cctlWithNodes({ n1: dead, n2: other });
-    expect(await cctl("rename n1 n2")).toMatchObject({ status: 1, err: expect.stringContaining("is called n2") });
+    expect(await cctl("rename n1 n2")).toMatchObject({
+      status: 1,
+      err: expect.stringContaining("is already named n2"),
+    });
     for (const name of ["10.0.0.5", "a;b", "a:1", ""]) expect((await cctl(`rename n1 ${name}`)).status).toBe(2);
     expect((await cctl("rename n1 n3")).out).toBe("renamed n1 (127.0.0.1:1) to n3\n");
     expect(await pins()).toEqual([pin(other, "n2"), pin(dead, "n3")]);

@@ -69,7 +69,7 @@ describe("cctl reset", () => {
     - array data on serial A
   left unchanged:
     - files below /srv
-  not done:
+  skipped:
     - leaving etcd: a worker is not an etcd member
 reset: the node reboots unclaimed, with a new fingerprint; its console shows the pairing code to claim it
 `);

@@ -41,7 +41,7 @@ describe("cctl time", () => {
   test("shows both clocks", async () => {
     const { host } = await enrollNode(() => response);
     const shown = await runCctl(host, ["time", "node1"]);
-    expect(shown.out).toMatch(/^node {2}1970-01-01T00:03:00Z, not synchronized by NTP\nhere {2}20\S+Z\n$/);
+    expect(shown.out).toMatch(/^node {3}1970-01-01T00:03:00Z, not synchronized by NTP\nlocal {2}20\S+Z\n$/);
   });
 });
 

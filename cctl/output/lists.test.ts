@@ -21,7 +21,7 @@ test("an operation shows its requester, each step and why it failed", () => {
 kind       apply
 phase      failed
 requester  ann (admin, 10.0.0.9)
-began      2026-01-31T12:00:00Z
+started    2026-01-31T12:00:00Z
 failed     it loops:
            last line\\x07
 version    0.1.0
@@ -42,6 +42,6 @@ test("the list has one line per operation, plus the full failure reason of the n
       .split("\n")
       .slice(1),
   ).toEqual([`op1  ${row}`, "  last line\\x07", `op0  ${row}`, ""]);
-  expect(formatOperationTable({ operations: [] })).toBe("ID  BEGAN  KIND  PHASE  REQUESTER\n");
+  expect(formatOperationTable({ operations: [] })).toBe("ID  STARTED  KIND  PHASE  REQUESTER\n");
   expect(formatServiceTable([])).toBe("UNIT  STATE  RESTARTS  RESTARTABLE\n");
 });

@@ -138,7 +138,7 @@ overlay      wg0 up, 10.9.0.1/24, port 51820, key PUB=
       "health       degraded, up 1s\n             state: not mounted\n",
       "managed by   SHA256:abc, claimed without a code\n",
       "config       drifted\n             /etc/hosts differs\\x1b[2J\n",
-      "hand-over    Manual: by hand\n             again\n",
+      "handover     Manual: by hand\n             again\n",
       "add-on       db 1.2.0, in data, released\nadd-on       web, failing\n",
       "operation    apply, waiting for k0s, op1\n",
       "array        data raid1 degraded, 1 of 2 members, 42 %\n" +

@@ -18,9 +18,9 @@ test("highlights nearly full or nearly overheated resources, and shows no rows f
     ],
   };
   expect(formatResourceUsageRows(usage, paint)).toEqual([
-    ["processor", "8 threads, 12 % busy over the last 5s, load 0.50 1.00 2.00"],
+    ["CPU", "8 threads, 12 % busy over the last 5s, load 0.50 1.00 2.00"],
     ["memory", "8 GiB of 16 GiB free"],
-    ["space", "</var 1 GiB of 32 GiB free>"],
+    ["disk space", "</var 1 GiB of 32 GiB free>"],
     ["disk load", "/dev/sda 3 % busy"],
     ["temperature", "<coretemp 95 °C (critical at 100)>, acpitz 28 °C"],
   ]);

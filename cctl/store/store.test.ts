@@ -84,7 +84,7 @@ describe("the store", () => {
       const host = fakeHost();
       host.put("/s/config.yaml", text);
       const nodes = await openCctlStore(host.files, "/s").nodes();
-      expect(!nodes.ok && nodes.error.message).toContain("failed to read /s/config.yaml");
+      expect(!nodes.ok && nodes.error.message).toContain("/s/config.yaml is invalid");
     },
   );
 });

@@ -79,7 +79,7 @@ test("counts the remaining time by the node's clock, and requires the name to co
   await expect(plan(base)).rejects.toThrow("is awaiting confirmation");
   const request = { node: node.address, operation: waits };
   await expect(session.call("keep", { ...request, typed: "" })).rejects.toThrow("does not match the node's name");
-  expect(await session.call("undo", request)).toBe("taken back: the previous state is restored");
+  expect(await session.call("undo", request)).toBe("rolled back: the previous configuration is restored");
   expect([recorded(), node.state.operations.get(waits)?.phase]).toEqual([base, "cancelled"]);
 });
 
@@ -112,5 +112,5 @@ test("offers no changes to a role below admin, and sends none to the node", asyn
   );
   await expect(bob.call("document", { node: node.address, which: "running" })).rejects.toThrow("403");
   expect(node.state.audit.last()).toHaveLength(audited);
-  expect(await session.call("keep", { ...request, typed: "n1" })).toBe("kept: nothing restarted");
+  expect(await session.call("keep", { ...request, typed: "n1" })).toBe("confirmed: nothing restarted");
 });

@@ -76,7 +76,7 @@ test("an interrupted upload resumes with the bytes that the node is missing", as
 test("follows the upgrade to the end when the node reboots before responding and boots slowly", async () => {
   const result = await runUpgrade({ "/v1/upgrade/apply": [LOST], [FOLLOW]: [LOST, BOOTING, LOST] });
   expect(paths("POST").filter((path) => path === "/v1/upgrade/apply")).toHaveLength(1);
-  expect(result.out).toEndWith("runs 1.1.0 (bbbbbbbb), marked good\n");
+  expect(result.out).toEndWith("running 1.1.0 (bbbbbbbb), marked good\n");
   expect(result.status).toBe(0);
 });
 
@@ -94,7 +94,7 @@ test("fails if the operation succeeded but the node runs a different release", a
 
 test("sends nothing to a release without upgrade support, and explains how to renew it", async () => {
   const result = await runUpgrade({ "/v1/upgrade": [{ status: 404, body: { error: "there is no such route" } }] });
-  expect(result.err).toContain("runs a release that does not support upgrades\n  hint: renew it");
+  expect(result.err).toContain("runs a release that does not support upgrades\n  hint: renew the node");
   expect([result.status, paths("POST")]).toEqual([1, []]);
 });
 

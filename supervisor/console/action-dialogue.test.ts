@@ -38,7 +38,7 @@ describe("power", () => {
       expect([wrong?.state, wrong?.request, wrong?.lines]).toEqual([
         undefined,
         undefined,
-        ["that is not n1", "nothing was changed"],
+        ['the input does not match "n1"', "nothing was changed"],
       ]);
     }
   });

@@ -50,6 +50,6 @@ test("requires a choice among several installations, and shows a refusal with it
 test("reports at the end whether anything was written", () => {
   const closingLine = (isChanged: boolean) =>
     playDialogue([offer("a")], "renew a", responseInput({ node: "a", isChanged })).lines[0];
-  expect(closingLine(true)).toStartWith("a is renewed");
+  expect(closingLine(true)).toStartWith("a was renewed");
   expect(closingLine(false)).toBe("a already has this release");
 });

@@ -112,7 +112,7 @@ describe("the rescue menu", () => {
     expect(playDialogue(["k", "3"], two).turn.lines[0]).toBe("which installation do you want to re-key?");
     const firstLineAfter = (keys: readonly string[], machine: RescueInspection): string | undefined =>
       playDialogue([...keys, responseInput(machine)], machine).turn.lines[0];
-    expect(firstLineAfter(["k"], inspection({ systems: [] }))).toBe("there is nothing to re-key");
+    expect(firstLineAfter(["k"], inspection({ systems: [] }))).toBe("no Corium installation found to re-key");
     expect(
       firstLineAfter(["k"], inspection({ systems: [system("a", { problem: "it holds linux_raid_member" })] })),
     ).toBe("cannot re-key a: it holds linux_raid_member");
@@ -133,7 +133,7 @@ describe("the rescue menu", () => {
       responseInput(inspection()),
     ]);
     expect(changes).toEqual([{ do: "unlock", name: "vault", key: "a key" }]);
-    expect(turn.lines.slice(0, 2)).toEqual(["bound", "volume vault is open"]);
+    expect(turn.lines.slice(0, 2)).toEqual(["bound", "volume vault is unlocked"]);
     expect(turn.lines.join()).not.toContain("a key");
     const two = ["u", responseInput(["vault", "attic"])] as const;
     expect(playDialogue(two).turn.isHidden).toBeUndefined();

@@ -4,10 +4,10 @@ import { join } from "node:path";
 import { until } from "../../sandbox/until.ts";
 
 const ECHO_SCRIPT = `
-import { onTty } from ${JSON.stringify(join(import.meta.dir, "tty.ts"))};
-import { readTyped } from ${JSON.stringify(join(import.meta.dir, "typed-line.ts"))};
-process.exit(await onTty(process.env.PORT, { env: {}, err: console.error }, async (tty) => {
-  tty.onLine((line) => tty.write(JSON.stringify(readTyped(line))));
+import { runWithTty } from ${JSON.stringify(join(import.meta.dir, "tty.ts"))};
+import { parseTypedLine } from ${JSON.stringify(join(import.meta.dir, "typed-line.ts"))};
+process.exit(await runWithTty(process.env.PORT, { env: {}, err: console.error }, async (tty) => {
+  tty.onLine((line) => tty.write(JSON.stringify(parseTypedLine(line))));
   await tty.write("ready");
   await Bun.sleep(600_000);
 }));`;

@@ -50,9 +50,9 @@ describe("unlock", () => {
   test("reports the result of the unlock", () => {
     const sent = [node({ vault: "locked" }), "words"];
     expect(playDialogue([...sent, responseInput({ boundAnew: true, problems: ["k0s did not start"] })]).lines).toEqual([
-      "volume vault is open",
-      "the TPM will unlock the volume again from the next boot",
-      "but: k0s did not start",
+      "volume vault is unlocked",
+      "the TPM will unlock it automatically again from the next boot",
+      "warning: k0s did not start",
     ]);
     const refused: DialogueInput = {
       kind: "answer",

@@ -51,7 +51,7 @@ describe("a k0s version that is not in the release's lock file", () => {
 
   test("produces the same warning on the node, along with one for keys that only cloud-init handles", () => {
     expect(warningsOnNode("/x/user-data")).toEqual([
-      "/x/user-data:1:1 warning beside corium",
+      "/x/user-data:1:1 warning keys outside corium",
       "/x/user-data:5:14 warning kubernetes.version",
     ]);
     expect(warningsOnNode(CLOUD_INIT_MERGED_CONFIG_PATH)).toEqual([

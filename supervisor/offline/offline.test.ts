@@ -93,7 +93,8 @@ describe("corium validate", () => {
     const utf16 = file("utf16.yaml", new Uint8Array([0xff, 0xfe, 0x72, 0x00]));
     const { status, out } = await run(validateCommand, [join(directory, "gone.yaml"), directory, huge, utf16]);
     expect(status).toBe(1);
-    for (const part of ["file not found", "cannot be read", "larger than 1 MiB", "UTF-8"]) expect(out).toContain(part);
+    for (const part of ["file not found", "is a directory, not a file", "larger than 1 MiB", "UTF-8"])
+      expect(out).toContain(part);
   });
 
   test.each([[[]], [["--output", "xml", good]], [["--frobnicate", good]], [["-", "-"]]])(

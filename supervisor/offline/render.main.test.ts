@@ -85,7 +85,7 @@ describe("corium render", () => {
     ] as const) {
       const { exit, out, err } = await run(renderCommand, [name, value, good]);
       expect({ name, exit, out }).toEqual({ name, exit: 2, out: "" });
-      expect(err).toContain(`corium: ${name}: "${value}" is no `);
+      expect(err).toContain(`corium: ${name}: "${value}" is not a valid `);
     }
   });
 

@@ -72,8 +72,8 @@ async function setUpRestore(
 test("shows what is lost, prompts, follows the restore and explains how to rejoin, without sending the key", async () => {
   const { peer, begun, restore } = await setUpRestore();
   const result = await restore([], ["y"]);
-  expect(result.out).toBe(`restore of n1 (${peer.address}), over its data
-  from the backup of cluster shop that n1 made ${AT}, 3h30m ago
+  expect(result.out).toBe(`restore of n1 (${peer.address}), overwriting its data
+  from the backup of cluster shop that n1 created at ${AT}, 3h30m ago
   lost:
     - every change since
   kept:
@@ -149,19 +149,19 @@ test("refuses a truncated, modified or wrongly encrypted file by name, without c
   host.put("/other.key", (await generateBackupKeyPair()).key.reveal());
   expect((await restore(["--yes", "--key", "/other.key"])).err).toContain("/b.age was not encrypted for this key");
   host.put("/b.age", bytes.subarray(0, -100));
-  expect((await restore(["--yes"])).err).toContain("/b.age was cut");
+  expect((await restore(["--yes"])).err).toContain("/b.age is truncated");
   host.put(
     "/b.age",
     bytes.map((byte, at) => (at === bytes.length - 100 ? byte ^ 1 : byte)),
   );
-  expect((await restore(["--yes"])).err).toContain("/b.age was changed");
+  expect((await restore(["--yes"])).err).toContain("/b.age was modified");
   expect(peer.requests).toEqual([]);
 });
 
 test("reports the node's refusal together with the file name", async () => {
   const error = "the backup was made by a newer release, 9.0.0";
   const { restore } = await setUpRestore({ status: 400, body: { error, reason: "backup-newer" } });
-  expect((await restore(["--yes"])).err).toMatch(/\/b\.age is not restored: .* newer release, 9\.0\.0/);
+  expect((await restore(["--yes"])).err).toMatch(/cannot restore \/b\.age: .* newer release, 9\.0\.0/);
 });
 
 test("sends the document to an unconfigured machine and follows its first boot to the end", async () => {

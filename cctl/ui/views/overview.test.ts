@@ -41,13 +41,16 @@ const faultsOf = (look: Partial<NodePollResult>) =>
 test("shows each fault once, with the node's own hint and name, or else a default next step", () => {
   const checks = [
     { name: "volume a", ok: false, message: "locked; unlock it with `cctl luks unlock NODE a`" },
+    // Older nodes word the same hint differently.
+    { name: "volume b", ok: false, message: "locked; `cctl luks unlock NODE b` opens it" },
     { name: "mount /a", ok: false, message: "not mounted" },
     { name: "new kind", ok: false, message: "red\u001b[31m" },
   ];
   const health = { ...healthyNode.health, verdict: "degraded", checks } as const;
   const config = { state: "drifted", reasons: ["/a is not mounted"] } as const;
   expect(faultsOf({ status: ok({ ...healthyNode, health, config }) })).toEqual([
-    ["volume a", "locked", "cctl luks unlock n1 a opens it"],
+    ["volume a", "locked", "unlock it with cctl luks unlock n1 a"],
+    ["volume b", "locked", "cctl luks unlock n1 b opens it"],
     ["mount /a", "not mounted", expect.stringContaining("cctl reboot n1")],
     ["new kind", "red\\x1b[31m", expect.stringContaining("cctl logs n1")],
   ]);
@@ -78,7 +81,7 @@ test("reports a problem when healthy controllers disagree on cluster settings", 
     );
   const { verdict, faults } = buildOverview([nodeNamed("a"), nodeNamed("b")], "admin");
   expect(verdict.word).toBe("Warning: the controllers of a cluster have different settings.");
-  expect(textOf(faults[0]?.cure ?? [])).toBe("cctl apply to all of them");
+  expect(textOf(faults[0]?.cure ?? [])).toBe("cctl apply to all of them together fixes this");
 });
 
 test("shows a first boot as in progress, and tells the operator to apply a document to an unconfigured node", () => {
