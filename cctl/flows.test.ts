@@ -375,7 +375,7 @@ describe("enroll", () => {
     return { body: { enrolled: true, operatorCA: "SHA256:x", operation: "op1" } };
   };
 
-  test("prompts for the fingerprint, the pairing code and consent to the node's own document", async () => {
+  test("prompts for the fingerprint, the claim code and consent to the node's own document", async () => {
     const { host, node: peer } = await enrollNode(respond);
     host.drop("/home/ann/.corium/config.yaml");
     const result = await runCctl(host, ["enroll", peer.address, "--name", "node9"], {

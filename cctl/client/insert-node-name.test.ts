@@ -39,7 +39,8 @@ test("does not insert the name into a document or into a command meant for anoth
     document: `# ${WITH_PLACEHOLDER}`,
     plan: { hint: WITH_NAME },
   });
-  const other = "`cctl free-member CONTROLLER`, restart k0s on that controller (`cctl restart NODE k0scontroller`)";
+  const other =
+    "`cctl remove-unfinished-member CONTROLLER`, restart k0s on that controller (`cctl restart NODE k0scontroller`)";
   expect(insertNodeName(`${other}, and \`cctl retry\` here`, "n1")).toBe(`${other}, and \`cctl retry n1\` here`);
 });
 

@@ -1,5 +1,5 @@
 /**
- * Implements `cctl enroll`, which claims a node. The node's fingerprint is verified first, and the pairing code, CA and
+ * Implements `cctl enroll`, which claims a node. The node's fingerprint is verified first, and the claim code, CA and
  * document are sent only over a connection that presents that fingerprint.
  */
 import { type AppError, fail } from "../../lib/core/app-error.ts";
@@ -31,7 +31,7 @@ export const enrollCommand: CctlCommand = {
   summary: "Claim an unclaimed node, and optionally send its document",
   example: "cctl enroll 10.0.0.5 --config node.yaml",
   flags: [
-    { name: "code", value: "XXXX-XXXX", help: "Use this pairing code from the node's console" },
+    { name: "code", value: "XXXX-XXXX", help: "Use this claim code from the node's console" },
     {
       name: "fingerprint",
       value: "SHA256:…",
@@ -152,7 +152,7 @@ async function enroll(context: CctlContext, args: ParsedArguments): Promise<Resu
 }
 
 /**
- * Returns the pairing code from `--code` or a prompt. It may be absent if the node's document sets `api.insecure`; a
+ * Returns the claim code from `--code` or a prompt. It may be absent if the node's document sets `api.insecure`; a
  * node that needs one reports that.
  */
 async function readPairingCode(

@@ -71,7 +71,7 @@ describe("cctl reset", () => {
     - files below /srv
   skipped:
     - leaving etcd: a worker is not an etcd member
-reset: the node reboots unclaimed, with a new fingerprint; its console shows the pairing code to claim it
+reset: the node reboots unclaimed, with a new fingerprint; its console shows the claim code to claim it
 `);
     expect(result.status).toBe(0);
     expect(resetRequests(peer).map((body) => JSON.parse(body) as unknown)).toEqual([

@@ -74,7 +74,7 @@ async function reset(context: CctlContext, args: ParsedArguments): Promise<Resul
   if (!followed.ok) return followed;
   if (isText)
     context.io.out(
-      "reset: the node reboots unclaimed, with a new fingerprint; its console shows the pairing code to claim it\n",
+      "reset: the node reboots unclaimed, with a new fingerprint; its console shows the claim code to claim it\n",
     );
   return ok(exitStatus.done);
 }

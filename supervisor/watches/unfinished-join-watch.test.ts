@@ -52,7 +52,7 @@ test("reports an interrupted join in an event and the status, and removes it on 
   const events = state.events.last();
   expect(events.map(({ kind, severity }) => `${severity} ${kind}`)).toEqual(["error half-member"]);
   expect(events[0]?.message).toContain("192.0.2.3");
-  expect(events[0]?.message).toContain("cctl free-member");
+  expect(events[0]?.message).toContain("cctl remove-unfinished-member");
   expect(halves.troubles()).toEqual([{ name: "etcd", message: events[0]?.message ?? "" }]);
 
   // A restarted daemon does not report it again.

@@ -119,7 +119,7 @@ describe("a stale controller", () => {
       "systemd.restart corium-pods.service",
     ]);
     expect(stale.watch.troubles()[0]?.message).toMatch(
-      /restored on c4 .*`cctl reset NODE --destroy-cluster`.*`cctl overrule NODE`/,
+      /restored on c4 .*`cctl reset NODE --destroy-cluster`.*`cctl unfence NODE`/,
     );
     expect(stale.state.events.last().map(({ kind }) => kind)).toEqual(["stood-down"]);
   });

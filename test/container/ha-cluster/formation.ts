@@ -71,15 +71,15 @@ async function cutDuringJoin(node: ContainerNode, milestone: string, delayMs: nu
 }
 
 /**
- * A power loss can leave an etcd member that never started. This runs `cctl free-member` whenever the status advises
+ * A power loss can leave an etcd member that never started. This runs `cctl remove-unfinished-member` whenever the status advises
  * it.
  */
 async function whileFreeingStuckMembers(fleet: HaFleet, work: () => Promise<void>): Promise<void> {
   const working = work();
   const isDone = (): Promise<boolean> => Promise.race([working.then(() => true), Bun.sleep(20_000).then(() => false)]);
   while (!(await isDone()))
-    if (JSON.stringify((await waitForFleetStatus(fleet, "n11")).health).includes("free-member"))
-      process.stdout.write(await fleet.must("free-member", "n11", "--yes"));
+    if (JSON.stringify((await waitForFleetStatus(fleet, "n11")).health).includes("remove-unfinished-member"))
+      process.stdout.write(await fleet.must("remove-unfinished-member", "n11", "--yes"));
 }
 
 export async function expectThirdControllerJoins(fleet: HaFleet): Promise<void> {
