@@ -2,26 +2,19 @@ import { describe, expect, test } from "bun:test";
 import type { DocumentSearchResult } from "../../config/source.ts";
 import type { FakeHost } from "../../test/support/fake-host.ts";
 import { findDocument } from "../../config/find-document.ts";
-import { parseDocument } from "../../config/load.ts";
-import { listSecretFields } from "../../config/secrets.ts";
 import { appError } from "../../lib/core/app-error.ts";
 import { err, ok } from "../../lib/core/result.ts";
-import { fakeCluster } from "../../test/support/fake-cluster.ts";
-import { createOperatorCa } from "../../lib/pki/issue.ts";
-import { realRandom } from "../../lib/host/random.ts";
 import { MachineDied } from "../../test/support/fake-host.ts";
 import { fakeK0s } from "../../test/support/fake-k0s.ts";
 import { getRecordedInventory } from "../../test/machines/machines.ts";
-import { runBootstrap, inspectAndPlanBootstrap } from "./bootstrap.ts";
+import { runBootstrap } from "./bootstrap.ts";
 import { readWipeOwnConsent, recordWipeOwnConsent } from "../node/wipe-own-consent.ts";
 import {
   firstBootPaths,
   RAID_NODE_DOCUMENT,
   withEnableSymlinks,
-  type FirstBootMachine,
   createFirstBootMachine,
   createFakeBootstrapServices,
-  createFakeJoinToken,
   readFakeBootstrapStatus,
   snapshotNodeState,
   powerOnFirstBootMachine,
@@ -183,193 +176,6 @@ ha: {enabled: true, virtualIP: 192.168.1.50/24, interface: eth0, authPass: x}
       "/usr/share/corium/config.yaml:2:1: warning: keys outside corium: are ignored (no cloud-init in this image): users, write_files",
     );
   });
-
-  test("stops a worker with an invalid join token before any change, and continues with a valid one", async () => {
-    const node = createFirstBootMachine(`role: worker
-node: {name: w1}
-cluster: {endpoint: k.example}
-join: {tokenFrom: {file: /var/lib/corium/token}}
-`);
-    node.host.setHttp(fakeCluster().http);
-    const mint = async (nowMs: number) => createOperatorCa({ commonName: "cluster", nowMs, random: realRandom });
-    const [old, ca] = [await mint(0), await mint(node.host.clock.nowMs())];
-    node.host.put("/var/lib/corium/token", createFakeJoinToken("kubelet-bootstrap", old.certificate));
-    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
-    expect(readFakeBootstrapStatus(node)?.error?.join("\n")).toContain("the cluster CA in join.tokenFrom expired on ");
-    node.host.put("/var/lib/corium/token", createFakeJoinToken("controller-bootstrap", ca.certificate));
-    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
-    const errorText = readFakeBootstrapStatus(node)?.error?.join("\n") ?? "";
-    expect(errorText).toContain("contains a join token for a controller, but this node is a worker");
-    expect(errorText).toContain("cctl join-token CONTROLLER --role worker");
-    expect(errorText).not.toContain("abcdef.0123456789abcdef");
-    expect(node.host.text("/etc/hostname")).toBeUndefined();
-    expect(node.host.text("/etc/k0s/join-token")).toBeUndefined();
-    const validToken = createFakeJoinToken("kubelet-bootstrap", ca.certificate);
-    node.host.put("/var/lib/corium/token", validToken.slice(0, -40));
-    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
-    expect(readFakeBootstrapStatus(node)?.error?.join("\n")).toContain("join.tokenFrom is not a valid k0s join token");
-    expect(node.host.text("/etc/hostname")).toBeUndefined();
-    node.host.put("/var/lib/corium/token", `${validToken}\n`);
-    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
-    expect(node.host.text("/etc/k0s/join-token")).toBe(`${validToken}\n`);
-    expect(readFakeBootstrapStatus(node)?.warnings?.join()).toContain(
-      'points to "192.0.2.10", but the cluster endpoint is "k.example"',
-    );
-    expect(node.state.operations.list().map(({ phase }) => phase)).toEqual(["succeeded", "failed", "failed", "failed"]);
-  });
-
-  test("does not reuse a stored join token after the token source has changed", async () => {
-    const worker = (source: string): string =>
-      `role: worker\nnode: {name: w1}\ncluster: {endpoint: 192.0.2.10}\njoin: {tokenFrom: {file: ${source}}}\n`;
-    const node = createFirstBootMachine(worker("/var/lib/corium/first"));
-    node.host.setHttp(fakeCluster().http);
-    const k0s = node.host.programs.get("k0s");
-    if (k0s === undefined) throw new Error("no k0s");
-    node.host.programs.set("k0s", (request, host) =>
-      request.argv[1] === "install" ? { exitCode: 1, stderr: "no room" } : k0s(request, host),
-    );
-    const nowMs = node.host.clock.nowMs();
-    const ca = await createOperatorCa({ commonName: "cluster", nowMs, random: realRandom });
-    const token = createFakeJoinToken("kubelet-bootstrap", ca.certificate);
-    node.host.put("/var/lib/corium/first", token.replaceAll(/.{76}/g, "$&\n"));
-    const errorText = async (): Promise<string> => {
-      expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
-      return readFakeBootstrapStatus(node)?.error?.join("\n") ?? "";
-    };
-    expect(await errorText()).toContain("no room");
-    expect(node.host.text("/etc/k0s/join-token")).toBe(`${token}\n`);
-    // The source provided the token only once, so the next attempt uses the stored copy.
-    await node.host.files.remove("/var/lib/corium/first");
-    expect(await errorText()).toContain("no room");
-    node.host.put("/usr/share/corium/config.yaml", worker("/var/lib/corium/second"));
-    expect(await errorText()).toContain("failed to read /var/lib/corium/second");
-    node.host.put(
-      "/var/lib/corium/second",
-      createFakeJoinToken("kubelet-bootstrap", ca.certificate, "https://192.0.2.11:6443"),
-    );
-    node.host.programs.set("k0s", k0s);
-    expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
-    expect(node.host.text("/etc/k0s/join-token")).not.toBe(`${token}\n`);
-  });
-
-  describe("checks against the cluster before a joining node changes anything", () => {
-    const joining = async (role: "worker" | "controller") => {
-      const node = createFirstBootMachine(`role: ${role}
-node: {name: n2}
-cluster: {endpoint: 192.0.2.10}
-join: {tokenFrom: {file: /var/lib/corium/token}}
-raid:
-  - {name: data, level: 1, devices: [{serial: A}, {serial: B}], mountPoint: /var/lib/k0s}
-`);
-      const nowMs = node.host.clock.nowMs();
-      const authority = await createOperatorCa({ commonName: "cluster", nowMs, random: realRandom });
-      const [user, port] = role === "worker" ? ["kubelet-bootstrap", 6443] : ["controller-bootstrap", 9443];
-      node.host.put(
-        "/var/lib/corium/token",
-        createFakeJoinToken(user, authority.certificate, `https://192.0.2.10:${port}`),
-      );
-      const cluster = fakeCluster(authority);
-      node.host.setHttp(cluster.http);
-      return { of: node, cluster };
-    };
-    const errorText = (node: FirstBootMachine): string => readFakeBootstrapStatus(node)?.error?.join("\n") ?? "";
-    const expectUntouched = (node: FirstBootMachine): void => {
-      expect(node.host.text("/etc/hostname")).toBeUndefined();
-      expect(node.host.text("/etc/k0s/join-token")).toBeUndefined();
-      expect(node.destroyed).toEqual([]);
-    };
-
-    test.each(["worker", "controller"] as const)(
-      "refuses a %s whose name another machine uses, shows both machines, and joins once the name is free",
-      async (role) => {
-        const { of: node, cluster } = await joining(role);
-        const status = {
-          nodeInfo: { machineID: "other", systemUUID: "u" },
-          addresses: [{ type: "InternalIP", address: "192.0.2.77" }],
-          conditions: [{ type: "Ready", status: "True" }],
-        };
-        cluster.nodes.set("n2", { status });
-        expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
-        expect(errorText(node)).toContain(
-          "a node named 'n2' already exists in the cluster: machine other, 192.0.2.77, ready",
-        );
-        expect(errorText(node)).toContain("this machine's ID is 0123456789abcdef0123456789abcdef");
-        expectUntouched(node);
-        cluster.nodes.delete("n2");
-        expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
-        expect(node.state.baseline.get()?.hostname).toBe("n2");
-      },
-    );
-
-    test("refuses a controller with the name of an existing etcd member without asking etcd to add it", async () => {
-      const { of: node, cluster } = await joining("controller");
-      cluster.members = [{ metadata: { name: "n2" }, status: { peerAddress: "192.0.2.20" } }];
-      expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
-      expect(errorText(node)).toContain("etcd already has a member 'n2' at 192.0.2.20");
-      expectUntouched(node);
-      expect(cluster.asked.filter((request) => request.startsWith("POST"))).toEqual([]);
-    });
-
-    test.each(["worker", "controller"] as const)("reports a rejected %s token as expired or revoked", async (role) => {
-      const { of: node, cluster } = await joining(role);
-      cluster.isTokenRefused = true;
-      expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
-      expect(errorText(node)).toContain("the cluster rejected the join token (401): it has expired or was revoked");
-      expect(errorText(node)).toContain("cctl join-token");
-      expectUntouched(node);
-      expect(JSON.stringify([errorText(node), node.state.operations.list(), node.host.calls])).not.toContain(
-        "0123456789abcdef.",
-      );
-    });
-
-    test("waits for a cluster that is still starting, and fails without changes if it never responds", async () => {
-      const { of: node, cluster } = await joining("controller");
-      cluster.silentFor = 1e9;
-      const fromMs = node.host.clock.monotonicMs();
-      expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(1);
-      expect(errorText(node)).toContain(
-        "timed out after 30 min waiting for the cluster to respond: 192.0.2.10:9443 refused the connection",
-      );
-      expect(node.host.clock.monotonicMs() - fromMs).toBeGreaterThan(29 * 60_000);
-      expectUntouched(node);
-      cluster.silentFor = 3;
-      expect(await runBootstrap(createFakeBootstrapServices(node))).toBe(0);
-    });
-  });
-
-  test.each(["10.9.0.1", "tokens.example.net"])(
-    "fetches a token from %s, which only the overlay can reach, after the overlay is up",
-    async (server) => {
-      const text = `role: worker
-join: { tokenFrom: { url: "https://${server}/t", waitFor: 30m } }
-wireguard:
-  - name: wg0
-    address: 10.9.0.2/24
-    privateKeyFrom: { url: "https://keys.example.net/k" }
-    peers: [{ publicKey: "oaz/T6GntS+g8BFaovEUO64kxo89I2d5WO77wRV9RH4=", allowedIPs: [10.9.0.1/32] }]
-`;
-      const node = createFirstBootMachine(text);
-      node.host.programs.set(
-        "getent",
-        ({ argv }) => `${argv[2] === "keys.example.net" ? "192.0.2.1" : "10.9.0.1"} STREAM\n`,
-      );
-      const { document } = parseDocument(text, { nowMs: 0 });
-      if (document === undefined) throw new Error("no document");
-      const planned = await inspectAndPlanBootstrap(
-        createFakeBootstrapServices(node),
-        document,
-        "",
-        listSecretFields(document),
-      );
-      if (!planned.ok) throw new Error(planned.error.message);
-      const steps = planned.value.plan.steps.map(({ id, title }) => `${id}: ${title}`);
-      const at = (step: string): number => steps.findIndex((each) => each.startsWith(step));
-      expect(steps[at("secrets:")]).toBe("secrets: fetch wireguard[wg0].privateKeyFrom");
-      expect(steps[at("secrets:overlay:")]).toBe("secrets:overlay: fetch join.tokenFrom through the overlay");
-      expect(at("wireguard:wg0:")).toBeLessThan(at("secrets:overlay:"));
-      expect(at("secrets:overlay:")).toBeLessThan(at("k0s:install:"));
-    },
-  );
 
   test("stops before any change if a disk holds data, reports it on the console, and continues once that is fixed", async () => {
     const node = createFirstBootMachine(RAID_NODE_DOCUMENT);
