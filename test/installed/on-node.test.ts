@@ -70,7 +70,7 @@ test("refuses an older Node.js with a clear message (Node 22 with a faked versio
   const result = await machine.type('node --require ./old.cjs "$(command -v cctl)" version');
   expect(result).toEqual({
     status: 1,
-    shown: expect.stringMatching(/^cctl: needs Node 22 or later.*\n {2}hint: .*\n$/),
+    shown: expect.stringMatching(/^cctl: requires Node 22 or later.*\n {2}hint: .*\n$/),
   });
 });
 
@@ -88,7 +88,9 @@ test("verifies a node by its fingerprint, and reports its rejection of a foreign
     machine.type(
       `cctl --dir other trust ${node.address} --fingerprint ${fingerprint} --yes && cctl --dir other status ${node.address}`,
     );
-  expect((await statusTrusting(`SHA256:${"A".repeat(43)}`)).shown).toContain("another fingerprint; nothing was sent");
+  expect((await statusTrusting(`SHA256:${"A".repeat(43)}`)).shown).toContain(
+    "presented a different certificate fingerprint than expected; no request was sent",
+  );
   await runOk("rm other/config.yaml");
   const stranger = await statusTrusting(node.fingerprint);
   expect(stranger.status).toBe(4);
@@ -104,7 +106,7 @@ test("the page is served from the bundle, and its calls reach the node", async (
   const argv = [join(nodeJsBinDirectory, "node"), join(installed, "cctl.js"), "ui", "--no-open"];
   await using ui = Bun.spawn(argv, { cwd: machine.home, env: { HOME: machine.home }, stdout: "pipe" });
   const served = parseUiStartupOutput(new TextDecoder().decode((await ui.stdout.getReader().read()).value));
-  expect(await (await fetch(`${served.origin}/page.js`)).text()).toContain("Load what it runs");
+  expect(await (await fetch(`${served.origin}/page.js`)).text()).toContain("Load running document");
   const session = await openUiSession(served);
   expect(await session.row("n1")).toMatchObject({ state: { word: "healthy" }, canChange: true });
   const request = { node: node.address, document: `${DOCUMENT}upgrades: {automatic: download}\n` };
@@ -119,7 +121,7 @@ test("downloads an encrypted backup that verifies, and fails to verify after one
   backups.members.set("kine-state-backup.db", "x".repeat(300_000));
   await runOk("cctl backup n1 --file b.age --yes");
   expect(readFileSync(join(machine.home, "b.age"), "latin1")).not.toContain(PLAINTEXT_MARKER);
-  expect(await runOk("cctl backup check b.age")).toMatch(/is good\n.* by n1 /);
+  expect(await runOk("cctl backup check b.age")).toMatch(/is a valid backup\n.* by n1 /);
   const bytes = readFileSync(join(machine.home, "b.age"));
   writeFileSync(join(machine.home, "changed.age"), bytes.with(-100, (bytes.at(-100) ?? 0) ^ 1));
   expect(await machine.type("cctl backup check changed.age")).toMatchObject({

@@ -57,7 +57,7 @@ testNeeding(
       shown.set(line.split(" ")[1], await outputOfSuccessfulRun(machine.type(typed, answers)));
     }
     expect(shown.get("pki")).toContain(`${machine.home}/.corium`);
-    expect(shown.get("enroll")).toContain(`is yours; it is known by ${daemon.fingerprint}`);
+    expect(shown.get("enroll")).toContain(`with fingerprint ${daemon.fingerprint}`);
     const authority = /operator CA +(\S+)/.exec(shown.get("pki") ?? "")?.[1];
     expect(shown.get("status")).toMatch(/^node .*, provisioning\n/);
     expect(shown.get("status")).not.toContain("no document yet");

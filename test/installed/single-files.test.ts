@@ -88,6 +88,6 @@ test("darwin-x64 has its invalid signature removed", () => {
 
 test("refuses an unknown package kind and lists the valid ones", () => {
   expect(() => runBuildTool([...command, "windows"])).toThrow(
-    /failed with 2:\npackage: no kind 'windows'[^]*darwin-arm64/,
+    /failed with 2:\npackage: unknown package kind 'windows'[^]*darwin-arm64/,
   );
 });

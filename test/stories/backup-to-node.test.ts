@@ -172,14 +172,16 @@ test("the receiver keeps the newest backups encrypted, and they can be fetched a
   for (const name of [names[2] ?? "", nameOf(1)]) expect((await put(eve, name))[0]).toBe(200);
   await apply("vault", { backupStore: { senders: [] } });
   expect((await cctl("backup", "list", "vault")).out).toMatch(/SENDER\n[^]*from-eve +eve\n[^]*from-shop +shop\n/);
-  expect((await cctl("backup", "fetch", "vault")).err).toContain("give --sender eve or shop");
-  expect((await cctl("backup", "fetch", "vault", nameOf(1))).err).toContain("takes --sender");
+  expect((await cctl("backup", "fetch", "vault")).err).toContain("pass --sender eve or shop");
+  expect((await cctl("backup", "fetch", "vault", nameOf(1))).err).toContain(
+    "pass --sender for a backup that is listed with a sender",
+  );
   expect((await cctl("backup", "fetch", "vault", nameOf(1), "--sender", "shop/../from-eve")).err).toContain(
     "vault: backup not found",
   );
   const fetched = await cctl("backup", "fetch", "vault", "--sender", "shop");
   expect(fetched.out).toStartWith(`${names[2]} (`);
-  expect(fetched.out).toMatch(/is good\n.* by n1 /);
+  expect(fetched.out).toMatch(/is a valid backup\n.* by n1 /);
 });
 
 test("reports each wrong fingerprint with a hint, and still writes the backup to the local directory", async () => {
@@ -187,11 +189,11 @@ test("reports each wrong fingerprint with a hint, and still writes the backup to
   n1.members.set("kine-state-backup.db", "x".repeat(12 * 1024 * 1024));
   await configureReceiver({ ...vault, fingerprint: n1.fingerprint });
   const other = (await runNextDay()).err;
-  expect(other).toContain("shows another fingerprint; nothing was sent to it");
+  expect(other).toContain("presented a different certificate fingerprint than expected; no request was sent");
   expect(other).toContain(vault.fingerprint);
-  expect(other).toContain("set backup.receiver.fingerprint to what `cctl pki show` lists");
+  expect(other).toContain("set backup.receiver.fingerprint to the fingerprint that `cctl pki show` lists");
   await configureReceiver(vault);
-  expect((await runNextDay()).err).toContain(`put the fingerprint ${n1.fingerprint} among backupStore.senders`);
+  expect((await runNextDay()).err).toContain(`add the fingerprint ${n1.fingerprint} to backupStore.senders`);
   expect((await cctl("status", "n1")).out).toMatch(/degraded[^]*keeps\s+no\s+backups\s+for\s+this\s+node/);
   expect([n1.machine.paths("/var/lib/corium/backups").length, vault.machine.paths(RECEIVED_DIR)]).toEqual([2, []]);
   await allowSenders();
@@ -214,7 +216,7 @@ test("a backup does not count as stored if the receiver returns different data",
 test("an older receiver's limit is reported, though it refuses while the backup is still being sent", async () => {
   n1.members.set("kine-state-backup.db", "x".repeat(12 * 1024 * 1024));
   // This is the error text of release 0.1.0.
-  const error = "the backup is too large: the limit is 268435456 bytes, and this one has 314572800";
+  const error = "a backup has at most 268435456 bytes, and this one has 314572800";
   const keys = await mint();
   const older = await listenOnTls({
     ...keys,
@@ -287,7 +289,9 @@ test("enforces the limits on size, count and free space", async () => {
   expect(await put(bob, nameOf(1))).toEqual([503, "backup-room"]);
   await allowSenders({ path: "/run/backups" });
   expect(await put(bob, nameOf(1))).toEqual([503, "backup-folder"]);
-  expect((await cctl("backup", "list", "vault")).out).toContain("not looked at: /run/backups: it lies on no disk");
+  expect((await cctl("backup", "list", "vault")).out).toContain(
+    "not listed: /run/backups: the backup directory is not on a disk",
+  );
   expect([vault.machine.paths(RECEIVED_DIR).length, vault.machine.paths("/run/backups")]).toEqual([2, []]);
 });
 

@@ -55,8 +55,10 @@ test("the first backup creates a key, is downloaded encrypted, and also opens wi
   // The content has every byte value and spans more than one transport chunk.
   backups.members.set("kine-state-backup.db", Buffer.from(Array.from({ length: 300_000 }, (_, at) => at % 256)));
   const firstBackup = await cctl("backup", "n1", "--file", "/b.age", "--recipient", bob.recipient);
-  expect(firstBackup).toMatchObject({ status: 0, err: expect.stringContaining("KEEP A COPY OF IT") });
-  expect(firstBackup.out).toMatch(/^\/b\.age \(.*\) is good\n {2}made .* by n1 \(single\)\n {2}cluster +shop /);
+  expect(firstBackup).toMatchObject({ status: 0, err: expect.stringContaining("KEEP A COPY OF THIS KEY") });
+  expect(firstBackup.out).toMatch(
+    /^\/b\.age \(.*\) is a valid backup\n {2}made .* by n1 \(single\)\n {2}cluster +shop /,
+  );
   expect(["/b.age", "/home/ann/.corium/backups.key"].map((path) => operator.node(path)?.mode)).toEqual([0o600, 0o600]);
   expect(operator.text("/b.age")).not.toContain(PLAINTEXT_MARKER);
   expect((await cctl("audit", "n1")).out).toContain(bob.recipient);
@@ -84,11 +86,11 @@ test("a refused backup command changes nothing", async () => {
     expect([result.status === 0, result.err]).toEqual([false, expect.stringContaining(message)]);
     expect(result.all).not.toContain("AGE-SECRET-KEY");
   };
-  await expectRefusal("/b.age is there already", "n1", "--file", "/b.age");
-  await expectRefusal("takes a public key", "n1", "--recipient", key.reveal());
+  await expectRefusal("/b.age already exists", "n1", "--file", "/b.age");
+  await expectRefusal("must be a public key", "n1", "--recipient", key.reveal());
   await expectRefusal("scheduled backups are not enabled in the document", "run", "n1");
   await expectRefusal("has no backup", "fetch", "n1");
-  await expectRefusal("is not the name of a backup", "fetch", "n1", "../corium.db");
+  await expectRefusal("is not a valid backup name", "fetch", "n1", "../corium.db");
   await expectRefusal("n1: backup not found", "fetch", "n1", "corium-n1-00000000-20200101T000000.000Z.tar.age");
   beginOperation(backups.ports, "drain", { kind: "local" });
   await expectRefusal("(drain) is running", "n1");
@@ -103,16 +105,16 @@ test("refuses a readonly operator before creating a backup key", async () => {
   const result = await cctl("--dir", "/bob", "backup", node.address);
   expect([result.status, result.err]).toEqual([
     exitStatus.notAuthorised,
-    expect.stringContaining("needs the role admin"),
+    expect.stringContaining("requires the admin role"),
   ]);
   expect(operator.paths("/bob")).toEqual(before);
 });
 
 test("reports the missing recipient for an older document, and starts the timer once a key and bucket are set", async () => {
   expect((await apply("{enabled: true}")).all).toContain(
-    "no backup is made, since there is no public key to encrypt the backup with",
+    "no backups will be created: there is no public key to encrypt them to",
   );
-  expect((await cctl("status", "n1")).out).toMatch(/degraded[^]*backup: no backup is made[^]*cctl backup\s+key/);
+  expect((await cctl("status", "n1")).out).toMatch(/degraded[^]*backup: cannot create a backup[^]*cctl backup\s+key/);
   expect(node.machine.text(BACKUP_TIMER_PATH)).toBeUndefined();
 
   const s3 = startFakeS3Server();
@@ -140,11 +142,11 @@ test("reports the missing recipient for an older document, and starts the timer 
 
     // The local backup directory is lost, but the bucket still has the backup.
     for (const path of node.machine.paths("/var/lib/corium/backups")) node.machine.drop(path);
-    expect((await cctl("backup", "fetch", "n1", "--file", "/b.age")).out).toContain("is good");
+    expect((await cctl("backup", "fetch", "n1", "--file", "/b.age")).out).toContain("is a valid backup");
     operator.drop("/home/ann/.corium/backups.key");
     expect(await cctl("backup", "fetch", "n1", "--file", "/c.age")).toMatchObject({
       status: 0,
-      err: expect.stringContaining("it was not checked"),
+      err: expect.stringContaining("downloaded but not verified"),
     });
   } finally {
     await s3.close();

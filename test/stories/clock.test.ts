@@ -26,7 +26,7 @@ test("a first boot without a clock battery or NTP server continues once the cloc
   const booting = runBootstrap(createFakeBootstrapServices(testWorld));
   const statusMessage = (): string => readFakeBootstrapStatus(testWorld)?.message ?? "";
   while (!statusMessage().startsWith("waiting for the right time")) await host.clock.sleep(0);
-  expect(statusMessage()).toContain("the key s of the console or 'cctl time set'");
+  expect(statusMessage()).toContain("press s on the console or run 'cctl time set'");
   const api = await fakeApi({ host, state: testWorld.state });
   const json = { time: new Date(builtMs + 86_400_000).toISOString() };
   expect(await api.call("POST", "/v1/time", { json, as: createLocalCaller("console") })).toMatchObject({ status: 200 });

@@ -84,6 +84,6 @@ test("ca rotate proves the new CA, and its first connection ends trust in the ol
   expect((await story.type("health node1")).status).toBe(4);
   expect((await story.type("health node1 --dir new")).status).toBe(0);
   const again = await story.type("ca rotate node1 --to new --yes --dir new");
-  expect([again.status, again.err.includes("obeys that CA already")]).toEqual([1, true]);
+  expect([again.status, again.err.includes("already trusts that operator CA")]).toEqual([1, true]);
   story.check("ca-rotate");
 });

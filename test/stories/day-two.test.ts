@@ -182,7 +182,7 @@ describe("stories", () => {
     story.note("the next apply replaces it, says so, and keeps it");
     write("node.yaml", withAddon);
     const applied = await story.type("apply node1 --file node.yaml --yes");
-    const copy = /kept on the node as (\S+)/.exec(applied.out)?.[1] ?? "";
+    const copy = /saved on the node as (\S+)/.exec(applied.out)?.[1] ?? "";
     expect([applied.status, node.machine.text(copy)]).toEqual([0, byHand]);
     expect(node.machine.text("/etc/k0s/k0s.yaml")).not.toContain("featureGates");
     expect((await story.type("diff node1")).status).toBe(0);

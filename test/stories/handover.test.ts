@@ -65,7 +65,7 @@ describe("one controller", () => {
     await startNodes(["n1"], "single");
     const dry = await cctl("handover n1 --dry-run");
     expect([dry.status, handedOver()]).toEqual([0, [false]]);
-    expect(dry.out).toContain("k0scontroller stops, the files of cni move to /var/lib/k0s/handed-over/cni");
+    expect(dry.out).toContain("will stop k0scontroller, move the files of cni to /var/lib/k0s/handed-over/cni");
 
     expect((await cctl("handover n1")).status).toBe(1);
     expect((await cctl("handover n1", { answers: ["n"] })).status).toBe(1);
@@ -77,7 +77,7 @@ describe("one controller", () => {
 
     const again = await cctl("handover n1 --yes");
     expect([again.status, started]).toEqual([0, ["n1"]]);
-    expect(again.out).toContain("cni was handed over before; kept in /var/lib/k0s/handed-over/cni");
+    expect(again.out).toContain("cni was already handed over; its files are kept in /var/lib/k0s/handed-over/cni");
     expect((await cctl("diff n1")).out).toBe("in-sync\n");
     const status = JSON.parse((await cctl("status n1 --output json")).out) as NodeAnswer;
     expect(status.handover).toMatchObject({
@@ -114,7 +114,7 @@ describe("three controllers", () => {
     await startNodes(NAMES, "controller");
     const result = await cctl("handover n1 n2 --yes");
     expect([result.status, started]).toEqual([1, []]);
-    expect(result.err).toContain("n3 of this cluster's controllers is not named");
+    expect(result.err).toContain("all controllers of the cluster must be listed, but n3 is missing");
     expect((await cctl("handover n1 --yes")).status).toBe(1);
     expect(started).toEqual([]);
   });
@@ -140,7 +140,7 @@ describe("three controllers", () => {
     failing.k0s.slowness = Number.POSITIVE_INFINITY;
     const result = await cctl("handover n1 n2 n3 --yes");
     expect([result.status, handedOver()]).toEqual([1, [true, false, false]]);
-    expect(result.err).toMatch(/n1 .*: handed over[\s\S]*n3 .*failed and was undone[\s\S]*n2 .*: as before/);
+    expect(result.err).toMatch(/n1 .*: handed over[\s\S]*n3 .*failed and was rolled back[\s\S]*n2 .*: unchanged/);
     failing.k0s.slowness = 0;
     expect((await cctl("handover n1 n2 n3 --yes")).status).toBe(0);
     expect(handedOver()).toEqual([true, true, true]);

@@ -70,9 +70,9 @@ test("a pushed bundle can be referenced by the document, and removed only once i
   expect(JSON.parse((await push()).out)).toMatchObject({ sentBytes: 0 });
   expect((await apply(named)).status).toBe(0);
   expect(await listed()).toMatchObject([{ name: shop.name, sha256: shop.sha256, state: "in-place", isNamed: true }]);
-  expect((await cctl("images", "remove", node.address, shop.name)).err).toContain("take it out of images first");
+  expect((await cctl("images", "remove", node.address, shop.name)).err).toContain("remove it from images first");
 
-  expect((await apply(PLAIN)).all).toContain("stays until cctl images remove");
+  expect((await apply(PLAIN)).all).toContain("stays on the node until you run cctl images remove");
   expect((await cctl("images", "remove", node.address, shop.name)).status).toBe(0);
   expect(await listed()).toEqual([]);
 });
@@ -94,7 +94,10 @@ test("an interrupted push resumes, and data corrupted by a power loss is detecte
 
 test("a compressed file is refused before anything is sent", async () => {
   writeFileSync(file, Bun.gzipSync(shop.content));
-  expect([(await push()).err, await listed()]).toEqual([expect.stringContaining("no plain tar"), []]);
+  expect([(await push()).err, await listed()]).toEqual([
+    expect.stringContaining("not an uncompressed tar archive"),
+    [],
+  ]);
 });
 
 test("the route refuses a full disk, a gap, a bad name, the operator role and a live system", async () => {

@@ -72,7 +72,7 @@ test("confirms at the new address after the response is lost, and the name then 
   const result = await cctl(`cluster move n1 --file n1.yaml --to ${newAddress} --yes`);
   expect(result).toMatchObject({
     status: 0,
-    out: expect.stringContaining(`moved to ${NEW_NODE_ADDRESS}; n1 is reached at ${newAddress}`),
+    out: expect.stringContaining(`moved to ${NEW_NODE_ADDRESS}; n1 is reachable at ${newAddress}`),
   });
   expect([recorded(), pinnedAddresses()]).toEqual([NEW_NODE_ADDRESS, [newAddress]]);
   expect((await cctl("cluster move n1 --file n1.yaml --yes")).out).toContain("unchanged");
@@ -81,7 +81,7 @@ test("confirms at the new address after the response is lost, and the name then 
 test("the plan shows that cctl will confirm at the new address on the same port", async () => {
   const { status, out } = await cctl("cluster move n1 --file n1.yaml --dry-run");
   expect(out).toContain(`~ address (guarded) "${LEASED}" → "${NEW_NODE_ADDRESS}"`);
-  expect(out).toContain(`it is confirmed at ${oldAddress.replace(LEASED, NEW_NODE_ADDRESS)};`);
+  expect(out).toContain(`the move is confirmed by connecting to ${oldAddress.replace(LEASED, NEW_NODE_ADDRESS)};`);
   expect([status, recorded(), node.state.operations.list().some(({ kind }) => kind === "apply")]).toEqual([
     0,
     LEASED,
@@ -92,7 +92,7 @@ test("the plan shows that cctl will confirm at the new address on the same port"
 test("finds a node that rolled back at its old address, and reports the reason", async () => {
   node.k0s.poison = NEW_NODE_ADDRESS;
   const result = await cctl(`cluster move n1 --file n1.yaml --to ${newAddress} --yes`);
-  expect(result).toMatchObject({ status: 1, err: expect.stringContaining("again and again") });
+  expect(result).toMatchObject({ status: 1, err: expect.stringContaining("is in a crash loop") });
   expect([recorded(), pinnedAddresses()]).toEqual([LEASED, [oldAddress]]);
 });
 
@@ -113,16 +113,16 @@ test("does not mistake another machine at the new address for the node", async (
   const other = await startStoryNode();
   const result = await cctl(`cluster move n1 --file n1.yaml --to ${other.address} --yes`);
   await other.close();
-  expect(result.err).toContain("answers at neither address");
+  expect(result.err).toContain("does not respond at its old or its new address");
   expect([recorded(), pinnedAddresses()]).toEqual([LEASED, [oldAddress]]);
 });
 
 test.each([
-  ["--address 192.0.2.11/24 --yes", 2, "no IP address"],
+  ["--address 192.0.2.11/24 --yes", 2, "expected an IP address"],
   ["--to a:b --yes", 2, "--to"],
   ["--confirm-within 2h --yes", 1, "confirmWithin"],
-  ["--address 192.0.2.12 --yes", 1, "do not give the node 192.0.2.12"],
-  ["--confirm-within 1m", 1, "nobody is here to agree"],
+  ["--address 192.0.2.12 --yes", 1, "do not assign the address 192.0.2.12"],
+  ["--confirm-within 1m", 1, "confirmation is required and there is no terminal"],
 ])("%s changes nothing", async (flags, status, message) => {
   const result = await cctl(`cluster move n1 --file n1.yaml ${flags}`);
   expect(result).toMatchObject({ status, err: expect.stringContaining(message) });

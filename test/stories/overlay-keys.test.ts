@@ -141,7 +141,7 @@ test("rotates the preshared key of two nodes without affecting the third", async
 test("without a handshake all nodes roll back, including the hub's generated key", async () => {
   blocksNewHandshakes = true;
   const result = await cctl("cluster private-key hub a b --yes");
-  expect(result.err).toContain("has had no handshake with the new key");
+  expect(result.err).toContain("did not complete a WireGuard handshake with the new key");
   blocksNewHandshakes = false;
   expect([result.status, phases(), links()]).toEqual([1, ["cancelled", "cancelled", "cancelled"], [true, true]]);
   expect([interfaces.hub.key, nodes.hub.machine.text(overlayPrivateKeyPath("wg0"))]).toEqual([
@@ -151,10 +151,10 @@ test("without a handshake all nodes roll back, including the hub's generated key
 });
 
 test.each([
-  ["private-key hub a", "are not named, and would lose it"],
+  ["private-key hub a", "are not listed and would lose their connection to it"],
   ["private-key a b --file new.key", "has no peer with the key"],
-  ["private-key hub a b --file new.key", "makes its key itself"],
-  ["private-key a hub", "--file FILE is needed"],
+  ["private-key hub a b --file new.key", "generates its own key"],
+  ["private-key a hub", "--file FILE is required"],
   ["preshared-key hub b --file new.key", "not a supplied secret that the node uses"],
 ])("%s changes nothing", async (line, message) => {
   expect((await cctl(`cluster ${line} --yes`)).err).toContain(message);
@@ -219,12 +219,12 @@ describe("cctl peer", () => {
   test.each([
     [`add hub --key ${SHIP}`, "--allowed-ip"],
     [`add hub --key ${SHIP} --allowed-ip 10.9.0.9/32 --keepalive soon`, "persistentKeepalive"],
-    [`add hub --key ${publicOf(KEYS.a)} --allowed-ip 10.9.0.9/32`, "has that peer already"],
-    ["add hub --key ship --allowed-ip 10.9.0.9/32", "--key takes"],
+    [`add hub --key ${publicOf(KEYS.a)} --allowed-ip 10.9.0.9/32`, "the peer already exists on hub"],
+    ["add hub --key ship --allowed-ip 10.9.0.9/32", "--key must be"],
     [`endpoint hub --key ${SHIP} --endpoint 203.0.113.9:1`, "has no peer with the key"],
     [`endpoint hub --key ${publicOf(KEYS.a)} --endpoint nowhere`, "endpoint"],
     [`remove hub --key ${SHIP}`, "has no peer with the key"],
-    [`remove hub --key ${publicOf(KEYS.a)} --overlay wg1`, "--overlay names one of wg0"],
+    [`remove hub --key ${publicOf(KEYS.a)} --overlay wg1`, "--overlay must name one of the overlays on hub (HUB): wg0"],
   ])("%s changes nothing", async (line, message) => {
     expect((await cctl(`peer ${line} --yes`)).err).toContain(message);
     expect(phases()).toEqual([undefined, undefined, undefined]);

@@ -58,7 +58,7 @@ test("rolls back on all nodes if the registry rejects the password from one", as
   fakeRegistryAccepting("n2", "old-word");
   const result = await site.cctl(ROTATE);
   expect([result.status, storedPasswords()]).toEqual([1, ["old-word", "old-word", "old-word"]]);
-  expect(result.err).toMatch(/r\.net refuses the new password from n2 .*answers 401/);
+  expect(result.err).toMatch(/r\.net rejected the new password from n2 .*answers 401/);
   expect(JSON.stringify(result)).not.toContain("-word");
 });
 
@@ -66,15 +66,15 @@ test("warns but does not roll back if one node cannot reach the registry", async
   fakeRegistryAccepting("n1", NEW);
   const result = await site.cctl(ROTATE);
   expect([result.status, storedPasswords()]).toEqual([0, [NEW, NEW, NEW]]);
-  expect(result.err).toMatch(/n1 .*r\.net takes the new password/);
-  expect(result.err).toMatch(/warning: n2 .*could not try the new password at r\.net: no address is known/);
+  expect(result.err).toMatch(/n1 .*r\.net accepts the new password/);
+  expect(result.err).toMatch(/warning: n2 .*could not test the new password with registry r\.net: failed to resolve/);
 });
 
 test("rolls back the first node and its file if the second node is busy", async () => {
   site.node("n2").state.operations.begin({ kind: "drain", requester: { kind: "local" }, version: "1", atMs: 1 });
   const result = await site.cctl(ROTATE);
   expect([result.status, storedPasswords()]).toEqual([1, ["old-word", "old-word", "old-word"]]);
-  expect(result.err).toContain("as before again");
+  expect(result.err).toContain("rolled back");
 });
 
 test("two registries that share a password file change together or not at all", async () => {
@@ -85,6 +85,6 @@ test("two registries that share a password file change together or not at all", 
 });
 
 test.each(["open.net", "other.net"])("changes nothing for %s, which has no password", async (host) => {
-  expect((await site.cctl(ROTATE.replace("r.net", host))).err).toContain(`has no login for ${host}`);
+  expect((await site.cctl(ROTATE.replace("r.net", host))).err).toContain(`has no credentials for registry ${host}`);
   expect(storedPasswords()).toEqual(["old-word", "old-word", "old-word"]);
 });

@@ -109,7 +109,7 @@ test("reports a failed join, and rerunning the command resumes it", async () => 
   expect((await site.cctl(REPLACE)).err).toMatch(/n3 is out of the cluster.*no route/s);
   doesJoinFail = false;
   const again = await site.cctl(REPLACE);
-  expect(again.out).toContain("the cluster knows no n3");
+  expect(again.out).toContain("n3 was not found in the cluster");
   expect([again.status, removed.length]).toEqual([0, 2]);
 });
 
@@ -119,16 +119,16 @@ test("replaces a worker under the same name without restarting any controller", 
 });
 
 test.each([
-  [REPLACE.replace("n3", "n2"), "n2 is at work"],
-  [REPLACE.replace("n3", "n1"), "n1 is this node"],
+  [REPLACE.replace("n3", "n2"), "controller n2 is still running"],
+  [REPLACE.replace("n3", "n1"), "cannot remove n1: it is the node handling this request"],
   [REPLACE.replace("n3", "w2"), "w2 is Ready"],
   [REPLACE.replace("n3", "w1"), "w1 was a worker"],
-  [REPLACE.replace("n3", "n_3!"), "no host name"],
-  [REPLACE.replace("n4", "n2"), "in service already"],
-  [REPLACE.replace(" --via n2", ""), "name each of n1, n2"],
-  [REPLACE.replace(" --secret vrrp=vrrp.txt", ""), "lacks the secrets vrrp"],
-  [REPLACE.replace("n4.yaml", "multicast.yaml"), "names none of them in ha.unicastPeers"],
-  [REPLACE.replace("--yes", "--dry-run"), "n3 is taken out of etcd"],
+  [REPLACE.replace("n3", "n_3!"), "expected a hostname"],
+  [REPLACE.replace("n4", "n2"), "already in service"],
+  [REPLACE.replace(" --via n2", ""), "pass --via for each of n1, n2"],
+  [REPLACE.replace(" --secret vrrp=vrrp.txt", ""), "is missing these secrets: vrrp"],
+  [REPLACE.replace("n4.yaml", "multicast.yaml"), "lists none of them in ha.unicastPeers"],
+  [REPLACE.replace("--yes", "--dry-run"), "remove n3 from etcd"],
 ])("%s removes no node", async (line, message) => {
   const result = await site.cctl(line);
   expect(result.out + result.err).toContain(message);
@@ -137,6 +137,6 @@ test.each([
 
 test("removes no node while a second controller is unreachable", async () => {
   site.controlPlane.silent = ["n2", "n3"];
-  expect((await site.cctl(REPLACE)).err).toContain("not the only controller without a sign of life");
+  expect((await site.cctl(REPLACE)).err).toContain("other controllers besides n3 are also down");
   expect(removed).toEqual([]);
 });

@@ -46,7 +46,7 @@ test("revokes every certificate with the name on every node, and no others", asy
   ]);
   expect((await fleet.type("health n1 --dir bob")).err).toContain("the client certificate was revoked");
   expect((await fleet.type("audit n1")).out).toContain(`revoked ${serialOf("bob")}, ${serialOf("laptop")}`);
-  expect((await fleet.type("pki show")).out).toContain("every node known here has heard");
+  expect((await fleet.type("pki show")).out).toContain("all known nodes have received the revocations");
   // The name can still be used for a new certificate.
   await fleet.type("pki issue --to again --name bob --role readonly");
   expect(await accessStatuses("again")).toEqual([0, 0, 0]);
@@ -61,7 +61,7 @@ test.each(["operations n2 --output json", "pki revoke bob --output json", "pki r
       3,
       ["n1 (N1): told", expect.stringContaining("n2 (N2): NOT told"), "n3 (N3): told"],
     ]);
-    expect(result.err).toContain("bob may still get into n2 (N2)");
+    expect(result.err).toContain("bob may still be accepted by n2 (N2)");
     expect((await fleet.type("operations n2")).status).toBe(3);
     fleet.nodes[1].isAway = false;
     expect(await accessStatuses("bob")).toEqual([4, 0, 4]);
@@ -82,14 +82,14 @@ test("a node that was reset receives the revocations when it is enrolled again",
   await fleet.type("pki revoke bob --yes");
   await fleet.type("pki issue --to carl --name carl --role admin");
   const [n1, n2] = fleet.nodes;
-  expect((await fleet.renew(n1)).err).toContain("n1 has now heard that these are revoked: bob");
+  expect((await fleet.renew(n1)).err).toContain("notified n1 that these certificates are revoked: bob");
   await fleet.renew(n2, "--dir carl");
   for (const { node } of [n1, n2]) expect(node.state.claim.revoked()).toMatchObject([{ serial: serialOf("bob") }]);
   // This store still has the old fingerprint of n2.
   const again = await fleet.type("pki revoke");
   expect([again.status, nodeLines(again.out)[1]]).toEqual([
     1,
-    expect.stringMatching(/NOT told: .* another fingerprint/),
+    expect.stringMatching(/NOT notified: .* a different certificate fingerprint/),
   ]);
 });
 
@@ -97,10 +97,7 @@ test("a certificate issued by an older cctl can be revoked by file or serial num
   await fleet.type("pki issue --to eve --name eve --role readonly");
   await fleet.operator.files.remove(LEDGER);
   const unknown = await fleet.type("pki revoke bob --yes");
-  expect([unknown.status, unknown.err]).toEqual([
-    1,
-    expect.stringMatching(/earlier release[^]*--file FILE or --serial/),
-  ]);
+  expect([unknown.status, unknown.err]).toEqual([1, expect.stringMatching(/older release[^]*--file FILE or --serial/)]);
   fleet.operator.put("bob.pem", `\uFEFF${fleet.operator.text("bob/client.crt")?.replaceAll("\n", "\r\n")}`);
   expect((await fleet.type("pki revoke --file bob.pem --yes")).status).toBe(0);
   const printed = serialOf("eve")
@@ -119,7 +116,10 @@ test("refuses to revoke the caller's own certificate, so the last admin keeps ac
   const first = serialOf(STORE);
   for (const selector of ["ann", `--serial ${first}`, `--file ${STORE}/client.crt`]) {
     const result = await fleet.type(`pki revoke ${selector} --yes`);
-    expect([result.status, result.err]).toEqual([1, expect.stringContaining("cctl pki issue makes you another one")]);
+    expect([result.status, result.err]).toEqual([
+      1,
+      expect.stringContaining("run `cctl pki issue` to get a new certificate"),
+    ]);
   }
   await fleet.type("pki issue");
   expect((await fleet.type("pki revoke ann --yes")).status).toBe(0);
@@ -131,14 +131,14 @@ test("bad input revokes nothing", async () => {
   await fleet.type("pki init --dir other");
   const before = fleet.operator.text(LEDGER);
   for (const [line, status, message] of [
-    ["", 2, "nothing is revoked yet"],
+    ["", 2, "there are no revocations to resend"],
     ["bobby", 1, "known: bob, ann"],
-    ["bob --serial 0a", 2, "takes one of"],
-    ["--serial xyz", 2, "no serial number"],
-    ["--file other/client.crt", 1, "not issued by the CA of this store"],
-    ["--file bob/client.key", 1, "holds no certificate"],
-    ["--file bob/operator-ca.pem", 1, "no client certificate"],
-    ["ann --dir bob", 4, "takes an admin's certificate"],
+    ["bob --serial 0a", 2, "takes only one of"],
+    ["--serial xyz", 2, "invalid serial number"],
+    ["--file other/client.crt", 1, "not issued by this store's CA"],
+    ["--file bob/client.key", 1, "contains no PEM certificate"],
+    ["--file bob/operator-ca.pem", 1, "cannot be used as a client certificate"],
+    ["ann --dir bob", 4, "requires an admin certificate"],
   ] as const) {
     const result = await fleet.type(`pki revoke --yes ${line}`);
     expect([line, result.status, result.err]).toEqual([line, status, expect.stringContaining(message)]);
@@ -146,7 +146,7 @@ test("bad input revokes nothing", async () => {
   expect([fleet.operator.text(LEDGER), fleet.nodes[0].node.state.claim.revoked()]).toEqual([before, []]);
   fleet.operator.put(LEDGER, "{");
   const listing = await fleet.type("operations n1");
-  expect([listing.status, listing.err]).toEqual([0, expect.stringContaining("is no list of certificates")]);
+  expect([listing.status, listing.err]).toEqual([0, expect.stringContaining("is not a valid certificate list")]);
   expect([(await fleet.type("pki revoke bob --yes")).status, fleet.operator.text(LEDGER)]).toEqual([1, "{"]);
 });
 
@@ -157,21 +157,21 @@ test("reports a node of an older release as unprotected, keeps working with it, 
   const result = await fleet.type("pki revoke bob --yes");
   expect([result.status, result.out]).toEqual([
     1,
-    expect.stringContaining("NOT told: the node's release does not support certificate revocation"),
+    expect.stringContaining("NOT notified: the node's release does not support certificate revocation"),
   ]);
   const listing = await fleet.type("operations old -o json");
   expect([listing.status, JSON.parse(listing.out), listing.err]).toEqual([
     0,
     { operations: [] },
-    expect.stringContaining("old has not heard"),
+    expect.stringContaining("failed to notify old"),
   ]);
   // Simulate a live system, which may install itself without the revocation.
   revoke = { body: { added: 1, ended: 0, kept: false } };
   await fleet.type("operations old");
-  expect((await fleet.type("pki show")).out).toContain("has not heard");
+  expect((await fleet.type("pki show")).out).toContain("has not been notified");
   revoke = { body: { added: 1, ended: 0, kept: true } };
   await fleet.type("operations old");
-  expect((await fleet.type("pki show")).out).toContain("every node known here has heard");
+  expect((await fleet.type("pki show")).out).toContain("all known nodes have received the revocations");
   old.close();
 });
 
@@ -204,6 +204,11 @@ test("a live system does not count as notified, because it may install itself wi
   await fleet.type(`trust ${live.address} --fingerprint ${live.fingerprint} --name live`);
   const result = await fleet.type("pki revoke bob --yes");
   live.close();
-  expect([result.status, result.out]).toEqual([1, expect.stringContaining("told, but only until it is installed")]);
-  expect(result.err).toContain("bob may still get into live");
+  expect([result.status, result.out]).toEqual([
+    1,
+    expect.stringContaining(
+      "notified, but the node runs the live system and loses the revocations when it is installed",
+    ),
+  ]);
+  expect(result.err).toContain("bob may still be accepted by live");
 });

@@ -22,7 +22,9 @@ test("rotates the named nodes, then all known ones, and a rerun catches up a nod
   expect(hasNewCa()).toEqual([true, false, false]);
   fleet.nodes[1].isAway = true;
   const result = await fleet.type("ca rotate --to new", { answers: ["y"] });
-  expect(result.all).toMatch(/n1 \(N1\) obeys the CA of new already\n.*n2 \(N2\) is left out.*\nHave n3 \(N3\) obey/);
+  expect(result.all).toMatch(
+    /n1 \(N1\) already trusts the CA in new\n.*skipping n2 \(N2\).*\nSwitch n3 \(N3\) to the CA/,
+  );
   expect([result.status, hasNewCa()]).toEqual([3, [true, false, true]]);
   fleet.nodes[1].isAway = false;
   const again = await fleet.type("ca rotate --to new --yes -o json");
@@ -37,7 +39,9 @@ test("changes no node if one would refuse", async () => {
   await fleet.type("apply n3 --file n3.yaml --confirm-within 2m --yes");
   const result = await fleet.type("ca rotate --to new --yes");
   expect([result.status, hasNewCa()]).toEqual([1, [false, false, false]]);
-  expect(result.err).toMatch(/nothing was changed on any node; n3 \(N3\) is in the way: .* waits to be confirmed/);
+  expect(result.err).toMatch(
+    /nothing was changed on any node; the check failed on n3 \(N3\): .* is awaiting confirmation/,
+  );
   expect(newStoreFile("config.yaml")).toBe("");
   await fleet.type("cancel n3 --yes");
 });
@@ -50,7 +54,7 @@ test("reports where it stopped, and a rerun resumes there", async () => {
   const result = await fleet.type("ca rotate --to new --yes");
   expect([result.status, hasNewCa()]).toEqual([1, [true, false, false]]);
   expect(result.err).toMatch(
-    /stopped at n2 .*not now\n {2}n1 \(N1\): has it\n {2}n2 \(N2\): failed\n {2}n3 \(N3\): as before/,
+    /stopped because the change failed on n2 .*not now\n {2}n1 \(N1\): applied\n {2}n2 \(N2\): failed\n {2}n3 \(N3\): unchanged/,
   );
   apply.apply = real;
   expect([(await fleet.type("ca rotate --to new --yes")).status, hasNewCa()]).toEqual([0, [true, true, true]]);

@@ -35,7 +35,7 @@ test("the second controller of the examples is claimed with its password, and ge
   await type("enroll", node.address, ...claim);
   expect([secretOnNode("vrrp"), secretOnNode("join-token")]).toEqual(["harbour1\n", undefined]);
   expect(node.machine.text("/etc/corium/config.yaml")).toBe(text);
-  expect(results[0]?.err).toContain("--secret join-token=FILE gives it");
+  expect(results[0]?.err).toContain("pass --secret join-token=FILE");
 
   await type("apply", "harbour-2", "--secret", "join-token=/token");
   expect([secretOnNode("vrrp"), secretOnNode("join-token")]).toEqual(["harbour1\n", "the-token\n"]);

@@ -176,14 +176,14 @@ describe("cctl apply N1 N2 N3", () => {
   test("a cluster-wide change on one controller is refused with a hint to name them all", async () => {
     const result = await cctl("apply n1 --file site.yaml --yes");
     expect([result.status, hasIngress()]).toEqual([1, [false, false, false]]);
-    expect(result.err).toContain("one of the controllers n1, n2, n3");
+    expect(result.err).toContain("one of several controllers (n1, n2, n3)");
     expect(result.err).toContain("cctl apply N1 N2 N3 --file FILE");
   });
 
   test("names a controller that was left out, and changes nothing", async () => {
     const result = await cctl("apply n1 n2 --file site.yaml --yes");
     expect([result.status, hasIngress()]).toEqual([1, [false, false, false]]);
-    expect(result.err).toContain("n3 of this cluster's controllers is not named");
+    expect(result.err).toContain("all controllers of the cluster must be listed, but n3 is missing");
   });
 
   test("refuses a file for another cluster", async () => {
@@ -212,13 +212,13 @@ describe("cctl apply N1 N2 N3", () => {
       `  ${NAMES[index]} (${nodeAt(index).address}): ${stateText}\n`;
     expect(result.err).toContain(line(0, "has it"));
     expect(result.err).toContain(line(2, "failed and was rolled back"));
-    expect(result.err).toContain(line(1, "as before, k0s was not restarted"));
+    expect(result.err).toContain(line(1, "rolled back; k0s was not restarted"));
     expect(result.err).toContain("fix the file and apply it to all controllers again");
     expect(phases()).toEqual(["succeeded", "cancelled", "rolled-back"]);
 
     const status = await cctl("status n1 n2 n3 --check");
     expect(status.status).toBe(5);
-    expect(status.out).toContain("do not say the same of it (alike: n1; n2, n3)");
+    expect(status.out).toContain("have different cluster-wide settings (matching groups: n1; n2, n3)");
 
     delete nodeAt(2).k0s.poison;
     restarts = [];
@@ -237,7 +237,9 @@ describe("cctl apply N1 N2 N3", () => {
     if (!busy.ok) throw new Error("busy");
     const result = await cctl("apply n1 n2 n3 --file site.yaml --yes");
     expect([result.status, hasIngress(), restarts]).toEqual([1, [false, false, false], []]);
-    expect(result.err).toContain(`n2 (${nodeAt(1).address}) could not write it, so no k0s was restarted`);
+    expect(result.err).toContain(
+      `failed to write the change on n2 (${nodeAt(1).address}), so k0s was not restarted on any node`,
+    );
     expect(phases()).toEqual(["cancelled", "running", "cancelled"]);
     nodeAt(1).state.operations.end(busy.value.id, { phase: "succeeded" }, 2);
   });

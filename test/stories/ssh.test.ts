@@ -40,13 +40,13 @@ test("adds, lists and revokes keys by comment or file, leaving the document as i
   );
   expect(isAuthorized(ANN)).toEqual([false, false, false]);
   const added = await fleet.type("access ssh add n1 n2 --file ann.pub", { answers: ["y"] });
-  expect([added.status, added.out]).toEqual([0, expect.stringContaining("an apply of one without it takes it away")]);
+  expect([added.status, added.out]).toEqual([0, expect.stringContaining("or the next apply removes it again")]);
   await fleet.type("access ssh add n1 --file bob.pub --yes");
   expect([isAuthorized(ANN), isAuthorized(BOB)]).toEqual([
     [true, true, false],
     [true, false, false],
   ]);
-  expect((await fleet.type("access ssh add n1 --file ann.pub")).out).toBe("n1 (N1) has it already\n");
+  expect((await fleet.type("access ssh add n1 --file ann.pub")).out).toBe("n1 (N1) already has the key\n");
   const listed = JSON.parse((await fleet.type("access ssh list -o json")).out) as unknown;
   expect(listed).toMatchObject([
     { keys: [{ fingerprint: ANN_FINGERPRINT }, { comment: "bob" }] },
@@ -71,7 +71,7 @@ test("an unreachable node does not block revocation on the others, and a rerun c
   const revoke = `access ssh revoke --key ${ANN_FINGERPRINT} --yes`;
   expect([(await fleet.type(revoke)).status, isAuthorized(ANN)]).toEqual([3, [true, false, false]]);
   const listed = await fleet.type("access ssh list");
-  expect([listed.status, listed.out]).toEqual([3, expect.stringMatching(/n1 \(N1\) +not known[^]*n3 \(N3\) +none/)]);
+  expect([listed.status, listed.out]).toEqual([3, expect.stringMatching(/n1 \(N1\) +unknown[^]*n3 \(N3\) +none/)]);
   fleet.nodes[0].isAway = false;
   expect([(await fleet.type(revoke)).status, isAuthorized(ANN)]).toEqual([0, [false, false, false]]);
 });
@@ -92,12 +92,12 @@ test("bad input changes nothing, and a private key is never printed", async () =
   fleet.operator.put("private", "-----BEGIN OPENSSH PRIVATE KEY-----\nc2VjcmV0\n");
   fleet.operator.put("options", `${BOB}\ncommand=x ${BOB}\n`);
   for (const [line, status, message] of [
-    ["add n1", 2, "either --file FILE or --key"],
-    ["add n1 --file private", 1, "holds a private key"],
+    ["add n1", 2, "exactly one of --file FILE and --key"],
+    ["add n1 --file private", 1, "contains a private key"],
     ["add n1 --file options", 1, "line 2 of options"],
     ["add n1 n9 --file bob.pub", 1, "n9"],
     ["revoke --key ann", 1, `there is ${ANN_FINGERPRINT} ann@example.net`],
-    ["revoke --key=", 1, "none of the nodes has that key"],
+    ["revoke --key=", 1, "none of the nodes has that SSH key"],
     ["add n1 --file bob.pub --dir eve", 4, "role admin"],
     ["revoke n1 --file ann.pub --dir eve", 4, "role admin"],
   ] as const) {
@@ -127,7 +127,7 @@ test("reports a node whose release has no SSH as too old", async () => {
   old.close();
   expect([result.status, result.err, isAuthorized(ANN)]).toEqual([
     1,
-    expect.stringContaining("has no SSH"),
+    expect.stringContaining("does not support SSH access"),
     [false, false, false],
   ]);
 });

@@ -328,7 +328,7 @@ test("an unhealthy node returns what it can, and lists what is missing", async (
     "events.json: missing: the database is damaged",
     "journal/k0s.log: failed to read the journal: Input/output error",
     "machine/lsblk.txt: timed out after 10 s",
-    "machine/wg.txt: missing: wg can't be run (not-found)",
+    "machine/wg.txt: missing: failed to run wg: not-found",
   ]) {
     expect(archive["CONTENTS.txt"]).toContain(line);
   }

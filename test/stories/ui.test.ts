@@ -83,11 +83,11 @@ async function screenshot(name: string, viewport = DESKTOP, colorScheme: "light"
 
 test("the link file logs in, and the overview shows a row per node, a hint per fault and a summary", async () => {
   await page.goto(pathToFileURL(ui.file).href);
-  await waitForText("Warning: shop-3 gives no status, shop-2 needs attention.");
+  await waitForText("Warning: shop-3 is not reporting a status, shop-2 needs attention.");
   expect([page.url(), await page.evaluate("document.cookie")]).toEqual([`${ui.origin}/`, ""]);
   expect(await rowOf("shop-1")).toMatch(/healthy.*in-sync.*0\.1\.0.*v1\.36.*cpu 12.*holds 192\.0\.2\.100/s);
   expect(await rowOf("shop-2")).toMatch(/degraded.*drifted/s);
-  expect(await rowOf("shop-3")).toMatch(/unreachable.*refuses the connection/s);
+  expect(await rowOf("shop-3")).toMatch(/unreachable.*refused the connection/s);
   expect(await page.getByRole("listitem").first().innerText()).toMatch(
     /array data.*cctl disk replace shop-2 data --old S6PNNJ0X/s,
   );
@@ -114,7 +114,7 @@ test("an apply works by keyboard alone, from a finding through the plan and coun
   const editor = page.getByLabel("Document");
   await press(link("shop-1"));
   await press(link("Apply"));
-  await press(button("Load what it runs"));
+  await press(button("Load running document"));
   await until("it is loaded", async () => (await editor.inputValue()) !== "");
   await tabTo(editor);
   await keyboard.press("Control+End");
@@ -138,7 +138,7 @@ test("an apply works by keyboard alone, from a finding through the plan and coun
   await focused(page.getByLabel("Type shop-1 to keep it")).waitFor();
   await keyboard.type("shop");
   const timer = await page.getByRole("timer").innerText();
-  expect(timer).toMatch(/^\d+:\d\d until it is taken back$/);
+  expect(timer).toMatch(/^\d+:\d\d until rollback$/);
   await page.getByRole("timer").filter({ hasNotText: timer }).waitFor();
   expect(nodes.healthy.state.baseline.get()?.document.text).toBe(uiNodeDocument("shop-1"));
   await keyboard.type("-1\n");
@@ -198,14 +198,14 @@ test("a readonly certificate gets no Apply tab, and the page shows no verdict af
   await site.cctl("pki", "issue", "--to", dir, "--name", "bob", "--role", "readonly");
   const readonlyUi = await site.ui(["shop-1", "--no-open", "--dir", dir]);
   await page.goto(readonlyUi.origin);
-  await waitForText("This browser is not let in");
+  await waitForText("This browser is not logged in");
   await page.goto(pathToFileURL(readonlyUi.file).href);
   await waitForText("OK: shop-1 is healthy and in sync.");
   await link("shop-1").click();
   await waitForText("processor");
   expect([await link("Apply").count(), await page.getByRole("button").allInnerTexts()]).toEqual([0, ["Refresh"]]);
   await readonlyUi.stop();
-  await waitForText("it has ended");
-  expect(await page.getByRole("heading", { level: 1 }).innerText()).toContain("No verdict");
+  await waitForText("has probably exited");
+  expect(await page.getByRole("heading", { level: 1 }).innerText()).toContain("Status unknown");
   expect(browserErrors.splice(0).filter((text) => !text.startsWith("Failed to load resource"))).toEqual([]);
 });

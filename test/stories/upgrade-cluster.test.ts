@@ -75,7 +75,7 @@ test("upgrades controllers first with the leader last, drains nodes that run pod
   duringReboot.w1 = () => (cluster.kube.pods[0]?.node === "w1" ? "its pod is still there" : undefined);
   const result = await cctl("upgrade w1 c1 c2 c3 w2 FILE", { answers: ["y"] });
   expect(result.out).toContain("one at a time: c2, c3, c1 (leads), w1, w2\n");
-  expect(result.out).toMatch(/plan for c3, w1, w2\n(.*\n){3} {2}it is drained first\n/);
+  expect(result.out).toMatch(/plan for c3, w1, w2\n(.*\n){3} {2}the node is drained first\n/);
   expect(result.err.match(/\[y\/N\]/g)).toHaveLength(1);
   expect(boots).toEqual(["c2", "c3 -c3", "c1", "w1 -w1", "w2 -w2"]);
   expect([result.status, cordoned(), holder()]).toEqual([0, [], ""]);
@@ -120,7 +120,7 @@ test("a disruption budget that blocks the drain cancels the upgrade and uncordon
   cluster.kube.pods = [{ namespace: "shop", name: "db", node: "w1", labels: { app: "db" } }];
   cluster.kube.budgets = [{ namespace: "shop", name: "one", selector: { matchLabels: { app: "db" } }, allowed: 0 }];
   const result = await cctl("upgrade w1 w2 FILE --via c1 --yes");
-  expect(result.err).toContain("pod shop/db is kept by budget shop/one");
+  expect(result.err).toContain("pod shop/db is protected by budget shop/one");
   expect(result.err).toContain("  w1: release staged; still running the old release\n  w2: untouched\n");
   expect([result.status, boots, cordoned(), holder()]).toEqual([1, [], [], ""]);
 });
@@ -134,7 +134,7 @@ test("a node that was already cordoned stays cordoned", async () => {
 test("reboots no controller while another is dead, unless --ignore-cluster is given", async () => {
   cluster.dead.add("c3");
   const result = await cctl("upgrade c1 c2 FILE --yes");
-  expect(result.err).toContain("can't spare c2 now: no sign of life from c3");
+  expect(result.err).toContain("cannot safely take c2 down now: no heartbeat from c3");
   expect([result.status, touched()]).toEqual([1, []]);
   cluster.kube.failure = { exitCode: 1, stderr: "Error from server: etcdserver: request timed out\n" };
   expect((await cctl("upgrade c1 FILE --yes")).err).toContain("--ignore-cluster");
@@ -144,7 +144,7 @@ test("reboots no controller while another is dead, unless --ignore-cluster is gi
 test("stops before the next reboot if a controller dies midway", async () => {
   duringReboot.c2 = () => void cluster.dead.add("c1");
   const result = await cctl("upgrade c2 c3 FILE --yes");
-  expect(result.err).toContain("can't spare c3 now: no sign of life from c1");
+  expect(result.err).toContain("cannot safely take c3 down now: no heartbeat from c1");
   expect([boots, cordoned(), holder()]).toEqual([["c2"], [], ""]);
 });
 
@@ -163,8 +163,8 @@ test("starts the next controller only when the virtual IP has a holder", async (
 
 test("refuses to give a worker a newer k0s than its controllers, all of which must be named", async () => {
   const refused = async (line: string): Promise<string> => (await cctl(`upgrade ${line} ${minor} --yes`)).err;
-  expect(await refused("w1")).toContain("not all of its controllers are known");
-  expect(await refused("c1 c2 w1")).toContain("not all of its controllers are known");
+  expect(await refused("w1")).toContain("not all of its controllers are listed");
+  expect(await refused("c1 c2 w1")).toContain("not all of its controllers are listed");
   expect(await refused("c1 c2 w1 --via c3")).toContain("its controller c3 has v1.36.3+k0s.2");
   expect(touched()).toEqual([]);
   expect((await cctl(`upgrade c1 c2 c3 w1 ${minor} --yes`)).status).toBe(0);
@@ -173,9 +173,9 @@ test("refuses to give a worker a newer k0s than its controllers, all of which mu
 test("before a minor version upgrade, only the first controller makes a backup, for the operator's key", async () => {
   const backups = () => NAMES.flatMap((name) => nodes[name].slots.backedUpFor?.map((key) => `${name} ${key}\n`) ?? []);
   const all = `upgrade c1 c2 c3 ${minor}`;
-  expect((await cctl(`${all} --dry-run --no-backup`)).out).toContain("skipping the backup: as was asked for\n");
+  expect((await cctl(`${all} --dry-run --no-backup`)).out).toContain("skipping the backup: --no-backup was passed\n");
   const dry = await cctl(`${all} --dry-run`);
-  expect([dry.out, dry.err]).toEqual([expect.stringContaining("c2 makes a backup first, into /backups"), ""]);
+  expect([dry.out, dry.err]).toEqual([expect.stringContaining("c2 first creates a backup in /backups"), ""]);
   duringReboot.c3 = () => "it fails once";
   expect((await cctl(`${all} --yes`)).out).toContain(
     "c2: created a backup of 1.0.0; copy it off the node with cctl backup fetch c2 before.tar.age\n",
@@ -184,7 +184,7 @@ test("before a minor version upgrade, only the first controller makes a backup, 
   const rest = await cctl(`${all} --yes --retry-failed`);
   expect([rest.status, rest.out]).toEqual([
     0,
-    expect.stringContaining("skipping the backup: a controller has that minor"),
+    expect.stringContaining("skipping the backup: a controller already runs that minor"),
   ]);
   expect(backups()).toEqual([`c2 ${(await cctl("backup key")).out}`]);
 });
@@ -216,13 +216,13 @@ test("the Lease blocks other upgrades even after Ctrl-C, and rerunning the comma
   const booted = Promise.withResolvers<void>();
   duringReboot.c3 = () => (interrupt.abort(), booted.promise);
   const interrupted = await cctl("upgrade c3 c1 FILE --yes", { signal: interrupt.signal });
-  expect(interrupted.err).toContain("the Lease is still held");
+  expect(interrupted.err).toContain("the upgrade Lease is still held");
   expect(interrupted.err).toContain("  c3: unknown; the node continues on its own\n  c1: untouched\n");
   expect(cordoned()).toEqual(["c3"]);
 
   for (const store of ["/bob", "/home/ann/.corium"]) {
     const other = await cctl(`--dir ${store} upgrade c2 FILE --yes`);
-    expect([other.status, other.err]).toEqual([1, expect.stringMatching(/operator ann .*upgrades this cluster/)]);
+    expect([other.status, other.err]).toEqual([1, expect.stringMatching(/operator ann .*is upgrading this cluster/)]);
   }
   booted.resolve();
   expect((await cctl("upgrade c3 c1 FILE --yes")).status).toBe(0);

@@ -84,7 +84,7 @@ target       1.1.0 (bbbbbbbb), k0s v1.36.3+k0s.2, staged
 test("reports why a node rolled back, and retries that release only with --retry-failed", async () => {
   slots.onTrial = () => "k0s did not answer";
   const result = await cctl("upgrade n1 FILE --yes -o json");
-  expect(result.err).toMatch(/^cctl: n1 is back on 1.0.0 \(aaaaaaaa\): .*k0s did not answer\n$/);
+  expect(result.err).toMatch(/^cctl: n1 rolled back to 1.0.0 \(aaaaaaaa\): .*k0s did not answer\n$/);
   expect(JSON.parse(result.out)).toMatchObject([{ outcome: "back", plan: { to: NEW_STORY_RELEASE } }]);
   expect(result.status).toBe(1);
   slots.onTrial = () => undefined;
@@ -104,28 +104,28 @@ test("after Ctrl-C the node continues, a rollback is refused meanwhile, and upgr
   const booted = Promise.withResolvers<undefined>();
   slots.onTrial = () => (interrupt.abort(), booted.promise);
   const interrupted = await cctl("upgrade n1 FILE --yes", { signal: interrupt.signal });
-  expect([interrupted.status, interrupted.err]).toEqual([130, expect.stringContaining("goes on")]);
-  expect((await cctl("upgrade --status n1")).out).toMatch(/on trial\noperation +upgrade, waiting for k0s to answer/);
+  expect([interrupted.status, interrupted.err]).toEqual([130, expect.stringContaining("continues on the node")]);
+  expect((await cctl("upgrade --status n1")).out).toMatch(/on trial\noperation +upgrade, waiting for k0s to respond/);
   expect((await cctl("rollback n1 --yes")).status).toBe(1);
 
   const sleep = operator.clock.sleep.bind(operator.clock);
   Object.assign(operator.clock, { sleep: (ms: number) => (booted.resolve(undefined), sleep(ms)) });
   const again = await cctl("upgrade n1");
-  expect([again.status, again.out]).toEqual([0, expect.stringContaining("is under way; waiting for its end")]);
+  expect([again.status, again.out]).toEqual([0, expect.stringContaining("is in progress; waiting for it to finish")]);
   expect(slots.is.running).toEqual(NEW_STORY_RELEASE);
 });
 
 test.each([
-  ["upgrade FILE", 2, "the nodes first"],
-  ["upgrade FILE n1", 2, "the nodes first"],
-  ["upgrade n1 n1 FILE", 2, "named twice"],
+  ["upgrade FILE", 2, "one or more nodes, followed by at most one bundle"],
+  ["upgrade FILE n1", 2, "one or more nodes, followed by at most one bundle"],
+  ["upgrade n1 n1 FILE", 2, "listed twice"],
   ["upgrade n1 --stage-only", 2, "--stage-only requires a bundle"],
-  ["upgrade n1 FILE --settle soon", 2, "'soon': wanted a duration"],
+  ["upgrade n1 FILE --settle soon", 2, "'soon': expected a duration"],
   ["upgrade n1 FILE --settle 5s", 2, "from 60s to 24h"],
-  ["upgrade --status n1 FILE", 2, "neither a bundle"],
+  ["upgrade --status n1 FILE", 2, "not a bundle"],
   ["upgrade n1 /dev/null", 1, "it is empty"],
-  ["upgrade n1 FILE.gone", 1, "the bundle can't be read"],
-  ["upgrade n1 FILE --via n1", 1, "is no controller"],
+  ["upgrade n1 FILE.gone", 1, "failed to read the bundle"],
+  ["upgrade n1 FILE --via n1", 1, "is not a cluster controller"],
 ])("%s is refused", async (line, status, message) => {
   const result = await cctl(`${line} --yes`);
   expect([result.status, result.err]).toEqual([status, expect.stringContaining(message)]);

@@ -57,11 +57,11 @@ describe("cctl cluster names", () => {
   });
 
   test.each([
-    ["n1 n2 --add a.example.net --yes", 1, "n3 of this cluster's controllers is not named"],
+    ["n1 n2 --add a.example.net --yes", 1, "all controllers of the cluster must be listed, but n3 is missing"],
     ["n1 n2 n3 --add *.example.net --yes", 1, "cluster.subjectAltNames"],
     ["n1 n2 n3 --yes", 2, "--add, --remove"],
     ["n1 n2 n3 --add a.example.net --confirm-within 2h --yes", 1, "confirmWithin"],
-    ["n1 n2 n3 --add a.example.net", 1, "nobody is here to agree"],
+    ["n1 n2 n3 --add a.example.net", 1, "confirmation is required and there is no terminal"],
     ["n1 n2 n3 --add a.example.net --dry-run", 0, ""],
   ])("%s changes nothing", async (line, status, message) => {
     const result = await site.cctl(`cluster names ${line}`);
@@ -73,7 +73,7 @@ describe("cctl cluster names", () => {
     site.controlPlane.silent = ["n3"];
     const result = await site.cctl("cluster names n1 n2 n3 --add a.example.net --yes");
     expect([result.status, restarts()]).toEqual([1, []]);
-    expect(result.err).toContain("no sign of life from n3");
+    expect(result.err).toContain("no heartbeat from n3");
   });
 });
 
@@ -93,15 +93,15 @@ describe("cctl cluster peers", () => {
   test("refuses to remove an active controller from the peers", async () => {
     const result = await site.cctl("cluster peers n1 n2 n3 --remove 10.0.0.2 --yes");
     expect([result.status, restarts()]).toEqual([1, []]);
-    expect(result.err).toContain("after it has left the cluster");
+    expect(result.err).toContain("only after the controller has left the cluster");
   });
 
   test("an apply refuses the node's own address, and peers where it entered service with multicast", async () => {
     site.operator.put("n1.yaml", vipControllerDocument("n1", NAMES).replace("10.0.0.2", "10.0.0.1"));
-    expect((await site.cctl("apply n1 --file n1.yaml --yes")).err).toContain("the address of this node itself");
+    expect((await site.cctl("apply n1 --file n1.yaml --yes")).err).toContain("this node's own address");
     site.node("n1").bootstrap(vipControllerDocument("n1", []));
     site.operator.put("n1.yaml", vipControllerDocument("n1", NAMES));
-    expect((await site.cctl("apply n1 --file n1.yaml --yes")).err).toContain("entered service with multicast");
+    expect((await site.cctl("apply n1 --file n1.yaml --yes")).err).toContain("was bootstrapped with multicast");
     expect(restarts()).toEqual([]);
   });
 });
@@ -139,7 +139,7 @@ describe("cctl cluster password", () => {
     site.node("n1").k0s.poison = "new-pass";
     const result = await site.cctl(ROTATE);
     expect([result.status, each(phaseOf)]).toEqual([1, ["rolled-back", "cancelled", "cancelled"]]);
-    expect(result.err).toContain(`n2 (${site.node("n2").address}): as before again`);
+    expect(result.err).toContain(`n2 (${site.node("n2").address}): rolled back`);
     expectOldPassword();
     expect(restarts()).toEqual(["n2", "n3", "n1", "n1", "n3", "n2"]);
     expect([[...site.holders], site.log.at(-1)]).toEqual([["n1"], "announce n1"]);
@@ -158,14 +158,14 @@ describe("cctl cluster password", () => {
   test("requires the new password to be in a source that the node does not write", async () => {
     site.serve("n2", vipControllerDocument("n2", NAMES, "authPassFrom: { file: /run/vrrp }"));
     site.node("n2").machine.put("/run/vrrp", "old-pass");
-    expect((await site.cctl(ROTATE)).err).toContain("put the new one into its source first");
+    expect((await site.cctl(ROTATE)).err).toContain("put the new secret in the field's source first");
     site.node("n2").machine.put("/run/vrrp", "new-pass");
     expect([(await site.cctl(ROTATE)).status, site.passwordOf("n2")]).toEqual([0, "new-pass"]);
   });
 
   test.each([
     ["new-pass", "cctl cluster password N1 N2 N3"],
-    ["far too long", "is not 1 to 8 printable"],
+    ["far too long", "must be 1 to 8 printable"],
   ])(
     "a password file that holds '%s' does not block other changes on one of several controllers",
     async (password, message) => {
