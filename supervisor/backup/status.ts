@@ -51,7 +51,7 @@ export function createBackupStatusReader({ host, state, paths }: Pick<BackupPort
       };
     }
     const problem =
-      failed === undefined ? overdue : `backup failed at ${stripMilliseconds(failed.at)}: ${failed.reason}`;
+      failed === undefined ? overdue : `the last run failed at ${stripMilliseconds(failed.at)}: ${failed.reason}`;
     return {
       ...status,
       ...(due && { due }),
