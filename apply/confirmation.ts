@@ -99,7 +99,7 @@ export function checkConfirmerConnection(
     return appError(
       "old-ca",
       "this change must be confirmed with a certificate from the new operator CA, because it revokes trust in the old CA",
-      { hint: "cctl --dir DIR confirm ADDR ID, where DIR holds the new CA's certificate" },
+      { hint: "cctl --dir FOLDER confirm ADDR ID, where FOLDER holds the new CA's certificate" },
     );
   }
   if (connection > lastConnectionBeforeChange) return undefined;
