@@ -121,12 +121,12 @@ async function runAll(...scenarios: readonly (() => Promise<string>)[]): Promise
 }
 
 export const FAULT_SCENARIOS: Readonly<Record<string, () => Promise<string>>> = {
-  "The document is refused": () =>
+  "The document is invalid": () =>
     runAll(
       () => runFirstBoot(createFirstBootMachine("role: single\ncluster:\n  nmae: shop\n")),
       () => runFirstBoot(createFirstBootMachine("role: single\nnode:\n\tname: a\n")),
     ),
-  "No disk fits": async () =>
+  "No disk matches": async () =>
     planInstall({
       document: { install: { disk: { serial: "S5Y1NX0" }, wipe: false } },
       documentSha256: "0",
@@ -139,24 +139,24 @@ export const FAULT_SCENARIOS: Readonly<Record<string, () => Promise<string>>> = 
     })
       .findings.map((finding) => formatFinding(finding))
       .join("\n"),
-  "A disk holds data": () =>
+  "A disk contains data": () =>
     runFirstBoot(createFirstBootMachine(RAID_NODE_DOCUMENT), {
       readInventory: async () => ok(getRecordedInventory("old-ext4-on-a-member")),
     }),
-  "The claim code is not taken": () =>
+  "The claim code is rejected": () =>
     withUnclaimedNode(({ node, cctl }) =>
       runAll(...Array.from({ length: 7 }, () => () => cctl(claim(node, "0000-0000")))),
     ),
-  "The node can't be reached": () =>
+  "The node is unreachable": () =>
     withNodeInService(async ({ node, cctl }) => {
       await node.machine.systemd.stop("corium-apid.service");
       return cctl("status node1");
     }),
-  "The node shows another fingerprint": () =>
+  "The node's fingerprint is different": () =>
     withUnclaimedNode(({ node, cctl }) =>
       cctl(claim({ ...node, fingerprint: `SHA256:${"A".repeat(43)}` }, node.code())),
     ),
-  "The node refuses your certificate": () =>
+  "The node rejects your certificate": () =>
     withNodeInService(async ({ node, cctl }) => {
       await cctl("pki init --dir /other");
       await cctl(`trust ${node.address} --fingerprint ${node.fingerprint} --dir /other`);
@@ -164,13 +164,13 @@ export const FAULT_SCENARIOS: Readonly<Record<string, () => Promise<string>>> = 
       node.machine.setNow(Date.now() + 100 * DAY_MS);
       return `${stranger}${await cctl("status node1")}`;
     }),
-  "The links of the document don't work": () =>
+  "The network configuration does not work": () =>
     runAll(
       () => bootWithLinks("{ match: eth0, dhcp4: true }"),
       () => bootWithLinks("{ match: eno1, addresses: [192.0.2.10/24], gateway: 192.0.2.99 }"),
     ),
   "The node has lost its address": () => status({ addresses: async () => ["192.0.2.99"] }),
-  "The shared address has two holders, or none": () =>
+  "The virtual IP has two holders, or none": () =>
     runAll(
       () =>
         status({
@@ -200,21 +200,21 @@ export const FAULT_SCENARIOS: Readonly<Record<string, () => Promise<string>>> = 
         }),
     ),
   "An array is degraded": () => status(array({})),
-  "An array waits to be started": () =>
+  "An array does not start": () =>
     status(array({ level: "raid6", state: "inactive", active: 3, expected: 4, awaitsStart: "at-risk" })),
   "An encrypted volume stays locked": () =>
     status({ volumes: async () => [{ name: "vault", unlock: "tpm2", state: "locked" }] }),
-  "The join token is refused": () =>
+  "The join token is rejected": () =>
     runAll(
       () => bootJoiningWorker((cluster) => (cluster.isTokenRefused = true)),
       () => bootJoiningWorker(() => undefined, "controller-bootstrap"),
     ),
-  "The cluster has a node of this name": () =>
+  "The node name is already in use": () =>
     bootJoiningWorker(({ nodes }) => {
       const nodeInfo = { machineID: "other", systemUUID: "u" };
       nodes.set("w1", { status: { nodeInfo, conditions: [{ type: "Ready", status: "True" }] } });
     }),
-  "An add-on is not installed": () =>
+  "An add-on fails to install": () =>
     withNodeInService(({ node, cctl }) => {
       node.k0s.charts.fails = () => "no matches for kind";
       return cctl("apply node1 --file node.yaml --yes", WITH_ADDON);
@@ -227,12 +227,12 @@ export const FAULT_SCENARIOS: Readonly<Record<string, () => Promise<string>>> = 
         () => cctl("apply node1 --file node.yaml --yes", SINGLE),
       ),
     ),
-  "An apply is taken back": () =>
+  "An apply is rolled back": () =>
     withNodeInService(({ node, cctl }) => {
       node.k0s.poison = "r.example.com";
       return cctl("apply node1 --file node.yaml --yes", WITH_ADDON);
     }),
-  "An upgrade does not stay": async () => {
+  "An upgrade is rolled back": async () => {
     const node = new TwoSlotMachine({ leastSleepMs: 60_000 });
     node.ails = (release) => (release === OLD_RELEASE ? {} : { hasRoute: false });
     await node.upgrade(NEW_RELEASE);
