@@ -126,7 +126,7 @@ test("downloads an encrypted backup that verifies, and fails to verify after one
   writeFileSync(join(machine.home, "changed.age"), bytes.with(-100, (bytes.at(-100) ?? 0) ^ 1));
   expect(await machine.type("cctl backup check changed.age")).toMatchObject({
     status: 1,
-    shown: expect.stringContaining("was changed in the 64 KiB"),
+    shown: expect.stringContaining("was modified in the 64 KiB"),
   });
 });
 

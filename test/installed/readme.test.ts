@@ -57,7 +57,7 @@ testNeeding(
       shown.set(line.split(" ")[1], await outputOfSuccessfulRun(machine.type(typed, answers)));
     }
     expect(shown.get("pki")).toContain(`${machine.home}/.corium`);
-    expect(shown.get("enroll")).toContain(`with fingerprint ${daemon.fingerprint}`);
+    expect(shown.get("enroll")).toContain(`claimed 127.0.0.1:${daemon.port} with fingerprint ${daemon.fingerprint}`);
     const authority = /operator CA +(\S+)/.exec(shown.get("pki") ?? "")?.[1];
     expect(shown.get("status")).toMatch(/^node .*, provisioning\n/);
     expect(shown.get("status")).not.toContain("no document yet");

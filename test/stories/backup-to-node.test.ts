@@ -160,7 +160,7 @@ test("the receiver keeps the newest backups encrypted, and they can be fetched a
   await configureReceiver(vault);
   n1.members.set("kine-state-backup.db", "more than one piece of the wire".repeat(100_000));
   const names: string[] = [];
-  for (let day = 0; day < 3; day += 1) names.push((await runNextDay()).out.split(" ")[0] ?? "");
+  for (let day = 0; day < 3; day += 1) names.push((await runNextDay()).out.split(" ")[1] ?? "");
   const kept = names.slice(1).map((name) => `${RECEIVED_DIR}/from-shop/${name}`);
   expect((await cctl("backup", "list", "n1")).out).toContain(`node ${vault.address}`);
   vault.machine.boot();
@@ -194,7 +194,7 @@ test("reports each wrong fingerprint with a hint, and still writes the backup to
   expect(other).toContain("set backup.receiver.fingerprint to the fingerprint that `cctl pki show` lists");
   await configureReceiver(vault);
   expect((await runNextDay()).err).toContain(`add the fingerprint ${n1.fingerprint} to backupStore.senders`);
-  expect((await cctl("status", "n1")).out).toMatch(/degraded[^]*keeps\s+no\s+backups\s+for\s+this\s+node/);
+  expect((await cctl("status", "n1")).out).toMatch(/degraded[^]*does\s+not\s+accept\s+backups\s+from\s+this\s+node/);
   expect([n1.machine.paths("/var/lib/corium/backups").length, vault.machine.paths(RECEIVED_DIR)]).toEqual([2, []]);
   await allowSenders();
   expect(await runNextDay()).toMatchObject({ status: 0 });

@@ -57,7 +57,7 @@ test("the first backup creates a key, is downloaded encrypted, and also opens wi
   const firstBackup = await cctl("backup", "n1", "--file", "/b.age", "--recipient", bob.recipient);
   expect(firstBackup).toMatchObject({ status: 0, err: expect.stringContaining("KEEP A COPY OF THIS KEY") });
   expect(firstBackup.out).toMatch(
-    /^\/b\.age \(.*\) is a valid backup\n {2}made .* by n1 \(single\)\n {2}cluster +shop /,
+    /^\/b\.age \(.*\) is a valid backup\n {2}created .* by n1 \(single\)\n {2}cluster +shop /,
   );
   expect(["/b.age", "/home/ann/.corium/backups.key"].map((path) => operator.node(path)?.mode)).toEqual([0o600, 0o600]);
   expect(operator.text("/b.age")).not.toContain(PLAINTEXT_MARKER);
@@ -68,7 +68,7 @@ test("the first backup creates a key, is downloaded encrypted, and also opens wi
   operator.put("/cut.age", operator.node("/b.age")?.content.subarray(0, 70_000) ?? "");
   expect(await cctl("backup", "check", "/cut.age")).toMatchObject({
     status: 1,
-    err: expect.stringContaining("/cut.age was cut after 70000 of its"),
+    err: expect.stringContaining("/cut.age is truncated after 70000 of its"),
   });
 
   node.machine.setNow(node.machine.clock.nowMs() + 1);
@@ -93,7 +93,7 @@ test("a refused backup command changes nothing", async () => {
   await expectRefusal("is not a valid backup name", "fetch", "n1", "../corium.db");
   await expectRefusal("n1: backup not found", "fetch", "n1", "corium-n1-00000000-20200101T000000.000Z.tar.age");
   beginOperation(backups.ports, "drain", { kind: "local" });
-  await expectRefusal("(drain) is running", "n1");
+  await expectRefusal("(drain) is still running", "n1");
   expect(node.state.operations.list().filter(({ kind }) => kind === "backup")).toEqual([]);
   expect(operator.text("/b.age")).toBe("yesterday's");
 });
@@ -129,7 +129,7 @@ test("reports the missing recipient for an older document, and starts the timer 
     expect(node.machine.unitTable.get("corium-backup.timer")).toMatchObject({ isEnabled: true, activeState: "active" });
 
     expect(await cctl("backup", "run", "n1")).toMatchObject({ status: 1 });
-    expect((await cctl("status", "n1")).out).toMatch(/backup: failed at [^]*SignatureDoesNotMatch/);
+    expect((await cctl("status", "n1")).out).toMatch(/backup: the last run failed at [^]*SignatureDoesNotMatch/);
     expect(formatPrometheusMetrics(await node.services.status.node())).toContain("corium_backup_ok 0\n");
 
     operator.put("/s3", TEST_S3_CREDENTIALS.secret);

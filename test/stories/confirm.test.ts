@@ -38,7 +38,7 @@ test("a change is kept when confirmed and rolled back when declined, and a scrip
   expect((await story.type(command, { answers: ["y", "y"] })).status).toBe(0);
   expect([hasAddon(), recorded(), phase()]).toEqual([true, withAddon, "succeeded"]);
 
-  story.note("a script");
+  story.note("A script applies the change without a terminal and confirms it later.");
   operator.put("node.yaml", `${withAddon}upgrades: { automatic: download }\n`);
   await story.type(`${command} --yes`);
   await story.type("status node1");

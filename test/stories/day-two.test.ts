@@ -74,7 +74,7 @@ describe("stories", () => {
     expect(node.state.claim.get()?.by).toBe("enroll");
     await story.type("health ADDRESS");
     await story.type("enroll ADDRESS --code 0000-0000 --fingerprint FINGERPRINT");
-    story.note("somebody else has a CA of his own, and the fingerprint");
+    story.note("Another user knows the node's fingerprint, but has a different CA.");
     operator.put("/home/eve/.corium/config.yaml", `nodes:\n  ${node.address}:\n    fingerprint: ${node.fingerprint}\n`);
     await story.type("pki init", { home: "/home/eve" });
     const rogue = await story.type("status ADDRESS", { home: "/home/eve" });
@@ -85,7 +85,7 @@ describe("stories", () => {
   test("apply adds an add-on, is idempotent, refuses a rename or a dropped add-on, and sets a timer without a restart", async () => {
     await claim();
     node.bootstrap(base);
-    story.note("the node has bootstrapped");
+    story.note("The node has finished bootstrapping.");
     await story.type("status node1");
     write("node.yaml", withAddon);
     await story.type("diff node1 --file node.yaml");
@@ -97,13 +97,13 @@ describe("stories", () => {
     };
     expect(config.spec.extensions.helm.charts.map(({ name }) => name)).toEqual(["metallb"]);
 
-    story.note("the same again: nothing is written, nothing restarts");
+    story.note("Applying the same document again writes nothing and restarts nothing.");
     const before = fingerprintOfFiles();
     const pid = node.machine.unitTable.get("k0scontroller.service")?.mainPid;
     await story.type("apply node1 --file node.yaml --yes");
     await story.type("diff node1 --file node.yaml");
 
-    story.note("what the node is can't change, and what it runs is not dropped by leaving it out");
+    story.note("The node cannot be renamed, and an apply cannot remove or move an installed add-on.");
     write("renamed.yaml", withAddon.replace("node1", "node2"));
     const renamed = await story.type("apply node1 --file renamed.yaml --yes");
     expect([renamed.status, renamed.err.includes("node.name")]).toEqual([1, true]);
@@ -115,7 +115,7 @@ describe("stories", () => {
     expect([moved.status, moved.err.includes("kubectl delete chart")]).toEqual([1, true]);
     expect(fingerprintOfFiles()).toBe(before);
 
-    story.note("upgrades are a timer: nothing restarts");
+    story.note("The upgrade settings only change a timer, so nothing restarts.");
     write("timer.yaml", `${withAddon}upgrades:\n  automatic: download\n  schedule: Mon 03:00\n`);
     await story.type("apply node1 --file timer.yaml --yes");
     expect(node.machine.unitTable.get("k0scontroller.service")?.mainPid).toBe(pid ?? -1);
@@ -154,7 +154,7 @@ describe("stories", () => {
     expect(node.machine.text("/etc/k0s/k0s.yaml")).toBe(before ?? "");
     expect(node.state.baseline.get()?.document.text).toBe(base);
     delete node.k0s.poison;
-    story.note("k0s takes it now");
+    story.note("The fault is fixed, and k0s now accepts the configuration.");
     expect((await story.type("apply node1 --file node.yaml --yes")).status).toBe(0);
     story.check("undone");
   });
@@ -173,13 +173,13 @@ describe("stories", () => {
     expect((await story.type("status node1 --check")).status).toBe(5);
     expect(node.machine.text("/etc/k0s/k0s.yaml")).toBe(byHand);
 
-    story.note("who may only look is told so, without what stands in k0s.yaml");
+    story.note("A readonly user sees the drift, but not the contents of k0s.yaml.");
     await story.type("pki issue --to /tmp/bob --name bob --role readonly");
     const readonlyDiff = await story.type("diff node1 --dir /tmp/bob");
     expect([readonlyDiff.status, readonlyDiff.out.includes("featureGates")]).toEqual([5, false]);
-    expect(readonlyDiff.out).toContain("/etc/k0s/k0s.yaml was changed");
+    expect(readonlyDiff.out).toContain("/etc/k0s/k0s.yaml was modified");
 
-    story.note("the next apply replaces it, says so, and keeps it");
+    story.note("The next apply overwrites the edit, reports that, and saves a copy.");
     write("node.yaml", withAddon);
     const applied = await story.type("apply node1 --file node.yaml --yes");
     const copy = /saved on the node as (\S+)/.exec(applied.out)?.[1] ?? "";
@@ -193,27 +193,27 @@ describe("stories", () => {
     await claim();
     node.bootstrap(base);
     const config = "/etc/corium/config.yaml";
-    story.note("comments alone are nobody's wish");
+    story.note("A comment is added to the document on the node. That does not count as a change.");
     node.machine.put(config, `# the shop's node\n${base}`);
     expect((await story.type("diff node1")).status).toBe(0);
-    story.note("an add-on");
+    story.note("An add-on is added to the document on the node.");
     node.machine.put(config, withAddon);
     const before = fingerprintOfFiles();
     const edited = await story.type("diff node1");
     expect([edited.status, edited.out.includes("document-edited (restarts-k0s)")]).toEqual([5, true]);
     expect((await story.type("status node1 --check")).status).toBe(5);
-    story.note("another name: that is of the installation");
+    story.note("The node name is changed, but it can only be set at installation.");
     node.machine.put(config, base.replace("node1", "node2"));
     expect((await story.type("diff node1")).out).toContain("install-time-only");
-    story.note("a slip");
+    story.note("The document on the node has a typo.");
     node.machine.put(config, `${base}rolle: worker\n`);
-    expect((await story.type("diff node1")).out).toContain("is not valid");
-    story.note("gone");
+    expect((await story.type("diff node1")).out).toContain("is invalid");
+    story.note("The document on the node is deleted.");
     node.machine.drop(config);
     await story.type("diff node1");
     node.machine.put(config, withAddon);
     expect(fingerprintOfFiles()).toBe(before);
-    story.note("applied, it is what the node runs");
+    story.note("The edit takes effect once it is applied.");
     write("node.yaml", withAddon);
     expect((await story.type("apply node1 --file node.yaml --yes")).status).toBe(0);
     expect((await story.type("diff node1")).status).toBe(0);

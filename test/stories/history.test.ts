@@ -106,7 +106,7 @@ async function callApi({ method, path, body, ifMatch }: ConsoleApiRequest): Prom
 test("the console's r key passes the same gate and asks for confirmation", async () => {
   await apply(timer("Mon 03:00"));
   expect(await typeAtConsole("q")).toContain("upgrades");
-  expect(await typeAtConsole("another name")).toContain("that is not node1");
+  expect(await typeAtConsole("another name")).toContain('the input does not match "node1"');
   expect(running()).toBe(timer("Mon 03:00"));
   expect(await typeAtConsole("node1")).toContain("done: reconciled");
   expect(running()).toBe(BASE);

@@ -86,7 +86,7 @@ test("an interrupted push resumes, and data corrupted by a power loss is detecte
   node.bootstrap(PLAIN);
   node.machine.put(imageBundlePath(INCOMING_IMAGES_DIRECTORY, shop, "part"), "\0".repeat(1000));
   expect(await listed()).toMatchObject([{ state: "partial", sizeBytes: 1000 }]);
-  expect((await push()).err).toContain(`wanted ${shop.sha256}`);
+  expect((await push()).err).toContain(`expected ${shop.sha256}`);
   expect(await listed()).toEqual([]);
   node.machine.put(imageBundlePath(INCOMING_IMAGES_DIRECTORY, shop, "part"), shop.content.slice(0, 1000));
   expect(JSON.parse((await push()).out)).toMatchObject({ state: "in-place", sentBytes: shop.content.length - 1000 });

@@ -224,9 +224,12 @@ describe("cctl peer", () => {
     [`endpoint hub --key ${SHIP} --endpoint 203.0.113.9:1`, "has no peer with the key"],
     [`endpoint hub --key ${publicOf(KEYS.a)} --endpoint nowhere`, "endpoint"],
     [`remove hub --key ${SHIP}`, "has no peer with the key"],
-    [`remove hub --key ${publicOf(KEYS.a)} --overlay wg1`, "--overlay must name one of the overlays on hub (HUB): wg0"],
+    [
+      `remove hub --key ${publicOf(KEYS.a)} --overlay wg1`,
+      /--overlay must name one of the overlays on hub \(\S+\): wg0/,
+    ],
   ])("%s changes nothing", async (line, message) => {
-    expect((await cctl(`peer ${line} --yes`)).err).toContain(message);
+    expect((await cctl(`peer ${line} --yes`)).err).toMatch(message);
     expect(phases()).toEqual([undefined, undefined, undefined]);
   });
 });

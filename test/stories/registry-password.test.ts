@@ -58,7 +58,7 @@ test("rolls back on all nodes if the registry rejects the password from one", as
   fakeRegistryAccepting("n2", "old-word");
   const result = await site.cctl(ROTATE);
   expect([result.status, storedPasswords()]).toEqual([1, ["old-word", "old-word", "old-word"]]);
-  expect(result.err).toMatch(/r\.net rejected the new password from n2 .*answers 401/);
+  expect(result.err).toMatch(/r\.net rejected the new password from n2 .*responded with HTTP status 401/);
   expect(JSON.stringify(result)).not.toContain("-word");
 });
 

@@ -106,7 +106,7 @@ test("removes the dead controller from etcd, joins the new one without printing 
 
 test("reports a failed join, and rerunning the command resumes it", async () => {
   doesJoinFail = true;
-  expect((await site.cctl(REPLACE)).err).toMatch(/n3 is out of the cluster.*no route/s);
+  expect((await site.cctl(REPLACE)).err).toMatch(/n3 was removed from the cluster.*no route/s);
   doesJoinFail = false;
   const again = await site.cctl(REPLACE);
   expect(again.out).toContain("n3 was not found in the cluster");
@@ -121,7 +121,7 @@ test("replaces a worker under the same name without restarting any controller", 
 test.each([
   [REPLACE.replace("n3", "n2"), "controller n2 is still running"],
   [REPLACE.replace("n3", "n1"), "cannot remove n1: it is the node handling this request"],
-  [REPLACE.replace("n3", "w2"), "w2 is Ready"],
+  [REPLACE.replace("n3", "w2"), "w2 is still Ready"],
   [REPLACE.replace("n3", "w1"), "w1 was a worker"],
   [REPLACE.replace("n3", "n_3!"), "expected a hostname"],
   [REPLACE.replace("n4", "n2"), "already in service"],

@@ -38,7 +38,10 @@ test("revokes every certificate with the name on every node, and no others", asy
   expect((await fleet.type("pki show")).out).not.toContain("revoked");
   expect(await accessStatuses("bob")).toEqual([0, 0, 0]);
   const result = await fleet.type("pki revoke BOB", { answers: ["y"] });
-  expect([result.status, nodeLines(result.out)]).toEqual([0, ["n1 (N1): told", "n2 (N2): told", "n3 (N3): told"]]);
+  expect([result.status, nodeLines(result.out)]).toEqual([
+    0,
+    ["n1 (N1): notified", "n2 (N2): notified", "n3 (N3): notified"],
+  ]);
   expect([await accessStatuses("bob"), await accessStatuses("laptop"), await accessStatuses("eve")]).toEqual([
     [4, 4, 4],
     [4, 4, 4],
@@ -59,7 +62,7 @@ test.each(["operations n2 --output json", "pki revoke bob --output json", "pki r
     const result = await fleet.type("pki revoke bob --yes");
     expect([result.status, nodeLines(result.out)]).toEqual([
       3,
-      ["n1 (N1): told", expect.stringContaining("n2 (N2): NOT told"), "n3 (N3): told"],
+      ["n1 (N1): notified", expect.stringContaining("n2 (N2): NOT notified"), "n3 (N3): notified"],
     ]);
     expect(result.err).toContain("bob may still be accepted by n2 (N2)");
     expect((await fleet.type("operations n2")).status).toBe(3);
@@ -132,7 +135,7 @@ test("bad input revokes nothing", async () => {
   const before = fleet.operator.text(LEDGER);
   for (const [line, status, message] of [
     ["", 2, "there are no revocations to resend"],
-    ["bobby", 1, "known: bob, ann"],
+    ["bobby", 1, "known names: bob, ann"],
     ["bob --serial 0a", 2, "takes only one of"],
     ["--serial xyz", 2, "invalid serial number"],
     ["--file other/client.crt", 1, "not issued by this store's CA"],

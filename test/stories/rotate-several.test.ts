@@ -54,7 +54,7 @@ test("reports where it stopped, and a rerun resumes there", async () => {
   const result = await fleet.type("ca rotate --to new --yes");
   expect([result.status, hasNewCa()]).toEqual([1, [true, false, false]]);
   expect(result.err).toMatch(
-    /stopped because the change failed on n2 .*not now\n {2}n1 \(N1\): applied\n {2}n2 \(N2\): failed\n {2}n3 \(N3\): unchanged/,
+    /stopped because the change failed on n2 .*not now\n {2}n1 \(N1\): up to date\n {2}n2 \(N2\): failed\n {2}n3 \(N3\): unchanged/,
   );
   apply.apply = real;
   expect([(await fleet.type("ca rotate --to new --yes")).status, hasNewCa()]).toEqual([0, [true, true, true]]);

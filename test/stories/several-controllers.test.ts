@@ -74,7 +74,7 @@ describe("cctl apply N1 N2 N3", () => {
     expect(result.status).toBe(0);
     expect(result.out.match(/^plan for /gm)).toHaveLength(1);
     expect(result.out).toContain(
-      "the files are written on all nodes, then applied one node at a time: n1, n3, n2 (leads)\n",
+      "the files are written on all nodes, then applied one node at a time: n1, n3, n2 (leader)\n",
     );
     expect(result.err).toContain("Apply this to n1, n3, n2? [y/N] y\n");
     expect(restarts).toEqual([
@@ -116,7 +116,7 @@ describe("cctl apply N1 N2 N3", () => {
     expect(result.err).toContain(
       "the document was applied on all controllers, but Helm failed to install or upgrade an add-on",
     );
-    expect(result.err).toContain("chart web fails: can't locate chart");
+    expect(result.err).toContain("chart web failed: can't locate chart");
     expect(result.status).toBe(1);
     expect(nodes.filter(({ state }) => state.baseline.get()?.document.text.includes("0.9.9"))).toHaveLength(3);
   });
@@ -210,7 +210,7 @@ describe("cctl apply N1 N2 N3", () => {
     );
     const line = (index: number, stateText: string): string =>
       `  ${NAMES[index]} (${nodeAt(index).address}): ${stateText}\n`;
-    expect(result.err).toContain(line(0, "has it"));
+    expect(result.err).toContain(line(0, "applied"));
     expect(result.err).toContain(line(2, "failed and was rolled back"));
     expect(result.err).toContain(line(1, "rolled back; k0s was not restarted"));
     expect(result.err).toContain("fix the file and apply it to all controllers again");

@@ -96,7 +96,7 @@ test("bad input changes nothing, and a private key is never printed", async () =
     ["add n1 --file private", 1, "contains a private key"],
     ["add n1 --file options", 1, "line 2 of options"],
     ["add n1 n9 --file bob.pub", 1, "n9"],
-    ["revoke --key ann", 1, `there is ${ANN_FINGERPRINT} ann@example.net`],
+    ["revoke --key ann", 1, `existing key: ${ANN_FINGERPRINT} ann@example.net`],
     ["revoke --key=", 1, "none of the nodes has that SSH key"],
     ["add n1 --file bob.pub --dir eve", 4, "role admin"],
     ["revoke n1 --file ann.pub --dir eve", 4, "role admin"],

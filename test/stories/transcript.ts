@@ -54,7 +54,7 @@ function normalizeOutput(text: string, node: StoryNode): string {
       .replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, "TIME")
       .replace(/^\d+ {2}TIME/gm, "SEQ  TIME")
       .replace(/, up \S+$/gm, ", up UPTIME")
-      .replace(/until \d{4}-\d\d-\d\d/g, "until DAY")
+      .replace(/expires \d{4}-\d\d-\d\d/g, "expires DAY")
       .replace(/\d+\.\d s$/gm, "0.0 s")
       .replace(operationIds(node), "OPERATION")
   );

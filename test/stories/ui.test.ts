@@ -128,21 +128,21 @@ test("an apply works by keyboard alone, from a finding through the plan and coun
   await tabTo(page.getByLabel("Confirm within"));
   await keyboard.type("10m");
   await press(button("Plan"));
-  await tabTo(page.getByLabel("Type shop-1 to apply it"));
+  await tabTo(page.getByLabel("Type shop-1 to apply the change"));
   await waitForText("restarts k0scontroller");
   await keyboard.type("shop-");
   expect(await button("Apply").isDisabled()).toBe(true);
   await keyboard.type("1");
   await screenshot("apply");
   await keyboard.press("Enter");
-  await focused(page.getByLabel("Type shop-1 to keep it")).waitFor();
+  await focused(page.getByLabel("Type shop-1 to confirm the change")).waitFor();
   await keyboard.type("shop");
   const timer = await page.getByRole("timer").innerText();
   expect(timer).toMatch(/^\d+:\d\d until rollback$/);
   await page.getByRole("timer").filter({ hasNotText: timer }).waitFor();
   expect(nodes.healthy.state.baseline.get()?.document.text).toBe(uiNodeDocument("shop-1"));
   await keyboard.type("-1\n");
-  await waitForText("shop-1: kept: restarted k0scontroller");
+  await waitForText("shop-1: confirmed: restarted k0scontroller");
   expect(nodes.healthy.state.baseline.get()?.document.text).toBe(uiNodeDocument("shop-1") + ADDON);
 });
 
@@ -202,7 +202,7 @@ test("a readonly certificate gets no Apply tab, and the page shows no verdict af
   await page.goto(pathToFileURL(readonlyUi.file).href);
   await waitForText("OK: shop-1 is healthy and in sync.");
   await link("shop-1").click();
-  await waitForText("processor");
+  await waitForText(/^CPU$/);
   expect([await link("Apply").count(), await page.getByRole("button").allInnerTexts()]).toEqual([0, ["Refresh"]]);
   await readonlyUi.stop();
   await waitForText("has probably exited");

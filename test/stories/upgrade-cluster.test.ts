@@ -74,7 +74,7 @@ test("upgrades controllers first with the leader last, drains nodes that run pod
   cluster.kube.pods = [{ namespace: "shop", name: "web", node: "w1" }];
   duringReboot.w1 = () => (cluster.kube.pods[0]?.node === "w1" ? "its pod is still there" : undefined);
   const result = await cctl("upgrade w1 c1 c2 c3 w2 FILE", { answers: ["y"] });
-  expect(result.out).toContain("one at a time: c2, c3, c1 (leads), w1, w2\n");
+  expect(result.out).toContain("one at a time: c2, c3, c1 (leader), w1, w2\n");
   expect(result.out).toMatch(/plan for c3, w1, w2\n(.*\n){3} {2}the node is drained first\n/);
   expect(result.err.match(/\[y\/N\]/g)).toHaveLength(1);
   expect(boots).toEqual(["c2", "c3 -c3", "c1", "w1 -w1", "w2 -w2"]);
@@ -95,7 +95,7 @@ test("stops at the first failure and reports each node, and a rerun skips finish
   const result = await cctl("upgrade c1 c2 c3 w1 FILE --yes");
   expect(result.err).toContain("k0s did not answer\n");
   expect(result.err).toContain(
-    "  c1: untouched\n  c2: done\n  c3: failed and rolled back to the old release\n  w1: untouched\n",
+    "  c1: not changed\n  c2: done\n  c3: failed and rolled back to the old release\n  w1: not changed\n",
   );
   expect([result.status, touched(), cordoned(), holder()]).toEqual([1, ["c2", "c3"], [], ""]);
 
@@ -120,8 +120,8 @@ test("a disruption budget that blocks the drain cancels the upgrade and uncordon
   cluster.kube.pods = [{ namespace: "shop", name: "db", node: "w1", labels: { app: "db" } }];
   cluster.kube.budgets = [{ namespace: "shop", name: "one", selector: { matchLabels: { app: "db" } }, allowed: 0 }];
   const result = await cctl("upgrade w1 w2 FILE --via c1 --yes");
-  expect(result.err).toContain("pod shop/db is protected by budget shop/one");
-  expect(result.err).toContain("  w1: release staged; still running the old release\n  w2: untouched\n");
+  expect(result.err).toContain("pod shop/db is protected by PodDisruptionBudget shop/one");
+  expect(result.err).toContain("  w1: release staged; still running the old release\n  w2: not changed\n");
   expect([result.status, boots, cordoned(), holder()]).toEqual([1, [], [], ""]);
 });
 
@@ -165,7 +165,7 @@ test("refuses to give a worker a newer k0s than its controllers, all of which mu
   const refused = async (line: string): Promise<string> => (await cctl(`upgrade ${line} ${minor} --yes`)).err;
   expect(await refused("w1")).toContain("not all of its controllers are listed");
   expect(await refused("c1 c2 w1")).toContain("not all of its controllers are listed");
-  expect(await refused("c1 c2 w1 --via c3")).toContain("its controller c3 has v1.36.3+k0s.2");
+  expect(await refused("c1 c2 w1 --via c3")).toContain("v1.36.3+k0s.2 on its controller c3");
   expect(touched()).toEqual([]);
   expect((await cctl(`upgrade c1 c2 c3 w1 ${minor} --yes`)).status).toBe(0);
 });
@@ -217,7 +217,7 @@ test("the Lease blocks other upgrades even after Ctrl-C, and rerunning the comma
   duringReboot.c3 = () => (interrupt.abort(), booted.promise);
   const interrupted = await cctl("upgrade c3 c1 FILE --yes", { signal: interrupt.signal });
   expect(interrupted.err).toContain("the upgrade Lease is still held");
-  expect(interrupted.err).toContain("  c3: unknown; the node continues on its own\n  c1: untouched\n");
+  expect(interrupted.err).toContain("  c3: unknown; the node continues on its own\n  c1: not changed\n");
   expect(cordoned()).toEqual(["c3"]);
 
   for (const store of ["/bob", "/home/ann/.corium"]) {

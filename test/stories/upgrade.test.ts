@@ -43,11 +43,11 @@ test("uploads, shows the plan, prompts and follows until the release is marked g
   expect(result.out).toBe(`n1: sent 600000 of 600000 bytes (585.9 KiB, 100 %)
 plan for n1
   release 1.0.0 (aaaaaaaa) → 1.1.0 (bbbbbbbb)
-  k0s v1.36.3+k0s.2, as before
+  k0s v1.36.3+k0s.2, unchanged
   the node reboots
 n1: 1.1.0 (bbbbbbbb) is staged
-n1: reboots into 1.1.0 (bbbbbbbb)
-n1: runs 1.1.0 (bbbbbbbb), marked good
+n1: rebooting into 1.1.0 (bbbbbbbb)
+n1: running 1.1.0 (bbbbbbbb), marked good
 `);
   expect(result.err).toContain("Upgrade n1? [y/N] y\n");
   expect([result.status, slots.is.running]).toEqual([0, NEW_STORY_RELEASE]);
@@ -55,14 +55,14 @@ n1: runs 1.1.0 (bbbbbbbb), marked good
   expect(again.out).toBe("n1: sent 0 of 600000 bytes (0 B, 0 %)\nn1: already runs this release, nothing to do\n");
   expect(again.status).toBe(0);
 
-  expect((await cctl("rollback n1 --yes")).out).toEndWith("n1: runs 1.0.0 (aaaaaaaa), marked good\n");
+  expect((await cctl("rollback n1 --yes")).out).toEndWith("n1: running 1.0.0 (aaaaaaaa), marked good\n");
 });
 
 test("writes no slot in a dry run, if declined, or without a terminal", async () => {
   const dry = await cctl(
     `upgrade n1 ${bundles.write({ ...NEW_STORY_RELEASE, version: "2.0.0", k0sVersion: "v1.37.0+k0s.0" })} --dry-run`,
   );
-  expect(dry.out).toContain("k0s v1.36.3+k0s.2 → v1.37.0+k0s.0, another minor version\n");
+  expect(dry.out).toContain("k0s v1.36.3+k0s.2 → v1.37.0+k0s.0, a minor version change\n");
   expect(dry.out).toContain("cannot be rolled back: the datastore\n");
   const others = [await cctl("upgrade n1 FILE", { answers: ["n"] }), await cctl("upgrade n1 FILE")];
   expect([dry, ...others].map(({ status }) => status)).toEqual([0, 1, 1]);
@@ -104,7 +104,7 @@ test("after Ctrl-C the node continues, a rollback is refused meanwhile, and upgr
   const booted = Promise.withResolvers<undefined>();
   slots.onTrial = () => (interrupt.abort(), booted.promise);
   const interrupted = await cctl("upgrade n1 FILE --yes", { signal: interrupt.signal });
-  expect([interrupted.status, interrupted.err]).toEqual([130, expect.stringContaining("continues on the node")]);
+  expect([interrupted.status, interrupted.err]).toEqual([130, expect.stringContaining("operation, it continues")]);
   expect((await cctl("upgrade --status n1")).out).toMatch(/on trial\noperation +upgrade, waiting for k0s to respond/);
   expect((await cctl("rollback n1 --yes")).status).toBe(1);
 
@@ -123,7 +123,7 @@ test.each([
   ["upgrade n1 FILE --settle soon", 2, "'soon': expected a duration"],
   ["upgrade n1 FILE --settle 5s", 2, "from 60s to 24h"],
   ["upgrade --status n1 FILE", 2, "not a bundle"],
-  ["upgrade n1 /dev/null", 1, "it is empty"],
+  ["upgrade n1 /dev/null", 1, "the file is empty"],
   ["upgrade n1 FILE.gone", 1, "failed to read the bundle"],
   ["upgrade n1 FILE --via n1", 1, "is not a cluster controller"],
 ])("%s is refused", async (line, status, message) => {

@@ -76,7 +76,7 @@ export function fakeFiles({ call, image: imageFiles, keptEtc, nowMs, onWrite }: 
     keptEtc !== undefined && isPersistentPath(PERSISTENT_ETC_PATHS, path)
       ? keptEtc + path.slice("/etc".length)
       : undefined;
-  const absent = (path: string): { ok: false; error: AppError } => err(appError("ENOENT", `${path} is not there`));
+  const absent = (path: string): { ok: false; error: AppError } => err(appError("ENOENT", `${path} does not exist`));
 
   function set(path: string, node: FakeNode | undefined, isDurable: boolean): void {
     for (const map of isDurable ? [live, durable] : [live]) {
@@ -99,9 +99,9 @@ export function fakeFiles({ call, image: imageFiles, keptEtc, nowMs, onWrite }: 
   function read(path: string, maxBytes?: number): Result<Uint8Array, AppError> {
     const node = live.get(resolve(path));
     if (node === undefined || node.kind === "symlink") {
-      return hasBelow(live, normalize(path)) ? err(appError("EISDIR", `${path} is a folder`)) : absent(path);
+      return hasBelow(live, normalize(path)) ? err(appError("EISDIR", `${path} is a directory`)) : absent(path);
     }
-    if (node.kind === "directory") return err(appError("EISDIR", `${path} is a folder`));
+    if (node.kind === "directory") return err(appError("EISDIR", `${path} is a directory`));
     if (maxBytes !== undefined && node.content.length > maxBytes) {
       return err(appError("EFBIG", `${path} is larger than allowed`));
     }
@@ -136,8 +136,8 @@ export function fakeFiles({ call, image: imageFiles, keptEtc, nowMs, onWrite }: 
       const bytes = whole instanceof Uint8Array ? ok(whole) : await collectStream(whole).then(ok, streamErrorToResult);
       if (!bytes.ok) return bytes;
       return tracked(`files.write ${path}`, () => {
-        if (statOf(path)?.kind === "directory") return err(appError("EISDIR", `${path} is a folder`));
-        if (how.isNew === true && statOf(path) !== null) return err(appError("EEXIST", `${path} is there already`));
+        if (statOf(path)?.kind === "directory") return err(appError("EISDIR", `${path} is a directory`));
+        if (how.isNew === true && statOf(path) !== null) return err(appError("EEXIST", `${path} already exists`));
         setBoth(path, fileNode(bytes.value, how.mode, ownerOf(how)));
         return ok(undefined);
       });
@@ -146,7 +146,7 @@ export function fakeFiles({ call, image: imageFiles, keptEtc, nowMs, onWrite }: 
       tracked(`files.remove ${path}`, () => {
         if (more?.recursive === true) removeTree(normalize(path));
         else if (live.get(path)?.kind === "directory" || (!live.has(path) && hasBelow(live, path))) {
-          return err(appError("EISDIR", `${path} is a folder`));
+          return err(appError("EISDIR", `${path} is a directory`));
         } else setBoth(path, undefined);
         return ok(undefined);
       }),
@@ -164,7 +164,7 @@ export function fakeFiles({ call, image: imageFiles, keptEtc, nowMs, onWrite }: 
     mkdir: (path, how) =>
       tracked(`files.mkdir ${path}`, () => {
         const node = live.get(normalize(path));
-        if (node !== undefined && node.kind !== "directory") return err(appError("EEXIST", `${path} is there already`));
+        if (node !== undefined && node.kind !== "directory") return err(appError("EEXIST", `${path} already exists`));
         setBoth(normalize(path), { ...fileNode(new Uint8Array(), how.mode, ownerOf(how)), kind: "directory" });
         return ok(undefined);
       }),
