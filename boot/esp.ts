@@ -125,7 +125,7 @@ export const writeEspBootEnv = (host: BootHost, device: string, env: BootEnv): P
       "conv=notrunc,fsync",
       "status=none",
     ];
-    const written = await runBootCommand(host, argv, "failed to write the boot environment", encodeBootEnv(env));
+    const written = await runBootCommand(host, argv, "failed to write the GRUB environment block", encodeBootEnv(env));
     if (!written.ok) return written;
     const readBack = await readMountedBootEnv(host, mountPoint);
     if (!readBack.ok) return readBack;
@@ -133,6 +133,6 @@ export const writeEspBootEnv = (host: BootHost, device: string, env: BootEnv): P
       ? ok(undefined)
       : fail(
           "boot-environment",
-          "failed to verify the boot environment: the data read back differs from what was written",
+          "failed to verify the GRUB environment block: the data read back differs from what was written",
         );
   });

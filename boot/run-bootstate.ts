@@ -25,7 +25,7 @@ export async function runBootStateRequest(
   const { slot } = facts;
   const booted = facts.partUuids?.esp;
   if (facts.mode !== "disk" || slot === undefined || booted === undefined) {
-    return fail("not-installed", "there is no boot environment because this system is running from boot media", {
+    return fail("not-installed", "there is no GRUB environment block because this system is running from boot media", {
       hint: "boot from the installed disk",
     });
   }
@@ -69,11 +69,13 @@ async function executeRequest(
   // rewrites it.
   const [first] = read;
   if (found === undefined)
-    return first?.ok === false ? first : fail("boot-environment", "no boot environment was found");
+    return first?.ok === false
+      ? first
+      : fail("boot-environment", "no GRUB environment block was found on the EFI system partition");
   if (found.id !== installation) {
     return fail(
       "boot-environment",
-      `the boot environment belongs to installation ${found.id}, not to this installation (${installation})`,
+      `the GRUB environment block belongs to installation ${found.id}, not to this installation (${installation})`,
     );
   }
   const outcome = evaluateBootStateRequest(found, request, slot);

@@ -49,7 +49,10 @@ export async function runCctlCommand(
   if (dir === undefined || dir === "")
     return reportError(
       io,
-      appError("usage", "no store directory: $HOME is not set, or the given path is empty; pass --dir FOLDER"),
+      appError(
+        "usage",
+        "no directory for cctl's certificates and known nodes: $HOME is not set, or the given path is empty; pass --dir FOLDER",
+      ),
     );
   const hasColour = io.isTerminal && (io.env["NO_COLOR"] ?? "") === "";
   const result = await command.run(

@@ -30,8 +30,9 @@ export function parseProposal<Text>(
 }
 
 /**
- * Returns true if the field is the same in both documents. A key without a value appears in neither. Inside a list its
- * whole entry is compared, because another entry may legitimately omit the key.
+ * Returns true if the field is the same in both documents. Parsing drops a YAML key that has no value, so the field may
+ * be absent from the proposal. If such a field belongs to a list entry, the whole entry is compared instead, because
+ * another entry may legitimately omit the key.
  */
 function isUnchangedField(path: string, proposal: Document, running: Document): boolean {
   const [found] = valuesAt(proposal, path, "here");

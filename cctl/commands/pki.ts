@@ -123,7 +123,9 @@ async function issue(context: CctlContext, args: ParsedArguments): Promise<Resul
     const found = await context.files.stat(other.path(file));
     if (!found.ok) return found;
     if (found.value !== null)
-      return fail("exists", `${other.path(file)} already exists`, { hint: "pass a new directory to --to" });
+      return fail("exists", `${other.path(file)} already exists`, {
+        hint: "pass --to a directory that holds no certificates or keys yet",
+      });
   }
   const nodes = await store.readText("config");
   if (!nodes.ok) return nodes;

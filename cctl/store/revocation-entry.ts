@@ -17,7 +17,7 @@ export function ledgerEntryFromPem(pem: string, operatorCA: string): Result<Cert
   const identity = verifyClientCertificate(der, authority.value);
   if (!identity.ok) {
     const { code, message } = identity.error;
-    return fail("certificate", code === "wrong-ca" ? "the certificate was not issued by this store's CA" : message);
+    return fail("certificate", code === "wrong-ca" ? "the certificate was not issued by your operator CA" : message);
   }
   const { issuer, serial, name, role, notAfterMs } = identity.value;
   const expires = new Date(notAfterMs).toISOString();

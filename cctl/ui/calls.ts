@@ -25,7 +25,7 @@ import { buildOverview } from "./views/overview.ts";
 type AsyncResult<T> = Promise<Result<T, AppError>>;
 
 export interface UiBackend {
-  /** Handles a call from the page. `abortSignal` fires when the page stops waiting. */
+  /** Handles a request from the browser. `abortSignal` fires when the browser stops waiting. */
   readonly call: (name: string, body: unknown, abortSignal: AbortSignal) => AsyncResult<unknown>;
   readonly feed: (body: unknown, onLine: (line: LogFeedLine) => void, abortSignal: AbortSignal) => AsyncResult<unknown>;
 }

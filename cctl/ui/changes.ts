@@ -31,7 +31,7 @@ type ChangeHandlers = {
   ) => Promise<Result<UiCalls[Name]["gets"], AppError>>;
 };
 
-/** A plan that the page has shown. The page refers to it only by ID, so it cannot apply anything else. */
+/** A plan that the web UI has shown. The browser refers to it only by ID, so it cannot apply anything else. */
 interface ShownPlan {
   readonly id: string;
   readonly body: ApplyBody;

@@ -13,7 +13,7 @@ import type { NodePollResult, ObservedOperation } from "./views/snapshot.ts";
 
 /** A node that takes longer than this counts as unreachable. */
 const POLL_TIMEOUT_MS = 30_000;
-/** How long a finished operation stays visible on the page. */
+/** How long a finished operation stays visible in the web UI. */
 const FINISHED_OPERATION_RETENTION_MS = 600_000;
 
 /**

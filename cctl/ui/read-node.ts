@@ -28,12 +28,12 @@ import {
   buildStorageSections,
 } from "./views/sections.ts";
 
-/** The context of a page call that targets one node: its client and its cached status. */
+/** The context of a web UI request that targets one node: the node's client and its cached status. */
 export interface NodeCallContext {
   readonly context: CctlContext;
   readonly client: NodeClient;
   readonly seen: CachedNodeStatus;
-  /** All nodes on the page, including this one. */
+  /** All nodes in the web UI, including this one. */
   readonly all: readonly CachedNodeStatus[];
 }
 
@@ -94,7 +94,7 @@ export const fetchNodeDocument = (
     ({ document }: ConfigAnswer) => document,
   );
 
-/** Streams a node's logs or events until the page disconnects, across node restarts. */
+/** Streams a node's logs or events until the browser disconnects, across node restarts. */
 export function streamNodeFeed(
   { context: { clock, io }, client }: NodeCallContext,
   { of, unit }: LogFeedRequest,

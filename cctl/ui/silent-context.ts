@@ -1,7 +1,7 @@
 import type { CctlContext } from "../cli/context.ts";
 
 /**
- * Returns a context for calls made on behalf of the page. It prints nothing, never prompts, and is also aborted by
+ * Returns a context for calls made on behalf of the web UI. It prints nothing, never prompts, and is also aborted by
  * `abortSignal`.
  */
 export function createSilentContext(context: CctlContext, abortSignal?: AbortSignal): CctlContext {

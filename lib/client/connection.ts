@@ -344,7 +344,7 @@ function describeFailure(error: Error & { code?: string }, where: string): AppEr
     ENOTFOUND: "was not found in DNS",
     EAI_AGAIN: "cannot be resolved: temporary DNS failure",
     EHOSTUNREACH: "is unreachable: no route to host",
-    ENETUNREACH: "is unreachable: no route to its network",
+    ENETUNREACH: "is unreachable: this machine has no route to its network",
     ETIMEDOUT: "did not respond",
     ECONNRESET: "closed the connection",
   };

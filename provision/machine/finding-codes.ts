@@ -53,7 +53,7 @@ export const PLANNING_FINDING_CODES = {
   },
   "same-uuid": {
     meaning: "another disk contains a copy of a filesystem or volume that is mounted or unlocked by UUID",
-    cure: "remove the copy from the machine; otherwise either disk could be the one that is written to",
+    cure: "disconnect the cloned disk; otherwise either disk could be the one that is written to",
   },
   adopted: {
     meaning: "matching storage from an earlier installation is reused, and its data is kept",

@@ -98,7 +98,7 @@ export function checkDisksSafeToRenew(
       return fail(
         "copy",
         `${formatDiskList([disk, copy])} have the same partition UUIDs, so one is a copy of the other`,
-        { hint: "remove the copy from the machine" },
+        { hint: "disconnect the cloned disk" },
       );
     }
     const user = disk.users.find(({ isBusy }) => isBusy);

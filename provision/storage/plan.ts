@@ -108,7 +108,7 @@ function lintDuplicateUuids(parts: readonly StorageEntryPlan[], inventory: DiskI
           code: "same-uuid",
           path: claim.field,
           message,
-          hint: "remove the copy from the machine",
+          hint: "disconnect the cloned disk",
         };
       });
   });

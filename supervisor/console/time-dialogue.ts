@@ -74,7 +74,7 @@ function handleResponse(
     state: { at: "confirm", name: state.name, now, time: now },
     lines: formatForTerminal([
       `${synchronizedMessage}; certificates are checked against ${formatUtcMinute(latest)}, a time that was confirmed earlier`,
-      "if that time was wrong, confirm to check certificates against the clock again:",
+      "if the confirmed time was wrong, discard it and use the clock again:",
       formatTypePrompt(state.name),
       "(or q to go back)",
     ]),

@@ -41,7 +41,7 @@ export interface PlannedRestore {
   readonly hostname: string;
   readonly text: string;
   readonly document: Document;
-  /** The stale controllers that were still reachable during planning. */
+  /** The other controllers that still hold pre-restore data and were reachable during planning. */
   readonly answering: RestoreRecord["former"];
   /** The cluster's current Nodes, or an empty list if the cluster does not respond. */
   readonly nodes: readonly string[];

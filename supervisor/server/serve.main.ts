@@ -91,7 +91,7 @@ export const serveCommand: Command = async (argv, io) => {
     return 1;
   }
   const status = await serve(options, io);
-  // Without the daemon, nothing else would notice a worker that requests the upgrade lock.
+  // The daemon exits when the API is disabled, so a timer takes over granting the upgrade lock to workers.
   if (status === EXIT_API_DISABLED && options.isNode)
     await realHost().systemd.start(UPGRADE_GRANT_TIMER, { noBlock: true });
   return status;

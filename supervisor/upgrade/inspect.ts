@@ -94,7 +94,7 @@ export async function readNodeKubernetesSnapshot(
 /** Returns the time of this boot by the wall clock as it is set now. */
 export const computeBootTimeMs = (clock: Clock): number => clock.nowMs() - clock.monotonicMs();
 
-/** Captures the Kubernetes health that gate B expects to see again after the reboot. */
+/** Captures the Kubernetes health that the trial boot expects to see again after the reboot. */
 export async function captureKubernetesHealth(
   ports: HealthInspectionPorts,
   document: Document,

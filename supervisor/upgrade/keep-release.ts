@@ -18,7 +18,10 @@ import {
 } from "./records.ts";
 import { UPGRADE_STEPS } from "./steps.ts";
 
-/** `gateFailure` is set if the slot had to be marked good before gate B and then failed that gate. */
+/**
+ * Finishes a trial boot whose release stays installed. `gateFailure` is set if the slot had to be marked good before
+ * the Kubernetes health check (gate B) and then failed that check.
+ */
 export async function finishKeptTrial(
   ports: UpgradeNodePorts,
   trial: TrialRecord,
@@ -45,8 +48,8 @@ export async function finishKeptTrial(
 }
 
 /**
- * Runs at daemon startup. A trial whose slot is marked good before gate B removes its flag file, so no unit resumes it
- * after a reboot and it must be finished here.
+ * Runs at daemon startup. A trial whose slot is marked good before the Kubernetes health check (gate B) removes its
+ * flag file, so no unit resumes it after a reboot and it must be finished here.
  */
 export async function finishInterruptedKeptTrial(ports: UpgradeNodePorts): Promise<void> {
   const { host, paths, state } = ports;

@@ -50,7 +50,7 @@ export function createBalancerReachabilityWatcher(
     const published = await readPublishedControllers(host, state.baseline.get()?.k0sVersion ?? "");
     const restartedFor = published.join(", ");
     if (restartedFor === memory.value.restartedFor || published.some((each) => targets.includes(each))) return;
-    // Restored data lists the stale controllers until the new leader rewrites it.
+    // Restored data lists the pre-restore controllers until the new leader rewrites it.
     const reachable = await Promise.all(published.map((each) => isEndpointResponding(host, each)));
     if (!reachable.includes(true) || state.operations.running() !== undefined) return;
     memory.value = { ...memory.value, restartedFor };

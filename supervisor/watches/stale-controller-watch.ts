@@ -24,7 +24,7 @@ type StaleControllers = RestoreRecord["former"];
 
 const POLL_MS = 30_000;
 /**
- * The files under k0s's pki directory used to probe a stale controller: the CA that verifies it, and the client
+ * The files under k0s's pki directory used to probe a pre-restore controller: the CA that verifies it, and the client
  * certificate and key that it accepts.
  */
 const PROBE_CERTIFICATE_FILES = {

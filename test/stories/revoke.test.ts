@@ -138,7 +138,7 @@ test("bad input revokes nothing", async () => {
     ["bobby", 1, "known names: bob, ann"],
     ["bob --serial 0a", 2, "takes only one of"],
     ["--serial xyz", 2, "invalid serial number"],
-    ["--file other/client.crt", 1, "not issued by this store's CA"],
+    ["--file other/client.crt", 1, "not issued by your operator CA"],
     ["--file bob/client.key", 1, "contains no PEM certificate"],
     ["--file bob/operator-ca.pem", 1, "cannot be used as a client certificate"],
     ["ann --dir bob", 4, "requires an admin certificate"],

@@ -28,7 +28,7 @@ export function formatRestorePlan(label: string, plan: RestoreAnswer, nowMs: num
 }
 
 /**
- * Formats the steps that reset and rejoin the stale controllers, or an empty string if there are none. `node` is the
+ * Formats the steps that reset and rejoin the pre-restore controllers, or "" if there are none. `node` is the
  * operator's name for the restored node.
  */
 export function formatRejoinInstructions(node: string, plan: RestoreAnswer): string {

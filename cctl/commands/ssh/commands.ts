@@ -227,7 +227,7 @@ function formatNodePlan(
   { client: { label }, keys, apply }: NodePlan,
 ): string {
   if (apply === undefined)
-    return `${escapeControlChars(label)} ${verb === "add" ? "already has the key" : "does not have the key"}\n`;
+    return `${escapeControlChars(label)} ${verb === "add" ? "already has the SSH key" : "does not have the SSH key"}\n`;
   const lines = keys.map((key) => `  ${verb === "add" ? "+" : "-"} ${escapeControlChars(formatSshKey(key))}`);
   // The key lines replace the `access` field and its file in the plan. Everything else that the apply would do stays
   // visible.

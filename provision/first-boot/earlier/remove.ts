@@ -11,7 +11,7 @@ import type { RemoveLeftoversStep } from "../model.ts";
 import type { DocumentLeftovers } from "./plan.ts";
 import { applyPartFiles } from "../../parts/change.ts";
 
-/** Returns those possible leftovers that exist on this machine. */
+/** Checks which of the files and crypttab entries that an earlier document may have written exist on this machine. */
 export async function findDocumentLeftovers(
   host: Pick<Host, "files">,
   candidates: DocumentLeftovers,
