@@ -10,7 +10,7 @@ test("warns that ds=nocloud-net;s=… is ignored and suggests corium.config=", (
     "ds=nocloud-net;s=https://seed.example.net/n1/ on the kernel command line is ignored because Corium does not run cloud-init; use corium.config=https://seed.example.net/n1/user-data instead",
   ]);
   expect(warningsFor("ds='nocloud;h=n1;seedfrom=http://10.0.0.1/'")[0]).toEndWith(
-    "give corium.config=http://10.0.0.1/user-data with corium.config.sha256= instead",
+    "use corium.config=http://10.0.0.1/user-data with corium.config.sha256= instead",
   );
   expect(warningsFor("ci.ds=Ec2")).toHaveLength(1);
   expect(warningsFor("cloud-config-url=https://ann:secret@h.example/c?key=secret").join()).not.toContain("secret");

@@ -80,7 +80,7 @@ describe("no document is found", () => {
 
   test("reports an empty file as empty, and not also as missing", async () => {
     const looked = await searchReport({ files: { [NODE_CONFIG]: "" } });
-    expect(looked.filter((line) => line.includes("/etc/corium"))).toEqual([`${NODE_CONFIG} is no answer: it is empty`]);
+    expect(looked.filter((line) => line.includes("/etc/corium"))).toEqual([`skipped ${NODE_CONFIG}: it is empty`]);
   });
 });
 
@@ -146,7 +146,7 @@ describe("precedence", () => {
     }
     const none = await find({ seeds: [cidataSeed("users: [{name: ops}]\n")] });
     expect(none.kind).toBe("none");
-    expect(none.notes.join()).toContain(`${origin} is no answer`);
+    expect(none.notes.join()).toContain(`skipped ${origin}`);
   });
 
   test("finds nothing when there is no source", async () => {
@@ -157,7 +157,7 @@ describe("precedence", () => {
     const seeds = [cidataSeed("#cloud-config\nssh_authorized_keys: [a]\n")];
     const source = expectFound(await find({ files: { [IMAGE_CONFIG]: single }, seeds }));
     expect(source.origin).toBe(IMAGE_CONFIG);
-    expect(source.notes.join()).toContain("user-data on /dev/sr0 (CIDATA) is no answer");
+    expect(source.notes.join()).toContain("skipped user-data on /dev/sr0 (CIDATA)");
   });
 
   test("skips user-data that is a script, but uses a malformed cloud-config that has a corium block", async () => {
@@ -251,15 +251,15 @@ describe("seed media", () => {
           seeds: [usbSeed(worker("a")), cidataSeed(`corium: {${"role: worker, join: {token: b}"}}\n`)],
         }),
       ).text,
-    ).toContain("different things");
+    ).toContain("two different documents");
   });
 
   test("that cannot be read stop the search, even if another seed is valid", async () => {
-    const content = err(appError("seed", "/dev/sdc1 can't be mounted: timed out"));
+    const content = err(appError("seed", "failed to mount /dev/sdc1: timed out"));
     const hung: SeedFile = { origin: "config.yaml on /dev/sdc1 (CORIUM)", isOurs: true, content };
     const { text } = expectFailed(await find({ files, seeds: [usbSeed(single), hung] }));
     expect(text).toContain("config.yaml on /dev/sdc1 (CORIUM)");
-    expect(text).toContain("did not end in time");
+    expect(text).toContain("timed out");
   });
 
   test("are skipped if empty, but stop the search if config.yaml is misspelt", async () => {
@@ -346,7 +346,7 @@ describe("corium.config=", () => {
 
   test("refuses plain http without a hash, and with a hash warns about secrets in the document", async () => {
     expect(expectFailed(await find({ cmdline: "corium.config=http://h/a", http: serve(single) })).text).toContain(
-      "plain http",
+      "unencrypted http",
     );
     const document = "role: worker\njoin: {token: hunter2}\n";
     const cmdline = `corium.config=http://h/a corium.config.sha256=${sha256Of(document)}`;

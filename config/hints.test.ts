@@ -37,13 +37,13 @@ describe("YAML", () => {
 
   test("refuses a lone surrogate, which can arrive in a JSON request", () => {
     expect(formattedFindings("role: single\nnode: {name: a\ud83d}\n")).toStartWith(
-      "2:15: error: half of a character stands here",
+      "2:15: error: invalid Unicode character",
     );
-    expect(formattedFindings("\ude07")).toStartWith("1:1: error: half of a character stands here");
+    expect(formattedFindings("\ude07")).toStartWith("1:1: error: invalid Unicode character");
     expect(formattedFindings("node: {name: 😇}\n")).not.toContain("half");
     // An escaped lone surrogate is refused too, because it would be altered in every file generated from it.
     expect(formattedFindings('role: single\naddons: [{name: a, chart: "b/\\ud83d"}]\n')).toContain(
-      "addons[0].chart: half of a character",
+      "addons[0].chart: invalid Unicode character",
     );
     expect(formattedFindings('role: single\naddons: [{name: a, chart: "b/\\ud83d\\ude07"}]\n')).not.toContain("half");
   });
@@ -55,23 +55,21 @@ describe("YAML", () => {
 
 describe("pasted text", () => {
   test("points out a no-break space or an invisible character", () => {
-    expect(formattedFindings("role:\u00a0single\n")).toContain(
-      "a no-break space (U+00A0) stands in column 6 of this line",
-    );
+    expect(formattedFindings("role:\u00a0single\n")).toContain("column 6 of this line has a no-break space (U+00A0)");
     expect(formattedFindings("role: single\nnode:\n  name:\u00a0c1\n")).toContain(
-      "(U+00A0) stands in column 8 of this line",
+      "column 8 of this line has a no-break space (U+00A0)",
     );
     expect(formattedFindings('role: single\nnode: {name: "c1\u200b"}\n')).toContain("an invisible character (U+200B)");
     expect(formattedFindings("\ufeffrole: singel # a\u00a0b\n")).toContain("did you mean single?");
   });
 
   test("recognizes a Markdown code fence", () => {
-    expect(formattedFindings("```yaml\nrole: single\n```\n")).toContain("take the lines with ``` out");
+    expect(formattedFindings("```yaml\nrole: single\n```\n")).toContain("remove the lines with ```");
   });
 
   test("recognizes an unrendered template placeholder", () => {
     for (const text of ["node: {name: {{ host }}}", "node:\n  name: {{ host }}", "node:\n  name: {{ host }}-1"]) {
-      expect(formattedFindings(`role: single\n${text}\n`)).toContain("a template that nobody has filled in");
+      expect(formattedFindings(`role: single\n${text}\n`)).toContain("an unrendered template placeholder");
     }
     expect(parseDocument("role: single\nnode:\n  name: {{ host }}\n", { nowMs: 0 }).findings).toHaveLength(1);
     expect(formattedFindings('role: single\naddons: [{name: a, chart: "oci://a/b", values: {a: "{{ x }}"}}]\n')).toBe(
@@ -88,15 +86,17 @@ describe("unknown keys", () => {
   test("says where the keys of a k0s.yaml belong", () => {
     for (const text of ["extensions: {helm: {}}", "k0s: {extensions: {helm: {}}}"]) {
       expect(formattedFindings(`role: single\n${text}\n`)).toContain(
-        "charts belong into addons; what else k0s.yaml has as extensions",
+        "put charts in addons, and other extensions settings from k0s.yaml",
       );
     }
-    expect(formattedFindings("role: single\nk0s: {spec: {}}\n")).toContain("as spec goes below k0s.patch");
+    expect(formattedFindings("role: single\nk0s: {spec: {}}\n")).toContain(
+      "spec settings from k0s.yaml under k0s.patch",
+    );
   });
 
   test("suggests indenting a field that follows its empty block", () => {
     expect(formattedFindings("role: single\nnode:\nname: x\n")).toContain(
-      "indent it if it belongs to node: above, which has name",
+      "name is a field of node: above; indent the line if it belongs there",
     );
     expect(formattedFindings("role: single\nnode: {}\nname: x\n")).toContain('did you mean "node"?');
     expect(formattedFindings("role: single\nwireguard:\nlistenPort: 1\n")).toContain("belongs to wireguard: above");
@@ -134,9 +134,11 @@ k0s: {patch: {spec: {x: -.inf}}}
   });
 
   test("does not claim that an IPv6 address with two :: has a port", () => {
-    expect(formattedFindings('role: single\ncluster: {endpoint: "2001:db8::1::2"}\n')).not.toContain("has a port");
+    expect(formattedFindings('role: single\ncluster: {endpoint: "2001:db8::1::2"}\n')).not.toContain(
+      "must not include a port",
+    );
     for (const text of ["a.example:6443", "192.0.2.1:6443", "[2001:db8::1]:6443"]) {
-      expect(formattedFindings(`role: single\ncluster: {endpoint: "${text}"}\n`)).toContain("has a port");
+      expect(formattedFindings(`role: single\ncluster: {endpoint: "${text}"}\n`)).toContain("must not include a port");
     }
   });
 });
@@ -144,6 +146,6 @@ k0s: {patch: {spec: {x: -.inf}}}
 test("lists the allowed values instead of suggesting quotes when an enum field is `true`", () => {
   const [finding] = parseDocument("role: single\nupgrades: {automatic: true}\n", { nowMs: 0 }).findings;
   expect(finding?.path).toBe("upgrades.automatic");
-  expect(JSON.stringify(finding)).not.toContain("quote it");
+  expect(JSON.stringify(finding)).not.toContain("quote the");
   expect(JSON.stringify(finding)).toContain("download");
 });

@@ -113,7 +113,7 @@ describe("a secret in the position of a key", () => {
     const shown = findings(text).map(formatFinding).join("\n");
     for (const part of ["rpPw77", "234567", "horse"]) expect(shown).not.toContain(part);
     expect(paths(text).filter((path) => path.startsWith("ha.…"))).toHaveLength(3);
-    expect(shown).toContain("known here: enabled, virtualIP");
+    expect(shown).toContain("valid keys here: enabled, virtualIP");
   });
 
   test("is hidden when it is a duplicate key below its own field", () => {

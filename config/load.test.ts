@@ -123,7 +123,7 @@ describe("null values", () => {
     ["luks: [{name: data, device: {type: ssd, wwn: null}}]", "luks[0].device.wwn"],
   ])("are refused in a disk selector, which could otherwise match and erase the wrong disk: %s", (text, path) => {
     expect(errors(`role: single\n${text}\n`)).toMatchObject([
-      { path, code: "missing", hint: expect.stringContaining("give it a value") },
+      { path, code: "missing", hint: expect.stringContaining("set a value") },
     ]);
     // A stored document keeps the meaning that it had when it was applied.
     const stored = parseDocument(`role: single\n${text}\n`, { nowMs: ALREADY_APPLIED_TIME });
@@ -172,9 +172,9 @@ describe("value types", () => {
   test("refuses non-string label values with the path and a hint to quote them", () => {
     const found = errors("role: single\nnode: {labels: {gpu: true, rack: 12, zone: 1e3}}\n");
     expect(found.map(({ path, hint }) => `${path} ${hint}`)).toEqual([
-      'node.labels.gpu quote it: "true"',
-      'node.labels.rack quote it: "12"',
-      'node.labels.zone quote it: "1e3"',
+      'node.labels.gpu quote the value: "true"',
+      'node.labels.rack quote the value: "12"',
+      'node.labels.zone quote the value: "1e3"',
     ]);
   });
 

@@ -171,7 +171,7 @@ describe("k0s exits and systemd restarts it", () => {
     }));
     const failure = await run(stepsOf(controller), machine(k0s).context);
     expect(failure).toMatch(
-      /^k0s:ready: waited 15 min for k0s to answer: .*(?:ended|started again) \(no (?:etcd|API)\)/,
+      /^k0s:ready: waited 15 min for k0s to respond: .*(?:ended|started again) \(no (?:etcd|API)\)/,
     );
   });
 
@@ -195,7 +195,7 @@ test("a hanging k0s status times out and is reported", async () => {
       ? { exitCode: null, signal: "SIGTERM", timedOut: true, durationMs: request.timeoutMs ?? 0 }
       : hanging.program(request, host),
   );
-  expect(await run(stepsOf(controller), context)).toStartWith("k0s:ready: waited 15 min for k0s to answer");
+  expect(await run(stepsOf(controller), context)).toStartWith("k0s:ready: waited 15 min for k0s to respond");
   expect(messages.at(-1)).toBe("waiting for k0s to respond: k0s status: timed out after 10 s");
 });
 
@@ -272,7 +272,7 @@ describe("a join token that the cluster refuses", () => {
       },
     };
     const failure = await run(stepsOf(worker), { ...context, host: { ...fake, systemd } });
-    expect(failure).toStartWith("k0s:ready: the cluster refuses the join token (401)");
+    expect(failure).toStartWith("k0s:ready: the cluster rejected the join token (401)");
   });
 
   test("also fails the step when k0s exits before each poll", async () => {
@@ -283,7 +283,7 @@ describe("a join token that the cluster refuses", () => {
     }));
     const { context } = machine(k0s);
     const failure = await run(stepsOf(worker), { ...context, secrets: token("QUJD") });
-    expect(failure).toStartWith("k0s:ready: the cluster refuses the join token (401)");
+    expect(failure).toStartWith("k0s:ready: the cluster rejected the join token (401)");
   });
 
   test("does not count against a later token", async () => {
@@ -312,7 +312,7 @@ describe("a join token that the cluster refuses", () => {
       `bootstrap.go:297] "Failed to connect to apiserver" err="the server has asked for the client to provide credentials"`,
     );
     const before = fake.clock.monotonicMs();
-    expect(await run(stepsOf(worker), context)).toStartWith("k0s:ready: the cluster refuses the join token (401)");
+    expect(await run(stepsOf(worker), context)).toStartWith("k0s:ready: the cluster rejected the join token (401)");
     expect(fake.clock.monotonicMs() - before).toBeLessThan(120_000);
   });
 
@@ -325,7 +325,7 @@ describe("a join token that the cluster refuses", () => {
     k0s.exits = [stuck, stuck, stuck];
     const { context, messages } = machine(k0s);
     expect(await run(stepsOf(worker), { ...context, secrets: token("QUJD") })).toBeUndefined();
-    expect(messages.join("\n")).toContain("`cctl remove-unfinished-member CONTROLLER` on a controller in service");
+    expect(messages.join("\n")).toContain("`cctl free-member CONTROLLER` on a running controller");
   });
 });
 

@@ -21,7 +21,7 @@ test("refuses a second operation until the first has finished, and finishes each
   const event = { kind: "drained", severity: "info", message: "done" } as const;
   expect(again()).toMatchObject({ ok: false, error: { id: run.id } });
   run.succeed(event);
-  expect(() => run.succeed(event)).toThrow("over already");
+  expect(() => run.succeed(event)).toThrow("has already finished");
   expect(state.events.last()).toMatchObject([event]);
   expect(again().ok).toBe(true);
 });

@@ -80,7 +80,7 @@ describe.each([
     ]);
     expect([one.recorded()?.nodeIp, one.node.address]).toEqual([NEW_NODE_ADDRESS, NEW_NODE_ADDRESS]);
     expect(one.etcd.peerUrl).toBe(`https://${head === LONE_CONTROLLER ? NEW_NODE_ADDRESS : OLD_NODE_ADDRESS}:2380`);
-    const message = `this node's address in the cluster is ${NEW_NODE_ADDRESS} now, in the place of ${OLD_NODE_ADDRESS}`;
+    const message = `the node's cluster address changed to ${NEW_NODE_ADDRESS} (was ${OLD_NODE_ADDRESS})`;
     expect(one.service.state().events.last()).toContainEqual(expect.objectContaining({ kind: "moved", message }));
     expect(await one.move()).toMatchObject({ answer: { status: "unchanged" } });
   });
@@ -152,12 +152,12 @@ test.each([
   [
     "k0s does not come up",
     (one: ReturnType<typeof createMovableNode>) => (one.k0s.poison = NEW_NODE_ADDRESS),
-    "again and again",
+    "is in a crash loop",
   ],
   [
     "the Node keeps the old address",
     (one: ReturnType<typeof createMovableNode>) => (one.node.isStuck = true),
-    `it has ${OLD_NODE_ADDRESS}`,
+    `the Node reports ${OLD_NODE_ADDRESS}`,
   ],
 ])("rolls back automatically when %s", async (_, breakNode, expectedText) => {
   const one = createMovableNode(SINGLE);
@@ -190,7 +190,7 @@ describe("a node whose DHCP lease has changed", () => {
     one.workers = ["w1"];
     const outcome = await one.move("");
     expect(outcome).toMatchObject({
-      answer: { consequences: expect.arrayContaining([expect.stringContaining("is leased")]) },
+      answer: { consequences: expect.arrayContaining([expect.stringContaining("is a DHCP lease")]) },
     });
     await one.tell(outcome);
     expect([one.naming(OLD_NODE_ADDRESS), one.etcd.peerUrl]).toEqual([[], `https://${NEW_NODE_ADDRESS}:2380`]);
@@ -200,7 +200,7 @@ describe("a node whose DHCP lease has changed", () => {
   test("rolls back without waiting for k0s if the first controller turns out to have peers", async () => {
     const one = await createNodeWithChangedLease(LONE_CONTROLLER);
     one.k0s.controlPlane.members = ["n1", "n2"];
-    expect(errorOf(await one.move(""))).toMatch(/taken back.*etcd has 2 members/);
+    expect(errorOf(await one.move(""))).toMatch(/rolled back.*etcd has 2 members/);
     expect(one.fake.text(K0S_CONFIG)).not.toContain(NEW_NODE_ADDRESS);
     const k0sCalls = one.fake.calls.filter((call) => /^systemd\.(?:start|stop|restart) k0s/.test(call));
     expect(k0sCalls.slice(1).map((call) => call.split(/[. ]/)[1])).toEqual(["restart", "stop", "start"]);
@@ -208,7 +208,7 @@ describe("a node whose DHCP lease has changed", () => {
 
   test("is refused if it is a controller that joined others", async () => {
     expect(errorOf(await (await createNodeWithChangedLease(`${LONE_CONTROLLER}\n${JOIN}`)).move(""))).toContain(
-      "has joined others",
+      "joined an existing cluster",
     );
   });
 });
@@ -230,26 +230,26 @@ const OVERLAY =
 
 test.each<readonly [string, Refusal]>([
   [
-    "one of the controllers n1, n2",
+    "one of several controllers (n1, n2)",
     { head: LONE_CONTROLLER, prepare: ({ k0s }) => (k0s.controlPlane.members = ["n1", "n2"]) },
   ],
   [
-    "whether there are other controllers",
+    "failed to check whether the cluster has other controllers",
     { head: LONE_CONTROLLER, prepare: ({ fake, unit }) => fake.systemd.stop(unit) },
   ],
-  ["etcd could not be told", { head: LONE_CONTROLLER, prepare: ({ etcd }) => (etcd.refuses = "list") }],
+  ["cannot update the peer address in etcd", { head: LONE_CONTROLLER, prepare: ({ etcd }) => (etcd.refuses = "list") }],
   [
     `these workers can reach this controller only at ${OLD_NODE_ADDRESS}: w1`,
     { head: LONE_CONTROLLER, prepare: (one) => (one.workers = ["w1"]) },
   ],
   ["is cluster.endpoint", { head: `${LONE_CONTROLLER}\ncluster: {endpoint: ${OLD_NODE_ADDRESS}}` }],
-  ["shares an address", { head: `${LONE_CONTROLLER}\n${HA}` }],
-  ["of its overlay", { head: `${SINGLE}\n${OVERLAY}` }],
+  ["has a virtual IP", { head: `${LONE_CONTROLLER}\n${HA}` }],
+  ["is its overlay address", { head: `${SINGLE}\n${OVERLAY}` }],
   ["sets spec.api.address", { head: `${SINGLE}\nk0s: {patch: {spec: {api: {address: ${OLD_NODE_ADDRESS}}}}}` }],
-  [`answers for ${NEW_NODE_ADDRESS} already`, { prepare: ({ network }) => (network.routers = [NEW_NODE_ADDRESS]) }],
-  [`do not give the node ${OLD_NODE_ADDRESS}`, { address: OLD_NODE_ADDRESS }],
-  ["do not say which address", { links: "links: [{match: eno1}, {match: eno2, dhcp4: true}]" }],
-  ["of another family", { links: 'links: [{match: eno1, addresses: ["2001:db8::1/64"]}]' }],
+  [`${NEW_NODE_ADDRESS} is already in use`, { prepare: ({ network }) => (network.routers = [NEW_NODE_ADDRESS]) }],
+  [`do not assign the address ${OLD_NODE_ADDRESS}`, { address: OLD_NODE_ADDRESS }],
+  ["cannot determine the node's address", { links: "links: [{match: eno1}, {match: eno2, dhcp4: true}]" }],
+  ["not in the same IP family", { links: 'links: [{match: eno1, addresses: ["2001:db8::1/64"]}]' }],
   [
     "network.podCIDR",
     {
@@ -258,7 +258,7 @@ test.each<readonly [string, Refusal]>([
       prepare: leaseAmongPods,
     },
   ],
-  [`the node keeps ${OLD_NODE_ADDRESS}`, { links: BOTH }],
+  [`does not change the node's address ${OLD_NODE_ADDRESS}`, { links: BOTH }],
 ])("refuses and changes nothing: %s", async (expectedText, { head = SINGLE, links, address, prepare }) => {
   const one = createMovableNode(head);
   await prepare?.(one);
@@ -270,6 +270,6 @@ test("allows the move if workers connect by DNS name, and the plan says to updat
   const one = createMovableNode(`${LONE_CONTROLLER}\ncluster: {endpoint: k8s.example.net}`);
   one.workers = ["w1"];
   const planned = await one.move(linksYamlForAddress(NEW_NODE_ADDRESS), { isDryRun: true });
-  expect(JSON.stringify(planned)).toContain(`k8s.example.net has to lead to ${NEW_NODE_ADDRESS}`);
+  expect(JSON.stringify(planned)).toContain(`k8s.example.net must point to ${NEW_NODE_ADDRESS}`);
   expect(one.naming(NEW_NODE_ADDRESS)).toEqual([]);
 });

@@ -187,7 +187,7 @@ test("writes k0s.yaml but leaves boot-time files, reports them and does not retr
   expect(await node.run()).toBe("succeeded");
   expect([node.fake.text("/etc/hosts"), node.fake.text(CONFIG)]).toEqual([OLD, node.now.get(CONFIG)]);
   expect(baselineOf(node).renderVersion).toBe(RENDER_VERSION - 1);
-  expect(node.state().events.last().at(-1)?.message).toContain("left for a later change: /etc/hosts");
+  expect(node.state().events.last().at(-1)?.message).toContain("files left pending: /etc/hosts");
   expect(await node.run()).toBeUndefined();
   expect(operations(node)).toEqual(["render succeeded"]);
 });

@@ -88,7 +88,7 @@ describe("a coordinated apply", () => {
     expect(written).toMatchObject({ answer: { status: "written" } });
     const id = operationOf(written);
     expect(one.state().operations.get(id)?.phase).toBe("awaiting-confirmation");
-    expect(one.state().operations.get(id)?.message).toContain("waiting until every controller has it");
+    expect(one.state().operations.get(id)?.message).toContain("waiting until every controller has the change");
     expect([hasNewAddon(one), restarts(one)]).toEqual([true, 0]);
     expect(one.state().baseline.get()?.document.text).toBe(BEFORE);
     // Another apply is refused in the meantime.
@@ -167,7 +167,7 @@ describe("a coordinated apply", () => {
     const id = operationOf(await post(one, ADDON, { isCoordinated: true }));
     k0s.controlPlane = { members: ["n2", "n3"] };
     const done = await confirmOrCancelApply(one.dependencies, id, { word: "confirm", teller });
-    expect(done).toMatchObject({ status: 409, body: { error: expect.stringContaining("n1 not there") } });
+    expect(done).toMatchObject({ status: 409, body: { error: expect.stringContaining("missing: n1") } });
     expect(hasNewAddon(one)).toBe(false);
   });
 

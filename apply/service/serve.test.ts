@@ -60,7 +60,7 @@ test("refuses an apply while config.yaml is a directory", async () => {
   await node.dependencies.host.files.mkdir(path, { mode: 0o755 });
   const refused = {
     status: 503,
-    body: { error: expect.stringMatching(/nothing was changed: .* is a folder.*\n.*move it/) },
+    body: { error: expect.stringMatching(/nothing was changed: .* is a directory.*\n.*move it/) },
   };
   expect(await post(node, ADDON)).toMatchObject(refused);
   expect(node.state().baseline.get()?.document.text).toBe(BEFORE);
@@ -74,7 +74,7 @@ test("refuses an apply while an undo record is damaged, and says how to fix it",
   const directory = `/var/lib/corium/undo/${node.state().operations.list()[0]?.id ?? ""}`;
   node.fake.put(`${directory}/record.json`, '{"operation":');
   const MORE = `${ADDON}backup: {enabled: true}\n`;
-  const wanted = new RegExp(`record.json is damaged.*\\n.*move the folder ${directory} away`);
+  const wanted = new RegExp(`record.json is damaged.*\\n.*move the directory ${directory} away`);
   expect(await post(node, MORE)).toMatchObject({ status: 503, body: { error: expect.stringMatching(wanted) } });
   await node.dependencies.host.files.remove(directory, { recursive: true });
   expect(await post(node, MORE)).toMatchObject({ answer: { status: "reconciled" } });
@@ -87,7 +87,7 @@ test("reports the problems and a way out if this release cannot parse the record
     status: 503,
     body: {
       reason: "baseline-unreadable",
-      error: expect.stringContaining("start the release that took it"),
+      error: expect.stringContaining("boot the release that accepted the document"),
       problems: [{ path: "gone", severity: "error" }],
     },
   });
@@ -102,7 +102,7 @@ test("reports in the plan the manual edits that it will overwrite, and saves the
   node.fake.put("/etc/hosts", "changed, and not replaced by this\n");
   const planned = await post(node, ADDON, { isDryRun: true });
   const lines = planned.kind === "answer" ? planned.answer.consequences.filter((line) => line.includes("by hand")) : [];
-  const copies = lines.map((line) => /kept on the node as (\S+)$/.exec(line)?.[1] ?? "");
+  const copies = lines.map((line) => /saved on the node as (\S+)$/.exec(line)?.[1] ?? "");
   expect(lines.map((line) => line.split(" ")[0])).toEqual([config, "/etc/corium/config.yaml"]);
   for (const copy of copies) expect(node.fake.text(copy)).toBeUndefined();
   expect(await post(node, ADDON)).toMatchObject({ answer: { status: "reconciled" } });
@@ -287,7 +287,7 @@ describe("an add-on that was dropped from the document", () => {
       answer: {
         status: "planned",
         restarted: ["k0scontroller"],
-        consequences: expect.arrayContaining([expect.stringContaining("ingress leaves k0s.yaml")]),
+        consequences: expect.arrayContaining([expect.stringContaining("ingress is removed from k0s.yaml")]),
       },
     });
     expect(await post(node, BEFORE)).toMatchObject({ answer: { status: "reconciled" } });
@@ -312,7 +312,7 @@ describe("an add-on that was dropped from the document", () => {
     Object.assign(k0s, { kubectlFails });
     const refused = await post(node, BEFORE);
     expect(refused).toMatchObject({ status: 409, body: { reason: "immutable" } });
-    expect(JSON.stringify(refused)).toContain("whether it is uninstalled is not known");
+    expect(JSON.stringify(refused)).toContain("cannot tell whether the add-on is uninstalled");
     expect(node.state().baseline.get()?.document.text).toBe(WITH_ADDON);
   });
 

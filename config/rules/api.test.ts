@@ -88,5 +88,5 @@ test("shows the clock's date when a CA has expired or is not valid yet", () => {
     parseDocument(api(`operatorCA: ${inline(pem)}`), { nowMs }).findings.map(({ message }) => message);
   const today = new Date(nowMs).toISOString().slice(0, 10);
   for (const { certificate } of [expired, notYetValid])
-    expect(messagesFor(certificate)).toEqual([expect.stringContaining(`the clock says ${today}`)]);
+    expect(messagesFor(certificate)).toEqual([expect.stringContaining(`the current date is ${today}`)]);
 });

@@ -111,8 +111,10 @@ describe("waiting for Helm after an apply", () => {
       { name: "good", version: "1.1.0" },
       { name: "bad", version: "1.10" },
     ]);
-    expect(!refused.done.ok && refused.done.error.message).toContain("k0s refuses add-on bad (.spec.version: expected");
-    expect(!refused.done.ok && refused.done.error.message).toContain("no add-on of the cluster is");
+    expect(!refused.done.ok && refused.done.error.message).toContain(
+      "k0s rejected add-on bad (.spec.version: expected",
+    );
+    expect(!refused.done.ok && refused.done.error.message).toContain("no add-on in the cluster can be");
     expect(refused.tookMs).toBeLessThan(MINUTE_MS);
     const corrected = await node.apply([
       { name: "good", version: "1.1.0" },
@@ -167,7 +169,7 @@ describe("an interrupted Helm upgrade", () => {
     const startMs = node.fake.clock.monotonicMs();
     node.messages.length = 0;
     await waitForHelmIdle(node.context);
-    expect(node.messages[0]).toContain("waiting for helm before k0s restarts");
+    expect(node.messages[0]).toContain("waiting for helm to finish before k0s restarts");
     expect(node.messages.at(-1)).toBe("helm is still upgrades web; restarting k0s anyway");
     expect(node.fake.clock.monotonicMs() - startMs).toBeLessThan(3 * MINUTE_MS);
     node.k0s.charts.pending.clear();

@@ -35,7 +35,7 @@ test.each([
     [`time="1" level=info msg="a"`, `time="2" level=fatal msg="b"`],
     `time="2" level=fatal msg="b"`,
   ],
-  ["reports the exit code if there is no output", [], "it exited with 1"],
+  ["reports the exit code if there is no output", [], "exited with code 1"],
 ])("%s", (_name, lines, expected) => {
   expect(failed(...lines)).toBe(expected);
 });
@@ -53,6 +53,6 @@ test("names only the failing checks of an API server that is not ready", async (
   const k0s = ({ argv }: { readonly argv: readonly string[] }) =>
     argv.includes("status") ? { stdout: status } : { exitCode: 1, stderr };
   expect(await explainK0sNotReady(fakeHost({ programs: { k0s } }))).toBe(
-    "the API server is not ready: it waits for etcd, rbac/bootstrap-roles",
+    "the API server is not ready: failing checks: etcd, rbac/bootstrap-roles",
   );
 });

@@ -96,7 +96,7 @@ test("the exit reason is k0s's own error, not that of a component or of systemd"
   ];
   expect(findK0sExitReason(journal)).toBe("failed to start controller node components: Etcd health-check timed out");
   const killed = "k0scontroller.service: Main process exited, code=killed, status=9/KILL";
-  expect(findK0sExitReason([...journal, killed])).toBe("it was killed (9/KILL)");
+  expect(findK0sExitReason([...journal, killed])).toBe("the process was killed (9/KILL)");
   expect(
     findK0sExitReason([...journal, "panic: runtime error: index out of range", "", "goroutine 1 [running]:"]),
   ).toBe("runtime error: index out of range");

@@ -129,7 +129,7 @@ describe("watching the virtual IP's holders", () => {
   test("reports a second holder as an error after two observations, and reports the recovery", () => {
     const { kinds, last } = runWatch(true, here, here, both, both, both, here, here);
     expect(kinds).toEqual(["vip-held", "vip-contested", "vip-settled"]);
-    expect(last.events[0]?.message).toContain("one holder again: this node");
+    expect(last.events[0]?.message).toContain("a single holder again: this node");
     expect(runWatch(true, both, both).last.events[0]).toMatchObject({
       severity: "error",
       message: expect.stringContaining("this node and 52:54:00:00:00:02"),

@@ -164,17 +164,17 @@ describe("a backup created by release 0.1.0", () => {
 
 describe("opening a bad backup reports the specific cause", () => {
   test.each([
-    ["is damaged", Buffer.from("text")],
-    ["holds no pki/ca.key", packK0sArchive({ "kine-state-backup.db": "data", "pki/ca.crt": "the CA" })],
-    ["leads outside", packK0sArchive({ "pki/../../x": "", ...K0S_FILES, rest: seededBytes(700_000) })],
+    ["is corrupt", Buffer.from("text")],
+    ["does not contain pki/ca.key", packK0sArchive({ "kine-state-backup.db": "data", "pki/ca.crt": "the CA" })],
+    ["points outside", packK0sArchive({ "pki/../../x": "", ...K0S_FILES, rest: seededBytes(700_000) })],
     [
-      "holds etcd, and its manifest says sqlite",
+      "its datastore is etcd, but its manifest says sqlite",
       packK0sArchive({ "etcd-snapshot.db": "data", "pki/ca.crt": "the CA", "pki/ca.key": "its key" }),
     ],
   ])("refuses an intact file whose k0s archive cannot be restored: %s", async (reason, k0s) => {
     const invalidBackup = unwrap(await encryptSampleBackup(SAMPLE_BACKUP_FACTS, { ...content, k0s }, [ann.recipient]));
     expect(await describeOpenResult(invalidBackup.bytes)).toMatch(
-      new RegExp(`^backup-changed: b.age can't be restored: .*${reason}`),
+      new RegExp(`^backup-changed: b.age cannot be restored: .*${reason}`),
     );
   });
 
@@ -204,7 +204,7 @@ describe("opening a bad backup reports the specific cause", () => {
     const other = (member: InMemoryTarFile) =>
       member.name === "corium.db" ? { ...member, content: Buffer.from("x") } : member;
     expect(await describeOpenResult(await repackWithEdit((all) => all.map(other)))).toContain(
-      "corium.db is not what its manifest says",
+      "corium.db does not match the backup's manifest",
     );
     expect(await describeOpenResult(await repackWithEdit((all) => all.slice(0, -1)))).toContain(
       `files${LONG_PATH} is missing`,
@@ -223,9 +223,11 @@ describe("opening a bad backup reports the specific cause", () => {
   test("distinguishes a wrong key, an invalid key and a file that is not a backup", async () => {
     expect(await describeOpenResult(bytes, eve.key)).toBe("backup-key: b.age was not encrypted for this key");
     expect(await describeOpenResult(bytes, new Secret("k", "AGE-SECRET-KEY-1XYZ"))).toBe(
-      "backup-key: b.age can't be opened",
+      "backup-key: b.age cannot be decrypted",
     );
-    expect(await describeOpenResult(Buffer.from("role: single\n"))).toStartWith("backup-foreign: b.age is no backup");
+    expect(await describeOpenResult(Buffer.from("role: single\n"))).toStartWith(
+      "backup-foreign: b.age is not a backup",
+    );
   });
 
   test("refuses a backup created by a newer release", async () => {
@@ -234,12 +236,12 @@ describe("opening a bad backup reports the specific cause", () => {
     expect(await describeOpenResult(bytes, ann.key, { release: "0.2.0", k0sVersion: "v1.37.0+k0s.0" })).toBe("good");
     for (const older of [{ release: "0.0.9" }, { k0sVersion: "v1.36.3+k0s.1" }, { stateSchema: 3 }]) {
       expect(await describeOpenResult(bytes, ann.key, { ...same, ...older })).toStartWith(
-        "backup-newer: b.age was made by a",
+        "backup-newer: b.age was created by a",
       );
     }
     const manifest = { name: "manifest.json", mode: 0o600, content: Buffer.from('{"format":2,"release":"9.0.0"}') };
     expect(await describeOpenResult(await repackWithEdit(() => [manifest]))).toContain(
-      "a newer release, 9.0.0: it has format 2",
+      "a newer Corium release (9.0.0): the backup has format version 2",
     );
   });
 });

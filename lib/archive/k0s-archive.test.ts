@@ -38,7 +38,7 @@ test.each(["../x", "pki/../../x", "pki/..", "/etc/passwd", "manifests/site/../..
   "refuses the path %s",
   async (name) => {
     expect(await describeInspection(packK0sArchive({ ...FILES, [name]: "x" }))).toEndWith(
-      "a path that leads outside it",
+      "a path that points outside the archive",
     );
   },
 );
@@ -51,9 +51,9 @@ test("refuses symbolic and hard links", async () => {
 });
 
 test.each([
-  ["pki/ca.key", "holds no pki/ca.key"],
-  ["pki/ca.crt", "holds no pki/ca.crt"],
-  ["etcd-snapshot.db", "holds no datastore"],
+  ["pki/ca.key", "does not contain pki/ca.key"],
+  ["pki/ca.crt", "does not contain pki/ca.crt"],
+  ["etcd-snapshot.db", "contains neither an etcd nor an SQLite datastore"],
 ])("refuses an archive whose %s is missing, empty or elsewhere", async (name, why) => {
   const others = Object.fromEntries(Object.entries(FILES).filter(([each]) => each !== name));
   for (const files of [others, { ...others, [name]: "" }, { ...others, [`backup-staging/${name}`]: "x" }]) {
@@ -72,7 +72,7 @@ test("refuses an archive that is truncated anywhere, or has a wrong checksum", a
   const wrong = whole.with(-6, (whole.at(-6) ?? 0) ^ 1);
   const truncatedTar = gzipSync(packTar(MEMBERS, 0).subarray(0, -1024));
   for (const archive of [wrong, truncatedTar, ...[0, 20, whole.length - 1].map((size) => whole.subarray(0, size))]) {
-    expect(await describeInspection(archive)).toContain("is damaged");
+    expect(await describeInspection(archive)).toContain("is corrupt");
   }
 });
 

@@ -122,14 +122,14 @@ describe("openConnection", () => {
     expect(!none.ok && none.error.code).toBe("not-authorised");
     // This peer closes the connection without a TLS alert, so the hint must mention both possible causes.
     const wrong = await get({ ...base, credentials: await credentials(stranger) });
-    expect(!wrong.ok && wrong.error.hint).toContain("another CA");
+    expect(!wrong.ok && wrong.error.hint).toContain("a different CA");
   });
 
   test("reports a closed port as unreachable", async () => {
     const response = await get({ address: { host: "127.0.0.1", port: 1 }, timeoutMs: 2_000 });
     expect(!response.ok && response.error).toMatchObject({
       code: "unreachable",
-      message: "127.0.0.1:1 refuses the connection",
+      message: "127.0.0.1:1 refused the connection",
     });
   });
 
@@ -169,14 +169,14 @@ test("fails instead of hanging when a line handler throws or a line never ends",
   const response = await get({ address: broken.address, timeoutMs: 2_000 }, () => {
     throw new TypeError("no such field");
   });
-  expect(!response.ok && [response.error.code, response.error.message.includes("not understood")]).toEqual([
+  expect(!response.ok && [response.error.code, response.error.message.includes("cannot parse")]).toEqual([
     "protocol",
     true,
   ]);
   const chunk = `100000\r\n${"x".repeat(0x100000)}\r\n`;
   const endless = await serve((socket) => socket.write(head + chunk.repeat(6)));
   const truncated = await get({ address: endless.address, timeoutMs: 2_000 }, () => undefined);
-  expect(!truncated.ok && truncated.error.message).toContain("a line without an end");
+  expect(!truncated.ok && truncated.error.message).toContain("a line that is too long");
 });
 
 /** Serves the text in chunks split at the given offsets. Returns the response, or the reason why it was refused. */
@@ -240,7 +240,7 @@ describe("a response", () => {
       "refused: its answer has headers that are too large",
     );
     expect((await readResponse(`HTTP/1.1 200 OK\r\n\r\n${"x".repeat(2 ** 26 + 1)}`)).slice(0, 99)).toEndWith(
-      "is larger than 64 MiB",
+      "sent a response larger than 64 MiB",
     );
   });
 

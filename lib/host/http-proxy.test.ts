@@ -62,7 +62,9 @@ test("the certificate at the far end of the tunnel is verified", async () => {
 });
 
 test("reports a wrong proxy password without printing it", async () => {
-  const expectedMessage = expect.stringMatching(/^the proxy 127\.0\.0\.1:\d+ wants another user or password$/);
+  const expectedMessage = expect.stringMatching(
+    /^the proxy 127\.0\.0\.1:\d+ requires a valid user and password \(HTTP 407\)$/,
+  );
   expect(await get(proxyWith("wrong"))).toEqual([expectedMessage, CONNECT]);
 });
 

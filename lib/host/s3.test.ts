@@ -31,6 +31,6 @@ test("reports the store's error code, and times out if the store never responds"
   });
   s3.fault = "hangs";
   expect(await bucketOf("shop").list("", 50)).toMatchObject({
-    error: { message: expect.stringContaining("did not answer in time") },
+    error: { message: expect.stringContaining("timed out") },
   });
 });

@@ -126,7 +126,7 @@ testNeeding(NEEDS, "an apply names the chart whose version k0s parses as a numbe
   const charts = [{ name: "web", chartname: "oci://r.example.com/web", namespace: "default", version: "1.2.4" }, own];
   const refused = await node.apply(documentWith(web("1.2.4"), { extensions: { helm: { charts } } }));
   expect(refused).toMatchObject({ status: 409, body: { reason: "chart-failed" } });
-  expect(JSON.stringify(refused)).toContain("k0s refuses add-on own");
+  expect(JSON.stringify(refused)).toContain("k0s rejected add-on own");
 });
 
 testNeeding(NEEDS, "an add-on that never installed can be deleted and then removed from the document", async () => {

@@ -89,7 +89,7 @@ describe("removing an add-on from the document", () => {
     await node.host.systemd.stop("k0scontroller.service");
     const refused = await node.apply(documentWith());
     expect(refused).toMatchObject({ status: 409 });
-    expect(JSON.stringify(refused)).toContain("whether it is uninstalled is not known");
+    expect(JSON.stringify(refused)).toContain("cannot tell whether the add-on is uninstalled");
   });
 
   testNeeding(NEEDS, "is refused by name for each chart that a patch replaces", async () => {

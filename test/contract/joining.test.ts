@@ -81,16 +81,16 @@ describe("with a join token", () => {
     expect(await checkJoin(joinToken, { node: "c2", peerAddress: "127.9.0.2" })).toBe("free");
     expect(await checkJoin(joinToken, { node: "c1" })).toContain(`etcd already has a member 'c1' at ${address}`);
     expect(await checkJoin(joinToken, { node: "c2", peerAddress: address })).toContain(
-      "left behind by an earlier life",
+      "left over from an earlier installation",
     );
-    expect(await checkJoin(joinToken, { node: "w1" })).toContain("the cluster has a node 'w1' already");
+    expect(await checkJoin(joinToken, { node: "w1" })).toContain("a node named 'w1' already exists in the cluster");
   });
 
   testNeeding(["the stand-in"], "a revoked token is reported as refused", async () => {
     for (const role of ["worker", "controller"] as const) {
       const joinToken = await token(role);
       await k0s.run(["token", "invalidate", parseJoinToken(joinToken)?.id ?? ""], { env });
-      expect(await checkJoin(joinToken, { node: "n9" })).toContain("the cluster refuses the join token (401)");
+      expect(await checkJoin(joinToken, { node: "n9" })).toContain("the cluster rejected the join token (401)");
     }
   });
 

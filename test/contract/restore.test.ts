@@ -161,7 +161,7 @@ testNeeding(
     const document = documentOf("c4", d);
     await a.switchOff();
     expect((await uploadAndRestoreBackup(d.api, backup, { document })).json["error"]).toStartWith(
-      `the former cluster is still there: c2 (${b.address}), c3 (${c.address}) answer`,
+      `the old cluster is still running: c2 (${b.address}), c3 (${c.address}) are reachable`,
     );
     for (const each of [b, c]) await each.switchOff();
     expect((await uploadAndRestoreBackup(d.api, backup, { document })).status).toBe(202);

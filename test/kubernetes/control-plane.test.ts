@@ -163,7 +163,7 @@ describe("with its kubelet's credentials a node finds out", () => {
         await cluster.patchStatus("pod", name, { phase: "Pending", containerStatuses }, TEST_NAMESPACE);
       }
       expect(describeWaitingPods((await queryNodePods(host, "w1")) ?? [])).toEqual([
-        "router-1 is being started (image router:2)",
+        "router-1 is starting (image router:2)",
       ]);
       expect(await queryNodePods(host, "w2")).toBeUndefined();
     },
@@ -283,7 +283,7 @@ describe("with a worker's join token", () => {
       );
       await cluster.kubectl("delete", "secret", "-n", "kube-system", "bootstrap-token-abcdef");
       await until("the token to be forgotten", async () =>
-        (await checkJoin(joinToken, "w8")).includes("refuses the join token"),
+        (await checkJoin(joinToken, "w8")).includes("rejected the join token"),
       );
     },
     60_000,

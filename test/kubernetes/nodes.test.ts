@@ -92,7 +92,7 @@ describe("a drain", () => {
       );
       expect(drained).toMatchObject({ ok: true });
       expect(reports[0]).toContain(
-        `pod ${TEST_NAMESPACE}/web-1 is kept by budget ${TEST_NAMESPACE}/web (1 of 1 healthy, 1 wanted)`,
+        `pod ${TEST_NAMESPACE}/web-1 is protected by budget ${TEST_NAMESPACE}/web (1 of 1 healthy, 1 wanted)`,
       );
       expect(reports[0]).toContain(`pod ${TEST_NAMESPACE}/slow-1 has not terminated yet`);
       expect(reports[0]).toContain("the kubelet of w2 is not ready");
@@ -137,7 +137,7 @@ describe("a drain", () => {
         if (reports.length === 1) void cluster.kubectl("delete", "validatingadmissionpolicybinding", policy.name);
       };
       expect(await drainNode({ host: cluster.host, report }, "w5")).toMatchObject({ ok: true });
-      expect(reports[0]).toContain(`pod ${TEST_NAMESPACE}/db-0 may not go: `);
+      expect(reports[0]).toContain(`pod ${TEST_NAMESPACE}/db-0 cannot be evicted: `);
       expect(reports[0]).toContain("the database moves by itself");
     },
   );
