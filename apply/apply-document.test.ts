@@ -363,7 +363,7 @@ describe("helm", () => {
     const restart = calls.indexOf("systemd.restart k0scontroller.service");
     expect(calls.slice(0, restart).filter((call) => call.includes("get secrets"))).toHaveLength(3);
     expect(one.messages).toContain(
-      "waiting for helm to finish before k0s restarts (up to two minutes): it upgrades ingress",
+      "waiting for helm to finish before k0s restarts (up to two minutes): helm is upgrading ingress",
     );
   });
 
@@ -374,7 +374,7 @@ describe("helm", () => {
     const outcome = await one.apply(single({ addons: [ingress] }), { from: single() });
     expect(outcome).toMatchObject({
       status: "chart-failed",
-      error: { message: "chart ingress fails: can't locate chart" },
+      error: { message: "chart ingress failed: can't locate chart" },
     });
     expect(one.fake.text("/etc/k0s/k0s.yaml")).toContain("oci://registry.example.com/ingress");
     expect(await one.recover()).toEqual([]);

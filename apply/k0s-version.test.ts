@@ -65,7 +65,7 @@ test("records neither an older minor version nor the k0s of a trial boot", async
 test("accepts a document that still names the pre-upgrade version, with a warning", async () => {
   const node = createUpgradedNode();
   await node.start();
-  const warnings = [{ code: "k0s-version", hint: expect.stringContaining(`write ${NEW}`) }];
+  const warnings = [{ code: "k0s-version", hint: expect.stringContaining(`set it to ${NEW}`) }];
   expect(await node.apply(documentWithVersion(OLD))).toMatchObject({ answer: { status: "unchanged", warnings } });
 });
 

@@ -18,7 +18,7 @@ test("warns that ds=nocloud-net;s=… is ignored and suggests corium.config=", (
 
 test("warns about a cloud-init seed URL in the SMBIOS serial number", () => {
   expect(warningsFor("", "ds=nocloud;s=https://h.example/\n")[0]).toStartWith(
-    "ds=nocloud;s=https://h.example/ in the firmware's serial number is not used",
+    "ds=nocloud;s=https://h.example/ in the firmware's serial number is ignored",
   );
   expect(warningsFor("", "VMware-56 4d")).toEqual([]);
 });

@@ -58,7 +58,7 @@ describe("no document is found", () => {
   test("lists every location that was searched", async () => {
     expect(await searchReport({})).toEqual([
       "/etc/corium has no config.yaml",
-      `${MEDIUM} has no config.yaml and no user-data`,
+      `${MEDIUM} has no config.yaml or user-data`,
       "no USB drive or disc with a filesystem is attached",
       "corium.config= is not on the kernel command line",
       "/usr/share/corium has no config.yaml",
@@ -74,13 +74,13 @@ describe("no document is found", () => {
     const looked = await searchReport({ files });
     expect(looked).toContain("/etc/corium has no config.yaml (found 'config.yml': rename to config.yaml)");
     expect(looked).toContain(
-      `${MEDIUM} has no config.yaml and no user-data (found 'config.yaml.txt': rename to config.yaml)`,
+      `${MEDIUM} has no config.yaml or user-data (found 'config.yaml.txt': rename to config.yaml)`,
     );
   });
 
   test("reports an empty file as empty, and not also as missing", async () => {
     const looked = await searchReport({ files: { [NODE_CONFIG]: "" } });
-    expect(looked.filter((line) => line.includes("/etc/corium"))).toEqual([`skipped ${NODE_CONFIG}: it is empty`]);
+    expect(looked.filter((line) => line.includes("/etc/corium"))).toEqual([`skipped ${NODE_CONFIG}: the content is empty`]);
   });
 });
 
@@ -133,7 +133,7 @@ describe("precedence", () => {
     const source = expectFound(await find({ files: seed }));
     expect(source.origin).toBe(`${MEDIUM}/user-data`);
     expect(source.notes).toHaveLength(1);
-    expect(source.notes[0]).toContain(`${MEDIUM}/network-config is not used`);
+    expect(source.notes[0]).toContain(`${MEDIUM}/network-config is ignored`);
     expect(source.notes[0]).toContain("ip=");
   });
 
@@ -346,7 +346,7 @@ describe("corium.config=", () => {
 
   test("refuses plain http without a hash, and with a hash warns about secrets in the document", async () => {
     expect(expectFailed(await find({ cmdline: "corium.config=http://h/a", http: serve(single) })).text).toContain(
-      "unencrypted http",
+      "plain http",
     );
     const document = "role: worker\njoin: {token: hunter2}\n";
     const cmdline = `corium.config=http://h/a corium.config.sha256=${sha256Of(document)}`;

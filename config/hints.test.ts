@@ -40,12 +40,12 @@ describe("YAML", () => {
       "2:15: error: invalid Unicode character",
     );
     expect(formattedFindings("\ude07")).toStartWith("1:1: error: invalid Unicode character");
-    expect(formattedFindings("node: {name: 😇}\n")).not.toContain("half");
+    expect(formattedFindings("node: {name: 😇}\n")).not.toContain("invalid Unicode character");
     // An escaped lone surrogate is refused too, because it would be altered in every file generated from it.
     expect(formattedFindings('role: single\naddons: [{name: a, chart: "b/\\ud83d"}]\n')).toContain(
       "addons[0].chart: invalid Unicode character",
     );
-    expect(formattedFindings('role: single\naddons: [{name: a, chart: "b/\\ud83d\\ude07"}]\n')).not.toContain("half");
+    expect(formattedFindings('role: single\naddons: [{name: a, chart: "b/\\ud83d\\ude07"}]\n')).not.toContain("invalid Unicode character");
   });
 
   test("reports an oversized document by the limit, not by a partial byte count", () => {
@@ -99,7 +99,7 @@ describe("unknown keys", () => {
       "name is a field of node: above; indent the line if it belongs there",
     );
     expect(formattedFindings("role: single\nnode: {}\nname: x\n")).toContain('did you mean "node"?');
-    expect(formattedFindings("role: single\nwireguard:\nlistenPort: 1\n")).toContain("belongs to wireguard: above");
+    expect(formattedFindings("role: single\nwireguard:\nlistenPort: 1\n")).toContain("is a field of wireguard: above");
   });
 });
 
@@ -107,7 +107,7 @@ describe("values", () => {
   test("does not suggest Infinity or NaN when .inf or .nan is given for a number", () => {
     for (const value of [".inf", "-.inf", ".nan", "1e400"]) {
       const output = formattedFindings(`role: controller\nha: {virtualRouterID: ${value}}\n`);
-      expect(output).toContain(`wanted a whole number, got the number ${value}`);
+      expect(output).toContain(`expected an integer, got the number ${value}`);
       expect(output).not.toMatch(/Infinity|NaN/);
     }
   });

@@ -61,7 +61,7 @@ k0s: {patch: {spec: {api: {<<: {port: 1}}}}}
     const text = "#cloud-config\nx-note: 1\nusers: [{name: ops}]\ncorium: {role: single}\nruncmd: [reboot]\n";
     const finding = only(parse(text).findings);
     expect(finding).toMatchObject({ severity: "warning", code: "foreign-keys", path: "", line: 3, column: 1 });
-    expect(finding.message).toContain("users, runcmd:");
+    expect(finding.message).toEndWith(": users, runcmd");
     expect(finding.message).not.toContain("reboot");
     expect(parse(text).document?.role).toBe("single");
     expect(parse("x-role: &r single\ncorium: {role: *r}\n").findings).toEqual([]);
@@ -182,7 +182,7 @@ describe("value types", () => {
     const nested = only(errors("role: controller\nnetwork:\n  cni: calico\n  ha:\n    enabled: true\n"));
     expect(nested.hint).toContain("top level");
     const map = only(errors("role: single\nwireguard: {name: wg0}\n"));
-    expect(map.message).toBe("wanted a list, got a map");
+    expect(map.message).toBe("expected a list, got a map");
     expect(only(errors("role: single\nraids: []\n")).hint).toContain('"raid"');
   });
 

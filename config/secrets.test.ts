@@ -134,7 +134,7 @@ describe("join tokens", () => {
       [whole.slice(0, -9), "the token is truncated"],
       [whole.slice(0, -1), "the token is truncated"],
       [Buffer.from("hello world!").toString("base64"), "the token does not contain a compressed kubeconfig"],
-      [token("admin"), "the kubeconfig in it is for none of kubelet-bootstrap, controller-bootstrap"],
+      [token("admin"), "the token's kubeconfig user is not kubelet-bootstrap or controller-bootstrap"],
       [token("kubelet-bootstrap", { clusters }), "the token's kubeconfig has no valid server URL"],
       [token("kubelet-bootstrap", { users }), "the token's kubeconfig has no valid bootstrap token"],
       [whole, "the token contains no cluster CA certificate"],
@@ -197,7 +197,7 @@ test("hides a token or key pasted into another field, but shows a device path or
     parseDocument(`role: single\nnetwork: { cni: ${value} }\n`, { nowMs: 0 }).findings[0]?.message ?? "";
   const key = "cJ8k0Q2ZLrC3m6s1b5QvJ0t3dV9n7xYz4aBcDeFgHi0=";
   for (const secret of ["H4sIAAAAAAAAA3VT0W7iOBT9lzxPOzYhHYG0D9", key])
-    expect(messageOf(secret)).toBe('wanted kuberouter, calico or custom, got "…"');
+    expect(messageOf(secret)).toBe('expected kuberouter, calico or custom, got "…"');
   for (const plain of ["/dev/disk/by-id/ata-Samsung_SSD_870_EVO_S62B", "9e107d9d372bb6826bd81d3542a419d69e107d9d"])
     expect(messageOf(plain)).toContain(plain);
 });

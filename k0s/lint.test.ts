@@ -23,7 +23,7 @@ describe("warnings about a patch match what k0s does with it", () => {
   });
 
   test("a wrong kind and obsolete keys are reported as ignored or refused, as k0s treats them", () => {
-    expect(warningsFor({ kind: "Cluster" })).toEqual(['k0s.patch.kind: wanted "ClusterConfig": k0s ignores it']);
+    expect(warningsFor({ kind: "Cluster" })).toEqual(['k0s.patch.kind: expected "ClusterConfig": k0s ignores it']);
     expect(warningsFor({ spec: { podSecurityPolicy: { defaultPolicy: "00-k0s-privileged" } } })).toEqual([
       'k0s.patch.spec.podSecurityPolicy: unknown key "podSecurityPolicy": k0s silently ignores it',
     ]);
@@ -56,7 +56,7 @@ describe("a port that the patch changes", () => {
   const balancer = (envoyProxy?: object) => ({ network: { nodeLocalLoadBalancing: { enabled: true, envoyProxy } } });
 
   test("is reported if any k0s component would take Corium's API port 7443", () => {
-    const collision = "would listen on 7443, where the node's Corium API is";
+    const collision = "would listen on port 7443, which is already used by the node's Corium API";
     for (const [section, key, what] of [
       ["api", "port", "the API server"],
       ["api", "k0sApiPort", "the controller join API"],
@@ -75,7 +75,7 @@ describe("a port that the patch changes", () => {
 
   test("is reported if two components collide, but a node's proxy may reuse a controller's port", () => {
     expect(warningsFor({ api: { port: 9443 } })).toEqual([
-      "api.port: the controller join API would listen on 9443, where the API server is",
+      "api.port: the controller join API would listen on port 9443, which is already used by the API server",
     ]);
     expect(warningsFor(balancer({ apiServerBindPort: 7132 }))).toHaveLength(1);
     expect(warningsFor(balancer({ apiServerBindPort: 6443 }))).toEqual([]);

@@ -151,7 +151,7 @@ describe("k0s exits and systemd restarts it", () => {
     const { context, messages } = machine(k0s);
     expect(await run(stepsOf(controller), context)).toBeUndefined();
     for (const { says } of exits)
-      expect(messages).toContain(`waiting for k0s to respond: it exited and is being restarted (${says})`);
+      expect(messages).toContain(`waiting for k0s to respond: k0s exited and is being restarted (${says})`);
   });
 
   test("repeatedly for the same reason: the step fails with k0s's last error only", async () => {
@@ -171,7 +171,7 @@ describe("k0s exits and systemd restarts it", () => {
     }));
     const failure = await run(stepsOf(controller), machine(k0s).context);
     expect(failure).toMatch(
-      /^k0s:ready: waited 15 min for k0s to respond: .*(?:ended|started again) \(no (?:etcd|API)\)/,
+      /^k0s:ready: timed out after 15 min waiting for k0s to respond: .*(?:exited|being restarted) \(no (?:etcd|API)\)/,
     );
   });
 
@@ -195,7 +195,7 @@ test("a hanging k0s status times out and is reported", async () => {
       ? { exitCode: null, signal: "SIGTERM", timedOut: true, durationMs: request.timeoutMs ?? 0 }
       : hanging.program(request, host),
   );
-  expect(await run(stepsOf(controller), context)).toStartWith("k0s:ready: waited 15 min for k0s to respond");
+  expect(await run(stepsOf(controller), context)).toStartWith("k0s:ready: timed out after 15 min waiting for k0s to respond");
   expect(messages.at(-1)).toBe("waiting for k0s to respond: k0s status: timed out after 10 s");
 });
 

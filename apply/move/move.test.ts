@@ -162,7 +162,7 @@ test.each([
 ])("rolls back automatically when %s", async (_, breakNode, expectedText) => {
   const one = createMovableNode(SINGLE);
   breakNode(one);
-  expect(errorOf(await one.move())).toMatch(new RegExp(`taken back.*${expectedText}`));
+  expect(errorOf(await one.move())).toMatch(new RegExp(`rolled back.*${expectedText}`));
   expect(one.naming(NEW_NODE_ADDRESS)).toEqual([]);
 });
 

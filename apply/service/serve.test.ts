@@ -60,7 +60,7 @@ test("refuses an apply while config.yaml is a directory", async () => {
   await node.dependencies.host.files.mkdir(path, { mode: 0o755 });
   const refused = {
     status: 503,
-    body: { error: expect.stringMatching(/nothing was changed: .* is a directory.*\n.*move it/) },
+    body: { error: expect.stringMatching(/nothing was changed: .* is a directory.*\n.*move the directory away/) },
   };
   expect(await post(node, ADDON)).toMatchObject(refused);
   expect(node.state().baseline.get()?.document.text).toBe(BEFORE);
@@ -249,7 +249,7 @@ test("after a power loss at any host call, the operation ends and agrees with th
 }, 120_000);
 
 const reportsApplied = (operation: Operation | undefined): boolean =>
-  operation?.phase === "succeeded" || operation?.failureReason?.includes("it had been recorded") === true;
+  operation?.phase === "succeeded" || /the change (?:was already|is) recorded/.test(operation?.failureReason ?? "");
 
 test("marks the operation as failed if the daemon died while waiting for Helm", async () => {
   const k0s = fakeK0s({ slowness: 0 });
@@ -328,7 +328,7 @@ describe("an add-on that was dropped from the document", () => {
 
     k0s.charts.objects.delete("ingress");
     expect(await post(node, moved, { isDryRun: true })).toMatchObject({
-      answer: { consequences: expect.arrayContaining([expect.stringContaining("helm installs ingress anew")]) },
+      answer: { consequences: expect.arrayContaining([expect.stringContaining("helm reinstalls ingress")]) },
     });
     expect(await post(node, moved)).toMatchObject({ answer: { status: "reconciled" } });
     expect(k0s.charts.objects.get("ingress")?.status["namespace"]).toBe("edge");

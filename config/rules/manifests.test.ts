@@ -68,7 +68,7 @@ const missingNamespace = `${single}${stack("a", ["a.yaml", `${object}\n---\n# a 
 
 test("names the object that has no namespace, its line and the fix", () => {
   const [finding] = parseDocument(missingNamespace, { nowMs: 0 }).findings;
-  expect(finding?.message).toStartWith('line 4 of it: Deployment "web" has no metadata.namespace');
+  expect(finding?.message).toStartWith('manifest line 4: Deployment "web" has no metadata.namespace');
   expect(finding?.hint).toContain("metadata.namespace");
 });
 

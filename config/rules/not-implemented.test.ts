@@ -17,7 +17,7 @@ describe("fields that this release does not implement", () => {
   test.each(["zfs"])("explain and the JSON Schema mark %s as not implemented", (field) => {
     const found = explainField(field);
     const description = "description" in found ? found.description : "";
-    expect(description).toContain("Not yet: this release ");
+    expect(description).toContain("Not implemented yet: this release ");
     expect(JSON.stringify(documentJsonSchema())).toContain(description);
   });
 });

@@ -59,7 +59,7 @@ describe("waiting for Helm after an apply", () => {
     const node = await startController();
     node.k0s.charts.fails = ({ version }) => (version === "0.1.0" ? "no matches for kind" : undefined);
     const failed = await node.apply([{ name: "web", version: "0.1.0" }]);
-    expect(!failed.done.ok && failed.done.error.message).toBe("chart web fails: no matches for kind");
+    expect(!failed.done.ok && failed.done.error.message).toBe("chart web failed: no matches for kind");
     const corrected = await node.apply([{ name: "web", version: "0.2.0" }]);
     expect(corrected.done.ok).toBe(true);
     expect(corrected.tookMs).toBeLessThan(MINUTE_MS);
@@ -170,7 +170,7 @@ describe("an interrupted Helm upgrade", () => {
     node.messages.length = 0;
     await waitForHelmIdle(node.context);
     expect(node.messages[0]).toContain("waiting for helm to finish before k0s restarts");
-    expect(node.messages.at(-1)).toBe("helm is still upgrades web; restarting k0s anyway");
+    expect(node.messages.at(-1)).toBe("helm is still upgrading web; restarting k0s anyway");
     expect(node.fake.clock.monotonicMs() - startMs).toBeLessThan(3 * MINUTE_MS);
     node.k0s.charts.pending.clear();
     node.messages.length = 0;

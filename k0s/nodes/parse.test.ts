@@ -65,7 +65,7 @@ describe("kubectl drain", () => {
     ).toEqual({
       kind: "refused",
       said: expect.stringContaining("shop/web-1"),
-      cure: expect.stringContaining("budget"),
+      cure: expect.stringContaining("PodDisruptionBudget"),
     });
   });
 
@@ -123,7 +123,7 @@ test("returns only the budgets that allow no disruptions", () => {
       namespace: "shop",
       name: "web",
       selector: { matchLabels: { app: "web" } },
-      state: "2 of 3 healthy, 2 wanted",
+      state: "2 of 3 healthy, 2 required",
     },
   ]);
 });

@@ -184,7 +184,7 @@ describe("opening a bad backup reports the specific cause", () => {
   test("reports truncation at any offset", async () => {
     const chunkEnd = headerBytes + 16 + 65_552;
     for (const size of [0, 10, 100, headerBytes - 1, headerBytes, headerBytes + 16, chunkEnd, bytes.length - 1]) {
-      expect(await describeOpenResult(bytes.subarray(0, size))).toStartWith("backup-cut: b.age was cut ");
+      expect(await describeOpenResult(bytes.subarray(0, size))).toStartWith("backup-cut: b.age is truncated ");
     }
   });
 

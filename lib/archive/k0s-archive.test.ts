@@ -45,7 +45,7 @@ test.each(["../x", "pki/../../x", "pki/..", "/etc/passwd", "manifests/site/../..
 
 test("refuses symbolic and hard links", async () => {
   const symbolic = packedByTar("ustar", (directory) => symlinkSync("../..", `${directory}/pki/up`));
-  expect(await describeInspection(symbolic)).toContain('"./pki/up", a symbolic link');
+  expect(await describeInspection(symbolic)).toContain('"./pki/up", which is a symbolic link');
   const hard = packedByTar("ustar", (directory) => linkSync(`${directory}/pki/ca.key`, `${directory}/pki/copy`));
   expect(await describeInspection(hard)).toContain("a hard link");
 });

@@ -96,7 +96,7 @@ describe("openConnection", () => {
     for (let tries = 0; tries < 20; tries += 1) {
       const opened = await openNodeConnection({ address: peer.address, fingerprint: expected, timeoutMs: 2_000 });
       expect(!opened.ok && opened.error.code).toBe("wrong-peer");
-      expect(!opened.ok && opened.error.details).toEqual([`wanted ${expected}`, `got    ${pinned()}`]);
+      expect(!opened.ok && opened.error.details).toEqual([`expected ${expected}`, `got      ${pinned()}`]);
     }
     await Bun.sleep(50);
     expect(peer.received()).toBe("");
@@ -215,8 +215,8 @@ describe("a response", () => {
     ["HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhello", "refused: the response was interrupted"],
     ["HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n", "refused: the response was interrupted"],
     ["", "refused: the connection closed without a response"],
-    ["SSH-2.0-OpenSSH_9.2\r\n\r\n", "refused: its answer is not HTTP"],
-    ["HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n", "refused: its answer is not HTTP"],
+    ["SSH-2.0-OpenSSH_9.2\r\n\r\n", "refused: its response is not HTTP"],
+    ["HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n", "refused: its response is not HTTP"],
   ])("%j", async (text, expected) => {
     expect(await readResponse(text)).toBe(expected);
   });
@@ -237,7 +237,7 @@ describe("a response", () => {
 
   test("is refused if its headers or body exceed the size limit", async () => {
     expect(await readResponse(`HTTP/1.1 200 OK\r\n${"X: y\r\n".repeat(20_000)}`)).toBe(
-      "refused: its answer has headers that are too large",
+      "refused: its response has headers that are too large",
     );
     expect((await readResponse(`HTTP/1.1 200 OK\r\n\r\n${"x".repeat(2 ** 26 + 1)}`)).slice(0, 99)).toEndWith(
       "sent a response larger than 64 MiB",

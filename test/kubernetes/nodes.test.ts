@@ -92,7 +92,7 @@ describe("a drain", () => {
       );
       expect(drained).toMatchObject({ ok: true });
       expect(reports[0]).toContain(
-        `pod ${TEST_NAMESPACE}/web-1 is protected by budget ${TEST_NAMESPACE}/web (1 of 1 healthy, 1 wanted)`,
+        `pod ${TEST_NAMESPACE}/web-1 is protected by budget ${TEST_NAMESPACE}/web (1 of 1 healthy, 1 required)`,
       );
       expect(reports[0]).toContain(`pod ${TEST_NAMESPACE}/slow-1 has not terminated yet`);
       expect(reports[0]).toContain("the kubelet of w2 is not ready");

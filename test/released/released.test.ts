@@ -170,7 +170,7 @@ test("reports a changed renderer, not drift, while k0s still runs as the earlier
   const { state, reasons } = await readConfigStatus(node);
   expect([state, reasons.map(({ code }) => code)]).toEqual(["pending", ["renderer-changed"]]);
   expect(reasons[0]?.message).toContain(
-    `writes ${CONFIG}, ${TIMER_SERVICE}, /etc/systemd/system/k0scontroller.service otherwise`,
+    `would change ${CONFIG}, ${TIMER_SERVICE}, /etc/systemd/system/k0scontroller.service`,
   );
 });
 
