@@ -80,7 +80,9 @@ describe("no document is found", () => {
 
   test("reports an empty file as empty, and not also as missing", async () => {
     const looked = await searchReport({ files: { [NODE_CONFIG]: "" } });
-    expect(looked.filter((line) => line.includes("/etc/corium"))).toEqual([`skipped ${NODE_CONFIG}: the content is empty`]);
+    expect(looked.filter((line) => line.includes("/etc/corium"))).toEqual([
+      `skipped ${NODE_CONFIG}: the content is empty`,
+    ]);
   });
 });
 

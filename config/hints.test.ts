@@ -45,7 +45,9 @@ describe("YAML", () => {
     expect(formattedFindings('role: single\naddons: [{name: a, chart: "b/\\ud83d"}]\n')).toContain(
       "addons[0].chart: invalid Unicode character",
     );
-    expect(formattedFindings('role: single\naddons: [{name: a, chart: "b/\\ud83d\\ude07"}]\n')).not.toContain("invalid Unicode character");
+    expect(formattedFindings('role: single\naddons: [{name: a, chart: "b/\\ud83d\\ude07"}]\n')).not.toContain(
+      "invalid Unicode character",
+    );
   });
 
   test("reports an oversized document by the limit, not by a partial byte count", () => {

@@ -195,7 +195,9 @@ test("a hanging k0s status times out and is reported", async () => {
       ? { exitCode: null, signal: "SIGTERM", timedOut: true, durationMs: request.timeoutMs ?? 0 }
       : hanging.program(request, host),
   );
-  expect(await run(stepsOf(controller), context)).toStartWith("k0s:ready: timed out after 15 min waiting for k0s to respond");
+  expect(await run(stepsOf(controller), context)).toStartWith(
+    "k0s:ready: timed out after 15 min waiting for k0s to respond",
+  );
   expect(messages.at(-1)).toBe("waiting for k0s to respond: k0s status: timed out after 10 s");
 });
 

@@ -92,7 +92,7 @@ describe("a drain", () => {
       );
       expect(drained).toMatchObject({ ok: true });
       expect(reports[0]).toContain(
-        `pod ${TEST_NAMESPACE}/web-1 is protected by budget ${TEST_NAMESPACE}/web (1 of 1 healthy, 1 required)`,
+        `pod ${TEST_NAMESPACE}/web-1 is protected by PodDisruptionBudget ${TEST_NAMESPACE}/web (1 of 1 healthy, 1 required)`,
       );
       expect(reports[0]).toContain(`pod ${TEST_NAMESPACE}/slow-1 has not terminated yet`);
       expect(reports[0]).toContain("the kubelet of w2 is not ready");
@@ -147,7 +147,7 @@ describe("a drain", () => {
     expect(await drainNode({ host: cluster.host, report: silent }, "w3")).toMatchObject({
       error: {
         code: "drain-refused",
-        message: `w3 is not drained: Pods that declare no controller: ${TEST_NAMESPACE}/naked`,
+        message: `cannot drain w3: Pods that declare no controller: ${TEST_NAMESPACE}/naked`,
       },
     });
   });

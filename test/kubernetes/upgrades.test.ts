@@ -32,7 +32,9 @@ describe("the upgrade Lease", () => {
     expect(taken).toMatchObject({ value: { holder: "ann" } });
     expect(await readUpgradeLease(host)).toEqual(taken);
     const refused = await acquireUpgradeLease(host, "bob", 600);
-    expect(refused).toMatchObject({ error: { code: "lease-held", message: expect.stringMatching(/^ann upgrades/) } });
+    expect(refused).toMatchObject({
+      error: { code: "lease-held", message: expect.stringMatching(/^ann is upgrading/) },
+    });
     await releaseUpgradeLease(host, "bob");
     expect(await readUpgradeLease(host)).toEqual(taken);
     await releaseUpgradeLease(host, "ann");

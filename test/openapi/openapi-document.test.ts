@@ -25,8 +25,12 @@ describe("the OpenAPI document", () => {
     const types = { answers: { getTime: { properties: { 200: { type: "object" } } } }, schemas: {} };
     const route: DocumentedRoute = { ...time, id: "getTime" };
     expect(buildOpenApiDocument([route], types)).toHaveProperty(["paths", "/v1/time", "get", "operationId"], "getTime");
-    expect(() => buildOpenApiDocument([time as DocumentedRoute], types)).toThrow("its id is missing from api/responses.ts");
-    expect(() => buildOpenApiDocument([{ ...route, id: "setTime" }], types)).toThrow("its id is missing from api/responses.ts");
+    expect(() => buildOpenApiDocument([time as DocumentedRoute], types)).toThrow(
+      "its id is missing from api/responses.ts",
+    );
+    expect(() => buildOpenApiDocument([{ ...route, id: "setTime" }], types)).toThrow(
+      "its id is missing from api/responses.ts",
+    );
     expect(() => buildOpenApiDocument([route, { ...route, path: "/v1/clock" }], types)).toThrow(
       "another route has the id",
     );
