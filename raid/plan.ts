@@ -52,7 +52,7 @@ export function planRaidCreateStep(
   members: readonly Disk[],
   spares: readonly Disk[],
 ): RaidCreateStep {
-  const extra = spares.length === 0 ? "" : ` and ${spares.length} spare`;
+  const extra = spares.length === 0 ? "" : ` and ${spares.length} ${spares.length === 1 ? "spare" : "spares"}`;
   return {
     kind: "raid:create",
     id: `raid:${spec.name}:create`,

@@ -279,7 +279,7 @@ function lintMissingMembers(name: string, field: string, { owned, inventory }: S
     .map((one) =>
       incompleteStorageError(
         `${field}.devices`,
-        `array ${name}, which this node created, is missing member ${describeDiskIdentity(one)}`,
+        `array ${name}, which this node created, is missing a member (${describeDiskIdentity(one)})`,
       ),
     );
 }
