@@ -87,7 +87,7 @@ describe("planLayout", () => {
       ok: false,
       error: {
         code: "disk-too-small",
-        message: `the disk has 4300000000 bytes, ${minimumDiskSizeBytes(300_000_001, 512)} are needed`,
+        message: `the disk is too small: it has 4300000000 bytes, but at least ${minimumDiskSizeBytes(300_000_001, 512)} are required`,
       },
     });
   });

@@ -20,7 +20,7 @@ test("collapses the 512 signatures of a ZFS pool member into one entry", () => {
   const uberblocks = Array.from({ length: 512 }, (_, index) => signatureAt("zfs_member", 0x3fc00 - index * 1024));
   expect(
     describeDiskContent({ ...blank, signatures: [signatureAt("ext4", 0x438, { label: "new" }), ...uberblocks] }),
-  ).toBe('ext4 "new" on the whole disk at 0x438, zfs_member on the whole disk at 0x3fc00 and 511 other places');
+  ).toBe('ext4 "new" on the whole disk at 0x438, zfs_member on the whole disk at 0x3fc00 and at 511 other offsets');
 });
 
 test("lists a pair of signatures in full, and keeps different labels and devices apart", () => {

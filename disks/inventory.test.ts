@@ -331,7 +331,7 @@ describe("readInventory", () => {
     });
     const inventory = unwrap(await readDiskInventory(host, { mode: "disk" }));
     expect(inventory.unknown).toEqual([
-      "/dev/sda: in its array, the scan for existing data did not complete: Input/output error",
+      "/dev/sda: in the RAID array on this device, the scan for existing data did not complete: Input/output error",
     ]);
   });
 

@@ -71,8 +71,8 @@ describe("resolveDevice", () => {
   });
 
   test("refuses disks that share a serial number, even by path", () => {
-    expect(select({ serial: "0123456789" }, "twins")).toContain("so it selects nothing");
-    expect(select("/dev/vdb", "twins")).toContain("can't be told apart from /dev/vdc");
+    expect(select({ serial: "0123456789" }, "twins")).toContain("so the serial cannot select it");
+    expect(select("/dev/vdb", "twins")).toContain("cannot be distinguished from /dev/vdc");
     expect(select({ serial: "C" }, "twins")).toBe("/dev/vdd");
   });
 
@@ -83,7 +83,7 @@ describe("resolveDevice", () => {
       identity: { sizeBytes: disk.sizeBytes, byPath: disk.path },
     }));
     const found = resolveDiskRef({ serial: "X" }, { ...inventory, disks });
-    expect(found.ok ? "" : found.error.hint).toContain("no disk here shows a serial");
+    expect(found.ok ? "" : found.error.hint).toContain("no disk on this machine reports a serial");
   });
 
   test("accepts every WWN spelling, and treats spaces and underscores in a model as equal", () => {

@@ -10,7 +10,7 @@ test("reports no drift for locked packages, even if the lock lists more than the
 test("reports a different version, a different hash and an unknown package as drift", () => {
   expect(findPackageLockDrift(lock, ["a 2 xx", "b 2 xx", "d 1 dd"])).toEqual([
     "a is version 2, but the lock file has 1",
-    "b 2 has another hash than the lock says",
-    "d 1 is not in the lock",
+    "the hash of b 2 differs from the lock file",
+    "d 1 is not in the lock file",
   ]);
 });

@@ -23,8 +23,8 @@ const signed = ["--signing-key", key, "--signing-cert", certificate];
 
 test.each<[string, Readonly<Record<string, string>>, readonly string[], string]>([
   ["a bundle without its description", { "a.raucb": "" }, signed, "a.raucb.json: no such file"],
-  ["an invalid description", { "a.raucb": "", "a.raucb.json": "{}" }, signed, "does not describe a release"],
-  ["an invalid bundle name", { "a b.raucb": "" }, signed, "a bundle's name"],
+  ["an invalid description", { "a.raucb": "", "a.raucb.json": "{}" }, signed, "is not a valid release description"],
+  ["an invalid bundle name", { "a b.raucb": "" }, signed, "a bundle's file name"],
   ["an excessive validity period", {}, [...signed, "--days", "9999"], "--days must be between 1 and 366, got '9999'"],
   ["a key without a certificate", {}, ["--signing-key", key], "usage: "],
   ["an unknown flag", {}, ["--for-ever"], "usage: "],
@@ -32,9 +32,9 @@ test.each<[string, Readonly<Record<string, string>>, readonly string[], string]>
     "a key that does not match the certificate",
     {},
     [...signed, "--signing-key", put("other.pem", other.privateKey)],
-    "is not the key of",
+    "does not match certificate",
   ],
-  ["a certificate as key", {}, [...signed, "--signing-key", certificate], "are not an unencrypted key"],
+  ["a certificate as key", {}, [...signed, "--signing-key", certificate], "must be an unencrypted private key"],
 ])("%s is refused, and no index is written", (_, files, flags, message) => {
   const directory = mkdtempSync(join(root, "site-"));
   for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
@@ -44,5 +44,5 @@ test.each<[string, Readonly<Record<string, string>>, readonly string[], string]>
 
 test("an empty directory withdraws every release", () => {
   const output = publishReleaseIndex([mkdtempSync(join(root, "site-")), ...signed, "--days", "2"], 0);
-  expect(output).toEndWith("index.json is valid until 1970-01-03T00:00:00.000Z and lists\n  no release\n");
+  expect(output).toEndWith("index.json is valid until 1970-01-03T00:00:00.000Z and lists\n  no releases\n");
 });

@@ -60,7 +60,7 @@ test("reports a stopped array as having no active member, not as 0 of 0", () => 
   }));
   for (const earlier of [[], [snapshotOf(healthy)]]) {
     expect(eventLines(replay(...earlier, snapshotOf(...stopped))).at(-1)).toBe(
-      "array-failed: array data is missing: no active member",
+      "array-failed: array data is missing: no active members",
     );
   }
 });
@@ -75,8 +75,8 @@ describe("losing a member", () => {
     const decision = replay(snapshotOf(healthy), snapshotOf(pulled));
     expect(decision.actions).toEqual([{ kind: "drop-detached", name: "data", path: "/dev/md127" }]);
     expect(eventLines(decision)).toEqual([
-      "array-member-lost: array data: member serial b (/dev/b) is gone",
-      "array-degraded: array data is degraded: 1 of 2 members, without /dev/b, serial b",
+      "array-member-lost: array data: member serial b (/dev/b) is missing",
+      "array-degraded: array data is degraded: 1 of 2 members, missing /dev/b, serial b",
     ]);
     // The same snapshot adds no events, and neither does the member's removal.
     expect(eventLines(replay(snapshotOf(healthy), snapshotOf(pulled), snapshotOf(pulled)))).toEqual([]);
@@ -173,9 +173,9 @@ describe("rebuilding", () => {
     expect(all).toEqual([
       [],
       [
-        "array-member-lost: array data: member serial b (/dev/b) is gone",
+        "array-member-lost: array data: member serial b (/dev/b) is missing",
         "array-spare-used: array data: spare serial s (/dev/s) is replacing a member",
-        "array-degraded: array data is degraded: 1 of 2 members, without serial b",
+        "array-degraded: array data is degraded: 1 of 2 members, missing serial b",
         "array-rebuilding: array data is being rebuilt: 0 %",
       ],
       [],
@@ -221,10 +221,10 @@ describe("rebuilding", () => {
   test("reports the initial sync as a sync, not a rebuild", () => {
     const first = mirror({ state: "resyncing", progressPercent: 3 });
     expect(eventLines(replay(snapshotOf(first)))).toEqual([
-      "array-synchronising: array data is being synchronised: 3 %",
+      "array-synchronising: array data is being synchronized: 3 %",
     ]);
     expect(eventLines(replay(snapshotOf(first), snapshotOf(healthy)))).toEqual([
-      "array-synchronised: array data is synchronised",
+      "array-synchronised: array data is synchronized",
     ]);
   });
 });
@@ -232,7 +232,7 @@ describe("rebuilding", () => {
 describe("the first poll after a boot", () => {
   test("reports missing members, spares and arrays", () => {
     expect(eventLines(replay(snapshotOf(degraded)))).toEqual([
-      "array-degraded: array data is degraded: 1 of 2 members, without serial b",
+      "array-degraded: array data is degraded: 1 of 2 members, missing serial b",
     ]);
     const spareless = mirror({ members: [...healthy.members, member("s", "missing")] });
     expect(eventLines(replay(snapshotOf(spareless)))).toEqual([

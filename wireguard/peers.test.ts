@@ -25,32 +25,32 @@ describe("diagnosing a peer's state", () => {
     [
       "no handshake at all is silent, from a wrong key or a dead peer",
       "silent",
-      /no handshake ever with 192\.0\.2\.1:51820: a wrong key on either side/,
+      /no handshake has ever completed with 192\.0\.2\.1:51820: likely a wrong key on either side/,
       evaluate(status({ endpoint: "192.0.2.1:51820", sentBytes: 148 })),
     ],
     [
       "a silent peer whose machine answers ping suggests a wrong key",
       "silent",
-      /whose machine answers ping: a wrong key/,
+      /whose host responds to ping: likely a wrong key/,
       evaluate(status({ endpoint: "192.0.2.1:51820", sentBytes: 148 }), { answersPing: true }),
     ],
     [
       "a peer whose machine does not answer ping is unreachable",
       "unreachable",
-      /does not answer ping either/,
+      /does not respond to ping either/,
       evaluate(status({ endpoint: "192.0.2.1:51820", sentBytes: 148 }), { answersPing: false }),
     ],
     [
       "a peer whose name does not resolve is unresolved",
       "unresolved",
-      /no address is known for 'hub\.example\.net'/,
+      /cannot resolve 'hub\.example\.net'/,
       evaluate(status(), {}, "hub.example.net:51820"),
     ],
-    ["a peer without an endpoint is waited for", "waiting", /waits for its call/, evaluate(status())],
+    ["a peer without an endpoint is waited for", "waiting", /waiting for it to connect/, evaluate(status())],
     [
       "a peer that was never sent anything is idle",
       "idle",
-      /nothing was sent/,
+      /no traffic has been sent/,
       evaluate(status({ endpoint: "192.0.2.1:1" })),
     ],
     [
@@ -62,28 +62,33 @@ describe("diagnosing a peer's state", () => {
     [
       "a peer that stopped responding is stale",
       "stale",
-      /not heard for 10 min although this node sends to 192\.0\.2\.1:1$/,
+      /no handshake for 10 min although this node is sending to 192\.0\.2\.1:1$/,
       evaluate(status({ endpoint: "192.0.2.1:1", ...at(600) }), { sentAtLoss: 800 }),
     ],
     [
       "an unused tunnel is idle",
       "idle",
-      /nothing is sent/,
+      /no traffic is being sent/,
       evaluate(status({ endpoint: "192.0.2.1:1", ...at(600) }), { sentAtLoss: 900 }),
     ],
     [
       "a path with a smaller MTU than the overlay is narrow",
       "narrow",
-      /packets of 1420 bytes do not get through/,
+      /small packets reach the peer, but packets of 1420 bytes do not/,
       evaluate(status({ endpoint: "192.0.2.1:1", ...at(10) }), { takesFullSize: false }),
     ],
     [
       "a peer with this node's own key is missing, and the cause says so",
       "missing",
-      /its public key is this node's own/,
+      /the peer's public key is this node's own key/,
       diagnosePeer({ ownKey: key }, { publicKey: key }, undefined, {}, now),
     ],
-    ["a peer removed from the interface is missing", "missing", /the interface does not have it/, evaluate(undefined)],
+    [
+      "a peer removed from the interface is missing",
+      "missing",
+      /the peer is not configured on the interface/,
+      evaluate(undefined),
+    ],
   ];
   for (const [why, state, causePattern, found] of cases) {
     test(why, () => {

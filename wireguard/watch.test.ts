@@ -58,7 +58,7 @@ describe("peer events", () => {
     ]);
     expect(events).toEqual([
       "30 warning: overlay wg0: peer STD2rTn0… (192.0.2.1:51820): no handshake has ever completed with 192.0.2.1:51820: likely a wrong key on either side, a wrong port, or a firewall dropping the packets",
-      "90 info: overlay wg0: peer STD2rTn0… (192.0.2.1:51820) is heard",
+      "90 info: overlay wg0: peer STD2rTn0… (192.0.2.1:51820) is connected",
     ]);
   });
 
@@ -74,9 +74,9 @@ describe("peer events", () => {
       ({ kind }) => kind !== "ping",
     );
     expect(events).toEqual([
-      "0 info: overlay wg0: peer STD2rTn0… (192.0.2.1:51820) is heard",
+      "0 info: overlay wg0: peer STD2rTn0… (192.0.2.1:51820) is connected",
       "260 warning: overlay wg0: peer STD2rTn0… (192.0.2.1:51820): no handshake for 4 min although this node is sending to 192.0.2.1:51820, whose host does not respond to ping either",
-      "290 info: overlay wg0: peer STD2rTn0… (192.0.2.1:51820) is heard",
+      "290 info: overlay wg0: peer STD2rTn0… (192.0.2.1:51820) is connected",
     ]);
     expect(probes).toEqual(["0 size 10.10.0.2 1420", "230 ping 192.0.2.1 1420", "290 size 10.10.0.2 1420"]);
   });
@@ -95,9 +95,9 @@ describe("peer events", () => {
       return answer;
     });
     expect(events.map((line) => line.replace(/ overlay wg0: peer \S+ \(\S+\)/, ""))).toEqual([
-      "0 info: is heard",
+      "0 info: is connected",
       "60 warning:: small packets reach the peer, but packets of 1420 bytes do not: the path MTU is too low; set a smaller mtu for the overlay on both sides",
-      "360 info: is heard",
+      "360 info: is connected",
     ]);
   });
 

@@ -20,8 +20,8 @@ test("keeps a private key in the certificate file out of the keyring", () => {
 
 test("gives a release without a key an empty keyring, and generates no key", () => {
   expect([resolveBundleSigning(NONE), existsSync(NONE.folder)]).toEqual([{ keyring: "" }, false]);
-  expect(() => resolveBundleSigning({ ...NONE, key: both })).toThrow("go together");
-  expect(() => resolveBundleSigning({ ...NONE, keyring: import.meta.path })).toThrow("holds no PEM certificate");
+  expect(() => resolveBundleSigning({ ...NONE, key: both })).toThrow("must be used together");
+  expect(() => resolveBundleSigning({ ...NONE, keyring: import.meta.path })).toThrow("contains no PEM certificate");
 });
 
 describe.skipIf(Bun.which("openssl") === null)("the development signing key [needs openssl]", () => {
@@ -37,8 +37,6 @@ describe.skipIf(Bun.which("openssl") === null)("the development signing key [nee
     const [signer, keyring] = [ensureDevelopmentSigner(directory), join(top, "keyring.pem")];
     writeFileSync(keyring, `${own.certificate}\n${readFileSync(signer.certificate, "utf8")}`);
     for (const options of [signer, { key: both, certificate: both, keyring }])
-      expect(() => resolveBundleSigning({ ...NONE, ...options })).toThrow(
-        "does not trust the key of a development build",
-      );
+      expect(() => resolveBundleSigning({ ...NONE, ...options })).toThrow("must not trust the development signing key");
   });
 });

@@ -73,7 +73,7 @@ describe("waiting for the clock", () => {
     const messages: string[] = [];
     const report = (message: string): void => void messages.push(message);
     const first = await waitForClock(host, { imageMs: at2026 - 1000 }, { report });
-    expect(first.ok && first.value).toContain("no time server answered");
+    expect(first.ok && first.value).toContain("no NTP server responded");
     expect(host.clock.monotonicMs()).toBeLessThan(ntpSyncWaitMs + 5_000);
     expect(messages.length).toBeGreaterThan(2);
     messages.length = 0;

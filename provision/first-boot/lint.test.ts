@@ -59,7 +59,7 @@ describe("first-boot checks", () => {
     expect([wide?.severity, wide?.code, wide?.hint, more]).toEqual([
       "warning",
       "vip-prefix",
-      "write 192.168.1.50/24",
+      "use 192.168.1.50/24",
       [],
     ]);
     expect(findingCodes(haDocument("192.168.1.50/25"))).toEqual(["vip-prefix"]);
@@ -148,7 +148,7 @@ describe("first-boot checks", () => {
     });
     expect(finding).toMatchObject({ code: "vrid-taken", severity: "error", path: "ha.virtualRouterID" });
     expect(finding?.message).toContain("192.168.1.77");
-    expect(finding?.hint).toContain("heard: 51, 60");
+    expect(finding?.hint).toContain("in use: 51, 60");
     // If the document sets no virtual router id, k0s's default applies.
     expect(findingCodes(haDocument("192.168.1.50/24"), machineFacts(), { answering: [], heard })).toEqual([
       "vrid-taken",
@@ -200,7 +200,7 @@ describe("first-boot checks", () => {
     const overlay = { name: "wg0", address: ["10.10.0.2/24"], nodeAddress: false, generateKey: true, peers };
     const found = lint({ ...haDocument("192.168.1.50/24"), wireguard: [overlay] });
     expect(found.map(({ path, message }) => `${path}: ${message}`)).toContain(
-      "wireguard[0].peers[0].allowedIPs[0]: '192.168.1.50/32' would route the virtual address (192.168.1.50) into the WireGuard tunnel",
+      "wireguard[0].peers[0].allowedIPs[0]: '192.168.1.50/32' would route the virtual IP (192.168.1.50) into the WireGuard tunnel",
     );
   });
 

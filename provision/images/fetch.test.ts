@@ -75,19 +75,24 @@ test("resumes a download where the connection broke", async () => {
 const gzipped = "\u001f\u008b".padEnd(600, "z");
 
 test.each([
-  ["wrong hash", { http: flakyServer(`${shop.content}!`) }, SERVED, `wanted ${shop.sha256}`],
-  ["not a tar file", { http: flakyServer(gzipped) }, { ...SERVED, sha256: sha256Of(gzipped) }, "no plain tar"],
+  ["wrong hash", { http: flakyServer(`${shop.content}!`) }, SERVED, `expected ${shop.sha256}`],
+  [
+    "not a tar file",
+    { http: flakyServer(gzipped) },
+    { ...SERVED, sha256: sha256Of(gzipped) },
+    "not an uncompressed tar archive",
+  ],
   [
     "file not found on the server",
     { http: async ({ url }) => ok({ status: 404, body: Buffer.of(), url }) },
     SERVED,
-    "answers 404",
+    "HTTP status 404",
   ],
   [
     "file not on the seed media",
     {},
     { ...SEEDED, name: "shop", seed: "shop.tar" },
-    "no seed medium has a file shop.tar",
+    "file shop.tar was not found on any seed media",
   ],
   ["bundle not pushed", {}, { name: "shop", sha256: shop.sha256 }, "cctl images push NODE FILE --name shop"],
 ] satisfies [string, FakeHostOptions, DeclaredImageBundle, string][])(
@@ -103,7 +108,7 @@ test.each([
 
 test.each([[SEEDED], [SERVED]])("refuses a bundle if there is no space for its unpacked images", async (bundle) => {
   const { change, filesIn } = createMachine({ freeBytes: () => 256 * 1024 * 1024 + 500 });
-  expect(await change([bundle])).toContain("with its images unpacked");
+  expect(await change([bundle])).toContain("including its unpacked images");
   expect(filesIn("/var/lib/k0s")).toEqual([]);
 });
 
@@ -143,7 +148,7 @@ test("an installation copies a bundle from the boot media, and detects a wrong h
   const { host } = createMachine({ files: { "/run/corium/medium/corium/k0s.tar": k0s.content } }, {});
   const step = { kind: "install:images", id: "i", title: "", dataPath: "/dev/data", bundles: [SEEDED] } as const;
   const wrong = await verifySeedBundles(host, { ...step, bundles: [{ ...SEEDED, sha256: shop.sha256 }] }, boot);
-  expect(wrong.ok ? "" : formatError(wrong.error)).toContain(`has the SHA-256 ${k0s.sha256}`);
+  expect(wrong.ok ? "" : formatError(wrong.error)).toContain(`the file's SHA-256 is ${k0s.sha256}`);
   expect(await verifySeedBundles(host, step, boot)).toEqual(ok(undefined));
 
   for (const name of ["mkdir", "mount", "umount", "blockdev"]) host.programs.set(name, () => "");

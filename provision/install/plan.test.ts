@@ -292,7 +292,7 @@ describe("install.mirror", () => {
   test("refuses disks with different sector sizes and names both sizes", () => {
     const [finding] = mirrored(pair({}, { logicalSectorBytes: 4096 })).findings;
     expect(finding).toMatchObject({ code: "sector-size", path: "install.mirror" });
-    expect(finding?.message).toMatch(/\/dev\/b .*4096 bytes, \/dev\/a .*512 bytes/);
+    expect(finding?.message).toMatch(/\/dev\/b .*4096-byte sectors, \/dev\/a .*512-byte sectors/);
     expect(layouts(pair({ logicalSectorBytes: 4096 }, { logicalSectorBytes: 4096 }))).toHaveLength(2);
   });
 

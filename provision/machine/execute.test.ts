@@ -301,7 +301,7 @@ describe("the step engine", () => {
     const { execution } = createExecution(createMachine("1"), intents);
     const result = await executeSteps([format("1"), touch("marker")], broken, execution);
     expect(result.ok ? "" : `${result.error.message}: ${result.error.cause?.message}`).toBe(
-      "could not format 1 (disk:1:format): the device is write-protected",
+      "failed to format 1 (disk:1:format): the device is write-protected",
     );
     expect(intents.get("disk:1:format")?.closedAtMs).toBeUndefined();
   });

@@ -81,7 +81,7 @@ describe("temporary failures are retried and reported", () => {
       const url = serve(succeedOnThirdRequest(() => new Response("not yet", { status })));
       const { value, messages, waitedMs } = await resolve(url, { waitFor: "10m" });
       expect(value).toBe("H4sIAAAA");
-      expect(messages[0]).toBe(`waiting up to 10m for join.tokenFrom: ${url} answered with status ${status}`);
+      expect(messages[0]).toBe(`waiting up to 10m for join.tokenFrom: ${url} responded with HTTP status ${status}`);
       // The two retries wait 2 s and 4 s.
       expect(waitedMs).toBe(6_000);
     });
@@ -92,7 +92,7 @@ describe("temporary failures are retried and reported", () => {
       waitFor: "10m",
     });
     expect(value).toBe("H4sIAAAA");
-    expect(messages[0]).toContain("is blank");
+    expect(messages[0]).toContain("is empty");
   });
 
   test("retries on a refused connection, because the first controller may still be booting", async () => {
@@ -120,7 +120,7 @@ describe("temporary failures are retried and reported", () => {
     };
     const { value, messages } = await resolve(serve(succeedOnThirdRequest(slow)), { waitFor: "10m" });
     expect(value).toBe("H4sIAAAA");
-    expect(messages[0]).toContain("did not answer in time");
+    expect(messages[0]).toContain("timed out");
   });
 
   test("retries a name that does not resolve until waitFor expires", async () => {
@@ -128,7 +128,7 @@ describe("temporary failures are retried and reported", () => {
     expect(value).toBeUndefined();
     expect(messages[0]).toContain("no-such-name.invalid");
     expect(waitedMs).toBe(60_000);
-    expect(error).toContain("no value for join.tokenFrom");
+    expect(error).toContain("failed to fetch the secret for join.tokenFrom");
   });
 
   test("retries on a certificate that is not valid yet while the clock is not synchronised", async () => {
@@ -150,7 +150,7 @@ describe("permanent failures are reported at once, regardless of waitFor", () =>
         { waitFor: "1h" },
       );
       expect({ value, waitedMs }).toEqual({ value: undefined, waitedMs: 0 });
-      expect(error).toContain(`answered with status ${status}`);
+      expect(error).toContain(`responded with HTTP status ${status}`);
     });
   }
 
@@ -183,7 +183,7 @@ describe("permanent failures are reported at once, regardless of waitFor", () =>
       },
     );
     expect(waitedMs).toBe(0);
-    expect(error).toContain("is not https");
+    expect(error).toContain("is not an https URL");
   });
 });
 

@@ -89,10 +89,10 @@ describe("resolving secrets", () => {
     const file = "/etc/corium/secrets/join-token";
     const result = await resolveSecrets(host, [field("join.tokenFrom", { file, waitFor: "1s" })], { report });
     expect(messages[0]).toBe(
-      `waiting up to 1s for join.tokenFrom: ${file} is not there; give it with \`cctl apply NODE --secret join-token=FILE\``,
+      `waiting up to 1s for join.tokenFrom: ${file} is not there; upload the secret with \`cctl apply NODE --secret join-token=FILE\``,
     );
     expect(result.ok ? "" : formatError(result.error)).toContain(
-      "\n  hint: give it with `cctl apply NODE --secret join-token=",
+      "\n  hint: upload the secret with `cctl apply NODE --secret join-token=",
     );
     const both = [field("a", { file }), field("ha.authPassFrom", { file: "/etc/corium/secrets/vrrp" })];
     const missed = await resolveSecrets(host, both, { report });

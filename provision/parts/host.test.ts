@@ -164,11 +164,11 @@ test("loads a module and sets its sysctl in one apply", async () => {
 });
 
 test.each([
-  ["node: {modules: [ndb]}", "has no module 'ndb'"],
-  ["node: {modules: [kvm_intel]}", "does not load 'kvm_intel'"],
-  ["node: {modules: [nbd], sysctls: {dev.nbd.knob: 10 20}}", "takes only '10'"],
-  ["node: {kubelet: {reserved: {cpu: 2}}}", "this machine has 2"],
-  ["node: {kubelet: {reserved: {memory: 1Gi}, eviction: {memory: 900Mi}}}", "keeps 1924Mi of this machine's 2048Mi"],
+  ["node: {modules: [ndb]}", "kernel module 'ndb' was not found"],
+  ["node: {modules: [kvm_intel]}", "failed to load kernel module 'kvm_intel'"],
+  ["node: {modules: [nbd], sysctls: {dev.nbd.knob: 10 20}}", "accepted only '10'"],
+  ["node: {kubelet: {reserved: {cpu: 2}}}", "this machine's CPU count is 2"],
+  ["node: {kubelet: {reserved: {memory: 1Gi}, eviction: {memory: 900Mi}}}", "reserves 1924Mi of this machine's 2048Mi"],
 ])("refuses %s on this machine and leaves no file", async (blocks, message) => {
   const { fake, apply } = createRunningNode();
   expect(await apply(blocks)).toMatchObject({ body: { error: expect.stringContaining(message) } });
@@ -178,7 +178,10 @@ test.each([
 test.each([
   ["node: {modules: [ndb]}", { body: { reason: "no-module" } }],
   ["node: {sysctls: {dev.nbd.knob: 2}}", { body: { reason: "sysctl" } }],
-  ["node: {kubelet: {reserved: {cpu: 2}}}", { body: { error: expect.stringContaining("this machine has 2") } }],
+  [
+    "node: {kubelet: {reserved: {cpu: 2}}}",
+    { body: { error: expect.stringContaining("this machine's CPU count is 2") } },
+  ],
   ["node: {modules: [nbd], sysctls: {dev.nbd.knob: 2}}", { answer: { status: "planned" } }],
 ])("the dry run of %s checks it against this machine and loads no module", async (blocks, outcome) => {
   const { fake, dependencies } = createRunningNode();

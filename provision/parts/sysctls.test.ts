@@ -83,10 +83,10 @@ test.each([
 });
 
 test.each([
-  [documentWith("vm: {swappiness: 1}"), "text or a whole number"],
-  ["role: single\nwireguard: [{name: wg0, generateKey: true, address: {ip: 10.9.0.1/24}}]", "text or a list"],
+  [documentWith("vm: {swappiness: 1}"), "a string or an integer"],
+  ["role: single\nwireguard: [{name: wg0, generateKey: true, address: {ip: 10.9.0.1/24}}]", "a string or a list"],
 ])("names the expected types when it refuses a map: %j", (text, wanted) => {
-  expect(parse(text).findings.map(({ message }) => message)).toContain(`wanted ${wanted}, got a map`);
+  expect(parse(text).findings.map(({ message }) => message)).toContain(`expected ${wanted}, got a map`);
 });
 
 test("warns about a parameter without a value", () => {
@@ -154,8 +154,8 @@ test("parameters can be changed and undone, survive a reboot, and return to thei
 });
 
 test.each([
-  ["vm.swapiness: 1", "has no parameter 'vm.swapiness'"],
-  ["vm.swappiness: much", "does not take 'much' for vm.swappiness"],
+  ["vm.swapiness: 1", "kernel parameter 'vm.swapiness' does not exist"],
+  ["vm.swappiness: much", "rejected the value 'much' for vm.swappiness"],
 ])("%s rolls back the whole change", async (entry, message) => {
   const { fake, apply } = createRunningNode();
   expect(await apply(`vm.dirty_ratio: 5, ${entry}`)).toMatchObject({

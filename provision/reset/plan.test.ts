@@ -43,7 +43,7 @@ describe("planning a reset", () => {
       ok: false,
       error: {
         code: "unreadable",
-        message: expect.stringMatching(/^disk \/dev\/vdb \(.* can't be judged: .*first MiB/),
+        message: expect.stringMatching(/^disk \/dev\/vdb \(.* cannot be fully read: .*first MiB/),
       },
     });
     expect(wipeCheck(false).ok).toBe(true);
@@ -79,20 +79,22 @@ describe("planning a reset", () => {
   test("reports a disk that was removed instead of trying to wipe it", () => {
     const gone: OwnedStorage = { kind: "disk", name: "old", uuid: "o", disks: [{ serial: "GONE", sizeBytes: 5 }] };
     const { left, erase } = planReset(input({ isWipingDisks: true, owned: [gone] }));
-    expect(left.join("\n")).toMatch(/serial GONE.*which is not here: disk old/);
+    expect(left.join("\n")).toMatch(/serial GONE.*which is not connected and is not erased: disk old/);
     expect(erase.flatMap((step) => step.destroys ?? [])).toEqual([]);
   });
 
   test("reports k0s data on a kept disk, because the next node would start with it", () => {
     const mounts = [{ unit: "var-lib-k0s.mount", point: "/var/lib/k0s" }];
-    expect(planReset(input({ mounts })).kept.join("\n")).toContain("the data of k0s itself");
-    expect(planReset(input({ mounts, isWipingDisks: true })).kept.join("\n")).not.toContain("the data of k0s itself");
+    expect(planReset(input({ mounts })).kept.join("\n")).toContain("k0s data on the filesystem");
+    expect(planReset(input({ mounts, isWipingDisks: true })).kept.join("\n")).not.toContain(
+      "k0s data on the filesystem",
+    );
   });
 
   test("reports each skipped step with its reason", () => {
     const skipped = (standing: ClusterMembership) =>
       planReset(input({ standing, role: "controller" })).skipped.join("\n");
-    expect(skipped({ kind: "last" })).toContain("no other node");
+    expect(skipped({ kind: "last" })).toContain("the cluster's only controller");
     expect(skipped({ kind: "worker" })).toContain("kubectl drain node1");
     expect(skipped({ kind: "silent", reason: "etcd is away" })).toContain("etcd is away");
     expect(planReset(input({ standing: { kind: "worker" } })).left.join("\n")).toContain("kubectl delete node node1");

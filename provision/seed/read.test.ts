@@ -96,10 +96,8 @@ describe("reading seed media", () => {
     ]);
     expect(JSON.stringify([file, fixture.host.calls])).not.toContain("harbour1");
     const { notes } = await fixture.look();
-    expect(notes).toContain(
-      "/dev/sdb1 (CORIUM): secrets/my key is not taken: the file name is not a valid secret name",
-    );
-    expect(notes).toContain("/dev/sdb1 (CORIUM): secrets/empty is not taken: the secret empty is empty");
+    expect(notes).toContain("/dev/sdb1 (CORIUM): ignoring secrets/my key: the file name is not a valid secret name");
+    expect(notes).toContain("/dev/sdb1 (CORIUM): ignoring secrets/empty: the secret empty is empty");
     expect(notes.join()).not.toContain("._vrrp");
   });
 
@@ -142,8 +140,8 @@ describe("reading seed media", () => {
       for (const fault of [{ hangs: program }, { damagedFor: program }]) {
         const fixture = createMachine({ "/dev/sdb1": { ...usbDrive, ...fault }, "/dev/sr1": disc });
         const { files } = await fixture.look();
-        expect(files[0]?.text).toMatch(/\/dev\/sdb1 can't be (mounted|listed|read): /);
-        expect(files[0]?.text).toMatch("hangs" in fault ? /did not end in time/ : /Input\/output error/);
+        expect(files[0]?.text).toMatch(/failed to (mount|list|read) \/dev\/sdb1: /);
+        expect(files[0]?.text).toMatch("hangs" in fault ? /timed out/ : /Input\/output error/);
         // The other media are still read, so the caller sees all results at once.
         expect(files[1]?.text).toBe("#cloud-config\n");
         expect(fixture.isMounted()).toBe(false);
@@ -165,17 +163,17 @@ describe("reading seed media", () => {
     });
     const { files, notes } = await fixture.look();
     expect(files.map(({ origin }) => origin)).toEqual(["config.yaml on /dev/sdb1 (CORIUM)"]);
-    expect(notes.join()).toContain("/dev/sdb can't be searched for a seed: timed out");
+    expect(notes.join()).toContain("failed to check /dev/sdb for a seed: timed out");
   });
 
   test("reports an error for media that udev has read but that are now unreadable", async () => {
     const [file] = (await createMachine({}).look()).files;
-    expect(file?.text).toContain("/dev/sdb1 can't be mounted");
+    expect(file?.text).toContain("failed to mount /dev/sdb1");
   });
 
   test("reports an error for media with an unsupported filesystem", async () => {
     const [file] = (await createMachine({ "/dev/sdb1": { ...usbDrive, filesystem: "exfat" } }).look()).files;
-    expect(file?.text).toContain("/dev/sdb1 holds exfat, which is not read");
+    expect(file?.text).toContain("cannot read a seed from /dev/sdb1: found exfat instead of a supported filesystem");
     expect(file?.text).toContain("FAT, ISO 9660 or ext4");
   });
 

@@ -30,31 +30,31 @@ test("refuses a disk that is too small for XFS", () => {
   const xfs = { disks: [makeDiskSpec({ filesystem: "xfs", wipe: true })] };
   expect(findingsFor(300 * MIB, xfs)).toEqual([]);
   expect(findingsFor(299 * MIB, xfs)).toEqual([
-    "error disk-too-small disks[0].device: disk /dev/vdb has 313524224 bytes, and xfs needs 314572800",
+    "error disk-too-small disks[0].device: disk /dev/vdb has 313524224 bytes, but xfs needs at least 314572800",
   ]);
   expect(findingsFor(2 * MIB, { disks: [makeDiskSpec()] })).toEqual([]);
 });
 
 test("refuses an array that would be too small for its filesystem", () => {
   expect(findingsFor(300 * MIB, { raid: [makeRaid1Spec({ filesystem: "xfs" })] })).toEqual([
-    "error disk-too-small raid[0].devices: array data will have 313524224 bytes, and xfs needs 314572800",
+    "error disk-too-small raid[0].devices: array data will have 313524224 bytes, but xfs needs at least 314572800",
   ]);
   expect(findingsFor(300 * MIB, { raid: [makeRaid1Spec({ level: 0, filesystem: "xfs" })] })).toEqual([]);
   const { mountPoint: _, ...unmountedArray } = makeRaid1Spec({ filesystem: "none" });
   expect(findingsFor(MIB, { raid: [unmountedArray] })).toEqual([
-    "error disk-too-small raid[0].devices: array data will have 0 bytes, and that is nothing",
+    "error disk-too-small raid[0].devices: array data will have 0 bytes, which leaves no usable space",
   ]);
 });
 
 test("refuses a volume whose LUKS header would take all the space", () => {
   const vault = { name: "vault", unlock: "passphrase", passphrase: "x", filesystem: "ext4", wipe: true } as const;
   expect(findingsFor(16 * MIB, { luks: [{ ...vault, device: { serial: "A" } }] })).toEqual([
-    "error disk-too-small luks[0].device: volume vault will have 0 bytes, and ext4 needs 1048576",
+    "error disk-too-small luks[0].device: volume vault will have 0 bytes, but ext4 needs at least 1048576",
   ]);
   expect(findingsFor(17 * MIB, { luks: [{ ...vault, device: { serial: "A" } }] })).toEqual([]);
   const { mountPoint: _, ...unmountedArray } = makeRaid1Spec({ filesystem: "none" });
   expect(findingsFor(17 * MIB, { raid: [unmountedArray], luks: [{ ...vault, device: "/dev/md/data" }] })).toEqual([
-    "error disk-too-small luks[0].device: volume vault will have 0 bytes, and ext4 needs 1048576",
+    "error disk-too-small luks[0].device: volume vault will have 0 bytes, but ext4 needs at least 1048576",
   ]);
 });
 

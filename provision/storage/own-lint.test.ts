@@ -66,7 +66,7 @@ class FakeNode {
 const errorsOf = ({ findings }: StoragePlan): string[] =>
   findings.filter((each) => each.severity === "error").map((each) => `${each.code} ${each.path}: ${each.message}`);
 
-const ARRAY = "array data (00000000:00004000:80000000:00000001) is this node's and";
+const ARRAY = "array data (00000000:00004000:80000000:00000001)";
 
 describe("changing the document after a first run has created its storage", () => {
   const cases: readonly (readonly [
@@ -79,25 +79,25 @@ describe("changing the document after a first run has created its storage", () =
       "refuses to change a mirror to RAID 0",
       { raid: [makeRaid1Spec()] },
       { raid: [makeRaid1Spec({ level: 0 })] },
-      `own-differs raid[0].level: ${ARRAY} was made as raid1, not raid0`,
+      `own-differs raid[0].level: ${ARRAY} was created by this node as raid1, but the document specifies raid0`,
     ],
     [
       "refuses to change RAID 0 to a mirror",
       { raid: [makeRaid1Spec({ level: 0 })] },
       { raid: [makeRaid1Spec()] },
-      `own-differs raid[0].level: ${ARRAY} was made as raid0, not raid1`,
+      `own-differs raid[0].level: ${ARRAY} was created by this node as raid0, but the document specifies raid1`,
     ],
     [
       "refuses to change an array from ext4 to xfs",
       { raid: [makeRaid1Spec()] },
       { raid: [makeRaid1Spec({ filesystem: "xfs" })] },
-      `own-differs raid[0].filesystem: ${ARRAY} holds the ext4 that was made in it, not xfs`,
+      `own-differs raid[0].filesystem: ${ARRAY} has an ext4 filesystem created by this node, but the document specifies xfs`,
     ],
     [
       "refuses to change an array from ext4 to no filesystem",
       { raid: [makeRaid1Spec()] },
       { raid: [bareMirror()] },
-      `own-differs raid[0].filesystem: ${ARRAY} holds the ext4 that was made in it, not none`,
+      `own-differs raid[0].filesystem: ${ARRAY} has an ext4 filesystem created by this node, but the document specifies none`,
     ],
     [
       "refuses to change a disk from ext4 to xfs",
@@ -148,7 +148,7 @@ describe("changing the document after a first run has created its storage", () =
     if (first === undefined || second === undefined || spare === undefined) throw new Error("three devices");
     const split = { ...three, devices: [first, second], spares: [spare] };
     expect(errorsOf(node.plan(makeStorageDocument({ raid: [split] })))).toEqual([
-      `own-differs raid[0].devices: ${ARRAY} was made of 3 members and 0 spares, not of 2 and 1`,
+      `own-differs raid[0].devices: ${ARRAY} was created by this node with 3 members and 0 spares, but the document lists 2 and 1`,
     ]);
   });
 
@@ -175,7 +175,7 @@ describe("changing the document after a first run has created its storage", () =
     if (create === undefined) throw new Error("nothing was planned");
     node.run(create, false);
     expect(errorsOf(node.plan(makeStorageDocument({ raid: [makeRaid1Spec()] })))).toEqual([
-      `own-differs raid[0].level: ${ARRAY} was made as raid0, not raid1`,
+      `own-differs raid[0].level: ${ARRAY} was created by this node as raid0, but the document specifies raid1`,
     ]);
     // With consent to destroy it, the array is recreated. If mdadm has not written anything yet, nothing is in the way.
     const recreated = node.plan(makeStorageDocument({ raid: [makeRaid1Spec({ wipe: true })] }), 1);

@@ -99,7 +99,7 @@ describe("planStorage", () => {
   test("refuses a member with an old ext4, naming the disk, the signature and its offset", () => {
     const refused = plan(getRecordedInventory("old-ext4-on-a-member"));
     expect(errors(refused)).toEqual([
-      'holds-data raid[0].devices[1]: disk /dev/vdc (no model, serial B, 512 MiB) holds data: ext4 "photos" on the whole disk at 0x438',
+      'holds-data raid[0].devices[1]: disk /dev/vdc (no model, serial B, 512 MiB) contains data: ext4 "photos" on the whole disk at 0x438',
     ]);
     expect(refused.steps).toEqual([]);
     const consented = plan(getRecordedInventory("old-ext4-on-a-member"), { document: wiping });
@@ -108,7 +108,7 @@ describe("planStorage", () => {
 
   test("refuses a member of a foreign array without wipe, wipes it with wipe, and never adopts it", () => {
     expect(errors(plan(getRecordedInventory("foreign-array-member")))).toEqual([
-      'holds-data raid[0].devices[0]: disk /dev/vdb (no model, serial A, 512 MiB) holds data: linux_raid_member "otherbox:foreign12" on the whole disk at 0x1000; it is a member of array foreign12, whose other members were not found',
+      'holds-data raid[0].devices[0]: disk /dev/vdb (no model, serial A, 512 MiB) contains data: linux_raid_member "otherbox:foreign12" on the whole disk at 0x1000; it is a member of array foreign12, whose other members were not found',
     ]);
     expect(ids(plan(getRecordedInventory("foreign-array-member"), { document: wiping }))[0]).toBe("raid:data:wipe:0");
   });
@@ -134,14 +134,14 @@ describe("planStorage", () => {
     ]);
     const oneDiskOnly = makeStorageDocument({ disks: [makeDiskSpec({ wipe: true })] });
     expect(errors(plan(getRecordedInventory("foreign-array-running"), { document: oneDiskOnly }))).toEqual([
-      "held disks[0].device: disk /dev/vdb (no model, serial A, 512 MiB) is held by array foreign12 (md127), together with /dev/vdc (no model, serial B, 512 MiB)",
+      "held disks[0].device: disk /dev/vdb (no model, serial A, 512 MiB) is held by array foreign12 (md127), which also uses /dev/vdc (no model, serial B, 512 MiB)",
     ]);
   });
 
   test("refuses to touch a volume group that includes a disk without consent", () => {
     const oneDiskOnly = makeStorageDocument({ disks: [makeDiskSpec({ wipe: true })] });
     expect(errors(plan(getRecordedInventory("lvm"), { document: oneDiskOnly }))[0]).toContain(
-      "held by mapping vg0-root, together with /dev/vdc",
+      "held by mapping vg0-root, which also uses /dev/vdc",
     );
     expect(errors(plan(getRecordedInventory("lvm"), { document: wiping }))).toEqual([]);
   });
@@ -154,7 +154,7 @@ describe("planStorage", () => {
 
   test("treats a disk with only a backup GPT as holding data", () => {
     expect(errors(plan(getRecordedInventory("backup-gpt-only")))).toEqual([
-      "holds-data raid[0].devices[0]: disk /dev/vdb (no model, serial A, 512 MiB) holds data: gpt on the whole disk at 0x1ffffe00",
+      "holds-data raid[0].devices[0]: disk /dev/vdb (no model, serial A, 512 MiB) contains data: gpt on the whole disk at 0x1ffffe00",
     ]);
   });
 
@@ -177,7 +177,7 @@ describe("planStorage", () => {
     const result = plan(getRecordedInventory("mixed-sectors"));
     expect(errors(result)[0]).toContain("mixed-sectors raid[0].devices");
     expect(result.findings.find((each) => each.code === "unequal-sizes")?.message).toContain(
-      "536870912 bytes are lost",
+      "536870912 bytes of capacity will be unused",
     );
   });
 
@@ -254,10 +254,10 @@ describe("storage that the node owns", () => {
     });
     const result = plan(getRecordedInventory("our-array-member-missing"), { document: byRecord, owned: [record] });
     expect(errors(result)[0]).toContain("own-incomplete raid[0].devices: array data");
-    expect(errors(result)[0]).toContain("its member B, 536870912 bytes is missing");
+    expect(errors(result)[0]).toContain("is missing member B, 536870912 bytes");
     const declared = plan(getRecordedInventory("our-array-member-missing"), { owned: [record] });
     expect(errors(declared)[0]).toContain("disk-not-found raid[0].devices[1]: no disk matches {serial: B}");
-    expect(errors(declared)[1]).toContain("its member no model, serial B, 512 MiB is missing");
+    expect(errors(declared)[1]).toContain("is missing a member (no model, serial B, 512 MiB)");
   });
 
   test("does not destroy its own data under another name with wipe: true alone", () => {

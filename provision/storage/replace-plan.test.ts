@@ -253,7 +253,7 @@ describe("refuses and plans nothing for", () => {
     for (const each of [disk("C"), used]) {
       const planned = plan({ wipe: true, inventory: machine(member("A"), member("B"), each), owned: [record, raw] });
       expect([codes(planned), planned.steps]).toEqual([["claimed-twice new"], []]);
-      expect(planned.findings[0]?.message).toContain("belongs to disk raw of this node");
+      expect(planned.findings[0]?.message).toContain("belongs to disk raw on this node");
     }
   });
 
@@ -275,7 +275,7 @@ describe("refuses and plans nothing for", () => {
     const other: OwnedStorage = { kind: "disk", name: "plain", uuid, disks: [disk("C").identity] };
     const hints = (more: object): (string | undefined)[] =>
       plan({ inventory, ...more }).findings.map(({ hint }) => hint);
-    expect(hints({})).toEqual(["--wipe destroys it; or name another disk"]);
+    expect(hints({})).toEqual(["use --wipe to erase all data on this disk, or select a different disk"]);
     expect(hints({ wipe: true, owned: [record, other] })).toEqual([
       "choose another disk, or wipe this one on another machine; a disk replacement never erases data that Corium created",
     ]);

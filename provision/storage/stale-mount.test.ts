@@ -193,7 +193,7 @@ describe("the unmount step", () => {
     if (first?.kind !== "disk:unmount") throw new Error("nothing was planned");
     expect(await diskExecutors["disk:unmount"].run(first, context(host))).toMatchObject({
       ok: false,
-      error: { code: "mount-busy", message: "/var/lib/k0s/my data is still mounted" },
+      error: { code: "mount-busy", message: "failed to unmount /var/lib/k0s/my data" },
     });
     expect(host.paths("/etc/systemd/system")).toEqual(before);
   });

@@ -206,7 +206,9 @@ describe("a volume unlocked by the TPM", () => {
     delete node.luks.disks.get("/dev/vdb")?.header;
     node.luks.powerOff();
     expect(await provision(node, vault({ wipe: true }))).toEqual([
-      expect.stringMatching(/^own-incomplete luks\[0\]\.device: volume vault \(.*its header is not on disk \/dev\/vdb/),
+      expect.stringMatching(
+        /^own-incomplete luks\[0\]\.device: the LUKS header of volume vault \(.*was not found on disk \/dev\/vdb/,
+      ),
     ]);
   });
 
@@ -288,7 +290,7 @@ describe("a volume with a passphrase", () => {
     await provision(node, byPassphrase);
     reboot(node);
     const [error] = await provision(node, vault({ unlock: "passphrase", passphrase: "battery staple" }));
-    expect(error).toContain("luks[vault].passphrase does not open volume vault");
+    expect(error).toContain("the passphrase from luks[vault].passphrase does not unlock volume vault");
     expect(node.host.text("/var/lib/corium/luks/vault.key")).toBe("correct horse");
   });
 });

@@ -124,7 +124,7 @@ function expectConsistent(fixture: Fixture): void {
   expect(fixture.one.state().operations.running()).toBeUndefined();
   if (operation !== undefined) {
     const { phase, failureReason, steps } = operation;
-    const isApplied = phase === "succeeded" || failureReason?.includes("it had been recorded") === true;
+    const isApplied = phase === "succeeded" || /the change (was already|is) recorded/.test(failureReason ?? "");
     expect([isApplied, phase === "succeeded"]).toEqual([isNew, steps.at(-1)?.state === "done"]);
   }
   if (fixture.isKept) expect(isNew).toBe(true);

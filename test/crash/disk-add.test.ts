@@ -157,7 +157,7 @@ test("records the new storage and does not rewrite existing disks", async () => 
     withDisks(MEDIA),
     DOCUMENT_WITHOUT_STORAGE,
   ]);
-  expect(state.events.last().map(({ message }) => message)).toContain("raid[data] added to the node");
+  expect(state.events.last().map(({ message }) => message)).toContain("added raid[data] to the node");
 });
 
 describe("refuses without writing anything", () => {
@@ -165,20 +165,20 @@ describe("refuses without writing anything", () => {
     withDisks(MEDIA, RAW, `{ name: new, device: { serial: ${serial} }, mountPoint: ${point}${more} }`);
   const at = (point: string): string => disk("D", point, ", wipe: true");
   const cases: Readonly<Record<string, readonly [string, RegExp]>> = {
-    "a document with no new storage": [withDisks(MEDIA, RAW), /no entry of disks, raid or luks that this node lacks/],
+    "a document with no new storage": [withDisks(MEDIA, RAW), /no new entries under disks, raid or luks/],
     "a document that also changes another field": [at("/srv/new").replace("n1", "n2"), /also changes node\.name/],
     "a document that removes an entry": [withDisks(MEDIA) + MIRROR, /also changes disks\[raw\]/],
-    "a disk with data": [disk("D"), /disks\[new\]\.device: disk .*serial D.* holds data/],
+    "a disk with data": [disk("D"), /disks\[new\]\.device: disk .*serial D.* contains data/],
     "a raw disk in service, which looks blank": [
       withDisks(MEDIA, RAW, "{ name: new, device: /dev/sdf, wipe: true }"),
-      /serial BLANK.* belongs to disks\[raw\]/,
+      /serial BLANK.* is already used by disks\[raw\]/,
     ],
     "a mounted disk": [withDisks(MEDIA, RAW, "{ name: new, device: /dev/sdc, wipe: true }"), /in use by a mount/],
-    "a mount point inside a k0s directory": [at("/var/lib/k0s/etcd"), /a folder that k0s uses/],
-    "a mount point above a k0s directory": [at("/opt/cni"), /a folder that k0s uses/],
+    "a mount point inside a k0s directory": [at("/var/lib/k0s/etcd"), /a directory that k0s uses/],
+    "a mount point above a k0s directory": [at("/opt/cni"), /a directory that k0s uses/],
     "a mount point that is not empty": [at("/srv/full"), /is not empty.*precious/],
-    "a mount point that is a file": [at("/srv/full/precious"), /is no folder/],
-    "a mount point behind a symlink": [at("/srv/link/below"), /through a link/],
+    "a mount point that is a file": [at("/srv/full/precious"), /is not a directory/],
+    "a mount point behind a symlink": [at("/srv/link/below"), /its path contains a symbolic link/],
   };
   test.each(Object.entries(cases))("%s", async (_, [text, expectedError]) => {
     const { host, node, state, written } = setUp();
@@ -200,16 +200,16 @@ describe("refuses without writing anything", () => {
     machine.mounts = [];
     const inner = "{ name: in, device: { serial: BLANK }, mountPoint: /srv/media/in }";
     expect(await addStorageAndWait(node, withDisks(MEDIA, inner) + bare)).toMatch(
-      /lies in \/srv\/media, which is not mounted/,
+      /is inside \/srv\/media, which is not mounted/,
     );
   });
 
   test("a raw disk that is in use, even if the node lost its records or the disk was swapped", async () => {
     const { node, state, written } = setUp(undefined, withDisks(RAW));
     const text = withDisks(RAW, "{ name: new, device: /dev/sdf, mountPoint: /srv/new }");
-    expect(await addStorageAndWait(node, text)).toMatch(/serial BLANK.* belongs to disks\[raw\]/);
+    expect(await addStorageAndWait(node, text)).toMatch(/serial BLANK.* is already used by disks\[raw\]/);
     state.owned.put({ kind: "disk", name: "raw", uuid: "u", disks: [{ serial: "BLANK", sizeBytes: 1 }] });
-    expect(await addStorageAndWait(node, text)).toMatch(/serial BLANK.* belongs to disks\[raw\]/);
+    expect(await addStorageAndWait(node, text)).toMatch(/serial BLANK.* is already used by disks\[raw\]/);
     expect(written()).toEqual([]);
   });
 
@@ -271,7 +271,7 @@ describe("rolling back an addition", () => {
     await expect(addStorageAndWait(node, text)).rejects.toBeInstanceOf(MachineDied);
     reboot();
     await resumeDiskAddition(node);
-    expect(state.operations.list()[0]?.failureReason).toContain("not those that were agreed to");
+    expect(state.operations.list()[0]?.failureReason).toContain("the disks now differ from the confirmed ones");
     expect(written()).toEqual([]);
   });
 
@@ -286,7 +286,7 @@ describe("rolling back an addition", () => {
     disk?.put("0:super", { type: "ext4", run: -1, uuid: "c", label: "LATE" });
     reboot();
     await resumeDiskAddition(node);
-    expect(state.operations.list()[0]?.failureReason).toContain("has got data since");
+    expect(state.operations.list()[0]?.failureReason).toContain("now holds new data");
     expect(written()).toEqual([]);
   });
 });
@@ -321,7 +321,7 @@ test("POST /v1/disks/add shows serials and the data to be erased, and executes o
     (await call("POST", "/v1/disks/add", { json: { document: DOCUMENT_WITH_STORAGE, ...more } })).status;
   const { disks, confirmation } = await plan();
   expect(disks.join("\n")).toMatch(
-    /raid\[data\]: .*serial A.* LOST FOR GOOD: .*ext4 "OLD"[^]*serial C.* shows no data/,
+    /raid\[data\]: .*serial A.* PERMANENTLY LOST: .*ext4 "OLD"[^]*serial C.* has no detectable data/,
   );
   expect(
     (

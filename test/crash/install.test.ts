@@ -221,7 +221,7 @@ describe("negative controls: the check detects", () => {
       "a kernel that does not look at the backup table": {
         machine: (machine) => void (machine.readsBackup = false),
         ways: STAGES,
-        finds: /holds data: gpt/,
+        finds: /contains data: gpt/,
       },
       "disks that ignore flushes": {
         machine: ({ disks }) => disks.forEach((disk) => (disk.isLying = true)),

@@ -142,7 +142,7 @@ describe("negative controls: the check detects", () => {
   const controls: Readonly<Record<string, Sabotage & { readonly finds: RegExp }>> = {
     "a journal that forgets its intents": {
       journal: { open: () => undefined },
-      finds: /holds data: (xfs|ext4|linux_raid)/,
+      finds: /contains data: (xfs|ext4|linux_raid)/,
     },
     "disks that ignore flushes": {
       machine: ({ disks }) => disks.forEach((disk) => (disk.isLying = true)),

@@ -124,7 +124,8 @@ function findProblems(node: TwoSlotMachine, shapes: Shapes): readonly string[] {
     "it stays busy": state.operations.running() === undefined && readTrialRecord(state) === undefined,
     "the operation says something else":
       (running !== OLD_RELEASE) ===
-      (last?.phase === "succeeded" || /has to stay, although/.test(last?.failureReason ?? "")),
+      (last?.phase === "succeeded" ||
+        /failed its trial boot but cannot be rolled back/.test(last?.failureReason ?? "")),
     "a copy of the datastore is left":
       running !== OLD_RELEASE || !node.host.paths("/var/lib/k0s/db.").some((path) => !path.includes("failed-trial")),
     "the claim is gone": state.claim.get()?.fingerprint === CLAIM.fingerprint,

@@ -81,9 +81,9 @@ describe.skipIf(reason !== undefined)("a second data disk [needs root, loop devi
     const { first, second, root, node } = await setUpNode();
     unmount(first);
     const before = [first.digest(), second.digest()];
-    expect(await addStorageAndWait(node, withSecond(""))).toContain('holds data: ext4 "OLD"');
+    expect(await addStorageAndWait(node, withSecond(""))).toContain('contains data: ext4 "OLD"');
     const onFirst = withSecond(", wipe: true").replace("{ serial: LOOP2 }", "{ minSize: 65MiB }");
-    expect(await addStorageAndWait(node, onFirst, true)).toContain("belongs to disks[first]");
+    expect(await addStorageAndWait(node, onFirst, true)).toContain("is already used by disks[first]");
     expect([first.digest(), second.digest()]).toEqual(before);
     expect(await addStorageAndWait(node, withSecond(", wipe: true"))).toBeUndefined();
     expect(runOrThrow("findmnt", "-no", "SOURCE", join(root, "srv/second"))).toBe(second.path);

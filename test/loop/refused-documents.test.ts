@@ -110,7 +110,7 @@ describe.skipIf(reason !== undefined)("a disk with foreign data and wipe: true",
     ["a join with an unset token", "join:\n  token:\n", undefined, "join has no token"],
     ["join: {}", "join: {}\n", undefined, "join has no token"],
     ["a join whose lines are comments", "join:\n  # paste it here\n", undefined, "join has no token"],
-    ["a founding controller whose cluster already exists", ENDPOINT, undefined, "this cluster exists already"],
+    ["a founding controller whose cluster already exists", ENDPOINT, undefined, "this cluster already exists"],
   ])("%s is refused, and the disk is unchanged", async (_, more, selector, expected) => {
     const device = usedDisk(64);
     const before = digest(device);

@@ -198,16 +198,20 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
         expect(outcome).toStartWith("cannot renew the installation; nothing was written: ");
         return outcome;
       };
-      expect(await refusal(next, "", [device, other])).toMatch(/none is named\n.*serial LOOP,.*\n.*serial LOOP2,/);
-      expect(await refusal(next, "")).toContain("none is named");
-      expect(await refusal(next, device.path)).toContain("names none");
-      expect(await refusal(next, "LOOP", [device, node()])).toContain("have the same partitions");
-      expect(await refusal({ ...next, image: { ...next.image, rootBytes: 8 * MIB + 1 } })).toMatch(
-        /slot B of .* has 8388608 bytes, 8388609 are needed/,
+      expect(await refusal(next, "", [device, other])).toMatch(
+        /no installation was specified\n.*serial LOOP,.*\n.*serial LOOP2,/,
       );
-      expect(await refusal({ ...next, version: "0.0.9" })).toContain("0.0.9 is older than 0.1.0, which the node has");
+      expect(await refusal(next, "")).toContain("no installation was specified");
+      expect(await refusal(next, device.path)).toContain("matches no installation");
+      expect(await refusal(next, "LOOP", [device, node()])).toContain("have the same partition UUIDs");
+      expect(await refusal({ ...next, image: { ...next.image, rootBytes: 8 * MIB + 1 } })).toMatch(
+        /slot B on .* is too small: it has 8388608 bytes, but 8388609 are required/,
+      );
+      expect(await refusal({ ...next, version: "0.0.9" })).toContain(
+        "0.0.9 is older than the node's current release, 0.1.0",
+      );
       expect(await refusal({ ...next, k0sVersion: k0sAhead(-1) })).toContain(
-        `the data of node1 that ${k0s} has written`,
+        `the data of node1 that k0s ${k0s} has written`,
       );
       expect(await refusal({ ...next, k0sVersion: k0sAhead(2) })).toContain("more than one minor version ahead");
 
@@ -226,10 +230,12 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
       withStatePartition(device, (directory) =>
         withStateDatabase(directory, ({ meta }) => meta.set("releases", JSON.stringify(upgraded))),
       );
-      expect(await refusal(next)).toContain(`the data of node1 that ${k0sAhead(1)} has written`);
+      expect(await refusal(next)).toContain(`the data of node1 that k0s ${k0sAhead(1)} has written`);
 
       withStatePartition(device, (directory) => writeFileSync(join(directory, "corium.db"), "rubble"));
-      expect(await refusal(next)).toContain("does not say what the node ran: the database is damaged");
+      expect(await refusal(next)).toMatch(
+        /failed to read the node's release and document from the state partition \S+: the node's database is corrupt/,
+      );
     },
     LIMIT_MS,
   );
@@ -252,7 +258,7 @@ describe.skipIf(reason !== undefined)("a renewal [needs root, loop devices]", ()
       expect(runOrThrow("dumpe2fs", "-h", loopPartitionPath(device, 7))).toContain("needs_recovery");
       const before = readSectorsWritten(device);
       expect(await runRenewal(createRenewalPorts([device], next))).toMatch(
-        /can't open the document that node1 runs\n.*ofALaterRelease/,
+        /the document of node node1 is not valid for release \S+\n.*ofALaterRelease/,
       );
       expect(readSectorsWritten(device)).toBe(before);
     },

@@ -117,14 +117,14 @@ describe.skipIf(reason !== undefined)("a seed on a real device", () => {
     const device = ext4("CORIUM", (root) => writeFileSync(join(root, "config.yaml"), "role: single\n"));
     runOrThrow("dd", "if=/dev/zero", `of=${device.path}`, "bs=1M", "count=1", "conv=notrunc", "status=none");
     const [file] = (await read([usbDrive(device, { label: "CORIUM", fstype: "ext4" })])).files;
-    expect(file?.text).toContain(`${device.path} can't be mounted`);
+    expect(file?.text).toContain(`failed to mount ${device.path}`);
     expect(isMounted()).toBe(false);
   });
 
   test("that is a symlink, a directory or too large is refused", async () => {
     for (const [expected, fill] of [
-      ["not a plain file", (root: string) => symlinkSync("/etc/hostname", join(root, "config.yaml"))],
-      ["not a plain file", (root: string) => mkdirSync(join(root, "config.yaml"))],
+      ["not a regular file", (root: string) => symlinkSync("/etc/hostname", join(root, "config.yaml"))],
+      ["not a regular file", (root: string) => mkdirSync(join(root, "config.yaml"))],
       ["larger than 1 MiB", (root: string) => writeFileSync(join(root, "config.yaml"), "#".repeat(1_048_577))],
     ] as const) {
       const [file] = (await read([usbDrive(ext4("CORIUM", fill))])).files;

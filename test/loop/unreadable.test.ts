@@ -104,9 +104,9 @@ describe.skipIf(reason !== undefined)("a disk with an unreadable sector", () => 
       "where the filesystem of its array is",
       member,
       DATA_START / 512 + 2,
-      "in its array, the search for what is on it",
+      "in the RAID array on this device, the scan for existing data",
     ],
-    ["in the middle, where a superblock points to", ntfs, 65_536, "was not finished: Input/output error"],
+    ["in the middle, where a superblock points to", ntfs, 65_536, "did not complete: Input/output error"],
   ])(
     "%s is not treated as blank: it is refused with the reason and left unchanged",
     async (_, fill, sector, expectedReason) => {

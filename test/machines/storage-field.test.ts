@@ -175,7 +175,7 @@ describe("detecting a disk's contents", () => {
     for (const disk of inventory.disks) {
       const verdict = checkDiskUsability(disk, inventory);
       expect(verdict.usable).toBe(false);
-      expect(verdict.reason).toStartWith(`can't be judged: ${disk.path}`);
+      expect(verdict.reason).toStartWith(`cannot be inspected: ${disk.path}`);
     }
   });
 

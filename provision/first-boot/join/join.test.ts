@@ -64,7 +64,7 @@ describe("checking the cluster with the join token", () => {
   test("refuses a server of another cluster without sending it the token", async () => {
     for (const role of ["worker", "controller"] as const) {
       const { said, asked } = await runJoinCheck(role, (cluster) => (cluster.isForeign = true));
-      expect(said).toContain("can't prove to be of the cluster that the join token is for");
+      expect(said).toContain("failed verification against the cluster CA in the join token");
       expect(asked).toHaveLength(1);
     }
   });
@@ -81,7 +81,7 @@ describe("checking the cluster with the join token", () => {
   test("warns but allows the join if the queries are forbidden", async () => {
     for (const role of ["worker", "controller"] as const) {
       const { said } = await runJoinCheck(role, (cluster) => (cluster.status = 403));
-      expect(said).toContain("whether the cluster has a node 'n2' already failed to query the k0s service");
+      expect(said).toContain("could not check whether a node named 'n2' already exists in the cluster");
       expect(said).toContain("status 403");
     }
   });
@@ -89,8 +89,8 @@ describe("checking the cluster with the join token", () => {
   test("refuses a worker whose minor version the controllers have no configuration for", async () => {
     const newer = { ...thisNode, k0sVersion: "v1.37.0+k0s.0" };
     const { said } = await runJoinCheck("worker", () => undefined, newer);
-    expect(said).toContain("controllers run Kubernetes 1.36 and have nothing for workers of 1.37");
-    expect(said).toContain("controllers are upgraded first");
+    expect(said).toContain("controllers run Kubernetes 1.36 and have no worker configuration for 1.37");
+    expect(said).toContain("upgrade controllers first");
     // Upgraded controllers keep the configuration that workers of the previous version need.
     const kept = await runJoinCheck("worker", ({ configMaps }) => configMaps.add("worker-config-default-1.37"), newer);
     expect(kept.said).toBe("free");
@@ -105,7 +105,9 @@ describe("checking the cluster with the join token", () => {
       Object.defineProperty(cluster, "status", { get: () => (++count < 3 ? 503 : undefined) });
     });
     expect(said).toBe("free");
-    expect(messages[0]).toBe("waiting for the cluster to respond: https://192.0.2.10:6443 answered with status 503");
+    expect(messages[0]).toBe(
+      "waiting for the cluster to respond: https://192.0.2.10:6443 responded with HTTP status 503",
+    );
   });
 });
 
@@ -154,7 +156,7 @@ describe("existing etcd members", () => {
   test("reports a stale member at this machine's address, with the command to remove it", () => {
     const left = members(member("old", "192.0.2.12", "True"));
     if (left?.ok !== false) throw new Error("it was taken for free");
-    expect(left.error.hint).toContain("left behind by an earlier life");
+    expect(left.error.hint).toContain("left over from an earlier installation");
     expect(left.error.hint).toContain(`\`kubectl patch etcdmember old --type merge -p '{"spec":{"leave":true}}'\``);
   });
   test("suggests deleting a member with this name that has no address", () => {

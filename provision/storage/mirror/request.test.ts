@@ -91,16 +91,18 @@ test("requires the new disk to be present, outside the system and free of data",
   const owned = [{ kind: "raid" as const, name: "data", uuid: "557c5b94:881be2de:bc5f369b:49d8761f", disks: [] }];
   expect(codes([a, ours], { ...requestFor("c", true), owned })).toEqual(["own-data"]);
   expect(plan([a, ours], { ...requestFor("c", true), owned }).findings[0]?.hint).toStartWith(
-    "name another disk, or blank",
+    "choose another disk, or wipe",
   );
-  expect(plan([a, used]).findings[0]?.hint).toBe("--wipe destroys it; or name another disk");
+  expect(plan([a, used]).findings[0]?.hint).toBe(
+    "use --wipe to erase all data on this disk, or select a different disk",
+  );
 });
 
 test("refuses a blank disk that the document uses for something else", () => {
   const raw = { kind: "disk" as const, name: "raw", uuid: "nowhere", disks: [c.identity] };
   const { findings, steps } = plan([a, c], { owned: [raw] });
   expect(findings.map(({ code, message }) => `${code}: ${message}`)).toEqual([
-    `claimed-twice: disk ${describeDisk(c)} belongs to disk raw of this node`,
+    `claimed-twice: disk ${describeDisk(c)} belongs to disk raw on this node`,
   ]);
   expect(steps).toEqual([]);
 });
