@@ -55,8 +55,8 @@ describe("waiting for the node's bootstrap address", () => {
     }
     expect(await child.exited).toBe(0);
     expect(output).toBe(
-      "address 192.0.2.2 is on no interface: k0s is held back until it is, for this node was bootstrapped with it\n" +
-        "address 192.0.2.2 is there again: k0s may start\n",
+      "no interface has address 192.0.2.2; k0s is waiting for it because this node was bootstrapped with it\n" +
+        "address 192.0.2.2 is back; k0s can start\n",
     );
   });
 
