@@ -4,17 +4,19 @@
  */
 import { fail } from "../lib/core/app-error.ts";
 import type { AppError } from "../lib/core/app-error.ts";
-import type { Host } from "../lib/core/ports.ts";
+import type { Host, ExecResult } from "../lib/core/ports.ts";
 import { ok } from "../lib/core/result.ts";
 import type { Result } from "../lib/core/result.ts";
 import { BOOT_ENV_BYTES, BOOT_ENV_PATH, decodeBootEnv, encodeBootEnv } from "./bootenv.ts";
 import type { BootEnv } from "./bootenv.ts";
+import { unmountWithRetry } from "../disks/with-mount.ts";
 
 export type BootHost = Pick<Host, "exec" | "files" | "clock">;
 
 /** The directory where an ESP is temporarily mounted. */
 export const ESP_MOUNT_POINT = "/run/corium/esp";
 const LOCK_FILE = "/run/corium/esp.lock";
+const COMMAND_TIMEOUT_MS = 30_000;
 const LOCK_WAIT_MS = 120_000;
 /** No holder needs the lock for this long, so an older lock belongs to a process that was killed. */
 const LOCK_STALE_MS = 300_000;
@@ -56,27 +58,16 @@ export async function runBootCommand(
   failureMessage: string,
   stdin?: Uint8Array,
 ): Promise<Result<void, AppError>> {
-  const result = await host.exec({ argv, timeoutMs: 30_000, ...(stdin !== undefined && { stdin }) });
+  const result = await host.exec({ argv, timeoutMs: COMMAND_TIMEOUT_MS, ...(stdin !== undefined && { stdin }) });
+  return checkBootCommand(result, failureMessage);
+}
+
+function checkBootCommand(result: ExecResult, failureMessage: string): Result<void, AppError> {
   if (result.exitCode === 0) return ok(undefined);
   return fail(
     "boot-environment",
     `${failureMessage}: ${result.stderr.trim() || `exit status ${result.exitCode ?? result.signal ?? "unknown"}`}`,
   );
-}
-
-const MAX_UNMOUNT_ATTEMPTS = 50;
-const UNMOUNT_RETRY_MS = 200;
-
-/**
- * Retries while umount reports `target is busy`, because any process that checks filesystem usage holds each mount
- * briefly.
- */
-async function unmount(host: BootHost, mountPoint: string): Promise<Result<void, AppError>> {
-  for (let attempt = 1; ; attempt += 1) {
-    const result = await runBootCommand(host, ["umount", mountPoint], "failed to unmount the EFI system partition");
-    if (result.ok || attempt >= MAX_UNMOUNT_ATTEMPTS || !result.error.message.includes("busy")) return result;
-    await host.clock.sleep(UNMOUNT_RETRY_MS);
-  }
 }
 
 /**
@@ -100,7 +91,8 @@ export async function withMountedEsp<T>(
   );
   if (!mounted.ok) return mounted;
   const result = await use(mountPoint);
-  const unmounted = await unmount(host, mountPoint);
+  const umount = await unmountWithRetry(host, mountPoint, COMMAND_TIMEOUT_MS, { maxAttempts: 50, intervalMs: 200 });
+  const unmounted = checkBootCommand(umount, "failed to unmount the EFI system partition");
   return result.ok && !unmounted.ok ? unmounted : result;
 }
 

@@ -15,9 +15,11 @@ import { describeExecFailure, probeDiskSignatures } from "./probe.ts";
 import { unmountExecutor } from "./unmount.ts";
 import type { BlockNode, DiskFilesystemStep, DiskMountStep, DiskStep, DiskWipeStep, StepDevice } from "./model.ts";
 import { checkFilesUpToDate, writeOutdatedFiles } from "../lib/files/write.ts";
+import { pathExists, waitForDevice } from "../lib/wait/device.ts";
+import { pollUntil } from "../lib/wait/poll.ts";
+import { failedAsBusy } from "./tool.ts";
 
 const mkfsTimeoutMs = 60 * 60_000;
-const appearTimeoutMs = 30_000;
 
 export const diskExecutors: StepExecutorsByKind<DiskStep> = {
   "disk:wipe": {
@@ -121,19 +123,14 @@ async function wipeNode(host: Host, path: string, report: StepContext["report"])
   // fails on formats it cannot clear (DDF).
   if (found.value.some((each) => each.type.endsWith("_raid_member")))
     await host.exec({ argv: ["mdadm", "--zero-superblock", path] });
-  const attempts = 15;
-  for (let attempt = 1; ; attempt += 1) {
-    const wiped = await host.exec({ argv: wipefsArgv(path), timeoutMs: 120_000 });
-    if (wiped.exitCode === 0) return ok(undefined);
-    const isBusy = /busy/i.test(wiped.stderr);
-    if (!isBusy || attempt === attempts)
-      return fail("wipe-failed", `wipefs on ${path} failed: ${describeExecFailure(wiped)}`, {
-        hint: isBusy ? "the device is still in use, so wipefs did not erase it" : "see the error from wipefs",
-      });
-    // Retry, because a background probe releases the disk within moments. A real user does not.
-    report(`waiting for ${path} to be released`);
-    await host.clock.sleep(1_000);
-  }
+  const wipe = () => host.exec({ argv: wipefsArgv(path), timeoutMs: 120_000 });
+  // Retry, because a background probe releases the disk within moments. A real user does not.
+  const retry = { maxAttempts: 15, intervalMs: 1_000, onWait: () => report(`waiting for ${path} to be released`) };
+  const wiped = await pollUntil(host.clock, retry, wipe, (result) => !failedAsBusy(result));
+  if (wiped.exitCode === 0) return ok(undefined);
+  return fail("wipe-failed", `wipefs on ${path} failed: ${describeExecFailure(wiped)}`, {
+    hint: failedAsBusy(wiped) ? "the device is still in use, so wipefs did not erase it" : "see the error from wipefs",
+  });
 }
 
 async function listHolders(host: Host, kernelName: string): Promise<readonly string[]> {
@@ -187,11 +184,6 @@ async function stopHolder(host: Host, holder: string, report: StepContext["repor
   return fail("held", `the disk is held by ${holder}, which Corium cannot stop`, { hint: "stop it manually" });
 }
 
-async function pathExists(host: Host, path: string): Promise<boolean> {
-  const stat = await host.files.stat(path);
-  return stat.ok && stat.value !== null;
-}
-
 async function runTool(host: Host, argv: readonly string[], timeoutMs = 120_000): Promise<Result<void, AppError>> {
   const result = await host.exec({ argv, timeoutMs });
   if (result.exitCode === 0) return ok(undefined);
@@ -226,17 +218,6 @@ async function createFilesystem(
   for (const argv of [mkfsArgv(step), syncDeviceArgv(path), setFilesystemLabelArgv(step), syncDeviceArgv(path)]) {
     const done = await runTool(host, argv, mkfsTimeoutMs);
     if (!done.ok) return done;
-  }
-  return ok(undefined);
-}
-
-async function waitForDevice(host: Host, path: string, report: StepContext["report"]): Promise<Result<void, AppError>> {
-  const deadlineMs = host.clock.monotonicMs() + appearTimeoutMs;
-  while (!(await pathExists(host, path))) {
-    if (host.clock.monotonicMs() > deadlineMs)
-      return fail("device-absent", `timed out after ${appearTimeoutMs / 1000} s waiting for device ${path} to appear`);
-    report(`waiting for ${path} to appear`);
-    await host.clock.sleep(500);
   }
   return ok(undefined);
 }

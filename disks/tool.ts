@@ -22,3 +22,5 @@ function describeFailure(result: ExecResult): string {
   const last = result.stderr.trim().split("\n").at(-1);
   return last === undefined || last === "" ? `exit status ${result.exitCode}` : last;
 }
+
+export const failedAsBusy = ({ exitCode, stderr }: ExecResult): boolean => exitCode !== 0 && /busy/i.test(stderr);

@@ -2,10 +2,10 @@
 import type { AppError } from "../lib/core/app-error.ts";
 import type { ExecResult, Host } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
-import { ONE_MINUTE_MS, checkExitStatus, runCommand } from "./tool.ts";
+import { pollUntil } from "../lib/wait/poll.ts";
+import { ONE_MINUTE_MS, checkExitStatus, runCommand, failedAsBusy } from "./tool.ts";
 
 export const temporaryMountRoot = "/run/corium/install";
-const UNMOUNT_ATTEMPTS = 15;
 
 /**
  * Mounts a device, runs `work` and unmounts the device whether or not `work` succeeds. A mount left by an earlier
@@ -36,10 +36,12 @@ export async function withTemporaryMount<T>(
  * Unmounts a filesystem and retries while it is busy. A program that just exited may still have a file open, and a disk
  * usage query briefly holds every filesystem.
  */
-export async function unmountWithRetry(host: Host, point: string, timeoutMs: number): Promise<ExecResult> {
-  for (let attempt = 1; ; attempt += 1) {
-    const result = await host.exec({ argv: ["umount", point], timeoutMs });
-    if (result.exitCode === 0 || attempt === UNMOUNT_ATTEMPTS || !/busy/i.test(result.stderr)) return result;
-    await host.clock.sleep(1_000);
-  }
+export function unmountWithRetry(
+  host: Pick<Host, "exec" | "clock">,
+  point: string,
+  timeoutMs: number,
+  retry = { maxAttempts: 15, intervalMs: 1_000 },
+): Promise<ExecResult> {
+  const unmount = () => host.exec({ argv: ["umount", point], timeoutMs });
+  return pollUntil(host.clock, retry, unmount, (result) => !failedAsBusy(result));
 }

@@ -6,6 +6,7 @@ import type { Result } from "../lib/core/result.ts";
 import { err, ok } from "../lib/core/result.ts";
 import type { Secret } from "../lib/core/secret.ts";
 import type { StepExecutorsByKind, StepContext, StepState } from "../lib/core/step.ts";
+import { waitForDevice } from "../lib/wait/device.ts";
 import {
   LUKS_KEY_DIRECTORY,
   cryptsetupUnitName,
@@ -28,7 +29,6 @@ import { CRYPTTAB_PATH, withCrypttabLine } from "./render.ts";
 
 /** The timeout is long because Argon2 takes a second or two on a slow machine, and a TPM may be slower still. */
 const toolTimeoutMs = 5 * 60_000;
-const appearTimeoutMs = 30_000;
 const BOOTSTRAP_KEY_BYTES = 64;
 
 export const luksStepExecutors: StepExecutorsByKind<LuksStep> = {
@@ -216,16 +216,4 @@ async function openVolume(step: LuksOpenStep, { host, report }: StepContext): Pr
     });
   }
   return waitForDevice(host, luksMappingPath(step.name), report);
-}
-
-async function waitForDevice(host: Host, path: string, report: StepContext["report"]): Promise<Result<void, AppError>> {
-  const deadlineMs = host.clock.monotonicMs() + appearTimeoutMs;
-  for (;;) {
-    const stat = await host.files.stat(path);
-    if (stat.ok && stat.value !== null) return ok(undefined);
-    if (host.clock.monotonicMs() > deadlineMs)
-      return fail("device-absent", `timed out after ${appearTimeoutMs / 1000} s waiting for device ${path} to appear`);
-    report(`waiting for ${path} to appear`);
-    await host.clock.sleep(500);
-  }
 }

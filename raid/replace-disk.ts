@@ -5,6 +5,7 @@ import type { Host } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
 import { ok } from "../lib/core/result.ts";
 import type { StepExecutorsByKind, StepContext, StepState } from "../lib/core/step.ts";
+import { pollUntil } from "../lib/wait/poll.ts";
 import { readRunningArrays } from "./run-steps.ts";
 import type { RaidAddStep, RaidRebuildStep, RaidReplaceStep, RaidRetireStep } from "./model.ts";
 import { runMdadm } from "./mdadm.ts";
@@ -158,11 +159,8 @@ async function advanceReplacement(
  * exclusive access.
  */
 async function retire(step: RaidRetireStep, host: Host): Promise<Result<void, AppError>> {
-  for (let attempt = 1; ; attempt += 1) {
-    const cleared = await runMdadm(host, ["--zero-superblock", step.member.path]);
-    if (cleared.ok || attempt === RETIRE_ATTEMPTS) return cleared;
-    await host.clock.sleep(POLL_MS);
-  }
+  const clear = () => runMdadm(host, ["--zero-superblock", step.member.path]);
+  return pollUntil(host.clock, { maxAttempts: RETIRE_ATTEMPTS, intervalMs: POLL_MS }, clear, (cleared) => cleared.ok);
 }
 
 async function checkRetired(step: RaidRetireStep, host: Host): Promise<Result<StepState, AppError>> {

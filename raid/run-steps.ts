@@ -1,5 +1,5 @@
 import type { AppError } from "../lib/core/app-error.ts";
-import { appError, fail } from "../lib/core/app-error.ts";
+import { appError } from "../lib/core/app-error.ts";
 import type { ExecResult, Host } from "../lib/core/ports.ts";
 import type { Result } from "../lib/core/result.ts";
 import { err, ok } from "../lib/core/result.ts";
@@ -12,8 +12,7 @@ import { isArrayWorking, buildArrayReports } from "./report.ts";
 import type { ExaminedMember } from "./start.ts";
 import { parseParitySuperblock, planArrayStart, formatArrayStartHint } from "./start.ts";
 import { checkFilesUpToDate, writeFiles } from "../lib/files/write.ts";
-
-const appearTimeoutMs = 30_000;
+import { pathExists, waitForDevice } from "../lib/wait/device.ts";
 
 export const raidExecutors: StepExecutorsByKind<RaidStep> = {
   "raid:create": {
@@ -83,12 +82,7 @@ export async function readRunningArrays(host: Host): Promise<readonly RunningArr
 async function checkRunning(host: Host, uuid: string): Promise<Result<StepState, AppError>> {
   const found = (await readRunningArrays(host)).find((each) => each.detail.uuid === uuid);
   if (found === undefined || !isArrayWorking(found)) return ok("todo");
-  return ok((await hasLink(host, uuid)) ? "done" : "todo");
-}
-
-async function hasLink(host: Host, uuid: string): Promise<boolean> {
-  const stat = await host.files.stat(arrayDevicePath(uuid));
-  return stat.ok && stat.value !== null;
+  return ok((await pathExists(host, arrayDevicePath(uuid))) ? "done" : "todo");
 }
 
 async function create(step: RaidCreateStep, { host, report }: StepContext): Promise<Result<void, AppError>> {
@@ -109,7 +103,7 @@ async function create(step: RaidCreateStep, { host, report }: StepContext): Prom
     if (result.exitCode !== 0)
       return err(await addStartHint(host, step, mdadmError(`failed to create array ${step.name}`, result)));
   }
-  return waitForLink(host, step.uuid, report);
+  return waitForDevice(host, arrayDevicePath(step.uuid), report);
 }
 
 async function assemble(step: RaidAssembleStep, context: StepContext): Promise<Result<void, AppError>> {
@@ -129,7 +123,7 @@ export async function assembleArray(
     const result = await host.exec({ argv: mdadmAssembleArgv(name, uuid, paths), timeoutMs: 120_000 });
     if (result.exitCode !== 0) return err(mdadmError(`failed to start array ${name}`, result));
   }
-  return waitForLink(host, uuid, report);
+  return waitForDevice(host, arrayDevicePath(uuid), report);
 }
 
 /** Adds a recovery hint to the error if md refused to start the array because it is dirty and degraded. */
@@ -182,20 +176,6 @@ async function stopInactive(host: Host, uuid: string): Promise<Result<void, AppE
 async function readArrayUuid(host: Host, path: string): Promise<string | undefined> {
   const examined = await host.exec({ argv: ["mdadm", "--examine", "--export", path] });
   return examined.exitCode === 0 ? parseMemberArrayUuid(examined.stdout) : undefined;
-}
-
-async function waitForLink(host: Host, uuid: string, report: StepContext["report"]): Promise<Result<void, AppError>> {
-  const deadlineMs = host.clock.monotonicMs() + appearTimeoutMs;
-  while (!(await hasLink(host, uuid))) {
-    if (host.clock.monotonicMs() > deadlineMs)
-      return fail(
-        "device-absent",
-        `timed out after ${appearTimeoutMs / 1000} s waiting for device ${arrayDevicePath(uuid)} to appear`,
-      );
-    report(`waiting for ${arrayDevicePath(uuid)} to appear`);
-    await host.clock.sleep(500);
-  }
-  return ok(undefined);
 }
 
 function mdadmError(message: string, result: ExecResult): AppError {

@@ -19,6 +19,7 @@ import { isLinkUpWithAddresses, buildOverlayReport } from "./report.ts";
 import type { OverlayWatchState, WatchedOverlay } from "./watch.ts";
 import { readWireguardInterfaces } from "./probe-peers.ts";
 import { checkFilesUpToDate, findOutdatedFiles, writeFiles } from "../lib/files/write.ts";
+import { pollUntil } from "../lib/wait/poll.ts";
 
 const upTimeoutMs = 30_000;
 
@@ -181,19 +182,14 @@ async function waitUntilUp(
   host: Host,
   report: StepContext["report"],
 ): Promise<Result<void, AppError>> {
-  const until = host.clock.monotonicMs() + upTimeoutMs;
-  while (!isLinkUpWithAddresses(step.addresses, await readNetworkctlLink(host, step.name))) {
-    if (host.clock.monotonicMs() > until) {
-      const tail = await host.systemd.journalTail("systemd-networkd.service", 5);
-      return fail("overlay-down", `overlay ${step.name} did not come up within ${upTimeoutMs / 1000} s`, {
-        details: tail.ok ? tail.value : [],
-        hint: "networkd drops an interface if it cannot read its key or set its addresses",
-      });
-    }
-    report(`waiting for overlay ${step.name} to come up`);
-    await host.clock.sleep(500);
-  }
-  return ok(undefined);
+  const isUp = async () => isLinkUpWithAddresses(step.addresses, await readNetworkctlLink(host, step.name));
+  const onWait = () => report(`waiting for overlay ${step.name} to come up`);
+  if (await pollUntil(host.clock, { timeoutMs: upTimeoutMs, intervalMs: 500, onWait }, isUp)) return ok(undefined);
+  const tail = await host.systemd.journalTail("systemd-networkd.service", 5);
+  return fail("overlay-down", `overlay ${step.name} did not come up within ${upTimeoutMs / 1000} s`, {
+    details: tail.ok ? tail.value : [],
+    hint: "networkd drops an interface if it cannot read its key or set its addresses",
+  });
 }
 
 const lines = (text: string): readonly string[] => text.split("\n").filter((line) => line.trim() !== "");

@@ -49,6 +49,7 @@ import { sha256Of } from "../../lib/core/sha256.ts";
 import type { FileChangeContext, FileChangeReason } from "../../lib/core/change-hooks.ts";
 import { applyPartFiles, fillSecretPlaceholders } from "../../provision/parts/change.ts";
 import { findSecretPlaceholderField } from "../../lib/core/rendered.ts";
+import { pollUntil } from "../../lib/wait/poll.ts";
 import { withStoredPasswords } from "../passwords.ts";
 
 export interface RerenderDependencies extends ApplyDependencies {
@@ -57,8 +58,7 @@ export interface RerenderDependencies extends ApplyDependencies {
 }
 
 /** How long to wait for data disks. Those that k0s needs mount quickly, or k0s does not start either. */
-const MOUNT_WAIT_MS = 30_000;
-const MOUNT_POLL_MS = 1_000;
+const MOUNT_WAIT = { timeoutMs: 30_000, intervalMs: 1_000 };
 
 /**
  * Re-renders the node's files if this release renders them differently. Returns undefined if there is nothing to do. If
@@ -234,23 +234,19 @@ async function waitForMounts(
   document: Document,
   plan: RerenderPlan,
 ): Promise<Result<RerenderPlan, AppError>> {
-  const until = host.clock.monotonicMs() + MOUNT_WAIT_MS;
-  for (;;) {
-    const paths = plan.write.map(({ path }) => path);
-    const missing = await findMissingMount(host, paths, listMountPoints(document));
-    if (!missing.ok) return missing;
-    if (missing.value === undefined) return ok(plan);
-    if (host.clock.monotonicMs() >= until) {
-      const isBelow = (path: string): boolean => path.startsWith(`${missing.value}/`);
-      const rest = {
-        ...plan,
-        write: plan.write.filter(({ path }) => !isBelow(path)),
-        left: [...plan.left, ...paths.filter(isBelow)],
-      };
-      return waitForMounts({ host }, document, rest);
-    }
-    await host.clock.sleep(MOUNT_POLL_MS);
-  }
+  const paths = plan.write.map(({ path }) => path);
+  const findMissing = () => findMissingMount(host, paths, listMountPoints(document));
+  const missing = await pollUntil(
+    host.clock,
+    MOUNT_WAIT,
+    findMissing,
+    (found) => !found.ok || found.value === undefined,
+  );
+  if (!missing.ok) return missing;
+  if (missing.value === undefined) return ok(plan);
+  const isBelow = (path: string): boolean => path.startsWith(`${missing.value}/`);
+  const write = plan.write.filter(({ path }) => !isBelow(path));
+  return waitForMounts({ host }, document, { ...plan, write, left: [...plan.left, ...paths.filter(isBelow)] });
 }
 
 const noticeContextOf = (

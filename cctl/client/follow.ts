@@ -8,6 +8,7 @@ import type { CctlContext } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { reconnectTimeoutMs, reconnectIntervalMs, streamIdleTimeoutMs } from "./read-stream.ts";
 import { parseJson } from "../../lib/core/json.ts";
+import { pollUntil } from "../../lib/wait/poll.ts";
 
 export { reconnectTimeoutMs, reconnectIntervalMs };
 
@@ -161,6 +162,18 @@ export async function sendConfirmWithProgress(
 export async function listOperations(client: NodeClient): Promise<Result<readonly Operation[], AppError>> {
   const answer = await client.get("/v1/operations");
   return answer.ok ? ok((answer.value.json as OperationsAnswer).operations) : answer;
+}
+
+/** Waits for a bootstrap operation that is not in `knownIds`. Returns its ID, or undefined on a timeout or an abort. */
+export async function waitForNewBootstrap(
+  { clock, io }: CctlContext,
+  client: NodeClient,
+  knownIds: readonly string[],
+  timeoutMs: number,
+): Promise<string | undefined> {
+  const isNew = ({ id, kind }: Operation): boolean => kind === "bootstrap" && !knownIds.includes(id);
+  const findId = () => listOperations(client).then((listed) => (listed.ok ? listed.value.find(isNew)?.id : undefined));
+  return pollUntil(clock, { timeoutMs, intervalMs: reconnectIntervalMs, signal: io.signal }, findId);
 }
 
 const interruptedError = (client: NodeClient, kind: Operation["kind"]): Result<never, AppError> =>

@@ -14,7 +14,7 @@ import type { ParsedArguments } from "../cli/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { type DocumentFile, readValidatedDocument } from "../cli/document-file.ts";
-import { followOperation, listOperations, reconnectTimeoutMs, reconnectIntervalMs } from "../client/follow.ts";
+import { followOperation, listOperations, reconnectTimeoutMs, waitForNewBootstrap } from "../client/follow.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { readSecretFlags, secretFlag, type SecretsByName } from "../client/secrets.ts";
@@ -196,16 +196,8 @@ async function followBootstrap(
   client: NodeClient,
   finishedIds: readonly string[],
 ): Promise<Result<unknown, AppError>> {
-  const { clock, io } = context;
-  const untilMs = clock.monotonicMs() + reconnectTimeoutMs;
-  while (clock.monotonicMs() < untilMs && !io.signal.aborted) {
-    const listed = await listOperations(client);
-    const bootstrap = listed.ok
-      ? listed.value.find(({ kind, id }) => kind === "bootstrap" && !finishedIds.includes(id))
-      : undefined;
-    if (bootstrap !== undefined) return followOperation(context, client, bootstrap.id);
-    await clock.sleep(reconnectIntervalMs, io.signal);
-  }
+  const id = await waitForNewBootstrap(context, client, finishedIds, reconnectTimeoutMs);
+  if (id !== undefined) return followOperation(context, client, id);
   return fail("no-bootstrap", "timed out or was interrupted while waiting for the node's bootstrap to start", {
     hint: `cctl status ${client.name}`,
   });

@@ -1,4 +1,4 @@
-import { pollUntil } from "../../lib/core/poll.ts";
+import { pollUntil } from "../../lib/wait/poll.ts";
 import type { ExecResult, Host } from "../../lib/core/ports.ts";
 import { callK0s } from "../call.ts";
 

@@ -6,6 +6,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { ChangedFile, FileChangeHooks } from "../../lib/core/change-hooks.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
+import { pollUntil } from "../../lib/wait/poll.ts";
 import { isBondOrVlan } from "../machine/facts.ts";
 import { readNetwork } from "./read.ts";
 import { findLinkById, listUnmetLinkConditions, parseDesiredLinkState, type DesiredLinkState } from "./parse.ts";
@@ -96,16 +97,14 @@ export async function waitForNetworkConditions(
   readUnmet: () => Promise<readonly string[]>,
   report: (message: string) => void,
 ): Promise<readonly string[]> {
-  const deadlineMs = host.clock.monotonicMs() + LINKS_UP_TIMEOUT_MS;
   let lastMessage = "";
-  for (;;) {
-    const unmet = await readUnmet();
-    if (unmet.length === 0 || host.clock.monotonicMs() >= deadlineMs) return unmet;
+  const onWait = (unmet: readonly string[]): void => {
     const message = `waiting up to ${LINKS_UP_TIMEOUT_MS / 1000} s for the network: ${unmet.join("; ")}`;
     if (message !== lastMessage) report(message);
     lastMessage = message;
-    await host.clock.sleep(1_000);
-  }
+  };
+  const wait = { timeoutMs: LINKS_UP_TIMEOUT_MS, intervalMs: 1_000, onWait };
+  return pollUntil(host.clock, wait, readUnmet, (unmet) => unmet.length === 0);
 }
 
 /** Restarts a service only if it is running. One that has not started yet reads the file when it does. */

@@ -4,6 +4,7 @@ import type { Paths } from "../../lib/core/paths.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
 import { ok } from "../../lib/core/result.ts";
+import { pollUntil } from "../../lib/wait/poll.ts";
 import type { BootstrapStatus } from "./bootstrap-status.ts";
 import { bootstrapStatusPath, parseBootstrapStatus } from "./bootstrap-status.ts";
 
@@ -44,10 +45,8 @@ export function createBootstrapControl(host: Host, paths: Paths): BootstrapContr
     if (!removed.ok) return removed;
     const started = await host.systemd.start(BOOTSTRAP_UNIT, { noBlock: true });
     if (!started.ok) return started;
-    const deadlineMs = host.clock.monotonicMs() + START_TIMEOUT_MS;
-    while (host.clock.monotonicMs() < deadlineMs && !(await isActivating()) && (await read()) === undefined) {
-      await host.clock.sleep(START_POLL_MS);
-    }
+    const hasStarted = async () => (await isActivating()) || (await read()) !== undefined;
+    await pollUntil(host.clock, { timeoutMs: START_TIMEOUT_MS, intervalMs: START_POLL_MS }, hasStarted);
     return ok(undefined);
   };
   /**
@@ -81,10 +80,8 @@ export function createBootstrapControl(host: Host, paths: Paths): BootstrapContr
     read,
     state,
     async settled() {
-      const deadlineMs = host.clock.monotonicMs() + FIRST_STATUS_TIMEOUT_MS;
-      while (host.clock.monotonicMs() < deadlineMs && (await read()) === undefined && (await isActivating())) {
-        await host.clock.sleep(POLL_MS);
-      }
+      const isSettled = async () => (await read()) !== undefined || !(await isActivating());
+      await pollUntil(host.clock, { timeoutMs: FIRST_STATUS_TIMEOUT_MS, intervalMs: POLL_MS }, isSettled);
       return state();
     },
     async poke() {

@@ -18,7 +18,7 @@ import { readBackupKey } from "../../cli/backup-key.ts";
 import { type NodeClient, createNodeClient } from "../../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../../cli/context.ts";
 import { readValidatedDocument } from "../../cli/document-file.ts";
-import { followOperation, listOperations, reconnectIntervalMs } from "../../client/follow.ts";
+import { followOperation, listOperations, waitForNewBootstrap } from "../../client/follow.ts";
 import { formatShortDuration, escapeControlCharsInJson } from "../../output/printable.ts";
 import { formatRejoinInstructions, formatRestorePlan } from "./output.ts";
 import { waitForRestoredWorkload } from "./wait.ts";
@@ -159,16 +159,8 @@ async function waitForFirstBootOperation(
   client: NodeClient,
   knownIds: readonly string[],
 ): Promise<Result<string, AppError>> {
-  const { clock, io } = context;
-  const untilMs = clock.monotonicMs() + FIRST_BOOT_START_TIMEOUT_MS;
-  while (clock.monotonicMs() < untilMs && !io.signal.aborted) {
-    const listed = await listOperations(client);
-    const started = listed.ok
-      ? listed.value.find(({ id, kind }) => kind === "bootstrap" && !knownIds.includes(id))
-      : undefined;
-    if (started !== undefined) return ok(started.id);
-    await clock.sleep(reconnectIntervalMs, io.signal);
-  }
+  const id = await waitForNewBootstrap(context, client, knownIds, FIRST_BOOT_START_TIMEOUT_MS);
+  if (id !== undefined) return ok(id);
   return fail("not-begun", `${client.label} received the backup, but its first-boot setup was not seen to start`, {
     hint: `run \`cctl status ${client.name}\` to see what the node is waiting for`,
   });
