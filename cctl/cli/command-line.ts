@@ -5,7 +5,7 @@
 import { findClosestWord } from "../../config/names.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import { type ParsedArguments, type FlagSpec, UNKNOWN_FLAG_PREFIX, parseArguments } from "./arguments.ts";
+import { type ParsedArguments, type FlagSpec, UNKNOWN_FLAG_PREFIX, parseArguments } from "../../lib/core/arguments.ts";
 import { type OutputFormat, type CommandUsage, globalFlags, operandCountRange } from "./context.ts";
 import { formatCommandHelp, formatCommandList, formatHelpOverview } from "./help.ts";
 

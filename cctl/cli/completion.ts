@@ -3,7 +3,7 @@
  * so bash, zsh and fish behave alike and see nodes enrolled after the script was loaded. Completion never contacts a
  * node.
  */
-import { type FlagSpec, parseArguments } from "./arguments.ts";
+import { type FlagSpec, parseArguments } from "../../lib/core/arguments.ts";
 import { findCommand, resolveFlagSpecs } from "./command-line.ts";
 import { COMPLETION_SUBCOMMAND, type CommandUsage, type CompletionValues, globalFlags } from "./context.ts";
 import { type PinnedNode, listCurrentPins, isValidLocalNodeName } from "../store/pins.ts";

@@ -3,7 +3,7 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import type { CommandIo } from "../../lib/core/command.ts";
 import type { Clock, Files, LargeFiles, Random } from "../../lib/core/ports.ts";
 import type { Result } from "../../lib/core/result.ts";
-import type { ParsedArguments, FlagSpec } from "./arguments.ts";
+import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import type { Colorizer } from "../output/printable.ts";
 import type { CctlStore } from "../store/store.ts";
 

@@ -1,5 +1,5 @@
 /** Formats the output of `cctl --help`, `cctl help all` and `cctl COMMAND --help`. */
-import type { FlagSpec } from "./arguments.ts";
+import type { FlagSpec } from "../../lib/core/arguments.ts";
 import { type CommandUsage, globalFlags } from "./context.ts";
 
 /** The commands that bring a first node into service, in the order the operator runs them. */

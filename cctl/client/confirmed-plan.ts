@@ -6,7 +6,7 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { confirmWithOperator } from "./confirmation-prompt.ts";
 import { printResponse } from "./print-response.ts";
-import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
+import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "./client.ts";
 import { type CctlContext, exitStatus } from "../cli/context.ts";
 import { followOperation } from "./follow.ts";

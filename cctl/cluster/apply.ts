@@ -9,7 +9,7 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import type { ApplyAnswer, ApplyBody, NodeAnswer } from "../../api/wire.ts";
 import { confirmWithOperator } from "../client/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
-import type { ParsedArguments } from "../cli/arguments.ts";
+import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlContext, exitStatus } from "../cli/context.ts";
 import { type DocumentFile, readValidatedDocument } from "../cli/document-file.ts";

@@ -10,7 +10,7 @@ import { ok, type Result } from "../../lib/core/result.ts";
 import { confirmWithOperator } from "../client/confirmation-prompt.ts";
 import { pendingChangeFromOutcome } from "../client/confirm.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
-import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
+import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { refuseIfChangePending, waitUntilPendingOrFinished } from "../client/confirm.ts";
 import { type CctlContext, exitStatus } from "../cli/context.ts";

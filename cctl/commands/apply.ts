@@ -7,7 +7,7 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import type { ApplyAnswer, ApplyBody, ConfigStatusAnswer, PreviousAnswer } from "../../api/wire.ts";
 import { confirmWithOperator } from "../client/confirmation-prompt.ts";
 import { printResponse, printJsonOrYaml } from "../client/print-response.ts";
-import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
+import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { type ApiResponse, type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";

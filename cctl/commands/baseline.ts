@@ -7,7 +7,7 @@ import { fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { AdoptAnswer, AdoptBaselineBody } from "../../api/wire.ts";
 import { printResponse } from "../client/print-response.ts";
-import type { ParsedArguments } from "../cli/arguments.ts";
+import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { readValidatedDocument } from "../cli/document-file.ts";

@@ -8,7 +8,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { Operation } from "../../state/model.ts";
 import { signCaRotationProof } from "../../lib/pki/proof.ts";
-import type { ParsedArguments } from "../cli/arguments.ts";
+import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import { type ApiResponse, type NodeClient, createNodeClient } from "../client/client.ts";
 import { refuseIfChangePending } from "../client/confirm.ts";

@@ -6,7 +6,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { EnrollAnswer, EnrollBody } from "../../api/wire.ts";
 import { type NodeAddress, formatNodeAddress, isFingerprint } from "../../lib/core/node-address.ts";
-import type { ParsedArguments } from "../cli/arguments.ts";
+import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type ApiResponse, responseTimeoutMs, connectTimeoutMs, errorFromResponse } from "../client/client.ts";
 import { type NodeHttpResponse, openNodeConnection } from "../../lib/client/connection.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";

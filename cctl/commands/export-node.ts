@@ -8,7 +8,7 @@ import { openNodeConnection } from "../../lib/client/connection.ts";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
-import type { ParsedArguments } from "../cli/arguments.ts";
+import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { connectTimeoutMs } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";

@@ -8,7 +8,7 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import { type ImageBundle, hasTarMagic, MAX_IMAGE_BUNDLE_BYTES, notTarError } from "../../provision/images/model.ts";
 import { confirmWithOperator } from "../client/confirmation-prompt.ts";
 import { printResponse, printJsonOrYaml } from "../client/print-response.ts";
-import type { ParsedArguments } from "../cli/arguments.ts";
+import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { uploadWithResume, type UploadProgressCallback } from "../client/resumable-upload.ts";

@@ -3,7 +3,7 @@ import type { AppError } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { DiskAnswer, HealthAnswer, ServiceAnswer } from "../../api/wire.ts";
 import { printResponse } from "../client/print-response.ts";
-import type { ParsedArguments } from "../cli/arguments.ts";
+import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";

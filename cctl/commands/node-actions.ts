@@ -3,7 +3,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, err, ok } from "../../lib/core/result.ts";
 import type { CordonAnswer, FreeMemberAnswer, OperationsAnswer, ReplaceAnswer } from "../../api/wire.ts";
 import { confirmWithOperator } from "../client/confirmation-prompt.ts";
-import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
+import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { printResponse } from "../client/print-response.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";

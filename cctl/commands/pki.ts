@@ -10,7 +10,7 @@ import { fingerprintOfPem } from "../../lib/pki/fingerprint.ts";
 import type { KeyPair } from "../../lib/pki/model.ts";
 import { OPERATOR_ROLES, type OperatorRole } from "../../lib/core/operator-role.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
-import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
+import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { ledgerEntryFromPem } from "../store/revocation-entry.ts";
 import { readCertificateLedger, updateCertificateLedger } from "../store/revocation-ledger.ts";

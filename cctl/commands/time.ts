@@ -7,7 +7,7 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import type { TimeAnswer } from "../../api/wire.ts";
 import { confirmWithOperator } from "../client/confirmation-prompt.ts";
 import { printResponse } from "../client/print-response.ts";
-import type { ParsedArguments } from "../cli/arguments.ts";
+import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { escapeControlChars } from "../output/printable.ts";

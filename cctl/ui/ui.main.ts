@@ -9,7 +9,7 @@ import type { AddressInfo } from "node:net";
 import { resolve } from "node:path";
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
-import type { ParsedArguments } from "../cli/arguments.ts";
+import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type CctlContext, exitStatus } from "../cli/context.ts";
 import { createUiBackend } from "./calls.ts";
 import { type UiServerContext, handleUiRequest, sendJsonResponse } from "./handle-request.ts";

@@ -4,7 +4,7 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import { TRIAL_SETTLE_SECONDS } from "../../supervisor/upgrade/model.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
-import type { ParsedArguments, FlagSpec } from "../cli/arguments.ts";
+import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
 import { createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus, globalFlags } from "../cli/context.ts";
 import { formatUpgradeStatus } from "./output.ts";

@@ -3,7 +3,6 @@
  * disk, and installation when booted from live media. A dry run prints the plan, commands and files, resolves no
  * secrets and changes nothing.
  */
-import { parseArgs } from "node:util";
 import type { DocumentSearchResult } from "../../config/source.ts";
 import type { Command, CommandIo } from "../../lib/core/command.ts";
 import type { BootFacts, Paths } from "../../lib/core/paths.ts";
@@ -28,6 +27,7 @@ import { runBootstrap } from "./bootstrap.ts";
 import { printBootstrapDryRun } from "./dry-run.ts";
 import { createBootstrapReporter } from "./reporter.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
+import { parseArguments } from "../../lib/core/arguments.ts";
 import { PERSISTENT_ETC_PATHS } from "../../provision/parts/table.ts";
 
 const usage = "usage: corium bootstrap [--dry-run [--config FILE]] [--state-dir DIR] [--run-dir DIR]\n";
@@ -108,37 +108,15 @@ export const bootstrapCommand: Command = async (argv, io) => {
   }
 };
 
-interface Options {
-  readonly isDry: boolean;
-  readonly config?: string;
-  readonly stateDir?: string;
-  readonly runDir?: string;
-}
-
-function readOptions(argv: readonly string[]): Options | undefined {
-  try {
-    const { values } = parseArgs({
-      args: [...argv],
-      options: {
-        "dry-run": { type: "boolean" },
-        config: { type: "string" },
-        "state-dir": { type: "string" },
-        "run-dir": { type: "string" },
-      },
-    });
-    const { config, "state-dir": stateDir, "run-dir": runDir } = values;
-    const isDry = values["dry-run"] === true;
-    // A node applies only documents from its own sources, so --config is allowed only in a dry run.
-    if (config !== undefined && !isDry) return undefined;
-    return {
-      isDry,
-      ...(config === undefined ? {} : { config }),
-      ...(stateDir === undefined ? {} : { stateDir }),
-      ...(runDir === undefined ? {} : { runDir }),
-    };
-  } catch {
-    return undefined;
-  }
+function readOptions(argv: readonly string[]) {
+  const flag = { help: "", isRepeatable: true } as const;
+  const pathFlags = ["config", "state-dir", "run-dir"].map((name) => ({ ...flag, name, value: "PATH" }));
+  const parsed = parseArguments(argv, [{ ...flag, name: "dry-run" }, ...pathFlags]);
+  if (!parsed.ok || parsed.value.positionals.length > 0) return undefined;
+  const { config, "state-dir": stateDir, "run-dir": runDir } = Object.fromEntries(parsed.value.flags);
+  const isDry = parsed.value.flags.has("dry-run");
+  // A node applies only documents from its own sources, so --config is allowed only in a dry run.
+  return config !== undefined && !isDry ? undefined : { isDry, config, stateDir, runDir };
 }
 
 /**

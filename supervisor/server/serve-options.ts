@@ -1,6 +1,7 @@
 /** Parses the arguments of `corium serve` and checks its environment. */
 import { DAEMON_GC_ENVIRONMENT } from "../../lib/core/heap-environment.ts";
 import { nodePaths, type Paths } from "../../lib/core/paths.ts";
+import { parseArguments } from "../../lib/core/arguments.ts";
 import { API_PORT } from "../../api/wire.ts";
 
 /**
@@ -28,21 +29,15 @@ export interface ServeOptions {
   readonly isNode: boolean;
 }
 
+const FLAG = { value: "VALUE", help: "", isRepeatable: true, takesAnyValue: true } as const;
+const FLAGS = ["state-dir", "run-dir", "address", "port"].map((name) => ({ name, ...FLAG }));
+
 /** Returns undefined if the arguments are invalid. */
 export function parseServeOptions(argv: readonly string[]): ServeOptions | undefined {
-  let stateDir: string | undefined;
-  let runDir: string | undefined;
-  let address: string | undefined;
-  let port = API_PORT;
-  for (let at = 0; at < argv.length; at += 2) {
-    const value = argv[at + 1];
-    if (value === undefined) return undefined;
-    if (argv[at] === "--state-dir") stateDir = value;
-    else if (argv[at] === "--run-dir") runDir = value;
-    else if (argv[at] === "--address") address = value;
-    else if (argv[at] === "--port") port = Number(value);
-    else return undefined;
-  }
+  const parsed = parseArguments(argv, FLAGS);
+  if (!parsed.ok || parsed.value.positionals.length > 0) return undefined;
+  const { "state-dir": stateDir, "run-dir": runDir, address } = Object.fromEntries(parsed.value.flags);
+  const port = Number(parsed.value.flags.get("port") ?? API_PORT);
   if (!Number.isInteger(port) || port < 0 || port > 65_535) return undefined;
   return {
     // With --state-dir, the runtime files and the local document are under that directory too.

@@ -13,7 +13,7 @@ import { type ByteStream, streamErrorToResult } from "../../../lib/core/byte-str
 import { err, ok, type Result } from "../../../lib/core/result.ts";
 import { refuseIfStaleControllersReachable } from "../../../supervisor/restore/datastore/stale-controllers.ts";
 import { confirmWithOperator } from "../../client/confirmation-prompt.ts";
-import type { ParsedArguments } from "../../cli/arguments.ts";
+import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { readBackupKey } from "../../cli/backup-key.ts";
 import { type NodeClient, createNodeClient } from "../../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../../cli/context.ts";

@@ -5,7 +5,7 @@
 import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { normalizeCertificateSerial } from "../../../lib/pki/serial.ts";
-import type { ParsedArguments } from "../../cli/arguments.ts";
+import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import type { CctlContext } from "../../cli/context.ts";
 import { escapeControlChars } from "../../output/printable.ts";
 import { ledgerEntryFromPem } from "../../store/revocation-entry.ts";

@@ -4,7 +4,7 @@ import { type AppError, fail, formatErrorOnOneLine } from "../../../lib/core/app
 import { ok, type Result } from "../../../lib/core/result.ts";
 import { confirmWithOperator } from "../../client/confirmation-prompt.ts";
 import { printJsonOrYaml } from "../../client/print-response.ts";
-import type { ParsedArguments } from "../../cli/arguments.ts";
+import type { ParsedArguments } from "../../../lib/core/arguments.ts";
 import { createNodeClient } from "../../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus, type CompletionValues } from "../../cli/context.ts";
 import {

@@ -2,7 +2,7 @@
  * Parses command-line arguments. Flags may come before or after positionals, global flags may appear anywhere, and `--`
  * ends the flags.
  */
-import { type Result, err, ok } from "../../lib/core/result.ts";
+import { type Result, err, ok } from "./result.ts";
 
 export interface FlagSpec {
   /** The flag's long name, without the dashes. */
@@ -13,6 +13,8 @@ export interface FlagSpec {
   readonly help: string;
   /** The flag may be given several times. */
   readonly isRepeatable?: true;
+  /** The next argument is the value even if it begins with `--`. */
+  readonly takesAnyValue?: true;
 }
 
 export interface ParsedArguments {
@@ -54,7 +56,7 @@ export function parseArguments(argv: readonly string[], specs: readonly FlagSpec
         continue;
       }
       const value = attached ?? remaining.shift();
-      if (value === undefined || (attached === undefined && value.startsWith("--"))) {
+      if (value === undefined || (attached === undefined && value.startsWith("--") && spec.takesAnyValue !== true)) {
         return err(`${given} requires a value: ${spec.value}`);
       }
       flags.set(spec.name, value);
