@@ -14,6 +14,7 @@ import {
   SAMPLE_BACKUP_FACTS,
 } from "../../test/support/sample-backup.ts";
 import { seededBytes } from "../../test/support/seed.ts";
+import { unpackTar } from "../../test/support/unpack-tar.ts";
 import { MAX_BACKUP_BYTES } from "./model.ts";
 import { decryptAndValidateBackup, payloadFromBytes, createEncryptedBackup } from "./archive.ts";
 import {
@@ -25,7 +26,7 @@ import {
 } from "./age.ts";
 import type { RestoringRelease } from "./compatibility.ts";
 import { collectStream, rechunkStream, streamFromChunks } from "./stream.ts";
-import { type InMemoryTarFile, packTar, unpackTar } from "./tar.ts";
+import { type InMemoryTarFile, packTar } from "./tar.ts";
 
 const [ann, bob, eve] = [await generateBackupKeyPair(), await generateBackupKeyPair(), await generateBackupKeyPair()];
 

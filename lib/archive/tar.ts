@@ -81,6 +81,10 @@ export function renderTarHeader(header: TarHeader, mtimeMs: number): Uint8Array 
   return block;
 }
 
+/** Checks the first bytes of a file for the tar signature. */
+export const hasTarMagic = (start: Uint8Array): boolean =>
+  String.fromCharCode(...start.subarray(MAGIC_OFFSET, MAGIC_OFFSET + 5)) === "ustar";
+
 /** Returns undefined for a block that is not a valid header. */
 export function parseTarHeader(bytes: Uint8Array): TarHeader | undefined {
   const block = Buffer.from(bytes.buffer, bytes.byteOffset, TAR_BLOCK_BYTES);
@@ -124,22 +128,4 @@ export function packTar(members: readonly InMemoryTarFile[], mtimeMs: number): U
     createTarPadding(content.length),
   ]);
   return Buffer.concat([...parts, new Uint8Array(2 * TAR_BLOCK_BYTES)]);
-}
-
-/**
- * Unpacks a tar archive in memory and returns only its regular files. Returns undefined if the archive is invalid or
- * incomplete.
- */
-export function unpackTar(archive: Uint8Array): readonly InMemoryTarFile[] | undefined {
-  const members: InMemoryTarFile[] = [];
-  for (let at = 0; at + TAR_BLOCK_BYTES <= archive.length;) {
-    if (archive[at] === 0) return members;
-    const header = parseTarHeader(archive.subarray(at));
-    if (header === undefined) return undefined;
-    const { name, mode, type, sizeBytes } = header;
-    if (type === TAR_TYPE_FILE)
-      members.push({ name, mode, content: archive.subarray(at + TAR_BLOCK_BYTES, at + TAR_BLOCK_BYTES + sizeBytes) });
-    at += TAR_BLOCK_BYTES + sizeBytes + createTarPadding(sizeBytes).length;
-  }
-  return undefined;
 }

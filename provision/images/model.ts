@@ -45,11 +45,6 @@ export function parseBundleFileName(
 
 export const isSameBundle = (a: ImageBundle, b: ImageBundle): boolean => a.name === b.name && a.sha256 === b.sha256;
 
-export const TAR_HEADER_BYTES = 512;
-
-/** Checks the first bytes of a file for the tar signature. */
-export const hasTarMagic = (start: Uint8Array): boolean => String.fromCharCode(...start.subarray(257, 262)) === "ustar";
-
 export const notTarError = (subject: string) =>
   fail("not-tar", `${subject} is not an uncompressed tar archive`, {
     hint: "if the file is compressed, decompress it first",

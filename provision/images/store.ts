@@ -4,14 +4,13 @@ import { ONE_MINUTE_MS, checkExitStatus, runCommand } from "../../disks/tool.ts"
 import { type AppError, fail } from "../../lib/core/app-error.ts";
 import type { Host } from "../../lib/core/ports.ts";
 import { ok, type Result } from "../../lib/core/result.ts";
+import { hasTarMagic, TAR_BLOCK_BYTES } from "../../lib/archive/tar.ts";
 import {
   type ImageBundle,
   parseBundleFileName,
   type BundleFileExtension,
-  hasTarMagic,
   MAX_IMAGE_BUNDLE_BYTES,
   notTarError,
-  TAR_HEADER_BYTES,
 } from "./model.ts";
 
 /** This is long enough to read or write the largest bundle on a slow USB drive. */
@@ -103,7 +102,7 @@ export async function verifyImageBundle(
       hint: "this is the wrong file, or it was corrupted in transfer",
     });
   }
-  const start = await host.large.readAt(path, 0, TAR_HEADER_BYTES);
+  const start = await host.large.readAt(path, 0, TAR_BLOCK_BYTES);
   if (!start.ok) return start;
   return hasTarMagic(start.value) ? ok(undefined) : notTarError("the file");
 }

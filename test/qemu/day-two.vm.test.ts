@@ -4,7 +4,6 @@
  * k0s, and can be reset. One VM is used; each test continues from the previous one.
  */
 import { afterAll, describe, expect, test } from "bun:test";
-import { unpackTar } from "../../lib/archive/tar.ts";
 import { startChartRepository } from "./harness/chart-repository.ts";
 import { HELLO_ADDON_YAML, K0S_UNIT, MIRRORED_NODE_DOCUMENT } from "./harness/documents.ts";
 import { getTestImage } from "./harness/image.ts";
@@ -15,6 +14,7 @@ import {
   readUnitRunState,
 } from "./harness/inside.ts";
 import { openSingleVmNode } from "./harness/one-node.ts";
+import { unpackTar } from "../support/unpack-tar.ts";
 
 const base = `${MIRRORED_NODE_DOCUMENT}wireguard:
   - name: wg0

@@ -6,7 +6,6 @@ import { decryptAgeStream } from "../../lib/archive/age.ts";
 import { computeClusterId } from "../../lib/archive/archive.ts";
 import type { BackupMetadata } from "../../lib/archive/model.ts";
 import { collectStream, streamFromChunks } from "../../lib/archive/stream.ts";
-import { unpackTar } from "../../lib/archive/tar.ts";
 import { parseDocument } from "../../config/load.ts";
 import type { RestoreAnswer, RestoreBody } from "../../api/restore.ts";
 import type { Host } from "../../lib/core/ports.ts";
@@ -33,6 +32,7 @@ import {
   type SampleBackupContent,
   encryptSampleBackup,
 } from "./sample-backup.ts";
+import { unpackTar } from "./unpack-tar.ts";
 
 export const SAMPLE_CLUSTER_CA = "the cluster's CA\n";
 export const SQLITE_DATASTORE_PATH = "/var/lib/k0s/db/state.db";
