@@ -7,6 +7,7 @@ import { runCommandAndExit } from "./lib/host/process.ts";
 import type { Command, CommandIo } from "./lib/core/command.ts";
 import { JIT_THRESHOLD_MULTIPLIER } from "./lib/core/jit.ts";
 import { version } from "./lib/core/version.ts";
+import { formatColumns } from "./lib/core/columns.ts";
 
 const commands: Readonly<Record<string, () => Promise<Command>>> = {
   "auto-upgrade": async () => (await import("./supervisor/upgrade/auto/auto-upgrade.main.ts")).autoUpgradeCommand,
@@ -61,10 +62,8 @@ const publicCommands: Readonly<Record<string, string>> = {
   cctl: "Run the client for managing nodes",
 };
 
-function usage(): string {
-  const lines = Object.entries(publicCommands).map(([name, summary]) => `  ${name.padEnd(11)}${summary}\n`);
-  return `usage: corium COMMAND [ARGUMENT…]\n\n${lines.join("")}`;
-}
+const usage = (): string =>
+  `usage: corium COMMAND [ARGUMENT…]\n\n${formatColumns(Object.entries(publicCommands), { width: 11, indent: "  " })}`;
 
 /**
  * Dispatches to a command. It reads the binary's name from `process.argv0`, because `process.argv[0]` is always `bun`,

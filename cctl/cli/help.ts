@@ -1,5 +1,6 @@
 /** Formats the output of `cctl --help`, `cctl help all` and `cctl COMMAND --help`. */
 import type { FlagSpec } from "../../lib/core/arguments.ts";
+import { formatColumns, type LabeledRow } from "../../lib/core/columns.ts";
 import { type CommandUsage, globalFlags } from "./context.ts";
 
 /** The commands that bring a first node into service, in the order the operator runs them. */
@@ -85,7 +86,4 @@ const flagLines = (flags: readonly FlagSpec[]): string =>
     }),
   );
 
-function columns(rows: readonly (readonly [string, string])[]): string {
-  const width = Math.max(...rows.map(([left]) => left.length));
-  return rows.map(([left, right]) => `  ${left.padEnd(width)}  ${right}`).join("\n");
-}
+const columns = (rows: readonly LabeledRow[]): string => formatColumns(rows, { indent: "  " }).slice(0, -1);

@@ -11,6 +11,7 @@ import type { KeyPair } from "../../lib/pki/model.ts";
 import { OPERATOR_ROLES, type OperatorRole } from "../../lib/core/operator-role.ts";
 import { printJsonOrYaml } from "../client/print-response.ts";
 import type { ParsedArguments, FlagSpec } from "../../lib/core/arguments.ts";
+import { formatColumns, labelLines } from "../../lib/core/columns.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { ledgerEntryFromPem } from "../store/revocation-entry.ts";
 import { readCertificateLedger, updateCertificateLedger } from "../store/revocation-ledger.ts";
@@ -171,18 +172,21 @@ async function show(context: CctlContext): Promise<Result<number, AppError>> {
   };
   if (context.output !== "text") printJsonOrYaml(context, report);
   else {
-    const line = (label: string, pem: string | undefined): string => {
-      if (pem === undefined) return `${label.padEnd(14)}none\n`;
+    const describe = (pem: string | undefined): readonly string[] => {
+      if (pem === undefined) return ["none"];
       const { subject, fingerprint, expires } = describeCertificate(pem);
-      return `${label.padEnd(14)}${fingerprint}\n${" ".repeat(14)}${subject}, expires ${expires}\n`;
+      return [fingerprint, `${subject}, expires ${expires}`];
     };
     const pins = nodes.value.map(({ address, fingerprint, name }) =>
       `${fingerprint}  ${address}  ${name ?? ""}`.trimEnd(),
     );
-    context.io.out(
-      `store         ${store.dir}\n${line("operator CA", ca.value)}${line("certificate", ownCertificate.value)}` +
-        `nodes         ${pins.length === 0 ? "none" : pins.join(`\n${" ".repeat(14)}`)}\n${formatCertificateReport(listed)}`,
-    );
+    const rows = [
+      ...labelLines("store", [store.dir]),
+      ...labelLines("operator CA", describe(ca.value)),
+      ...labelLines("certificate", describe(ownCertificate.value)),
+      ...labelLines("nodes", pins.length === 0 ? ["none"] : pins),
+    ];
+    context.io.out(formatColumns(rows, { width: 14 }) + formatCertificateReport(listed));
   }
   return ok(exitStatus.done);
 }

@@ -1,5 +1,6 @@
 /** Formats backups as text. All values come from a node, so they must be escaped. */
 import type { BackupManifest } from "../../lib/archive/model.ts";
+import { formatColumns } from "../../lib/core/columns.ts";
 import type { BackupsAnswer, BackupStanding } from "../../api/backup.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { escapeControlChars, formatAlignedTable } from "./printable.ts";
@@ -25,7 +26,8 @@ export function formatBackupManifest(manifest: BackupManifest): string {
     ["controllers", controllers.map(({ name }) => name).join(", ")],
     ["nodes", nodes === undefined ? "unknown" : nodes.join(", ") || "none"],
   ] as const;
-  return rows.map(([label, text]) => `  ${label.padEnd(13)}${escapeControlChars(text)}\n`).join("");
+  const escaped = rows.map(([label, text]) => [label, escapeControlChars(text)] as const);
+  return formatColumns(escaped, { width: 13, indent: "  " });
 }
 
 /** Formats the backup row of `cctl status`. Backup problems appear among the health checks instead. */

@@ -6,6 +6,7 @@ import type { AuditLine, DiskAnswer, EventsLine, OperationsAnswer, ServiceAnswer
 import type { Operation, Requester } from "../../state/model.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { escapeControlChars, formatAlignedTable } from "./printable.ts";
+import { formatColumns, labelLines } from "../../lib/core/columns.ts";
 
 export const formatTimestamp = (atMs: number): string => new Date(atMs).toISOString().replace(/\.\d+Z$/, "Z");
 
@@ -74,11 +75,10 @@ export function formatOperationDetails(operation: Operation): string {
     ["failed", operation.failureReason],
     ["version", operation.version],
   ];
-  const lines = head.flatMap(([label, text]) =>
-    text === undefined
-      ? []
-      : [`${label.padEnd(11)}${escapeControlChars(text, "line-feeds").replaceAll("\n", `\n${" ".repeat(11)}`)}`],
+  const rows = head.flatMap(([label, text]) =>
+    text === undefined ? [] : labelLines(label, escapeControlChars(text, "line-feeds").split("\n")),
   );
+  let output = formatColumns(rows, { width: 11 });
   const marks = { pending: " ", running: ">", done: "+", skipped: "=", failed: "!" } as const;
   for (const step of operation.steps) {
     const elapsed =
@@ -86,9 +86,9 @@ export function formatOperationDetails(operation: Operation): string {
       step.startedAtMs === undefined || step.endedAtMs === undefined || step.endedAtMs < step.startedAtMs
         ? ""
         : `  ${((step.endedAtMs - step.startedAtMs) / 1000).toFixed(1)} s`;
-    lines.push(`  ${marks[step.state]} ${escapeControlChars(step.title)}${elapsed}`);
+    output += `  ${marks[step.state]} ${escapeControlChars(step.title)}${elapsed}\n`;
   }
-  return `${lines.join("\n")}\n`;
+  return output;
 }
 
 export function formatEventLine({ seq, atMs, severity, kind, message }: EventsLine): string {

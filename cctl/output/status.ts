@@ -2,6 +2,7 @@
 import type { NodeAnswer } from "../../api/wire.ts";
 import { formatSize } from "../../disks/describe.ts";
 import { type AppError, formatError } from "../../lib/core/app-error.ts";
+import { formatColumns, type LabeledRow } from "../../lib/core/columns.ts";
 import { type Colorizer, formatShortDuration, escapeControlChars, escapeControlCharsDeep } from "./printable.ts";
 import { formatArrayRepairHint, formatInactiveMembers, formatPercent, withArrayLevelAndProgress } from "./arrays.ts";
 import { formatAutoUpgradeRows } from "./auto-upgrade.ts";
@@ -12,12 +13,7 @@ import { formatMemberCount } from "../../raid/report.ts";
 import { describeEtcdQuorum } from "../../supervisor/status/etcd-health.ts";
 import { formatReleaseLines } from "../../supervisor/status/upgrade-lines.ts";
 
-const indent = 13;
-
-type Row = readonly [label: string, text: string];
-
-const formatRows = (rows: readonly Row[]): string =>
-  rows.map(([label, text]) => `${label.padEnd(indent)}${text}\n`).join("");
+const formatRows = (rows: readonly LabeledRow[]): string => formatColumns(rows, { width: 13 });
 
 /** Formats the placeholder shown for a node that gave no status, when several nodes are listed. */
 export function formatStatusUnavailable(localName: string, error: AppError, paint: Colorizer): string {
@@ -25,7 +21,7 @@ export function formatStatusUnavailable(localName: string, error: AppError, pain
   return formatRows([
     ["node", paint(escapeControlChars(localName), "bold")],
     ["health", paint(`unknown: ${reason}`, "red")],
-    ...more.map((line): Row => ["", line.trim()]),
+    ...more.map((line): LabeledRow => ["", line.trim()]),
   ]);
 }
 
@@ -46,8 +42,8 @@ export function buildStatusRows(
   paint: Colorizer,
   localName = "NODE",
   isAmongSeveral = false,
-): readonly Row[] {
-  const rows: Row[] = [];
+): readonly LabeledRow[] {
+  const rows: LabeledRow[] = [];
   const add = (label: string, ...parts: readonly (string | undefined | false)[]): void => {
     const text = parts.filter((part) => typeof part === "string" && part !== "").join(", ");
     if (text !== "") rows.push([label, text]);

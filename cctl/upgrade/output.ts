@@ -6,6 +6,7 @@ import { type Colorizer, escapeControlChars } from "../output/printable.ts";
 import { isLeaderHostname } from "../cluster/controllers.ts";
 import type { PlannedUpgradeNode, UpgradeCommandOptions } from "./model.ts";
 import { decideDrain, isClusteredNode, isControllerNode } from "./plan.ts";
+import { formatColumns } from "../../lib/core/columns.ts";
 
 /**
  * Formats the upgrade plan. `order` lists the nodes in upgrade order, and `makers` those that make a backup first.
@@ -99,5 +100,6 @@ export function formatUpgradeStatus(answer: UpgradeAnswer, label: string): strin
       ? []
       : [["operation", [operation.kind, operation.message, operation.id].filter(Boolean).join(", ")]]),
   ];
-  return rows.map(([name = "", text = ""]) => `${name.padEnd(13)}${escapeControlChars(text)}\n`).join("");
+  const escaped = rows.map(([name = "", text = ""]) => [name, escapeControlChars(text)] as const);
+  return formatColumns(escaped, { width: 13 });
 }

@@ -2,6 +2,7 @@
 import { parseArgs } from "node:util";
 import { stringify } from "yaml";
 import type { CommandIo } from "../../lib/core/command.ts";
+import { formatColumns } from "../../lib/core/columns.ts";
 
 export interface OfflineCommandSpec {
   readonly name: "validate" | "render" | "diff" | "schema" | "explain";
@@ -109,6 +110,6 @@ const formatOption = ({ name, value }: OfflineOption): string => (value === unde
 
 function formatOptionHelp(commandOptions: readonly OfflineOption[]): string {
   const all = [...commandOptions, { name: "output", value: "text|json|yaml", help: "Set the output format" }];
-  const width = Math.max(...all.map((each) => formatOption(each).length));
-  return all.map((each) => `  --${formatOption(each).padEnd(width)}  ${each.help}\n`).join("");
+  const rows = all.map((each) => [`--${formatOption(each)}`, each.help] as const);
+  return formatColumns(rows, { indent: "  " });
 }
