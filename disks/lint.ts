@@ -1,4 +1,4 @@
-import type { Finding } from "../lib/core/finding.ts";
+import { type Finding, errorFinding } from "../lib/core/finding.ts";
 import type { Disk, DiskUser, DiskInventory, MdArray } from "../lib/core/disk.ts";
 import { describeDiskContent, describeDisk, describeDiskUser, diskHoldsData } from "./describe.ts";
 
@@ -16,14 +16,6 @@ export interface DiskClaim {
   readonly isKept?: boolean;
 }
 
-const error = (code: string, path: string, message: string, hint: string): Finding => ({
-  severity: "error",
-  code,
-  path,
-  message,
-  hint,
-});
-
 /**
  * Returns every reason why the claimed disks must not be touched. An empty list means that all of them may be wiped.
  */
@@ -36,7 +28,7 @@ function lintDuplicateClaims(claims: readonly DiskClaim[]): Finding[] {
     const earlier = claims.slice(0, index).find((other) => other.disk === claim.disk);
     if (earlier === undefined) return [];
     const message = `disk ${describeDisk(claim.disk)} is already used by ${earlier.field}`;
-    return [error("claimed-twice", claim.field, message, "select a different disk")];
+    return [errorFinding("claimed-twice", claim.field, message, "select a different disk")];
   });
 }
 
@@ -49,10 +41,15 @@ function lintClaim(claim: DiskClaim, claims: readonly DiskClaim[], inventory: Di
     findings.push(
       claim.isKept === true
         ? {
-            ...error("unreadable", field, message, "the disk stays in use and its data is kept; replace it soon"),
+            ...errorFinding(
+              "unreadable",
+              field,
+              message,
+              "the disk stays in use and its data is kept; replace it soon",
+            ),
             severity: "warning",
           }
-        : error(
+        : errorFinding(
             "unreadable",
             field,
             message,
@@ -64,7 +61,7 @@ function lintClaim(claim: DiskClaim, claims: readonly DiskClaim[], inventory: Di
   for (const user of disk.users.filter((each) => each.isBusy)) {
     const message = `disk ${describeDisk(disk)} is in use by ${describeDiskUser(user, inventory)}`;
     findings.push(
-      error(
+      errorFinding(
         "in-use",
         field,
         message,
@@ -75,7 +72,12 @@ function lintClaim(claim: DiskClaim, claims: readonly DiskClaim[], inventory: Di
   if (diskHoldsData(disk) && !claim.wipe) {
     const message = `disk ${describeDisk(disk)} contains data: ${describeDiskContent(disk)}${describeArrayMembership(disk, inventory)}`;
     findings.push(
-      error("holds-data", field, message, "use wipe: true to erase all data on this disk, or select a different disk"),
+      errorFinding(
+        "holds-data",
+        field,
+        message,
+        "use wipe: true to erase all data on this disk, or select a different disk",
+      ),
     );
   }
   for (const user of disk.users.filter((each) => !each.isBusy)) {
@@ -94,7 +96,7 @@ function lintHolder(
   const { disk, field } = claim;
   const held = `disk ${describeDisk(disk)} is held by ${describeDiskUser(user, inventory)}`;
   if (user.kind !== "md" && user.kind !== "dm")
-    return [error("held", field, `${held}, which Corium cannot stop`, "stop it manually")];
+    return [errorFinding("held", field, `${held}, which Corium cannot stop`, "stop it manually")];
   const others = inventory.disks.filter(
     (other) =>
       other !== disk &&
@@ -104,7 +106,7 @@ function lintHolder(
   if (others.length > 0) {
     const message = `${held}, which also uses ${others.map(describeDisk).join(", ")}`;
     return [
-      error(
+      errorFinding(
         "held",
         field,
         message,
@@ -113,7 +115,7 @@ function lintHolder(
     ];
   }
   if (claim.wipe) return [];
-  return [error("held", field, held, "use wipe: true to stop the array or mapping and erase its data")];
+  return [errorFinding("held", field, held, "use wipe: true to stop the array or mapping and erase its data")];
 }
 
 /**

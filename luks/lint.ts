@@ -1,17 +1,9 @@
 /** Checks whether a LUKS volume can be bound to this machine's TPM, and whether the binding would protect it. */
-import type { Finding } from "../lib/core/finding.ts";
+import { type Finding, errorFinding } from "../lib/core/finding.ts";
 import type { TpmFacts } from "./model.ts";
 
 export const PCR7_KERNEL_ARGUMENT = "corium.luks-pcr7";
 export const PCR7_ACKNOWLEDGED_VALUE = "acknowledged";
-
-const error = (code: string, path: string, message: string, hint: string): Finding => ({
-  severity: "error",
-  code,
-  path,
-  message,
-  hint,
-});
 
 /**
  * PCR 7 measures which signers the firmware trusts. Without Secure Boot, or under a BIOS, its value is the same
@@ -21,18 +13,18 @@ export function lintTpmBinding(name: string, path: string, facts: TpmFacts): rea
   if (facts.versionMajor !== 2) {
     const found = facts.versionMajor === undefined ? "no TPM" : `a TPM of version ${facts.versionMajor}`;
     const message = `volume ${name} needs a TPM 2 to unlock, but this machine has ${found}`;
-    return [error("no-tpm2", path, message, "enable the TPM in the firmware setup, or use unlock: passphrase")];
+    return [errorFinding("no-tpm2", path, message, "enable the TPM in the firmware setup, or use unlock: passphrase")];
   }
   if (facts.isEfi && facts.isSecureBoot) return [];
   const reason = facts.isEfi ? "Secure Boot is off" : "this machine booted in BIOS mode";
   const message = `${reason}, so the TPM (PCR 7) would unlock volume ${name} for any software that is booted on this machine`;
   if (!facts.isAcknowledged) {
     const hint = `boot with Secure Boot enabled; or, to accept that the data is protected only if the disk is removed from the machine, add the kernel argument ${PCR7_KERNEL_ARGUMENT}=${PCR7_ACKNOWLEDGED_VALUE}`;
-    return [error("pcr7-unmeasured", path, message, hint)];
+    return [errorFinding("pcr7-unmeasured", path, message, hint)];
   }
   return [
     {
-      ...error("pcr7-unmeasured", path, message, "this risk was acknowledged on the kernel command line"),
+      ...errorFinding("pcr7-unmeasured", path, message, "this risk was acknowledged on the kernel command line"),
       severity: "warning",
     },
   ];

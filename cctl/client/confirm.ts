@@ -8,14 +8,9 @@ import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "./client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { isYesReply } from "./fingerprint.ts";
-import {
-  type WriteOutcome,
-  operationToResult,
-  reconnectTimeoutMs,
-  reconnectIntervalMs,
-  sendConfirmWithProgress,
-} from "./follow.ts";
+import { type WriteOutcome, operationToResult, sendConfirmWithProgress } from "./follow.ts";
 import { escapeControlChars } from "../output/printable.ts";
+import { reconnectTimeoutMs, reconnectIntervalMs } from "./read-stream.ts";
 
 export const confirmCommands: readonly CctlCommand[] = [
   {

@@ -10,8 +10,6 @@ import { reconnectTimeoutMs, reconnectIntervalMs, streamIdleTimeoutMs } from "./
 import { parseJson } from "../../lib/core/json.ts";
 import { pollUntil } from "../../lib/wait/poll.ts";
 
-export { reconnectTimeoutMs, reconnectIntervalMs };
-
 /** Follows an operation until it finishes. Returns an error with the reason if it failed or was rolled back. */
 export async function followOperation(
   context: CctlContext,

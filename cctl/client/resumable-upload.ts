@@ -4,7 +4,8 @@ import { type AppError, fail } from "../../lib/core/app-error.ts";
 import { type Result, ok } from "../../lib/core/result.ts";
 import type { NodeClient } from "./client.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { reconnectTimeoutMs, createProgressLine, reconnectIntervalMs } from "./follow.ts";
+import { createProgressLine } from "./follow.ts";
+import { reconnectTimeoutMs, reconnectIntervalMs } from "./read-stream.ts";
 
 export type UploadProgressCallback = (bytes: number, leftBytes: number) => void;
 

@@ -14,7 +14,7 @@ import type { ParsedArguments } from "../../lib/core/arguments.ts";
 import { type NodeClient, createNodeClient } from "../client/client.ts";
 import { type CctlCommand, type CctlContext, exitStatus } from "../cli/context.ts";
 import { type DocumentFile, readValidatedDocument } from "../cli/document-file.ts";
-import { followOperation, listOperations, reconnectTimeoutMs, waitForNewBootstrap } from "../client/follow.ts";
+import { followOperation, listOperations, waitForNewBootstrap } from "../client/follow.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import { readSecretFlags, secretFlag, type SecretsByName } from "../client/secrets.ts";
@@ -22,6 +22,7 @@ import { checkControllerRoles } from "./controllers.ts";
 import { loadClusterControllers } from "./restarts.ts";
 import { createFileFlag, rollOutUnicastPeers } from "./controller-settings.ts";
 import { type RolloutNode, loadRolloutNodes, ROLLOUT_FLAGS } from "./rollout.ts";
+import { reconnectTimeoutMs } from "../client/read-stream.ts";
 
 export const clusterReplaceCommand: CctlCommand = {
   words: ["cluster", "replace"],

@@ -20,14 +20,13 @@ import {
   formatOperationProgress,
   operationToResult,
   listOperations,
-  reconnectTimeoutMs,
   createProgressLine,
-  reconnectIntervalMs,
   sendConfirmWithProgress,
 } from "../client/follow.ts";
 import { escapeControlChars } from "../output/printable.ts";
 import type { ResolvedNode } from "../store/pins.ts";
 import { formatApplyPlan } from "../output/plan.ts";
+import { reconnectTimeoutMs, reconnectIntervalMs } from "../client/read-stream.ts";
 
 export const clusterMoveCommand: CctlCommand = {
   words: ["cluster", "move"],

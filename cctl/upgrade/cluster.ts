@@ -9,12 +9,13 @@ import { type Result, ok } from "../../lib/core/result.ts";
 import { sha256Of } from "../../lib/core/sha256.ts";
 import type { ApiResponse, NodeClient } from "../client/client.ts";
 import type { CctlContext } from "../cli/context.ts";
-import { reconnectTimeoutMs, createProgressLine, reconnectIntervalMs } from "../client/follow.ts";
+import { createProgressLine } from "../client/follow.ts";
 import { type ListedController, checkAllControllersListed } from "../cluster/controllers.ts";
 import { fetchUpgradeStatus, printNodeMessage } from "./check.ts";
 import type { UpgradeNode, UpgradeCommandOptions } from "./model.ts";
 import { isClusteredNode, isControllerNode, isWorkerNode, kubernetesNodeNameOf } from "./plan.ts";
 import { trialBootTimeoutMs, followUpgradeOperation } from "./watch.ts";
+import { reconnectTimeoutMs, reconnectIntervalMs } from "../client/read-stream.ts";
 
 /** How long a cluster may take to recover after one of its controllers was down. */
 const RECOVERY_TIMEOUT_MS = 5 * 60_000;

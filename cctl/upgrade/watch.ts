@@ -9,13 +9,13 @@ import type { CctlContext } from "../cli/context.ts";
 import {
   formatOperationProgress,
   operationToResult,
-  reconnectTimeoutMs,
   parseOperation,
   createProgressLine,
   sendWriteWithProgress,
 } from "../client/follow.ts";
 import { stripNodeNameFromError } from "../store/pins.ts";
 import type { UpgradeCommandOptions } from "./model.ts";
+import { reconnectTimeoutMs } from "../client/read-stream.ts";
 
 const RECONNECT_DELAY_MS = 1_000;
 /**

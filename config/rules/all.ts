@@ -2,7 +2,6 @@ import { checkAddons, checkRepositories } from "./addons.ts";
 import { checkApi } from "./api.ts";
 import { checkBackup, checkBackupStore } from "./backup.ts";
 import { checkDiskClaims } from "./claims.ts";
-import { checkDisks } from "./disks.ts";
 import { checkHa } from "./ha.ts";
 import { checkHandover } from "./handover.ts";
 import { checkImages } from "./images.ts";
@@ -20,7 +19,7 @@ import { checkProxy, checkRegistries } from "./outbound.ts";
 import { checkRaid } from "./raid.ts";
 import { checkIpRangeOverlaps, checkVirtualIp } from "./ranges.ts";
 import { checkRole } from "./role.ts";
-import type { ValidationRule } from "./rule.ts";
+import { type ValidationRule, checkUniqueNames } from "./rule.ts";
 import { checkDatastoreType } from "./storage.ts";
 import { checkTunnelRoutes } from "./tunnel.ts";
 import { checkUpgrades } from "./upgrades.ts";
@@ -52,7 +51,7 @@ export const VALIDATION_RULES: readonly ValidationRule[] = [
   checkImages,
   checkK0sPatch,
   checkKubernetesVersion,
-  checkDisks,
+  (context) => checkUniqueNames(context, ["disks"], context.draft.disks, "disks"),
   checkRaid,
   checkLuks,
   checkZfs,

@@ -18,6 +18,10 @@ export interface Finding {
   readonly column?: number;
 }
 
+export function errorFinding<Code extends string>(code: Code, path: string, message: string, hint: string): Finding {
+  return { severity: "error", code, path, message, hint };
+}
+
 export const hasErrors = (findings: readonly Finding[]): boolean =>
   findings.some((finding) => finding.severity === "error");
 

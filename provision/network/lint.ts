@@ -1,7 +1,7 @@
 /** Pure checks of the document's `links` against this machine. */
 import type { Document, LinkSpec } from "../../config/document.ts";
 import type { RecordedAddresses } from "../../lib/core/addresses.ts";
-import type { Finding } from "../../lib/core/finding.ts";
+import { type Finding, errorFinding } from "../../lib/core/finding.ts";
 import { getIpFamily, isSameAddress } from "../machine/addresses.ts";
 import {
   findDefaultRoute,
@@ -15,13 +15,7 @@ import type { PlanningFindingCode } from "../machine/finding-codes.ts";
 import { findLinkById, linkMatchesId } from "./parse.ts";
 import { getLinkId } from "./render.ts";
 
-const error = (code: PlanningFindingCode, path: string, message: string, hint: string): Finding => ({
-  severity: "error",
-  code,
-  path,
-  message,
-  hint,
-});
+const error = errorFinding<PlanningFindingCode>;
 
 const interfaceIdsOf = ({ match, bond }: LinkSpec): readonly string[] =>
   bond?.members ?? (match === undefined ? [] : [match]);

@@ -15,8 +15,9 @@ import {
   makeDiskSpec,
   makeStorageDocument,
 } from "../../test/machines/machines.ts";
-import type { StoragePlan, StorageStep } from "./plan.ts";
+import type { StoragePlan } from "./plan.ts";
 import { planStorage } from "./plan.ts";
+import type { StorageStep } from "./entry-plan.ts";
 
 const vault = (more: Partial<LuksSpec> = {}): LuksSpec => ({
   name: "vault",

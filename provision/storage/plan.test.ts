@@ -8,8 +8,9 @@ import {
   makeDiskSpec,
   makeStorageDocument,
 } from "../../test/machines/machines.ts";
-import type { StoragePlanInput, StoragePlan, StorageStep } from "./plan.ts";
+import type { StoragePlan } from "./plan.ts";
 import { planStorage } from "./plan.ts";
+import type { StoragePlanInput, StorageStep } from "./entry-plan.ts";
 
 /** This timeout only catches hangs. It is generous because a loaded machine is many times slower. */
 setDefaultTimeout(120_000);

@@ -36,8 +36,6 @@ import {
 } from "./ownership.ts";
 import { lintEarlierVolumesOnArray, planLuksVolume } from "./volume-plan.ts";
 
-export type { StoragePlanInput, StorageStep };
-
 export interface StoragePlan {
   readonly steps: readonly StorageStep[];
   readonly findings: readonly Finding[];

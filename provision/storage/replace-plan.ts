@@ -11,7 +11,7 @@ import { planDiskWipeStep } from "../../disks/plan.ts";
 import { resolveDiskRef } from "../../disks/select.ts";
 import type { Disk, DiskIdentity, DiskInventory, OwnedStorage, ReplacedDisk } from "../../lib/core/disk.ts";
 import { isSameDisk } from "../../lib/core/disk.ts";
-import type { Finding } from "../../lib/core/finding.ts";
+import { type Finding, errorFinding } from "../../lib/core/finding.ts";
 import { hasErrors } from "../../lib/core/finding.ts";
 import type { RaidReplaceStep } from "../../raid/model.ts";
 import type { ArrayReport } from "../../raid/report.ts";
@@ -50,14 +50,6 @@ export interface DiskReplacementPlan {
   readonly replaced?: ReplacedDisk;
 }
 
-const error = (code: string, path: string, message: string, hint: string): Finding => ({
-  severity: "error",
-  code,
-  path,
-  message,
-  hint,
-});
-
 const refused = (...findings: readonly Finding[]): DiskReplacementPlan => ({
   findings: findings.map(withReplacementHint),
   steps: [],
@@ -84,7 +76,7 @@ export function planArrayDiskReplacement(input: DiskReplacementInput): DiskRepla
   if (record === undefined || spec === undefined || report === undefined) {
     const names = owned.filter(({ kind }) => kind === "raid").map(({ name }) => name);
     const hint = names.length === 0 ? "this node has no arrays" : `arrays on this node: ${names.join(", ")}`;
-    return refused(error("array-not-found", "array", `array ${request.array} was not found on this node`, hint));
+    return refused(errorFinding("array-not-found", "array", `array ${request.array} was not found on this node`, hint));
   }
   const stateError = lintArrayState(spec, report);
   if (stateError !== undefined) return refused(stateError);
@@ -94,13 +86,13 @@ export function planArrayDiskReplacement(input: DiskReplacementInput): DiskRepla
   const ref = refs[index];
   if (old === undefined || ref === undefined) {
     const hint = `the array's disks are: ${record.disks.map(describeDiskIdentity).join("; ")}`;
-    return refused(error("not-a-member", "old", `${request.old} is not a member of array ${spec.name}`, hint));
+    return refused(errorFinding("not-a-member", "old", `${request.old} is not a member of array ${spec.name}`, hint));
   }
   const found = resolveDiskRef(request.new.startsWith("/") ? request.new : { serial: request.new }, input.inventory);
   if (!found.ok) {
     const { code, message, details, hint } = found.error;
     return refused({
-      ...error(code, "new", message, hint ?? "cctl disks lists every disk"),
+      ...errorFinding(code, "new", message, hint ?? "cctl disks lists every disk"),
       ...(details === undefined ? {} : { details }),
     });
   }
@@ -188,20 +180,20 @@ function lintOldDiskReadable(disk: Disk, { unknown }: DiskInventory): Finding[] 
   if (lines.length === 0) return [];
   const message = `cannot verify that the RAID superblock on the old disk ${describeDisk(disk)} is erased: ${lines.join("; ")}`;
   const hint = "physically destroy the disk before you dispose of it or pass it on";
-  return [{ ...error("unreadable", "old", message, hint), severity: "warning" }];
+  return [{ ...errorFinding("unreadable", "old", message, hint), severity: "warning" }];
 }
 
 function lintArrayState(spec: RaidSpec, { state }: ArrayReport): Finding | undefined {
   const { name } = spec;
   if (spec.level === 0)
-    return error(
+    return errorFinding(
       "no-redundancy",
       "array",
       `array ${name} is RAID 0, so there is no redundancy to rebuild a disk from`,
       "restore the data from a backup",
     );
   if (["failed", "inactive", "missing"].includes(state))
-    return error(
+    return errorFinding(
       "array-lost",
       "array",
       `array ${name} is ${state}: there is nothing to rebuild a disk from`,
@@ -240,7 +232,7 @@ function lintMemberSlot({ spec, report, disk, record }: ResolvedReplacement, isS
   const findings: Finding[] = [];
   if (record.disks.some((each) => isSameDisk(each, disk.identity)))
     findings.push(
-      error(
+      errorFinding(
         "already-member",
         "new",
         `disk ${describeDisk(disk)} is already a member of array ${spec.name}`,
@@ -254,14 +246,14 @@ function lintMemberSlot({ spec, report, disk, record }: ResolvedReplacement, isS
   if (report.active < report.expected && others.length > 0) {
     const names = others.map(({ serial, device }) => serial ?? device ?? "a disk").join(", ");
     const message = `array ${spec.name} is degraded (failed or missing: ${names}), and the new disk would fill that slot instead of replacing the specified disk`;
-    findings.push(error("other-missing", "old", message, "replace the missing disk first"));
+    findings.push(errorFinding("other-missing", "old", message, "replace the missing disk first"));
   }
   if (
     ["rebuilding", "resyncing", "reshaping"].includes(report.state) &&
     !report.members.some(({ device }) => device === disk.path)
   )
     findings.push(
-      error(
+      errorFinding(
         "array-busy",
         "array",
         `array ${spec.name} is ${report.state}`,
@@ -285,7 +277,7 @@ export function lintDiskNotOwned(disk: Disk, owned: readonly OwnedStorage[], pat
   const [user] = owned.filter(({ disks }) => disks.some((each) => isSameDisk(each, disk.identity)));
   if (user === undefined) return [];
   const message = `disk ${describeDisk(disk)} belongs to ${KIND_NOUNS[user.kind]} ${user.name} on this node`;
-  return [error("claimed-twice", path, message, "choose an unused disk")];
+  return [errorFinding("claimed-twice", path, message, "choose an unused disk")];
 }
 
 function lintNewDiskFits({ spec, record, old, disk }: ResolvedReplacement, inventory: DiskInventory): Finding[] {
@@ -293,7 +285,9 @@ function lintNewDiskFits({ spec, record, old, disk }: ResolvedReplacement, inven
   const smallestBytes = Math.min(...record.disks.map(({ sizeBytes }) => sizeBytes));
   if (disk.sizeBytes < smallestBytes) {
     const message = `disk ${describeDisk(disk)} is too small: it has ${disk.sizeBytes} bytes, but the smallest member of array ${spec.name} has ${smallestBytes}`;
-    findings.push(error("member-too-small", "new", message, "use a disk at least as large as the smallest member"));
+    findings.push(
+      errorFinding("member-too-small", "new", message, "use a disk at least as large as the smallest member"),
+    );
   }
   const others = inventory.disks.filter((each) =>
     record.disks.some((one) => !isSameDisk(one, old) && isSameDisk(one, each.identity)),
@@ -301,7 +295,7 @@ function lintNewDiskFits({ spec, record, old, disk }: ResolvedReplacement, inven
   const differing = others.find((each) => each.logicalSectorBytes !== disk.logicalSectorBytes);
   if (differing !== undefined) {
     const message = `disk ${disk.path} has ${disk.logicalSectorBytes}-byte sectors, but member ${differing.path} of array ${spec.name} has ${differing.logicalSectorBytes}-byte sectors`;
-    findings.push(error("mixed-sectors", "new", message, "use a disk with the same sector size"));
+    findings.push(errorFinding("mixed-sectors", "new", message, "use a disk with the same sector size"));
   }
   return findings;
 }

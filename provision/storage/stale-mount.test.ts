@@ -20,9 +20,10 @@ import type { FakeHost } from "../../test/support/fake-host.ts";
 import { fakeHost } from "../../test/support/fake-host.ts";
 import { MachineDied } from "../../test/support/fake-call.ts";
 import { planMountStep, parseInstalledMountUnit } from "./mount-plan.ts";
-import type { StoragePlanInput, StoragePlan } from "./plan.ts";
+import type { StoragePlan } from "./plan.ts";
 import { planStorage } from "./plan.ts";
 import { readInstalledMountUnits } from "./run-steps.ts";
+import type { StoragePlanInput } from "./entry-plan.ts";
 
 const uuid = "0e9554b0-c265-4354-9dd2-04caa654d74e";
 const mountOf = (point: string): DiskMountStep =>

@@ -12,8 +12,9 @@ import {
   makeRaid1Spec,
   makeStorageDocument,
 } from "../../test/machines/machines.ts";
-import type { StoragePlanInput, StoragePlan, StorageStep } from "./plan.ts";
+import type { StoragePlan } from "./plan.ts";
 import { planStorage } from "./plan.ts";
+import type { StoragePlanInput, StorageStep } from "./entry-plan.ts";
 
 const plan = (
   inventory: DiskInventory,

@@ -5,8 +5,9 @@
 import fc from "fast-check";
 import type { DiskInventory } from "../../lib/core/disk.ts";
 import type { StepBase } from "../../lib/core/step.ts";
-import type { StoragePlanInput, StoragePlan } from "../../provision/storage/plan.ts";
+import type { StoragePlan } from "../../provision/storage/plan.ts";
 import { planStorage } from "../../provision/storage/plan.ts";
+import type { StoragePlanInput } from "../../provision/storage/entry-plan.ts";
 import type { StepIntent } from "../../state/model.ts";
 import { simulateStorageStep } from "./simulate-step.ts";
 import type { EarlierRunState } from "./consent.ts";

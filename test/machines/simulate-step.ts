@@ -1,6 +1,6 @@
 /** Simulates the inventory that follows a storage step, either completed or interrupted by a power loss. */
 import type { Disk, DiskInventory, MdArray, Signature } from "../../lib/core/disk.ts";
-import type { StorageStep } from "../../provision/storage/plan.ts";
+import type { StorageStep } from "../../provision/storage/entry-plan.ts";
 
 const toDashedUuid = (uuid: string): string => {
   const hex = uuid.replace(/[^0-9a-f]/g, "");

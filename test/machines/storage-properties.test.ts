@@ -8,8 +8,9 @@ import type { DeviceRef } from "../../config/document.ts";
 import { diskMatchesRef } from "../../disks/select.ts";
 import type { DiskInventory } from "../../lib/core/disk.ts";
 import type { StepBase } from "../../lib/core/step.ts";
-import type { StoragePlanInput, StoragePlan, StorageStep } from "../../provision/storage/plan.ts";
+import type { StoragePlan } from "../../provision/storage/plan.ts";
 import { planStorage } from "../../provision/storage/plan.ts";
+import type { StoragePlanInput, StorageStep } from "../../provision/storage/entry-plan.ts";
 import type { StepIntent } from "../../state/model.ts";
 import { simulateStorageStep } from "./simulate-step.ts";
 import {

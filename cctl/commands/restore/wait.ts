@@ -4,8 +4,9 @@ import { type AppError, fail } from "../../../lib/core/app-error.ts";
 import { ok, type Result } from "../../../lib/core/result.ts";
 import type { NodeClient } from "../../client/client.ts";
 import type { CctlContext } from "../../cli/context.ts";
-import { createProgressLine, reconnectIntervalMs } from "../../client/follow.ts";
+import { createProgressLine } from "../../client/follow.ts";
 import { formatShortDuration } from "../../output/printable.ts";
+import { reconnectIntervalMs } from "../../client/read-stream.ts";
 
 export async function waitForRestoredWorkload(
   context: CctlContext,

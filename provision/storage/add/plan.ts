@@ -10,10 +10,11 @@ import { isK0sMount } from "../../../disks/mount.ts";
 import { resolveDiskRef } from "../../../disks/select.ts";
 import type { Disk, DiskIdentity, OwnedStorage } from "../../../lib/core/disk.ts";
 import { isSameDisk } from "../../../lib/core/disk.ts";
-import { type Finding, hasErrors } from "../../../lib/core/finding.ts";
+import { type Finding, hasErrors, errorFinding } from "../../../lib/core/finding.ts";
 import type { PlanningFindingCode } from "../../machine/finding-codes.ts";
 import { lintAgainstInstalledSystem } from "../installed-lint.ts";
-import { planStorage, type StoragePlanInput, type StoragePlan } from "../plan.ts";
+import { planStorage, type StoragePlan } from "../plan.ts";
+import type { StoragePlanInput } from "../entry-plan.ts";
 
 /** Maps each storage list of the document to the name that its entries have in records and step ids. */
 const KINDS = { disks: "disk", raid: "raid", luks: "luks" } as const;
@@ -93,13 +94,7 @@ const withEntryName = (path: string, added: Document): string =>
     (_, list: keyof typeof KINDS, index: string) => `${list}[${added[list][Number(index)]?.name}]`,
   );
 
-const error = (code: PlanningFindingCode, path: string, message: string, hint: string): Finding => ({
-  severity: "error",
-  code,
-  path,
-  message,
-  hint,
-});
+const error = errorFinding<PlanningFindingCode>;
 
 /**
  * Refuses disks that an existing entry uses. A raw disk, a locked volume or a member of a stopped array is not busy,

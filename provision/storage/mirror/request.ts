@@ -8,7 +8,7 @@ import type { SystemMirror, MirrorDisk } from "../../../boot/mirror/model.ts";
 import { isMirrorFullySynced } from "../../../boot/mirror/parse.ts";
 import { SYSTEM_ARRAY_NAME } from "../../../boot/mirror/report.ts";
 import type { Disk, DiskIdentity } from "../../../lib/core/disk.ts";
-import type { Finding } from "../../../lib/core/finding.ts";
+import { type Finding, errorFinding } from "../../../lib/core/finding.ts";
 import { hasErrors } from "../../../lib/core/finding.ts";
 import type { DiskReplacementPlan, DiskReplacementRequest } from "../replace-plan.ts";
 import type { StorageRecords } from "../ownership.ts";
@@ -37,7 +37,7 @@ export function planSystemDiskReplaceRequest(input: SystemDiskRequestInput): Dis
   const found = resolveDiskRef(request.new.startsWith("/") ? request.new : { serial: request.new }, inventory);
   if (!found.ok) {
     const { code, message, details, hint = "cctl disks lists every disk" } = found.error;
-    return { findings: [{ ...refusal(code, "new", message, hint), ...(details && { details }) }], steps: [] };
+    return { findings: [{ ...errorFinding(code, "new", message, hint), ...(details && { details }) }], steps: [] };
   }
   const replacement = found.value;
   const plan = planSystemDiskReplacement({
@@ -71,15 +71,7 @@ function identityOf(reference: string, disk: Disk | undefined): DiskIdentity {
   return { sizeBytes: 0, ...(reference.startsWith("/") ? { byPath: reference } : { serial: reference }) };
 }
 
-const refusal = (code: string, path: string, message: string, hint: string): Finding => ({
-  severity: "error",
-  code,
-  path,
-  message,
-  hint,
-});
-
-const arrayLostFinding = refusal(
+const arrayLostFinding = errorFinding(
   "array-lost",
   "array",
   "no disk of the system mirror has a complete copy to rebuild from",
@@ -97,21 +89,21 @@ function lintOldDisk(
 ): Finding | undefined {
   const mirrorDisk = mirror.disks.find(({ path }) => path === oldDisk?.path);
   if (oldDisk !== undefined && mirrorDisk === undefined)
-    return refusal(
+    return errorFinding(
       "not-a-member",
       "old",
       `disk ${describeDisk(oldDisk)} is not part of the system mirror`,
       `the mirror's disks are: ${mirror.disks.map(({ path }) => path).join(", ")}; specify a missing disk by its serial`,
     );
   if (mirrorDisk?.isInSync === true && survivors.length === 0)
-    return refusal(
+    return errorFinding(
       "last-copy",
       "old",
       `disk ${oldDisk === undefined ? request.old : describeDisk(oldDisk)} holds the only complete copy of the system`,
       "specify the failed or missing disk instead; the replacement is copied from this one",
     );
   if (isMirrorFullySynced(mirror))
-    return refusal(
+    return errorFinding(
       "still-working",
       "old",
       "both disks of the system mirror are working and in sync",
